@@ -11,7 +11,7 @@ Sections, in their order:
   hits       the sidecar's hook
   callbacks  the sidecar's evictions, as a subscriber gets them
   cluster    what requests has, on three members of each; some minutes more, so only where --only names it
-  goals      the goals of the product's performance, and whether they are reached; eleven minutes, so only where --only
+  goals      the goals of the product's performance, and whether they are reached; half an hour, so only where --only
              names it
 
 Three members are all on this machine; CPU is their sum. The load's connections are shared out evenly among them, by
@@ -61,7 +61,7 @@ def options():
                         help="sections, or parts of loads' names, separated by commas")
     parser.add_argument("--leases", type=int, help="live leases of the footprint; default 1,000,000. With more, such as "
                         "10,000,000, both are measured. In goals: the leases of the restart; default 10,000,000")
-    parser.add_argument("--entries", type=int, help="live cache entries whose memory goals measures; default 10,000,000")
+    parser.add_argument("--entries", type=int, help="cache entries whose life and memory goals measures; default 10,000,000")
     parser.add_argument("--dir", help="where the data directories are made; default the temporary folder")
     return parser.parse_args()
 
@@ -289,9 +289,10 @@ def main():
         if context.is_mutual and not context.tool:
             raise SystemExit("--tls needs etcd's benchmark tool")
         print(f"`{command()}`\n")
+        once = "memory" if context.names == ["goals"] else "storms and footprints"
         print(f"{setting(context)}, loopback; {tables.machine()}; medians of "
-              f"{context.rounds} round{'s' if context.rounds > 1 else ''} of about {context.seconds:g} s, storms and "
-              f"footprints once; load average before {os.getloadavg()[0]:.1f}"
+              f"{context.rounds} round{'s' if context.rounds > 1 else ''} of about {context.seconds:g} s, "
+              f"{once} once; load average before {os.getloadavg()[0]:.1f}"
               + ("" if context.tool or context.is_alone else "; without etcd's benchmark tool, which cannot be built here") + ".",
               flush=True)
         run = 0

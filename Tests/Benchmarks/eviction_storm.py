@@ -13,7 +13,8 @@ import tools
 
 CACHE = "weekly"
 WINDOW_SECONDS = 1
-LEAST_FILL_PER_SECOND = 15_000
+# Both hits of each entry. A slower machine gets more time.
+LEAST_FILL_PER_SECOND = 80_000
 
 
 class Server(servers.LeaseholdWithSidecar):

@@ -1,13 +1,14 @@
 """The goals of the product's performance: one row each, with the measured figures, their limits, and whether they are kept.
 
 The storms, loads and lives of cache entries are those of the other sections and tests. etcd is measured only where a goal
-compares with it."""
+compares with it. Times are medians of all rounds; memory is measured once."""
 
 import json
 import math
 import operator
 import os
 import shutil
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -27,9 +28,13 @@ import tools
 # Leases, and then cache entries, that expire together.
 STORM = 1_000_000
 CACHE_LIFE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../EndToEnd/cache_life")
-# Entries of a whole life, and their TTL. All must be registered and hit before the first one expires.
-LIVES, LIFE_TTL_SECONDS = 1_000_000, 45
-ETCD_LIVES, ETCD_LIFE_TTL_SECONDS = 200_000, 40
+# All entries of a whole life must be registered before the first one expires. Their TTL allows for this pace.
+LEAST_REGISTERED_PER_SECOND, ETCD_LEAST_REGISTERED_PER_SECOND = 80_000, 10_000
+SPARE_TTL_SECONDS = 15
+LIFE_WINDOW_SECONDS = 2
+# All entries are due at nearly the same time, so the last one waits for the others.
+LATE_SECONDS = 600
+ETCD_LIVES = 200_000
 # Batches in progress while the entries are registered whose memory is measured.
 SENDERS = 8
 # The state file has everything but what a quiet member still writes, such as its lease clock.
@@ -65,6 +70,24 @@ class Found:
     def __init__(self, *figures, note=""):
         self.figures = figures
         self.note = note
+
+    def __str__(self):
+        return ", ".join(f"{figure:.3g}" for figure in self.figures) + (f" ({self.note})" if self.note else "")
+
+
+def median(rounds):
+    """Combines what was found for one goal in each round. The note is that of the round in the middle."""
+    middle = sorted(rounds, key=lambda found: found.figures)[len(rounds) // 2]
+    return Found(*map(statistics.median, zip(*(found.figures for found in rounds))), note=middle.note)
+
+
+def in_rounds(context, measure):
+    """Calls `measure` once a round. Returns the medians of each of its goals."""
+    rounds = []
+    for number in range(context.rounds):
+        rounds.append(measure())
+        tools.say(f"round {number + 1}/{context.rounds}: " + "; ".join(map(str, rounds[-1])))
+    return [median(of_goal) for of_goal in zip(*rounds)]
 
 
 class Goal:
@@ -110,14 +133,16 @@ def entry_storm(context, count):
 
 # ---- Lives of cache entries ------------------------------------------------------------------------------------------
 
-def whole_life(context, store, count, ttl_seconds):
+def whole_life(context, store, count, least_per_second):
     """Runs `cache_life` and returns its figures. It finds the etcd of this run under the name `etcd`."""
     folder = tempfile.mkdtemp(dir=context.folder)
     os.symlink(os.path.abspath(shutil.which(context.etcd)), os.path.join(folder, "etcd"))
     environment = {
         **os.environ, "LEASEHOLD": context.leasehold, "TMPDIR": folder, "PATH": f"{folder}:{os.environ['PATH']}"}
+    ttl_seconds = count // least_per_second + SPARE_TTL_SECONDS
     done = subprocess.run(
-        [CACHE_LIFE, "--json", "--store", store, "--entries", str(count), "--ttl", str(ttl_seconds)], env=environment,
+        [CACHE_LIFE, "--json", "--store", store, "--entries", str(count), "--ttl", str(ttl_seconds),
+         "--window", str(LIFE_WINDOW_SECONDS), "--late", str(LATE_SECONDS)], env=environment,
         capture_output=True, text=True, preexec_fn=servers.die_with_parent)
     tools.say(done.stderr.rstrip())
     if done.returncode != 0:
@@ -126,13 +151,13 @@ def whole_life(context, store, count, ttl_seconds):
 
 
 def embedded_lives(context, count):
-    found = whole_life(context, "embedded", count, LIFE_TTL_SECONDS)
+    found = whole_life(context, "embedded", count, LEAST_REGISTERED_PER_SECOND)
     register, hit, end = (found["cpu_us"][phase]["sidecar"] for phase in ("register", "hit", "expire, acknowledge"))
     return [Found(found["evicted_per_second"], end), Found(register, hit)]
 
 
 def lives_on_etcd(context, count):
-    found = whole_life(context, "etcd", count, ETCD_LIFE_TTL_SECONDS)
+    found = whole_life(context, "etcd", count, ETCD_LEAST_REGISTERED_PER_SECOND)
     end = found["cpu_us"]["expire, acknowledge"]
     return [Found(found["evicted_per_second"], end["store-0"], note=f"the sidecar's CPU {end['sidecar']:.3g} µs")]
 
@@ -172,8 +197,12 @@ def restart(context, count):
     with context.serving(servers.Leasehold, "leasehold") as server:
         leases.fill(server, count, footprint.TTL_SECONDS)
         settle(server)
-        found = footprint.Restart(server, count)
-    return [Found(found.seconds, note=f"{found.cpu_seconds:.1f} s of CPU")]
+
+        def once():
+            found = footprint.Restart(server, count)
+            return [Found(found.seconds, note=f"{found.cpu_seconds:.1f} s of CPU")]
+
+        return in_rounds(context, once)
 
 
 # ---- Loads by mutual TLS ---------------------------------------------------------------------------------------------
@@ -223,24 +252,24 @@ def raft_thread(context):
 def parts(context):
     """Pairs: goals that are measured together, and the function that returns what was found for each."""
     divisor = 10 if context.quick else 1
-    due, lives, lives_on_peer = (number // divisor for number in (STORM, LIVES, ETCD_LIVES))
+    due, lives_on_peer = STORM // divisor, ETCD_LIVES // divisor
     entries, restarted = context.live_entries, context.restarted_leases
     twice = Limit("≤", 2, " ×")
     members = "three members, mutual TLS"
     return [
         ([Goal(f"put p99 in a storm of {due:,} leases, against calm; time until the storm is over", twice,
                Limit("≤", 10, " s"))],
-         lambda: lease_storm(context, due)),
+         lambda: in_rounds(context, lambda: lease_storm(context, due))),
         ([Goal(f"put p99 while {due:,} cache entries are evicted, told and acknowledged, against calm", twice)],
-         lambda: entry_storm(context, due)),
-        ([Goal(f"whole end of {lives:,} cache entries (deadline, eviction, event, acknowledgement), embedded: rate; CPU "
+         lambda: in_rounds(context, lambda: entry_storm(context, due))),
+        ([Goal(f"whole end of {entries:,} cache entries (deadline, eviction, event, acknowledgement), embedded: rate; CPU "
                "each", Limit("≥", 100_000, "/s"), Limit("≤", 15, " µs")),
-          Goal(f"registering {lives:,} cache entries, singly durable, in batches; renewing them: CPU each",
+          Goal(f"registering {entries:,} cache entries, singly durable, in batches; renewing them: CPU each",
                Limit("≤", 15, " µs"), Limit("≤", 8, " µs"))],
-         lambda: embedded_lives(context, lives)),
+         lambda: in_rounds(context, lambda: embedded_lives(context, entries))),
         ([Goal(f"whole end of {lives_on_peer:,} cache entries on {context.etcd_title}: rate; etcd's own CPU each",
                Limit("≥", 10_000, "/s"), Limit("≤", 60, " µs"))],
-         lambda: lives_on_etcd(context, lives_on_peer)),
+         lambda: in_rounds(context, lambda: lives_on_etcd(context, lives_on_peer))),
         ([Goal(f"memory of a live cache entry, embedded, with {entries:,}", Limit("≤", 300, " B"))],
          lambda: memory_of_entries(context, entries)),
         ([Goal(f"put by 1,000 callers, {members}: etcd's CPU over ours", Limit("≥", 10, " ×")),
