@@ -1,4 +1,5 @@
 import CLMDB
+import CPrefetch
 import Keyspace
 import LogStorage
 import Primitives
@@ -241,8 +242,9 @@ struct StateReading {
   /// in which they were written. The processor does not foresee the next one, and would wait for each.
   @inline(__always)
   private func prefetchPage(of key: UnsafeRawBufferPointer, after page: inout UInt) {
-    let next = UInt(bitPattern: key.baseAddress) / UInt(LEASEHOLD_PAGE_BYTES)
-    if next != page { leasehold_prefetch_page(key.baseAddress) }
+    let pageBytes: UInt = 4_096
+    let next = UInt(bitPattern: key.baseAddress) / pageBytes
+    if next != page { leasehold_prefetch(UnsafeRawPointer(bitPattern: next * pageBytes), Int(pageBytes)) }
     page = next
   }
 
