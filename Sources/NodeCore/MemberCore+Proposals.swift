@@ -146,7 +146,13 @@ extension MemberCore {
 
   private mutating func forward(_ proposals: [Proposal], to leader: NodeID, at now: MonotonicTime) {
     // Proposals are forwarded only once. The members that have sent the others send them to the next leader themselves.
-    let own = proposals.filter { if case .forwarded = $0.source { false } else { true } }
+    var own = proposals.filter { if case .forwarded = $0.source { false } else { true } }
+    // The connection would drop such a proposal, and its caller would wait until the deadline.
+    own.removeAll { proposal in
+      guard proposal.exceedsLogRecord else { return false }
+      refuse(proposal, .requestTooLarge)
+      return true
+    }
     for group in ForwardTable.groups(of: own) {
       let sequence = forwards.add(group, term: raft.term, at: now)
       send(sequence, group, to: leader)
@@ -238,6 +244,13 @@ extension MemberCore {
 }
 
 extension Proposal {
+  /// Only proposals that are too large to share an entry are encoded for this.
+  fileprivate var exceedsLogRecord: Bool {
+    guard bytes > Limits.maxEntryBytes else { return false }
+    let batch = CommandBatch(clock: .zero, commands: commands)
+    return batch.encoded(approximateBytes: bytes).count > Limits.maxWALRecordBytes
+  }
+
   fileprivate func isForwarded(before term: UInt64) -> Bool {
     if case .forwarded(_, let sent) = source { sent < term } else { false }
   }

@@ -78,6 +78,26 @@ struct ForwardedCallersTests {
     #expect(pendingAfter == 0)
   }
 
+  @Test("A follower refuses a proposal that no log record can hold, and forwards a large one that fits")
+  func tooLarge() {
+    func proposal(valueBytes: Int, ticket: Ticket) -> MemberEvent {
+      let put = Command.put(PutRequest("k", Bytes([UInt8](repeating: 1, count: valueBytes))))
+      return .proposal([put], bytes: put.approximateBytes, ticket: ticket)
+    }
+    var core = Self.follower(with: Self.state())
+    _ = Self.turn(&core, [Self.told(.heartbeat(Heartbeat(commit: 0, readRound: 0)))])
+    let parcel = Self.turn(
+      &core,
+      [
+        proposal(valueBytes: Limits.maxPeerFrameBytes, ticket: 11),
+        proposal(valueBytes: Limits.maxConfiguredRequestBytes, ticket: 12),
+      ])
+    let (answers, pendingCount, messageCount) = (core.output.answers, core.pendingCount, parcel.messages.count)
+    #expect(answers.map(\.ticket) == [11])
+    #expect(throws: ProposalError.requestTooLarge) { try answers.first?.result.get() }
+    #expect(pendingCount == 1 && messageCount == 1)
+  }
+
   @Test("A leader sends a new entry first to the member whose callers wait for it")
   func callersFirst() {
     var machine = Self.state()
