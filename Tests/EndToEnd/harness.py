@@ -125,9 +125,9 @@ class Process(subprocess.Popen):
         return super().wait(timeout and patient(timeout))
 
 
-# Shells let background commands ignore interrupts, and children would inherit that, but tests use interrupts. These programs
-# exec the next one. No Python runs between fork and exec, because that can hang in a process with threads.
-_OFFSPRING = ["env", "--default-signal=INT", "setpriv", "--pdeathsig", "KILL"]
+# nohup, and shells for background commands, set signals to be ignored. Children would inherit that, but tests use these signals.
+# These programs exec the next one. No Python runs between fork and exec, because that can hang in a process with threads.
+_OFFSPRING = ["env", "--default-signal", "setpriv", "--pdeathsig", "KILL"]
 
 
 def spawn(arguments, log, limits=None, env=None, **options):
