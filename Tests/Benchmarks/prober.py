@@ -48,7 +48,8 @@ def p99_ms(samples, begin, end):
 
 def main():
     port, pace, path = int(sys.argv[1]), float(sys.argv[2]), sys.argv[3]
-    selector = selectors.DefaultSelector()
+    # epoll and poll round the time-out up to a millisecond. That delay would count as the latency of the next put.
+    selector = selectors.SelectSelector()
     connections = [http2.Connection(port, "/etcdserverpb.KV/Put", may_refuse=True) for _ in range(CONNECTIONS)]
     for connection in connections:
         selector.register(connection.socket, selectors.EVENT_READ, connection)
