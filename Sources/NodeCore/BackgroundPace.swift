@@ -19,7 +19,13 @@ package struct BackgroundPace: Sendable {
 
   /// Time to apply a step while callers are served.
   package static let stepNanoseconds: Int64 = 500_000
-  /// The same while there are no callers.
+  /// The same for a sidecar's step on a fast log, right after a request. The sidecar works about as long again before and
+  /// after each step, and a thread that a request wakes often waits for the processor until that work ends. On a slower
+  /// log, the step grows to half of the time that a request waits for the log anyway.
+  package static let shortStepNanoseconds: Int64 = 200_000
+  /// Steps are that short for this time after a request.
+  package static let shortStepsMilliseconds: Int64 = 50
+  /// Time to apply a step while there are no callers.
   package static let openStepNanoseconds: Int64 = 2_000_000
   /// The same if callers keep the thread busy, or if the backlog has lasted for `maxBacklogMilliseconds`.
   package static let longestStepNanoseconds: Int64 = 4_000_000
@@ -42,6 +48,8 @@ package struct BackgroundPace: Sendable {
 
   /// Steps that are further apart than this do not belong to the same backlog.
   private static let gapMilliseconds: Int64 = 100
+  /// A step that waits long for the log raises `logWaitNanoseconds` by this much at most.
+  private static let logWaitRiseNanoseconds: Int64 = 10_000
 
   /// Time of the next step at the earliest, if the log is written in any case.
   package private(set) var nextStep = MonotonicTime(nanoseconds: 0)
@@ -54,6 +62,8 @@ package struct BackgroundPace: Sendable {
   private var threadNanoseconds: Int64 = 0
   private var costs = [UnitCost](repeating: UnitCost(), count: Kind.allCases.count)
   private var lastCaller: MonotonicTime?
+  /// The shortest time that recent steps have waited for the log.
+  private var logWaitNanoseconds = 2 * BackgroundPace.stepNanoseconds
   /// Time since which more leases have been due than fit into one step.
   private var backlogSince: MonotonicTime?
 
@@ -77,7 +87,7 @@ package struct BackgroundPace: Sendable {
 
   /// The number of leases and keys for a step that begins now.
   package func units(of kind: Kind, at now: MonotonicTime) -> Int {
-    let units = Int(duration(at: now) * UnitCost.scale / costs[kind.rawValue].scaledNanoseconds)
+    let units = Int(duration(of: kind, at: now) * UnitCost.scale / costs[kind.rawValue].scaledNanoseconds)
     return min(max(units, Self.minUnits), Self.maxUnits)
   }
 
@@ -90,29 +100,42 @@ package struct BackgroundPace: Sendable {
     of kind: Kind, units: Int, took nanoseconds: Int64, behindLog logNanoseconds: Int64 = 0, at end: MonotonicTime
   ) {
     costs[kind.rawValue].note(units: units, took: nanoseconds)
+    logWaitNanoseconds = min(logNanoseconds, logWaitNanoseconds + Self.logWaitRiseNanoseconds)
     lastKind = kind
     lastEnd = (end, threadNanoseconds)
     let patience = patience(at: end)
     let rest = patience.share(of: Self.restFactor * min(nanoseconds, Self.longestStepNanoseconds)) - logNanoseconds
     nextStep = MonotonicTime(nanoseconds: end.nanoseconds + max(rest, 0))
-    let isFrequent = lastCaller.map { end < $0.advanced(byMilliseconds: Self.frequentMilliseconds) } ?? false
+    let isFrequent = hadCaller(withinMilliseconds: Self.frequentMilliseconds, at: end)
     let wait = isFrequent ? patience.share(of: Self.companyNanoseconds) : 0
     nextLoneStep = MonotonicTime(nanoseconds: nextStep.nanoseconds + wait)
   }
 
-  private func duration(at now: MonotonicTime) -> Int64 {
+  private func duration(of kind: Kind, at now: MonotonicTime) -> Int64 {
     guard isServing(at: now) else { return Self.openStepNanoseconds }
     let least =
       Self.longestStepNanoseconds
-      - patience(at: now).share(of: Self.longestStepNanoseconds - Self.stepNanoseconds)
+      - patience(at: now).share(of: Self.longestStepNanoseconds - patientDuration(of: kind, at: now))
     guard let lastEnd, isUnderWay(at: now) else { return least }
     let spentOnCallers = threadNanoseconds - lastEnd.threadNanoseconds
     return min(max(spentOnCallers, least), Self.longestStepNanoseconds)
   }
 
+  /// The duration of a step that gives way to callers completely.
+  private func patientDuration(of kind: Kind, at now: MonotonicTime) -> Int64 {
+    guard kind == .proposal, hadCaller(withinMilliseconds: Self.shortStepsMilliseconds, at: now) else {
+      return Self.stepNanoseconds
+    }
+    return min(max(logWaitNanoseconds / 2, Self.shortStepNanoseconds), Self.stepNanoseconds)
+  }
+
   /// Whether callers have sent requests recently.
   package func isServing(at now: MonotonicTime) -> Bool {
-    lastCaller.map { now < $0.advanced(byMilliseconds: Self.callersStayMilliseconds) } ?? false
+    hadCaller(withinMilliseconds: Self.callersStayMilliseconds, at: now)
+  }
+
+  private func hadCaller(withinMilliseconds milliseconds: Int64, at now: MonotonicTime) -> Bool {
+    lastCaller.map { now < $0.advanced(byMilliseconds: milliseconds) } ?? false
   }
 
   private func patience(at now: MonotonicTime) -> Patience {

@@ -58,6 +58,43 @@ import Testing
     #expect((0.2...0.35).contains(share), "the rest of the time is left to callers")
   }
 
+  /// A pace that has seen steps of both kinds at two microseconds a unit, and a request at time 0.
+  private static func pace(logWaits: [Int64]) -> BackgroundPace {
+    var pace = BackgroundPace()
+    let now = MonotonicTime(nanoseconds: 0)
+    pace.noteCaller(at: now)
+    for wait in logWaits {
+      for kind in BackgroundPace.Kind.allCases {
+        pace.noteStep(of: kind, units: 100, took: 200_000, behindLog: wait, at: now)
+      }
+    }
+    return pace
+  }
+
+  @Test(
+    "A sidecar's step takes half of the log's time, within bounds, and a step of expiry does not depend on the log",
+    arguments: [(100_000, 100), (600_000, 150), (8_000_000, 250)] as [(Int64, Int)])
+  func sidecarSteps(logWait: Int64, units: Int) {
+    let pace = Self.pace(logWaits: [logWait])
+    let now = MonotonicTime(nanoseconds: Self.millisecond)
+    #expect(pace.units(of: .proposal, at: now) == units)
+    #expect(pace.units(of: .expiry, at: now) == 250)
+  }
+
+  @Test("A sidecar's steps grow when the log stays slow, and not after one slow write")
+  func slowLog() {
+    let now = MonotonicTime(nanoseconds: Self.millisecond)
+    let slow = 8 * Self.millisecond
+    #expect(Self.pace(logWaits: [100_000, slow]).units(of: .proposal, at: now) == 100)
+    #expect(Self.pace(logWaits: [100_000] + repeatElement(slow, count: 50)).units(of: .proposal, at: now) == 250)
+  }
+
+  @Test("A single request shortens a sidecar's steps only for a moment")
+  func singleRequest() {
+    let later = MonotonicTime(nanoseconds: BackgroundPace.shortStepsMilliseconds * Self.millisecond)
+    #expect(Self.pace(logWaits: [100_000]).units(of: .proposal, at: later) == 250)
+  }
+
   @Test("The time in which the log writes a step counts as its pause")
   func log() {
     let now = MonotonicTime(nanoseconds: Self.millisecond)

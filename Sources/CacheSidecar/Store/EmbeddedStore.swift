@@ -93,8 +93,7 @@ package final class EmbeddedStore: LeasePerEntryStore {
   }
 
   /// Evictions and removals give way to the node's other callers, so a commit has only as many as they do not notice.
-  package var maxFollowers: Int { min(max(node.backgroundUnits, Self.minBulkItems), Limits.maxJournalChunkItems) }
-  private static let minBulkItems = 100
+  package var maxFollowers: Int { min(node.backgroundUnits, Limits.maxJournalChunkItems) }
 
   /// Removes records in bulk: one log command covers many of them.
   package func commit(
