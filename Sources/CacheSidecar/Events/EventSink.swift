@@ -10,7 +10,8 @@ package protocol EventSink: AnyObject, Sendable {
   func flush() -> Bool
   /// Sends the remaining bytes and these, and then closes.
   func close(after bytes: [UInt8])
-  /// Too many bytes are unsent. No more events are read for this sink until it is writable again.
+  /// Too many bytes are unsent, or the connection is closed. No more events are read for this sink until it is writable
+  /// again.
   var isCongested: Bool { get }
 }
 
@@ -28,6 +29,11 @@ package final class StreamOutlet: EventSink {
   package struct Timing: Sendable {
     package var stallMilliseconds: Int64
     package var heartbeatMilliseconds: Int64
+
+    package init(stallMilliseconds: Int64, heartbeatMilliseconds: Int64) {
+      self.stallMilliseconds = stallMilliseconds
+      self.heartbeatMilliseconds = heartbeatMilliseconds
+    }
   }
 
   /// The number of unsent bytes above which a connection is congested, and the number below which it is writable again.
@@ -82,7 +88,7 @@ package final class StreamOutlet: EventSink {
   package var isCongested: Bool {
     counters.withLock { counters in
       counters.isCongested = counters.isCongested || counters.given - counters.taken > Self.highWaterBytes
-      return counters.isCongested
+      return counters.isCongested || counters.isClosed
     }
   }
 
@@ -143,7 +149,7 @@ package final class StreamOutlet: EventSink {
     let becameWritable = counters.withLock { counters in
       if taken != counters.taken { core.value.progressAt = .now() }
       counters.taken = taken
-      guard counters.isCongested, counters.given - taken <= Self.lowWaterBytes else { return false }
+      guard counters.isCongested, !counters.isClosed, counters.given - taken <= Self.lowWaterBytes else { return false }
       counters.isCongested = false
       return true
     }
