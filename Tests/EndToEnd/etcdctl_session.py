@@ -54,9 +54,10 @@ MASKS = [(re.compile(pattern), replacement) for pattern, replacement in (
     # The end of `endpoint status` (term, index, applied index) and of `endpoint hashkv`.
     (r"((?:true|false),? \|? ?)\d+(,? \|? ?)\d+(,? \|? ?)\d+", r"\1N\2N\3N"),
     (r"(<E\d>(?:,| \|) )\d{6,10}\b", r"\1HASH"),
-    # Remaining IDs: leases in the keys of locks, and others without a known name.
-    (r"\b[0-9a-f]{14,16}\b", "ID"),
-    (r"\b[0-9]{16,20}\b", "ID"),
+    # Remaining IDs: leases in the keys of locks, and others without a known name. They are random and have no leading zeros,
+    # so one in 2,000 has fewer than 14 hexadecimal digits.
+    (r"\b(?=[0-9]*[a-f])[0-9a-f]{9,16}\b", "ID"),
+    (r"\b[0-9]{12,20}\b", "ID"),
     )]
 
 
