@@ -126,8 +126,8 @@ def _tie(request, control, product):
     if field is None or not found or control.get("count", 0) <= STABLE_SORT or len(found) != len(wanted):
         return control
     if field == "value" and request.get("keys_only"):
-        # Which values are equal cannot be seen.
-        return {**control, "kvs": wanted} if _by_key(found) == _by_key(wanted) else control
+        # Which values are equal cannot be seen, nor whether a limit cuts equal ones.
+        return {**control, "kvs": wanted} if control.get("more") or _by_key(found) == _by_key(wanted) else control
     if [record.get(field) for record in found] != [record.get(field) for record in wanted]:
         return control
     tied, start = [], 0
