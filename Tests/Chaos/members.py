@@ -240,7 +240,9 @@ class Cluster:
             time.sleep(0.1)
 
     def listed(self, member=None):
-        return {entry.ID: entry for entry in self.ask("MemberList", rpc.MemberListRequest(), member=member).members}
+        """The members by ID: with all changes that were answered, or as `member` knows them."""
+        request = rpc.MemberListRequest(linearizable=member is None)
+        return {entry.ID: entry for entry in self.ask("MemberList", request, member=member).members}
 
     # Changing
 
