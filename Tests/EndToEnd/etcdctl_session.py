@@ -286,9 +286,10 @@ class Session:
             if name.isupper():
                 names[self.value(name)] = name
         for value in sorted(names, key=len, reverse=True):
-            # A small number, such as a revision, also occurs within many larger ones.
-            text = re.sub(rf"(?<![\d.]){value}(?![\d.])", f"<{names[value]}>", text) if value.isdigit() else text.replace(
-                value, f"<{names[value]}>")
+            # A small number, such as a revision, also occurs within larger ones and within hexadecimal IDs.
+            whole = rf"(?<![\da-f.]){value}(?![\da-f.])"
+            mask = f"<{names[value]}>"
+            text = re.sub(whole, mask, text) if value.isdigit() else text.replace(value, mask)
             if re.fullmatch(r"[0-9a-f]{8,16}", value):
                 text = text.replace(str(int(value, 16)), f"<#{names[value]}>")
         lines = [line for line in map(behind_progress, text.splitlines()) if line is not None]

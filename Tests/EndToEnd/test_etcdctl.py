@@ -27,7 +27,8 @@ class Session:
     # -- writing the transcript
 
     def masked(self, text):
-        text = text.replace(str(self.server.port), "PORT")
+        # The port's digits may also occur within a random ID.
+        text = re.sub(rf"\b{self.server.port}\b", "PORT", text)
         for name, lease in self.leases.items():
             text = text.replace(lease, name).replace(str(int(lease, 16)), f"#{name}")
         for pattern, replacement in (
