@@ -55,7 +55,7 @@ let package = Package(
   ],
   targets: [
     // Pure core
-    pure("Primitives", ["CChecksum"]),
+    pure("Primitives", ["CChecksum", "CPrefetch"]),
     pure("Raft", ["Primitives", collections]),
     pure("Keyspace", ["Primitives", "CPrefetch", collections]),
     pure("Leases", ["Primitives", collections]),

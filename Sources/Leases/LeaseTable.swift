@@ -3,7 +3,7 @@ import Primitives
 /// Leases and their deadlines on the lease clock. A value without a clock of its own: every call passes the time. A
 /// copy is a snapshot that costs memory only for the parts that change later.
 ///
-/// About 40 bytes a lease: a record of 32 in a flat array, an index from ID to record (`LeaseIDIndex`), and a wheel of
+/// About 45 bytes a lease: a record of 32 in a flat array, an index from ID to record (`LeaseIDIndex`), and a wheel of
 /// deadlines that links the records (`DeadlineWheel`). The cost of a change does not depend on the number of leases;
 /// only `ids` and the snapshot walk over all.
 ///
@@ -99,7 +99,7 @@ package struct LeaseTable: Sendable {
     } else {
       wheel.remove(slot, records: &records)
     }
-    index.remove(slot: slot, in: records)
+    index.remove(records[slot].id, slot: slot)
     records[slot] = LeaseEntry(
       id: 0, deadlineMilliseconds: 0, ttlMilliseconds: 0, next: firstFreeSlot, previous: Slot.none)
     firstFreeSlot = UInt32(slot)
@@ -182,7 +182,7 @@ package struct LeaseTable: Sendable {
       firstFreeSlot = records[slot].next
       records[slot] = record
     }
-    index.insert(id, slot: slot, in: records)
+    index.insert(id, slot: slot)
     wheel.insert(slot, records: &records)
     count += 1
   }

@@ -103,14 +103,3 @@ package struct LeaseBlocks: Sendable {
   /// For each lease, the block in which it is if it exists. There must be a block.
   package func blocks(of ids: [LeaseID]) -> [Int] { firstIDs.places(notAbove: ids) }
 }
-
-extension LeaseTable {
-  /// Like `slot(of:)` for many leases; -1 for unknown ones. `slots` is overwritten. Faster than single lookups when the
-  /// leases are far apart in memory, because the cache misses overlap.
-  package func slots(of ids: [LeaseID], into slots: inout [Int]) {
-    index.guesses(of: ids, into: &slots)
-    for position in ids.indices where slots[position] < 0 || records[slots[position]].id != ids[position] {
-      slots[position] = slot(of: ids[position]) ?? -1
-    }
-  }
-}

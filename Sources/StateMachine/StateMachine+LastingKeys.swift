@@ -50,7 +50,9 @@ extension StateMachine {
   /// Attaches and detaches keys, keeps the leases of lasting ones, and ends those that their lasting keys have left.
   mutating func followLasting(_ events: [KeyspaceEvent], from first: Int) {
     var left: [Int] = []
+    var prefetched = first
     for index in first..<events.count {
+      if index == prefetched { prefetched = leases.prefetch(index..<events.count) { events[$0].previousLease } }
       let move = attachments.follow(events[index], in: leases)
       guard move.left != nil || move.joined != nil, isLasting(events[index].record.key) else { continue }
       if let slot = move.joined { leases.keep(at: slot) }

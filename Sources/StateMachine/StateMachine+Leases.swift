@@ -36,7 +36,9 @@ extension StateMachine {
   mutating func renew(_ ids: [LeaseID]) -> CommandResult {
     var ttls: [Int64] = []
     ttls.reserveCapacity(ids.count)
-    for id in ids {
+    var prefetched = 0
+    for (place, id) in ids.enumerated() {
+      if place == prefetched { prefetched = leases.prefetch(place..<ids.count) { ids[$0] } }
       guard let slot = leases.slot(of: id), !isOver(at: slot) else {
         ttls.append(0)
         continue

@@ -1,4 +1,5 @@
 import Keyspace
+import Leases
 import Primitives
 
 extension StateMachine {
@@ -18,6 +19,17 @@ extension StateMachine {
       // A single put gains nothing.
       if keys.count > 1 { keyspace.prefetch(UnsafeBufferPointer(rebasing: memory[..<keys.count])) }
       return place
+    }
+  }
+
+  /// Does the same for the first lease that each of the next commands names.
+  func prefetchLeases(of commands: [Command], from start: Int) -> Int {
+    leases.prefetch(start..<commands.count) { place in
+      switch commands[place] {
+      case .leaseGrant(let id, _), .leaseRevoke(let id): id
+      case .grantAndTransact(let grants, _, _): grants.first?.id ?? 0
+      default: 0
+      }
     }
   }
 }

@@ -39,9 +39,10 @@ package struct StateMachine: Sendable {
     advance(to: index, term: term)
     clock = max(clock, batch.clock)
     let firstEvent = events.count
-    var prefetched = 0
+    var prefetched = (keys: 0, leases: 0)
     for (place, command) in batch.commands.enumerated() {
-      if place == prefetched { prefetched = prefetchKeys(of: batch.commands, from: place) }
+      if place == prefetched.keys { prefetched.keys = prefetchKeys(of: batch.commands, from: place) }
+      if place == prefetched.leases { prefetched.leases = prefetchLeases(of: batch.commands, from: place) }
       results.append(apply(command, events: &events))
     }
     leases.advance(to: clock)

@@ -159,8 +159,10 @@ package final class EmbeddedStore: LeasePerEntryStore {
       node.read { machine in
         // Read the property once: each access copies it.
         let table = machine.leases
-        for lease in part {
-          let time = table.slot(of: lease).map { slot in
+        var prefetched = part.startIndex
+        for place in part.indices {
+          if place == prefetched { prefetched = table.prefetch(place..<part.endIndex) { leases[$0] } }
+          let time = table.slot(of: leases[place]).map { slot in
             LeaseTime(
               remainingMilliseconds: max(0, table.deadline(at: slot).milliseconds - now.milliseconds),
               grantedMilliseconds: table.grantedTTLMilliseconds(at: slot))

@@ -19,7 +19,10 @@ extension StateMachine {
   package func noteDue(_ entries: inout [RawEntry]) {
     // Read the properties once: each access copies them.
     let (leases, clock) = (leases, clock)
-    for place in entries.indices where entries[place].lease != 0 {
+    var prefetched = 0
+    for place in entries.indices {
+      if place == prefetched { prefetched = leases.prefetch(place..<entries.count) { entries[$0].lease } }
+      guard entries[place].lease != 0 else { continue }
       entries[place].isDue = leases.deadline(of: entries[place].lease).map { $0 < clock } ?? true
     }
   }
