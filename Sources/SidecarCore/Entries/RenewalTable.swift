@@ -3,16 +3,17 @@ import Primitives
 /// Stands for a key in 12 bytes. Any two of ten million keys have the same mark with a probability of 10⁻¹⁵. The first
 /// part depends on a secret of this process, so nobody can choose such keys.
 package struct KeyMark: Hashable, Sendable {
-  /// Never 0.
   let tag: UInt64
   let check: UInt32
 
   package init(_ key: Bytes) {
-    tag = max(1, UInt64(bitPattern: Int64(key.hashValue)))
+    tag = UInt64(bitPattern: Int64(key.hashValue))
     check = UInt32(truncatingIfNeeded: ChronicleRecord.hash(key))
   }
 
-  /// The mark of a free slot.
+  fileprivate var indexHash: UInt32 { UInt32(truncatingIfNeeded: tag >> 32) }
+
+  /// The mark of a slot that is not filled yet.
   fileprivate init() {
     tag = 0
     check = 0
@@ -44,8 +45,8 @@ package enum RenewalKnowledge: Hashable, Sendable {
   }
 }
 
-/// The knowledge of many keys, in 70 to 82 bytes each, without the keys themselves: a dictionary would take two to five
-/// times as much. Open addressing with linear probing.
+/// The knowledge of many keys, in 67 to 72 bytes each, without the keys themselves: a dictionary would take two to five
+/// times as much. The slots never move; only their index is copied when the table grows.
 package struct RenewalTable: Sendable {
   /// 56 bytes.
   fileprivate struct Slot: Sendable {
@@ -60,71 +61,34 @@ package struct RenewalTable: Sendable {
     var window: Int64 = 0
   }
 
-  private static let smallestCapacity = 16
-  /// A table grows by this part of its slots.
-  private static let growthDivisor = 6
-
-  private var slots: [Slot] = []
-  package private(set) var count = 0
+  private var slots = ChunkedArray<Slot>()
+  private var freeSlots: [UInt32] = []
+  private var index = SlotIndex()
 
   package init() {}
 
-  /// At most four fifths of the slots are taken.
-  private var isFull: Bool { (count + 1) * 5 > slots.count * 4 }
+  package var count: Int { index.count }
 
-  package subscript(key: KeyMark) -> RenewalKnowledge? {
-    guard count > 0 else { return nil }
-    let position = position(of: key)
-    return slots[position].key == key ? slots[position].knowledge : nil
-  }
+  package subscript(key: KeyMark) -> RenewalKnowledge? { slot(of: key).map { slots[$0].knowledge } }
 
   package mutating func set(_ knowledge: RenewalKnowledge, for key: KeyMark) {
-    if isFull { grow() }
-    let position = position(of: key)
-    if slots[position].key != key { count += 1 }
-    slots[position] = Slot(key, knowledge)
+    slots[slot(of: key) ?? addSlot(for: key)] = Slot(key, knowledge)
   }
 
   package mutating func remove(_ key: KeyMark) {
-    guard count > 0 else { return }
-    var hole = position(of: key)
-    guard slots[hole].key == key else { return }
-    count -= 1
-    // Later slots of the same run move up, unless their home lies behind the hole.
-    var position = following(hole)
-    while slots[position].key.tag != 0 {
-      if distance(home(slots[position].key), position) >= distance(hole, position) {
-        slots[hole] = slots[position]
-        hole = position
-      }
-      position = following(position)
-    }
-    slots[hole] = Slot()
+    guard let slot = slot(of: key) else { return }
+    index.remove(slot, hash: key.indexHash)
+    freeSlots.append(UInt32(slot))
   }
 
-  /// The key's slot, or the free one where it belongs. There must be a free slot.
-  private func position(of key: KeyMark) -> Int {
-    var position = home(key)
-    while slots[position].key.tag != 0, slots[position].key != key { position = following(position) }
-    return position
+  private func slot(of key: KeyMark) -> Int? { index.slot(of: key.indexHash) { slots[$0].key == key } }
+
+  private mutating func addSlot(for key: KeyMark) -> Int {
+    let slot = freeSlots.popLast().map(Int.init) ?? slots.count
+    if slot == slots.count { slots.append(Slot()) }
+    index.insert(slot, hash: key.indexHash)
+    return slot
   }
-
-  private mutating func grow() {
-    var old: [Slot] = []
-    swap(&old, &slots)
-    slots = Array(repeating: Slot(), count: max(Self.smallestCapacity, old.count + old.count / Self.growthDivisor))
-    for index in old.indices where old[index].key.tag != 0 { slots[position(of: old[index].key)] = old[index] }
-  }
-
-  /// The upper half of the tag scaled to the number of slots, which need not be a power of two.
-  private func home(_ key: KeyMark) -> Int {
-    Int(truncatingIfNeeded: ((key.tag >> 32) &* UInt64(slots.count)) >> 32)
-  }
-
-  private func following(_ position: Int) -> Int { position + 1 == slots.count ? 0 : position + 1 }
-
-  /// Steps forward from one position to another.
-  private func distance(_ from: Int, _ to: Int) -> Int { to >= from ? to - from : to - from + slots.count }
 }
 
 // MARK: - Packing
