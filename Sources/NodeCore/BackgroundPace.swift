@@ -38,6 +38,9 @@ package struct BackgroundPace: Sendable {
   package static let frequentMilliseconds: Int64 = 5
   /// A caller is likely to send its next request within this time.
   package static let callersStayMilliseconds: Int64 = 500
+  /// That time grows by this much with each request of a series. Single requests come all the time, also from the node's
+  /// own sidecar, and do not mean that more will follow.
+  package static let stayPerRequestMilliseconds: Int64 = 100
   /// Leases that are due may be late by this time because of callers, and then no longer give way.
   package static let maxBacklogMilliseconds: Int64 = 10_000
   /// From this age of a backlog on, it gives way less and less.
@@ -62,6 +65,8 @@ package struct BackgroundPace: Sendable {
   private var threadNanoseconds: Int64 = 0
   private var costs = [UnitCost](repeating: UnitCost(), count: Kind.allCases.count)
   private var lastCaller: MonotonicTime?
+  /// Callers count as present for this time after `lastCaller`.
+  private var stayMilliseconds: Int64 = 0
   /// The shortest time that recent steps have waited for the log.
   private var logWaitNanoseconds = 2 * BackgroundPace.stepNanoseconds
   /// Time since which more leases have been due than fit into one step.
@@ -78,7 +83,11 @@ package struct BackgroundPace: Sendable {
   package mutating func note(threadNanoseconds: Int64) { self.threadNanoseconds = threadNanoseconds }
 
   /// A caller has sent a request.
-  package mutating func noteCaller(at now: MonotonicTime) { lastCaller = now }
+  package mutating func noteCaller(at now: MonotonicTime) {
+    if !hadCaller(withinMilliseconds: Self.callersStayMilliseconds, at: now) { stayMilliseconds = 0 }
+    stayMilliseconds = min(stayMilliseconds + Self.stayPerRequestMilliseconds, Self.callersStayMilliseconds)
+    lastCaller = now
+  }
 
   /// - Parameter isBehind: whether more leases are due than fit into the step that begins now.
   package mutating func noteBacklog(_ isBehind: Bool, at now: MonotonicTime) {
@@ -130,9 +139,7 @@ package struct BackgroundPace: Sendable {
   }
 
   /// Whether callers have sent requests recently.
-  package func isServing(at now: MonotonicTime) -> Bool {
-    hadCaller(withinMilliseconds: Self.callersStayMilliseconds, at: now)
-  }
+  package func isServing(at now: MonotonicTime) -> Bool { hadCaller(withinMilliseconds: stayMilliseconds, at: now) }
 
   private func hadCaller(withinMilliseconds milliseconds: Int64, at now: MonotonicTime) -> Bool {
     lastCaller.map { now < $0.advanced(byMilliseconds: milliseconds) } ?? false

@@ -95,6 +95,20 @@ import Testing
     #expect(Self.pace(logWaits: [100_000]).units(of: .proposal, at: later) == 250)
   }
 
+  @Test(
+    "Background work gives way for longer after a series of requests than after single ones",
+    arguments: [(1, 10, 100), (2, 10, 200), (50, 10, 500), (5, 400, 500), (50, 600, 100)] as [(Int64, Int64, Int64)])
+  func stay(requests: Int64, gapMilliseconds: Int64, stayMilliseconds: Int64) {
+    var pace = BackgroundPace()
+    var now = MonotonicTime(nanoseconds: 0)
+    for _ in 0..<requests {
+      now = now.advanced(byMilliseconds: gapMilliseconds)
+      pace.noteCaller(at: now)
+    }
+    #expect(pace.isServing(at: now.advanced(byMilliseconds: stayMilliseconds - 1)))
+    #expect(!pace.isServing(at: now.advanced(byMilliseconds: stayMilliseconds)))
+  }
+
   @Test("The time in which the log writes a step counts as its pause")
   func log() {
     let now = MonotonicTime(nanoseconds: Self.millisecond)
