@@ -38,8 +38,8 @@ package struct BackgroundPace: Sendable {
   package static let frequentMilliseconds: Int64 = 5
   /// A caller is likely to send its next request within this time.
   package static let callersStayMilliseconds: Int64 = 500
-  /// That time grows by this much with each request of a series. Single requests come all the time, also from the node's
-  /// own sidecar, and do not mean that more will follow.
+  /// Callers count as present for this time for each request of a series, up to `callersStayMilliseconds`. Single
+  /// requests come all the time, also from the node's own sidecar, and do not mean that more will follow.
   package static let stayPerRequestMilliseconds: Int64 = 100
   /// Leases that are due may be late by this time because of callers, and then no longer give way.
   package static let maxBacklogMilliseconds: Int64 = 10_000
