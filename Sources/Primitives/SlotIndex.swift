@@ -10,12 +10,16 @@ package struct SlotIndex: Sendable {
 
   @inlinable static var free: UInt64 { .max }
   private static let smallestCapacity = 8
+  /// Searches become long in a fuller index.
+  private static let maxLoadPercent = 75
+  /// The capacity after growing, of that before. Doubling would leave more memory unused.
+  private static let growthPercent = 150
 
   package init() {}
 
   /// Has room for `count` records, and for an eighth more before it first grows.
   package init(reserving count: Int) {
-    entries = [UInt64](repeating: Self.free, count: max(Self.smallestCapacity, count * 3 / 2 + 1))
+    entries = [UInt64](repeating: Self.free, count: max(Self.smallestCapacity, count * Self.growthPercent / 100 + 1))
   }
 
   /// The first slot with this hash that `isWanted` accepts.
@@ -40,7 +44,7 @@ package struct SlotIndex: Sendable {
 
   /// The slot must be less than `UInt32.max`, and not in the index.
   package mutating func insert(_ slot: Int, hash: UInt32) {
-    if (count + 1) * 4 > entries.count * 3 { grow() }
+    if (count + 1) * 100 > entries.count * Self.maxLoadPercent { grow() }
     place(Self.entry(slot, hash))
     count += 1
   }
@@ -69,7 +73,7 @@ package struct SlotIndex: Sendable {
   /// Homes rise with the hash, so both arrays are passed from front to back.
   private mutating func grow() {
     let old = entries
-    entries = [UInt64](repeating: Self.free, count: max(Self.smallestCapacity, old.count * 3 / 2))
+    entries = [UInt64](repeating: Self.free, count: max(Self.smallestCapacity, old.count * Self.growthPercent / 100))
     for entry in old where entry != Self.free { place(entry) }
   }
 
