@@ -164,7 +164,6 @@ final class EntryPipeline: Sendable {
     do {
       let entries = try await context.store.readEntries(lookups.map(\.entry), layout: context.layout)
       let times = context.store.knownTimeLeft(entries)
-      var leases = FreshLease.Source()
       let now = Moment(steady: context.clock.monotonicMilliseconds(), wall: context.clock.wallMilliseconds())
       // Nearly always, all are of one cache.
       var cache = lookups[0].cache
@@ -174,7 +173,7 @@ final class EntryPipeline: Sendable {
         if work.cache !== cache { (cache, planner) = (work.cache, work.cache.planner) }
         switch entry {
         case .success(let stored):
-          plan(work, stored, times[index], by: planner, newLease: leases.next(), at: now, into: &plans)
+          plan(work, stored, times[index], by: planner, newLease: FreshLease.pick(), at: now, into: &plans)
         case .failure(let error): finish(work, .failure(error))
         }
       }

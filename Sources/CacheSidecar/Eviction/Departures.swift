@@ -45,11 +45,10 @@ struct Departures: Sendable {
     _ entries: [StoredEntry], of cache: SidecarCache
   ) async throws(SidecarStoreError) -> (ended: Int, cancelled: [EntryName]) {
     let planner = cache.planner
-    var leases = FreshLease.Source()
     var changes: [EntryChange] = []
     var revivals: [RevivalCandidate] = []
     for stored in entries {
-      switch planner.planDeparture(stored, newLease: leases.next()) {
+      switch planner.planDeparture(stored, newLease: FreshLease.pick()) {
       case .stays: break
       case .end(let change): changes.append(change)
       case .cancel(let candidate): revivals.append(candidate)

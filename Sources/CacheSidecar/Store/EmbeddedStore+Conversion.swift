@@ -32,7 +32,6 @@ extension EmbeddedStore {
   /// be evicted.
   func grantAgain(_ layout: StoreLayout) async throws(SidecarStoreError) {
     let all = KeyRange.prefix(layout.allRecords)
-    var leases = FreshLease.Source()
     var range: KeyRange? = all
     while let next = range {
       let page = try await self.range(RangeQuery(next, limit: Int64(maxFollowers)))
@@ -42,7 +41,7 @@ extension EmbeddedStore {
         guard let (record, marker) = try? EntryRecord.decode(stored.value), record.state == .live,
           let granted = marker?.grantedMilliseconds, granted > 0
         else { continue }
-        let lease = leases.next()
+        let lease = FreshLease.pick()
         transitions.append(
           Transition(
             comparisons: [.isAt(stored.key, revision: stored.modRevision)],

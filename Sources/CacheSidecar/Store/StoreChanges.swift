@@ -241,18 +241,6 @@ extension KeyRange {
   }
 }
 
-/// Picks new lease IDs. The store refuses an ID that is taken, and the caller tries again with another one.
-enum FreshLease {
-  static func pick() -> LeaseID { LeaseID.random(in: 1...LeaseID.max) }
-
-  /// Generates many IDs from a single random number of the kernel.
-  struct Source {
-    private var random = SeededGenerator(seed: .random(in: .min ... .max))
-
-    mutating func next() -> LeaseID { LeaseID.random(in: 1...LeaseID.max, using: &random) }
-  }
-}
-
 /// The objects that all parts of the sidecar share.
 final class SidecarContext: Sendable {
   let store: any SidecarStore
