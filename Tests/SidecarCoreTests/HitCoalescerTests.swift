@@ -7,15 +7,19 @@ private func lease(_ id: LeaseID = 1, revision: Int64 = 1, issuedAt: Int64, wind
     lease: id, generation: 1, markerRevision: revision, issuedAtMilliseconds: issuedAt, windowMilliseconds: window)
 }
 
+extension KeyMark: ExpressibleByStringLiteral {
+  package init(stringLiteral text: String) { self.init(Bytes(text)) }
+}
+
 @Suite struct HitCoalescerTests {
   @Test("A hit within the window after a renewal writes nothing")
   func window() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
-    #expect(coalescer.hit("k", at: 0) == .renew(nil))
+    #expect(coalescer.hit("k", at: 0) == .renew(nil, number: 0))
     coalescer.remember("k", lease(issuedAt: 0), at: 1)
     coalescer.finish("k")
     #expect(coalescer.hit("k", at: 100) == .coalesced)
-    #expect(coalescer.hit("k", at: 101) == .renew(lease(issuedAt: 0)))
+    #expect(coalescer.hit("k", at: 101) == .renew(lease(issuedAt: 0), number: 0))
   }
 
   @Test("A hit with a size is looked up if the entry has none")
@@ -25,8 +29,8 @@ private func lease(_ id: LeaseID = 1, revision: Int64 = 1, issuedAt: Int64, wind
     unsized.lacksSize = true
     coalescer.remember("k", unsized, at: 0)
     #expect(coalescer.hit("k", at: 1) == .coalesced)
-    #expect(coalescer.hit("k", tellsSize: true, at: 1) == .renew(nil))
-    #expect(coalescer.hit("k", tellsSize: true, at: 1) == .join)
+    #expect(coalescer.hit("k", tellsSize: true, at: 1) == .renew(nil, number: 0))
+    #expect(coalescer.hit("k", tellsSize: true, at: 1) == .join(number: 0))
     coalescer.remember("k", lease(revision: 2, issuedAt: 0), at: 1)
     coalescer.finish("k")
     #expect(coalescer.hit("k", tellsSize: true, at: 1) == .coalesced)
@@ -35,16 +39,41 @@ private func lease(_ id: LeaseID = 1, revision: Int64 = 1, issuedAt: Int64, wind
   @Test("Hits during a renewal join it")
   func joining() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
-    #expect(coalescer.hit("k", at: 0) == .renew(nil))
-    #expect(coalescer.hit("k", at: 5) == .join)
+    #expect(coalescer.hit("k", at: 0) == .renew(nil, number: 0))
+    #expect(coalescer.hit("k", at: 5) == .join(number: 0))
     coalescer.finish("k")
-    #expect(coalescer.hit("k", at: 6) == .renew(nil), "a renewal that failed is not remembered")
+    #expect(coalescer.hit("k", at: 6) == .renew(nil, number: 0), "a renewal that failed is not remembered")
+  }
+
+  @Test("Renewals under way have distinct numbers, none higher than the most that were open at once", arguments: 0..<4)
+  func numbers(seed: UInt64) {
+    var random = SeededGenerator(seed: seed)
+    var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
+    var open: [KeyMark: Int] = [:]
+    var most = 0
+    for _ in 0..<5_000 {
+      let key = KeyMark(Bytes("k\(Int.random(in: 0..<200, using: &random))"))
+      if Bool.random(using: &random) {
+        #expect(coalescer.finish(key) == open.removeValue(forKey: key))
+        continue
+      }
+      switch coalescer.hit(key, at: 0) {
+      case .coalesced: Issue.record("no renewal was remembered")
+      case .join(let number): #expect(open[key] == number)
+      case .renew(_, let number):
+        #expect(open[key] == nil && !open.values.contains(number))
+        open[key] = number
+        most = max(most, open.count)
+        #expect(number < most)
+      }
+      #expect(coalescer.inFlightCount == open.count)
+    }
   }
 
   @Test("A key is forgotten after twice the memory time")
   func memory() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
-    for number in 0..<50 { coalescer.remember(Bytes("k\(number)"), lease(issuedAt: 0), at: 0) }
+    for number in 0..<50 { coalescer.remember(KeyMark(Bytes("k\(number)")), lease(issuedAt: 0), at: 0) }
     #expect(coalescer.knownCount == 50)
     _ = coalescer.hit("other", at: 150)
     #expect(coalescer.knownCount == 50)
@@ -57,7 +86,7 @@ private func lease(_ id: LeaseID = 1, revision: Int64 = 1, issuedAt: Int64, wind
     let policy = try CachePolicy(name: "c", settings: [(key: "ttl", value: "1h"), (key: "window", value: "1ms")])
     var coalescer = HitCoalescer(memoryMilliseconds: policy.memoryMilliseconds, now: 0)
     coalescer.remember("k", lease(issuedAt: 0, window: 1), at: 0)
-    #expect(coalescer.hit("k", at: 9_000) == .renew(lease(issuedAt: 0, window: 1)))
+    #expect(coalescer.hit("k", at: 9_000) == .renew(lease(issuedAt: 0, window: 1), number: 0))
   }
 
   @Test("The later of two renewals counts, in whatever order they arrive")
@@ -73,7 +102,7 @@ private func lease(_ id: LeaseID = 1, revision: Int64 = 1, issuedAt: Int64, wind
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
     coalescer.forget("k", revision: 11, at: 5)
     coalescer.remember("k", lease(revision: 10, issuedAt: 4), at: 6)
-    #expect(coalescer.hit("k", at: 7) == .renew(nil))
+    #expect(coalescer.hit("k", at: 7) == .renew(nil, number: 0))
     coalescer.finish("k")
     coalescer.remember("k", lease(revision: 12, issuedAt: 8), at: 9)
     #expect(coalescer.hit("k", at: 10) == .coalesced)

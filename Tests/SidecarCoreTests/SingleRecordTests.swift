@@ -266,20 +266,20 @@ import Testing
     #expect(coalescer.hit("k", at: 1) == .coalesced)
     coalescer.drop("k", revision: 8, at: 0)
     #expect(coalescer.knownCount == 0)
-    #expect(coalescer.hit("k", at: 2) == .renew(nil))
+    #expect(coalescer.hit("k", at: 2) == .renew(nil, number: 0))
   }
 
   @Test("A late answer to a renewal does not bring back an entry that was evicted and removed meanwhile")
   func lateRenewal() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
-    #expect(coalescer.hit("k", at: 0) == .renew(nil))
+    #expect(coalescer.hit("k", at: 0) == .renew(nil, number: 0))
     coalescer.forget("k", revision: 8, at: 1)
     coalescer.drop("k", revision: 9, at: 2)
     let renewed = RenewedLease(
       lease: 1, generation: 1, markerRevision: 7, issuedAtMilliseconds: 0, windowMilliseconds: 100)
     coalescer.remember("k", renewed, at: 3)
     coalescer.finish("k")
-    #expect(coalescer.hit("k", at: 4) == .renew(nil))
+    #expect(coalescer.hit("k", at: 4) == .renew(nil, number: 0))
   }
 
   // MARK: Conversion

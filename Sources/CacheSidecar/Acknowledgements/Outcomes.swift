@@ -146,7 +146,7 @@ final class Outcomes: EvictionOutcomes {
       let issuedAt = context.clock.monotonicMilliseconds()
       guard let revived = try await journal.revive([revival])[0] else { continue }
       cache.remember(
-        entry.key, RenewedLease(revival, revived, issuedAtMilliseconds: issuedAt), policyNumber: policyNumber,
+        KeyMark(entry.key), RenewedLease(revival, revived, issuedAtMilliseconds: issuedAt), policyNumber: policyNumber,
         at: context.clock.monotonicMilliseconds())
       pipeline.renewRefs(revival.after.refs, of: entry.key, in: cache)
       return .kept

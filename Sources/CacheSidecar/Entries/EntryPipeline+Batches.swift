@@ -15,13 +15,17 @@ extension EntryPipeline {
     var works: [EntryWork] = []
     var full: [[EntryWork]] = []
     var coalescedCount = 0
+    let marks = requests.map { KeyMark($0.key) }
     func hit(_ index: Int, _ key: Bytes, sizeBytes: Int64?) {
-      let isCoalesced = admit(key, sizeBytes: sizeBytes, to: cache, by: hook, at: now, into: &works) {
+      let isCoalesced = admit(key, marks[index], sizeBytes: sizeBytes, to: cache, by: hook, at: now, into: &works) {
         { collector.set(index, $0) }
       }
       if isCoalesced { coalescedCount += 1 }
     }
     for (index, (key, request)) in requests.enumerated() {
+      if index + SidecarCache.prefetchDistance < marks.count {
+        cache.prefetch(marks[index + SidecarCache.prefetchDistance])
+      }
       if works.count == Self.maxBatch {
         full.append(works)
         works = []
@@ -32,7 +36,8 @@ extension EntryPipeline {
       case .register, .touch, .evict:
         works.append(
           EntryWork(
-            cache: cache, key: key, request: request, policyNumber: cache.policyNumber, known: nil, hook: hook
+            cache: cache, key: key, mark: marks[index], request: request, policyNumber: cache.policyNumber, known: nil,
+            hook: hook
           ) {
             collector.set(index, $0)
           })
@@ -64,7 +69,9 @@ extension EntryPipeline {
 
   /// Renews the entries that this one refers to, as a hit on it does.
   func renewRefs(_ refs: [Bytes], of key: Bytes, in cache: SidecarCache) {
-    touchRefs(of: EntryWork(cache: cache, key: key, request: .hit, policyNumber: cache.policyNumber, refs: refs))
+    touchRefs(
+      of: EntryWork(
+        cache: cache, key: key, mark: KeyMark(key), request: .hit, policyNumber: cache.policyNumber, refs: refs))
   }
 }
 

@@ -52,7 +52,7 @@ final class EntryPipeline: Sendable {
   func hit(_ cache: SidecarCache, _ key: Bytes, completion: () -> EntryCompletion) -> Bool {
     var works: [EntryWork] = []
     let isCoalesced = admit(
-      key, to: cache, at: context.clock.monotonicMilliseconds(), into: &works, completion: completion)
+      key, KeyMark(key), to: cache, at: context.clock.monotonicMilliseconds(), into: &works, completion: completion)
     submit(works)
     return isCoalesced
   }
@@ -60,17 +60,17 @@ final class EntryPipeline: Sendable {
   /// Does the same as `hit`, but appends the work to `works`, and the caller submits it. `sizeBytes` is the blob's size
   /// if the hit includes it.
   func admit(
-    _ key: Bytes, sizeBytes: Int64? = nil, to cache: SidecarCache, by hook: HookKind = .http, at now: Int64,
-    into works: inout [EntryWork], completion: () -> EntryCompletion
+    _ key: Bytes, _ mark: KeyMark, sizeBytes: Int64? = nil, to cache: SidecarCache, by hook: HookKind = .http,
+    at now: Int64, into works: inout [EntryWork], completion: () -> EntryCompletion
   ) -> Bool {
     let policyNumber = cache.policyNumber
-    switch cache.admitHit(key, tellsSize: sizeBytes != nil, at: now, completion: completion) {
+    switch cache.admitHit(mark, tellsSize: sizeBytes != nil, at: now, completion: completion) {
     case .coalesced: return true
     case .joined: return false
     case .mustRenew(let known):
       var work = EntryWork(
-        cache: cache, key: key, request: sizeBytes.map { .read(sizeBytes: $0) } ?? .hit, policyNumber: policyNumber,
-        known: known, hook: hook, completion: nil)
+        cache: cache, key: key, mark: mark, request: sizeBytes.map { .read(sizeBytes: $0) } ?? .hit,
+        policyNumber: policyNumber, known: known, hook: hook, completion: nil)
       if let known { work.take(known, at: now) }
       works.append(work)
       return false
@@ -194,7 +194,7 @@ final class EntryPipeline: Sendable {
     switch planner.plan(work.request, stored, newLease: newLease, wallMilliseconds: now.wall) {
     case .answer(let outcome): finish(work, .success(outcome))
     case .renew(let renewal):
-      if work.completion != nil, work.cache.isFresh(work.key, markerRevision: renewal.markerRevision, at: now.steady) {
+      if work.completion != nil, work.cache.isFresh(work.mark, markerRevision: renewal.markerRevision, at: now.steady) {
         finish(work, .success(.coalesced))
       } else {
         plans.renewals.append(Renewal(work: work, renewal: renewal))
@@ -225,6 +225,8 @@ final class EntryPipeline: Sendable {
     var uses = UseCollector()
     // Read by their places, here and below: requests are large, and so expensive to copy.
     for place in renewals.indices {
+      let ahead = place + SidecarCache.prefetchDistance
+      if ahead < renewals.count { renewals[ahead].work.cache.prefetch(renewals[ahead].work.mark) }
       switch outcomes[place] {
       case .renewed:
         let lease = renewals[place].renewal.renewed(issuedAtMilliseconds: issuedAt)
@@ -260,6 +262,8 @@ final class EntryPipeline: Sendable {
     var lost: [EntryWork] = []
     var uses = UseCollector()
     for place in changes.indices {
+      let ahead = place + SidecarCache.prefetchDistance
+      if ahead < changes.count { changes[ahead].work.cache.prefetch(changes[ahead].work.mark) }
       guard let revision = outcomes[place].revision else {
         lost.append(changes[place].work)
         continue
@@ -339,13 +343,13 @@ final class EntryPipeline: Sendable {
     if lease != nil, !work.refs.isEmpty, mustTouchRefs(of: work, result) { touchRefs(of: work) }
     guard let completion = work.completion else {
       let uncovered = work.cache.finishHit(
-        work.key, result, remembering: lease, policyNumber: work.policyNumber, at: now)
+        work.mark, result, remembering: lease, policyNumber: work.policyNumber, at: now)
       for waiter in uncovered {
         if hit(work.cache, work.key, completion: { waiter }) { waiter(.success(.coalesced)) }
       }
       return
     }
-    if let lease { work.cache.remember(work.key, lease, policyNumber: work.policyNumber, at: now) }
+    if let lease { work.cache.remember(work.mark, lease, policyNumber: work.policyNumber, at: now) }
     completion(result)
   }
 
@@ -358,8 +362,8 @@ final class EntryPipeline: Sendable {
       let metrics = context.metrics
       submit([
         EntryWork(
-          cache: work.cache, key: ref, request: .touch, policyNumber: work.cache.policyNumber, known: nil,
-          hook: work.hook, completion: { result in metrics.countTouch(result) }, wave: wave)
+          cache: work.cache, key: ref, mark: KeyMark(ref), request: .touch, policyNumber: work.cache.policyNumber,
+          known: nil, hook: work.hook, completion: { result in metrics.countTouch(result) }, wave: wave)
       ])
     }
   }

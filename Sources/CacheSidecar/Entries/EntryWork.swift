@@ -5,6 +5,8 @@ import SidecarCore
 struct EntryWork: Sendable {
   var cache: SidecarCache
   var key: Bytes
+  /// The key's mark, computed once.
+  var mark: KeyMark
   var request: EntryRequest
   /// The number of the cache's policy when the request was made.
   var policyNumber: Int

@@ -21,6 +21,8 @@ package final class SidecarCache: Sendable {
   private let shards: [Shard]
 
   private static let shardCount = 16
+  /// Memory answers while a loop handles this many keys.
+  static let prefetchDistance = 4
 
   /// Says what happens with a hit.
   enum Admission {
@@ -45,7 +47,8 @@ package final class SidecarCache: Sendable {
   private final class Shard: Sendable {
     struct State {
       var coalescer: HitCoalescer
-      var waiters: [Bytes: Waiters] = [:]
+      /// By the numbers of their renewals.
+      var waiters: [Waiters?] = []
       var coalescedCount: UInt64 = 0
     }
     let state: Mutex<State>
@@ -117,27 +120,25 @@ package final class SidecarCache: Sendable {
 
   func entry(_ key: Bytes) -> EntryName { EntryName(cache: name, key: key) }
 
-  /// Chooses the shard by the last bytes of the key. They vary most: keys end with digests or file names.
-  private func shard(_ key: Bytes) -> Shard {
-    var hash: UInt32 = 2_166_136_261
-    for byte in key.array.suffix(8) { hash = (hash ^ UInt32(byte)) &* 16_777_619 }
-    return shards[Int(hash >> 16) % Self.shardCount]
-  }
+  private func shard(_ key: KeyMark) -> Shard { shards[key.shard(of: Self.shardCount)] }
+
+  /// Begins to load what is known of this key. A loop calls it `prefetchDistance` keys ahead.
+  func prefetch(_ key: KeyMark) { shard(key).state.withLock { $0.coalescer.prefetch(key) } }
 
   func admitHit(
-    _ key: Bytes, tellsSize: Bool, at now: Int64, completion: () -> EntryCompletion
+    _ key: KeyMark, tellsSize: Bool, at now: Int64, completion: () -> EntryCompletion
   ) -> Admission {
     shard(key).state.withLock { state in
       switch state.coalescer.hit(key, tellsSize: tellsSize, at: now) {
       case .coalesced:
         state.coalescedCount += 1
         return .coalesced
-      case .join:
-        let waiter = Waiter(hitAtMilliseconds: now, completion: completion())
-        if state.waiters[key]?.others.append(waiter) == nil { state.waiters[key] = Waiters(first: waiter) }
+      case .join(let number):
+        state.waiters[number]?.others.append(Waiter(hitAtMilliseconds: now, completion: completion()))
         return .joined
-      case .renew(let known):
-        state.waiters[key] = Waiters(first: Waiter(hitAtMilliseconds: now, completion: completion()))
+      case .renew(let known, let number):
+        if number == state.waiters.count { state.waiters.append(nil) }
+        state.waiters[number] = Waiters(first: Waiter(hitAtMilliseconds: now, completion: completion()))
         return .mustRenew(known)
       }
     }
@@ -147,12 +148,11 @@ package final class SidecarCache: Sendable {
   /// renewal was issued is not covered by it: the completions of such hits are returned, and the caller treats them as
   /// new hits.
   func finishHit(
-    _ key: Bytes, _ result: EntryResult, remembering lease: RenewedLease?, policyNumber number: Int, at now: Int64
+    _ key: KeyMark, _ result: EntryResult, remembering lease: RenewedLease?, policyNumber number: Int, at now: Int64
   ) -> [EntryCompletion] {
     let waiters = shard(key).state.withLock { state in
       if let lease, number == policyNumber { state.coalescer.remember(key, lease, at: now) }
-      state.coalescer.finish(key)
-      return state.waiters.removeValue(forKey: key)
+      return state.coalescer.finish(key).flatMap { state.waiters[$0].take() }
     }
     guard let waiters else { return [] }
     var uncovered: [EntryCompletion] = []
@@ -168,24 +168,26 @@ package final class SidecarCache: Sendable {
     return uncovered
   }
 
-  func remember(_ key: Bytes, _ lease: RenewedLease, policyNumber number: Int, at now: Int64) {
+  func remember(_ key: KeyMark, _ lease: RenewedLease, policyNumber number: Int, at now: Int64) {
     shard(key).state.withLock { state in
       if number == policyNumber { state.coalescer.remember(key, lease, at: now) }
     }
   }
 
   func forget(_ key: Bytes, revision: Int64, at now: Int64) {
-    shard(key).state.withLock { $0.coalescer.forget(key, revision: revision, at: now) }
+    let mark = KeyMark(key)
+    shard(mark).state.withLock { $0.coalescer.forget(mark, revision: revision, at: now) }
   }
 
   func drop(_ key: Bytes, revision: Int64, at now: Int64) {
-    shard(key).state.withLock { $0.coalescer.drop(key, revision: revision, at: now) }
+    let mark = KeyMark(key)
+    shard(mark).state.withLock { $0.coalescer.drop(mark, revision: revision, at: now) }
   }
 
   /// Frees the memory of old renewals, also in a cache that is not hit.
   func forgetOld(at now: Int64) { for shard in shards { shard.state.withLock { $0.coalescer.forgetOld(at: now) } } }
 
-  func isFresh(_ key: Bytes, markerRevision: Int64, at now: Int64) -> Bool {
+  func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
     shard(key).state.withLock { $0.coalescer.isFresh(key, markerRevision: markerRevision, at: now) }
   }
 

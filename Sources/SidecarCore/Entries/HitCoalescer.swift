@@ -49,20 +49,21 @@ package struct RenewedLease: Hashable, Sendable {
 /// Keys without hits are forgotten after at most twice that, in one step and without a scan. A forgotten key costs one
 /// more read at its next hit, never a wrong answer.
 package struct HitCoalescer: Sendable {
+  /// Each renewal under way has a number of its own. A new one gets a number that is free again, or else the next one.
   package enum Decision: Hashable, Sendable {
     /// Within the window of a committed renewal: accepted without a write.
     case coalesced
     /// This key is already being renewed. Wait for the result.
-    case join
+    case join(number: Int)
     /// The caller must renew the lease, or look the entry up if it is nil, and then call `finish`.
-    case renew(RenewedLease?)
+    case renew(RenewedLease?, number: Int)
   }
 
   private var memoryMilliseconds: Int64
   private var current = RenewalTable()
   private var previous = RenewalTable()
   private var currentSinceMilliseconds: Int64
-  private var inFlight: Set<Bytes> = []
+  private var inFlight = OpenRenewals()
 
   /// `memoryMilliseconds` must be at least the longest window of any entry in this cache.
   package init(memoryMilliseconds: Int64, now: Int64) {
@@ -82,25 +83,31 @@ package struct HitCoalescer: Sendable {
   package var knownCount: Int { current.count + previous.count }
   package var inFlightCount: Int { inFlight.count }
 
-  /// Records one hit at `now`. `.renew` marks the key as being renewed until `finish`.
-  package mutating func hit(_ key: Bytes, tellsSize: Bool = false, at now: Int64) -> Decision {
-    rotateIfDue(at: now)
-    guard case .renewed(let lease) = knowledge(of: KeyMark(key)) else {
-      return inFlight.insert(key).inserted ? .renew(nil) : .join
-    }
-    let isNews = tellsSize && lease.lacksSize
-    if now <= lease.freshUntilMilliseconds, !isNews { return .coalesced }
-    guard inFlight.insert(key).inserted else { return .join }
-    return .renew(isNews ? nil : lease)
+  /// Begins to load what is known of this key. A loop calls it some keys ahead.
+  package func prefetch(_ key: KeyMark) {
+    current.prefetch(key)
+    previous.prefetch(key)
   }
 
-  /// Call this when the renewal requested by `hit` has ended, successfully or not.
-  package mutating func finish(_ key: Bytes) { inFlight.remove(key) }
+  /// Records one hit at `now`. `.renew` marks the key as being renewed until `finish`.
+  package mutating func hit(_ key: KeyMark, tellsSize: Bool = false, at now: Int64) -> Decision {
+    rotateIfDue(at: now)
+    var known: RenewedLease?
+    if case .renewed(let lease) = knowledge(of: key), !(tellsSize && lease.lacksSize) {
+      if now <= lease.freshUntilMilliseconds { return .coalesced }
+      known = lease
+    }
+    if let number = inFlight.number(of: key) { return .join(number: number) }
+    return .renew(known, number: inFlight.open(key))
+  }
+
+  /// Call this when the renewal requested by `hit` has ended, successfully or not. Returns its number.
+  @discardableResult
+  package mutating func finish(_ key: KeyMark) -> Int? { inFlight.close(key) }
 
   /// A renewal or registration of this key is committed.
-  package mutating func remember(_ key: Bytes, _ lease: RenewedLease, at now: Int64) {
+  package mutating func remember(_ key: KeyMark, _ lease: RenewedLease, at now: Int64) {
     rotateIfDue(at: now)
-    let key = KeyMark(key)
     // A newer renewal or deletion may already be known. It is kept.
     if let known = knowledge(of: key), known.isNewer(than: lease) {
       current.set(known, for: key)
@@ -110,28 +117,25 @@ package struct HitCoalescer: Sendable {
   }
 
   /// The entry's marker was deleted at `revision`, so the next hit looks it up.
-  package mutating func forget(_ key: Bytes, revision: Int64, at now: Int64) {
+  package mutating func forget(_ key: KeyMark, revision: Int64, at now: Int64) {
     rotateIfDue(at: now)
-    let key = KeyMark(key)
     if let known = knowledge(of: key), known.revision > revision { return }
     current.set(.lost(revision: revision), for: key)
   }
 
   /// The entry was deleted at `revision`, some time after its lease had ended. Most such keys are not known any more.
   /// That the lease has ended stays known: the answer to an earlier renewal may still be under way.
-  package mutating func drop(_ key: Bytes, revision: Int64, at now: Int64) {
+  package mutating func drop(_ key: KeyMark, revision: Int64, at now: Int64) {
     // Without hits, nothing else does this soon.
     rotateIfDue(at: now)
-    guard knownCount > 0 else { return }
-    let key = KeyMark(key)
     if let known = current[key], known.isRenewal(upTo: revision) { current.remove(key) }
     if let known = previous[key], known.isRenewal(upTo: revision) { previous.remove(key) }
   }
 
   /// Whether a hit on this key would be coalesced, provided its marker is still at `markerRevision`. Does not count as
   /// a hit.
-  package func isFresh(_ key: Bytes, markerRevision: Int64, at now: Int64) -> Bool {
-    guard case .renewed(let known) = knowledge(of: KeyMark(key)) else { return false }
+  package func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
+    guard case .renewed(let known) = knowledge(of: key) else { return false }
     return known.markerRevision == markerRevision && now <= known.freshUntilMilliseconds
   }
 

@@ -1,25 +1,5 @@
 import Primitives
 
-/// Stands for a key in 12 bytes. Any two of ten million keys have the same mark with a probability of 10⁻¹⁵. The first
-/// part depends on a secret of this process, so nobody can choose such keys.
-package struct KeyMark: Hashable, Sendable {
-  let tag: UInt64
-  let check: UInt32
-
-  package init(_ key: Bytes) {
-    tag = UInt64(bitPattern: Int64(key.hashValue))
-    check = UInt32(truncatingIfNeeded: ChronicleRecord.hash(key))
-  }
-
-  fileprivate var indexHash: UInt32 { UInt32(truncatingIfNeeded: tag >> 32) }
-
-  /// The mark of a slot that is not filled yet.
-  fileprivate init() {
-    tag = 0
-    check = 0
-  }
-}
-
 /// What a sidecar knows of one entry's lease.
 package enum RenewalKnowledge: Hashable, Sendable {
   case renewed(RenewedLease)
@@ -70,6 +50,9 @@ package struct RenewalTable: Sendable {
   package var count: Int { index.count }
 
   package subscript(key: KeyMark) -> RenewalKnowledge? { slot(of: key).map { slots[$0].knowledge } }
+
+  /// Begins to load what a search for this key reads first, and does not wait for it.
+  func prefetch(_ key: KeyMark) { index.prefetch(key.indexHash) }
 
   package mutating func set(_ knowledge: RenewalKnowledge, for key: KeyMark) {
     slots[slot(of: key) ?? addSlot(for: key)] = Slot(key, knowledge)

@@ -38,20 +38,21 @@ final class SidecarRequests {
   private var store: SimulatedStore { sidecar.store }
 
   func forget(_ entry: EntryName, revision: Int64) {
-    coalescers[entry.cache]!.forget(entry.key, revision: revision, at: sidecar.now)
+    coalescers[entry.cache]!.forget(KeyMark(entry.key), revision: revision, at: sidecar.now)
   }
 
   /// Forgets renewals that no longer hold, although the lease was not over.
   func note(_ lease: EvictionPlanner.EndedLease) {
     switch lease.cause {
     case .expired: return
-    case .removed: coalescers[lease.entry.cache]!.drop(lease.entry.key, revision: lease.revision, at: sidecar.now)
+    case .removed:
+      coalescers[lease.entry.cache]!.drop(KeyMark(lease.entry.key), revision: lease.revision, at: sidecar.now)
     case .ended: forget(lease.entry, revision: lease.revision)
     }
   }
 
   func remember(_ entry: EntryName, _ lease: RenewedLease) {
-    coalescers[entry.cache]!.remember(entry.key, lease, at: sidecar.now)
+    coalescers[entry.cache]!.remember(KeyMark(entry.key), lease, at: sidecar.now)
   }
 
   func perform(_ request: EntryRequest, _ entry: EntryName, _ completion: @escaping Completion) {
@@ -60,10 +61,10 @@ final class SidecarRequests {
   }
 
   private func hit(_ entry: EntryName, _ completion: @escaping Completion) {
-    switch coalescers[entry.cache]!.hit(entry.key, at: sidecar.now) {
+    switch coalescers[entry.cache]!.hit(KeyMark(entry.key), at: sidecar.now) {
     case .coalesced: completion(.success(.coalesced))
     case .join: waiters[entry, default: []].append((sidecar.now, completion))
-    case .renew(let known):
+    case .renew(let known, _):
       waiters[entry] = [(sidecar.now, completion)]
       let work = Work(entry: entry, request: .hit, known: known)
       if sidecar.mistake == .renewsNothing, known != nil { finish(work, .success(.renewed)) } else { carryOut(work) }
@@ -89,7 +90,7 @@ final class SidecarRequests {
     case .answer(let outcome): finish(work, .success(outcome))
     case .renew(let renewal):
       let isFresh = coalescers[work.entry.cache]!.isFresh(
-        work.entry.key, markerRevision: renewal.markerRevision, at: sidecar.now)
+        KeyMark(work.entry.key), markerRevision: renewal.markerRevision, at: sidecar.now)
       if work.completion != nil, isFresh { finish(work, .success(.coalesced)) } else { renew(work, renewal) }
     case .change(let change, let outcome, let lease, let terms):
       commit(work, change, outcome, lease, terms)
@@ -203,7 +204,7 @@ final class SidecarRequests {
   ) {
     if let lease { remember(work.entry, lease) }
     if let completion = work.completion { return completion(result) }
-    coalescers[work.entry.cache]!.finish(work.entry.key)
+    coalescers[work.entry.cache]!.finish(KeyMark(work.entry.key))
     for waiter in waiters.removeValue(forKey: work.entry) ?? [] {
       // A hit that the renewal does not cover starts again.
       if let lease, !lease.covers(hitAtMilliseconds: waiter.hitAt) {
