@@ -8,9 +8,30 @@ import Primitives
 extension Keyspace {
   /// Loads the memory that puts of these keys will need into the processor's cache. The keyspace does not change.
   package func prefetch(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) { index.prefetch(keys) }
+
+  /// What so many keys need fits into the processor's nearer caches.
+  package static let maxPrefetchedKeys = 64
 }
 
 extension KeyIndex {
+  /// Loads keys before a loop needs them. The loop calls it when it reaches the end of those that are loaded.
+  /// - Parameter places: the loop's remaining places.
+  /// - Parameter key: the key at a place. Its bytes must outlive the call.
+  /// - Returns: the first place that is left for the next call.
+  @inline(__always)
+  func prefetch(_ places: Range<Int>, key: (_ place: Int) -> Bytes) -> Int {
+    let part = places.prefix(Keyspace.maxPrefetchedKeys)
+    // A single key gains nothing.
+    guard part.count > 1 else { return part.upperBound }
+    withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: Keyspace.maxPrefetchedKeys) { keys in
+      for place in part {
+        keys.initializeElement(at: place - part.lowerBound, to: key(place).array.withUnsafeBytes { $0 })
+      }
+      prefetch(UnsafeBufferPointer(rebasing: keys[..<part.count]))
+    }
+    return part.upperBound
+  }
+
   /// The place in which a key probably is. Only heads are compared.
   private struct Guess {
     var leaf: Unmanaged<IndexNode>

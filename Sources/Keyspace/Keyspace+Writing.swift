@@ -46,7 +46,9 @@ extension Keyspace {
     var change = nextChange
     var staying: [Int] = []
     events.makeRoom(for: request.items.count)
+    var prefetched = 0
     for (place, item) in request.items.enumerated() {
+      if place == prefetched { prefetched = index.prefetch(place..<request.items.count) { request.items[$0].key } }
       if let (key, history) = index.find(item.key), history.isAlive, history.latest.main == item.modRevision {
         delete(key, history.head, wantsPrevious: false, at: &change, events: &events)
       } else {
@@ -64,7 +66,9 @@ extension Keyspace {
     var change = nextChange
     var staying: [Int] = []
     events.makeRoom(for: request.items.count)
+    var prefetched = 0
     for (place, item) in request.items.enumerated() {
+      if place == prefetched { prefetched = index.prefetch(place..<request.items.count) { request.items[$0].key } }
       if let (key, history) = index.find(item.key), history.isAlive, history.latest.main == item.modRevision,
         item.absentKey.isEmpty || index.find(item.absentKey)?.history.isAlive != true
       {

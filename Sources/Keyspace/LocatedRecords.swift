@@ -30,17 +30,29 @@ package struct LocatedRecords: Sendable {
 
 extension Keyspace {
   /// Finds the current records of these keys, in their order.
-  package func locate(_ keys: some Collection<Bytes>) -> LocatedRecords {
+  package func locate(_ keys: ArraySlice<Bytes>) -> LocatedRecords {
     var located = LocatedRecords(archive: log.archive)
     located.places.reserveCapacity(keys.count)
-    for key in keys {
-      if let ordinal = latest(of: key)?.ordinal {
+    var prefetched = keys.startIndex
+    for place in keys.indices {
+      if place == prefetched { prefetched = index.prefetch(place..<keys.endIndex) { keys[$0] } }
+      if let ordinal = latest(of: keys[place])?.ordinal {
         located.places.append(log.isRecent(ordinal) ? .recent(log[ordinal]) : .archived(ordinal: ordinal))
       } else {
         located.places.append(.absent)
       }
     }
     return located
+  }
+
+  /// Whether each key exists and was last changed at the revision in the same place. Reads no record.
+  package func areUnchanged(_ keys: ArraySlice<Bytes>, at revisions: [Int64]) -> Bool {
+    var prefetched = keys.startIndex
+    for place in keys.indices {
+      if place == prefetched { prefetched = index.prefetch(place..<keys.endIndex) { keys[$0] } }
+      if modRevision(of: keys[place]) != revisions[place] { return false }
+    }
+    return true
   }
 
   /// The revision of the key's last change; nil if the key does not exist. Reads no record.

@@ -3,13 +3,10 @@ import Leases
 import Primitives
 
 extension StateMachine {
-  /// What so many keys need fits into the processor's nearer caches.
-  private static let maxPrefetchedKeys = 64
-
   /// Loads the memory that the next puts will need into the processor's cache, for many keys at once. Changes nothing.
   /// - Returns: the place of the first command that is left for the next call.
   func prefetchKeys(of commands: [Command], from start: Int) -> Int {
-    withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: Self.maxPrefetchedKeys) { memory in
+    withUnsafeTemporaryAllocation(of: UnsafeRawBufferPointer.self, capacity: Keyspace.maxPrefetchedKeys) { memory in
       var keys = KeyPointers(memory: memory)
       var place = start
       while place < commands.count, keys.haveRoom(for: commands[place]) {
@@ -45,7 +42,8 @@ private struct KeyPointers {
   func haveRoom(for command: Command) -> Bool {
     switch command {
     case .put: count < memory.count
-    case .transaction(let request): count == 0 || count + request.success.count <= memory.count
+    case .transaction(let request), .grantAndTransact(_, let request, _):
+      count == 0 || count + request.success.count <= memory.count
     default: true
     }
   }
@@ -54,7 +52,7 @@ private struct KeyPointers {
   mutating func add(_ command: Command) {
     switch command {
     case .put(let put): add(put.key)
-    case .transaction(let request):
+    case .transaction(let request), .grantAndTransact(_, let request, _):
       for operation in request.success {
         if case .put(let put) = operation { add(put.key) }
       }

@@ -98,9 +98,15 @@ struct ArchiveTests {
           try trial.put(key, Bytes("\(round)"))
         }
       }
-      let located = trial.keyspace.locate(keys)
+      let located = trial.keyspace.locate(keys[...])
       let expected = try keys.map { try trial.get($0) }
       #expect(keys.map { trial.keyspace.modRevision(of: $0) } == expected.map { $0?.modRevision })
+      let revisions = expected.map { $0?.modRevision ?? 0 }
+      for start in keys.indices {
+        let part = start..<min(start + 3, keys.count)
+        #expect(trial.keyspace.areUnchanged(keys[part], at: revisions) == !revisions[part].contains(0))
+        #expect(!trial.keyspace.areUnchanged(keys[part], at: revisions.map { $0 + 1 }))
+      }
       engine.commit(&trial.keyspace)
       for key in keys.prefix(30) { try trial.put(key, "later") }
       try trial.keyspace.compact(to: trial.revision)

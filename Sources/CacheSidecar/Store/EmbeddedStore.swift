@@ -58,12 +58,7 @@ package final class EmbeddedStore: LeasePerEntryStore {
     var start = 0
     while start < keys.count {
       let part = start..<min(start + Self.keysPerRead, keys.count)
-      let areSame = node.read { machine in
-        // Read the property once: each access copies it.
-        let keyspace = machine.keyspace
-        return part.allSatisfy { keyspace.modRevision(of: keys[$0]) == revisions[$0] }
-      }
-      if !areSame { return false }
+      guard node.read({ $0.keyspace.areUnchanged(keys[part], at: revisions) }) else { return false }
       start = part.upperBound
     }
     return true

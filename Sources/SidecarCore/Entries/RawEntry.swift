@@ -34,7 +34,7 @@ package struct LocatedEntries: Sendable {
   ) {
     records = keyspace.locate(keys)
     let hasMarkers = form == .pair || keyspace.mayHaveKeys(in: .prefix(layout.allMarkers))
-    markers = hasMarkers ? keyspace.locate(names.map { layout.marker($0) }) : nil
+    markers = hasMarkers ? keyspace.locate(names.map { layout.marker($0) }[...]) : nil
     self.form = form
   }
 

@@ -56,13 +56,17 @@ package struct StoreLayout: Hashable, Sendable {
 
   /// Allocates once, because every entry of every batch needs such keys.
   private func key(_ kind: Bytes, _ entry: EntryName) -> Bytes {
-    var key: [UInt8] = []
-    key.reserveCapacity(kind.count + entry.cache.utf8.count + 1 + entry.key.count)
-    key.append(contentsOf: kind.array)
-    key.append(contentsOf: entry.cache.utf8)
-    key.append(UInt8(ascii: "/"))
-    key.append(contentsOf: entry.key.array)
-    return Bytes(key)
+    var cache = entry.cache
+    return cache.withUTF8 { cache in
+      let slash = kind.count + cache.count
+      let array = [UInt8](unsafeUninitializedCapacity: slash + 1 + entry.key.count) { key, count in
+        kind.array.withUnsafeBufferPointer { _ = key.initialize(fromContentsOf: $0) }
+        _ = key[kind.count...].initialize(fromContentsOf: cache)
+        key.initializeElement(at: slash, to: UInt8(ascii: "/"))
+        count = entry.key.array.withUnsafeBufferPointer { key[(slash + 1)...].initialize(fromContentsOf: $0) }
+      }
+      return Bytes(array)
+    }
   }
 
   package func journalChunk(firstSequence: UInt64) -> Bytes {
