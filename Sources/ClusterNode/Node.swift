@@ -233,6 +233,7 @@ package final class Node: NodeHandle {
   }
 
   package var backgroundUnits: Int { published.snapshot.backgroundUnits }
+  package var isServingCallers: Bool { published.snapshot.isServingCallers }
 
   package func propose(
     _ commands: [Command], on eventLoop: any EventLoop, completion: @escaping @Sendable (ProposalResult) -> Void

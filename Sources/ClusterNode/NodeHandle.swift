@@ -68,6 +68,9 @@ package protocol NodeHandle: Sendable {
   /// The number of keys that can be changed at once without a noticeable delay for callers, by the measured cost.
   var backgroundUnits: Int { get }
 
+  /// Whether callers have sent requests recently, so that background work gives way to them.
+  var isServingCallers: Bool { get }
+
   /// Calls back when the applied state is at least as new as everything acknowledged before the call; `read` is then
   /// linearizable. If no round to the other members is needed, it calls back at once on the caller's thread.
   func readBarrier(on eventLoop: any EventLoop, completion: @escaping @Sendable (Result<Void, ProposalError>) -> Void)
@@ -127,6 +130,7 @@ extension NodeHandle {
   ) { propose(commands, completion: completion) }
 
   package var backgroundUnits: Int { Limits.maxJournalChunkItems }
+  package var isServingCallers: Bool { false }
   package var canLetKeysLast: Bool { true }
   package func onDueKeys(_ action: @escaping @Sendable () -> Void) {}
 }

@@ -35,11 +35,15 @@ extension LeaseTable {
 
   /// Up to `limit` kept leases whose deadline is before `clock`, sorted by deadline. When more are due, the selection is
   /// unspecified.
-  package func dueKept(before clock: LeaseClock, limit: Int) -> [(id: LeaseID, deadline: LeaseClock)] {
+  package func dueKept(
+    before clock: LeaseClock, limit: Int, besides: Set<LeaseID> = []
+  ) -> [(id: LeaseID, deadline: LeaseClock)] {
     guard limit > 0, keptCount > 0 else { return [] }
     var found: [Candidate] = []
     keptWheel.visitCandidates(at: clock, records: records) { record in
-      if record.deadlineMilliseconds < clock.milliseconds { found.append(Candidate(record)) }
+      if record.deadlineMilliseconds < clock.milliseconds, !besides.contains(record.id) {
+        found.append(Candidate(record))
+      }
       return found.count < limit
     }
     found.sort()

@@ -89,8 +89,8 @@ extension StateMachine {
   package var mayHaveDueKeys: Bool { leases.mayHaveDueKept(before: clock) }
 
   /// The lasting keys of up to `limit` due leases, in the order of their deadlines.
-  package func dueKeys(limit: Int) -> [DueKey] {
-    let due = leases.dueKept(before: clock, limit: limit)
+  package func dueKeys(limit: Int, besides: Set<LeaseID> = []) -> [DueKey] {
+    let due = leases.dueKept(before: clock, limit: limit, besides: besides)
     var slots: [Int] = []
     leases.slots(of: due.map(\.id), into: &slots)
     var keys: [DueKey] = []

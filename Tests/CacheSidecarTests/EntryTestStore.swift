@@ -30,6 +30,10 @@ final class EntryTestStore: LeasePerEntryStore {
   /// Renewals that tests hold back.
   private let gate = Mutex<(isClosed: Bool, waiting: [CheckedContinuation<Void, Never>])>((false, []))
 
+  let hasCallers = Atomic(false)
+  /// Gets the due entries that were read while others were being evicted.
+  let afterReadingAhead = Mutex<(@Sendable ([StoredEntry]) async -> Void)?>(nil)
+
   init(_ form: EntryForm = .single) {
     var state = State()
     if form == .single { _ = Self.apply([.lastingKeys(below: Self.layout.allRecords)], to: &state) }
@@ -298,7 +302,9 @@ final class EntryTestStore: LeasePerEntryStore {
     state.withLock { $0.machine.isLasting(Self.layout.allRecords) } ? DueTestEntries(store: self) : nil
   }
 
-  func dueKeys(limit: Int) throws(SidecarStoreError) -> [DueKey] { try checked { $0.machine.dueKeys(limit: limit) } }
+  func dueKeys(limit: Int, besides: Set<LeaseID>) throws(SidecarStoreError) -> [DueKey] {
+    try checked { $0.machine.dueKeys(limit: limit, besides: besides) }
+  }
 }
 
 /// The single records of a test store whose lease is over.
@@ -310,8 +316,10 @@ private struct DueTestEntries: DueEntries {
 
   func wait() async throws { try await Task.sleep(for: .milliseconds(1)) }
 
-  func read(limit: Int, at now: Int64) async throws(SidecarStoreError) -> [StoredEntry] {
-    let due = try store.dueKeys(limit: limit)
+  var hasCallers: Bool { store.hasCallers.load(ordering: .relaxed) }
+
+  func read(limit: Int, besides: Set<LeaseID>, at now: Int64) async throws(SidecarStoreError) -> DueBatch {
+    let due = try store.dueKeys(limit: limit, besides: besides)
     let names = due.compactMap { layout.entry(of: $0.key) }
     var entries: [StoredEntry] = []
     for (key, entry) in zip(due, try await store.readEntries(names, layout: layout)) {
@@ -321,7 +329,8 @@ private struct DueTestEntries: DueEntries {
         entries.append(stored)
       }
     }
-    return entries
+    if !besides.isEmpty { await store.afterReadingAhead.withLock { $0 }?(entries) }
+    return DueBatch(entries: entries, leases: due.map(\.lease))
   }
 
   func release(_ entries: [StoredEntry]) async throws(SidecarStoreError) {

@@ -26,6 +26,13 @@ struct KeptLeaseTests {
     #expect(table.keptCount == 2)
   }
 
+  @Test("can be left out of those that are due, and then do not count towards the limit")
+  func besides() throws {
+    let table = try Self.table([1: 100, 2: 200, 3: 300])
+    #expect(table.dueKept(before: Self.at(1_000), limit: 2, besides: [1]).map(\.id) == [2, 3])
+    #expect(table.dueKept(before: Self.at(1_000), limit: 2, besides: [1, 2, 3]).isEmpty)
+  }
+
   @Test("are due when their deadline lies before the clock, not at it")
   func strictly() throws {
     let table = try Self.table([1: 100])

@@ -45,41 +45,6 @@ final class EvictionPipeline: Sendable {
     queues.clear()
   }
 
-  /// Evicts the entries whose lease is over, until cancelled.
-  func takeAll(_ due: any DueEntries) async throws {
-    while true {
-      if try await !take(due) { try await due.wait() }
-    }
-  }
-
-  /// Whether many entries wait for their eviction, and not because of an emission rate.
-  var isBehind: Bool { isBehindNow.load(ordering: .relaxed) }
-
-  /// Evicts some of the entries whose lease is over. Returns false if there were none.
-  func take(_ due: any DueEntries) async throws(SidecarStoreError) -> Bool {
-    let now = context.clock.monotonicMilliseconds()
-    let limit = context.store.maxFollowers
-    let entries = try await due.read(limit: limit, at: now)
-    isBehindNow.store(entries.count >= limit, ordering: .relaxed)
-    for (cache, entries) in Self.byCache(entries, \.entry) {
-      if mayWait(cache) {
-        try await due.release(entries)
-        try await ended(entries.map { EndedEntry($0.entry, at: $0.endedAtMilliseconds ?? now) })
-      } else {
-        try await expire(entries, cache, areDistinct: true)
-      }
-    }
-    return !entries.isEmpty
-  }
-
-  /// Whether entries of this cache may stay although their lease is over. On their leases, they would be in the way. The
-  /// queue of a slow cache holds what is off its lease. A cache without a policy grants no leases, so what others refer to
-  /// waits for the next scan.
-  private func mayWait(_ name: String) -> Bool {
-    guard let cache = caches[name] else { return true }
-    return cache.policy.ownEmitRate != nil
-  }
-
   /// Takes entries that had no marker when they were last read.
   func ended(_ entries: [EndedEntry]) async throws(SidecarStoreError) {
     for (cache, entries) in Self.byCache(entries, \.entry) {
@@ -116,7 +81,7 @@ final class EvictionPipeline: Sendable {
   }
 
   /// Evicts at most `Limits.maxJournalChunkItems` entries as they were just read.
-  private func expire(
+  func expire(
     _ entries: [StoredEntry], _ cache: String, areDistinct: Bool
   ) async throws(SidecarStoreError) {
     var open = try await tryToExpire(entries, cache, areDistinct: areDistinct, afresh: false)

@@ -16,6 +16,8 @@ struct DueRecords: DueEntries {
   /// After this time a record below another prefix has no sidecar, and must not be in the way.
   private static let strangersMilliseconds: Int64 = 10_000
 
+  var hasCallers: Bool { store.node.isServingCallers }
+
   func wait() async throws {
     if store.node.read({ $0.dueKeys(limit: 1).isEmpty }) {
       await store.dueBell.wait(atMost: Self.patience)
@@ -26,9 +28,9 @@ struct DueRecords: DueEntries {
   }
 
   /// Records that cannot be evicted are taken off their leases. A scan reports those that cannot be decoded.
-  func read(limit: Int, at now: Int64) async throws(SidecarStoreError) -> [StoredEntry] {
-    let due = store.node.read { $0.dueKeys(limit: limit) }
-    if due.isEmpty { return [] }
+  func read(limit: Int, besides: Set<LeaseID>, at now: Int64) async throws(SidecarStoreError) -> DueBatch {
+    let due = store.node.read { $0.dueKeys(limit: limit, besides: besides) }
+    if due.isEmpty { return DueBatch() }
     var (names, keys, leases, endedAt): ([EntryName], [Bytes], [LeaseID], [Int64]) = ([], [], [], [])
     var useless: [Bytes] = []
     names.reserveCapacity(due.count)
@@ -59,7 +61,7 @@ struct DueRecords: DueEntries {
       entries.append(stored)
     }
     if !useless.isEmpty { try await release(useless) }
-    return entries
+    return DueBatch(entries: entries, leases: leases)
   }
 
   private func release(_ keys: [Bytes]) async throws(SidecarStoreError) {

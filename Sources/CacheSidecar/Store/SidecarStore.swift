@@ -120,11 +120,27 @@ package protocol SidecarStore: Sendable {
   var due: (any DueEntries)? { get }
 }
 
+/// Entries whose lease is over, as they were read together.
+package struct DueBatch: Sendable {
+  package var entries: [StoredEntry]
+  /// The leases that are over. A few may have lost their entries meanwhile.
+  package var leases: [LeaseID]
+
+  package init(entries: [StoredEntry] = [], leases: [LeaseID] = []) {
+    self.entries = entries
+    self.leases = leases
+  }
+}
+
 /// The single records whose time is over. Each stays here until it is written or deleted, so none is missed.
 package protocol DueEntries: Sendable {
   /// Reads at most `limit` of those that are due now, in the order of their deadlines. Each occurs once, is LIVE, and has
   /// its `endedAtMilliseconds`; `now` is the time on the same clock.
-  func read(limit: Int, at now: Int64) async throws(SidecarStoreError) -> [StoredEntry]
+  /// - Parameter besides: leases that are left out, because their entries are being evicted.
+  func read(limit: Int, besides: Set<LeaseID>, at now: Int64) async throws(SidecarStoreError) -> DueBatch
+
+  /// Whether the store has other callers, who should find a processor free.
+  var hasCallers: Bool { get }
 
   /// Waits until more may be due.
   func wait() async throws

@@ -22,6 +22,7 @@ package final class PublishedStatus: Sendable {
     var pendingProposals = 0
     /// See `NodeHandle.backgroundUnits`.
     var backgroundUnits = BackgroundPace.minUnits
+    var isServingCallers = false
     /// Batches that took longer to apply than etcd's limit for a slow apply.
     var slowApplies = 0
     /// Read-index requests that the leader did not answer in time.
@@ -47,6 +48,7 @@ package final class PublishedStatus: Sendable {
     let isLeader = core.isLeader
     let alone = core.isReady && core.raft.isAlone
     let backgroundUnits = core.proposalUnits(at: now)
+    let isServingCallers = core.isServingCallers(at: now)
     let (term, lastIndex, commitIndex, clock) = (core.raft.term, core.raft.lastIndex, core.raft.commitIndex, core.clock)
     current.withLock { status in
       if leader != status.leader, leader != 0 { status.leaderChanges += 1 }
@@ -59,6 +61,7 @@ package final class PublishedStatus: Sendable {
       status.readsNeedNoRound = alone
       status.pendingProposals = pending
       status.backgroundUnits = backgroundUnits
+      status.isServingCallers = isServingCallers
       status.slowReadIndexes = core.repeatedReadQuestions
       status.lateHeartbeats = core.raft.lateHeartbeats
     }
