@@ -284,12 +284,34 @@ def parts(context):
     ]
 
 
+class StolenTime:
+    """The time in which a virtual machine wanted to run and its host ran something else, from now on. Such pauses take
+    milliseconds, so they decide a p99."""
+
+    # Columns of the first line of /proc/stat, without its name.
+    BUSY, STOLEN = (0, 1, 2, 5, 6), 7
+
+    def __init__(self):
+        self.start = self.ticks()
+
+    @staticmethod
+    def ticks():
+        with open("/proc/stat") as file:
+            return [int(word) for word in file.readline().split()[1:]]
+
+    def __str__(self):
+        spent = [after - before for before, after in zip(self.start, self.ticks())]
+        wanted = sum(spent[column] for column in self.BUSY) + spent[self.STOLEN]
+        return f"{100 * spent[self.STOLEN] / max(wanted, 1):.0f} %"
+
+
 def run(context):
-    print("| what | measured | goal | reached |")
-    print("|---|---|---|---|", flush=True)
+    print("| what | measured | goal | reached | CPU time stolen by the host |")
+    print("|---|---|---|---|---|", flush=True)
     missing = 0
     for goals, measure in parts(context):
         tools.say(f"goals: {goals[0].what}")
+        stolen = StolenTime()
         # A failed part must not prevent the results of the others.
         try:
             rows = [goal.row(found) for goal, found in zip(goals, measure(), strict=True)]
@@ -297,7 +319,7 @@ def run(context):
             traceback.print_exc(file=sys.stderr)
             rows = [goal.row_without_figures(problem) for goal in goals]
             missing += len(rows)
-        print("\n".join(rows), flush=True)
+        print("\n".join(f"{row} {stolen} |" for row in rows), flush=True)
     if missing:
         print()
         raise SystemExit(f"{missing} of the rows")
