@@ -3,6 +3,7 @@ import Primitives
 
 private let leaseCount = 1_000_000
 private let operations = 50_000
+private let leasesPerCommand = 256
 
 /// A million leases whose deadlines are spread over `seconds` from clock zero.
 private func filled(overSeconds seconds: Int64) -> LeaseTable {
