@@ -45,7 +45,8 @@ extension Keyspace {
     return located
   }
 
-  /// Whether each key exists and was last changed at the revision in the same place. Reads no record.
+  /// Whether each key exists and was last changed at its revision. Reads no record.
+  /// - Parameter revisions: has the indices of the whole array of which `keys` is a slice.
   package func areUnchanged(_ keys: ArraySlice<Bytes>, at revisions: [Int64]) -> Bool {
     var prefetched = keys.startIndex
     for place in keys.indices {

@@ -35,6 +35,7 @@ extension LeaseTable {
 
   /// Up to `limit` kept leases whose deadline is before `clock`, sorted by deadline. When more are due, the selection is
   /// unspecified.
+  /// - Parameter besides: leases that are left out. They do not count towards the limit.
   package func dueKept(
     before clock: LeaseClock, limit: Int, besides: Set<LeaseID> = []
   ) -> [(id: LeaseID, deadline: LeaseClock)] {

@@ -21,7 +21,7 @@ package final class SidecarCache: Sendable {
   private let shards: [Shard]
 
   private static let shardCount = 16
-  /// Memory answers while a loop handles this many keys.
+  /// How many keys ahead a loop calls `prefetch`. Handling so many takes about as long as a load from memory.
   static let prefetchDistance = 4
 
   /// Says what happens with a hit.
@@ -47,7 +47,7 @@ package final class SidecarCache: Sendable {
   private final class Shard: Sendable {
     struct State {
       var coalescer: HitCoalescer
-      /// By the numbers of their renewals.
+      /// Indexed by the numbers that the coalescer gives to renewals. An element is nil only while its number is free.
       var waiters: [Waiters?] = []
       var coalescedCount: UInt64 = 0
     }

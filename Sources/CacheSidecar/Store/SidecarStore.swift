@@ -123,7 +123,7 @@ package protocol SidecarStore: Sendable {
 /// Entries whose lease is over, as they were read together.
 package struct DueBatch: Sendable {
   package var entries: [StoredEntry]
-  /// The leases that are over. A few may have lost their entries meanwhile.
+  /// The leases by which the entries were found, including those of entries that had changed when they were read.
   package var leases: [LeaseID]
 
   package init(entries: [StoredEntry] = [], leases: [LeaseID] = []) {
@@ -139,7 +139,7 @@ package protocol DueEntries: Sendable {
   /// - Parameter besides: leases that are left out, because their entries are being evicted.
   func read(limit: Int, besides: Set<LeaseID>, at now: Int64) async throws(SidecarStoreError) -> DueBatch
 
-  /// Whether the store has other callers, who should find a processor free.
+  /// Whether the store serves other callers. The evictor then does not read ahead, to leave them a processor.
   var hasCallers: Bool { get }
 
   /// Waits until more may be due.
