@@ -1,5 +1,5 @@
-"""Data that the released commit a8973e8 has stored (`released/a8973e8`), unpacked for a test; also the same data with a raised
-format version, as a later program might have stored it."""
+"""Data that the releases have stored (`released/`), unpacked for a test; also the same data with a raised format version, as a
+later program might have stored it."""
 
 import functools
 import hashlib
@@ -11,20 +11,34 @@ from pathlib import Path
 
 from harness import run
 
-RELEASED = Path(__file__).resolve().parent / "released" / "a8973e8"
-SNAPSHOT = RELEASED / "snapshot.db"
 BLOCK_BYTES = 1 << 20
 
 
-def expected(name):
-    """The expected content: JSON as a whole, other files line by line."""
-    text = (RELEASED / "expected" / name).read_text()
-    return json.loads(text) if name.endswith(".json") else text.splitlines()
+class Release:
+    """`opened`: the date of its confirmation. `status`: what `snapshot status` says of its snapshot."""
+
+    def __init__(self, commit, opened, **status):
+        self.folder = Path(__file__).resolve().parent / "released" / commit
+        self.snapshot = self.folder / "snapshot.db"
+        self.opened, self.status = opened, status
+
+    def expected(self, name):
+        """The expected content: JSON as a whole, other files line by line."""
+        text = (self.folder / "expected" / name).read_text()
+        return json.loads(text) if name.endswith(".json") else text.splitlines()
+
+    def history(self):
+        """The events of a watch from the first retained revision on."""
+        return [json.loads(line) for line in self.expected("history.ndjson")]
+
+    def unpack(self, name, folder):
+        result = run("cp", "-a", "--sparse=always", f"{unpacked(self.folder / f'{name}.tar.xz').name}/.", folder)
+        if result.returncode != 0:
+            raise AssertionError(result.stderr)
 
 
-def history():
-    """The events of a watch from the first retained revision on."""
-    return [json.loads(line) for line in expected("history.ndjson")]
+FIRST = Release("a8973e8", "2026-12-21T13:29:38Z", compactRevision=28, revision=69, totalKey=50, totalLease=9, totalSize=63_520)
+SECOND = Release("5c15c3d8", "2026-12-26T05:14:40Z", compactRevision=29, revision=71, totalKey=50, totalLease=9, totalSize=90_144)
 
 
 def plain(answer):
@@ -49,10 +63,10 @@ def used_blocks(file):
 
 
 @functools.cache
-def unpacked(name):
+def unpacked(packed):
     """A folder with the archive's content, which exists until this process ends."""
     folder = tempfile.TemporaryDirectory(prefix="lh-released-")
-    with tarfile.open(RELEASED / f"{name}.tar.xz") as archive:
+    with tarfile.open(packed) as archive:
         for member in archive:
             path = Path(folder.name, member.name)
             if member.isdir():
@@ -64,12 +78,6 @@ def unpacked(name):
                     file.write(block)
                 file.truncate(member.size)
     return folder
-
-
-def unpack(name, folder):
-    result = run("cp", "-a", "--sparse=always", f"{unpacked(name).name}/.", folder)
-    if result.returncode != 0:
-        raise AssertionError(result.stderr)
 
 
 def digests(folder):
@@ -171,7 +179,7 @@ def raise_engine(data):
 
 
 def later_snapshot(folder):
-    content = bytearray(SNAPSHOT.read_bytes()[:-32])
+    content = bytearray(FIRST.snapshot.read_bytes()[:-32])
     content[4] = 6
     path = folder / "later.db"
     path.write_bytes(content + hashlib.sha256(content).digest())

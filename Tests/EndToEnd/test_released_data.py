@@ -1,4 +1,4 @@
-"""Data stored by the released commit a8973e8 can be opened completely by every later build, on any date: a member that was
+"""Data stored by each release can be opened completely by every later build, on any date: a member that was
 killed during its work, its sidecar's entries and pending events, a cluster, a snapshot. Data of a later program is rejected
 because of its version and stays unchanged."""
 
@@ -48,6 +48,7 @@ def lasting(keys):
 
 class Released(unittest.TestCase):
     maxDiff = 4_000
+    release = released.FIRST
 
     def setUp(self):
         self.space = Workspace()
@@ -56,7 +57,7 @@ class Released(unittest.TestCase):
 
     def member(self, caches=()):
         """The released member with its data, not started yet."""
-        released.unpack("member", self.space.path)
+        self.release.unpack("member", self.space.path)
         return self.node(self.space / "data", caches)
 
     def node(self, data, caches=()):
@@ -66,8 +67,8 @@ class Released(unittest.TestCase):
 
     def content(self):
         """Keys and versions at the time when the released member was killed, including its last writes."""
-        stored = released.expected("keys.json")
-        events = [event["kv"] for event in released.history()]
+        stored = self.release.expected("keys.json")
+        events = [event["kv"] for event in self.release.history()]
         later = [event for event in events if event["mod_revision"] > stored["header"]["revision"]]
         return lasting(records(stored) | records({"kvs": later}))
 
@@ -83,12 +84,12 @@ class Released(unittest.TestCase):
         self.assertTrue(then - ran <= remaining <= then, f"{remaining} s are left, {then} s were")
 
     def assert_leases(self, node):
-        stored = lasting(records(released.expected("keys.json")))
+        stored = lasting(records(self.release.expected("keys.json")))
         wanted = {record["lease"] for record in stored.values() if "lease" in record}
         found = {int(lease, 16) for lease in node.etcdctl("lease", "list").stdout.splitlines()[1:]}
         self.assertLessEqual(wanted, found)
         shape = r"lease (\w+) granted with TTL\((\d+)s\), remaining\((\d+)s\), attached keys\((.*)\)"
-        lease, granted, remaining, keys = re.fullmatch(shape, released.expected("lease.txt")[0]).groups()
+        lease, granted, remaining, keys = re.fullmatch(shape, self.release.expected("lease.txt")[0]).groups()
         said = node.etcdctl("lease", "timetolive", lease, "--keys").stdout.strip()
         found = re.fullmatch(shape, said)
         self.assertIsNotNone(found, said)
@@ -100,9 +101,9 @@ class Member(Released):
     def test_keys_history_leases_and_users(self):
         node = self.member().start()
         self.assertEqual(lasting(self.keys(node)), self.content())
-        stored = released.expected("keys.json")
+        stored = self.release.expected("keys.json")
         self.assertEqual(self.keys(node, revision=stored["header"]["revision"]), records(stored))
-        self.assertEqual(self.history(node), released.history())
+        self.assertEqual(self.history(node), self.release.history())
         self.assert_leases(node)
         self.assertEqual(node.etcdctl("user", "get", "builder").stdout, "User: builder\nRoles: cache\n")
         role = GatewayClient(node).ask("/v3/auth/role/get", {"role": "cache"})
@@ -111,7 +112,7 @@ class Member(Released):
 
     def history(self, node):
         """The events of a watch from the first retained revision on."""
-        first, last = (released.history()[place]["kv"]["mod_revision"] for place in (0, -1))
+        first, last = (self.release.history()[place]["kv"]["mod_revision"] for place in (0, -1))
         create = {"create_request": {**EVERYTHING, "start_revision": first}}
         events = []
         with contextlib.closing(GatewayClient(node).stream("/v3/watch", create)) as stream:
@@ -130,8 +131,8 @@ class Member(Released):
         confirmation = node.call("GET", "/v1/confirmations/deploy-17")[1]
         self.assert_remaining(confirmation.pop("remaining"), 8_640_000)
         self.assert_known(confirmation, {
-            "id": "deploy-17", "state": "open", "timeout": "100d", "opened": "2026-12-21T13:29:38Z"})
-        owed = [json.loads(line) for line in released.expected("owed.ndjson")]
+            "id": "deploy-17", "state": "open", "timeout": "100d", "opened": self.release.opened})
+        owed = [json.loads(line) for line in self.release.expected("owed.ndjson")]
         self.assert_owed(node, owed)
         node.kill()
         node.start()
@@ -155,13 +156,13 @@ class Member(Released):
         self.assertEqual([line for line in subscriber.lines if line["t"] != "hb"], [])
 
     def assert_cache(self, node, cache):
-        policy = released.expected(f"{cache}-policy.json")
+        policy = self.release.expected(f"{cache}-policy.json")
         # Counts hits that a running sidecar remembers.
         del policy["window_keys"]
         wait_until(lambda: node.call("GET", f"/v1/caches/{cache}")[1]["exact"], f"the count of {cache}")
         self.assert_known(node.call("GET", f"/v1/caches/{cache}")[1], policy)
         found = node.entries(cache)
-        entries = {entry["key"]: entry for entry in released.expected(f"{cache}-entries.json")["entries"]}
+        entries = {entry["key"]: entry for entry in self.release.expected(f"{cache}-entries.json")["entries"]}
         self.assertEqual(set(found), set(entries))
         for key, entry in entries.items():
             if entry["state"] == "live":
@@ -207,14 +208,13 @@ class Member(Released):
 
 class Snapshot(Released):
     def test_a_snapshot_is_read_and_restored(self):
-        status = json.loads(run(leasehold(), "snapshot", "status", released.SNAPSHOT, "-w", "json").stdout)
-        self.assert_known(
-            status, {"compactRevision": 28, "revision": 69, "totalKey": 50, "totalLease": 9, "totalSize": 63_520})
+        status = json.loads(run(leasehold(), "snapshot", "status", self.release.snapshot, "-w", "json").stdout)
+        self.assert_known(status, self.release.status)
         data = self.space / "restored"
-        result = run(leasehold(), "snapshot", "restore", released.SNAPSHOT, "--data-dir", data, "--name", "release")
+        result = run(leasehold(), "snapshot", "restore", self.release.snapshot, "--data-dir", data, "--name", "release")
         self.assertEqual(result.returncode, 0, result.stderr)
         node = self.node(data).start()
-        self.assertEqual(lasting(self.keys(node)), lasting(records(released.expected("keys.json"))))
+        self.assertEqual(lasting(self.keys(node)), lasting(records(self.release.expected("keys.json"))))
         self.assert_leases(node)
 
 
@@ -223,7 +223,7 @@ class ThreeMembers(Released):
         # Only one such cluster can run on a machine at a time. An abstract socket name disappears with this process.
         alone = self.space.own(OneAtATime())
         wait_until(alone.begins, "the end of another run's cluster", 60)
-        released.unpack("cluster", self.space.path)
+        self.release.unpack("cluster", self.space.path)
         cluster = Cluster(self.space, None, 3, tls=False)
         for number, member in enumerate(cluster.members.values()):
             member.data = self.space / member.name
@@ -231,8 +231,8 @@ class ThreeMembers(Released):
         cluster.start()
         leader = cluster.leader()
         self.assertEqual(
-            sorted(leader.etcdctl("member", "list").stdout.splitlines()), released.expected("cluster-members.txt"))
-        stored = records(released.expected("cluster-keys.json"))
+            sorted(leader.etcdctl("member", "list").stdout.splitlines()), self.release.expected("cluster-members.txt"))
+        stored = records(self.release.expected("cluster-keys.json"))
         for member in cluster.members.values():
             self.assertEqual(self.keys(member), stored, member.name)
         for number, member in enumerate(cluster.members.values()):
@@ -241,6 +241,20 @@ class ThreeMembers(Released):
         for member in cluster.members.values():
             values = member.etcdctl("get", "--prefix", "/new/", "--print-value-only").stdout
             self.assertEqual(values.split(), list(cluster.members))
+
+
+class MemberOfSecondRelease(Member):
+    release = released.SECOND
+    # It has no markers.
+    test_entries_move_to_the_leases_of_their_markers = None
+
+
+class SnapshotOfSecondRelease(Snapshot):
+    release = released.SECOND
+
+
+class ThreeMembersOfSecondRelease(ThreeMembers):
+    release = released.SECOND
 
 
 class OneAtATime:
@@ -271,7 +285,7 @@ class LaterFormats(Released):
                 (released.raise_directory, '"leasehold 3"'), (released.raise_log, 2), (released.raise_commands, 4),
                 (released.raise_store, 5), (released.raise_engine, "2 of LMDB")):
             with self.subTest(change.__name__), contextlib.closing(Workspace()) as space:
-                released.unpack("member", space.path)
+                self.release.unpack("member", space.path)
                 path = change(space / "data")
                 before = released.digests(space.path)
                 self.refused(self.node(space / "data").command(), path, version)
