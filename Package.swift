@@ -92,7 +92,9 @@ let package = Package(
     .target(name: "LogStorage", dependencies: ["CLinux", "Primitives", "LogFormat", logging]),
     .target(
       name: "StateStorage",
-      dependencies: ["CLMDB", "CPrefetch", "Primitives", "Keyspace", "Leases", "StateMachine", "LogStorage", logging]),
+      dependencies: [
+        "CLinux", "CLMDB", "CPrefetch", "Primitives", "Keyspace", "Leases", "StateMachine", "LogStorage", logging,
+      ]),
     .target(name: "PKI", dependencies: ["CLibcrypt", "CLibcrypto"]),
     .target(name: "EtcdAPI", dependencies: [protobuf, nioCore], exclude: ["Protos"]),
     .target(

@@ -34,7 +34,7 @@ data:
       syslog: /run/leasehold/hits.sock
       strip: [ccache=/cache/]
       caches:
-        ccache: {ttl: 7d, window: 1h, register: on-hit, silence: 1d, subscribers: [janitor-ccache]}
+        ccache: {ttl: 7d, window: 1h, register: on-hit, silence: 1d, size: {free: 10%}, subscribers: [janitor-ccache]}
   default.conf: |
     log_format leasehold '$request_method $status $content_length $uri';
     server {

@@ -13,6 +13,7 @@ sidecar:
   strip: [ccache=/cache/]                 # what stands before the key in the URLs of this cache
   caches:
     ccache:
-      ttl: 7d              # evicted when unused for this long, never earlier
+      ttl: 7d              # evicted when unused for this long while uses are reported
       silence: 1d          # without any report for so long the cache does not age until the next one
+      size: {free: 5%}     # below this much free disk, the least recently used entries go before their time
       subscribers: [janitor-ccache]       # evictions wait for leasehold-janitor@ccache

@@ -19,7 +19,7 @@ sidecar:
   strip: [ccache=/cache/]                 # what log lines carry before the key
   caches:
     ccache:
-      ttl: 7d              # evicted when unused for this long, never earlier
+      ttl: 7d              # evicted when unused for this long while uses are reported
       window: 1h           # hits this close to the last renewal write nothing
       jitter: 25           # percent of the TTL over which a mass upload is spread; never shortens
       register: on-hit     # a hit on an unknown key registers it (explicit: it is a 404)

@@ -13,4 +13,4 @@ sidecar:
   syslog: /run/leasehold/hits.sock
   strip: [ccache=/cache/]                 # what stands before the key in the URLs of this cache
   caches:
-    ccache: {ttl: 7d, silence: 1d, subscribers: [janitor-ccache]}
+    ccache: {ttl: 7d, silence: 1d, size: {free: 5%}, subscribers: [janitor-ccache]}

@@ -40,3 +40,9 @@ static inline int leasehold_set_turn(unsigned long long nanoseconds) {
   attributes.deadline = attributes.period = 0;
   return (int)syscall(SYS_sched_setattr, 0, &attributes, 0);
 }
+
+/// Allocates blocks for this part of a file, also behind its end, and leaves its size as it is: fallocate with
+/// FALLOC_FL_KEEP_SIZE. 0, or -1 and errno.
+static inline int leasehold_reserve(int descriptor, long offset, long count) {
+  return (int)syscall(SYS_fallocate, descriptor, 1, offset, count);
+}

@@ -13,8 +13,9 @@ extension Sidecar {
         cache.startPolicy = policy
         await insight.remember(cache)
       } else {
-        try await hearing.open(policy.name)
-        added[policy.name] = SidecarCache(policy: policy, layout: context.layout, clock: context.clock)
+        let cache = SidecarCache(policy: policy, clock: context.clock)
+        try await hearing.open(cache)
+        added[policy.name] = cache
       }
     }
     for cache in added.values { await insight.remember(cache) }
@@ -22,5 +23,23 @@ extension Sidecar {
     try await rules.load()
     // `rules` only reports changed policies. A new cache may still have the policy with which it was created.
     if !added.isEmpty { rules.tellOfPolicies() }
+    try await takeBackEvictions()
+  }
+
+  /// Cancels the evictions that the present TTLs would not have caused. Call it at the start, before events are delivered.
+  package func takeBackEvictions() async throws(SidecarStoreError) {
+    for cache in caches.values { try await ttlChanges.takeBack(in: cache) }
+  }
+
+  /// Overrides settings of the cache's configured policy. `appliesNow`: a shorter TTL reaches the entries that exist, and
+  /// the result says how.
+  @discardableResult
+  package func set(
+    _ settings: [String: String], of cache: SidecarCache, appliesNow: Bool
+  ) async throws(SidecarStoreError) -> TTLChanges.Effect? {
+    defer { surveys.forget(cache.name) }
+    try await rules.setPolicy(settings, of: cache)
+    try await ttlChanges.takeBack(in: cache)
+    return appliesNow ? try await ttlChanges.shorten(in: cache) : nil
   }
 }

@@ -25,6 +25,9 @@ package final class Sidecar: Sendable {
   /// Reads what Bazel's actions refer to.
   package let actions: ActionReader
   let rules: RulesKeeper
+  let ttlChanges: TTLChanges
+  let surveys: AgeSurveys
+  private let format: FormatKeeper
   /// Tracks whether the hits of each cache are received.
   package let hearing: HearingKeeper
   package let quiet: QuietKeeper
@@ -48,20 +51,24 @@ package final class Sidecar: Sendable {
   package init(
     store: any SidecarStore, policies: [CachePolicy], layout: StoreLayout = StoreLayout(),
     cancelPrefix: Bytes = Sidecar.defaultCancelPrefix, clock: SidecarClock = .system,
-    candidate: String = Sidecar.anonymousCandidate(), hearer: String = "sidecar", logger: Logger
+    candidate: String = Sidecar.anonymousCandidate(), hearer: Hearer = "sidecar", logger: Logger
   ) {
     self.logger = logger
     metrics = SidecarMetrics()
     caches = CacheTable(
       Dictionary(
-        policies.map { ($0.name, SidecarCache(policy: $0, layout: layout, clock: clock)) },
+        policies.map { ($0.name, SidecarCache(policy: $0, clock: clock)) },
         uniquingKeysWith: { first, _ in preconditionFailure("two policies for the cache \(first.name)") }))
     context = SidecarContext(store: store, layout: layout, clock: clock, metrics: metrics, caches: caches)
     journal = JournalWriter(context: context, logger: logger)
     rules = RulesKeeper(context: context, caches: caches, logger: logger)
-    hearing = HearingKeeper(context: context, caches: caches, name: hearer, logger: logger)
+    hearing = HearingKeeper(context: context, caches: caches, hearer: hearer, logger: logger)
+    format = FormatKeeper(context: context, hearing: hearing)
+    surveys = AgeSurveys(context: context)
     let evictionPipeline = EvictionPipeline(
       context: context, journal: journal, caches: caches, rules: rules, hearing: hearing, logger: logger)
+    ttlChanges = TTLChanges(
+      context: context, journal: journal, hearing: hearing, evictionPipeline: evictionPipeline, logger: logger)
     quiet = QuietKeeper(
       context: context, caches: caches, hearing: hearing, evictionPipeline: evictionPipeline, logger: logger)
     pipeline = EntryPipeline(context: context, journal: journal, evictionPipeline: evictionPipeline)
@@ -80,7 +87,7 @@ package final class Sidecar: Sendable {
     evictor = Evictor(
       context: context, journal: journal, evictionPipeline: evictionPipeline, unclaimed: unclaimed, insight: insight,
       caches: caches, logger: logger)
-    election = EvictorElection(context: context, name: candidate, logger: logger)
+    election = EvictorElection(context: context, name: candidate, hearer: hearer.name, logger: logger)
   }
 
   /// Reads what an earlier run has learned of the caches, and keeps it in this folder from now on. Must be called before
@@ -89,24 +96,15 @@ package final class Sidecar: Sendable {
 
   /// Must be called before anything else. `init` takes `candidate`, this sidecar's name in the election of the evictor.
   package func open() async throws(SidecarStoreError) {
-    try await checkFormat()
+    try await format.open()
     try await context.store.prepare(context.layout)
     try await refuseReferences(in: caches.values.map(\.startPolicy))
     try await journal.open()
     insight.begin()
     try await rules.load()
     try await hearing.open()
+    try await format.beginIfNew()
     try await evictor.open()
-  }
-
-  private func checkFormat() async throws(SidecarStoreError) {
-    let layout = context.layout
-    guard let found = try await context.store.get([layout.format])[0], found.value != StoreLayout.formatVersion,
-      found.value != StoreLayout.pairsVersion
-    else { return }
-    throw .refused(
-      "what is stored under \(layout.prefix) has format version \(found.value), this program reads up to version "
-        + "\(StoreLayout.formatVersion): use the program that wrote it, or a later one")
   }
 
   /// A random name for a process that keeps no state. A sidecar that restarts under the same identity should have a
@@ -114,15 +112,17 @@ package final class Sidecar: Sendable {
   package static func anonymousCandidate() -> String { String(UInt64.random(in: 0...UInt64.max), radix: 16) }
 
   /// Follows the caches' rules, and evicts due entries while this sidecar is the evictor, until the task is cancelled.
+  /// The hooks must be listening by then: a log may have the reports of the time in which the sidecar did not run.
   package func run() async {
     async let following: Void = rules.run()
     async let maintaining: Void = context.store.maintain()
+    async let raising: Void = format.run()
     async let listening: Void = hearing.run()
     async let watching: Void = quiet.run()
     async let learning: Void = insight.run()
     async let reading: Void = actions.run()
     await election.run { await self.serve(isHolder: $0) }
-    _ = await (following, maintaining, listening, watching, learning, reading)
+    _ = await (following, maintaining, raising, listening, watching, learning, reading)
   }
 
   /// Runs the background work. Only the elected evictor decides evictions for age and size, and reports what other
@@ -150,8 +150,8 @@ package final class Sidecar: Sendable {
     _ body: @escaping @Sendable () async throws -> Void
   ) async {
     var delay = RetryDelay()
+    let failures = FailureLog(logger)
     while !Task.isCancelled {
-      let begun = ContinuousClock.now
       do {
         try await withThrowingTaskGroup(of: Void.self) { group in
           group.addTask { try await body() }
@@ -161,18 +161,29 @@ package final class Sidecar: Sendable {
         }
       } catch {
         if Task.isCancelled { return }
-        if ContinuousClock.now - begun > RetryDelay.longest { delay.reset() }
-        let pause = delay.afterFailure()
-        logger.warning(
-          "a background task failed; starting it again",
-          metadata: ["what": "\(what)", "error": "\(error)", "in": "\(pause)"])
-        do { try await Task.sleep(for: pause) } catch { return }
+        failures.note(
+          "a background task failed; starting it again", metadata: ["what": "\(what)", "error": "\(error)"])
+        guard await delay.wait(after: error) else { return }
       }
     }
   }
 
   /// Evicts once what is due, and counts the entries. `run` evicts all the time, and scans at its start and hourly.
-  package func scan() async throws(SidecarStoreError) { try await evictor.evictAll() }
+  package func scan() async throws(SidecarStoreError) {
+    try await evictor.evictDue()
+    try await evictor.scan()
+  }
+
+  /// Does once what `run` does every second on the sidecar that is the evictor, apart from `hearing.look`.
+  package func tend() async throws(SidecarStoreError) {
+    try await format.look()
+    try await evictor.evictDue()
+    try await sizes.look()
+    try await freeSpace.look()
+  }
+
+  /// Reads the policies and pins again. `run` does so whenever a sidecar has changed them.
+  package func loadRules() async throws(SidecarStoreError) { try await rules.load() }
 
   /// Tells this node's hub which subscribers the policies name, and for which caches each node has its own cursors.
   /// Does so again whenever a policy changes.

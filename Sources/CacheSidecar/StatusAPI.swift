@@ -68,9 +68,13 @@ struct StatusAPI: Sendable {
     return .json(writer.bytes)
   }
 
-  func cache(_ cache: SidecarCache) -> HTTPResponse {
+  /// `more` adds members.
+  func cache(_ cache: SidecarCache, more: (inout JSONWriter) -> Void = { _ in }) -> HTTPResponse {
     var writer = JSONWriter(reserving: 512)
-    writer.object { encode(cache, into: &$0) }
+    writer.object { writer in
+      encode(cache, into: &writer)
+      more(&writer)
+    }
     writer.endLine()
     return .json(writer.bytes)
   }

@@ -226,12 +226,14 @@ package final class Node: NodeHandle {
     propose(commands, Waiter(eventLoop: nil, completion: completion))
   }
 
-  package func proposeInBackground(
-    _ commands: [Command], completion: @escaping @Sendable (ProposalResult) -> Void
+  package func proposeBeyondQuota(
+    _ commands: [Command], inBackground: Bool, completion: @escaping @Sendable (ProposalResult) -> Void
   ) {
-    propose(commands, Waiter(eventLoop: nil, completion: completion), isBackground: true)
+    propose(commands, Waiter(eventLoop: nil, completion: completion), isBackground: inBackground, isLimited: false)
   }
 
+  package var spaceQuota: SpaceQuota? { quota }
+  package var isDiskFull: Bool { writer.load.sizes.isShortOfReserve }
   package var backgroundUnits: Int { published.snapshot.backgroundUnits }
   package var isServingCallers: Bool { published.snapshot.isServingCallers }
 
@@ -241,9 +243,9 @@ package final class Node: NodeHandle {
     propose(commands, Waiter(eventLoop: eventLoop, completion: completion))
   }
 
-  private func propose(_ commands: [Command], _ waiter: Waiter, isBackground: Bool = false) {
+  private func propose(_ commands: [Command], _ waiter: Waiter, isBackground: Bool = false, isLimited: Bool = true) {
     let bytes = commands.reduce(0) { $0 + $1.approximateBytes }
-    if let refusal = refusal(of: commands) ?? backlog.refusal(bytes: bytes) {
+    if let refusal = refusal(of: isLimited ? commands : []) ?? backlog.refusal(bytes: bytes) {
       var refused = Completions()
       refused.add(waiter, .failure(refusal))
       refused.deliver()

@@ -32,6 +32,8 @@ package struct NodeConfiguration: Sendable {
   package var commitAfterLogBytes = Limits.commitAfterLogBytes
   /// `--quota-backend-bytes`: 0 for etcd's default, negative for no limit.
   package var quotaBackendBytes: Int64 = 0
+  /// Keeps room on the disk for the log and the state, because the node has to clean a cache that may fill that disk.
+  package var keepsDiskReserve = false
   /// The history that the leader compacts by itself.
   package var autoCompaction = AutoCompactionRule.off
   /// Keep the space alarm until an operator disarms it, as etcd does, even if there is space again.
@@ -60,12 +62,14 @@ package struct NodeConfiguration: Sendable {
 
   var engineOptions: EngineOptions {
     var options = EngineOptions(unsafeNoSync: unsafeNoFsync)
+    options.keepsReserve = keepsDiskReserve
     options.progress = progress
     return options
   }
 
   var logOptions: LogOptions {
     var options = LogOptions(unsafeNoFsync: unsafeNoFsync)
+    options.reserveBytes = keepsDiskReserve ? Limits.diskReserveBytes : 0
     options.progress = progress
     return options
   }

@@ -60,10 +60,12 @@ package protocol NodeHandle: Sendable {
     _ commands: [Command], on eventLoop: any EventLoop,
     completion: @escaping @Sendable (Result<[CommandResult], ProposalError>) -> Void)
 
-  /// Like `propose`, for work that gives way to callers: it is committed in an entry of its own, and only one such entry
-  /// at a time. Keep the commands to about `backgroundUnits` keys.
-  func proposeInBackground(
-    _ commands: [Command], completion: @escaping @Sendable (Result<[CommandResult], ProposalError>) -> Void)
+  /// Like `propose`, but this member's quota does not refuse the commands. An alarm still does.
+  /// - Parameter inBackground: the work gives way to callers. It is committed in an entry of its own, and only one such entry
+  ///   at a time. Keep the commands to about `backgroundUnits` keys.
+  func proposeBeyondQuota(
+    _ commands: [Command], inBackground: Bool,
+    completion: @escaping @Sendable (Result<[CommandResult], ProposalError>) -> Void)
 
   /// The number of keys that can be changed at once without a noticeable delay for callers, by the measured cost.
   var backgroundUnits: Int { get }
@@ -108,6 +110,12 @@ package protocol NodeHandle: Sendable {
   /// The current lease clock, as the leader would stamp it.
   var leaseClock: LeaseClock { get }
 
+  /// Nil for a node that does not measure its state.
+  var spaceQuota: SpaceQuota? { get }
+
+  /// The state can grow only into what is left of its reserve.
+  var isDiskFull: Bool { get }
+
   /// Whether all other members are connected and can read commands and states with lasting keys.
   var canLetKeysLast: Bool { get }
 
@@ -125,10 +133,13 @@ package protocol NodeHandle: Sendable {
 }
 
 extension NodeHandle {
-  package func proposeInBackground(
-    _ commands: [Command], completion: @escaping @Sendable (Result<[CommandResult], ProposalError>) -> Void
+  package func proposeBeyondQuota(
+    _ commands: [Command], inBackground: Bool,
+    completion: @escaping @Sendable (Result<[CommandResult], ProposalError>) -> Void
   ) { propose(commands, completion: completion) }
 
+  package var spaceQuota: SpaceQuota? { nil }
+  package var isDiskFull: Bool { false }
   package var backgroundUnits: Int { Limits.maxJournalChunkItems }
   package var isServingCallers: Bool { false }
   package var canLetKeysLast: Bool { true }

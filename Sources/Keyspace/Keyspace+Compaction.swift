@@ -31,6 +31,9 @@ extension Keyspace {
     return true
   }
 
+  /// Whether `compactStep` has work left. Another compaction would begin its walk again.
+  package var isCompacting: Bool { compactionCursor != nil }
+
   /// Removes versions that the last compaction made unreachable, for the next `maxKeys` keys. Returns whether more
   /// remain.
   @discardableResult

@@ -166,10 +166,18 @@ struct LogRecovery {
           "an unfinished write of \(end - offset) bytes at byte \(offset) of \(path) awaits the next start")
         return file
       }
-      let copy = try copy(bytes, upTo: offset, path)
-      file.close()
       warnings.append("cut an unfinished write of \(end - offset) bytes at byte \(offset) of \(path)")
-      return copy
+      do throws(DiskFailure) {
+        guard let copy = try copy(bytes, upTo: offset, path) else {
+          try file.fillWithZeros(offset..<end)
+          try file.sync()
+          return file
+        }
+        file.close()
+        return copy
+      } catch {
+        throw .io(error)
+      }
     }
   }
 
@@ -185,20 +193,22 @@ struct LogRecovery {
     }
   }
 
-  /// Replaces the segment by a copy that ends at `offset`. Zeros over the rest of the old file would not do: if their sync
-  /// failed, the next start would read them while the disk still held the torn batch.
-  private func copy(_ bytes: [UInt8], upTo offset: Int, _ path: String) throws(StorageError) -> any DiskFile {
-    do throws(DiskFailure) {
-      let copy = try disk.open(path + temporarySuffix, create: true)
-      try copy.fillWithZeros(0..<bytes.count)
-      try copy.write(bytes[..<offset], at: 0)
-      try copy.sync()
-      try disk.rename(path + temporarySuffix, to: path)
-      try disk.syncDirectory(walDirectory)
-      return copy
-    } catch {
-      throw .io(error)
+  /// Replaces the segment by a copy that ends at `offset`. Zeros over the rest of the old file are the second choice: if
+  /// their sync failed, the next start would read them while the disk still held the torn batch. Nil if the disk has no room
+  /// for a copy.
+  private func copy(_ bytes: [UInt8], upTo offset: Int, _ path: String) throws(DiskFailure) -> (any DiskFile)? {
+    let copy = try disk.open(path + temporarySuffix, create: true)
+    do { try copy.fillWithZeros(0..<bytes.count) } catch {
+      copy.close()
+      guard error.isOutOfSpace else { throw error }
+      try disk.remove(path + temporarySuffix)
+      return nil
     }
+    try copy.write(bytes[..<offset], at: 0)
+    try copy.sync()
+    try disk.rename(path + temporarySuffix, to: path)
+    try disk.syncDirectory(walDirectory)
+    return copy
   }
 
   private func removeLeftovers(_ files: [SegmentFile]) throws(StorageError) {

@@ -199,7 +199,7 @@ final class LogWriter {
   private func roll(batchBytes: Int) throws(DiskFailure) {
     let voteBytes = LogLayout.recordHeadBytes + LogLayout.votePayloadBytes
     let neededBytes = LogLayout.segmentHeadBytes + LogLayout.batchMarkBytes + voteBytes + batchBytes
-    let prepared = try supply.take(minimumBytes: max(neededBytes, nextSegmentBytes))
+    let prepared = try supply.take(wantedBytes: nextSegmentBytes, neededBytes: neededBytes)
     isNextOrdered = false
     let head = SegmentHead(
       number: (position.segments.last?.number ?? 0) + 1, firstIndex: position.lastIndex + 1,

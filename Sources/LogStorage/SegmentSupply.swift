@@ -1,4 +1,7 @@
 /// Prepares the next segment's file in advance: filled with zeros and synced, under a temporary name.
+///
+/// A log may also keep a reserve: a file whose blocks become the next segment when the disk has no others. A segment that is
+/// no longer needed then becomes the reserve. So the log goes on in the room that it has, which no other program can take.
 final class SegmentSupply: Sendable {
   struct Prepared: Sendable {
     var file: any DiskFile
@@ -19,13 +22,20 @@ final class SegmentSupply: Sendable {
   private let options: LogOptions
   /// nil: files are prepared on the caller's thread.
   private let worker: SerialWorker?
-  private let monitor = Monitor((state: State.idle, counter: 0))
+  private let monitor = Monitor((state: State.idle, counter: 0, hasReserve: false))
+
+  private var reservePath: String { "\(directory)/reserve" }
 
   init(disk: any Disk, directory: String, options: LogOptions, worker: SerialWorker?) {
     self.disk = disk
     self.directory = directory
     self.options = options
     self.worker = worker
+    guard options.reserveBytes > 0 else { return }
+    // A log that cannot list its folder has failed before.
+    let hasReserve = (try? disk.list(directory))?.contains("reserve") ?? false
+    monitor.withLock { $0.hasReserve = hasReserve }
+    if let worker { worker.run { [self] in refillReserve() } } else { refillReserve() }
   }
 
   /// Starts to prepare the next file.
@@ -47,12 +57,13 @@ final class SegmentSupply: Sendable {
         slot.state = result
         return true
       }
+      refillReserve()
     }
   }
 
-  /// Returns the prepared file, with at least this size. Waits if it is still being prepared, and creates it now if
+  /// Returns the prepared file, with at least `neededBytes`. Waits if it is still being prepared, and creates it now if
   /// nothing was prepared.
-  func take(minimumBytes: Int) throws(DiskFailure) -> Prepared {
+  func take(wantedBytes: Int, neededBytes: Int) throws(DiskFailure) -> Prepared {
     let ready: Prepared? = monitor.wait { slot -> Prepared?? in
       switch slot.state {
       case .preparing: return nil
@@ -62,12 +73,38 @@ final class SegmentSupply: Sendable {
         return .some(prepared)
       }
     }
-    guard var ready else { return try make(bytes: minimumBytes) }
-    if ready.bytes < minimumBytes {
-      try fill(ready.file, ready.bytes..<minimumBytes)
-      ready.bytes = minimumBytes
+    var prepared = if let ready { ready } else { try make(bytes: max(wantedBytes, neededBytes)) }
+    if prepared.path == reservePath {
+      // From now on another file may become the reserve.
+      prepared.path = temporaryPath()
+      try disk.rename(reservePath, to: prepared.path)
+      monitor.withLock { $0.hasReserve = false }
     }
-    return ready
+    if prepared.bytes < neededBytes {
+      try fill(prepared.file, prepared.bytes..<neededBytes)
+      prepared.bytes = neededBytes
+    }
+    return prepared
+  }
+
+  /// Removes a file that has left the log, or keeps it as the reserve.
+  func dispose(of path: String) throws(DiskFailure) {
+    guard options.reserveBytes > 0, !monitor.withLock({ $0.hasReserve }) else { return try disk.removeInSteps(path) }
+    do { try disk.rename(path, to: reservePath) } catch {
+      guard error.isOutOfSpace else { throw error }
+      return try disk.remove(path)
+    }
+    monitor.withLock { $0.hasReserve = true }
+  }
+
+  /// If the disk has no room for it, the next segment tries again.
+  private func refillReserve() {
+    guard options.reserveBytes > 0, !monitor.withLock({ $0.hasReserve }),
+      let new = try? create(bytes: options.reserveBytes)
+    else { return }
+    new.file.close()
+    // A leftover is harmless: the next start removes it.
+    try? dispose(of: new.path)
   }
 
   /// Removes a prepared file that was not used. Call it after the worker has ended.
@@ -76,18 +113,37 @@ final class SegmentSupply: Sendable {
       if case .ready(let prepared) = slot.state {
         prepared.file.close()
         // A leftover is harmless: the next start removes it.
-        try? disk.remove(prepared.path)
+        if prepared.path != reservePath { try? disk.remove(prepared.path) }
       }
       slot.state = .idle
     }
   }
 
   private func make(bytes: Int) throws(DiskFailure) -> Prepared {
+    do { return try create(bytes: bytes) } catch {
+      guard error.isOutOfSpace, monitor.withLock({ $0.hasReserve }) else { throw error }
+    }
+    let file = try disk.open(reservePath, create: false)
+    do {
+      let bytes = try file.size()
+      try fill(file, 0..<bytes)
+      return Prepared(file: file, path: reservePath, bytes: bytes)
+    } catch {
+      file.close()
+      throw error
+    }
+  }
+
+  private func temporaryPath() -> String {
     let serial = monitor.withLock { slot in
       slot.counter += 1
       return slot.counter
     }
-    let path = "\(directory)/prepared-\(serial)\(temporarySuffix)"
+    return "\(directory)/prepared-\(serial)\(temporarySuffix)"
+  }
+
+  private func create(bytes: Int) throws(DiskFailure) -> Prepared {
+    let path = temporaryPath()
     let file = try disk.open(path, create: true)
     do { try fill(file, 0..<bytes) } catch {
       // Release the space: other files may need it more.

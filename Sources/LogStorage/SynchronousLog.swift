@@ -71,7 +71,7 @@ package final class SynchronousLog {
 
   private func clearAway(_ segments: [String]) throws(DiskFailure) {
     for path in try Self.putAside(segments, in: walDirectory, disk: disk, options: options) {
-      try disk.removeInSteps(path)
+      try supply.dispose(of: path)
     }
   }
 

@@ -129,8 +129,8 @@ package final class WriteAheadLog: Sendable {
         Self.stopOnFailure(activity) { () throws(DiskFailure) in
           for path in try SynchronousLog.putAside(segments, in: walDirectory, disk: disk, options: options) {
             // The log may need a new segment before all old ones are gone.
-            preparer.runLate { [disk] in
-              Self.stopOnFailure(activity) { () throws(DiskFailure) in try disk.removeInSteps(path) }
+            preparer.runLate { [supply] in
+              Self.stopOnFailure(activity) { () throws(DiskFailure) in try supply.dispose(of: path) }
             }
           }
         }

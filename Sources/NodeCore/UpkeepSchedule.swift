@@ -119,8 +119,10 @@ extension MemberCore {
   }
 
   private mutating func compactByRule(_ machine: borrowing StateMachine, at now: MonotonicTime) {
+    // A walk that began again and again would never reach the last keys.
     let revision = chores.compactor.look(
-      at: now, revision: machine.keyspace.revision, compacted: machine.keyspace.compactRevision, leads: isReady)
+      at: now, revision: machine.keyspace.revision, compacted: machine.keyspace.compactRevision,
+      leads: isReady && !machine.keyspace.isCompacting)
     guard let revision, !chores.isUnderWay(.compaction) else { return }
     output.notices.append(.autoCompaction(revision: revision))
     let command = Command.compact(revision: revision)

@@ -69,6 +69,10 @@ package enum Limits {
   /// Size of a new log's file. Each further one is twice as large, up to `walSegmentBytes`.
   package static let firstWALSegmentBytes = 4 * 1024 * 1024
   package static let walSegmentBytes = 64 * 1024 * 1024
+  /// The disk space that a node with caches keeps for its log, and at least for its state, in case a cache fills the disk.
+  package static let diskReserveBytes = 8 * 1024 * 1024
+  /// The state's reserve is a quarter of its file, and at most this.
+  package static let maxStateReserveBytes = 256 * 1024 * 1024
   package static let maxWALRecordBytes = 32 * 1024 * 1024
 
   /// An encoded membership in a message: enough for some thousand members.

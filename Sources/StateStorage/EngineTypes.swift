@@ -28,6 +28,8 @@ package struct EngineSizes: Hashable, Sendable {
   package var inUseBytes: Int64
   /// The part that the last commit has made free by writing changed copies.
   package var replacedBytes: Int64
+  /// The disk has no room for the whole reserve. See `EngineOptions.keepsReserve`.
+  package var isShortOfReserve = false
 
   package init(fileBytes: Int64 = 0, inUseBytes: Int64 = 0, replacedBytes: Int64 = 0) {
     self.fileBytes = fileBytes
@@ -41,6 +43,8 @@ package struct EngineOptions: Sendable {
   package var unsafeNoSync = false
   /// Address space for the file: its maximum size.
   package var mapBytes: Int
+  /// Keeps blocks of the disk allocated behind the file's end, so that it can still grow when the disk is full.
+  package var keepsReserve = false
   /// Learns how far the opening is.
   package var progress: OpeningProgress?
 

@@ -218,7 +218,7 @@ final class Environment: @unchecked Sendable {
     }
   }
 
-  private var descriptor: Int32 {
+  var descriptor: Int32 {
     var descriptor: mdb_filehandle_t = -1
     mdb_env_get_fd(handle, &descriptor)
     return descriptor

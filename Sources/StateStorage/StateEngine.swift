@@ -67,7 +67,9 @@ package final class StateEngine: Sendable {
     self.files = files
     self.options = options
     living = Mutex(Living(environment: environment, record: loaded.record, blocks: loaded.blocks))
-    lastSizes = Mutex(loaded.sizes)
+    var sizes = loaded.sizes
+    sizes.isShortOfReserve = options.keepsReserve && !environment.reserveRoom()
+    lastSizes = Mutex(sizes)
   }
 
   /// Makes all changes durable or none. If the disk is full, nothing changes: throws `StorageError.io` with
@@ -144,7 +146,11 @@ package final class StateEngine: Sendable {
 
   /// Returns an archive of the last commit and updates the sizes.
   func publish(_ living: Living) -> EngineCommit {
-    let (commit, sizes) = Self.outcome(of: living)
+    let before = self.sizes
+    var (commit, sizes) = Self.outcome(of: living)
+    if options.keepsReserve, sizes.fileBytes != before.fileBytes || before.isShortOfReserve {
+      sizes.isShortOfReserve = !living.environment.reserveRoom()
+    }
     lastSizes.withLock { $0 = sizes }
     return commit
   }

@@ -11,7 +11,7 @@ struct Leasehold: AsyncParsableCommand {
     subcommands: [
       DoctorCommand.self, OpenCommand.self, TopCommand.self, ListCommand.self, ShowCommand.self, WhyCommand.self,
       AdviseCommand.self, DryRunCommand.self, CopyCommand.self,
-      HitCommand.self, EvictCommand.self, PinCommand.self, UnpinCommand.self, ImportCommand.self,
+      HitCommand.self, EvictCommand.self, PinCommand.self, UnpinCommand.self, SetCommand.self, ImportCommand.self,
       NodeCommand.self, SidecarCommand.self, JanitorCommand.self, ReapiCommand.self, CheckConfigCommand.self,
       ElectCommand.self, LockCommand.self, ServiceCommand.self,
       PKICommand.self, SnapshotCommand.self, VerifyCommand.self, CcacheStorageCommand.self, CompletionsCommand.self,

@@ -155,6 +155,7 @@ struct NodeProgram {
     configuration.autoCompaction = settings.autoCompaction
     configuration.authTokenTTLSeconds = settings.auth.tokenTTLSeconds
     configuration.quotaBackendBytes = settings.quotaBackendBytes
+    configuration.keepsDiskReserve = settings.hosted != nil
     configuration.disarmsAlarmsByHand = settings.disarmsAlarmsByHand
     return configuration
   }

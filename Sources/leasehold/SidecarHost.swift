@@ -29,7 +29,7 @@ struct SidecarHost {
     fileprivate let server: WireServer
     fileprivate var hooks: SidecarHooks?
     fileprivate let access: NodeSettings.Sidecar.Access
-    fileprivate let tasks: [Task<Void, Never>]
+    fileprivate var tasks: [Task<Void, Never>]
 
     /// Changes policies, caches and hooks without closing a connection. Waits for the store while it has no quorum.
     func take(_ plan: SidecarPlan, logger: Logger) async throws {
@@ -68,12 +68,16 @@ struct SidecarHost {
   ) async throws -> Running {
     let sidecar = Sidecar(
       store: store, policies: plan.policies, layout: layout, cancelPrefix: Bytes(settings.cancelPrefix),
-      candidate: candidate, hearer: "\(name)@\(ElectCommand.hostName)", logger: logger)
+      candidate: candidate, hearer: Hearer(name: name, host: ElectCommand.hostName, isUnique: store is EmbeddedStore),
+      logger: logger)
     sidecar.actions.use(plan.contents)
     await sidecar.remember(in: dataDirectory)
     try await Self.whenAvailable(logger, reporter) { () async throws(SidecarStoreError) in try await sidecar.open() }
     let hub = try await Self.whenAvailable(logger, reporter) { () async throws(SidecarStoreError) in
       try await loadHub(sidecar, store, node: name, logger: logger)
+    }
+    try await Self.whenAvailable(logger, reporter) { () async throws(SidecarStoreError) in
+      try await sidecar.takeBackEvictions()
     }
     sidecar.setDirectory { [weak hub] in hub?.directory }
     sidecar.follow(by: hub)
@@ -82,13 +86,13 @@ struct SidecarHost {
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: logger)
     let access = access
     let beats = beats(on: store, name: name, logger)
-    // Its background work gives way to callers.
-    let evicting = Task(priority: .utility) { await sidecar.run() }
     var running = Running(
       sidecar: sidecar, hub: hub, server: server, hooks: nil, access: settings.access,
-      tasks: [evicting, Task { await access.follow() }, Task { await beats.run() }])
+      tasks: [Task { await access.follow() }, Task { await beats.run() }])
     do {
       running.hooks = try SidecarHooks(settings, plan, sidecar, dataDirectory: dataDirectory, logger: logger)
+      // Its background work gives way to callers.
+      running.tasks.append(Task(priority: .utility) { await sidecar.run() })
       try await EventSocket.listen(
         hub, on: server, path: settings.eventsPath, mode: settings.access.socketMode, limits: SidecarAccess.limits)
       let checkup = CheckupAPI(sidecar, hub, eventsPath: settings.eventsPath) { await certificates.read() }

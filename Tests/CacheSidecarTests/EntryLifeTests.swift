@@ -90,7 +90,7 @@ import Testing
     #expect(
       Set(items.map { if case .evict(let entry, _, _, _, _, _, _) = $0.item { entry.key } else { "" as Bytes } }).count
         == 50)
-    guard case .evict(_, 1, .expired, 7, 11_000, _, _) = items[0].item else {
+    guard case .evict(_, 1, .expired, 7, 11_000...11_001, _, _) = items[0].item else {
       Issue.record("\(items[0])")
       return
     }

@@ -144,10 +144,18 @@ import Testing
     try await store.range(RangeQuery(.prefix(prefix))).records
   }
 
+  /// On a prefix that no sidecar has used, entries are single records from the start.
+  private func useByEarlierVersion(_ store: EmbeddedStore) async throws {
+    _ = try await store.commit([
+      Transition(operations: [.put(PutRequest(layout.journalHead, JournalHead(epoch: 1).encoded()))])
+    ])
+  }
+
   @Test("Pairs of an earlier version become single records, on the same leases")
   func conversion() async throws {
     let folder = TemporaryDirectory()
     try await withNode(in: folder.path) { store in
+      try await useByEarlierVersion(store)
       let policies = ["long:ttl=1h,jitter=0", "short:ttl=3s,window=0s,jitter=0"]
       let sidecar = Sidecar(
         store: store, policies: try policies.map { try CachePolicy(flag: $0) }, logger: quietLogger())
@@ -188,6 +196,7 @@ import Testing
   func largePairs() async throws {
     let folder = TemporaryDirectory()
     try await withNode(in: folder.path) { store in
+      try await useByEarlierVersion(store)
       let sidecar = Sidecar(store: store, policies: [try CachePolicy(flag: "c:ttl=1h")], logger: quietLogger())
       try await sidecar.open()
       let record = EntryRecord(
@@ -241,6 +250,7 @@ import Testing
   func lateMarker() async throws {
     let folder = TemporaryDirectory()
     try await withNode(in: folder.path) { store in
+      try await useByEarlierVersion(store)
       let sidecar = Sidecar(store: store, policies: [try CachePolicy(flag: "c:ttl=1h")], logger: quietLogger())
       try await sidecar.open()
       let marker = layout.marker(EntryName(cache: "c", key: "k"))

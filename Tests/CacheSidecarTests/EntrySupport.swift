@@ -11,7 +11,7 @@ struct EntryFixture {
   let sidecar: Sidecar
   let layout = StoreLayout()
 
-  init(_ flags: String..., store: EntryTestStore = EntryTestStore(), hearer: String = "sidecar") async throws {
+  init(_ flags: String..., store: EntryTestStore = EntryTestStore(), hearer: Hearer = "sidecar") async throws {
     self.store = store
     var logger = Logger(label: "test")
     logger.logLevel = .critical

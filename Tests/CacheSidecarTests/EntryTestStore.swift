@@ -235,27 +235,20 @@ final class EntryTestStore: LeasePerEntryStore {
 
   func timeToLive(_ leases: [LeaseID]) async throws(SidecarStoreError) -> [LeaseTime?] {
     try checked { state in
-      leases.map { lease in
-        guard
-          let remaining = state.machine.remainingMilliseconds(
-            of: lease, at: LeaseClock(milliseconds: state.nowMilliseconds)),
-          let granted = state.machine.leases.grantedTTLMilliseconds(of: lease)
-        else { return nil }
-        return LeaseTime(remainingMilliseconds: remaining, grantedMilliseconds: granted)
-      }
+      leases.map { Self.time(of: $0, state) }
     }
   }
 
   func knownTimeLeft(_ markers: [MarkerLease]) -> [LeaseTime?] {
-    state.withLock { state in
-      markers.map { held in
-        let clock = LeaseClock(milliseconds: state.nowMilliseconds)
-        guard let remaining = state.machine.remainingMilliseconds(of: held.lease, at: clock),
-          let granted = state.machine.leases.grantedTTLMilliseconds(of: held.lease)
-        else { return nil }
-        return LeaseTime(remainingMilliseconds: remaining, grantedMilliseconds: granted)
-      }
-    }
+    state.withLock { state in markers.map { Self.time(of: $0.lease, state) } }
+  }
+
+  private static func time(of lease: LeaseID, _ state: State) -> LeaseTime? {
+    guard let deadline = state.machine.leases.deadline(of: lease),
+      let granted = state.machine.leases.grantedTTLMilliseconds(of: lease)
+    else { return nil }
+    return LeaseTime(
+      deadlineMilliseconds: deadline.milliseconds, grantedMilliseconds: granted, at: state.nowMilliseconds)
   }
 
   func revoke(_ leases: [LeaseID]) async throws(SidecarStoreError) {

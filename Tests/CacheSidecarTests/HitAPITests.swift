@@ -103,7 +103,7 @@ import Wire
     let shown = try await client.send("GET", "/v1/caches/c/entries/a")
     #expect(
       shown.body
-        == #"{"key":"a","state":"live","gen":1,"deadline":"1970-01-01T00:00:22Z","remaining":20.5,"idle":0.5,"size":5,"#
+        == #"{"key":"a","state":"live","gen":1,"deadline":"1970-01-01T00:00:22Z","remaining":20.5,"age":0.5,"idle":0.5,"size":5,"#
         + #""registered":"1970-01-01T00:00:01Z","ttl":"20s","refs":["r"],"labels":{"team":"ci"}}"# + "\n")
     for key in ["b", "c", "d"] { #expect(try await client.send("PUT", "/v1/caches/c/entries/\(key)").status == 201) }
     #expect(try await client.send("DELETE", "/v1/caches/c/entries/d").status == 202)

@@ -41,7 +41,9 @@ import Testing
     var acknowledged: AcknowledgementRule.Verdict?
     var trace: [String] = []
 
-    let planner = EntryPlanner(layout: HitRaceTests.layout, policy: try! CachePolicy(flag: "c:ttl=10s,jitter=0"))
+    let planner = EntryPlanner(
+      layout: HitRaceTests.layout, policy: try! CachePolicy(flag: "c:ttl=10s,jitter=0"),
+      now: StoreMoment(store: 2, wall: 3))
     let journal = JournalPlanner(layout: HitRaceTests.layout)
 
     mutating func run(_ command: Command, at clock: Int64 = 0) -> CommandResult {
@@ -92,7 +94,7 @@ import Testing
         let stored = try stored()
         nextLease += 1
         hitter = .planned(
-          planner.plan(.hit, stored, newLease: nextLease, wallMilliseconds: 0), stored, lease: nextLease)
+          planner.plan(.hit, stored, newLease: nextLease), stored, lease: nextLease)
       case .planned(.answer(let outcome), _, _): hitter = .done(outcome)
       case .planned(.renew(let renewal), _, _):
         let answer = run(.leaseRenew(ids: [renewal.lease]), at: machine.clock.milliseconds)
@@ -122,7 +124,7 @@ import Testing
         evictor = .planned(
           EvictionCandidate(
             entry: HitRaceTests.entry, record: record, recordRevision: stored.recordRevision, reason: .expired,
-            idleMilliseconds: 0, form: stored.form))
+            form: stored.form))
       case .planned(let candidate):
         nextAppend += 1
         let plan = journal.evictions([candidate], after: head, appendID: nextAppend)
@@ -162,7 +164,7 @@ import Testing
     #expect(hasBegun)
     guard
       case .change(let change, .registered, _, _) = world.planner.plan(
-        .register(EntryRegistration()), try world.stored(), newLease: 1, wallMilliseconds: 0)
+        .register(EntryRegistration()), try world.stored(), newLease: 1)
     else { preconditionFailure("an unknown key is registered") }
     let isRegistered = world.commit(change.comparisons, change.grants, change.operations)
     #expect(isRegistered)

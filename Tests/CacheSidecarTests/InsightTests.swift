@@ -21,7 +21,8 @@ import Testing
     var logger = Logger(label: "test")
     logger.logLevel = .critical
     return Sidecar(
-      store: store, policies: [try CachePolicy(flag: flag)], clock: store.clock, hearer: name, logger: logger)
+      store: store, policies: [try CachePolicy(flag: flag)], clock: store.clock, hearer: Hearer(stringLiteral: name),
+      logger: logger)
   }
 
   @Test("What goes when follows registrations, hits, pins and evictions without a scan")

@@ -54,7 +54,7 @@ import Testing
     // A hit is committed between the evictor's read and its commit.
     #expect(await fixture.hit("k") == .renewed)
     let candidate = EvictionCandidate(
-      entry: fixture.entry("k"), record: record, recordRevision: revision, reason: .expired, idleMilliseconds: 0)
+      entry: fixture.entry("k"), record: record, recordRevision: revision, reason: .expired)
     let plan = JournalPlanner(layout: fixture.layout).evictions(
       [candidate], after: try await fixture.head(), appendID: 5)
     let outcomes = try await fixture.store.commit(plan.transitions)
@@ -84,7 +84,7 @@ import Testing
         [
           EvictionCandidate(
             entry: fixture.entry(key), record: try EntryRecord(decoding: stored.value),
-            recordRevision: stored.modRevision, reason: .expired, idleMilliseconds: 0)
+            recordRevision: stored.modRevision, reason: .expired)
         ], after: head, appendID: id
       ).transitions
     }

@@ -12,7 +12,7 @@ from harness import PKI, Node, Workspace, leasehold, run, wait_until
 
 # Both the reader and the sidecar may stand still for some seconds.
 TTL = 5.0
-LIVES = 3
+LIVES = 10
 NOBODY = 65534
 # The limit for the diagnosis of a cause, in seconds.
 DIAGNOSIS_SECONDS = 5

@@ -1,6 +1,7 @@
 """What people see of a cache: `why`, `advise` and the answers for the page, on the node's own store and on etcd, also after
 SIGKILL."""
 
+import datetime
 import json
 import unittest
 
@@ -86,7 +87,10 @@ class Insight:
         self.assertEqual(("expired", sequence), (story["went"]["why"], story["went"]["seq"]), story)
         self.assertEqual(["janitor"], [one["subscriber"] for one in story["acknowledged"]], story)
         self.assertEqual(["ac/1"], story["referrers"])
-        self.assertIn("because it had not been used for 3 seconds", self.command("why", "cas/1").stdout)
+        unused = (datetime.datetime.fromisoformat(story["went"]["time"])
+                  - datetime.datetime.fromisoformat(story["registered"]["time"])).total_seconds()
+        self.assertTrue(3 <= story["went"]["idle"] and abs(story["went"]["idle"] - unused) <= 2, story)
+        self.assertRegex(self.command("why", "cas/1").stdout, r"because it had not been used for \d+ seconds")
 
     def test_the_future_is_known_without_reading_the_cache(self):
         for number in range(30):

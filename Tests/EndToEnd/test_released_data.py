@@ -307,7 +307,7 @@ class LaterFormats(Released):
         plain = self.member().start()
         full = self.node(plain.data, CACHES)
         for key, version, name in (
-                ("/leasehold/format", 3, "under /leasehold/"), ("/leasehold/h", 2, "/leasehold/h"),
+                ("/leasehold/format", 4, "under /leasehold/"), ("/leasehold/h", 2, "/leasehold/h"),
                 ("/leasehold/s/keeper", 3, "subscriber keeper"),
                 ("/leasehold/p/ccache/policy", 2, "/leasehold/p/ccache/policy")):
             value = self.value(plain, key)
@@ -323,16 +323,16 @@ class LaterFormats(Released):
         """Requests for these two report the reason. Everything else is served."""
         plain = self.member().start()
         entry, confirmation = "/leasehold/r/ccache/ac/1", "/leasehold/f/deploy-17"
-        for key, version in ((entry, 4), (confirmation, 2)):
+        for key, version in ((entry, 6), (confirmation, 2)):
             GatewayClient(plain).put(key, bytes([version]) + self.value(plain, key)[1:])
         before = self.keys(plain)
         plain.stop()
         node = self.node(plain.data, CACHES).start()
         for method, path, words in (
-                ("GET", "caches/ccache/entries/ac/1", ("ccache/ac/1", "version 4")),
-                ("PUT", "caches/ccache/entries/ac/1", ("ccache/ac/1", "version 4")),
-                ("POST", "caches/ccache/hit/ac/1", ("ccache/ac/1", "version 4")),
-                ("DELETE", "caches/ccache/entries/ac/1", ("ccache/ac/1", "version 4")),
+                ("GET", "caches/ccache/entries/ac/1", ("ccache/ac/1", "version 6")),
+                ("PUT", "caches/ccache/entries/ac/1", ("ccache/ac/1", "version 6")),
+                ("POST", "caches/ccache/hit/ac/1", ("ccache/ac/1", "version 6")),
+                ("DELETE", "caches/ccache/entries/ac/1", ("ccache/ac/1", "version 6")),
                 ("GET", "confirmations/deploy-17", ("deploy-17", "version 2")),
                 ("POST", "confirmations/deploy-17/approve", ("deploy-17", "version 2"))):
             status, answer = node.call(method, f"/v1/{path}")
@@ -340,7 +340,7 @@ class LaterFormats(Released):
             for word in (*words, ADVICE):
                 self.assertIn(word, answer["detail"])
         self.assertEqual(node.call("POST", "/v1/caches/ccache/hit/plain")[0], 204)
-        wait_until(lambda: re.search(f"error .*{entry}.*version 4", node.log.read_text()), "word of it in the log")
+        wait_until(lambda: re.search(f"error .*{entry}.*version 6", node.log.read_text()), "word of it in the log")
         after = self.keys(node)
         for key in (entry, confirmation):
             self.assertEqual(after[key], before[key])

@@ -473,8 +473,6 @@ class Commands(SidecarTest):
         self.assertEqual(self.type("hit", "--cache", "c", "in/0", "in/1"), "live\nlive\n")
 
     def test_pins_and_dry_run(self):
-        if self.node.call("GET", "/v1/caches/c/pins")[0] == 404:
-            self.skipTest("this sidecar has no pins and no dry run")
         for key in ("pins/a", "pins/b", "pins/c*", "kept/a"):
             self.node.call("PUT", f"/v1/caches/c/entries/{key}", {"size": 1_000, "ttl": "10m"})
         self.assertEqual(self.type("pin", "--cache", "c", "pins/a"), "pinned\n")
@@ -482,12 +480,15 @@ class Commands(SidecarTest):
         self.assertEqual(self.type("pin", "--cache", "c", "--exact", "pins/c*"), "pinned\n")
         self.assertEqual(sorted(self.type("pin", "--cache", "c").splitlines()), ["kept/*", "pins/a", "pins/c*"])
         lines = self.type("dry-run", "--cache", "c", "--at", "+20m").splitlines()
-        self.assertEqual(lines[0].split(), ["LEFT", "SIZE", "WHY", "KEY"])
+        # Other tests have left evictions that nobody has acknowledged.
+        evicting = self.node.totals("c")["evicting"]
+        self.assertEqual(lines[1 if evicting else 0].split(), ["LEFT", "SIZE", "WHY", "KEY"])
         self.assertRegex("\n".join(lines), r"(?m)^ *1\dm.* 1000 B +expired +pins/b$")
-        self.assertIn("1 entries, 1000 B would go by 2", lines[-1])
+        self.assertRegex(lines[-1], rf"^{1 + evicting} entries, .* would go by 2")
         self.assertNotIn("kept/a", "\n".join(lines))
         first, *rest = [json.loads(line) for line in self.type("dry-run", "--cache", "c", "--at", "+20m", "--json").splitlines()]
-        self.assertEqual((first["entries"], [entry["key"] for entry in rest]), (1, ["pins/b"]))
+        self.assertEqual(
+            (first["entries"], [entry["key"] for entry in rest if entry["state"] == "live"]), (1 + evicting, ["pins/b"]))
         self.assertEqual(self.type("unpin", "--cache", "c", "pins/a"), "unpinned\n")
         self.assertEqual(self.type("unpin", "--cache", "c", "kept/*"), "unpinned\n")
         self.assertIn("no such pin", self.type("unpin", "--cache", "c", "pins/a", code=3))

@@ -65,7 +65,8 @@ class WALSilence(unittest.TestCase):
         self.assertEqual(total(metrics, "leasehold_hits_total", cache="silent", outcome="renewed"), 0)
 
     def test_a_log_that_hardly_grows_is_one_small_file(self):
-        self.assertEqual([path.stat().st_size for path in (self.node.data / "member" / "wal").iterdir()], [FIRST_SEGMENT_BYTES])
+        segments = (self.node.data / "member" / "wal").glob("*.wal")
+        self.assertEqual([path.stat().st_size for path in segments], [FIRST_SEGMENT_BYTES])
 
     def test_control_a_hit_outside_the_window_is_written(self):
         path = "/v1/caches/brisk/hit/key"

@@ -85,6 +85,11 @@ class FreshDebian(unittest.TestCase):
 
     def test_an_upgrade_keeps_entries_and_settings(self):
         def edit(root):
+            """As in the releases, the settings are a conffile, and have no floor of free space."""
+            settings = (root / "usr/share/leasehold/leasehold.yaml").read_text()
+            (root / "etc/leasehold/leasehold.yaml").write_text(re.sub(r" *size: .*\n", "", settings))
+            with open(root / "DEBIAN/conffiles", "a") as conffiles:
+                conffiles.write("/etc/leasehold/leasehold.yaml\n")
             for name in ("leasehold/leasehold.yaml", "nginx/sites-available/leasehold"):
                 path = root / "etc" / name
                 path.write_text(path.read_text() + "# of the older version\n")
@@ -93,14 +98,13 @@ class FreshDebian(unittest.TestCase):
         self.install_cache("/packages/leasehold-0.0.1.deb")
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
-        self.set_ttl("3d")
         processes = self.machine.check("pidof leasehold").split()
 
         self.install("/packages/leasehold_new.deb")
         self.assertFalse(set(processes) & set(self.machine.check("pidof leasehold").split()), "all of them run the new version")
-        self.assertIn('"ttl":"3d"', self.policy())
+        self.assertNotIn('"size"', self.policy(), "an upgrade brings no new way to delete")
         self.assertEqual(["ab/cd"], self.entries())
-        self.assertIn("of the older version", self.machine.check("tail -n 1 /etc/leasehold/leasehold.yaml"), "it was changed")
+        self.assertIn("of the older version", self.machine.check("tail -n 1 /etc/leasehold/leasehold.yaml"), "it stays")
         self.assertNotIn("of the older version", self.machine.check("tail -n 1 /etc/nginx/sites-available/leasehold"))
         self.put("ef/gh")
         self.wait_for_entry("ef/gh")

@@ -4,10 +4,10 @@ import unittest
 
 from debian_package import built, output
 
-CONFFILES = ["/etc/leasehold/leasehold.yaml", "/etc/leasehold/sidecar.yaml", "/etc/nginx/sites-available/leasehold"]
+CONFFILES = ["/etc/nginx/sites-available/leasehold"]
 FILES = {
     "/usr/bin/leasehold", "/usr/bin/ccache-storage-leasehold", "/usr/share/man/man1/leasehold.1.gz",
-    "/usr/share/man/man1/leasehold-node.1.gz",
+    "/usr/share/man/man1/leasehold-node.1.gz", "/usr/share/leasehold/leasehold.yaml", "/usr/share/leasehold/sidecar.yaml",
     "/usr/share/bash-completion/completions/leasehold", "/usr/share/zsh/vendor-completions/_leasehold",
     "/usr/share/fish/vendor_completions.d/leasehold.fish", "/usr/share/doc/leasehold/copyright",
     "/usr/share/doc/leasehold/examples/node.yaml", "/lib/systemd/system/leasehold-node.service",

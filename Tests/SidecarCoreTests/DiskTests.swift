@@ -167,7 +167,7 @@ import Testing
     AgedEntry(
       key: key,
       record: EntryRecord(sizeBytes: size, registeredAtMilliseconds: 1_000_000 - age, ttlMilliseconds: 10_000),
-      remainingMilliseconds: remaining)
+      remainingMilliseconds: remaining, idleMilliseconds: age - remaining)
   }
 
   private func plan(
@@ -179,12 +179,12 @@ import Testing
         policy: try CachePolicy(flag: "\(cache):ttl=10s,rules=kept/;pin,size=free=10%;min-age=\(minAge)"))
     }
     var selection = FreeSpaceSelection(
-      DiskShortage(disk: "d", neededBytes: needed, mostUnsized: mostUnsized), rules: rules, wallMilliseconds: 1_000_000)
+      DiskShortage(disk: "d", neededBytes: needed, mostUnsized: mostUnsized), rules: rules)
     for (cache, entry) in entries { selection.add(entry, of: cache) }
     return selection.plan()
   }
 
-  @Test("The earliest deadlines of all caches are evicted first")
+  @Test("The least recently used of all caches are evicted first")
   func earliest() throws {
     var entries: [(String, AgedEntry)] = [("a", entry("kept/1", 0, size: 1_000))]
     for place in (0..<10).reversed() {

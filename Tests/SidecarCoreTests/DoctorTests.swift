@@ -22,6 +22,8 @@ import Testing
     cache.hooks = [hook]
     cache.subscribers = [subscriber]
     cache.liveEntries = 5
+    cache.liveBytes = 1 << 40
+    cache.survey = AgeSurvey()
     var checkup = Checkup(
       wallMilliseconds: 1_000 * Self.day, runningMilliseconds: 5_000, clockShiftMilliseconds: 0,
       events: "/run/events.sock",

@@ -195,7 +195,7 @@ import Testing
       EvictionCandidate(
         entry: EntryName(cache: cache, key: "k"),
         record: EntryRecord(sizeBytes: size, registeredAtMilliseconds: 0, ttlMilliseconds: 1_000), recordRevision: 1,
-        reason: .expired, idleMilliseconds: 0)
+        reason: .expired)
     }
     book.beginCount()
     book.noteEvicted(

@@ -8,7 +8,7 @@ import Testing
   private let entry = EntryName(cache: "c", key: "k")
 
   private func planner(_ flag: String = "c:ttl=10s,jitter=0") throws -> EntryPlanner {
-    EntryPlanner(layout: layout, policy: try CachePolicy(flag: flag))
+    EntryPlanner(layout: layout, policy: try CachePolicy(flag: flag), now: StoreMoment(store: 2, wall: 3))
   }
 
   private func stored(_ record: EntryRecord?, marked: Bool) throws -> StoredEntry {
@@ -36,7 +36,7 @@ import Testing
   @Test("A hit registers an unknown key only if the policy says so")
   func unknownKey() throws {
     let nothing = try stored(nil, marked: false)
-    let onHit = try planner().plan(.hit, nothing, newLease: 7, wallMilliseconds: 3)
+    let onHit = try planner().plan(.hit, nothing, newLease: 7)
     guard case .change(let change, .registered, let lease, let terms) = onHit else {
       Issue.record("\(onHit)")
       return
@@ -46,14 +46,14 @@ import Testing
     #expect(change.grants == [EntryLease(id: 7, ttlMilliseconds: 11_250, windowMilliseconds: 1_250)])
     #expect(change.after?.registeredAtMilliseconds == 3)
     #expect(change.comparisons.contains(.isAt(layout.record(entry), revision: 0)))
-    let explicit = try planner("c:register=explicit").plan(.hit, nothing, newLease: 7, wallMilliseconds: 3)
+    let explicit = try planner("c:register=explicit").plan(.hit, nothing, newLease: 7)
     #expect(explicit == .answer(.unknown))
-    #expect(try planner().plan(.evict, nothing, newLease: 7, wallMilliseconds: 3) == .answer(.unknown))
+    #expect(try planner().plan(.evict, nothing, newLease: 7) == .answer(.unknown))
   }
 
   @Test("A hit on a live entry renews its lease")
   func renewal() throws {
-    let plan = try planner().plan(.hit, try stored(live, marked: true), newLease: 7, wallMilliseconds: 3)
+    let plan = try planner().plan(.hit, try stored(live, marked: true), newLease: 7)
     guard case .renew(let renewal) = plan else {
       Issue.record("\(plan)")
       return
@@ -65,7 +65,7 @@ import Testing
   func missingSize() throws {
     func size(_ record: EntryRecord?, marked: Bool, _ flag: String = "c:ttl=10s,jitter=0") throws -> Int64? {
       switch try planner(flag).plan(
-        .read(sizeBytes: 5), try stored(record, marked: marked), newLease: 7, wallMilliseconds: 3)
+        .read(sizeBytes: 5), try stored(record, marked: marked), newLease: 7)
       {
       case .change(let change, _, _, _): change.after?.sizeBytes
       case .revive(let revival): revival.after.sizeBytes
@@ -86,19 +86,19 @@ import Testing
 
   @Test("A hit before the eviction is decided keeps the generation")
   func earlyHit() throws {
-    let plan = try planner().plan(.hit, try stored(live, marked: false), newLease: 7, wallMilliseconds: 3)
+    let plan = try planner().plan(.hit, try stored(live, marked: false), newLease: 7)
     guard case .change(let change, .renewed, _, _) = plan else {
       Issue.record("\(plan)")
       return
     }
     #expect(change.after?.generation == 1)
     #expect(change.comparisons == [.isAt(layout.record(entry), revision: 5), .isAt(layout.marker(entry), revision: 0)])
-    #expect(change.operations.count == 1, "the marker alone is written")
+    #expect(change.after?.lastUse == LastUse(at: StoreMoment(store: 2, wall: 3), windowMilliseconds: 1_250))
   }
 
   @Test("A hit cancels an eviction until a subscriber has deleted the blob")
   func cancel() throws {
-    let plan = try planner().plan(.hit, try stored(evicting(), marked: false), newLease: 7, wallMilliseconds: 3)
+    let plan = try planner().plan(.hit, try stored(evicting(), marked: false), newLease: 7)
     guard case .revive(let revival) = plan else {
       Issue.record("\(plan)")
       return
@@ -107,7 +107,7 @@ import Testing
     #expect(revival.after.state == .live)
     #expect(revival.evictionSequence == 6)
     let late = try planner().plan(
-      .hit, try stored(evicting(acknowledged: true), marked: false), newLease: 7, wallMilliseconds: 3)
+      .hit, try stored(evicting(acknowledged: true), marked: false), newLease: 7)
     #expect(late == .answer(.evicting))
   }
 
@@ -115,7 +115,7 @@ import Testing
   func touch() throws {
     func plan(_ record: EntryRecord?, _ flag: String = "c:refs=keep") throws -> EntryPlan {
       try planner(flag).plan(
-        .touch, try stored(record, marked: record?.state == .live), newLease: 7, wallMilliseconds: 3)
+        .touch, try stored(record, marked: record?.state == .live), newLease: 7)
     }
     func revives(_ plan: EntryPlan) -> Bool { if case .revive = plan { true } else { false } }
     #expect(try plan(live) == .answer(.known))
@@ -132,7 +132,7 @@ import Testing
   func upload() throws {
     let plan = try planner().plan(
       .register(EntryRegistration(sizeBytes: 12)), try stored(evicting(acknowledged: true), marked: false),
-      newLease: 7, wallMilliseconds: 99)
+      newLease: 7)
     guard case .revive(let revival) = plan else {
       Issue.record("\(plan)")
       return
@@ -140,20 +140,19 @@ import Testing
     #expect(revival.after.generation == 2)
     #expect(revival.after.sizeBytes == 12)
     #expect(!revival.after.acknowledged)
-    #expect(revival.after.registeredAtMilliseconds == 99)
+    #expect(revival.after.registeredAtMilliseconds == 3)
   }
 
   @Test("A registration of a known entry writes only changes")
   func registration() throws {
     let same = try planner().plan(
-      .register(EntryRegistration(sizeBytes: 9)), try stored(live, marked: true), newLease: 7, wallMilliseconds: 3)
+      .register(EntryRegistration(sizeBytes: 9)), try stored(live, marked: true), newLease: 7)
     guard case .renew = same else {
       Issue.record("\(same)")
       return
     }
     let other = try planner().plan(
-      .register(EntryRegistration(ttlMilliseconds: 20_000)), try stored(live, marked: true), newLease: 7,
-      wallMilliseconds: 3)
+      .register(EntryRegistration(ttlMilliseconds: 20_000)), try stored(live, marked: true), newLease: 7)
     guard case .change(let change, .updated, _, let terms) = other else {
       Issue.record("\(other)")
       return

@@ -12,7 +12,7 @@ import Testing
       key: key,
       record: EntryRecord(
         sizeBytes: size, refs: refs, registeredAtMilliseconds: 1_000_000 - age, ttlMilliseconds: 10_000),
-      remainingMilliseconds: remaining)
+      remainingMilliseconds: remaining, idleMilliseconds: age - remaining)
   }
 
   private func rules(_ flag: String) throws -> CacheRules { CacheRules(policy: try CachePolicy(flag: flag)) }
@@ -51,7 +51,7 @@ import Testing
     var run = DryRun(withinMilliseconds: 5_000, rules: rules)
     var horizon = Horizon(policy: rules.policy, buckets: 2)
     var selection = SizeSelection(
-      expectedBytes: .min, marks: rules.policy.size!, rules: rules, wallMilliseconds: 1_000_000)
+      expectedBytes: .min, marks: rules.policy.size!, rules: rules)
     for key in ["a", "b", "c"] as [Bytes] {
       let huge = entry(key, 1_000, size: .max)
       run.add(huge)
@@ -67,10 +67,16 @@ import Testing
     for pin in pins { rules.pins.insert(pin) }
     let bytes = entries.reduce(0) { $0 + $1.record.sizeBytes }
     var selection = SizeSelection(
-      expectedBytes: bytes, marks: rules.policy.size!, rules: rules, wallMilliseconds: 1_000_000)
+      expectedBytes: bytes, marks: rules.policy.size!, rules: rules)
     for entry in entries { selection.add(entry) }
     #expect(selection.liveBytes == bytes)
     return selection.plan(bytes: bytes)
+  }
+
+  @Test("The deadline, which has the jitter in it, does not decide which entries go for size")
+  func idleOrder() throws {
+    let entries = [entry("due", 1, size: 10, age: 5_000), entry("idle", 900, size: 10, age: 9_000)]
+    #expect(try plan("c:size=high=15;low=10", entries).victims.map(\.key) == ["idle"])
   }
 
   @Test("Nothing is evicted below the high mark")
@@ -79,7 +85,7 @@ import Testing
     #expect(try plan("c:size=high=100;low=50", entries) == SizeSelection.Plan())
   }
 
-  @Test("The earliest deadlines are evicted until the low mark is reached")
+  @Test("The least recently used are evicted until the low mark is reached")
   func lowMark() throws {
     let entries = (0..<11).map { entry(Bytes("k\($0)"), Int64(100 - $0), size: 10) }
     let plan = try plan("c:size=high=100;low=50", entries)

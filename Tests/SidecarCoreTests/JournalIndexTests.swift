@@ -13,8 +13,7 @@ import Testing
     let candidates = (0..<count).map { number in
       EvictionCandidate(
         entry: EntryName(cache: "c", key: Bytes("k\(number)")),
-        record: EntryRecord(registeredAtMilliseconds: 0, ttlMilliseconds: 1), recordRevision: 1, reason: .expired,
-        idleMilliseconds: 0)
+        record: EntryRecord(registeredAtMilliseconds: 0, ttlMilliseconds: 1), recordRevision: 1, reason: .expired)
     }
     index.note(
       planner.evictions(candidates, after: index.head, appendID: index.head.next).append, revisions: revisions)

@@ -203,6 +203,7 @@ import Testing
         return try keyspace.transact(request, leaseExists: { _ in false }, events: &events).succeeded
       }
       var referrer = try #require(try world.stored(world.name("a")).record)
+      referrer.lastUse = LastUse(at: StoreMoment(store: 1, wall: 2), windowMilliseconds: 3)
       #expect(try !hold(referrer.encoded()))
       #expect(try !hold(referrer.encoded(with: EntryMarker(generation: 1, grantedMilliseconds: 9))))
       for sequence in [0, 1, .max] as [UInt64] {

@@ -16,11 +16,11 @@ import Testing
   private var key: Bytes { layout.record(entry) }
 
   private func planner(_ flag: String = "c:ttl=10s,jitter=0") throws -> EntryPlanner {
-    EntryPlanner(layout: layout, policy: try CachePolicy(flag: flag))
+    EntryPlanner(layout: layout, policy: try CachePolicy(flag: flag), now: StoreMoment(store: 2, wall: 3))
   }
 
   private func plan(_ request: EntryRequest, _ stored: StoredEntry) throws -> EntryPlan {
-    try planner().plan(request, stored, newLease: 8, wallMilliseconds: 3)
+    try planner().plan(request, stored, newLease: 8)
   }
 
   private func record(_ value: Bytes, lease: LeaseID = 0) -> KeyRecord {
@@ -62,8 +62,8 @@ import Testing
     value[1] = 4
     #expect(throws: DecodingFailure.self) { try EntryRecord.decode(Bytes(value)) }
     value = live.encoded(with: marker).array
-    value[0] = 4
-    #expect(throws: DecodingFailure.unknownVersion(4)) { try EntryRecord.decode(Bytes(value)) }
+    value[0] = 6
+    #expect(throws: DecodingFailure.unknownVersion(6)) { try EntryRecord.decode(Bytes(value)) }
   }
 
   // MARK: Steps
@@ -102,7 +102,9 @@ import Testing
     // This is what an eviction that is decided at the same time compares.
     #expect(change.comparisons == [.isAt(key, revision: Self.revision)])
     #expect(change.revokes == [], "the old lease ends when the record leaves it")
-    #expect(change.after == live)
+    var used = live
+    used.lastUse = LastUse(at: StoreMoment(store: 2, wall: 3), windowMilliseconds: 1_250)
+    #expect(change.after == used)
   }
 
   @Test("A changed attribute moves the record to another lease, and a size alone does not")
@@ -133,7 +135,7 @@ import Testing
     let stored = try leased(isDue: true)
     let candidate = EvictionCandidate(
       entry: entry, record: try #require(stored.record), recordRevision: stored.recordRevision, reason: .expired,
-      idleMilliseconds: 0, form: stored.form)
+      form: stored.form)
     let head = JournalHead(epoch: 1, next: 6, first: 1, appendID: 2)
     let plan = JournalPlanner(layout: layout).evictions([candidate], after: head, appendID: 3)
     guard case .inBulk(let request) = plan.changes else {

@@ -41,9 +41,7 @@ extension World {
       network.maxDelayMicroseconds = random(500, 400_000)
     case 15: count("slow disk", members[id]!.isDiskSlow.toggle())
     case 16: count("full store", members[id]!.isStoreFull.toggle())
-    // Stopping a member would also remove its hooks and what is known about them, so worlds with hooks keep their
-    // members.
-    default: if hooks == nil { try changeMembers() }
+    default: try changeMembers()
     }
   }
 
@@ -134,7 +132,6 @@ extension World {
     network.heal()
     clients.successes = [:]
     for member in members.values { (member.isDiskSlow, member.isStoreFull) = (false, false) }
-    healHooks()
     try resumeAll()
     for id in members.keys.sorted() where members[id]!.life == nil { try start(id, genesis: nil) }
     try settleMembers()

@@ -25,8 +25,6 @@ final class World {
     case supervision
     case cacheUser(Int)
     case consumer(Int, Consumer.Step)
-    case hookUser(Int)
-    case hookFault
   }
 
   /// A state in transfer between two members, with the sender's process number.
@@ -57,8 +55,6 @@ final class World {
   let genesis: ClusterState
   let hasSidecars: Bool
   let mistake: SidecarMistake?
-  /// Caches whose use is reported through logs, in addition to those that call the sidecars directly. Nil: none.
-  var hooks: CacheHooks?
   /// The time from which new entries are single records; before it they are pairs.
   let singlesFrom: Int64
   var sidecars: [NodeID: SimulatedSidecar] = [:]
@@ -70,7 +66,7 @@ final class World {
   var trace = Trace()
 
   init(
-    seed: UInt64, memberCount: Int, hasSidecars: Bool = true, hasHooks: Bool = false, mistake: SidecarMistake? = nil
+    seed: UInt64, memberCount: Int, hasSidecars: Bool = true, mistake: SidecarMistake? = nil
   ) {
     self.seed = seed
     self.hasSidecars = hasSidecars
@@ -85,7 +81,6 @@ final class World {
     clients = Clients()
     faults = Faults(nextMember: NodeID(memberCount) + 1)
     for id in ids { members[id] = SimulatedMember(id: id, clusterID: genesis.id) }
-    if hasHooks { hooks = CacheHooks(members: ids, &generator) }
   }
 
   // MARK: Running
@@ -168,8 +163,6 @@ final class World {
     case .supervision: superviseSidecars()
     case .cacheUser(let user): cacheUserActs(user)
     case .consumer(let place, let step): consumerActs(place, step)
-    case .hookUser(let user): hookUserActs(user)
-    case .hookFault: hookFails()
     }
   }
 

@@ -12,6 +12,8 @@ final class Outcomes: EvictionOutcomes {
   private let due: SharedReads
   private let new: SharedReads
   private static let maxRounds = 16
+  /// A search for live entries reads at most so many records. Millions of evicted ones may be in between.
+  private static let maxSampledRecords = 65_536
   /// The rounds in which an acknowledgement waits for entries that refer to its entry. After that, they are left as they
   /// are: subscribers must not stand still because an entry cannot be evicted.
   private static let maxWaitingRounds = 12
@@ -136,7 +138,7 @@ final class Outcomes: EvictionOutcomes {
     for _ in 0..<Self.maxRounds {
       let policyNumber = cache.policyNumber
       let stored = try await context.store.entries([entry], layout: context.layout)[0]
-      let plan = cache.planner.planKeep(
+      let plan = try await context.planner(of: cache).planKeep(
         stored, sequence: sequence, ttlMilliseconds: ttlMilliseconds, newLease: FreshLease.pick())
       let revival: RevivalCandidate
       switch plan {
@@ -156,26 +158,34 @@ final class Outcomes: EvictionOutcomes {
 
   // MARK: Janitors
 
-  func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64) {
+  func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64) -> Int64? {
     let now = context.clock.monotonicMilliseconds()
     context.disks.withLock { $0.take(report, from: subscriber, workedThrough: workedThrough, at: now) }
+    return report.disk.flatMap { caches[report.cache]?.policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
   }
 
   func forgetReport(from subscriber: String) { context.disks.withLock { $0.forget(subscriber) } }
 
   func isDeletedByCache(_ entry: EntryName) -> Bool { context.deletedByCache.contains(entry) }
 
-  func livingKeys(of cache: String, after key: Bytes, _ count: Int) async throws(SidecarStoreError) -> [Bytes] {
+  func livingKeys(of cache: String, after key: inout Bytes, _ count: Int) async throws(SidecarStoreError) -> [Bytes] {
     let all = KeyRange.prefix(context.layout.records(of: cache))
     var keys: [Bytes] = []
-    for range in [all.after(context.layout.record(EntryName(cache: cache, key: key))), all] {
-      guard let range, keys.count < count else { continue }
-      for stored in try await context.store.range(RangeQuery(range, limit: Int64(2 * count))).records {
-        guard keys.count < count, let entry = context.layout.entry(of: stored.key), !keys.contains(entry.key),
-          let record = try? EntryRecord(decoding: stored.value), record.state == .live
-        else { continue }
-        keys.append(entry.key)
+    var (limit, read, hasWrapped) = (Int64(2 * count), 0, key.isEmpty)
+    while keys.count < count, read < Self.maxSampledRecords {
+      let range = key.isEmpty ? all : all.after(context.layout.record(EntryName(cache: cache, key: key)))
+      guard let range else { break }
+      let page = try await context.store.range(RangeQuery(range, limit: limit))
+      for stored in page.records where keys.count < count {
+        guard let entry = context.layout.entry(of: stored.key) else { continue }
+        key = entry.key
+        if (try? EntryRecord(decoding: stored.value))?.state == .live, !keys.contains(key) { keys.append(key) }
       }
+      (limit, read) = (min(4 * limit, context.store.maxWalkPage), read + page.records.count)
+      guard !page.more, keys.count < count else { continue }
+      key = Bytes()
+      if hasWrapped { break }
+      hasWrapped = true
     }
     return keys
   }

@@ -168,7 +168,7 @@ package final class ActionReader: Sendable {
     let count = context.layout.unreadActions(of: cache.name).count
     let names = unread.map { cache.entry(Bytes($0.key.array[count...])) }
     let entries = try await context.store.readEntries(names, layout: context.layout)
-    let planner = cache.planner
+    let planner = try await context.planner(of: cache)
     var changes: [EntryChange] = []
     var live: [(stored: StoredEntry, record: EntryRecord, unreadRevision: Int64)] = []
     for (key, entry) in zip(unread, entries) {
@@ -234,7 +234,7 @@ package final class ActionReader: Sendable {
         stored.record = found.change.after
         stored.recordRevision = revision
       }
-      changes.append(cache.planner.planRead(stored, unreadRevision: found.unreadRevision))
+      changes.append(try await context.planner(of: cache).planRead(stored, unreadRevision: found.unreadRevision))
     }
     return changes
   }
@@ -347,7 +347,7 @@ package final class ActionReader: Sendable {
 extension ActionReader {
   /// Lists the actions that were registered under another policy, and then the fact that all are listed.
   private func list(_ cache: SidecarCache) async throws(SidecarStoreError) {
-    let planner = cache.planner
+    let planner = try await context.planner(of: cache)
     var range: KeyRange? = .prefix(context.layout.records(of: cache.name))
     var size = WalkPage(most: context.store.maxWalkPage)
     while let next = range {

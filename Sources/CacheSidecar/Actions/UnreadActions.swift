@@ -58,7 +58,7 @@ extension EvictionPipeline {
     guard let cache = caches[name], entries.contains(where: { BazelKey($0.entry.key) == nil }),
       try await !knowsNeeds(of: cache)
     else { return entries }
-    let planner = cache.planner
+    let planner = try await context.planner(of: cache)
     let time = max(planner.policy.windowMilliseconds, Self.minHoldMilliseconds)
     var (due, holds): ([StoredEntry], [EntryChange]) = ([], [])
     for stored in entries {

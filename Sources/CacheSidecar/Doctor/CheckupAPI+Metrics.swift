@@ -4,7 +4,7 @@ import SidecarCore
 /// The part of `/metrics` for which each request takes a look at the store and at files.
 extension CheckupAPI {
   func metricsText() async -> String {
-    let checkup = await checkup()
+    let checkup = await checkup(surveys: false)
     let registry = MetricsRegistry()
     for cache in checkup.caches { show(cache, in: registry) }
     Checkup.Certificate.show(checkup.certificates, in: registry)

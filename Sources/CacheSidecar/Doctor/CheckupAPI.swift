@@ -7,6 +7,7 @@ package struct CheckupAPI: Sendable {
   package typealias Certificates = @Sendable () async -> [Checkup.Certificate]
 
   private static let storePatience = Duration.seconds(2)
+  private static let leastPatience = Duration.milliseconds(100)
 
   private let sidecar: Sidecar
   private let hub: EventHub
@@ -30,7 +31,7 @@ package struct CheckupAPI: Sendable {
   }
 
   package func addRoutes(to router: inout HTTPRouter) {
-    FindingsAPI(answers: sidecar.answers, checkup: checkup).addRoutes(to: &router)
+    FindingsAPI(answers: sidecar.answers) { await checkup() }.addRoutes(to: &router)
     router.on("GET", "/v1/doctor") { _, responder in
       responder.answer {
         let checkup = await checkup()
@@ -42,15 +43,18 @@ package struct CheckupAPI: Sendable {
     }
   }
 
-  func checkup() async -> Checkup {
+  /// `surveys`: also look at the ages of all entries.
+  package func checkup(surveys: Bool = true) async -> Checkup {
     let clock = sidecar.context.clock
-    let store = await lookAtStore()
+    var store = await lookAtStore()
+    store.space = sidecar.context.store.space
     let subscribers = await hub.statistics()
     var caches: [Checkup.Cache] = []
     for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {
       caches.append(look(at: cache, subscribers))
     }
     if store.problem == nil { await addTimes(of: &caches) }
+    if store.problem == nil, surveys { await addSurveys(of: &caches) }
     let running = clock.monotonicMilliseconds() - begunAtMilliseconds
     let certificates = await certificates()
     // Read the clock last, because the caller compares it with its own.
@@ -110,6 +114,9 @@ package struct CheckupAPI: Sendable {
     result.subscribers = subscribers(of: cache, statistics, hasOtherSidecars: hasOthers)
     result.owed = totals.evictingEntries
     result.freeSpace = policy.freeSpace?.text
+    result.highBytes = policy.ownSize?.highBytes
+    (result.liveBytes, result.unsizedEntries) = (totals.liveBytes, totals.unsizedEntries)
+    result.hasEmitRate = policy.emitRate != nil
     if policy.refs == .bazel { result.actions = sidecar.actions.checkup(of: cache.name) }
     return result
   }
@@ -142,6 +149,23 @@ package struct CheckupAPI: Sendable {
       subscriber.parked = known?.parked ?? 0
       subscriber.janitor = reports.first { $0.subscriber == name }?.standing.report
       return subscriber
+    }
+  }
+
+  private func addSurveys(of caches: inout [Checkup.Cache]) async {
+    let deadline = ContinuousClock.now + Self.storePatience
+    for index in caches.indices {
+      guard let cache = sidecar.caches[caches[index].name] else { continue }
+      let found = await within(max(deadline - .now, Self.leastPatience)) { [sidecar] () async -> (AgeSurvey, Int64)? in
+        guard let survey = await sidecar.surveys.survey(of: cache),
+          let aging = try? await sidecar.context.aging(of: cache)
+        else { return nil }
+        let now = aging.now.wallMilliseconds
+        return (survey, aging.missingMilliseconds(from: now - (survey.longestIdleMilliseconds ?? 0), until: now))
+      }
+      if case let (survey, missing)?? = found {
+        (caches[index].survey, caches[index].missingMilliseconds) = (survey, missing)
+      }
     }
   }
 

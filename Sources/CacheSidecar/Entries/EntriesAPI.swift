@@ -61,6 +61,9 @@ struct EntriesAPI: Sendable {
     case "dry-run" where target.rest == nil:
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
       ForecastAPI(sidecar: sidecar).dryRun(cache, request, responder)
+    case "preview" where target.rest == nil:
+      guard request.method == "POST" else { return Self.refuseMethod(request, responder, allow: "POST") }
+      PolicyAPI(sidecar: sidecar).preview(cache, request, responder)
     case "horizon" where target.rest == nil:
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
       ForecastAPI(sidecar: sidecar).horizon(cache, request, responder)
@@ -272,7 +275,10 @@ extension HTTPResponse {
       return response
     case .refused(let why): return .problem(500, "the store refused: \(why)")
     case .spaceExceeded:
-      return .problem(507, "the store is over its space quota: compact, defragment or raise the quota")
+      return .problem(
+        507,
+        "the store is over its space quota, and takes no new entries until others have gone: raise --quota-backend-bytes"
+      )
     }
   }
 

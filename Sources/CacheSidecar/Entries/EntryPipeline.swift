@@ -133,6 +133,8 @@ final class EntryPipeline: Sendable {
   private struct Plans {
     var renewals: [Renewal] = []
     var changes: [Change] = []
+    /// They are committed apart from the other changes, because the store refuses them at its quota.
+    var additions: [Change] = []
     var evictions: [(work: EntryWork, candidate: EvictionCandidate)] = []
     var revivals: [(work: EntryWork, candidate: RevivalCandidate)] = []
   }
@@ -140,21 +142,24 @@ final class EntryPipeline: Sendable {
   /// Returns the requests that lost a race.
   private func round(_ batch: [EntryWork]) async -> [EntryWork] {
     let plans = await plan(batch)
-    if plans.changes.isEmpty, plans.evictions.isEmpty, plans.revivals.isEmpty {
+    if plans.changes.isEmpty, plans.additions.isEmpty, plans.evictions.isEmpty, plans.revivals.isEmpty {
       return await renew(plans.renewals)
     }
     async let renewals = renew(plans.renewals)
-    async let changes = commit(plans.changes)
+    async let changes = commit(plans.changes, needRoom: false)
+    async let additions = commit(plans.additions, needRoom: true)
     async let evictions = evict(plans.evictions)
     async let revivals = revive(plans.revivals)
-    return await renewals + changes + evictions + revivals
+    return await renewals + changes + additions + evictions + revivals
   }
 
   private func plan(_ batch: [EntryWork]) async -> Plans {
     var plans = Plans()
     var lookups: [EntryWork] = []
+    // With shared leases, a renewal writes the record as well.
+    let needsRecords = context.storesUse && context.store.overdue != nil
     for work in batch {
-      guard let known = work.known, !known.hasRefs else {
+      guard let known = work.known, !known.hasRefs, !needsRecords else {
         lookups.append(work)
         continue
       }
@@ -164,16 +169,22 @@ final class EntryPipeline: Sendable {
     do {
       let entries = try await context.store.readEntries(lookups.map(\.entry), layout: context.layout)
       let times = context.store.knownTimeLeft(entries)
-      let now = Moment(steady: context.clock.monotonicMilliseconds(), wall: context.clock.wallMilliseconds())
+      let (now, steady) = (try await context.now(), context.clock.monotonicMilliseconds())
       // Nearly always, all are of one cache.
       var cache = lookups[0].cache
-      var planner = cache.planner
+      var (planner, aging) = (context.planner(of: cache, at: now), cache.aging(at: now).withoutOpenGap)
       for (index, entry) in entries.enumerated() {
-        let work = lookups[index]
-        if work.cache !== cache { (cache, planner) = (work.cache, work.cache.planner) }
+        var work = lookups[index]
+        if work.cache !== cache {
+          cache = work.cache
+          (planner, aging) = (context.planner(of: cache, at: now), cache.aging(at: now).withoutOpenGap)
+        }
         switch entry {
         case .success(let stored):
-          plan(work, stored, times[index], by: planner, newLease: FreshLease.pick(), at: now, into: &plans)
+          work.age = times[index].flatMap { time in
+            stored.record.map { LeaseAge(time, $0, work.key, stored.marker, aging, at: steady) }
+          }
+          plan(work, stored, by: planner, at: steady, into: &plans)
         case .failure(let error): finish(work, .failure(error))
         }
       }
@@ -184,24 +195,23 @@ final class EntryPipeline: Sendable {
   }
 
   private func plan(
-    _ given: EntryWork, _ stored: StoredEntry, _ time: LeaseTime?, by planner: EntryPlanner, newLease: LeaseID,
-    at now: Moment, into plans: inout Plans
+    _ given: EntryWork, _ stored: StoredEntry, by planner: EntryPlanner, at now: Int64, into plans: inout Plans
   ) {
     var work = given
     work.known = nil
     work.take(stored.record)
-    work.age = time.map { LeaseAge($0, stored.marker, at: now.steady) }
-    switch planner.plan(work.request, stored, newLease: newLease, wallMilliseconds: now.wall) {
+    switch planner.plan(work.request, stored, newLease: FreshLease.pick()) {
     case .answer(let outcome): finish(work, .success(outcome))
     case .renew(let renewal):
-      if work.completion != nil, work.cache.isFresh(work.mark, markerRevision: renewal.markerRevision, at: now.steady) {
+      if work.completion != nil, work.cache.isFresh(work.mark, markerRevision: renewal.markerRevision, at: now) {
         finish(work, .success(.coalesced))
       } else {
         plans.renewals.append(Renewal(work: work, renewal: renewal))
       }
     case .change(let change, let outcome, let lease, let terms):
       work.take(change.after)
-      plans.changes.append(Change(work: work, change: change, outcome: outcome, lease: lease, terms: terms))
+      let planned = Change(work: work, change: change, outcome: outcome, lease: lease, terms: terms)
+      if change.needsRoom { plans.additions.append(planned) } else { plans.changes.append(planned) }
     case .evict(let candidate): plans.evictions.append((work, candidate))
     case .revive(let candidate):
       work.take(candidate.after)
@@ -250,11 +260,11 @@ final class EntryPipeline: Sendable {
     return lost
   }
 
-  private func commit(_ changes: [Change]) async -> [EntryWork] {
+  private func commit(_ changes: [Change], needRoom: Bool) async -> [EntryWork] {
     if changes.isEmpty { return [] }
     let issuedAt = context.clock.monotonicMilliseconds()
     let outcomes: [TransitionOutcome]
-    do { outcomes = try await context.store.commit(changes.map(\.change)) } catch {
+    do { outcomes = try await context.store.commit(changes.map(\.change), needRoom: needRoom) } catch {
       for change in changes { finish(change.work, .failure(error)) }
       return []
     }
@@ -365,19 +375,6 @@ final class EntryPipeline: Sendable {
           cache: work.cache, key: ref, mark: KeyMark(ref), request: .touch, policyNumber: work.cache.policyNumber,
           known: nil, hook: work.hook, completion: { result in metrics.countTouch(result) }, wave: wave)
       ])
-    }
-  }
-}
-
-/// The entries that one hit renews through references. Each is renewed once, even if references form a ring.
-final class RefsWave: Sendable {
-  private let seen: Mutex<Set<Bytes>>
-
-  init(_ key: Bytes) { seen = Mutex([key]) }
-
-  func admit(_ keys: [Bytes]) -> [Bytes] {
-    seen.withLock { seen in
-      keys.filter { seen.count <= Limits.maxRefsRenewedByHit && seen.insert($0).inserted }
     }
   }
 }

@@ -8,8 +8,14 @@ package struct EntryView: Sendable {
   package var record: EntryRecord
   /// Nil while EVICTING, and for an entry whose lease has just run out.
   package var leaseTime: LeaseTime?
-  /// The time for which the entry had been unused when its lease was granted.
-  package var idleMillisecondsAtGrant: Int64 = 0
+  /// The time since its last known use; nil for an eviction that was stored without one.
+  package var idleMilliseconds: Int64?
+  /// The time until it is due, if it is live and its cache is heard from now on.
+  package var remainingMilliseconds: Int64 = 0
+  /// How much of its life is due to missing reports.
+  package var keptMilliseconds: Int64 = 0
+  /// The part of the idle time that counts: without gaps, their allowance and downtime.
+  var ageMilliseconds: Int64 = 0
   /// The TTL from the registration or the policy.
   var ttlMilliseconds: Int64 = 0
   package var isPinned = false
@@ -22,17 +28,11 @@ package struct EntryView: Sendable {
     case .live:
       writer.member("state", "live")
       writer.member("gen", record.generation)
-      let remaining = leaseTime?.remainingMilliseconds ?? 0
-      writer.member("deadline", TimestampText.text(milliseconds: wallMilliseconds + remaining))
-      writer.member("remaining", secondsOfMilliseconds: remaining)
+      writer.member("deadline", TimestampText.text(milliseconds: wallMilliseconds + remainingMilliseconds))
+      writer.member("remaining", secondsOfMilliseconds: remainingMilliseconds)
+      writer.member("age", secondsOfMilliseconds: ageMilliseconds)
       if isPinned { writer.member("pinned", true) }
       if isHeld { writer.member("held", true) }
-      if let leaseTime, !isHeld {
-        writer.member(
-          "idle",
-          secondsOfMilliseconds: idleMillisecondsAtGrant
-            + max(0, leaseTime.grantedMilliseconds - leaseTime.remainingMilliseconds))
-      }
     case .evicting(let sequence, let reason):
       writer.member("state", "evicting")
       writer.member("gen", record.generation)
@@ -40,6 +40,7 @@ package struct EntryView: Sendable {
       writer.member("why", reason.label)
       writer.member("acknowledged", record.acknowledged)
     }
+    if let idleMilliseconds { writer.member("idle", secondsOfMilliseconds: idleMilliseconds) }
     writer.member("size", record.sizeBytes)
     writer.member("registered", TimestampText.text(milliseconds: record.registeredAtMilliseconds))
     writer.member("ttl", DurationText.text(milliseconds: ttlMilliseconds))
@@ -130,15 +131,27 @@ extension Sidecar {
   ) async throws(SidecarStoreError) -> [EntryView] {
     let rules = cache.rules
     let times = try await context.store.timeLeft(entries.map { MarkerLease(marker: $0.marker, lease: $0.lease) })
+    let (aging, now) = (try await context.aging(of: cache), context.clock.monotonicMilliseconds())
     var views: [EntryView] = []
-    for (entry, time) in zip(entries, times) {
+    for (var entry, time) in zip(entries, times) {
+      let (key, hasUse) = (entry.entry.key, entry.record?.lastUse != nil)
+      if let time { entry.leaseDeadlineMilliseconds = time.deadlineMilliseconds }
+      aging.date(&entry)
       guard let record = entry.record else { continue }
-      views.append(
-        EntryView(
-          key: entry.entry.key, record: record, leaseTime: time,
-          idleMillisecondsAtGrant: entry.marker?.idleMilliseconds ?? 0,
-          ttlMilliseconds: rules.policy.terms(for: entry.entry.key, record).ttlMilliseconds,
-          isPinned: rules.isPinned(entry.entry.key), isHeld: entry.marker?.isHold ?? false))
+      var view = EntryView(key: key, record: record, leaseTime: time)
+      view.ttlMilliseconds = rules.policy.terms(for: key, record).ttlMilliseconds
+      (view.isPinned, view.isHeld) = (rules.isPinned(key), entry.marker?.isHold ?? false)
+      if record.state == .live {
+        view.idleMilliseconds = cache.idleMilliseconds(of: record, key, aging, at: now)
+        view.remainingMilliseconds = aging.remainingMilliseconds(
+          of: record, key, lease: time?.remainingMilliseconds ?? 0)
+        view.keptMilliseconds = aging.longerLife(of: record, key)?.keptMilliseconds ?? 0
+        let used = record.lastUse?.at.storeMilliseconds ?? aging.now.storeMilliseconds
+        view.ageMilliseconds = max(0, aging.now.storeMilliseconds - used - view.keptMilliseconds)
+      } else if hasUse {
+        view.idleMilliseconds = aging.idleMilliseconds(of: record)
+      }
+      views.append(view)
     }
     return views
   }

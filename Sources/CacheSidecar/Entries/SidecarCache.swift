@@ -13,7 +13,7 @@ package final class SidecarCache: Sendable {
   package let name: String
   let insight: CacheInsight
   private let configuredPolicy: Mutex<CachePolicy>
-  private let layout: StoreLayout
+  private let heard = Mutex(HeardTime())
   private let currentRules: Mutex<CacheRules>
   private let policyCount = Atomic<Int>(0)
   /// The number and the count of `share`, for each request without a lock; 0 without a share.
@@ -58,11 +58,10 @@ package final class SidecarCache: Sendable {
     }
   }
 
-  init(policy: CachePolicy, layout: StoreLayout, clock: SidecarClock) {
+  init(policy: CachePolicy, clock: SidecarClock) {
     name = policy.name
     insight = CacheInsight(policy, clock: clock)
     configuredPolicy = Mutex(policy)
-    self.layout = layout
     currentRules = Mutex(CacheRules(policy: policy))
     packedShare = Atomic(Self.packed(policy.share))
     let now = clock.monotonicMilliseconds()
@@ -91,7 +90,16 @@ package final class SidecarCache: Sendable {
   /// Counts the policies that have been in force. A lease is remembered only if this number is still the one from
   /// before the entry was read. Otherwise hits on a hot key would go on renewing by an old policy.
   var policyNumber: Int { policyCount.load(ordering: .acquiring) }
-  var planner: EntryPlanner { EntryPlanner(layout: layout, policy: policy) }
+  func aging(at now: StoreMoment) -> Aging { Aging(policy, heard.withLock { $0 }, at: now) }
+
+  /// A gap that has ended moves the deadlines of entries.
+  func take(_ new: HeardTime) {
+    let hasMoved = heard.withLock { heard in
+      defer { heard = new }
+      return heard.history.gaps != new.history.gaps
+    }
+    if hasMoved { insight.update { book, _ in book.noteMovedDeadlines() } }
+  }
 
   /// Takes rules from the store, and ignores those that are older than the current ones. Returns whether the policy has
   /// changed.
@@ -189,6 +197,14 @@ package final class SidecarCache: Sendable {
 
   func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
     shard(key).state.withLock { $0.coalescer.isFresh(key, markerRevision: markerRevision, at: now) }
+  }
+
+  /// The time since the last use of an entry whose record is dated. Hits that this sidecar has coalesced lately count, too.
+  func idleMilliseconds(of record: EntryRecord, _ key: Bytes, _ aging: Aging, at now: Int64) -> Int64 {
+    let written = aging.idleMilliseconds(of: record)
+    guard written <= 2 * aging.policy.memoryMilliseconds else { return written }
+    let mark = KeyMark(key)
+    return shard(mark).state.withLock { $0.coalescer.lastHit(mark) }.map { min(written, max(0, now - $0)) } ?? written
   }
 
   /// The number of hits that were coalesced since the start, over all hooks.

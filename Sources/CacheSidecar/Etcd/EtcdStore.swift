@@ -40,6 +40,7 @@ package final class EtcdStore: SidecarStore {
   }
 
   package var overdue: (any OverdueMarkers)? { OverdueSweeper(store: self) }
+  package var canStoreUse: Bool { true }
   package var maxFollowers: Int { NestedRequests.maxChanges }
   package var maxWalkPage: Int64 { 20_000 }
   package var followersSeeEachOther: Bool { false }
@@ -132,9 +133,15 @@ package final class EtcdStore: SidecarStore {
       terms.id = FreshLease.pick()
       let marker = EntryMarker(
         generation: renewal.renewal.generation, grantedMilliseconds: terms.ttlMilliseconds)
-      return Transition(
+      var transition = Transition(
         comparisons: [.isAt(key, revision: renewal.renewal.markerRevision)], grants: [terms],
         operations: [.put(PutRequest(key, marker.encoded(), lease: terms.id))], revokes: [renewal.renewal.lease])
+      if let record = renewal.renewal.record {
+        let recordKey = layout.record(renewal.entry)
+        transition.comparisons.append(.isAt(recordKey, revision: renewal.renewal.recordRevision))
+        transition.operations.append(.put(PutRequest(recordKey, record)))
+      }
+      return transition
     }
     let outcomes = try await commit(transitions)
     let passed = clock.monotonicMilliseconds() - issuedAt
@@ -150,8 +157,7 @@ package final class EtcdStore: SidecarStore {
     let now = try await storeClock()
     return markers.map { held in
       guard let marker = held.marker, let deadline = marker.deadlineMilliseconds else { return nil }
-      return LeaseTime(
-        remainingMilliseconds: max(0, deadline - now), grantedMilliseconds: marker.grantedMilliseconds)
+      return LeaseTime(deadlineMilliseconds: deadline, grantedMilliseconds: marker.grantedMilliseconds, at: now)
     }
   }
 

@@ -38,6 +38,7 @@ package final class EventHub: Sendable {
 
   package let options: Options
   let logger: Logger
+  private let failures: FailureLog
   let store: any SidecarStore
   let layout: StoreLayout
   let journal: any EvictionJournal
@@ -74,6 +75,7 @@ package final class EventHub: Sendable {
   ) {
     self.options = options
     self.logger = logger
+    failures = FailureLog(logger)
     self.store = store
     self.layout = layout
     self.journal = journal
@@ -149,7 +151,7 @@ package final class EventHub: Sendable {
 
   private func asking<Value>(_ body: () async throws(SidecarStoreError) -> Value) async throws(OpFailure) -> Value {
     do { return try await body() } catch {
-      logger.warning("the store cannot be asked for subscribers", metadata: ["error": "\(error)"])
+      failures.note("the store cannot be asked for subscribers", metadata: ["error": "\(error)"])
       throw OpFailure(.unavailable, "the store does not answer; ask again")
     }
   }
@@ -249,7 +251,7 @@ package final class EventHub: Sendable {
     }
     switch result {
     case .failure(let error):
-      logger.warning("a subscriber is not taken over", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("a subscriber is not taken over", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       throw OpFailure(.unavailable, "the store did not take the subscription; ask again")
     case .success(nil):
       await dropService(name)
@@ -279,7 +281,7 @@ package final class EventHub: Sendable {
       settlements.enqueue(request { continuation.resume(returning: $0) })
     }
     if case .failure(let error) = result {
-      logger.warning("a subscription is not recorded", metadata: ["error": "\(error)"])
+      failures.note("a subscription is not recorded", metadata: ["error": "\(error)"])
       throw OpFailure(.unavailable, "the store did not take the subscription; ask again")
     }
   }
@@ -333,12 +335,12 @@ package final class EventHub: Sendable {
         }
       } catch {
         if Task.isCancelled { return }
-        logger.warning("the subscribers are read again", metadata: ["error": "\(error)"])
+        failures.note("the subscribers are read again", metadata: ["error": "\(error)"])
       }
       // A cancelled wait ends the loop.
       try? await Task.sleep(for: Self.rereadDelay)
       do { revision = try await readDirectory() } catch {
-        logger.warning("the subscribers cannot be read", metadata: ["error": "\(error)"])
+        failures.note("the subscribers cannot be read", metadata: ["error": "\(error)"])
       }
     }
   }
@@ -374,7 +376,7 @@ package final class EventHub: Sendable {
       do {
         try await sweeper.sweep()
       } catch {
-        logger.warning("the journal is not trimmed", metadata: ["error": "\(error)"])
+        failures.note("the journal is not trimmed", metadata: ["error": "\(error)"])
       }
     }
   }

@@ -12,6 +12,7 @@ package actor SubscriberService {
   private let outcomes: any EvictionOutcomes
   private let settlements: AcknowledgementQueue
   private let logger: Logger
+  private let failures: FailureLog
   private var state: SubscriberState
   /// The journal's head when this service began. Later evictions wait for the subscriber.
   private let headAtStart: UInt64
@@ -39,6 +40,7 @@ package actor SubscriberService {
     self.outcomes = outcomes
     self.settlements = settlements
     self.logger = logger
+    failures = FailureLog(logger)
     self.onForget = onForget
     let bounds = journal.bounds
     headAtStart = bounds.head
@@ -62,11 +64,12 @@ package actor SubscriberService {
   /// Answers with live entries. Each call continues after the last entry of the previous one, through the whole cache.
   private func sample(_ cache: String, _ count: Int, _ answer: Answer) async {
     do throws(SidecarStoreError) {
-      let live = try await outcomes.livingKeys(of: cache, after: sampledThrough, count)
-      sampledThrough = live.last ?? Bytes()
+      var place = sampledThrough
+      let live = try await outcomes.livingKeys(of: cache, after: &place, count)
+      sampledThrough = place
       answer(.ok(.sampled(state.statistics, live: live)))
     } catch {
-      logger.warning("entries cannot be read for a janitor", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("entries cannot be read for a janitor", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       answer(.refused(.unavailable, "the store does not answer; ask again"))
     }
   }
@@ -89,10 +92,15 @@ package actor SubscriberService {
         metadata: ["subscriber": "\(name)", "sequence": "\(sequence)", "why": "\(why.prefix(200))"])
     }
     if case .report(let report, let wantedKeys) = op, state.scope.includes(report.cache) {
-      outcomes.take(report, from: name, workedThrough: state.workedThrough)
+      let floor = outcomes.take(report, from: name, workedThrough: state.workedThrough)
       if wantedKeys > 0 {
         Task { await sample(report.cache, wantedKeys, answer) }
         return
+      }
+      if let floor {
+        var statistics = state.statistics
+        statistics.floorBytes = floor
+        return answer(.ok(.statistics(statistics)))
       }
     }
     // The notification that the journal has grown may still be on its way.
@@ -226,7 +234,7 @@ package actor SubscriberService {
       try await check(&readings, scope)
       process(.read(readings))
     } catch {
-      logger.warning("the journal cannot be read", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("the journal cannot be read", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       process(.readFailed)
     }
   }
@@ -257,7 +265,7 @@ package actor SubscriberService {
       let due = try await outcomes.areDue(evictions.map { ($0.sequence, $0.entry) })
       process(.verified(notDue: Set(zip(evictions, due).lazy.filter { !$1 }.map(\.0.sequence))))
     } catch {
-      logger.warning("evictions cannot be checked", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("evictions cannot be checked", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       process(.readFailed)
     }
   }
@@ -272,7 +280,7 @@ package actor SubscriberService {
     switch result {
     case .success(let stale): process(.settled(settlement, stale: stale))
     case .failure(let error):
-      logger.warning("acknowledgements are not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("acknowledgements are not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       process(.unsettled(settlement))
     }
   }
@@ -290,7 +298,7 @@ package actor SubscriberService {
       let outcome = try await outcomes.keep(entry, sequence: sequence, ttlMilliseconds: ttl)
       process(.kept(request: request, sequence: sequence, outcome))
     } catch {
-      logger.warning("a veto is not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("a veto is not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       process(.kept(request: request, sequence: sequence, .failed))
     }
   }
@@ -311,7 +319,7 @@ package actor SubscriberService {
       process(.detached(connection: connection))
     case .failure(let error):
       isBeingForgotten = false
-      logger.warning("a subscriber is not forgotten", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("a subscriber is not forgotten", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       answer?(.refused(.unavailable, "the store did not take it; ask again"))
     }
   }

@@ -44,7 +44,7 @@ struct Departures: Sendable {
   private func round(
     _ entries: [StoredEntry], of cache: SidecarCache
   ) async throws(SidecarStoreError) -> (ended: Int, cancelled: [EntryName]) {
-    let planner = cache.planner
+    let planner = try await context.planner(of: cache)
     var changes: [EntryChange] = []
     var revivals: [RevivalCandidate] = []
     for stored in entries {

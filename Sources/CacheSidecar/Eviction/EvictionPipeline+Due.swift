@@ -46,7 +46,11 @@ extension EvictionPipeline {
     let now = context.clock.monotonicMilliseconds()
     for (cache, entries) in Self.byCache(entries, \.entry) {
       if mayWait(cache) {
-        try await due.release(entries)
+        var dated = entries
+        if context.storesUse, let known = caches[cache] {
+          try await context.store.date(&dated, by: context.aging(of: known))
+        }
+        try await due.release(dated)
         try await ended(entries.map { EndedEntry($0.entry, at: $0.endedAtMilliseconds ?? now) })
       } else {
         try await expire(entries, cache, areDistinct: true)

@@ -60,22 +60,22 @@ final class Evictor: Sendable {
       evictionPipeline.clear()
     }
     var delay = RetryDelay()
+    let failures = FailureLog(logger)
     while !Task.isCancelled {
       do {
-        try await watchAndScan(isHolder: isHolder) { delay.reset() }
+        try await watchAndScan(isHolder: isHolder)
       } catch is CancellationError {
         return
       } catch {
         if Task.isCancelled { return }
-        let pause = delay.afterFailure()
-        logger.warning("evictor: failed; starting again", metadata: ["error": "\(error)", "in": "\(pause)"])
-        do { try await Task.sleep(for: pause) } catch { return }
+        failures.note("evictor: failed; starting again", metadata: ["error": "\(error)"])
+        guard await delay.wait(after: error) else { return }
       }
     }
   }
 
-  /// Runs until something fails. Calls `onProgress` after each finished scan.
-  private func watchAndScan(isHolder: Bool, onProgress: () -> Void) async throws {
+  /// Runs until something fails.
+  private func watchAndScan(isHolder: Bool) async throws {
     let found = try await context.store.range(RangeQuery(.single(context.layout.journalHead)))
     if let head = found.records.first { try await journal.catchUp(with: head) }
     let seen = startOfWatch(now: found.revision)
@@ -92,7 +92,6 @@ final class Evictor: Sendable {
       }
       repeat {
         try await scan(evicting: isHolder)
-        onProgress()
         // Wait for the first of two events: the watch fails, or the next scan is due.
         group.addTask { try await self.waitForNextScan(isHolder: isHolder) }
         try await group.next()
@@ -180,10 +179,9 @@ final class Evictor: Sendable {
 
   // MARK: Scan
 
-  /// Evicts what is due now, and scans.
-  func evictAll() async throws(SidecarStoreError) {
+  /// Evicts the entries that are due on leases of their own.
+  func evictDue() async throws(SidecarStoreError) {
     if let due = context.store.due { while try await evictionPipeline.take(due) {} }
-    try await scan()
   }
 
   /// Reads all records at one revision, recounts the totals and deadlines, and evicts the entries that are due.
@@ -216,7 +214,7 @@ final class Evictor: Sendable {
       size.note(page.records)
       let markers = try await markers(for: page.records, scan, at: revision)
       scan.add(records: page.records, markerKeys: markers.map(\.key))
-      insight.count(scan.takeLive(), markers)
+      insight.count(scan.takeLive(), markers, at: try await context.now())
       let owed = scan.takeOwed()
       if evicting {
         if !shares.isEmpty { departed.merge(try await departures.end(page.records), uniquingKeysWith: +) }

@@ -9,6 +9,8 @@ import Synchronization
 final class EvictorElection: Sendable {
   private let context: SidecarContext
   private let key: Bytes
+  /// The sidecar's name in the records of hearing, for `FormatKeeper`.
+  private let hearer: Bytes
   private let logger: Logger
 
   private static let retryDelay = Duration.milliseconds(250)
@@ -20,7 +22,8 @@ final class EvictorElection: Sendable {
     var reason: String
   }
 
-  init(context: SidecarContext, name: String, logger: Logger) {
+  init(context: SidecarContext, name: String, hearer: String, logger: Logger) {
+    self.hearer = Bytes(hearer)
     self.context = context
     key = context.layout.candidate(name)
     self.logger = logger
@@ -56,12 +59,13 @@ final class EvictorElection: Sendable {
   // MARK: Candidacy
 
   private func stand(_ publish: @escaping @Sendable (Bool) -> Void) async {
+    let failures = FailureLog(logger, level: .info)
     while !Task.isCancelled {
       do {
         try await standOnce(publish)
       } catch {
         guard !(error is CancellationError), !Task.isCancelled else { return }
-        logger.info("evictor: not elected; trying again", metadata: ["reason": "\(error)"])
+        failures.note("evictor: not elected; trying again", metadata: ["reason": "\(error)"])
       }
       publish(false)
       // If the task is cancelled here, the loop ends.
@@ -76,7 +80,7 @@ final class EvictorElection: Sendable {
     let lease = try await context.store.openSession(ttlMilliseconds: session.ttlMilliseconds)
     let result: Result<Void, any Error>
     do {
-      _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, Bytes(), lease: lease))])])
+      _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, hearer, lease: lease))])])
       try await withThrowingTaskGroup(of: Void.self) { group in
         group.addTask { try await self.keep(lease, session) }
         group.addTask { try await self.followCandidates(publish) }

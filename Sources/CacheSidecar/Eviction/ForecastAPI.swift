@@ -27,13 +27,11 @@ struct ForecastAPI: Sendable {
       return responder.respond(.problem(400, "limit: write a number from 1 to \(Self.maxLines)", field: "limit"))
     }
     responder.answer { [sidecar] in
-      do {
-        let victims = try await Self.victims(of: cache, within: within, sidecar)
+      do throws(SidecarStoreError) {
+        let victims = try await Self.victims(of: cache, within: within, sidecar.context)
         return Self.lines(victims, cache, at: now + within, now: now, limit: limit)
-      } catch let error as SidecarStoreError {
-        return .storeProblem(error)
       } catch {
-        return .problem(500, "the cache cannot be walked: \(error)")
+        return .storeProblem(error)
       }
     }
   }
@@ -45,22 +43,25 @@ struct ForecastAPI: Sendable {
     return DurationText.milliseconds(duration).flatMap { $0 <= 2 * CachePolicy.maxTTLMilliseconds ? $0 : nil }
   }
 
-  /// Returns the entries that age out by then, and those that the size marks would evict from the rest.
+  /// Returns the entries that are being evicted, those that age out by then, and those that the size marks would evict from
+  /// the rest.
   private static func victims(
-    of cache: SidecarCache, within: Int64, _ sidecar: Sidecar
-  ) async throws -> [DryRun.Victim] {
-    let rules = cache.rules
+    of cache: SidecarCache, within: Int64, _ context: SidecarContext
+  ) async throws(SidecarStoreError) -> [DryRun.Victim] {
+    let (rules, aging) = (cache.rules, try await context.aging(of: cache))
     var run = DryRun(withinMilliseconds: within, rules: rules)
-    try await sidecar.walk(cache) { run.add($0) }
+    try await context.walk(cache, aging, evicting: { run.add(evicting: $0, $1) }, { run.add($0) })
     let liveBytes = run.liveBytes
     var victims = run.victims()
-    let left = liveBytes &- Self.bytes(of: victims)
+    let left = liveBytes &- Self.bytes(of: victims.filter { !$0.isEvicting })
     guard let marks = rules.policy.ownSize, left > marks.highBytes else { return victims }
     let gone = Set(victims.map(\.key))
-    var selection = SizeSelection(
-      expectedBytes: left, marks: marks, rules: rules,
-      wallMilliseconds: sidecar.context.clock.wallMilliseconds() + within)
-    try await sidecar.walk(cache) { entry in if !gone.contains(entry.key) { selection.add(entry) } }
+    var selection = SizeSelection(expectedBytes: left, marks: marks, rules: rules)
+    try await context.walk(cache, aging) { entry in
+      var then = entry
+      then.idleMilliseconds += within
+      if !gone.contains(entry.key) { selection.add(then) }
+    }
     victims += selection.plan(bytes: left).victims.map {
       DryRun.Victim(
         key: $0.key, sizeBytes: $0.sizeBytes, remainingMilliseconds: $0.remainingMilliseconds, reason: .size)
@@ -79,6 +80,10 @@ struct ForecastAPI: Sendable {
       writer.member("at", TimestampText.text(milliseconds: moment))
       writer.member("entries", victims.count)
       writer.member("bytes", bytes(of: victims))
+      let evicting = victims.prefix(while: \.isEvicting)
+      writer.object("evicting") {
+        EntryAmount(entries: Int64(evicting.count), bytes: bytes(of: Array(evicting))).encode(into: &$0)
+      }
       writer.member("shown", min(limit, victims.count))
     }
     writer.endLine()
@@ -89,6 +94,7 @@ struct ForecastAPI: Sendable {
         writer.member("deadline", TimestampText.text(milliseconds: now + victim.remainingMilliseconds))
         writer.member("remaining", secondsOfMilliseconds: victim.remainingMilliseconds)
         writer.member("why", victim.reason.label)
+        writer.member("state", victim.isEvicting ? "evicting" : "live")
       }
       writer.endLine()
     }
@@ -103,15 +109,15 @@ struct ForecastAPI: Sendable {
       return responder.respond(.problem(400, "buckets: write a number from 1 to \(Self.maxBuckets)", field: "buckets"))
     }
     responder.answer { [sidecar] in
-      do {
+      do throws(SidecarStoreError) {
         let rules = cache.rules
         var horizon = Horizon(policy: rules.policy, buckets: count)
-        try await sidecar.walk(cache) { horizon.add($0, isPinned: rules.isPinned($0.key)) }
+        try await sidecar.context.walk(cache, sidecar.context.aging(of: cache)) {
+          horizon.add($0, isPinned: rules.isPinned($0.key))
+        }
         return .json(Self.encoded(horizon, cache))
-      } catch let error as SidecarStoreError {
-        return .storeProblem(error)
       } catch {
-        return .problem(500, "the cache cannot be walked: \(error)")
+        return .storeProblem(error)
       }
     }
   }

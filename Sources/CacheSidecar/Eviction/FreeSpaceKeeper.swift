@@ -19,6 +19,7 @@ final class FreeSpaceKeeper: Sendable {
   private let caches: CacheTable
   private let evictionPipeline: EvictionPipeline
   private let logger: Logger
+  private let complaints: FailureLog
 
   init(
     context: SidecarContext, journal: JournalWriter, caches: CacheTable, evictionPipeline: EvictionPipeline,
@@ -29,33 +30,41 @@ final class FreeSpaceKeeper: Sendable {
     self.caches = caches
     self.evictionPipeline = evictionPipeline
     self.logger = logger
+    complaints = FailureLog(logger, level: .error)
   }
 
   /// Runs until cancelled, or until the store fails.
   func run() async throws {
-    var complainedAt: [String: ContinuousClock.Instant] = [:]
     var unmeasuredSince: [String: ContinuousClock.Instant] = [:]
     while true {
       try await Task.sleep(for: Self.interval)
       let floors = caches.all.compactMapValues { $0.policy.freeSpace }
       if floors.isEmpty { continue }
       remind(floors, &unmeasuredSince)
-      let now = context.clock.monotonicMilliseconds()
       let begun = ContinuousClock.now
-      let shares = caches.all.compactMapValues { $0.policy.share }
-      for shortage in context.disks.withLock({ $0.shortages(floors, shares: shares, at: now) }) {
-        if try await makeRoom(for: shortage) { complain(shortage, &complainedAt) }
-      }
+      try await look()
       try await Task.sleep(for: (ContinuousClock.now - begun) * Self.walkShare)
     }
   }
 
+  /// Runs one round.
+  func look() async throws(SidecarStoreError) {
+    let floors = caches.all.compactMapValues { $0.policy.freeSpace }
+    let shares = caches.all.compactMapValues { $0.policy.share }
+    let now = context.clock.monotonicMilliseconds()
+    for shortage in context.disks.withLock({ $0.shortages(floors, shares: shares, at: now) }) {
+      if try await makeRoom(for: shortage) { complain(shortage) }
+    }
+  }
+
   /// Evicts entries once. Returns whether all that may be evicted is too little.
-  private func makeRoom(for shortage: DiskShortage) async throws -> Bool {
+  private func makeRoom(for shortage: DiskShortage) async throws(SidecarStoreError) -> Bool {
     let names = shortage.neededBytes.keys.sorted()
-    var selection = FreeSpaceSelection(
-      shortage, rules: caches.mapValues(\.rules), wallMilliseconds: context.clock.wallMilliseconds())
-    for name in names { try await context.walk(name) { selection.add($0, of: name) } }
+    var selection = FreeSpaceSelection(shortage, rules: caches.mapValues(\.rules))
+    let now = try await context.now()
+    for cache in names.compactMap({ caches[$0] }) {
+      try await context.walk(cache, cache.aging(at: now)) { selection.add($0, of: cache.name) }
+    }
     let plan = selection.plan()
     for name in names {
       guard let cache = caches[name] else { continue }
@@ -64,7 +73,7 @@ final class FreeSpaceKeeper: Sendable {
       while !rest.isEmpty {
         let page = rest.prefix(Self.evictionPage)
         rest = rest.dropFirst(page.count)
-        _ = try await evictionPipeline.shrink(page.map { cache.entry($0.key) }, name)
+        _ = try await evictionPipeline.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)
       }
     }
     if !plan.victims.isEmpty {
@@ -80,18 +89,13 @@ final class FreeSpaceKeeper: Sendable {
     return plan.isTooLittle
   }
 
-  private func complain(_ shortage: DiskShortage, _ complainedAt: inout [String: ContinuousClock.Instant]) {
-    if let last = complainedAt[shortage.disk], .now - last < Self.reminderInterval { return }
-    complainedAt[shortage.disk] = .now
-    logger.error(
+  private func complain(_ shortage: DiskShortage) {
+    complaints.note(
       """
       a disk has less free space than size=free asks for, and its caches have nothing left that may go: something else fills \
       it, or the floor is too high
       """,
-      metadata: [
-        "caches": "\(shortage.neededBytes.keys.sorted().joined(separator: ", "))",
-        "missing": "\(shortage.neededBytes.values.max() ?? 0)",
-      ])
+      metadata: ["caches": "\(shortage.neededBytes.keys.sorted().joined(separator: ", "))"])
   }
 
   /// Warns about minimum free space that is not kept because no janitor measures the disk.

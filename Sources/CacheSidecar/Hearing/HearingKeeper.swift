@@ -5,8 +5,8 @@ import SidecarCore
 import Synchronization
 
 /// Tracks whether the hits of each cache reach the sidecars. Hooks report the lines that they read and the faults that
-/// keep them from reading. The keeper logs the faults and writes this sidecar's record to the store, where the evictor
-/// reads it.
+/// keep them from reading. The keeper logs the faults and writes this sidecar's record and the cache's gaps to the store,
+/// where the evictor reads them.
 package final class HearingKeeper: Sendable {
   /// A fault as the log and the status show it.
   package struct Fault: Hashable, Sendable {
@@ -31,39 +31,38 @@ package final class HearingKeeper: Sendable {
     /// Whether a change that affects evictions still has to be written. True at the start, because the store's record
     /// may be out of date.
     var hasNews = true
+    /// The store has not answered at the last look.
+    var isCutOff = false
     var known = CacheHearing.State.hears
     /// The records of all sidecars at the last look, and its time by the store's clock and by this process's clock.
     var hearing = CacheHearing([:])
     var lookedAt: (leaseTime: Int64, now: Int64)?
-  }
 
-  /// The records last read from the store.
-  struct Reading {
-    var at: Int64
-    var records: [String: HearingRecord]
-    var revision: Int64
-    /// The revision of this sidecar's own record; 0 if it has none.
-    var ownRevision: Int64 = 0
+    func hooks(at now: Int64) -> HearingState.Hooks {
+      if ears.values.contains(where: { $0.fault(at: now) != nil }) { return .faulty }
+      if ears.values.contains(where: { $0.behindSinceMilliseconds != nil }) { return .behind }
+      return .working(haveEverything: !ears.isEmpty && ears.values.allSatisfy(\.hasEverything))
+    }
   }
 
   private static let tickMilliseconds: Int64 = 1_000
   private static let repeatMilliseconds: Int64 = 3_600_000
   /// The maximum age of the records on which a decision or the displayed state is based.
-  static let readingMilliseconds: Int64 = 1_000
+  private static let readingMilliseconds: Int64 = 1_000
   private static let idleReadingMilliseconds: Int64 = 10_000
 
-  let context: SidecarContext
+  private let context: SidecarContext
   private let caches: CacheTable
   private let name: String
   private let logger: Logger
   private let states: Mutex<[String: Cache]>
-  private let readings = Mutex<[String: Reading]>([:])
+  private let records: HearingRecords
 
-  /// `name` identifies this sidecar: it stays the same after a restart, and no other sidecar uses it.
-  init(context: SidecarContext, caches: CacheTable, name: String, logger: Logger) {
+  init(context: SidecarContext, caches: CacheTable, hearer: Hearer, logger: Logger) {
+    records = HearingRecords(context: context, hearer: hearer)
     self.context = context
     self.caches = caches
-    self.name = name
+    name = hearer.name
     self.logger = logger
     states = Mutex(caches.mapValues { _ in Cache() })
   }
@@ -89,6 +88,17 @@ package final class HearingKeeper: Sendable {
 
   package func noteLog(_ cache: String, source: String, _ fault: HearingFault.LogFault?) {
     states.withLock { $0[cache]?.ears[source]?.noteLog(fault) }
+  }
+
+  /// `isBehind`: the log has lines that have waited for this sidecar.
+  package func noteLog(_ cache: String, source: String, isBehind: Bool) {
+    let now = context.clock.monotonicMilliseconds()
+    states.withLock { $0[cache]?.ears[source]?.noteLog(isBehind: isBehind, at: now) }
+  }
+
+  /// See `HookEar.hasEverything`.
+  package func noteLog(_ cache: String, source: String, hasEverything: Bool) {
+    states.withLock { $0[cache]?.ears[source]?.noteLog(hasEverything: hasEverything) }
   }
 
   package func noteLoss(_ cache: String, source: String) {
@@ -136,67 +146,98 @@ package final class HearingKeeper: Sendable {
     return account
   }
 
-  /// The state over all sidecars, read from the store.
+  /// The state over all sidecars, read from the store. A cache whose log has to be caught up with counts as deaf.
   package func state(of cache: SidecarCache) async throws(SidecarStoreError) -> CacheHearing.State {
+    if hooks(of: cache.name) == .behind { return .deaf }
     let now = try await context.store.leaseTime()
-    return CacheHearing(try await reading(of: cache.name, at: now).records).state(cache.policy, at: now)
+    return try await reading(of: cache.name, at: now).hearing.state(cache.policy, at: now)
+  }
+
+  private func hooks(of cache: String) -> HearingState.Hooks? {
+    let now = context.clock.monotonicMilliseconds()
+    return states.withLock { $0[cache]?.hooks(at: now) }
+  }
+
+  /// The rule for evictions for age. The guard fails when a sidecar has reported a change since: a hook may have stopped
+  /// receiving between the read and the eviction.
+  /// - Parameter afresh: read the store again, because a decision by the previous answer has failed.
+  func aging(
+    of cache: SidecarCache, afresh: Bool
+  ) async throws(SidecarStoreError) -> (aging: Aging, guard: Comparison) {
+    let maxAge = afresh ? 0 : Self.readingMilliseconds
+    let reading = try await reading(of: cache.name, at: context.store.leaseTime(), maxAgeMilliseconds: maxAge)
+    let now = try await context.now()
+    return (
+      Aging(cache.policy, heardTime(of: cache, reading, at: now.storeMilliseconds, isForEvictor: true), at: now),
+      .isUnchanged(.single(context.layout.hearingNews(of: cache.name)), since: reading.revision)
+    )
+  }
+
+  /// `isForEvictor`: a log that has to be caught up with counts as a gap. For people it is none.
+  private func heardTime(
+    of cache: SidecarCache, _ reading: HearingRecords.Reading, at time: Int64, isForEvictor: Bool = false
+  ) -> HeardTime {
+    let (policy, now) = (cache.policy, context.clock.monotonicMilliseconds())
+    guard let own = states.withLock({ $0[cache.name] }), let state = own.state else { return HeardTime() }
+    var hearing = reading.hearing
+    hearing.records[name] = state.record
+    hearing.records[name]?.aliveAtMilliseconds = time
+    var heard = hearing.heardTime(reading.history, policy, at: time)
+    let hooks = own.hooks(at: now)
+    state.complete(&heard, hooks == .behind && !isForEvictor ? .working(haveEverything: true) : hooks, policy, at: time)
+    return heard
   }
 
   /// Returns the records of all sidecars. This sidecar's own record comes from memory, which is newer than the store;
   /// in particular, it says that the sidecar is running.
   func reading(
     of cache: String, at leaseTime: Int64, maxAgeMilliseconds: Int64 = HearingKeeper.readingMilliseconds
-  ) async throws(SidecarStoreError) -> Reading {
-    let now = context.clock.monotonicMilliseconds()
-    var reading: Reading
-    if let known = readings.withLock({ $0[cache] }), now - known.at < maxAgeMilliseconds {
-      reading = known
-    } else {
-      let prefix = context.layout.hearing(of: cache)
-      let found = try await context.store.all(.prefix(prefix), keysOnly: false)
-      reading = Reading(at: now, records: [:], revision: found.revision)
-      for stored in found.records where stored.key.count > prefix.count {
-        let sidecar = String(decoding: stored.key.array[prefix.count...], as: UTF8.self)
-        do { reading.records[sidecar] = try HearingRecord(decoding: stored.value) } catch {
-          throw .refused("the record of hearing \(stored.key) cannot be read: \(error)")
-        }
-        if sidecar == name { reading.ownRevision = stored.modRevision }
-      }
-      let read = reading
-      readings.withLock { $0[cache] = read }
-    }
+  ) async throws(SidecarStoreError) -> HearingRecords.Reading {
+    var reading = try await records.read(cache, maxAgeMilliseconds: maxAgeMilliseconds)
     if var own = states.withLock({ $0[cache]?.state?.record }) {
       own.aliveAtMilliseconds = leaseTime
-      reading.records[name] = own
+      reading.hearing.records[name] = own
     }
     return reading
+  }
+
+  /// The names of the other sidecars that have had one of the caches lately.
+  func otherSidecars(aliveWithinMilliseconds time: Int64) async throws(SidecarStoreError) -> Set<String> {
+    let now = try await context.store.leaseTime()
+    var names: Set<String> = []
+    for cache in caches.keys {
+      let records = try await reading(of: cache, at: now).hearing.records
+      names.formUnion(records.filter { now - $0.value.aliveAtMilliseconds <= time }.keys)
+    }
+    return names.subtracting([name])
   }
 
   // MARK: Background work
 
   /// Must be called before the first hook listens.
-  func open() async throws(SidecarStoreError) { for cache in caches.keys { try await open(cache) } }
+  func open() async throws(SidecarStoreError) { for cache in caches.values { try await open(cache) } }
 
   /// Must be called before the first hook listens for the cache.
-  func open(_ cache: String) async throws(SidecarStoreError) {
-    let hearing = CacheHearing(try await reading(of: cache, at: context.store.leaseTime()).records)
+  func open(_ cache: SidecarCache) async throws(SidecarStoreError) {
+    let reading = try await records.read(cache.name, maxAgeMilliseconds: 0)
     // Read the time after the store has answered, as in `look`.
-    let now = try await context.store.leaseTime()
-    let state = HearingState(of: name, in: hearing, at: now, wallMilliseconds: context.clock.wallMilliseconds())
+    let now = try await context.now()
     let monotonic = context.clock.monotonicMilliseconds()
+    let state = HearingState(of: name, in: reading.hearing, cache.policy, at: now, steady: monotonic)
     states.withLock { states in
-      states[cache, default: Cache()].state = state
+      states[cache.name, default: Cache()].state = state
       // For questions before the first round.
-      states[cache]?.hearing = hearing
-      states[cache]?.lookedAt = (now, monotonic)
+      states[cache.name]?.hearing = reading.hearing
+      states[cache.name]?.lookedAt = (now.storeMilliseconds, monotonic)
     }
+    cache.take(heardTime(of: cache, reading, at: now.storeMilliseconds))
   }
 
   /// Runs until cancelled.
   func run() async {
     while true {
-      do { try await context.clock.sleep(Self.tickMilliseconds) } catch { return }
       await look()
+      do { try await context.clock.sleep(Self.tickMilliseconds) } catch { return }
     }
   }
 
@@ -204,6 +245,7 @@ package final class HearingKeeper: Sendable {
   package func look() async {
     for cache in caches.values {
       do throws(SidecarStoreError) { try await look(at: cache) } catch {
+        if case .unavailable = error { states.withLock { $0[cache.name]?.isCutOff = true } }
         // The next round tries again. Until then the store keeps the last record.
         logger.debug("hearing is not recorded", metadata: ["cache": "\(cache.name)", "error": "\(error)"])
       }
@@ -213,70 +255,79 @@ package final class HearingKeeper: Sendable {
   private func look(at cache: SidecarCache) async throws(SidecarStoreError) {
     let faults = faults(of: cache.name)
     report(faults, of: cache.name)
-    let metrics = context.metrics.snapshot
-    let (count, told) = (metrics.reportCount(of: cache), metrics.toldCount(of: cache))
-    let isChange = states.withLock { $0[cache.name]?.state?.record.isDeaf } == faults.isEmpty
+    let (time, monotonic) = (try await context.store.leaseTime(), context.clock.monotonicMilliseconds())
+    guard let own = states.withLock({ $0[cache.name] }), let state = own.state else { return }
+    let isChange =
+      state.record.isDeaf == faults.isEmpty || own.isCutOff || state.suspectsStop(at: time, steady: monotonic)
     let maxAge = isChange ? 0 : min(Self.idleReadingMilliseconds, cache.policy.hearingBeatMilliseconds)
-    let reading = try await reading(
-      of: cache.name, at: context.store.leaseTime(), maxAgeMilliseconds: maxAge)
+    let reading = try await reading(of: cache.name, at: time, maxAgeMilliseconds: maxAge)
     // Read the time after the store has answered: a member that was cut off learns only then how late it is. All
     // reports lost so far were lost before this time.
-    let now = try await context.store.leaseTime()
-    let known = CacheHearing(reading.records)
-    let monotonic = context.clock.monotonicMilliseconds()
-    let wall = context.clock.wallMilliseconds()
-    let record = states.withLock { states -> HearingRecord? in
-      guard var own = states[cache.name], var state = own.state else { return nil }
-      own.hasNews = state.update(isDeaf: !faults.isEmpty, at: now) || own.hasNews
-      let toldCount = told &+ own.uploadCount
-      if toldCount != own.toldCount { (own.toldCount, own.toldAt) = (toldCount, monotonic) }
-      // Other sidecars tell from this record whether the cache is silent.
-      var beat = CacheHearing.beatMilliseconds
-      if count != own.reportCount {
-        if known.records.count > 1 { beat = cache.policy.hearingBeatMilliseconds }
-        own.reportCount = count
-        let endsSilence = state.reported(
-          at: now, after: known.quietSinceMilliseconds ?? now, cache.policy,
-          settingsChecksum: state.record.settingsChecksum)
-        own.hasNews = endsSilence || own.hasNews
-      }
-      // The first report must survive a restart. A log's hook notes its lines only after the store has taken them, and
-      // this round may have come in between.
-      if let checksum = checksum(own.ears, isTold: own.toldAt != nil) {
-        own.hasNews = state.heard(settingsChecksum: checksum) || own.hasNews
-      }
-      state.live(at: now, wallMilliseconds: wall)
-      own.state = state
-      own.hearing = known
-      own.hearing.records[name] = state.record
-      own.known = own.hearing.state(cache.policy, at: now)
-      own.lookedAt = (now, monotonic)
-      let isDue = own.hasNews || (own.writtenAt.map { now - $0 >= beat } ?? true)
-      if isDue { own.writtenAt = now }
-      states[cache.name] = own
-      return isDue ? state.record : nil
+    let now = try await context.now()
+    let metrics = context.metrics.snapshot
+    let (count, told) = (metrics.reportCount(of: cache), metrics.toldCount(of: cache))
+    let due = states.withLock { states -> Cache? in
+      guard var own = states[cache.name] else { return nil }
+      defer { states[cache.name] = own }
+      if context.storesUse, reading.history == nil { own.hasNews = true }
+      return update(&own, reading.hearing, cache.policy, reportCount: count, toldCount: told, at: now) ? own : nil
     }
-    if let record { try await write(record, cache.name, over: reading.ownRevision) }
+    cache.take(heardTime(of: cache, reading, at: now.storeMilliseconds))
+    if let due { try await write(due, cache, over: reading, at: now.storeMilliseconds) }
   }
 
-  /// The guard on the revision keeps a write whose answer was lost from replacing a later one.
+  /// Returns whether the record has to be written.
+  private func update(
+    _ own: inout Cache, _ known: CacheHearing, _ policy: CachePolicy, reportCount: UInt64, toldCount: UInt64,
+    at now: StoreMoment
+  ) -> Bool {
+    guard var state = own.state else { return false }
+    let (time, monotonic) = (now.storeMilliseconds, context.clock.monotonicMilliseconds())
+    let hasCompany = known.standings(policy, at: time).contains { $0.key != name && $0.value != .removed }
+    let hasReports = reportCount != own.reportCount
+    state.reachedStore(at: time, steady: monotonic, wasCutOff: own.isCutOff)
+    if state.update(own.hooks(at: monotonic), policy, hasCompany: hasCompany, at: time) { own.hasNews = true }
+    if state.update(hasReports: hasReports, known, policy, at: time) { own.hasNews = true }
+    if toldCount &+ own.uploadCount != own.toldCount {
+      (own.toldCount, own.toldAt) = (toldCount &+ own.uploadCount, monotonic)
+    }
+    // The first report must survive a restart. A log's hook notes its lines only after the store has taken them, and
+    // this round may have come in between.
+    if let checksum = checksum(own.ears, isTold: own.toldAt != nil), state.heard(settingsChecksum: checksum) {
+      own.hasNews = true
+    }
+    if context.storesUse, !state.unsaved.isEmpty { own.hasNews = true }
+    state.live(at: now)
+    (own.state, own.reportCount, own.isCutOff, own.lookedAt) = (state, reportCount, false, (time, monotonic))
+    own.hearing = known
+    own.hearing.records[name] = state.record
+    own.known = own.hearing.state(policy, at: time)
+    // The record says since when the cache is silent, and to other sidecars since when this one is away.
+    let isUrgent =
+      hasCompany || policy.silenceMilliseconds != nil && state.record.reportedAtMilliseconds > own.writtenAt ?? 0
+    let beat = isUrgent ? policy.hearingBeatMilliseconds : CacheHearing.beatMilliseconds
+    guard own.hasNews || own.writtenAt.map({ time - $0 >= beat }) ?? true else { return false }
+    own.writtenAt = time
+    return true
+  }
+
   private func write(
-    _ record: HearingRecord, _ cache: String, over revision: Int64
+    _ own: Cache, _ cache: SidecarCache, over reading: HearingRecords.Reading, at time: Int64
   ) async throws(SidecarStoreError) {
-    let key = context.layout.hearing(of: cache, by: name)
-    let tellsNews = states.withLock { $0[cache]?.hasNews ?? false }
-    var put = Transition(
-      comparisons: [.isAt(key, revision: revision)], operations: [.put(PutRequest(key, record.encoded()))])
-    if tellsNews { put.operations.append(.put(PutRequest(context.layout.hearingNews(of: cache), Bytes()))) }
+    guard let state = own.state else { return }
+    // The first history takes over what sidecars of format version 2 have noted.
+    var history = reading.history ?? own.hearing.heardTime(nil, cache.policy, at: time).history
+    history.add(state.unsaved)
+    let (savesHistory, isNews) = (context.storesUse, history != reading.history)
     var isWritten = false
     defer {
-      // The cached records are out of date, whether the write succeeded or not.
-      readings.withLock { $0[cache] = nil }
       states.withLock { states in
-        if isWritten { states[cache]?.hasNews = false } else { states[cache]?.writtenAt = nil }
+        if isWritten { states[cache.name]?.hasNews = false } else { states[cache.name]?.writtenAt = nil }
+        if isWritten, savesHistory { states[cache.name]?.state?.saved(state.unsaved) }
       }
     }
-    isWritten = try await context.store.commit([put])[0].revision != nil
+    isWritten = try await records.write(
+      state.record, history: savesHistory && isNews ? history : nil, isNews: own.hasNews, cache.name, over: reading)
   }
 
   /// `isTold`: programs have reported uses over the HTTP API. Returns nil if there was no report at all.
@@ -313,42 +364,5 @@ package final class HearingKeeper: Sendable {
     for source in mended {
       logger.info("a cache is heard again", metadata: ["cache": "\(cache)", "source": "\(source)"])
     }
-  }
-}
-
-/// One sidecar's information about the hit reports of a cache. Times are durations up to now.
-struct HearingAccount {
-  var ears: [String: HookEar] = [:]
-  /// The time since a program last reported a use over the HTTP API.
-  var toldMilliseconds: Int64?
-  /// The time since the last report to any sidecar; nil if there has never been one.
-  var heardMilliseconds: Int64?
-  /// The other sidecars, by name.
-  var others: [String: CacheHearing.Standing] = [:]
-  /// For how long certainly no other sidecar has changed entries.
-  var aloneMilliseconds: Int64 = 0
-
-  /// Whether other sidecars use the same store. Their renewals show only in a count or a walk.
-  var hasCompany: Bool { others.values.contains { $0 == .hears || $0 == .deaf } }
-}
-
-extension SidecarMetrics.Values {
-  /// The number of reports so far, by any hook. Those for other shares count as well: the cache is in use.
-  func reportCount(of cache: SidecarCache) -> UInt64 {
-    let own = hits.reduce(cache.coalescedCount) { $1.key.cache == cache.name ? $0 &+ $1.value : $0 }
-    return lines.reduce(own) { $1.key.cache == cache.name ? $0 &+ $1.value.elsewhere : $0 }
-  }
-
-  /// The number of uses that programs have reported over the HTTP API. Registrations by an import do not count.
-  func toldCount(of cache: SidecarCache) -> UInt64 {
-    let registrations = [EntryOutcome.registered, .known, .updated].map(\.label)
-    var told: UInt64 = 0
-    // A single call that is coalesced is counted only in its shard.
-    var coalesced: UInt64 = 0
-    for (labels, count) in hits where labels.cache == cache.name {
-      if labels.outcome == EntryOutcome.coalesced.label { coalesced += count }
-      if labels.hook == .http || labels.hook == .batch && !registrations.contains(labels.outcome) { told += count }
-    }
-    return told + max(cache.coalescedCount, coalesced) - coalesced
   }
 }

@@ -73,11 +73,11 @@ package final class QuietKeeper: Sendable {
     let now = try await context.store.leaseTime()
     let records = try await hearing.reading(
       of: cache.name, at: now, maxAgeMilliseconds: policy.hearingBeatMilliseconds
-    ).records
+    ).hearing
     let wall = context.clock.wallMilliseconds()
     let (since, isDue) = states.withLock { states -> (Int64?, Bool) in
       var own = states[cache.name] ?? Cache(watch: QuietWatch(at: now))
-      let since = own.watch.look(CacheHearing(records), policy, at: now)
+      let since = own.watch.look(records, policy, at: now)
       if since == nil { (own.warning, own.walkedAt) = (nil, nil) }
       states[cache.name] = own
       let pause = policy.ttlMilliseconds / 8
@@ -118,7 +118,7 @@ package final class QuietKeeper: Sendable {
     if let known = cache.insight.update({ $0.quietForecast(at: $1, aloneForMilliseconds: alone) }) { return known }
     let rules = cache.rules
     var forecast = QuietForecast()
-    try await context.walk(cache.name) { forecast.add($0, isPinned: rules.isPinned($0.key)) }
+    try await context.walk(cache, context.aging(of: cache)) { forecast.add($0, isPinned: rules.isPinned($0.key)) }
     return forecast
   }
 

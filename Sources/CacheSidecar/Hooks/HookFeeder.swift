@@ -78,7 +78,10 @@ final class HookFeeder: Sendable {
         }
         let results = await sidecar.perform(batch.requests, in: cache, hook: hook)
         let failures = results.count { if case .failure = $0 { true } else { false } }
-        if failures > 0 { noteLoss(name, UInt64(failures)) }
+        // Only unknown entries are refused at the quota. The known ones are still heard, and must age to make room.
+        let refused = results.count { if case .failure(.spaceExceeded) = $0 { true } else { false } }
+        if refused > 0 { sidecar.metrics.countLost(hook, UInt64(refused)) }
+        if failures > refused { noteLoss(name, UInt64(failures - refused)) }
         state.withLock { $0.lineCount -= batch.lineCount }
       }
     }

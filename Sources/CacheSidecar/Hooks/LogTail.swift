@@ -29,6 +29,8 @@ package final class LogTail: Sendable {
     /// Rotated files that need no reading. They stay in the list for as long as they exist.
     var finished: [LogPosition] = []
     var hasOpened = false
+    /// Whether reading went on from saved positions.
+    var hasResumed = false
     /// The number of lost files that have not been reported yet.
     var lostFiles = 0
     /// The number of rounds for which the log has been missing.
@@ -63,9 +65,13 @@ package final class LogTail: Sendable {
   }
 
   /// Determines where reading begins. Everything that is written after this call is read. `next` does this if it has
-  /// not been done yet.
-  func begin() throws(LogPositionFile.Failure) {
-    try state.withLock { state throws(LogPositionFile.Failure) in try openOnce(&state) }
+  /// not been done yet. Returns whether reading goes on where an earlier process has stopped.
+  @discardableResult
+  func begin() throws(LogPositionFile.Failure) -> Bool {
+    try state.withLock { state throws(LogPositionFile.Failure) in
+      try openOnce(&state)
+      return state.hasResumed
+    }
   }
 
   /// Returns the next lines from any of the files; nil if there are none yet.
@@ -113,6 +119,9 @@ package final class LogTail: Sendable {
     guard !state.hasOpened else { return }
     try open(&state)
     state.hasOpened = true
+    // Save a position from the start, so that a log that is created later is read from its beginning. If that fails, as on
+    // a full disk, the log is still read.
+    try LogPositionFile.save(state.positions, to: statePath)
   }
 
   private func open(_ state: inout State) throws(LogPositionFile.Failure) {
@@ -121,10 +130,10 @@ package final class LogTail: Sendable {
     // The state file was being written when the machine crashed. Reading lines twice is harmless, but missing hits is
     // not.
     case .unreadable: begin(&state, at: .beginning)
-    case .positions(let positions): takeUp(&state, positions, since: Self.modified(statePath))
+    case .positions(let positions):
+      takeUp(&state, positions, since: Self.modified(statePath))
+      state.hasResumed = true
     }
-    // Save a position from the start, so that a log that is created later is read from its beginning.
-    try LogPositionFile.save(state.positions, to: statePath)
   }
 
   /// Begins without saved positions. Logs that were rotated before are not read.

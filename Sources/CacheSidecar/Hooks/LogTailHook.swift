@@ -12,6 +12,8 @@ package struct LogTailHook: Sendable {
   private let threads: NIOThreadPool
   private let path: String
   private let logger: Logger
+  private let failures: FailureLog
+  private let waits: FailureLog
 
   private static let pollInterval = Duration.milliseconds(250)
   private static let maxRetryDelay = Duration.seconds(10)
@@ -27,18 +29,21 @@ package struct LogTailHook: Sendable {
     self.threads = threads
     self.path = path
     self.logger = logger
+    failures = FailureLog(logger, level: .error)
+    waits = FailureLog(logger)
   }
 
   /// Determines where reading begins, so that no line written after this call is missed. Must be called before the node
   /// reports that it is ready. If the log cannot be followed yet, the node starts anyway, and `run` tries again.
   package func begin() {
     sidecar.hearing.listen(mapping.cache, source: path, prefix: mapping.prefixText)
-    do { try tail.begin() } catch { report(error) }
+    sidecar.hearing.noteLog(mapping.cache, source: path, isBehind: true)
+    do { sidecar.hearing.noteLog(mapping.cache, source: path, hasEverything: try tail.begin()) } catch { report(error) }
     sidecar.hearing.noteLog(mapping.cache, source: path, tail.fault())
   }
 
   private func report(_ error: any Error) {
-    logger.error("log tail: cannot follow the log", metadata: ["path": "\(path)", "error": "\(error)"])
+    failures.note("log tail: cannot follow the log", metadata: ["path": "\(path)", "error": "\(error)"])
   }
 
   private func reportLost(_ files: Int) {
@@ -49,6 +54,7 @@ package struct LogTailHook: Sendable {
       compression by one rotation)
       """, metadata: ["path": "\(path)", "files": "\(files)"])
     sidecar.metrics.countGaps(.tail, UInt64(files))
+    sidecar.hearing.noteLog(mapping.cache, source: path, hasEverything: false)
   }
 
   /// Runs until the task is cancelled.
@@ -60,9 +66,11 @@ package struct LogTailHook: Sendable {
           await perform(chunk)
           // If the task was cancelled in the middle, the same lines are read again next time.
           if Task.isCancelled { return }
-          try await threads.runIfActive { try tail.save(chunk) }
+          // With an older position, a restart only reads lines twice.
+          try await threads.runIfActive { do { try tail.save(chunk) } catch { report(error) } }
         } else {
           sidecar.hearing.noteLog(mapping.cache, source: path, try await threads.runIfActive { tail.fault() })
+          sidecar.hearing.noteLog(mapping.cache, source: path, isBehind: false)
           try await Task.sleep(for: Self.pollInterval)
         }
       } catch is CancellationError {
@@ -108,9 +116,9 @@ package struct LogTailHook: Sendable {
       var reason: SidecarStoreError?
       for (request, result) in zip(open, results) {
         guard case .failure(let error) = result else { continue }
-        if case .refused(let why) = error {
-          // Waiting does not help. This line is lost, and the others go on.
-          logger.error("log tail: a line was refused", metadata: ["path": "\(path)", "error": "\(why)"])
+        guard case .unavailable = error else {
+          // This line is lost, and the others go on. At the quota they renew what is used, while the rest makes room.
+          failures.note("log tail: a line was refused", metadata: ["path": "\(path)", "error": "\(error)"])
           sidecar.metrics.countLost(.tail, 1)
           continue
         }
@@ -119,7 +127,8 @@ package struct LogTailHook: Sendable {
       }
       open = failed
       guard let reason else { return }
-      logger.warning("log tail: the store does not take hits", metadata: ["path": "\(path)", "error": "\(reason)"])
+      sidecar.hearing.noteLog(mapping.cache, source: path, isBehind: true)
+      waits.note("log tail: the store does not take hits", metadata: ["path": "\(path)", "error": "\(reason)"])
       do { try await Task.sleep(for: delay) } catch { return }
       delay = min(delay * 2, Self.maxRetryDelay)
     }

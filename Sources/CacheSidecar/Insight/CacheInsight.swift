@@ -63,10 +63,7 @@ struct UseCollector {
 
   /// A hit that has cancelled an eviction. The journal's writer reports the new deadline.
   mutating func add(_ work: EntryWork, reviving candidate: RevivalCandidate, at wallMilliseconds: Int64) {
-    var idle: Int64?
-    if case .evicting(_, .expired) = candidate.before.state {
-      idle = max(0, wallMilliseconds - candidate.before.evictedAtMilliseconds) + candidate.terms.grantedMilliseconds
-    }
+    let idle = candidate.before.lastUse.map { max(0, wallMilliseconds - $0.at.wallMilliseconds) }
     add(
       EntryUse(
         key: work.key, kind: .hit, reporter: work.hook.reporter, hasOwnTTL: candidate.after.hasOwnTTL,
@@ -102,9 +99,11 @@ struct LeaseAge: Sendable {
     idleMilliseconds = max(0, now - (deadline - known.grantedMilliseconds))
   }
 
-  init(_ time: LeaseTime, _ marker: EntryMarker?, at now: Int64) {
-    deadline = now + time.remainingMilliseconds
-    idleMilliseconds =
-      (marker?.idleMilliseconds ?? 0) + max(0, time.grantedMilliseconds - time.remainingMilliseconds)
+  /// `aging` has no open gap, so that the deadline is the same whenever it is computed.
+  init(_ time: LeaseTime, _ stored: EntryRecord, _ key: Bytes, _ marker: EntryMarker?, _ aging: Aging, at now: Int64) {
+    var record = stored
+    aging.date(&record, key, marker, deadline: time.deadlineMilliseconds)
+    deadline = now + aging.remainingMilliseconds(of: record, key, lease: time.remainingMilliseconds)
+    idleMilliseconds = aging.idleMilliseconds(of: record)
   }
 }

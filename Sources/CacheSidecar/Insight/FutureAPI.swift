@@ -35,6 +35,10 @@ struct FutureAPI: Sendable {
       if let countedAt { writer.member("counted", timestamp: now.wall - (now.steady - countedAt)) }
       writer.member("ttl", secondsOfMilliseconds: policy.ttlMilliseconds)
       encode(view, into: &writer)
+      let totals = sidecar.totals(of: cache).totals
+      writer.object("evicting") {
+        EntryAmount(entries: totals.evictingEntries, bytes: totals.evictingBytes).encode(into: &$0)
+      }
       if let size = policy.ownSize {
         writer.object("size") { writer in
           writer.member("high", size.highBytes)
@@ -65,19 +69,19 @@ struct FutureAPI: Sendable {
     let all = view.parts.reduce(into: DeadlineTally.View.Part(binCount: view.parts[0].bins.count)) { $0.add($1) }
     var live = all.total
     live += view.pinned
-    writer.object("live") { Self.encode(live, into: &$0) }
-    writer.object("pinned") { Self.encode(view.pinned, into: &$0) }
+    writer.object("live") { live.encode(into: &$0) }
+    writer.object("pinned") { view.pinned.encode(into: &$0) }
     writer.member("width", secondsOfMilliseconds: view.binMilliseconds)
     writer.array("bins") { writer in
       for (index, bin) in all.bins.enumerated() {
         writer.object { writer in
           writer.member("from", secondsOfMilliseconds: Int64(index) * view.binMilliseconds)
           writer.member("to", secondsOfMilliseconds: Int64(index + 1) * view.binMilliseconds)
-          Self.encode(bin, into: &writer)
+          bin.encode(into: &writer)
         }
       }
     }
-    writer.object("later") { Self.encode(all.later, into: &$0) }
+    writer.object("later") { all.later.encode(into: &$0) }
     let sorted = view.parts.dropFirst().sorted {
       ($0.total.bytes, $0.total.entries, $1.prefix) > ($1.total.bytes, $1.total.entries, $0.prefix)
     }
@@ -90,20 +94,15 @@ struct FutureAPI: Sendable {
     writer.object("other") { Self.encode(other, into: &$0) }
   }
 
-  private static func encode(_ amount: EntryAmount, into writer: inout JSONWriter) {
-    writer.member("entries", amount.shown.entries)
-    writer.member("bytes", amount.shown.bytes)
-  }
-
   private static func encode(_ part: DeadlineTally.View.Part, into writer: inout JSONWriter) {
     if let text = part.prefix.text {
       if !text.isEmpty { writer.member("prefix", text) }
     } else {
       writer.member("prefix64", Base64.text(of: part.prefix))
     }
-    encode(part.total, into: &writer)
+    part.total.encode(into: &writer)
     writer.array("bins") { writer in
-      for bin in part.bins { writer.object { encode(bin, into: &$0) } }
+      for bin in part.bins { writer.object { bin.encode(into: &$0) } }
     }
   }
 

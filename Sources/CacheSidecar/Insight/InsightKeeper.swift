@@ -108,7 +108,7 @@ final class InsightKeeper: Sendable {
   }
 
   /// Takes the live entries of one page, in the order of their keys, with all markers of the page.
-  func count(_ entries: [OwedScan.Live], _ markers: [KeyRecord]) {
+  func count(_ entries: [OwedScan.Live], _ markers: [KeyRecord], at time: StoreMoment) {
     // The later keys of a cache replace the earlier ones.
     for (cache, last) in Dictionary(entries.map { ($0.entry.cache, $0.entry.key) }, uniquingKeysWith: { $1 }) {
       context.caches[cache]?.insight.update { book, _ in book.expectCount(through: last) }
@@ -126,13 +126,15 @@ final class InsightKeeper: Sendable {
       let end = entries[start...].firstIndex { $0.entry.cache != cache } ?? entries.count
       let part = start..<end
       start = end
+      guard let aging = context.caches[cache]?.aging(at: time).withoutOpenGap else { continue }
       context.caches[cache]?.insight.update { book, moment in
         let counted = part.compactMap { index -> DeadlineBook.Counted? in
-          guard book.rules.policy.owns(entries[index].entry.key) else { return nil }
-          let age = times[index].map { LeaseAge($0, held[index].marker, at: now) }
+          let (key, record) = (entries[index].entry.key, entries[index].record)
+          guard book.rules.policy.owns(key) else { return nil }
+          let age = times[index].map { LeaseAge($0, record, key, held[index].marker, aging, at: now) }
           return DeadlineBook.Counted(
-            key: entries[index].entry.key, standing: EntryStanding(deadline: age?.deadline, size: entries[index].size),
-            usedAt: now - (age?.idleMilliseconds ?? 0), isPinned: book.rules.isPinned(entries[index].entry.key),
+            key: key, standing: EntryStanding(deadline: age?.deadline, size: CompactSize(record.sizeBytes)),
+            usedAt: now - (age?.idleMilliseconds ?? 0), isPinned: book.rules.isPinned(key),
             isChanging: age == nil && held[index].lease != 0)
         }
         book.count(counted, at: moment)

@@ -37,17 +37,19 @@ extension SidecarContext {
       let placement = placements.isEmpty ? nil : placements[index]
       let lease = RenewedLease(
         candidate, Revival(revision: revision, placement: placement), issuedAtMilliseconds: now)
-      let revival = EntryRevival(
+      let deadline = candidate.rest.map { now + $0.lease.ttlMilliseconds } ?? lease.deadlineMilliseconds
+      var revival = EntryRevival(
         key: candidate.entry.key, sequence: candidate.evictionSequence, generation: candidate.after.generation,
-        after: EntryStanding(deadline: lease.deadlineMilliseconds, size: CompactSize(candidate.after.sizeBytes)),
+        after: EntryStanding(deadline: deadline, size: CompactSize(candidate.after.sizeBytes)),
         order: .revision(revision))
+      revival.idleMilliseconds = candidate.rest?.marker.idleMilliseconds ?? 0
       caches[candidate.entry.cache]?.insight.update { $0.note([revival], at: $1) }
     }
   }
 
   /// Entries whose time was over and that have been given more.
   func reportKept(_ changes: [EntryChange], _ outcomes: [TransitionOutcome]) {
-    let now = now.steady
+    let (now, wall) = (now.steady, now.wall)
     for (change, outcome) in zip(changes, outcomes) {
       guard let revision = outcome.revision, let record = change.after, let granted = change.grants.first else {
         continue
@@ -55,7 +57,8 @@ extension SidecarContext {
       let size = CompactSize(record.sizeBytes)
       let kept = DeadlineChange(
         change.entry.key, from: EntryStanding(deadline: nil, size: size),
-        to: EntryStanding(deadline: now + granted.ttlMilliseconds, size: size), usedAt: now, .revision(revision))
+        to: EntryStanding(deadline: now + granted.ttlMilliseconds, size: size),
+        usedAt: now - (record.lastUse.map { wall - $0.at.wallMilliseconds } ?? 0), .revision(revision))
       caches[change.entry.cache]?.insight.update { $0.note([kept], at: $1) }
     }
   }
@@ -69,9 +72,10 @@ extension SidecarContext {
         caches[entry.cache]?.insight.update { book, now in
           let terms = book.rules.policy.terms(for: entry.key)
           let left = terms.grantedMilliseconds - idle
+          let unused = reason == .expired || reason == .size ? max(0, idle - terms.windowMilliseconds) : 0
           let eviction = RecentEvictions.Item(
             key: entry.key, sequence: sequence, generation: generation, reason: reason, sizeBytes: size,
-            idleMilliseconds: idle, at: min(now.wall, lastUse + (reason == .expired ? terms.ttlMilliseconds : 0)))
+            idleMilliseconds: idle, at: min(now.wall, lastUse + unused))
           book.note(
             [
               EntryEnd(

@@ -76,8 +76,7 @@ extension EtcdStore {
     guard let storeClock = state.withLock({ $0.estimate.clock(at: now) }) else { return markers.map { _ in nil } }
     return markers.map { held in
       guard let marker = held.marker, let deadline = marker.deadlineMilliseconds else { return nil }
-      return LeaseTime(
-        remainingMilliseconds: max(0, deadline - storeClock), grantedMilliseconds: marker.grantedMilliseconds)
+      return LeaseTime(deadlineMilliseconds: deadline, grantedMilliseconds: marker.grantedMilliseconds, at: storeClock)
     }
   }
 }

@@ -19,20 +19,23 @@ struct WhyAPI: Sendable {
     let entry = try await sidecar.entry(key, in: cache)
     let referrers = try await referrers(of: cache.entry(key))
     let search = await sidecar.insight.search(key, in: cache)
-    let now = sidecar.context.clock.wallMilliseconds()
-    let story = EntryStory(
-      entry.map { Self.present($0, at: now) }, search ?? ChronicleSearch(key, oldestSeconds: .max),
-      referrers: referrers)
+    let aging = try await sidecar.context.aging(of: cache)
+    let now = aging.now.wallMilliseconds
+    var story = EntryStory(
+      entry.map { Self.present($0, aging) }, search ?? ChronicleSearch(key, oldestSeconds: .max), referrers: referrers)
+    if let end = story.end, let idle = end.idleMilliseconds {
+      story.missingMilliseconds = aging.missingMilliseconds(from: end.at - idle, until: end.at)
+    }
     return Self.encoded(story, cache.name, key, at: now, since: search?.rememberedSince ?? now)
   }
 
-  private static func present(_ view: EntryView, at now: Int64) -> EntryStory.Present {
-    let idle = view.leaseTime.map {
-      view.idleMillisecondsAtGrant + max(0, $0.grantedMilliseconds - $0.remainingMilliseconds)
-    }
-    return EntryStory.Present(
-      record: view.record, usedAt: view.isHeld ? nil : idle.map { now - $0 },
-      deadline: now + (view.leaseTime?.remainingMilliseconds ?? 0), isPinned: view.isPinned, isHeld: view.isHeld)
+  private static func present(_ view: EntryView, _ aging: Aging) -> EntryStory.Present {
+    let now = aging.now.wallMilliseconds
+    var present = EntryStory.Present(
+      record: view.record, usedAt: view.idleMilliseconds.map { now - $0 }, deadline: now + view.remainingMilliseconds,
+      isPinned: view.isPinned, isHeld: view.isHeld)
+    (present.keptMilliseconds, present.isUnheard) = (view.keptMilliseconds, aging.missingSinceMilliseconds != nil)
+    return present
   }
 
   /// The live entries that refer to this one.

@@ -9,6 +9,8 @@
 package final class CacheDirectory {
   package enum Removal: Hashable, Sendable {
     case moved(bytes: Int64)
+    /// The disk had no room to move it, so it is deleted for good.
+    case unlinked(bytes: Int64)
     case absent
     /// The file was written after the given time, so it is not the one that was meant.
     case newer
@@ -86,6 +88,8 @@ package final class CacheDirectory {
             if case .success = look(parent, file) { return .failed("\(Self.trashName) is gone") }
             return .absent
           }
+          // The trash may need another block for the name.
+          if code == ENOSPC || code == EDQUOT, unlinkat(parent, file, 0) == 0 { return .unlinked(bytes: size(status)) }
           return code == EXDEV ? .refused("on another file system than the cache's directory") : .failed(describe(code))
         }
         return confirm(status, parent, file, name)

@@ -68,6 +68,8 @@ package struct Janitor {
   private var epoch: UInt32 = 0
   private var trash: [CacheDirectory.TrashedFile] = []
   private var folders: EmptiedFolders
+  /// The free space that the cache's policy asks for, as the sidecar has last said.
+  private var floorBytes: Int64 = 0
 
   /// Takes over the files that earlier runs have left in the trash. `report` prints one line.
   package init(_ options: Options, directory: CacheDirectory, report: @escaping (String) -> Void) throws(JanitorError) {
@@ -98,8 +100,10 @@ package struct Janitor {
       case .gap(let first): report("the journal starts at \(first): older evictions are no longer delivered")
       case .failure(let code, let message, let sequences): take(code, message, sequences, &reply)
       case .live(let keys): look(for: keys, &reply, now)
-      case .ok(let op): if op == "stat" { takePlainAnswer(&reply, now) }
-      case .heartbeat: break
+      case .ok("stat", let floor):
+        floorBytes = floor ?? 0
+        takePlainAnswer(&reply, now)
+      case .ok, .heartbeat: break
       }
     }
     guard !options.isDryRun else { return [] }
@@ -154,6 +158,12 @@ package struct Janitor {
       noteFound(event.entry.key, &reply, now)
       noteMoved(components, name, bytes)
       say("\(options.isDryRun ? "would delete" : "deleted") \(event.entry.key) (\(bytes) bytes, \(event.reason.text))")
+      reply.acknowledge([event.sequence])
+    case .unlinked(let bytes):
+      noteFound(event.entry.key, &reply, now)
+      totals.freed += 1
+      totals.freedBytes += bytes
+      say("deleted \(event.entry.key) (\(bytes) bytes, \(event.reason.text)) without grace, because the disk is full")
       reply.acknowledge([event.sequence])
     case .absent where directory.hasTrashed(name):
       noteFound(event.entry.key, &reply, now)
@@ -242,14 +252,16 @@ package struct Janitor {
   // MARK: The trash
 
   /// Unlinks files that have been in the trash for the grace period, and removes the folders that are empty since then.
-  /// `now` is in milliseconds since 1970.
+  /// While the disk is below its floor, the oldest files get no grace. `now` is in milliseconds since 1970.
   package mutating func emptyTrash(now: Int64) {
     guard !options.isDryRun else { return }
+    let free = trash.isEmpty || floorBytes == 0 ? nil : directory.disk(trashBytes: 0)?.freeBytes
+    var missingBytes = free.map { floorBytes - $0 } ?? 0
     var kept: [CacheDirectory.TrashedFile] = []
     for var file in trash {
       // A time in the future (the clock was set back) counts as now.
       file.movedAtMilliseconds = min(file.movedAtMilliseconds, now)
-      guard now - file.movedAtMilliseconds >= options.graceMilliseconds else {
+      guard now - file.movedAtMilliseconds >= options.graceMilliseconds || missingBytes > 0 else {
         kept.append(file)
         continue
       }
@@ -257,6 +269,7 @@ package struct Janitor {
         if let bytes = try directory.discard(file.name) {
           totals.freed += 1
           totals.freedBytes += bytes
+          missingBytes -= bytes
         }
       } catch {
         report("\(error)")

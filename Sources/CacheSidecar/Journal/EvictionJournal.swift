@@ -57,11 +57,14 @@ package protocol EvictionOutcomes: Sendable {
     -> KeepOutcome
 
   /// Takes a janitor's report on its directory and disk. The janitor has answered all evictions up to `workedThrough`.
-  func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64)
+  /// Returns the bytes that the cache's policy keeps free on the janitor's disk; nil if it has no floor.
+  @discardableResult
+  func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64) -> Int64?
   /// Removes the report of a janitor that has disconnected.
   func forgetReport(from subscriber: String)
   /// Returns at most `count` live entries of this cache after `key`, continuing at the beginning if there are too few.
-  func livingKeys(of cache: String, after key: Bytes, _ count: Int) async throws(SidecarStoreError) -> [Bytes]
+  /// Moves `key` to where the next search goes on.
+  func livingKeys(of cache: String, after key: inout Bytes, _ count: Int) async throws(SidecarStoreError) -> [Bytes]
   /// Whether a log says that the cache itself has deleted this entry's blob.
   func isDeletedByCache(_ entry: EntryName) -> Bool
 }
@@ -71,10 +74,10 @@ extension EvictionOutcomes {
     _ items: [(sequence: UInt64, entry: EntryName)]
   ) async throws(SidecarStoreError) -> [Int64?] { try await revisionsOfDue(items) }
 
-  package func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64) {}
+  package func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64) -> Int64? { nil }
   package func forgetReport(from subscriber: String) {}
   package func livingKeys(
-    of cache: String, after key: Bytes, _ count: Int
+    of cache: String, after key: inout Bytes, _ count: Int
   ) async throws(SidecarStoreError) -> [Bytes] { [] }
   package func isDeletedByCache(_ entry: EntryName) -> Bool { false }
 

@@ -7,7 +7,7 @@ enum APISchemas {
     (
       "Entry",
       object(
-        "key:s? key64:s? state:s gen:i deadline:s? remaining:n? pinned:b? held:b? idle:n? seq:i? why:s? acknowledged:b? "
+        "key:s? key64:s? state:s gen:i deadline:s? remaining:n? age:n? pinned:b? held:b? idle:n? seq:i? why:s? acknowledged:b? "
           + "size:i registered:s ttl:s refs:[s labels:m")
     ),
     ("Page", object("entries:[Entry next:s? next64:s?")),
@@ -30,7 +30,7 @@ enum APISchemas {
     (
       "Cache",
       object(
-        "cache:s policy:Policy overrides:m pins:i entries:Counts bytes:Counts exact:b without_size:i window_keys:i "
+        "cache:s applied:TTLEffect? policy:Policy overrides:m pins:i entries:Counts bytes:Counts exact:b without_size:i window_keys:i "
           + "janitors:[Janitor hearing:Hearing")
     ),
     (
@@ -45,7 +45,9 @@ enum APISchemas {
     ("Caches", object("caches:[Cache")),
     (
       "DryRunLine",
-      object("cache:s? at:s? entries:i? bytes:i? shown:i? key:s? key64:s? size:i? deadline:s? remaining:n? why:s?")
+      object(
+        "cache:s? at:s? entries:i? bytes:i? evicting:Amount? shown:i? key:s? key64:s? size:i? deadline:s? remaining:n? "
+          + "why:s? state:s?")
     ),
     ("Bucket", object("from:n? to:n? entries:i bytes:i")),
     ("Horizon", object("cache:s buckets:[Bucket beyond:Bucket pinned:Bucket")),
@@ -77,11 +79,15 @@ enum APISchemas {
       "CacheFacts",
       object(
         "cache:s state:s deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b live:i hooks:[Hook told:n? heard:n? "
-          + "subscribers:[Consumer owed:i owed_for:n? free_space:s? actions:ActionFacts?")
+          + "subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
+          + "ages:AgeFacts? actions:ActionFacts?")
     ),
+    ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
+    ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
+    ("TTLEffect", object("shortened:Amount due:Amount")),
     ("ActionFacts", object("place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s begins:s? ends:s? reason:s?")),
-    ("StoreFacts", object("answers:b took:n reason:s?")),
+    ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts?")),
     (
       "Checkup",
       object(

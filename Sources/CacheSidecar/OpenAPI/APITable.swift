@@ -25,12 +25,20 @@ package enum APITable {
     APIOperation(
       "PUT", "/v1/caches/{cache}",
       "Overrides settings of the configured policy on all sidecars, persistently. {} removes all overrides.",
+      query: [("apply", "now: a shorter TTL also reaches the entries that exist, counted from their last use.")],
       body: (json, "Policy"), [.json(200, "The cache with its new policy.", "Cache"), bad, noCache] + keyed,
       examples: [
         .init(target: "/v1/caches/c", body: #"{"ttl":"1h","rules":[{"prefix":"tmp/","ttl":"10m"}]}"#, status: 200),
         .init(target: "/v1/caches/c", body: #"{"ttl":"soon"}"#, status: 400),
         .init(target: "/v1/caches/c", body: "{}", status: 200),
+        .init(target: "/v1/caches/c?apply=now", body: "{}", status: 200),
       ]),
+    APIOperation(
+      "POST", "/v1/caches/{cache}/preview", "What a PUT of this policy with apply=now would do. Nothing is changed.",
+      body: (json, "Policy"),
+      [.json(200, "The entries that would get a shorter TTL, and those due at once.", "TTLEffect"), bad, noCache]
+        + store,
+      examples: [.init(target: "/v1/caches/c/preview", body: #"{"ttl":"1m"}"#, status: 200)]),
     APIOperation(
       "GET", "/v1/caches/{cache}/pins", "The cache's pins.", [.json(200, "The pins.", "Pins"), noCache],
       examples: [.init(target: "/v1/caches/c/pins", body: "", status: 200)]),
@@ -144,7 +152,8 @@ package enum APITable {
 
   private static let forecasts: [APIOperation] = [
     APIOperation(
-      "GET", "/v1/caches/{cache}/dry-run", "Entries that would be evicted by a time if nothing were used until then.",
+      "GET", "/v1/caches/{cache}/dry-run",
+      "Entries that are being evicted, or would be by a time if nothing were used until then.",
       query: [
         ("at", "+1d, or a time such as 2026-11-15T16:30:00Z; now unless given."),
         ("limit", "Entries shown, 1 to 100,000; 1,000 unless given."),

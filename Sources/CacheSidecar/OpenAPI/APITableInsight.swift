@@ -48,7 +48,7 @@ extension APISchemas {
     (
       "Future",
       object(
-        "cache:s time:s state:s counted:s? ttl:n live:Amount pinned:Amount width:n bins:[Bucket later:Amount "
+        "cache:s time:s state:s counted:s? ttl:n live:Amount evicting:Amount pinned:Amount width:n bins:[Bucket later:Amount "
           + "prefixes:[Prefix other:Prefix size:SizeBytes? disks:[Disk next:[NextEntry")
     ),
     ("Option", object("ttl:n hits:i hits_change:n bytes:i bytes_change:i entries_change:i")),

@@ -38,8 +38,9 @@ package final class Confirmations: Sendable {
       case .known: return .known
       case .ended(let state): return .ended(state)
       case .change(let comparisons, let grant, let operations, let revokes, let isNew):
-        let transition = Transition(
+        var transition = Transition(
           comparisons: comparisons, grants: [grant], operations: operations, revokes: revokes)
+        transition.needsRoom = isNew
         if try await context.store.commit([transition])[0].revision != nil { return isNew ? .new : .changed }
       }
     }

@@ -82,6 +82,7 @@ final class RulesKeeper: Sendable {
   /// Runs until cancelled.
   func run() async {
     var delay = RetryDelay()
+    let failures = FailureLog(logger)
     while !Task.isCancelled {
       do {
         let revision = try await load()
@@ -89,14 +90,12 @@ final class RulesKeeper: Sendable {
           prefix: context.layout.allRules, from: revision + 1, deletesOnly: false)
         {
           if !batch.events.isEmpty { try await load() }
-          delay.reset()
         }
         throw SidecarStoreError.unavailable("the watch on rules has ended")
       } catch {
         if Task.isCancelled { return }
-        let pause = delay.afterFailure()
-        logger.warning("rules: reading them again", metadata: ["error": "\(error)", "in": "\(pause)"])
-        do { try await Task.sleep(for: pause) } catch { return }
+        failures.note("rules: reading them again", metadata: ["error": "\(error)"])
+        guard await delay.wait(after: error) else { return }
       }
     }
   }

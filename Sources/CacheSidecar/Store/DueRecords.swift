@@ -29,7 +29,7 @@ struct DueRecords: DueEntries {
 
   /// Records that cannot be evicted are taken off their leases. A scan reports those that cannot be decoded.
   func read(limit: Int, besides: Set<LeaseID>, at now: Int64) async throws(SidecarStoreError) -> DueBatch {
-    let due = store.node.read { $0.dueKeys(limit: limit, besides: besides) }
+    let (due, clock) = store.node.read { ($0.dueKeys(limit: limit, besides: besides), $0.clock.milliseconds) }
     if due.isEmpty { return DueBatch() }
     var (names, keys, leases, endedAt): ([EntryName], [Bytes], [LeaseID], [Int64]) = ([], [], [], [])
     var useless: [Bytes] = []
@@ -58,6 +58,7 @@ struct DueRecords: DueEntries {
       // A hit may have written it meanwhile.
       if stored.marker != nil { return }
       stored.endedAtMilliseconds = endedAt[place]
+      stored.leaseDeadlineMilliseconds = clock - (now - endedAt[place])
       entries.append(stored)
     }
     if !useless.isEmpty { try await release(useless) }

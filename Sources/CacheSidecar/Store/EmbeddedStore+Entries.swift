@@ -11,7 +11,7 @@ extension EmbeddedStore {
   private static let entriesPerRead = 128
   /// How long all members must have been able to read single records. By then no request of an older one is under way.
   private static let agreementMilliseconds = 30_000
-  private static let lookMilliseconds = 1_000
+  private static let lookMilliseconds = 250
 
   package func readEntries(
     _ names: [EntryName], layout: StoreLayout
@@ -59,30 +59,35 @@ extension EmbeddedStore {
 
   package var due: (any DueEntries)? { prefix.withLock { $0 }.map { DueRecords(store: self, layout: $0.layout) } }
 
+  package var canStoreUse: Bool { prefix.withLock { $0?.layout }.map { form(of: $0) == .single } ?? false }
+
   // MARK: The form of new entries
 
   package func prepare(_ layout: StoreLayout) async throws(SidecarStoreError) {
     try await refuseSharedLeases(layout)
-    let format = try await get([layout.format])[0]
-    prefix.withLock { $0 = Prefix(layout: layout, formatRevision: format?.modRevision ?? 0) }
+    let found = try await get([layout.format, layout.journalHead])
+    let (format, isNew) = (found[0], found[1] == nil)
+    prefix.withLock { $0 = Prefix(layout: layout, formatRevision: format?.modRevision ?? 0, isNew: isNew) }
     // Both begin in one log entry. The key alone has come from another node.
-    if format?.value == StoreLayout.formatVersion, form(of: layout) == .pair { try await grantAgain(layout) }
+    if let format, format.value != StoreLayout.pairsVersion, form(of: layout) == .pair { try await grantAgain(layout) }
+    if isNew, node.members.count == 1 { try await beginSingles(layout) }
   }
 
-  /// Lets new entries be single records as soon as all members can read them. Not earlier, as in `prepare`: a sidecar
-  /// that refuses to start leaves the data as it is.
+  /// Compacts near the quota, and lets new entries be single records as soon as all members can read them. `prepare` does
+  /// not do that to existing data: a sidecar that refuses to start leaves it as it is.
   package func maintain() async {
-    guard let layout = prefix.withLock({ $0?.layout }) else { return }
+    guard let prefix = prefix.withLock({ $0 }) else { return }
     var agreedMilliseconds = 0
-    while form(of: layout) == .pair {
-      // A member that is alone need not wait for others.
-      if node.members.count == 1 || agreedMilliseconds >= Self.agreementMilliseconds {
-        // If this fails, the next look tries again.
-        try? await beginSingles(layout)
-      }
+    while true {
+      // A member that is alone need not wait for others, and no older sidecar has sent requests for a new prefix.
+      let isAgreed = node.members.count == 1 || agreedMilliseconds >= (prefix.isNew ? 1 : Self.agreementMilliseconds)
+      // If one of these fails, the next look tries again.
+      if isAgreed, form(of: prefix.layout) == .pair { try? await beginSingles(prefix.layout) }
+      try? await compactIfNeeded()
       // A cancelled wait ends the loop.
       do { try await Task.sleep(for: .milliseconds(Self.lookMilliseconds)) } catch { return }
-      agreedMilliseconds = node.canLetKeysLast ? agreedMilliseconds + Self.lookMilliseconds : 0
+      let waits = form(of: prefix.layout) == .pair && node.canLetKeysLast
+      agreedMilliseconds = waits ? agreedMilliseconds + Self.lookMilliseconds : 0
     }
   }
 
@@ -90,10 +95,10 @@ extension EmbeddedStore {
 
   /// Lets records outlast their leases, and tells sidecars that no marker may be created any more, in one log entry.
   private func beginSingles(_ layout: StoreLayout) async throws(SidecarStoreError) {
-    let format = PutRequest(layout.format, StoreLayout.formatVersion)
-    let results = try await propose([
-      .lastingKeys(below: layout.allRecords), .transaction(TransactionRequest(success: [.put(format)])),
-    ])
+    let raising = TransactionRequest(
+      comparisons: [Comparison(.single(layout.format), .equal, .value(StoreLayout.formatVersion))], success: [],
+      failure: [.put(PutRequest(layout.format, StoreLayout.singlesVersion))])
+    let results = try await propose([.lastingKeys(below: layout.allRecords), .transaction(raising)])
     guard case .keysLast? = results.first, case .transaction? = results.last else {
       throw .refused("the node does not take records with leases: \(results)")
     }

@@ -13,12 +13,16 @@ package final class EmbeddedStore: LeasePerEntryStore {
   /// Rung when the lease of an entry is over.
   let dueBell = Bell()
   let prefix = Mutex<Prefix?>(nil)
+  let compaction = Mutex(QuotaCompaction())
+  let refusedCount = Atomic<Int64>(0)
 
   /// What the store knows of its sidecar's keys after `prepare`.
   struct Prefix {
     var layout: StoreLayout
     /// See `StoreLayout.markerGuard`.
     var formatRevision: Int64
+    /// No sidecar has used the prefix before.
+    var isNew: Bool
   }
 
   /// `eventLoop` delivers the results of read barriers and the watches.
@@ -31,6 +35,7 @@ package final class EmbeddedStore: LeasePerEntryStore {
   /// Reads from a copy, which shares its memory with the state: nothing waits for a long page.
   package func range(_ query: RangeQuery) async throws(SidecarStoreError) -> RangeResult {
     try await barrier()
+    if query.revision > 0 { compaction.withLock { $0.noteRead(at: query.revision) } }
     let keyspace = node.read { $0.keyspace }
     do { return try keyspace.page(query) } catch { throw .refused("range: \(error)") }
   }
@@ -74,7 +79,8 @@ package final class EmbeddedStore: LeasePerEntryStore {
     while !rest.isEmpty {
       let part = rest.prefixOfOneEntry(\.approximateBytes)
       rest = rest.dropFirst(part.count)
-      let results = try await propose(part.map(\.command))
+      let commands = part.map(\.command)
+      let results = try await part.contains(where: \.needsRoom) ? proposeWithinQuota(commands) : propose(commands)
       var refusal: SidecarStoreError?
       for result in results {
         switch Self.outcome(of: result) {
@@ -159,8 +165,8 @@ package final class EmbeddedStore: LeasePerEntryStore {
           if place == prefetched { prefetched = table.prefetch(place..<part.endIndex) { leases[$0] } }
           let time = table.slot(of: leases[place]).map { slot in
             LeaseTime(
-              remainingMilliseconds: max(0, table.deadline(at: slot).milliseconds - now.milliseconds),
-              grantedMilliseconds: table.grantedTTLMilliseconds(at: slot))
+              deadlineMilliseconds: table.deadline(at: slot).milliseconds,
+              grantedMilliseconds: table.grantedTTLMilliseconds(at: slot), at: now.milliseconds)
           }
           times.append(time)
         }
@@ -191,21 +197,8 @@ package final class EmbeddedStore: LeasePerEntryStore {
     do { try result.get() } catch { throw SidecarStoreError(error) }
   }
 
-  func propose(
-    _ commands: [Command], inBackground: Bool = false
-  ) async throws(SidecarStoreError) -> [CommandResult] {
-    let result = await withCheckedContinuation { continuation in
-      if inBackground {
-        node.proposeInBackground(own(commands)) { continuation.resume(returning: $0) }
-      } else {
-        node.propose(own(commands)) { continuation.resume(returning: $0) }
-      }
-    }
-    do { return try result.get() } catch { throw SidecarStoreError(error) }
-  }
-
   /// The sidecar is a part of the member, so user permissions do not apply to its commands.
-  private func own(_ commands: [Command]) -> [Command] {
+  func own(_ commands: [Command]) -> [Command] {
     node.auth.isEnabled ? commands.map { .authored(.member, $0) } : commands
   }
 

@@ -19,6 +19,7 @@ extension LeasePerEntryStore {
   package var maxFollowers: Int { Limits.maxJournalChunkItems }
   package var maxWalkPage: Int64 { WalkPage.firstRecords }
   package var followersSeeEachOther: Bool { true }
+  package var canStoreUse: Bool { due != nil }
   package var overdue: (any OverdueMarkers)? { nil }
   package func overdueMilliseconds(of lease: LeaseID) -> Int64 { 0 }
 

@@ -101,6 +101,12 @@ package protocol SidecarStore: Sendable {
   /// Refuses a prefix whose contents this kind of store does not understand. Must be called before anything else.
   func prepare(_ layout: StoreLayout) async throws(SidecarStoreError)
 
+  /// Whether entries are in the form in which their records can have the last use.
+  var canStoreUse: Bool { get }
+
+  /// How much of its quota the store uses; nil if that is unknown, or if there is no limit.
+  var space: Checkup.Space? { get }
+
   /// Does the store's background work while a sidecar runs, until cancelled.
   func maintain() async
 
@@ -185,10 +191,13 @@ package struct WatchBatch: Sendable {
 package struct LeaseTime: Hashable, Sendable {
   package var remainingMilliseconds: Int64
   package var grantedMilliseconds: Int64
+  /// By the store's clock.
+  package var deadlineMilliseconds: Int64
 
-  package init(remainingMilliseconds: Int64, grantedMilliseconds: Int64) {
-    self.remainingMilliseconds = remainingMilliseconds
+  package init(deadlineMilliseconds: Int64, grantedMilliseconds: Int64, at now: Int64) {
+    remainingMilliseconds = max(0, deadlineMilliseconds - now)
     self.grantedMilliseconds = grantedMilliseconds
+    self.deadlineMilliseconds = deadlineMilliseconds
   }
 }
 
@@ -251,6 +260,9 @@ package struct Transition: Sendable {
   package var operations: [Operation]
   /// Leases that end with this transition. Their keys do not expire: the operations delete them or put them again.
   package var revokes: [LeaseID]
+  /// It adds what a caller has sent. A node refuses only such transitions at its quota: the others keep what is used and
+  /// remove what is not, which is how the node gets below its quota again.
+  package var needsRoom = false
 
   package init(
     comparisons: [Comparison] = [], grants: [EntryLease] = [], operations: [Operation] = [], revokes: [LeaseID] = []

@@ -23,7 +23,9 @@ extension StateMachine {
     for place in entries.indices {
       if place == prefetched { prefetched = leases.prefetch(place..<entries.count) { entries[$0].lease } }
       guard entries[place].lease != 0 else { continue }
-      entries[place].isDue = leases.deadline(of: entries[place].lease).map { $0 < clock } ?? true
+      let deadline = leases.deadline(of: entries[place].lease)
+      entries[place].isDue = deadline.map { $0 < clock } ?? true
+      entries[place].deadlineMilliseconds = deadline?.milliseconds
     }
   }
 }

@@ -2,7 +2,6 @@ import Keyspace
 import Primitives
 import SidecarCore
 import StateMachine
-import Synchronization
 
 extension Transition {
   init(_ change: EntryChange) {
@@ -70,6 +69,7 @@ extension StoredEntry {
 
 extension SidecarStore {
   package var due: (any DueEntries)? { nil }
+  package var space: Checkup.Space? { nil }
 
   package func readEnded(
     _ names: [EntryName], layout: StoreLayout
@@ -195,19 +195,29 @@ extension SidecarStore {
   }
 
   /// Commits changes, each after the operations that prepare it. Returns one outcome for each change.
-  func commit(_ changes: [EntryChange]) async throws(SidecarStoreError) -> [TransitionOutcome] {
-    guard changes.contains(where: { !$0.preparation.isEmpty }) else {
-      return try await commit(changes.map(Transition.init))
-    }
+  func commit(_ changes: [EntryChange], needRoom: Bool = false) async throws(SidecarStoreError) -> [TransitionOutcome] {
     var transitions: [Transition] = []
+    transitions.reserveCapacity(changes.count)
     var places: [Int] = []
-    for change in changes {
-      transitions += Transition.preparing(change.preparation)
+    places.reserveCapacity(changes.count)
+    for place in changes.indices {
+      if !changes[place].preparation.isEmpty { transitions += Transition.preparing(changes[place].preparation) }
       places.append(transitions.count)
-      transitions.append(Transition(change))
+      transitions.append(Transition(changes[place]))
     }
+    if needRoom { for place in transitions.indices { transitions[place].needsRoom = true } }
     let outcomes = try await commit(transitions)
-    return places.map { outcomes[$0] }
+    return outcomes.count == places.count ? outcomes : places.map { outcomes[$0] }
+  }
+
+  /// Dates the records of these entries (`Aging.date`).
+  func date(_ entries: inout [StoredEntry], by aging: Aging) async throws(SidecarStoreError) {
+    let unknown = entries.indices.filter { entries[$0].leaseDeadlineMilliseconds == nil && entries[$0].marker != nil }
+    if !unknown.isEmpty {
+      let times = try await timeLeft(unknown.map { MarkerLease(marker: entries[$0].marker, lease: entries[$0].lease) })
+      for (place, time) in zip(unknown, times) { entries[place].leaseDeadlineMilliseconds = time?.deadlineMilliseconds }
+    }
+    for place in entries.indices { aging.date(&entries[place]) }
   }
 
   /// Reads every record of a range, page by page, at the revision of the first page. Also returns that revision.
@@ -237,63 +247,6 @@ extension KeyRange {
     case .halfOpen(_, let end): .halfOpen(start: key.successor, end: end)
     case .from: .from(key.successor)
     case .single: nil
-    }
-  }
-}
-
-/// The objects that all parts of the sidecar share.
-final class SidecarContext: Sendable {
-  let store: any SidecarStore
-  let layout: StoreLayout
-  let clock: SidecarClock
-  let metrics: SidecarMetrics
-  let totals = Mutex(TotalsBook())
-  /// The reports on disks by the janitors that are connected to this sidecar.
-  let disks = Mutex(DiskBook())
-  let deletedByCache = DeletedByCache()
-  /// Rung when an action of a cache waits to be read.
-  let actionBells = BellTable()
-  let ownReads: OwnReads
-  let caches: CacheTable
-  /// The journal's numbers that this process has written. The others are followed by `InsightKeeper`.
-  let ownSequences = Mutex(SequenceSet())
-
-  init(
-    store: any SidecarStore, layout: StoreLayout, clock: SidecarClock, metrics: SidecarMetrics,
-    caches: CacheTable
-  ) {
-    self.caches = caches
-    self.store = store
-    self.layout = layout
-    self.clock = clock
-    self.metrics = metrics
-    ownReads = OwnReads(clock: clock)
-  }
-
-  func note(_ change: EntryChange, revision: Int64) {
-    if change.isUnread { actionBells[change.entry.cache].ring() }
-    totals.withLock {
-      $0.note(cache: change.entry.cache, before: change.before, after: change.after, revision: revision)
-    }
-  }
-
-  /// Counts evictions that were committed at these revisions, with the journal's numbers from `first` on; nil means not
-  /// committed.
-  func noteEvicted(_ candidates: [EvictionCandidate], _ revisions: [Int64?], from first: UInt64) {
-    reportEnds(candidates, revisions, from: first)
-    totals.withLock { $0.noteEvicted(candidates, revisions) }
-    metrics.countEvictions(candidates, revisions)
-  }
-
-  /// Counts the records of evictions that were removed.
-  func noteRemoved(_ gone: [AcknowledgementRounds.Gone]) {
-    totals.withLock { totals in
-      for records in gone {
-        var change = CacheTotals()
-        change.evictingEntries = -records.count
-        change.evictingBytes = 0 &- records.sizeBytes
-        totals.note(cache: records.cache, change, revision: records.revision)
-      }
     }
   }
 }

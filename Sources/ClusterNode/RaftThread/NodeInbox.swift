@@ -51,7 +51,7 @@ struct CallerProposal: Sendable {
   var commands: [Command]
   /// Approximate size in the log.
   var bytes: Int
-  /// Gives way to others (`NodeHandle.proposeInBackground`).
+  /// Gives way to others (`NodeHandle.proposeBeyondQuota`).
   var isBackground = false
   var waiter: Waiter
 }

@@ -27,10 +27,10 @@ package final class SpaceQuota: Sendable {
 
   package var usedBytes: Int { used.load(ordering: .relaxed) }
 
-  func note(usedBytes: Int) { used.store(usedBytes, ordering: .relaxed) }
+  package func note(usedBytes: Int) { used.store(usedBytes, ordering: .relaxed) }
 
   /// Whether these commands may be proposed. Commands that add no data are always admitted.
-  func admits(_ commands: [Command]) -> Bool {
+  package func admits(_ commands: [Command]) -> Bool {
     guard let limitBytes else { return true }
     let cost = commands.reduce(0) { $0 + $1.quotaBytes }
     return cost == 0 || Int64(usedBytes + cost) < limitBytes
@@ -43,7 +43,7 @@ package final class SpaceQuota: Sendable {
   func releaseAlarm() { alarmAsked.store(false, ordering: .releasing) }
 
   /// Usage is far enough below the limit to clear the alarm.
-  var isRelaxed: Bool {
+  package var isRelaxed: Bool {
     guard let limitBytes else { return true }
     return Double(usedBytes) < Double(limitBytes) * Limits.quotaAlarmEndShare
   }
@@ -51,7 +51,7 @@ package final class SpaceQuota: Sendable {
 
 extension StateMachine {
   /// Bytes that count towards the quota.
-  var quotaBytes: Int { keyspace.sizeInBytes + leases.count * Limits.quotaLeaseBytes }
+  package var quotaBytes: Int { keyspace.sizeInBytes + leases.count * Limits.quotaLeaseBytes }
 }
 
 extension Command {

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Picks the entries to evict so that a disk keeps its floor: the earliest deadlines of all caches on it that are short
+/// Picks the entries to evict so that a disk keeps its floor: the least recently used of all caches on it that are short
 /// of space, each until that cache's own floor is kept.
 ///
 /// Evicting an entry without a size frees an unknown amount. Only a few of them are evicted at a time, and the disk is
@@ -10,11 +10,12 @@ package struct FreeSpaceSelection: Sendable {
     package var cache: String
     package var key: Bytes
     package var sizeBytes: Int64
+    package var idleMilliseconds: Int64
   }
 
   package struct Plan: Hashable, Sendable {
     package var victims: [Victim] = []
-    /// Some victims are younger than the policy's minimum age.
+    /// Some victims were used within the policy's minimum age.
     package var takesYoung = false
     /// Even all candidates together do not free enough.
     package var isTooLittle = false
@@ -23,31 +24,28 @@ package struct FreeSpaceSelection: Sendable {
   private struct Candidates {
     let rules: CacheRules
     let neededBytes: Int64
-    var old: EarliestEntries
-    var young: EarliestEntries
+    var old: IdlestEntries
+    var young: IdlestEntries
   }
 
   private let mostUnsized: Int
-  private let wallMilliseconds: Int64
   private var caches: [String: Candidates] = [:]
 
   /// `shortage` has the bytes that each cache is short of, `rules` the rules of these caches.
-  package init(_ shortage: DiskShortage, rules: [String: CacheRules], wallMilliseconds: Int64) {
+  package init(_ shortage: DiskShortage, rules: [String: CacheRules]) {
     mostUnsized = shortage.mostUnsized
-    self.wallMilliseconds = wallMilliseconds
     for (cache, needed) in shortage.neededBytes {
       guard let rules = rules[cache] else { continue }
-      let earliest = EarliestEntries(neededBytes: needed, mostUnsized: shortage.mostUnsized)
-      caches[cache] = Candidates(rules: rules, neededBytes: needed, old: earliest, young: earliest)
+      let idlest = IdlestEntries(neededBytes: needed, mostUnsized: shortage.mostUnsized)
+      caches[cache] = Candidates(rules: rules, neededBytes: needed, old: idlest, young: idlest)
     }
   }
 
   package mutating func add(_ entry: AgedEntry, of cache: String) {
     guard let candidates = caches[cache], !candidates.rules.isPinned(entry.key) else { return }
-    let choice = SizeSelection.Choice(
-      key: entry.key, sizeBytes: entry.record.sizeBytes, remainingMilliseconds: entry.remainingMilliseconds)
+    let choice = SizeSelection.Choice(entry)
     let minAge = candidates.rules.policy.freeSpace?.minAgeMilliseconds ?? 0
-    if wallMilliseconds - entry.record.registeredAtMilliseconds >= minAge {
+    if choice.idleMilliseconds >= minAge {
       caches[cache]?.old.add(choice)
     } else {
       caches[cache]?.young.add(choice)
@@ -68,15 +66,14 @@ package struct FreeSpaceSelection: Sendable {
   }
 
   private mutating func inOrder(
-    _ kind: WritableKeyPath<Candidates, EarliestEntries>
+    _ kind: WritableKeyPath<Candidates, IdlestEntries>
   ) -> [(cache: String, choice: SizeSelection.Choice)] {
     var all: [(cache: String, choice: SizeSelection.Choice)] = []
     for cache in caches.keys.sorted() {
       all += (caches[cache]?[keyPath: kind].take() ?? []).map { (cache, $0) }
     }
     return all.sorted {
-      ($0.choice.remainingMilliseconds, $0.cache, $0.choice.key)
-        < ($1.choice.remainingMilliseconds, $1.cache, $1.choice.key)
+      ($1.choice.idleMilliseconds, $0.cache, $0.choice.key) < ($0.choice.idleMilliseconds, $1.cache, $1.choice.key)
     }
   }
 
@@ -86,7 +83,8 @@ package struct FreeSpaceSelection: Sendable {
   ) {
     for (cache, choice) in choices where unsized < mostUnsized {
       guard let needed = caches[cache]?.neededBytes, needed > freed else { continue }
-      plan.victims.append(Victim(cache: cache, key: choice.key, sizeBytes: choice.sizeBytes))
+      plan.victims.append(
+        Victim(cache: cache, key: choice.key, sizeBytes: choice.sizeBytes, idleMilliseconds: choice.idleMilliseconds))
       freed &+= choice.sizeBytes
       if choice.sizeBytes == 0 { unsized += 1 }
     }

@@ -16,6 +16,11 @@ extension Checkup {
       store: Store(
         answerMilliseconds: store.milliseconds("took") ?? 0,
         problem: answers ? nil : store.text("reason") ?? "no reason is given"))
+    self.store.space = store["space"].map { space in
+      Space(
+        usedBytes: space.whole("used"), quotaBytes: space.whole("quota"), hasAlarm: space["alarm"] == .bool(true),
+        refusedCount: space.whole("refused"))
+    }
     for cache in value.elements("caches") { caches.append(try Cache(cache)) }
     certificates = value.elements("certificates").map(Certificate.init)
     strayLines = LineTally(value["stray_lines"])
@@ -39,9 +44,27 @@ extension Checkup.Cache {
     owed = value.whole("owed")
     owedMilliseconds = value.milliseconds("owed_for")
     freeSpace = value.text("free_space")
+    highBytes = value["high"] == nil ? nil : value.whole("high")
+    liveBytes = value.whole("bytes")
+    unsizedEntries = value.whole("without_size")
+    hasEmitRate = value["has_emit_rate"] == .bool(true)
+    survey = value["ages"].map(AgeSurvey.init)
+    missingMilliseconds = value["ages"]?.milliseconds("missing") ?? 0
     actions = value["actions"].map { value in
       Checkup.Actions(place: value.text("place"), unread: value.whole("unread"), problem: value.text("reason"))
     }
+  }
+}
+
+extension AgeSurvey {
+  fileprivate init(_ value: JSONValue) {
+    self.init()
+    func amount(_ name: String) -> EntryAmount {
+      EntryAmount(entries: value[name]?.whole("entries") ?? 0, bytes: value[name]?.whole("bytes") ?? 0)
+    }
+    longestIdleMilliseconds = value.milliseconds("longest_idle")
+    (overdue, older, pinned) = (amount("overdue"), amount("older_ttl"), amount("pinned"))
+    longestOlderTTLMilliseconds = value.milliseconds("longest_older_ttl") ?? 0
   }
 }
 

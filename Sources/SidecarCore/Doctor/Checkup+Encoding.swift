@@ -11,6 +11,13 @@ extension Checkup {
       writer.member("answers", store.problem == nil)
       writer.member("took", secondsOfMilliseconds: store.answerMilliseconds)
       if let problem = store.problem { writer.member("reason", problem) }
+      guard let space = store.space else { return }
+      writer.object("space") { writer in
+        writer.member("used", space.usedBytes)
+        writer.member("quota", space.quotaBytes)
+        writer.member("alarm", space.hasAlarm)
+        writer.member("refused", space.refusedCount)
+      }
     }
     writer.array("caches") { writer in for cache in caches { writer.object { cache.encode(into: &$0) } } }
     writer.array("certificates") { writer in
@@ -39,6 +46,20 @@ extension Checkup.Cache {
     writer.member("owed", owed)
     if let owedMilliseconds { writer.member("owed_for", secondsOfMilliseconds: owedMilliseconds) }
     if let freeSpace { writer.member("free_space", freeSpace) }
+    if let highBytes { writer.member("high", highBytes) }
+    writer.member("bytes", liveBytes)
+    writer.member("without_size", unsizedEntries)
+    writer.member("has_emit_rate", hasEmitRate)
+    if let survey {
+      writer.object("ages") { writer in
+        if let idle = survey.longestIdleMilliseconds { writer.member("longest_idle", secondsOfMilliseconds: idle) }
+        writer.member("missing", secondsOfMilliseconds: missingMilliseconds)
+        writer.object("overdue") { survey.overdue.encode(into: &$0) }
+        writer.object("older_ttl") { survey.older.encode(into: &$0) }
+        writer.member("longest_older_ttl", secondsOfMilliseconds: survey.longestOlderTTLMilliseconds)
+        writer.object("pinned") { survey.pinned.encode(into: &$0) }
+      }
+    }
     guard let actions else { return }
     writer.object("actions") { writer in
       if let place = actions.place { writer.member("place", place) }

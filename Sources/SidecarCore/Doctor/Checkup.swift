@@ -75,8 +75,19 @@ package struct Checkup: Hashable, Sendable {
     package var owedMilliseconds: Int64?
     /// The policy's text: `15%`.
     package var freeSpace: String?
+    /// The policy's high mark.
+    package var highBytes: Int64?
+    package var liveBytes: Int64 = 0
+    package var unsizedEntries: Int64 = 0
+    package var hasEmitRate = false
+    /// Nil if the walk over the entries has not ended in time.
+    package var survey: AgeSurvey?
+    /// For how long reports were missing since the use of the survey's oldest entry.
+    package var missingMilliseconds: Int64 = 0
     /// Nil unless the cache has `refs=bazel`.
     package var actions: Actions?
+
+    var hasSizes: Bool { CacheTotals.hasSizes(unsized: unsizedEntries, of: liveEntries) }
 
     package init(name: String, ttlMilliseconds: Int64) {
       self.name = name
@@ -115,11 +126,34 @@ package struct Checkup: Hashable, Sendable {
     }
   }
 
+  /// A node's use of its quota.
+  package struct Space: Hashable, Sendable {
+    private static let warningPercent: Int64 = 80
+
+    package var usedBytes: Int64
+    package var quotaBytes: Int64
+    /// The alarm NOSPACE stands.
+    package var hasAlarm: Bool
+    /// The additions that were refused since the start.
+    package var refusedCount: Int64
+
+    package init(usedBytes: Int64, quotaBytes: Int64, hasAlarm: Bool = false, refusedCount: Int64 = 0) {
+      self.usedBytes = usedBytes
+      self.quotaBytes = quotaBytes
+      self.hasAlarm = hasAlarm
+      self.refusedCount = refusedCount
+    }
+
+    var warningBytes: Int64 { quotaBytes / 100 * Self.warningPercent }
+  }
+
   package struct Store: Hashable, Sendable {
     /// How long a linearizable read took, which needs a leader and a quorum.
     package var answerMilliseconds: Int64
     /// Why the store did not answer.
     package var problem: String?
+    /// Nil unless the store is a node with a quota.
+    package var space: Space?
 
     package init(answerMilliseconds: Int64, problem: String?) {
       self.answerMilliseconds = answerMilliseconds

@@ -8,7 +8,7 @@ package struct Finding: Hashable, Sendable {
   }
 
   package enum Topic: String, Hashable, Sendable {
-    case hearing, lines, actions, janitor, disk, store, certificate, clock
+    case hearing, lines, actions, janitor, disk, aging, size, store, quota, certificate, clock
   }
 
   package var mark: Mark
@@ -56,11 +56,13 @@ package struct Diagnosis: Hashable, Sendable {
       findings += HearingDiagnosis(checkup: checkup, cache: cache).findings
       if let actions = cache.actions { findings.append(Self.actions(actions, of: cache.name)) }
       findings += JanitorDiagnosis(checkup: checkup, cache: cache).findings
+      findings += AgingDiagnosis(checkup: checkup, cache: cache).findings
     }
     if checkup.caches.contains(where: { $0.hooks.contains { $0.kind == .socket } }) {
       findings += HearingDiagnosis.strays(checkup.strayLines)
     }
     findings.append(Self.store(checkup.store))
+    if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }
     findings += CertificateDiagnosis.findings(certificates + checkup.certificates, at: checkup.wallMilliseconds)
     findings += Self.clock(
       checkup, ahead: clockAheadMilliseconds, uncertainty: uncertaintyMilliseconds)
@@ -89,6 +91,24 @@ package struct Diagnosis: Hashable, Sendable {
         remedy: "nothing is evicted until it does: see that most members of the cluster run and reach each other")
     }
     return Finding(.well, .store, "it has a leader and answers in \(store.answerMilliseconds) ms")
+  }
+
+  /// Nil while there is room, and nothing was refused.
+  private static func quota(_ space: Checkup.Space) -> Finding? {
+    let percent = Int(Double(space.usedBytes) / Double(max(1, space.quotaBytes)) * 100)
+    var text = "\(Figures.bytes(space.usedBytes)) of \(Figures.bytes(space.quotaBytes)) are used (\(percent) %)"
+    let raise = "raise quota-backend-bytes, or shorten the TTL"
+    let adopt = "`leasehold import` registers the files that were refused, which otherwise stay until they are used"
+    if space.refusedCount > 0 {
+      text += "; \(Figures.count(space.refusedCount)) new entries were refused since the start"
+    }
+    if space.hasAlarm {
+      return Finding(.fault, .quota, "no new entries are taken: \(text)", remedy: "\(raise). After that, \(adopt)")
+    }
+    if space.usedBytes >= space.warningBytes {
+      return Finding(.note, .quota, text, remedy: "\(raise): at the quota, no new entries are taken")
+    }
+    return space.refusedCount > 0 ? Finding(.note, .quota, text, remedy: "raise quota-backend-bytes; \(adopt)") : nil
   }
 
   // MARK: Clocks

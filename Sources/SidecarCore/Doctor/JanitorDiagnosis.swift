@@ -79,7 +79,7 @@ struct JanitorDiagnosis {
         text += ", less than size=free=\(floor.text)"
         return Finding(
           .note, cache.name, .disk, text,
-          remedy: "the earliest deadlines go until it is kept; others may fill the disk, too")
+          remedy: "the least recently used entries go until it is kept; others may fill the disk, too")
       }
       guard percent < Self.fullPercent else { return Finding(.well, cache.name, .disk, text) }
       return Finding(

@@ -3,13 +3,19 @@ import Primitives
 /// A LIVE entry and the time that it has left if nobody uses it.
 package struct AgedEntry: Hashable, Sendable {
   package var key: Bytes
+  /// Dated: see `Aging.date`.
   package var record: EntryRecord
+  /// The real time since its last known use.
+  package var idleMilliseconds: Int64
   /// 0 once its lease has ended, until its eviction is decided.
   package var remainingMilliseconds: Int64
   /// The lease has ended, and only references from other entries keep the entry.
   package var isHeld: Bool
 
-  package init(key: Bytes, record: EntryRecord, remainingMilliseconds: Int64, isHeld: Bool = false) {
+  package init(
+    key: Bytes, record: EntryRecord, remainingMilliseconds: Int64, idleMilliseconds: Int64 = 0, isHeld: Bool = false
+  ) {
+    self.idleMilliseconds = idleMilliseconds
     self.key = key
     self.record = record
     self.remainingMilliseconds = remainingMilliseconds
@@ -25,6 +31,8 @@ package struct DryRun: Sendable {
     package var sizeBytes: Int64
     package var remainingMilliseconds: Int64
     package var reason: EvictionReason
+    /// Its eviction is decided already, and waits for subscribers.
+    package var isEvicting = false
 
     package init(key: Bytes, sizeBytes: Int64, remainingMilliseconds: Int64, reason: EvictionReason) {
       self.key = key
@@ -44,6 +52,7 @@ package struct DryRun: Sendable {
   private var candidates: [Bytes: Candidate] = [:]
   /// Keys that a remaining entry refers to.
   private var kept: Set<Bytes> = []
+  private var evicting: [Victim] = []
   package private(set) var liveBytes: Int64 = 0
   package private(set) var liveEntries = 0
 
@@ -67,15 +76,23 @@ package struct DryRun: Sendable {
       refs: entry.record.refs)
   }
 
-  /// The victims, sorted by deadline.
+  package mutating func add(evicting key: Bytes, _ record: EntryRecord) {
+    guard case .evicting(_, let reason) = record.state else { return }
+    var victim = Victim(key: key, sizeBytes: record.sizeBytes, remainingMilliseconds: 0, reason: reason)
+    victim.isEvicting = true
+    evicting.append(victim)
+  }
+
+  /// The victims: those that are being evicted, and then the others by deadline.
   package consuming func victims() -> [Victim] {
     var open = Array(kept)
     while let key = open.popLast() {
       if let saved = candidates.removeValue(forKey: key) { open += saved.refs }
     }
-    return candidates.values.map(\.victim).sorted {
-      ($0.remainingMilliseconds, $0.key) < ($1.remainingMilliseconds, $1.key)
-    }
+    return evicting
+      + candidates.values.map(\.victim).sorted {
+        ($0.remainingMilliseconds, $0.key) < ($1.remainingMilliseconds, $1.key)
+      }
   }
 }
 

@@ -18,6 +18,11 @@ package struct EntryLease: Hashable, Sendable {
     self.gridMilliseconds = gridMilliseconds
   }
 
+  /// A lease for the rest of an entry's time. A shared one may run longer by a sixteenth of the window.
+  package init(id: LeaseID, rest milliseconds: Int64, _ terms: LeaseTerms) {
+    self.init(id: id, ttlMilliseconds: milliseconds, gridMilliseconds: terms.windowMilliseconds / 16)
+  }
+
   package init(id: LeaseID, terms: LeaseTerms) {
     self.init(
       id: id, ttlMilliseconds: terms.grantedMilliseconds, windowMilliseconds: terms.windowMilliseconds)
@@ -37,6 +42,11 @@ package struct EntryChange: Hashable, Sendable {
   package var preparation: [Operation] = []
   /// What the entry refers to has yet to be read: see `EntryPlanner.mustRead`.
   package var isUnread = false
+  /// The change adds an entry or its attributes. Only such changes are refused at the store's quota.
+  package var needsRoom: Bool {
+    guard let after else { return false }
+    return before.map { $0.refs != after.refs || $0.labels != after.labels } ?? true
+  }
   /// Leases that lose their marker through this change.
   package var revokes: [LeaseID]
 
@@ -64,6 +74,8 @@ package struct StoredEntry: Hashable, Sendable {
   package var markerRevision: Int64 = 0
   /// The lease by which the entry lives; 0 without a marker.
   package var lease: LeaseID = 0
+  /// When the marker's lease ends or has ended, by the store's clock; nil if that was not read with the entry.
+  package var leaseDeadlineMilliseconds: Int64?
   /// See `EndedEntry`.
   package var endedAtMilliseconds: Int64?
   /// The form in which it is stored, or in which it is to be stored next.
@@ -112,8 +124,12 @@ package struct StoredEntry: Hashable, Sendable {
       self.marker = try EntryMarker(decoding: marker.value)
       markerRevision = marker.modRevision
       lease = marker.lease
+      leaseDeadlineMilliseconds = self.marker?.deadlineMilliseconds
     }
   }
+
+  /// Whether the entry is live and its lease has ended.
+  package var isOver: Bool { record?.state == .live && marker == nil }
 
   /// Whether the entry is being evicted under this sequence number. Only then is the journal's item delivered.
   package func isEvicting(as sequence: UInt64) -> Bool {

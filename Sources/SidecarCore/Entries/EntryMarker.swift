@@ -5,13 +5,12 @@ import Primitives
 package struct EntryMarker: Hashable, Sendable {
   /// The generation of the entry that this lease belongs to.
   package var generation: UInt64
-  /// TTL + window + jitter, less the time for which an adopted entry had been unused.
+  /// TTL + window + jitter, or the rest of that if the lease did not begin with a use.
   package var grantedMilliseconds: Int64
-  /// How long the entry had been unused when the lease was granted. Not 0 only for the first lease of an adopted entry.
-  /// Such a lease is too short to be renewed; the first hit grants a full one.
+  /// How long the entry had been unused when the lease was granted. It is 0 only if the lease began with a use. Any other
+  /// lease is not renewed: the next hit grants a full one.
   package var idleMilliseconds: Int64
-  /// The entry's own lease has ended. This one only keeps the entry because a live entry refers to it. It is not
-  /// renewed either.
+  /// The entry's own lease has ended. This one only keeps the entry because a live entry refers to it.
   package var isHold: Bool
   /// When the entry expires, on the store clock (`StoreClock`); nil if the end of the lease is the deadline.
   package var deadlineMilliseconds: Int64?
@@ -26,6 +25,9 @@ package struct EntryMarker: Hashable, Sendable {
     self.isHold = isHold
     self.deadlineMilliseconds = deadlineMilliseconds
   }
+
+  /// Whether the lease began with a use.
+  package var isPlain: Bool { !isHold && idleMilliseconds == 0 }
 
   /// Version 1 has the generation and the granted time. The bits of (version - 1) say which fields follow, in this
   /// order, and whether the marker is a hold.

@@ -1,26 +1,22 @@
 import Keyspace
 import Primitives
 
-/// Entries that stay although their time is over.
+/// Leases that do not begin with a use. The records must be dated (`Aging.date`), and keep their last use.
 extension EntryPlanner {
-  /// A pinned entry whose lease has ended gets a new one.
+  /// A pinned entry whose lease has ended gets a whole new one.
   package func planPinned(_ stored: StoredEntry, _ record: EntryRecord, newLease: LeaseID) -> EntryChange {
-    guard case .change(let change, _, _, _) = remark(stored, record, newLease: newLease) else {
-      preconditionFailure("a new lease is a change")
-    }
-    return change
+    let terms = policy.terms(for: stored.entry.key, record)
+    return leasing(stored, record, on: EntryLease(id: newLease, terms: terms))
   }
 
-  /// Handles an expired entry that may have been used without a report until `heard` milliseconds ago. Grants the rest
-  /// of a whole lease that began then; nil if that is over, too.
-  package func planUnheard(
-    _ stored: StoredEntry, _ record: EntryRecord, heardForMilliseconds heard: Int64, newLease: LeaseID
-  ) -> EntryChange? {
-    guard heard < policy.terms(for: stored.entry.key, record).grantedMilliseconds else { return nil }
-    let plan = marking(
-      stored, becomes: record, lease: newLease, idleMilliseconds: heard, writesRecord: false, outcome: .renewed)
-    guard case .change(let change, _, _, _) = plan else { preconditionFailure("a new lease is a change") }
-    return change
+  /// Gives an entry the time that `Aging` says it has left.
+  package func planRest(
+    _ stored: StoredEntry, _ record: EntryRecord, _ life: Aging.Life, newLease: LeaseID
+  ) -> EntryChange {
+    var after = record
+    after.ttlMilliseconds = life.ttlMilliseconds
+    let terms = policy.terms(for: stored.entry.key, record)
+    return leasing(stored, after, on: EntryLease(id: newLease, rest: max(1, life.remainingMilliseconds), terms))
   }
 
   /// Keeps an entry whose lease has ended for this time, because another entry refers to it.
@@ -29,10 +25,47 @@ extension EntryPlanner {
   ) -> EntryChange {
     // On stores with shared leases, entries held for nearly the same time share one.
     let grid = policy.terms(for: stored.entry.key, record).windowMilliseconds / 2
-    let hold = EntryMarker(generation: record.generation, grantedMilliseconds: time, isHold: true)
+    return leasing(
+      stored, record, on: EntryLease(id: newLease, ttlMilliseconds: time, gridMilliseconds: grid), isHold: true)
+  }
+
+  /// Cancels an eviction for age that no subscriber has carried out, and gives the entry the time that it has left. Nil for
+  /// any other entry.
+  package func planTakeBack(_ stored: StoredEntry, _ life: Aging.Life, newLease: LeaseID) -> RevivalCandidate? {
+    guard let record = stored.record, case .evicting(let sequence, .expired) = record.state, record.canBeRevived else {
+      return nil
+    }
+    var after = record.revived
+    after.ttlMilliseconds = life.ttlMilliseconds
+    return RevivalCandidate(
+      entry: stored.entry, before: record, recordRevision: stored.recordRevision, evictionSequence: sequence,
+      after: storable(after), terms: policy.terms(for: stored.entry.key, after), lease: newLease,
+      restMarker: marker(of: after, granted: max(1, life.remainingMilliseconds)), form: stored.form,
+      preparation: referring(stored.entry, to: after.refs))
+  }
+
+  private func leasing(
+    _ stored: StoredEntry, _ record: EntryRecord, on lease: EntryLease, isHold: Bool = false
+  ) -> EntryChange {
+    var marker = marker(of: record, granted: lease.ttlMilliseconds)
+    marker.isHold = isHold
+    let after = storable(record)
+    let writesRecord = storesUse || after.ttlMilliseconds != stored.record?.ttlMilliseconds
     return EntryChange(
-      entry: stored.entry, before: record, after: record, comparisons: stored.isUnchanged(layout),
-      grants: [EntryLease(id: newLease, ttlMilliseconds: time, gridMilliseconds: grid)],
-      operations: stored.placing(record, hold, on: newLease, writesRecord: false, layout))
+      entry: stored.entry, before: stored.record, after: after, comparisons: stored.isUnchanged(layout),
+      grants: [lease],
+      operations: stored.placing(after, marker, on: lease.id, writesRecord: writesRecord, layout),
+      revokes: stored.leftLeases)
+  }
+
+  private func marker(of record: EntryRecord, granted: Int64) -> EntryMarker {
+    let idle = record.lastUse.map { now.storeMilliseconds - $0.at.storeMilliseconds } ?? 0
+    return EntryMarker(generation: record.generation, grantedMilliseconds: granted, idleMilliseconds: max(1, idle))
+  }
+
+  private func storable(_ record: EntryRecord) -> EntryRecord {
+    var storable = record
+    if !storesUse { storable.lastUse = nil }
+    return storable
   }
 }

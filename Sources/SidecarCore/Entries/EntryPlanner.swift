@@ -29,8 +29,8 @@ package struct EvictionCandidate: Hashable, Sendable {
   package var record: EntryRecord
   package var recordRevision: Int64
   package var reason: EvictionReason
-  /// How long the entry has been unused.
-  package var idleMilliseconds: Int64
+  /// The time since the last use that was written.
+  package var idleMilliseconds: Int64 = 0
   /// Minimum time without any use, counting hits within the window of a renewal, too.
   package var unusedMilliseconds: Int64 = 0
   /// The lease of a marker that ends with the entry; 0 if it has ended, and must still be over at commit.
@@ -51,17 +51,26 @@ package struct EvictionCandidate: Hashable, Sendable {
   package var decidedAtMilliseconds: Int64 = 0
 
   package init(
-    entry: EntryName, record: EntryRecord, recordRevision: Int64, reason: EvictionReason, idleMilliseconds: Int64,
+    entry: EntryName, record: EntryRecord, recordRevision: Int64, reason: EvictionReason,
     lease: LeaseID = 0, marker: EntryMarker? = nil, form: EntryForm = .pair
   ) {
     self.entry = entry
     self.record = record
     self.recordRevision = recordRevision
     self.reason = reason
-    self.idleMilliseconds = idleMilliseconds
     self.lease = lease
     self.marker = marker
     self.form = form
+  }
+
+  /// Notes the time of the decision, and how long the entry has been unused by then. The record must be dated. A deletion
+  /// on request covers all that was written before it.
+  package mutating func decide(at wallMilliseconds: Int64, storesUse: Bool) {
+    decidedAtMilliseconds = wallMilliseconds
+    guard let use = record.lastUse else { return }
+    idleMilliseconds = max(0, wallMilliseconds - use.at.wallMilliseconds)
+    if reason == .expired || reason == .size { unusedMilliseconds = max(0, idleMilliseconds - use.windowMilliseconds) }
+    if !storesUse { record.lastUse = nil }
   }
 
   /// The only conditions are an unchanged record and, for a pair, an absent marker.
@@ -86,6 +95,11 @@ package struct RevivalCandidate: Hashable, Sendable {
   package var after: EntryRecord
   package var terms: LeaseTerms
   package var lease: LeaseID
+  /// The marker and the lease of an entry that lives again without a use; nil if `terms` give them.
+  package var rest: (marker: EntryMarker, lease: EntryLease)? {
+    restMarker.map { ($0, EntryLease(id: lease, rest: $0.grantedMilliseconds, terms)) }
+  }
+  var restMarker: EntryMarker?
   package var form: EntryForm
   /// See `EntryChange.preparation`.
   package var preparation: [Operation] = []
@@ -101,6 +115,10 @@ package struct EntryRenewal: Hashable, Sendable {
   package var windowMilliseconds: Int64
   /// The whole time and the window that the current policy gives, in case the marker moves to another lease.
   package var terms: EntryLease
+  /// The record that has to be written with the marker, and the revision that it must still have. A marker on a shared
+  /// lease disappears with it, and so cannot keep the last use.
+  package var record: Bytes?
+  package var recordRevision: Int64 = 0
 
   /// Renews the lease that the key had at its last renewal by this sidecar.
   package init(_ known: RenewedLease) {
@@ -155,18 +173,21 @@ package struct EntryPlanner: Sendable {
   package var layout: StoreLayout
   package var policy: CachePolicy
 
-  package init(layout: StoreLayout, policy: CachePolicy) {
+  /// The time of the uses that are planned.
+  package var now: StoreMoment
+  /// Whether records get their last use. They do not while a sidecar of an older version has to read them.
+  package var storesUse: Bool
+
+  package init(layout: StoreLayout, policy: CachePolicy, now: StoreMoment, storesUse: Bool = true) {
     self.layout = layout
     self.policy = policy
+    self.now = now
+    self.storesUse = storesUse
   }
 
-  /// `newLease` is a fresh ID, used if the step grants a lease. `wallMilliseconds` (since 1970) becomes `registeredAt`.
-  package func plan(
-    _ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID, wallMilliseconds: Int64
-  ) -> EntryPlan {
-    guard let record = stored.record else {
-      return planAbsent(request, stored, newLease: newLease, wallMilliseconds: wallMilliseconds)
-    }
+  /// `newLease` is a fresh ID, used if the step grants a lease.
+  package func plan(_ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID) -> EntryPlan {
+    guard let record = stored.record else { return planAbsent(request, stored, newLease: newLease) }
     switch (record.state, request) {
     case (.live, .register(let registration)) where registration.idleMilliseconds != nil:
       return planSize(registration, stored, record)
@@ -192,7 +213,7 @@ package struct EntryPlanner: Sendable {
       return .revive(
         revival(
           of: stored, record, sequence: sequence, with: registration, lease: newLease,
-          registeredAtMilliseconds: wallMilliseconds, isWritten: true))
+          registeredAtMilliseconds: now.wallMilliseconds, isWritten: true))
     }
   }
 
@@ -224,9 +245,7 @@ package struct EntryPlanner: Sendable {
         lease: newLease, registeredAtMilliseconds: record.registeredAtMilliseconds))
   }
 
-  private func planAbsent(
-    _ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID, wallMilliseconds: Int64
-  ) -> EntryPlan {
+  private func planAbsent(_ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID) -> EntryPlan {
     let registration: EntryRegistration
     switch request {
     case .evict, .touch: return .answer(.unknown)
@@ -238,12 +257,12 @@ package struct EntryPlanner: Sendable {
     }
     let record = EntryRecord(
       sizeBytes: registration.sizeBytes ?? 0, refs: registration.refs ?? [], labels: registration.labels ?? [:],
-      registeredAtMilliseconds: wallMilliseconds,
-      ttlMilliseconds: registration.ttlMilliseconds ?? policy.terms(for: stored.entry.key).ttlMilliseconds,
+      registeredAtMilliseconds: now.wallMilliseconds,
+      ttlMilliseconds: registration.ttlMilliseconds ?? policy.ttlMilliseconds(for: stored.entry.key),
       hasOwnTTL: registration.ttlMilliseconds != nil)
     return marking(
-      stored, becomes: record, lease: newLease, idleMilliseconds: idleMilliseconds(of: stored.entry, registration),
-      writesRecord: true, isUnread: mustRead(stored.entry, record, registration, isWritten: true), outcome: .registered)
+      stored, becomes: record, lease: newLease, adopting: registration, writesRecord: true,
+      isUnread: mustRead(stored.entry, record, registration, isWritten: true), outcome: .registered)
   }
 
   private func planKnown(
@@ -258,32 +277,46 @@ package struct EntryPlanner: Sendable {
   }
 
   /// Renews a lease that is still running as the policy grants it. Otherwise a new lease replaces it, in the same
-  /// generation: when there is none (the hit won the race against the eviction), when it is the short one of an adopted
-  /// entry, when it only holds the entry, or when it was granted under another policy.
+  /// generation: when there is none (the hit won the race against the eviction), when it did not begin with a use, or
+  /// when it was granted under another policy.
   private func renewal(of stored: StoredEntry, _ record: EntryRecord, newLease: LeaseID) -> EntryPlan {
     let terms = policy.terms(for: stored.entry.key, record)
     guard let marker = stored.marker, marker.isRenewed(by: terms) else {
-      return remark(stored, record, newLease: newLease)
+      return marking(stored, becomes: record, lease: newLease, writesRecord: false, outcome: .renewed)
     }
-    return .renew(EntryRenewal(stored, record, terms))
+    var renewal = EntryRenewal(stored, record, terms)
+    if marker.deadlineMilliseconds != nil, case let after = used(record, terms), after != record {
+      (renewal.record, renewal.recordRevision) = (after.encoded(), stored.recordRevision)
+    }
+    return .renew(renewal)
   }
 
-  func remark(_ stored: StoredEntry, _ record: EntryRecord, newLease: LeaseID) -> EntryPlan {
-    marking(stored, becomes: record, lease: newLease, writesRecord: false, outcome: .renewed)
+  /// The record after a use under these terms. An adopted entry was used `idle` ago.
+  private func used(_ record: EntryRecord, _ terms: LeaseTerms, idle: Int64? = nil) -> EntryRecord {
+    var after = record
+    after.ttlMilliseconds = terms.ttlMilliseconds
+    let at = StoreMoment(
+      store: now.storeMilliseconds - terms.idleMilliseconds, wall: now.wallMilliseconds - (idle ?? 0))
+    let window = terms.idleMilliseconds == 0 ? terms.windowMilliseconds : 0
+    after.lastUse = storesUse ? LastUse(at: at, windowMilliseconds: window) : nil
+    return after
   }
 
-  func marking(
-    _ stored: StoredEntry, becomes record: EntryRecord, lease: LeaseID, idleMilliseconds: Int64 = 0,
+  /// Grants the lease that a use gives. `writesRecord`: the attributes in `given` are new.
+  private func marking(
+    _ stored: StoredEntry, becomes given: EntryRecord, lease: LeaseID, adopting: EntryRegistration? = nil,
     writesRecord: Bool, isUnread: Bool = false, outcome: EntryOutcome
   ) -> EntryPlan {
-    var terms = policy.terms(for: stored.entry.key, record)
-    terms.idleMilliseconds = idleMilliseconds
+    var terms = policy.terms(for: stored.entry.key, given)
+    terms.idleMilliseconds = adopting.map { idleMilliseconds(of: stored.entry, $0) } ?? 0
+    let record = used(given, terms, idle: adopting?.idleMilliseconds)
     let marker = EntryMarker(
-      generation: record.generation, grantedMilliseconds: terms.grantedMilliseconds, idleMilliseconds: idleMilliseconds)
+      generation: record.generation, grantedMilliseconds: terms.grantedMilliseconds,
+      idleMilliseconds: terms.idleMilliseconds)
     var change = EntryChange(
       entry: stored.entry, before: stored.record, after: record, comparisons: stored.isUnchanged(layout),
       grants: [EntryLease(id: lease, terms: terms)],
-      operations: stored.placing(record, marker, on: lease, writesRecord: writesRecord, layout),
+      operations: stored.placing(record, marker, on: lease, writesRecord: writesRecord || record != given, layout),
       revokes: stored.leftLeases)
     if writesRecord { change.preparation = referring(stored.entry, to: record.refs) }
     if isUnread {
@@ -296,23 +329,19 @@ package struct EntryPlanner: Sendable {
   private func deletion(of stored: StoredEntry, _ record: EntryRecord) -> EvictionCandidate {
     EvictionCandidate(
       entry: stored.entry, record: record, recordRevision: stored.recordRevision, reason: .deleted,
-      idleMilliseconds: stored.marker?.idleMilliseconds ?? 0, lease: stored.lease, marker: stored.marker,
-      form: stored.form)
+      lease: stored.lease, marker: stored.marker, form: stored.form)
   }
 
   private func revival(
     of stored: StoredEntry, _ record: EntryRecord, sequence: UInt64, with registration: EntryRegistration,
     lease: LeaseID, registeredAtMilliseconds: Int64, isWritten: Bool = false
   ) -> RevivalCandidate {
-    var after = Self.updated(record, by: registration)
-    after.state = .live
-    after.evictedAtMilliseconds = 0
-    after.generation = record.generation + 1
-    after.acknowledged = false
+    var after = Self.updated(record, by: registration).revived
     after.registeredAtMilliseconds = registeredAtMilliseconds
+    let terms = policy.terms(for: stored.entry.key, after)
     return RevivalCandidate(
       entry: stored.entry, before: record, recordRevision: stored.recordRevision, evictionSequence: sequence,
-      after: after, terms: policy.terms(for: stored.entry.key, after), lease: lease, form: stored.form,
+      after: used(after, terms), terms: terms, lease: lease, form: stored.form,
       preparation: referring(stored.entry, to: after.refs),
       isUnread: mustRead(stored.entry, after, registration, isWritten: isWritten))
   }
@@ -334,7 +363,6 @@ extension EntryMarker {
   /// Whether renewing this lease gives what `terms` grant. Always true for shared leases, because each renewal uses the
   /// current terms.
   fileprivate func isRenewed(by terms: LeaseTerms) -> Bool {
-    !isHold && idleMilliseconds == 0
-      && (deadlineMilliseconds != nil || grantedMilliseconds == terms.grantedMilliseconds)
+    isPlain && (deadlineMilliseconds != nil || grantedMilliseconds == terms.grantedMilliseconds)
   }
 }

@@ -10,6 +10,10 @@ import Primitives
 // Version 3 is that of a record on its entry's lease. The fields of the marker come before those of version 2:
 //
 //   version u8 · flags u8 · granted signed · idle signed, if flagged
+//
+// Versions 4 and 5 are 2 and 3 with the last use at the end:
+//
+//   store's time signed · wall time less the registration's signed · window signed
 
 private enum StateTag {
   static let live: UInt8 = 0
@@ -25,18 +29,20 @@ private enum MarkerFlags {
 extension EntryRecord {
   fileprivate static let plainVersion: UInt8 = 2
   private static let leasedVersion: UInt8 = 3
+  /// Is added to the version of a record that has its last use.
+  fileprivate static let useVersions: UInt8 = 2
 
   package func encoded() -> Bytes {
-    var writer = ByteWriter(reserving: 48)
-    writer.writeByte(Self.plainVersion)
+    var writer = ByteWriter(reserving: 56)
+    writer.writeByte(Self.plainVersion + (lastUse == nil ? 0 : Self.useVersions))
     write(into: &writer)
     return Bytes(writer.bytes)
   }
 
   /// The value of a record that is itself on the entry's lease. The marker has this record's generation and no deadline.
   package func encoded(with marker: EntryMarker) -> Bytes {
-    var writer = ByteWriter(reserving: 56)
-    writer.writeByte(Self.leasedVersion)
+    var writer = ByteWriter(reserving: 64)
+    writer.writeByte(Self.leasedVersion + (lastUse == nil ? 0 : Self.useVersions))
     let hasIdle = marker.idleMilliseconds != 0
     writer.writeByte((hasIdle ? MarkerFlags.idle : 0) | (marker.isHold ? MarkerFlags.hold : 0))
     writer.writeSigned(marker.grantedMilliseconds)
@@ -65,11 +71,16 @@ extension EntryRecord {
     for ref in refs { writer.writeBytes(ref) }
     writer.writeCount(labels.count)
     // Sorting costs something even if there is nothing to sort.
-    if labels.isEmpty { return }
-    for (name, value) in labels.sorted(by: { $0.key < $1.key }) {
-      writer.writeText(name)
-      writer.writeText(value)
+    if !labels.isEmpty {
+      for (name, value) in labels.sorted(by: { $0.key < $1.key }) {
+        writer.writeText(name)
+        writer.writeText(value)
+      }
     }
+    guard let lastUse else { return }
+    writer.writeSigned(lastUse.at.storeMilliseconds)
+    writer.writeSigned(lastUse.at.wallMilliseconds &- registeredAtMilliseconds)
+    writer.writeSigned(lastUse.windowMilliseconds)
   }
 
   package init(decoding bytes: Bytes) throws(DecodingFailure) { self = try Self.decode(bytes).record }
@@ -81,11 +92,27 @@ extension EntryRecord {
     var reader = ByteReader(bytes.array)
     let version = try reader.readByte()
     // Version 1 has neither `hasOwnTTL` nor `evictedAtMilliseconds`.
-    guard (1...leasedVersion).contains(version) else { throw .unknownVersion(UInt64(version)) }
-    var marker = version == leasedVersion ? try readMarker(&reader) : nil
-    let record = try EntryRecord(&reader, isFirstVersion: version == 1)
+    guard (1...leasedVersion + useVersions).contains(version) else { throw .unknownVersion(UInt64(version)) }
+    var marker = isLeased(version) ? try readMarker(&reader) : nil
+    var record = try EntryRecord(&reader, isFirstVersion: version == 1)
+    if version > leasedVersion { record.lastUse = try record.readUse(&reader) }
+    try reader.finish()
     marker?.generation = record.generation
     return (record, marker)
+  }
+
+  private static func isLeased(_ version: UInt8) -> Bool {
+    version == leasedVersion || version == leasedVersion + useVersions
+  }
+
+  private func readUse(_ reader: inout ByteReader) throws(DecodingFailure) -> LastUse {
+    let offset = reader.offset
+    let at = StoreMoment(store: try reader.readSigned(), wall: try reader.readSigned() &+ registeredAtMilliseconds)
+    let window = try reader.readSigned()
+    guard max(at.storeMilliseconds.magnitude, at.wallMilliseconds.magnitude, window.magnitude) < Int64.max / 8 else {
+      throw .malformed(offset: offset, "a last use out of bounds")
+    }
+    return LastUse(at: at, windowMilliseconds: window)
   }
 
   private static func readMarker(_ reader: inout ByteReader) throws(DecodingFailure) -> EntryMarker {
@@ -117,7 +144,6 @@ extension EntryRecord {
       let name = try reader.readText()
       labels[name] = try reader.readText()
     }
-    try reader.finish()
   }
 
   private static func readState(_ reader: inout ByteReader) throws(DecodingFailure) -> State {
@@ -140,9 +166,9 @@ extension EntryRecord {
     var reader = ByteReader(value.array)
     do throws(DecodingFailure) {
       let version = try reader.readByte()
-      guard (1...leasedVersion).contains(version) else { return nil }
-      if version == leasedVersion { _ = try readMarker(&reader) }
-      return (try readState(&reader), version == leasedVersion)
+      guard (1...leasedVersion + useVersions).contains(version) else { return nil }
+      if isLeased(version) { _ = try readMarker(&reader) }
+      return (try readState(&reader), isLeased(version))
     } catch {
       return nil
     }
@@ -151,9 +177,10 @@ extension EntryRecord {
 
 extension Comparison {
   /// Hold if the record under this key is that of an entry that is being evicted. A revision cannot tell that: a hit may
-  /// have written the record, too. Evictions that were decided by a program that wrote version 1 do not count.
-  static func isEvicting(_ record: Bytes) -> [Comparison] {
-    func bound(_ tag: UInt8) -> CompareTarget { .value(Bytes([EntryRecord.plainVersion, tag])) }
+  /// have written the record, too. Evictions that were written in another version do not count.
+  static func isEvicting(_ record: Bytes, hasLastUse: Bool) -> [Comparison] {
+    let version = EntryRecord.plainVersion + (hasLastUse ? EntryRecord.useVersions : 0)
+    func bound(_ tag: UInt8) -> CompareTarget { .value(Bytes([version, tag])) }
     return [
       Comparison(.single(record), .greater, bound(StateTag.evicting)),
       Comparison(.single(record), .less, bound(StateTag.evicting + 1)),

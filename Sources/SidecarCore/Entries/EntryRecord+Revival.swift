@@ -6,6 +6,16 @@ extension EntryRecord {
     return reason != .cascade && !acknowledged
   }
 
+  /// The record of the next generation, after a cancelled eviction.
+  var revived: EntryRecord {
+    var after = self
+    after.state = .live
+    after.evictedAtMilliseconds = 0
+    after.generation += 1
+    after.acknowledged = false
+    return after
+  }
+
   /// Whether a hit on an entry that refers to this one cancels this eviction, too. Such a hit does not prove that a blob
   /// is back that was deleted on request.
   package var canBeRevivedByReferrer: Bool {

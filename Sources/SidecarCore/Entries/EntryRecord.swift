@@ -26,10 +26,13 @@ package struct EntryRecord: Hashable, Sendable {
   /// Wall time at which this generation was registered, in milliseconds since 1970. Used for display and for the
   /// janitor's "newer file" rule, never for deadlines.
   package var registeredAtMilliseconds: Int64
-  /// The TTL at registration, without window and jitter.
+  /// The TTL for which the entry's lease was granted, without window and jitter.
   package var ttlMilliseconds: Int64
-  /// Whether the TTL was given with the registration. Otherwise the policy's TTL applies from the next hit on.
+  /// Whether the TTL was given with the registration. Otherwise the policy's TTL applies: see `Aging`.
   package var hasOwnTTL: Bool
+  /// Nil in records of format version 2. In a record on a lease, a renewal may have been later: `Aging.date` gives the
+  /// true one.
+  package var lastUse: LastUse?
   /// Wall time at which the eviction was decided, in milliseconds since 1970; 0 while LIVE.
   package var evictedAtMilliseconds: Int64 = 0
   /// Whether any subscriber has acknowledged this eviction, or that of an entry that this one refers to. From then on a

@@ -93,7 +93,9 @@ package struct HitCoalescer: Sendable {
   package mutating func hit(_ key: KeyMark, tellsSize: Bool = false, at now: Int64) -> Decision {
     rotateIfDue(at: now)
     var known: RenewedLease?
-    if case .renewed(let lease) = knowledge(of: key), !(tellsSize && lease.lacksSize) {
+    if case .renewed(let lease) = current.hit(key, at: now) ?? previous.hit(key, at: now),
+      !(tellsSize && lease.lacksSize)
+    {
       if now <= lease.freshUntilMilliseconds { return .coalesced }
       known = lease
     }
@@ -132,12 +134,14 @@ package struct HitCoalescer: Sendable {
     if let known = previous[key], known.isRenewal(upTo: revision) { previous.remove(key) }
   }
 
-  /// Whether a hit on this key would be coalesced, provided its marker is still at `markerRevision`. Does not count as
-  /// a hit.
-  package func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
-    guard case .renewed(let known) = knowledge(of: key) else { return false }
+  /// Whether a use of this key is coalesced, provided its marker is still at `markerRevision`.
+  package mutating func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
+    guard case .renewed(let known) = current.hit(key, at: now) ?? previous.hit(key, at: now) else { return false }
     return known.markerRevision == markerRevision && now <= known.freshUntilMilliseconds
   }
+
+  /// The time of the last coalesced hit, for as long as its renewal is remembered.
+  package func lastHit(_ key: KeyMark) -> Int64? { current.lastHit(key) ?? previous.lastHit(key) }
 
   /// Forgets old renewals. Each hit does so, too.
   package mutating func forgetOld(at now: Int64) { rotateIfDue(at: now) }

@@ -27,7 +27,7 @@ package struct OwedScan: Sendable {
   /// A live entry, for counts by deadline.
   package struct Live: Hashable, Sendable {
     package var entry: EntryName
-    package var size: CompactSize
+    package var record: EntryRecord
     /// The position of its marker among those of the page; nil without a marker.
     package var markerPlace: Int?
     /// The lease of the record itself; 0 for none.
@@ -78,7 +78,7 @@ package struct OwedScan: Sendable {
       if collectsLive, record.state == .live {
         live.append(
           Live(
-            entry: entry, size: CompactSize(record.sizeBytes), markerPlace: isMarked ? markers.startIndex : nil,
+            entry: entry, record: record, markerPlace: isMarked ? markers.startIndex : nil,
             lease: stored.lease, ownMarker: stored.lease == 0 ? nil : ownMarker))
       }
       if !isMarked, stored.lease == 0, record.state == .live {

@@ -8,12 +8,16 @@ package struct RawEntry: Sendable {
   package var form: EntryForm
   /// The record is on a lease that is over.
   package var isDue = false
+  /// The deadline of the record's lease.
+  package var deadlineMilliseconds: Int64?
 
   /// The record's lease, if the entry has one of its own; otherwise 0.
   package var lease: LeaseID { form == .single ? record?.lease ?? 0 : 0 }
 
   package func decoded(_ name: EntryName) throws(DecodingFailure) -> StoredEntry {
-    try StoredEntry(name, record: record, marker: marker, form: form, isDue: isDue)
+    var stored = try StoredEntry(name, record: record, marker: marker, form: form, isDue: isDue)
+    stored.leaseDeadlineMilliseconds = deadlineMilliseconds
+    return stored
   }
 }
 

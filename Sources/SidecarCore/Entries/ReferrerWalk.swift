@@ -59,6 +59,8 @@ package struct ReferrerWalk: Sendable {
   private let layout: StoreLayout
   private let purpose: Purpose
   private let rules: [String: CacheRules]
+  /// See `EntryPlanner.storesUse`.
+  private let storesUse: Bool
   private var nodes: [EntryName: Node] = [:]
   /// The entries that the walk was started for, in their order.
   private var asked: [EntryName] = []
@@ -73,7 +75,10 @@ package struct ReferrerWalk: Sendable {
   private var hasReferrers = false
 
   /// `entries` that are not LIVE are ignored.
-  package init(_ entries: [StoredEntry], purpose: Purpose, layout: StoreLayout, rules: [String: CacheRules]) {
+  package init(
+    _ entries: [StoredEntry], purpose: Purpose, layout: StoreLayout, rules: [String: CacheRules], storesUse: Bool = true
+  ) {
+    self.storesUse = storesUse
     self.layout = layout
     self.purpose = purpose
     self.rules = rules
@@ -194,7 +199,7 @@ extension ReferrerWalk {
         cache = entries[place].entry.cache
         own = rules[cache]
       }
-      walk.judgeAlone(entries[place], isRoot: walk.isRoot(entries[place], own), own, &verdict)
+      walk.judgeAlone(entries[place], isRoot: walk.isRoot(entries[place], own), &verdict)
     }
     return verdict
   }
@@ -206,7 +211,7 @@ extension ReferrerWalk {
     if !hasReferrers, unexplored.isEmpty {
       for name in asked {
         guard let node = nodes[name] else { continue }
-        judgeAlone(node.stored, isRoot: roots[name] != nil, readAt: node.readAt, rules[name.cache], &verdict)
+        judgeAlone(node.stored, isRoot: roots[name] != nil, readAt: node.readAt, &verdict)
       }
       return verdict
     }
@@ -234,9 +239,7 @@ extension ReferrerWalk {
         verdict.deferred.append(name)
         continue
       }
-      if let node = nodes[name],
-        var candidate = candidate(node.stored, isAsked: node.isAsked, readAt: node.readAt, rules[name.cache])
-      {
+      if let node = nodes[name], var candidate = candidate(node.stored, isAsked: node.isAsked, readAt: node.readAt) {
         candidate.guards += guards
         candidate.level = levels[name] ?? 0
         verdict.evictions.append(candidate)
@@ -246,11 +249,9 @@ extension ReferrerWalk {
   }
 
   /// Without any references, each entry is judged by itself.
-  private func judgeAlone(
-    _ stored: StoredEntry, isRoot: Bool, readAt: Int64? = nil, _ rules: CacheRules?, _ verdict: inout Verdict
-  ) {
+  private func judgeAlone(_ stored: StoredEntry, isRoot: Bool, readAt: Int64? = nil, _ verdict: inout Verdict) {
     if !isRoot {
-      if let candidate = candidate(stored, isAsked: true, readAt: readAt, rules) { verdict.evictions.append(candidate) }
+      if let candidate = candidate(stored, isAsked: true, readAt: readAt) { verdict.evictions.append(candidate) }
     } else if purpose == .age {
       verdict.pinned.append(stored)
     }
@@ -305,7 +306,9 @@ extension ReferrerWalk {
     var known: Set = [name]
     for referrer in referrers.sorted(by: { $0.path < $1.path }) {
       guard let stored = nodes[referrer]?.stored, let other = places[referrer] else { continue }
-      guards += other < place ? Comparison.isEvicting(layout.record(referrer)) : stored.isUnchanged(layout)
+      guards +=
+        other < place
+        ? Comparison.isEvicting(layout.record(referrer), hasLastUse: storesUse) : stored.isUnchanged(layout)
       known.insert(referrer)
     }
     for referrer in nodes[name]?.readBefore ?? [] where !known.contains(referrer) {
@@ -317,9 +320,7 @@ extension ReferrerWalk {
   }
 
   /// `readAt`: see `Node`.
-  private func candidate(
-    _ stored: StoredEntry, isAsked: Bool, readAt: Int64?, _ rules: CacheRules?
-  ) -> EvictionCandidate? {
+  private func candidate(_ stored: StoredEntry, isAsked: Bool, readAt: Int64?) -> EvictionCandidate? {
     guard let record = stored.record else { return nil }
     let name = stored.entry
     let reason: EvictionReason =
@@ -328,16 +329,11 @@ extension ReferrerWalk {
       case .size: isAsked ? .size : .cascade
       case .removal(let reason): isAsked ? reason : .cascade
       }
-    let terms = rules?.policy.terms(for: name.key, record)
     var candidate = EvictionCandidate(
       entry: name, record: record, recordRevision: stored.recordRevision, reason: reason,
-      idleMilliseconds: Self.idleMilliseconds(of: stored, terms), lease: stored.lease, marker: stored.marker,
+      lease: stored.lease, marker: stored.marker,
       form: stored.form)
     candidate.endedAtMilliseconds = stored.endedAtMilliseconds
-    // The TTL of its last lease is unknown once the lease is gone, so the shorter one of the possible TTLs is used.
-    if purpose == .age {
-      candidate.unusedMilliseconds = min(record.ttlMilliseconds, terms?.ttlMilliseconds ?? record.ttlMilliseconds)
-    }
     if stored.form == .pair, stored.markerRevision != 0 {
       candidate.guards.append(.isAt(layout.marker(name), revision: stored.markerRevision))
     }
@@ -345,13 +341,6 @@ extension ReferrerWalk {
       candidate.guards.append(.isUnchanged(.prefix(layout.referrers(of: name)), since: readAt))
     }
     return candidate
-  }
-
-  /// How long it had been unused when its lease was granted. If its own lease has ended, with or without a hold since,
-  /// the whole time of that lease.
-  private static func idleMilliseconds(of stored: StoredEntry, _ terms: LeaseTerms?) -> Int64 {
-    if let marker = stored.marker, !marker.isHold { return marker.idleMilliseconds }
-    return terms?.grantedMilliseconds ?? 0
   }
 
   /// Referrers before the entries that they refer to, as far as cycles permit; otherwise in the requested order.

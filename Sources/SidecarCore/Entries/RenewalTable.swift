@@ -35,7 +35,7 @@ package struct RenewalTable: Sendable {
     var lease: LeaseID = 0
     var revision: Int64 = 0
     var freshUntilMilliseconds: Int64 = 0
-    /// The granted milliseconds, with the reporter and the flags in the lowest bits.
+    /// The granted milliseconds, with the last hit, the reporter and the flags in the lowest bits.
     var granted: Int64 = 0
     /// The window's milliseconds, with the generation in the lowest bits.
     var window: Int64 = 0
@@ -58,6 +58,16 @@ package struct RenewalTable: Sendable {
     slots[slot(of: key) ?? addSlot(for: key)] = Slot(key, knowledge)
   }
 
+  /// What is known of the key. If that is a renewal which covers this hit, the time of the hit is noted.
+  mutating func hit(_ key: KeyMark, at now: Int64) -> RenewalKnowledge? {
+    guard let slot = slot(of: key) else { return nil }
+    slots[slot].noteHit(at: now)
+    return slots[slot].knowledge
+  }
+
+  /// The time of the last hit that the known renewal has covered; nil if there was none.
+  func lastHit(_ key: KeyMark) -> Int64? { slot(of: key).flatMap { slots[$0].lastHit } }
+
   package mutating func remove(_ key: KeyMark) {
     guard let slot = slot(of: key) else { return }
     index.remove(slot, hash: key.indexHash)
@@ -78,8 +88,13 @@ package struct RenewalTable: Sendable {
 
 extension RenewalTable.Slot {
   // The longest TTL is ten years, so times in milliseconds leave room for other things beside them.
-  private static let grantedShift: Int64 = 16
-  private static let reporterShift: Int64 = 8
+  private static let grantedShift: Int64 = 23
+  private static let hitShift: Int64 = 7
+  private static let hitMask: Int64 = 0xffff
+  private static let reporterShift: Int64 = 4
+  private static let reporterMask: Int64 = 7
+  /// The time from the window's beginning to the last hit is a floating-point number with so many significant bits.
+  private static let hitDigits = 11
   private static let refsFlag: Int64 = 1
   private static let sizeFlag: Int64 = 2
   private static let ttlFlag: Int64 = 4
@@ -107,6 +122,22 @@ extension RenewalTable.Slot {
     window |= Int64(min(known.generation, UInt64(Self.generationMask)))
   }
 
+  private var windowBegin: Int64 { freshUntilMilliseconds - window >> Self.windowShift }
+
+  fileprivate mutating func noteHit(at now: Int64) {
+    guard now <= freshUntilMilliseconds else { return }
+    let time = max(0, now - windowBegin)
+    let exponent = Int64(max(0, Int64.bitWidth - time.leadingZeroBitCount - Self.hitDigits))
+    let packed = exponent << Self.hitDigits | time >> exponent
+    granted = granted & ~(Self.hitMask << Self.hitShift) | (packed & Self.hitMask) << Self.hitShift
+  }
+
+  fileprivate var lastHit: Int64? {
+    if granted & Self.lostFlag != 0 { return nil }
+    let packed = granted >> Self.hitShift & Self.hitMask
+    return packed == 0 ? nil : windowBegin + (packed & (1 << Self.hitDigits - 1)) << (packed >> Self.hitDigits)
+  }
+
   fileprivate var knowledge: RenewalKnowledge {
     if granted & Self.lostFlag != 0 { return .lost(revision: revision) }
     var known = RenewedLease(
@@ -116,7 +147,7 @@ extension RenewalTable.Slot {
     known.hasRefs = granted & Self.refsFlag != 0
     known.lacksSize = granted & Self.sizeFlag != 0
     known.hasOwnTTL = granted & Self.ttlFlag != 0
-    known.reporter = Reporter(rawValue: UInt8(truncatingIfNeeded: granted >> Self.reporterShift)) ?? .http
+    known.reporter = Reporter(rawValue: UInt8(granted >> Self.reporterShift & Self.reporterMask)) ?? .http
     known.size = size
     return .renewed(known)
   }

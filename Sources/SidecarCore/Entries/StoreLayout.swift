@@ -23,9 +23,11 @@ import Primitives
 /// | `s/NAME` | a subscriber: its acknowledged floor and what it has acknowledged above it | none |
 /// | `s/` | the roster: written whenever a subscriber is added, so that no eviction is settled without it | none |
 /// | `format` | the version of this layout, if it is not 1 | none |
-/// | `e/NAME` | a candidate in the evictor's election | its session's |
+/// | `e/NAME` | a candidate in the evictor's election; since version 3, its name in `q/` | its session's |
 /// | `q/CACHE/SIDECAR` | whether this sidecar receives the cache's usage reports: `HearingRecord` | none |
 /// | `q/CACHE/` | empty: written together with each of these records whose content has changed | none |
+/// | `w/CACHE/` | when the cache was not heard: `HearingHistory` | none |
+/// | `w/CACHE/ttl` | the TTLs, as text, under which pending evictions were last checked | none |
 /// | `nodes/NAME` | a running node: `NodeRecord` | its session's |
 /// | `c` | the store clock: `StoreClockRecord`; only if entries share leases | none |
 /// | `b/LEASE16` | a bucket of markers: `Bucket`; only if entries share leases | the bucket's |
@@ -73,10 +75,11 @@ package struct StoreLayout: Hashable, Sendable {
     prefix + "j/" + Self.hex16(firstSequence)
   }
   /// Written by a program whose data older programs must not even begin to read. Absent: version 1, in which every entry
-  /// is a pair. In version 2, no marker of an entry is created any more (`EntryForm`).
+  /// is a pair. In version 2, no marker of an entry is created any more (`EntryForm`). In version 3, records have their last use.
   package var format: Bytes { prefix + "format" }
   package static let pairsVersion: Bytes = "1"
-  package static let formatVersion: Bytes = "2"
+  package static let singlesVersion: Bytes = "2"
+  package static let formatVersion: Bytes = "3"
 
   package func subscriber(_ name: String) -> Bytes { prefix + "s/" + Bytes(name) }
   /// Stored as a subscriber with an empty name, so that a watch on all subscribers includes it.
@@ -93,6 +96,8 @@ package struct StoreLayout: Hashable, Sendable {
   /// Written together with each record whose content has changed, but not with mere signs of life. Stored as the record
   /// of a sidecar with an empty name.
   package func hearingNews(of cache: String) -> Bytes { hearing(of: cache) }
+  package func hearingHistory(of cache: String) -> Bytes { prefix + "w/" + Bytes(cache) + "/" }
+  package func checkedTTLs(of cache: String) -> Bytes { hearingHistory(of: cache) + "ttl" }
   package var allNodes: Bytes { prefix + "nodes/" }
   package var allBuckets: Bytes { prefix + "b/" }
   package func records(of cache: String) -> Bytes { prefix + "r/" + Bytes(cache) + "/" }

@@ -163,6 +163,7 @@ extension SubscriberStatistics {
     writer.member("parked", parked)
     writer.member("redelivered", redelivered)
     writer.member("paused", isPaused)
+    if let floorBytes { writer.member("floor", floorBytes) }
   }
 }
 

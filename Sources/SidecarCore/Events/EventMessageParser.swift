@@ -8,7 +8,8 @@ package enum ReceivedMessage: Hashable, Sendable {
   case cancel(sequence: UInt64, of: UInt64, EntryName, generation: UInt64)
   case heartbeat(head: UInt64, acknowledged: UInt64)
   case gap(first: UInt64)
-  case ok(op: String)
+  /// `floorBytes`: see `SubscriberStatistics`.
+  case ok(op: String, floorBytes: Int64? = nil)
   /// Keys of live entries, for a janitor that asked for some.
   case live([Bytes])
   case failure(code: String, message: String, sequences: [UInt64])
@@ -55,7 +56,11 @@ package enum ReceivedMessage: Hashable, Sendable {
         self = .live(keys)
         return
       }
-      self = .ok(op: op)
+      if case .integer(let floor)? = value["floor"] {
+        self = .ok(op: op, floorBytes: floor)
+      } else {
+        self = .ok(op: op)
+      }
     case "err": self = try Self.failure(value)
     default:
       guard case .integer(let sequence)? = value["seq"], sequence > 0 else {

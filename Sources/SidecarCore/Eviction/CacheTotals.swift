@@ -12,7 +12,9 @@ package struct CacheTotals: Hashable, Sendable {
   package init() {}
 
   /// Whether `liveBytes` is close to the real size: at most a tenth of the live entries are without one.
-  package var hasSizes: Bool { unsizedEntries * 10 <= liveEntries }
+  package var hasSizes: Bool { Self.hasSizes(unsized: unsizedEntries, of: liveEntries) }
+
+  static func hasSizes(unsized: Int64, of entries: Int64) -> Bool { unsized * 10 <= entries }
 
   package mutating func add(_ record: EntryRecord, _ count: Int64 = 1) {
     switch record.state {

@@ -1,7 +1,7 @@
 import Primitives
 
-/// A cache's size limits. Above `high`, the entries with the earliest deadlines are evicted until at most `low` is
-/// left. Entries younger than `minAge` are evicted only above `hard`, until at most `hard` is left.
+/// A cache's size limits. Above `high`, the least recently used entries are evicted until at most `low` is
+/// left. Entries used within `minAge` are evicted only above `hard`, until at most `hard` is left.
 ///
 /// Written as `high=80GiB;low=70GiB;hard=90GiB;min-age=6h`. By default, `low` is an eighth less than `high`, `hard` is
 /// an eighth more, and there is no minimum age.
@@ -41,7 +41,7 @@ extension SizeMarks {
 }
 
 /// How much of the disk with the cache's files must stay free. This is measured on the disk; the registered sizes of
-/// entries do not count. If less is free, the entries with the earliest deadlines are evicted, those younger than
+/// entries do not count. If less is free, the least recently used entries are evicted, those used within
 /// `minAge` only if the others are not enough.
 ///
 /// Written as `free=15%` or `free=50GiB`, alone or together with the marks of `SizeMarks`.

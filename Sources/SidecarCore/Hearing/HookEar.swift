@@ -10,6 +10,8 @@ package enum HearingFault: Hashable, Sendable {
   case outsidePrefix(prefix: String, example: String)
   /// Reports arrive faster than the store accepts them.
   case lostReports
+  /// A log has had unread lines for long.
+  case behind
 
   /// The problem with a log file.
   package enum LogFault: Hashable, Sendable {
@@ -26,6 +28,7 @@ package enum HearingFault: Hashable, Sendable {
     case .unreadableLines: "unreadable lines"
     case .outsidePrefix: "outside the prefix"
     case .lostReports: "lost reports"
+    case .behind: "behind"
     }
   }
 
@@ -38,6 +41,7 @@ package enum HearingFault: Hashable, Sendable {
     case .unreadableLines(let example): "most lines are not of the format that is expected, such as: \(example)"
     case .outsidePrefix(let prefix, let example): "no request lies below \(prefix); the last was: \(example)"
     case .lostReports: "reports are lost because the store does not take them fast enough"
+    case .behind: "its newest lines have not been read for more than a minute"
     }
   }
 
@@ -52,7 +56,7 @@ package enum HearingFault: Hashable, Sendable {
     case .log(.failed): return "check the file system that holds the log"
     case .unreadableLines(let example): return LineAdvice.format(of: example, owner)
     case .outsidePrefix(let prefix, let example): return LineAdvice.prefix(of: example, insteadOf: prefix, owner)
-    case .lostReports: return "check the store's disk and load"
+    case .lostReports, .behind: return "check the store's disk and load"
     }
   }
 }
@@ -66,6 +70,9 @@ package struct HookEar: Hashable, Sendable {
   /// After a loss, reports count as complete again when this much time has passed without another one.
   static let lossMemoryMilliseconds: Int64 = 10_000
 
+  /// A log that takes longer to catch up counts as faulty.
+  static let maxBehindMilliseconds: Int64 = 60_000
+
   package let prefix: String
   /// True for a log file, false for a socket.
   package let isLog: Bool
@@ -75,6 +82,10 @@ package struct HookEar: Hashable, Sendable {
   package private(set) var hasHeard: Bool
   /// When the last report arrived.
   package private(set) var heardAtMilliseconds: Int64?
+  /// Since when a log has had lines that waited for the sidecar; nil after it was read to its end.
+  package private(set) var behindSinceMilliseconds: Int64?
+  /// Whether the hook also delivers the reports from times in which the sidecar took none. A socket never does.
+  package private(set) var hasEverything = false
   private var readable: UInt64 = 0
   private var unreadable: UInt64 = 0
   private var logFault: HearingFault.LogFault?
@@ -101,6 +112,12 @@ package struct HookEar: Hashable, Sendable {
 
   package mutating func noteLog(_ fault: HearingFault.LogFault?) { logFault = fault }
 
+  package mutating func noteLog(isBehind: Bool, at now: Int64) {
+    behindSinceMilliseconds = isBehind ? behindSinceMilliseconds ?? now : nil
+  }
+
+  package mutating func noteLog(hasEverything: Bool) { self.hasEverything = hasEverything }
+
   package mutating func noteLoss(at now: Int64) { lossesUntilMilliseconds = now + Self.lossMemoryMilliseconds }
 
   /// Nil while the hook works.
@@ -113,6 +130,7 @@ package struct HookEar: Hashable, Sendable {
     if !hasHeard, total.outside >= Self.minLines {
       return .outsidePrefix(prefix: prefix, example: total.outsideExample ?? "")
     }
+    if let since = behindSinceMilliseconds, now - since > Self.maxBehindMilliseconds { return .behind }
     return now < lossesUntilMilliseconds ? .lostReports : nil
   }
 }

@@ -29,8 +29,10 @@ package struct QuietWatch: Hashable, Sendable {
       usualPauseMilliseconds = max(usualPauseMilliseconds, last - before)
     }
     reportedAt = max(reportedAt ?? last, last)
-    // Entries do not age while a hook is known to be deaf, and have a whole lease from then on.
-    let since = max(certain(last), hearing.unheardUntil(policy, at: now) ?? 0)
+    // The quiet time begins again after a gap.
+    let ends = hearing.records.values.map { policy.keepsWhenDeaf ? $0.unheardUntilMilliseconds : 0 }
+    let isDeaf = policy.keepsWhenDeaf && hearing.state(policy, at: now) == .deaf
+    let since = isDeaf ? now : ends.reduce(certain(last), max)
     return now - since >= patience(policy) ? since : nil
   }
 

@@ -8,6 +8,13 @@ package struct EntryAmount: Hashable, Sendable {
     self.bytes = bytes
   }
 
+  package mutating func add(_ record: EntryRecord) { self += EntryAmount(entries: 1, bytes: record.sizeBytes) }
+
+  package func encode(into writer: inout JSONWriter) {
+    writer.member("entries", shown.entries)
+    writer.member("bytes", shown.bytes)
+  }
+
   package static func += (left: inout EntryAmount, right: EntryAmount) {
     left.entries &+= right.entries
     left.bytes &+= right.bytes

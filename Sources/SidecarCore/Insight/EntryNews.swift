@@ -87,6 +87,8 @@ package struct EntryRevival: Sendable {
   package var generation: UInt64
   package var after: EntryStanding
   package var order: DeadlineChange.Order
+  /// Not 0 if the entry lives again without a use.
+  package var idleMilliseconds: Int64 = 0
 
   package init(key: Bytes, sequence: UInt64, generation: UInt64, after: EntryStanding, order: DeadlineChange.Order) {
     self.key = key

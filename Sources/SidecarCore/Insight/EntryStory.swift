@@ -15,11 +15,15 @@ package struct EntryStory: Sendable {
   /// The entry as it is in the store.
   package struct Present: Sendable {
     package var record: EntryRecord
-    /// Nil if only references keep the entry.
+    /// Nil for an eviction that was stored without it.
     package var usedAt: Int64?
     package var deadline: Int64
     package var isPinned: Bool
     package var isHeld: Bool
+    /// How much later it is due because reports were missing.
+    package var keptMilliseconds: Int64 = 0
+    /// Reports are missing now, so the entry does not age.
+    package var isUnheard = false
 
     package init(record: EntryRecord, usedAt: Int64?, deadline: Int64, isPinned: Bool, isHeld: Bool) {
       self.record = record
@@ -53,7 +57,11 @@ package struct EntryStory: Sendable {
   package private(set) var cameBackAt: Int64?
   package private(set) var acknowledgements: [(subscriber: String, at: Int64)] = []
   package private(set) var referrers: [Bytes]
+  /// For how long reports were missing between the last use and the last eviction.
+  package var missingMilliseconds: Int64 = 0
   private let present: Present?
+  /// The chronicle has whole seconds.
+  private static let precisionMilliseconds: Int64 = 2_000
 
   package init(_ present: Present?, _ search: ChronicleSearch, referrers known: [Bytes]) {
     self.present = present
@@ -79,8 +87,7 @@ package struct EntryStory: Sendable {
       cameBackAt = nil
       self.generation = generation
       sizeBytes = size.bytes
-      let lastUse = at - Int64(clamping: idle) &* 1_000
-      if used.map({ $0.at < lastUse }) ?? true { used = Report(at: lastUse, by: used?.by) }
+      note(usedAt: at - Int64(clamping: idle) &* 1_000)
     case .revived(let generation):
       end = nil
       self.generation = generation
@@ -88,22 +95,30 @@ package struct EntryStory: Sendable {
     }
   }
 
+  /// A use before the registration was not reported: an import has taken it from the file's times.
+  private mutating func note(usedAt: Int64) {
+    let isReported = usedAt >= (registered?.at ?? .min + Self.precisionMilliseconds) - Self.precisionMilliseconds
+    used = Report(at: usedAt, by: isReported ? used?.by : nil)
+  }
+
   private mutating func take(_ present: Present) {
     let record = present.record
     generation = record.generation
     sizeBytes = record.sizeBytes
     registered = Report(at: record.registeredAtMilliseconds, by: registered?.by)
+    if let usedAt = present.usedAt { note(usedAt: usedAt) }
     switch record.state {
     case .live:
       state = .live
       // An item of the journal whose eviction did not happen.
       if cameBackAt == nil { end = nil }
-      if let usedAt = present.usedAt { used = Report(at: usedAt, by: used?.by) }
     case .evicting(let sequence, let reason):
       state = .evicting
       cameBackAt = nil
       if end?.sequence != sequence {
-        end = End(at: record.evictedAtMilliseconds, reason: reason, sequence: sequence, idleMilliseconds: nil)
+        end = End(
+          at: record.evictedAtMilliseconds, reason: reason, sequence: sequence,
+          idleMilliseconds: present.usedAt.map { max(0, record.evictedAtMilliseconds - $0) })
         acknowledgements = []
       }
     }
@@ -121,6 +136,9 @@ extension EntryStory {
     if let registered { lines.append("Registered \(Self.time(registered.at))\(Self.by(registered)).") }
     if let used { lines.append("Last used \(Self.time(used.at))\(Self.by(used)).") }
     if let end, cameBackAt == nil {
+      if end.reason == .expired, missingMilliseconds >= Self.precisionMilliseconds {
+        lines.append("It was kept because reports were missing for \(Advisor.text(missingMilliseconds)).")
+      }
       lines.append(Self.line(of: end))
       for (subscriber, at) in acknowledgements { lines.append("\(subscriber) acknowledged this by \(Self.time(at)).") }
       if state == .evicting { lines.append("Some subscribers have not acknowledged it yet.") }
@@ -152,7 +170,14 @@ extension EntryStory {
   private static func line(of present: Present, at now: Int64) -> String {
     if present.isPinned { return "It is pinned and does not expire." }
     if present.isHeld { return "It stays as long as a live entry refers to it." }
-    return "It goes in \(Advisor.text(max(0, present.deadline - now))) unless it is used."
+    let left = Advisor.text(max(0, present.deadline - now))
+    if present.isUnheard {
+      return
+        "It is kept because reports were missing, and they still are. It goes about \(left) after they arrive again, "
+        + "unless it is used."
+    }
+    let kept = "It is kept because reports were missing, which adds \(Advisor.text(present.keptMilliseconds)). "
+    return (present.keptMilliseconds >= 1_000 ? kept : "") + "It goes in \(left) unless it is used."
   }
 
   private static func by(_ report: Report) -> String { report.by.map { ", reported \($0.text)" } ?? "" }

@@ -15,7 +15,7 @@ package struct InsightBook: Sendable {
   /// Nil if the cache has no chronicle.
   package var pages: ChroniclePages?
   package private(set) var rules: CacheRules
-  /// Pins, rules or bins have changed since the last count began.
+  /// Pins, rules, deadlines or bins have changed since the last count began.
   var isOutdated = false
   private var coalescedHits: UInt64 = 0
 
@@ -27,9 +27,13 @@ package struct InsightBook: Sendable {
 
   package mutating func take(_ rules: CacheRules, at now: Moment) {
     if rules.pins != self.rules.pins || rules.policy.rules != self.rules.policy.rules { isOutdated = true }
+    if rules.policy.ttlMilliseconds > self.rules.policy.ttlMilliseconds { isOutdated = true }
     self.rules = rules
     if deadlines.take(DeadlineScale(rules.policy), at: now.steady) { isOutdated = true }
   }
+
+  /// Deadlines have changed without a change of their entries that was noted here.
+  package mutating func noteMovedDeadlines() { isOutdated = true }
 
   /// Whether another count of the cache would show more.
   package func wantsCount(at now: Moment) -> Bool { isOutdated || deadlines.isWorn(at: now.steady) }
@@ -162,7 +166,8 @@ package struct InsightBook: Sendable {
     }
     let changes = revivals.map { revival in
       DeadlineChange(
-        revival.key, from: nil, to: revival.after, usedAt: now.steady, isPinned: rules.isPinned(revival.key),
+        revival.key, from: nil, to: revival.after, usedAt: now.steady - revival.idleMilliseconds,
+        isPinned: rules.isPinned(revival.key),
         revival.order)
     }
     deadlines.note(changes, at: now.steady)

@@ -81,10 +81,11 @@ package struct JournalPlanner: Sendable {
     var append = append(items, after: head, appendID: appendID)
     for candidate in candidates {
       let record = layout.record(candidate.entry)
-      let granted = candidate.terms.grantedMilliseconds
-      let marker = EntryMarker(generation: candidate.after.generation, grantedMilliseconds: granted)
+      let marker =
+        candidate.rest?.marker
+        ?? EntryMarker(generation: candidate.after.generation, grantedMilliseconds: candidate.terms.grantedMilliseconds)
       append.comparisons.append(.isAt(record, revision: candidate.recordRevision))
-      append.grants.append(EntryLease(id: candidate.lease, terms: candidate.terms))
+      append.grants.append(candidate.rest?.lease ?? EntryLease(id: candidate.lease, terms: candidate.terms))
       switch candidate.form {
       case .single:
         append.operations.append(

@@ -40,10 +40,15 @@ package struct Bucket: Hashable, Sendable {
   /// An entry therefore expires at most one window late, as with a lease of its own. Each renewal moves the deadline by
   /// at least one window, however often the entry is hit. There are at most ⌈TTL/w⌉ + 1 renewals per TTL.
   package static func deadline(of terms: EntryLease, at clock: Int64) -> Int64 {
+    // Only an adopted entry that is due has no more time than its window. On the grid, its deadline could be in the past.
+    guard terms.ttlMilliseconds > terms.windowMilliseconds else {
+      return roundUp(clock + min(terms.ttlMilliseconds, Limits.minAdoptedLeaseMilliseconds), to: minGridMilliseconds)
+    }
     let grid = max(minGridMilliseconds, terms.windowMilliseconds / 2, terms.gridMilliseconds)
-    let least = clock + terms.ttlMilliseconds - min(terms.windowMilliseconds, grid)
-    return (least + grid - 1) / grid * grid
+    return roundUp(clock + terms.ttlMilliseconds - min(terms.windowMilliseconds, grid), to: grid)
   }
+
+  private static func roundUp(_ time: Int64, to grid: Int64) -> Int64 { (time + grid - 1) / grid * grid }
 
   /// How long hits after a placement at `clock` need no renewal.
   package static func freshMilliseconds(of terms: EntryLease, at clock: Int64) -> Int64 {

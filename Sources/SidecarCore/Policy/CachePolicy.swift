@@ -54,7 +54,7 @@ package struct CachePolicy: Hashable, Sendable {
   /// How long an eviction without subscribers is kept; nil: until somebody subscribes.
   package private(set) var unclaimedAfterMilliseconds: Int64?
   package private(set) var scope: Scope
-  /// Entries do not expire while usage reports may be missing.
+  /// Entries do not age while usage reports may be missing.
   package private(set) var keepsWhenDeaf: Bool
   /// After this long without a report, the cache stops aging; nil: it never stops.
   package private(set) var silenceMilliseconds: Int64?
@@ -184,10 +184,16 @@ package struct CachePolicy: Hashable, Sendable {
     rules.isEmpty ? nil : rules.first { key.hasPrefix($0.prefix) }
   }
 
+  /// The TTL that the rules and the policy give this key.
+  package func ttlMilliseconds(for key: Bytes) -> Int64 { rule(for: key)?.ttlMilliseconds ?? ttlMilliseconds }
+
+  /// Differs between any two policies that give a key different TTLs.
+  package var ttlsText: String { "\(DurationText.text(milliseconds: ttlMilliseconds)) \(PrefixRule.text(of: rules))" }
+
   /// The lease terms of an entry. `ttlMilliseconds` is the entry's own TTL, or nil for the TTL that the rules and the
   /// policy give its key.
   package func terms(for key: Bytes, ttlMilliseconds: Int64? = nil) -> LeaseTerms {
-    let ttl = ttlMilliseconds ?? rule(for: key)?.ttlMilliseconds ?? self.ttlMilliseconds
+    let ttl = ttlMilliseconds ?? self.ttlMilliseconds(for: key)
     let window = min(windowMilliseconds, ttl / 2)
     return LeaseTerms(
       ttlMilliseconds: ttl, windowMilliseconds: window, jitterMilliseconds: jitter(for: key, ttlMilliseconds: ttl))

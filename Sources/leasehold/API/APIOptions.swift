@@ -37,8 +37,8 @@ struct APIOptions: ParsableArguments {
   }
 
   /// One client for each `--api`.
-  func clients() throws -> [SidecarClient] {
-    api.isEmpty ? [try client()] : try api.map { text in try client(at: text) }
+  func clients(limits: WebClient.Limits = WebClient.Limits()) throws -> [SidecarClient] {
+    api.isEmpty ? [try client(limits: limits)] : try api.map { text in try client(at: text, limits: limits) }
   }
 
   func client(at address: String, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {

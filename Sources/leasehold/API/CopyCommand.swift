@@ -126,7 +126,8 @@ struct CopyCommand: AsyncParsableCommand {
       isPlain = false
     }
     if isPlain {
-      guard let idle = entry["idle"] else { return nil }
+      // The other node knows nothing of the gaps here, so it gets the time that has counted.
+      guard let idle = entry["age"] ?? entry["idle"] else { return nil }
       members.append(JSONMember("idle", idle))
     }
     return JSONValue.object(members).jsonText + "\n"

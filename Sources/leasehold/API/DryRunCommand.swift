@@ -33,10 +33,15 @@ struct DryRunCommand: AsyncParsableCommand {
     for line in rest {
       let entry = try JSONValue.answer(String(line))
       table.add([
-        entry["remaining"]?.seconds.map { Figures.duration(seconds: $0) } ?? "-",
+        entry["state"]?.plainText == "evicting"
+          ? "now" : entry["remaining"]?.seconds.map { Figures.duration(seconds: $0) } ?? "-",
         Figures.bytes(entry["size"]?.whole ?? 0), entry["why"]?.plainText ?? "-",
         entry["key"]?.plainText ?? entry["key64"].map { "base64:" + $0.plainText } ?? "?",
       ])
+    }
+    if let evicting = summary["evicting"], let count = evicting["entries"]?.whole, count > 0 {
+      let size = Figures.bytes(evicting["bytes"]?.whole ?? 0)
+      print("\(Figures.count(count)) entries, \(size) are being evicted, and go as soon as a janitor takes them")
     }
     if entries > 0 { options.emit(table) }
     let hidden = entries - (summary["shown"]?.whole ?? entries)

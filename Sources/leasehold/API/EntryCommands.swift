@@ -108,7 +108,7 @@ struct ShowCommand: AsyncParsableCommand {
 
   private static func shown(_ member: JSONMember) -> String {
     switch member.name {
-    case "remaining", "idle":
+    case "remaining", "idle", "age":
       if let seconds = member.value.seconds { return Figures.duration(seconds: seconds) }
     case "size":
       if let bytes = member.value.whole { return "\(Figures.count(bytes)) B" }

@@ -53,7 +53,7 @@ import Testing
     await fixture.stop()
   }
 
-  @Test("On etcd, a size limit evicts the entries with the earliest deadlines")
+  @Test("On etcd, a size limit evicts the least recently used entries")
   func size() async throws {
     let fixture = try await EtcdFixture("c:ttl=1h,window=2s,jitter=0,size=high=1MiB")
     let old = (0..<1_000).map { Bytes("old/\($0)") }

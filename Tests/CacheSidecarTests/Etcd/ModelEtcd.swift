@@ -24,7 +24,7 @@ final class ModelEtcd: EtcdBackend {
     var sleepers: [(until: Int64, continuation: CheckedContinuation<Void, Never>)] = []
     var losesDeletes = false
     var isDown = false
-    /// Transactions are carried out at once, but answered later.
+    /// Transactions with puts are carried out at once, but answered later.
     var holdsAnswers = false
     var requests = 0
     var puts = 0
@@ -98,6 +98,15 @@ final class ModelEtcd: EtcdBackend {
       for sleeper in woken { sleeper.continuation.resume() }
       try await settle()
       await untilAsleep(asleep)
+    }
+  }
+
+  /// Advances at once, for tests in which no task sleeps and nothing is watched.
+  func jump(milliseconds: Int64) {
+    state.withLock { state in
+      state.now += milliseconds
+      while state.leases.values.contains(where: { $0.endsAt <= state.now }) { Self.expire(&state) }
+      state.history = []
     }
   }
 
@@ -179,8 +188,10 @@ final class ModelEtcd: EtcdBackend {
   }
 
   func transact(_ request: TransactionRequest) async throws(EtcdFailure) -> EtcdTransactionAnswer {
+    let before = puts
     let answer = try carryOut(request)
-    while state.withLock({ $0.holdsAnswers }) { try? await Task.sleep(for: .milliseconds(1)) }
+    let hasWritten = puts > before
+    while hasWritten, state.withLock({ $0.holdsAnswers }) { try? await Task.sleep(for: .milliseconds(1)) }
     return answer
   }
 

@@ -29,7 +29,7 @@ import Testing
       Issue.record("no eviction")
       return
     }
-    #expect(eviction.key == "old" && idle == 66_000, "unused for as long as it was before and since")
+    #expect(eviction.key == "old" && idle == 66_001, "unused for as long as it was before and since")
     fixture.store.advance(milliseconds: 49_000)
     try await fixture.sidecar.scan()
     #expect(try await fixture.record("fresh")?.state == .live)

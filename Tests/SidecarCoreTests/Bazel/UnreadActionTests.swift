@@ -11,7 +11,9 @@ import Testing
   private let blob = EntryName(cache: "c", key: Bytes("cas/" + String(repeating: "b", count: 64)))
 
   private func planner(_ refs: String = "bazel") throws -> EntryPlanner {
-    EntryPlanner(layout: layout, policy: try CachePolicy(flag: "c:ttl=10s,window=1s,jitter=0,refs=\(refs)"))
+    EntryPlanner(
+      layout: layout, policy: try CachePolicy(flag: "c:ttl=10s,window=1s,jitter=0,refs=\(refs)"),
+      now: StoreMoment(store: 2, wall: 3))
   }
 
   private func stored(_ entry: EntryName, refs: [Bytes], isLive: Bool = true) throws -> StoredEntry {
@@ -32,7 +34,7 @@ import Testing
   /// Whether the step of this request lists the entry as unread.
   private func lists(_ request: EntryRequest, _ stored: StoredEntry, refs: String = "bazel") throws -> Bool {
     let unread = Operation.put(PutRequest(layout.unreadAction(stored.entry), Bytes()))
-    switch try planner(refs).plan(request, stored, newLease: 7, wallMilliseconds: 3) {
+    switch try planner(refs).plan(request, stored, newLease: 7) {
     case .change(let change, _, _, _):
       #expect(change.isUnread == change.operations.contains(unread))
       return change.isUnread
@@ -68,7 +70,7 @@ import Testing
   func adoption() throws {
     func granted(_ entry: EntryName) throws -> Int64? {
       let request = EntryRequest.register(EntryRegistration(idleMilliseconds: 9_000_000))
-      let plan = try planner().plan(request, StoredEntry(absent: entry), newLease: 7, wallMilliseconds: 3)
+      let plan = try planner().plan(request, StoredEntry(absent: entry), newLease: 7)
       guard case .change(let change, _, _, _) = plan else { return nil }
       return change.grants.first?.ttlMilliseconds
     }

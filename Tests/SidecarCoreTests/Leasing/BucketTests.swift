@@ -25,6 +25,16 @@ import Testing
     }
   }
 
+  @Test("An adopted entry that is due gets a deadline that is near, and never past")
+  func adopted() {
+    for granted in [10_000, 600_000, 3_600_000] as [Int64] {
+      let terms = EntryLease(id: 1, ttlMilliseconds: granted, windowMilliseconds: 3_600_000)
+      for clock in stride(from: Int64(0), to: 3_600_000, by: 7_001) {
+        #expect((10_000..<10_500).contains(Bucket.deadline(of: terms, at: clock) - clock))
+      }
+    }
+  }
+
   @Test("Without a window, a deadline is late by at most one grid step")
   func grid() {
     let terms = terms(ttl: 1_000, window: 0)

@@ -57,7 +57,6 @@ struct CacheOracle {
   /// The time at which the faults ended.
   var healedAt: Int64?
   private(set) var expiredCount = 0
-  var hearing = HearingOracle()
   private var cancelled: Set<UInt64> = []
   var cancelledCount: Int { cancelled.count }
 
@@ -113,13 +112,6 @@ struct CacheOracle {
     world.oracle.expect(late <= Self.boundMilliseconds, "\(what()) \(late) ms late")
   }
 
-  /// The blob of an entry was used, but this member's sidecar received no report of it.
-  mutating func used(_ entry: EntryName, unheardBy id: NodeID, _ world: World) {
-    if records[entry]?.state == .live { hearing.used(entry, unheardBy: id, world) }
-  }
-
-  // MARK: The store
-
   /// Records events that a member has applied; skips revisions that another member has applied before.
   mutating func applied(_ events: [KeyspaceEvent], _ world: World) {
     var rest = events.drop { $0.record.modRevision <= revision }
@@ -158,8 +150,6 @@ struct CacheOracle {
           markers[entry] = marker?.generation
           touched.insert(entry)
           if let marker { lives(entry, by: marker) }
-        } else if isPut {
-          try hearing.applied(key, event.record.value, layout)
         }
       }
     } catch {
@@ -179,7 +169,6 @@ struct CacheOracle {
   private mutating func lives(_ entry: EntryName, by marker: EntryMarker?) {
     leaseEndedAt[entry] = nil
     if marker?.isHold ?? false { held.insert(entry) } else { held.remove(entry) }
-    hearing.lives(entry)
   }
 
   /// Records which entries are due on the first member that knows it. They remain due until they are written.
@@ -267,7 +256,6 @@ struct CacheOracle {
     checkReferrers(entry, sequence, world)
     guard reason == .expired else { return }
     expiredCount += 1
-    hearing.checkEviction(entry, world)
     let early = ((notBefore[entry] ?? 0) - world.now) / World.millisecond
     world.oracle.expect(early <= 0, "\(entry.path) is evicted as \(sequence), \(early) ms early")
     if let ended = leaseEndedAt[entry] {

@@ -30,7 +30,7 @@ final class SidecarForm {
   }
 
   private func begin() {
-    let format = PutRequest(layout.format, StoreLayout.formatVersion)
+    let format = PutRequest(layout.format, StoreLayout.singlesVersion)
     store.propose([
       .lastingKeys(below: layout.allRecords), .transaction(TransactionRequest(success: [.put(format)])),
     ]) { [unowned self] _ in pause() }

@@ -20,15 +20,12 @@ final class SidecarRequests {
   private static let maxRounds = 16
 
   private unowned let sidecar: SimulatedSidecar
-  private let planners: [String: EntryPlanner]
   private var coalescers: [String: HitCoalescer]
   private var waiters: [EntryName: [(hitAt: Int64, completion: Completion)]] = [:]
 
   init(_ sidecar: SimulatedSidecar) {
     self.sidecar = sidecar
     let policies = SimulatedSidecar.policies.map { ($0.name, $0) }
-    planners = Dictionary(
-      uniqueKeysWithValues: policies.map { ($0, EntryPlanner(layout: SimulatedSidecar.layout, policy: $1)) })
     coalescers = Dictionary(
       uniqueKeysWithValues: policies.map {
         ($0, HitCoalescer(memoryMilliseconds: $1.memoryMilliseconds, now: sidecar.now))
@@ -84,8 +81,7 @@ final class SidecarRequests {
 
   private func plan(_ work: Work, _ stored: StoredEntry) {
     let lease = LeaseID.random(in: 1_000_000...LeaseID.max, using: &sidecar.generator)
-    let plan = planners[work.entry.cache]!.plan(
-      work.request, stored, newLease: lease, wallMilliseconds: sidecar.wallMilliseconds)
+    let plan = sidecar.planner(of: work.entry.cache).plan(work.request, stored, newLease: lease)
     switch plan {
     case .answer(let outcome): finish(work, .success(outcome))
     case .renew(let renewal):
@@ -184,7 +180,8 @@ final class SidecarRequests {
     store.entries([entry], SimulatedSidecar.layout) { [unowned self] result in
       guard case .success(let entries) = result, let stored = entries.first else { return completion(.failed) }
       let lease = LeaseID.random(in: 1_000_000...LeaseID.max, using: &sidecar.generator)
-      let plan = planners[entry.cache]!.planKeep(stored, sequence: sequence, ttlMilliseconds: nil, newLease: lease)
+      let plan = sidecar.planner(of: entry.cache).planKeep(
+        stored, sequence: sequence, ttlMilliseconds: nil, newLease: lease)
       switch plan {
       case .answer(let outcome): completion(outcome)
       case .revive(let revival):

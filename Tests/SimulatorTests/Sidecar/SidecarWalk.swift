@@ -63,30 +63,16 @@ extension SidecarEvictor {
   ) {
     guard !names.isEmpty else { return completion(.success(())) }
     guard rounds < 16 else { return completion(.failure(.tooManyRequests)) }
-    if sidecar.world.hooks != nil, let other = names.first(where: { $0.cache != names[0].cache })?.cache {
-      // The reports of each cache are judged separately.
-      return settle(names.filter { $0.cache != other }, rounds: rounds) { [unowned self] result in
-        guard case .success = result else { return completion(result) }
-        settle(names.filter { $0.cache == other }, rounds: rounds, completion)
-      }
-    }
     sidecar.store.entries(names, SimulatedSidecar.layout) { [unowned self] result in
       switch result {
       case .failure(let error): completion(.failure(error))
-      case .success(let entries):
-        let ended = entries.filter { $0.record?.state == .live && $0.marker == nil }
-        sidecar.hearing.keepUnheard(ended, afresh: rounds > 0) { [unowned self] result in
-          switch result {
-          case .failure(let error): completion(.failure(error))
-          case .success(let (due, guards)): judge(due, guards, rounds, completion)
-          }
-        }
+      case .success(let entries): judge(entries.filter(\.isOver), rounds, completion)
       }
     }
   }
 
   private func judge(
-    _ ended: [StoredEntry], _ guards: [Comparison], _ rounds: Int,
+    _ ended: [StoredEntry], _ rounds: Int,
     _ completion: @escaping (Result<Void, ProposalError>) -> Void
   ) {
     let walk = ReferrerWalk(ended, purpose: .age, layout: SimulatedSidecar.layout, rules: SimulatedSidecar.rules)
@@ -95,7 +81,7 @@ extension SidecarEvictor {
       SidecarWalk.run(walk, sidecar.store) { [unowned self] result in
         switch result {
         case .failure(let error): completion(.failure(error))
-        case .success(let verdict): carryOut(verdict, guards + more, rounds, completion)
+        case .success(let verdict): carryOut(verdict, more, rounds, completion)
         }
       }
     }
@@ -127,8 +113,7 @@ extension SidecarEvictor {
   ) {
     var commands: [Command] = verdict.holds.compactMap { hold in
       guard let record = hold.stored.record else { return nil }
-      let planner = EntryPlanner(
-        layout: SimulatedSidecar.layout, policy: SimulatedSidecar.rules[hold.stored.entry.cache]!.policy)
+      let planner = sidecar.planner(of: hold.stored.entry.cache)
       let lease = LeaseID.random(in: 1_000_000...LeaseID.max, using: &sidecar.generator)
       return Command(planner.planHold(hold.stored, record, forMilliseconds: hold.milliseconds, newLease: lease))
     }

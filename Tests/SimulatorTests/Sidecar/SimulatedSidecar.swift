@@ -19,12 +19,6 @@ enum SidecarMistake {
   case deliversUnchecked
   /// Never scans for markers that the watch has missed.
   case neverScans
-  /// Evicts expired entries without checking whether reports were lost.
-  case neverListens
-  /// Evicts entries of a silent cache.
-  case agesInSilence
-  /// Starts each process as if its caches were new, so lost reports are forgotten.
-  case forgetsDeafness
 }
 
 /// The sidecar in a member's process. The rules are `SidecarCore`'s; the code around them makes the same transactions,
@@ -33,9 +27,6 @@ final class SimulatedSidecar {
   static let policies = [
     "c:ttl=1s,window=250ms,jitter=20,subscribers=janitor+mirror",
     "d:ttl=2s,window=1s,jitter=0,register=explicit,subscribers=janitor",
-    // Used only in worlds with hooks.
-    "log:ttl=2s,window=500ms,jitter=20,register=explicit,subscribers=janitor",
-    "quiet:ttl=6s,window=1s,jitter=0,register=explicit,silence=3s,subscribers=janitor",
   ]
   .map { try! CachePolicy(flag: $0) }
   /// Entries of the others have no refs.
@@ -53,7 +44,6 @@ final class SimulatedSidecar {
   private(set) var journal: SidecarJournal!
   private(set) var requests: SidecarRequests!
   private(set) var evictor: SidecarEvictor!
-  private(set) var hearing: SidecarHearing!
   private var form: SidecarForm!
   /// The event half; only one sidecar of the cluster has it at a time.
   private(set) var hub: SidecarHub?
@@ -73,7 +63,6 @@ final class SimulatedSidecar {
     journal = SidecarJournal(self)
     requests = SidecarRequests(self)
     evictor = SidecarEvictor(self)
-    hearing = SidecarHearing(self)
     form = SidecarForm(self)
     store.onAsk = { [unowned self] in
       after(microseconds: random(20, 200)) { [unowned self] in try world.turn(member, store.takeOutbox()) }
@@ -89,18 +78,15 @@ final class SimulatedSidecar {
     journal = nil
     requests = nil
     evictor = nil
-    hearing = nil
     form = nil
   }
 
   private func open() {
     journal.open { [unowned self] isOpen in
       guard isOpen else { return after(microseconds: 300_000) { [unowned self] in open() } }
-      hearing.open { [unowned self] in
-        self.isOpen = true
-        evictor.start()
-        form.maintain()
-      }
+      self.isOpen = true
+      evictor.start()
+      form.maintain()
     }
   }
 
@@ -115,6 +101,10 @@ final class SimulatedSidecar {
   var now: Int64 { member.time(world.now).milliseconds }
   /// Milliseconds since 1970; no simulated clock is right.
   var wallMilliseconds: Int64 { now }
+
+  func planner(of cache: String) -> EntryPlanner {
+    EntryPlanner(layout: Self.layout, policy: Self.rules[cache]!.policy, now: StoreMoment(store: now, wall: now))
+  }
 
   func random(_ low: Int64, _ high: Int64) -> Int64 { Int64.random(in: low...high, using: &generator) }
 
@@ -147,16 +137,13 @@ extension World {
     schedule(.supervision, afterMilliseconds: random(10, 300))
     for user in 0..<CacheUsers.count { schedule(.cacheUser(user), afterMilliseconds: random(500, 1_500)) }
     for place in consumers.indices { schedule(.consumer(place, .connect), afterMilliseconds: random(100, 4_000)) }
-    scheduleHooks()
   }
 
   /// Starts sidecars on some members, and the event half on one of them.
   func superviseSidecars() {
     schedule(.supervision, afterMilliseconds: random(100, 500))
     let alive = members.keys.sorted().filter { members[$0]!.life != nil }
-    let count = hooks == nil ? Self.sidecarCount : members.count
-    for id in alive where sidecars[id] == nil && sidecars.count < count {
-      mendHooks(of: id)
+    for id in alive where sidecars[id] == nil && sidecars.count < Self.sidecarCount {
       sidecars[id] = SimulatedSidecar(in: members[id]!, of: self)
     }
     if !sidecars.values.contains(where: { $0.hub != nil }) {

@@ -1009,11 +1009,13 @@ async function showHorizon() {
   return () => {
     if (horizon.future?.cache !== future.cache) Object.assign(horizon, { prefix: null, ttl: null, stops: [] });
     Object.assign(horizon, { future, options: advice?.options ?? [] });
-    if (future.live.entries === 0 && future.state === 'counted') return showNothingYet();
+    if (future.live.entries + future.evicting.entries === 0 && future.state === 'counted') return showNothingYet();
     const first = future.bins[0] ?? NOTHING;
     const soon = words(future.width).replace(/^1 /, '');
     const pinned = future.pinned.entries ? `, ${count(future.pinned.entries)} of them pinned` : '';
     say('horizon-fact', future.state === 'counting' ? `Counting: ${many(future.live.entries, 'entry')} so far`
+      : future.evicting.entries ? `${amount(future.evicting)} are being evicted`
+        + (first.entries ? `, and ${amount(first)} more go in the next ${soon}` : '')
       : first.entries ? `${amount(first)} go in the next ${soon}, unless used` : `No entries go in the next ${soon}`);
     say('horizon-more', `${route.cache} holds ${amount(future.live)}${pinned}. `
       + `Each use keeps an entry for another ${words(future.ttl)}.`);

@@ -2,20 +2,15 @@ import Keyspace
 import Primitives
 import SidecarCore
 
-extension Sidecar {
-  /// Calls `body` with each LIVE entry of a cache, as it is when its page is read.
-  func walk(
-    _ cache: SidecarCache, _ body: (AgedEntry) throws -> Void
-  ) async throws {
-    try await context.walk(cache.name, body)
-  }
-}
-
 extension SidecarContext {
-  /// Skips records that cannot be decoded, which the scan reports, and those that belong to another share.
-  func walk(_ cache: String, _ body: (AgedEntry) throws -> Void) async throws {
-    let share = caches[cache]?.share
-    var range: KeyRange? = .prefix(layout.records(of: cache))
+  /// Calls `body` with each LIVE entry of a cache, as it is when its page is read, and `evicting` with each other one. Skips
+  /// records that cannot be decoded, which the scan reports, and those that belong to another share.
+  func walk(
+    _ cache: SidecarCache, _ aging: Aging, evicting: (Bytes, EntryRecord) -> Void = { _, _ in },
+    _ body: (AgedEntry) -> Void
+  ) async throws(SidecarStoreError) {
+    let (share, begun) = (cache.share, clock.monotonicMilliseconds())
+    var range: KeyRange? = .prefix(layout.records(of: cache.name))
     var size = WalkPage(most: store.maxWalkPage)
     while let next = range {
       let page = try await store.range(RangeQuery(next, limit: size.limit))
@@ -24,17 +19,25 @@ extension SidecarContext {
       var leases: [MarkerLease] = []
       for stored in page.records {
         guard let entry = layout.entry(of: stored.key), let (record, marker) = try? EntryRecord.decode(stored.value),
-          record.state == .live, share?.owns(entry.key) != false
+          share?.owns(entry.key) != false
         else { continue }
+        guard record.state == .live else {
+          evicting(entry.key, record)
+          continue
+        }
         live.append((entry, record))
         leases.append(MarkerLease(marker: stored.lease == 0 ? nil : marker, lease: stored.lease))
       }
       try await addMarkers(to: &leases, of: live.map(\.0))
       let times = try await store.timeLeft(leases)
-      for (index, (entry, record)) in live.enumerated() {
-        try body(
+      for (index, (entry, var record)) in live.enumerated() {
+        aging.date(&record, entry.key, leases[index].marker, deadline: times[index]?.deadlineMilliseconds)
+        let lease = times[index].map { max(0, $0.deadlineMilliseconds - aging.now.storeMilliseconds) } ?? 0
+        body(
           AgedEntry(
-            key: entry.key, record: record, remainingMilliseconds: times[index]?.remainingMilliseconds ?? 0,
+            key: entry.key, record: record,
+            remainingMilliseconds: aging.remainingMilliseconds(of: record, entry.key, lease: lease),
+            idleMilliseconds: cache.idleMilliseconds(of: record, entry.key, aging, at: begun),
             isHeld: leases[index].marker?.isHold ?? false))
       }
       range = page.more ? page.records.last.flatMap { next.after($0.key) } : nil

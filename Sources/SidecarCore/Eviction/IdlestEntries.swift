@@ -1,8 +1,8 @@
 import Primitives
 
-/// Selects the entries with the earliest deadlines whose sizes add up to `neededBytes`. Entries are added one at a
+/// Selects the least recently used entries whose sizes add up to `neededBytes`. Entries are added one at a
 /// time; at most about twice the selected number are kept in memory.
-struct EarliestEntries: Sendable {
+struct IdlestEntries: Sendable {
   let neededBytes: Int64
   /// Maximum number of selected entries without a size, because it is unknown how much they free.
   let mostUnsized: Int
@@ -21,7 +21,7 @@ struct EarliestEntries: Sendable {
   }
 
   private mutating func compact() {
-    choices.sort { ($0.remainingMilliseconds, $0.key) < ($1.remainingMilliseconds, $1.key) }
+    choices.sort { ($1.idleMilliseconds, $0.key) < ($0.idleMilliseconds, $1.key) }
     var bytes: Int64 = 0
     var unsized = 0
     var count = 0
@@ -34,7 +34,7 @@ struct EarliestEntries: Sendable {
     sortedCount = count
   }
 
-  /// The selected entries, sorted by deadline.
+  /// The selected entries, the least recently used first.
   mutating func take() -> [SizeSelection.Choice] {
     compact()
     return choices

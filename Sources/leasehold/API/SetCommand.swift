@@ -1,0 +1,101 @@
+import ArgumentParser
+import NIOHTTP1
+import Primitives
+import SidecarCore
+import Wire
+
+struct SetCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "set", abstract: "Change the policy of a cache, and apply its TTL to the entries that exist.",
+    discussion: """
+      If entries get a shorter TTL, it shows how many become due and asks first. The settings override the configuration on \
+      all sidecars, also after a restart. --cache may be left out if there is only one cache.
+      """)
+
+  @OptionGroup var options: CacheOptions
+
+  @Flag(name: [.short, .long], help: "Do not ask.")
+  var yes = false
+
+  @Argument(
+    help: ArgumentHelp(
+      "Such as ttl=3d. With nothing after the =, the configured value counts again.", valueName: "name=value"))
+  var settings: [String]
+
+  func validate() throws {
+    if let wrong = settings.first(where: { !$0.contains("=") }) {
+      throw ValidationError("'\(wrong)' is not a valid setting (example: ttl=3d)")
+    }
+  }
+
+  func run() async throws {
+    // A large cache takes minutes.
+    var limits = WebClient.Limits()
+    limits.answerTimeout = .hours(1)
+    let clients = try options.connection.clients(limits: limits)
+    var options = options
+    options.cache = try await cacheName(clients[0])
+    let cache = try JSONValue.answer(try await clients[0].succeed(.GET, try options.path("")).body)
+    let body = try overrides(of: cache)
+    var (shortened, due) = (EntryAmount(), EntryAmount())
+    for client in clients {
+      let effect = try JSONValue.answer(try await client.succeed(.POST, try options.path("/preview"), body: body).body)
+      shortened += Self.amount(effect["shortened"])
+      due += Self.amount(effect["due"])
+    }
+    if shortened.entries > 0 {
+      let part = cache["policy"]?["share"].map { clients.count == 1 ? " in the share \($0.plainText)" : "" } ?? ""
+      try confirm(
+        "\(Self.words(shortened))\(part) get a shorter TTL, and \(Self.words(due)) of them become due at once.")
+    }
+    var answer = ""
+    for client in clients { answer = try await client.succeed(.PUT, try options.path("?apply=now"), body: body).body }
+    if options.json { return print(answer, terminator: "") }
+    print("\(try options.name()): \(settings.joined(separator: " ")) applies to all entries")
+  }
+
+  private func cacheName(_ client: SidecarClient) async throws -> String {
+    do { return try options.name() } catch {
+      let answer = try JSONValue.answer(try await client.succeed(.GET, "/v1/caches").body)
+      guard case .array(let caches)? = answer["caches"], caches.count == 1, let name = caches[0]["cache"] else {
+        throw error
+      }
+      return name.plainText
+    }
+  }
+
+  /// The body of the PUT, which replaces all overrides. A value that the configuration has already stays the configuration's.
+  private func overrides(of cache: JSONValue) throws -> [UInt8] {
+    guard case .object(let members)? = cache["overrides"] else {
+      throw CommandFailure("the answer is not that of a sidecar: check --api")
+    }
+    var overrides = Dictionary(members.map { ($0.name, $0.value.plainText) }) { $1 }
+    for setting in settings {
+      let name = String(setting.prefix { $0 != "=" })
+      let value = String(setting.dropFirst(name.count + 1))
+      if overrides[name] == nil, cache["policy"]?[name]?.plainText == value { continue }
+      overrides[name] = value.isEmpty && CachePolicy.knownSettings.contains(name) ? nil : value
+    }
+    let fields = overrides.map { "\(JSONValue.text($0.key).jsonText):\(JSONValue.text($0.value).jsonText)" }
+    return Array("{\(fields.joined(separator: ","))}".utf8)
+  }
+
+  private func confirm(_ effect: String) throws {
+    if options.json { Console.complain(effect) } else { print(effect) }
+    if yes { return }
+    Console.flush()
+    Console.complain("Apply it? [y/N]")
+    let answer = readLine()?.filter { !$0.isWhitespace }.lowercased()
+    guard answer == "y" || answer == "yes" else {
+      throw CommandFailure("nothing was changed; answer y, or give --yes to apply it without the question")
+    }
+  }
+
+  private static func amount(_ value: JSONValue?) -> EntryAmount {
+    EntryAmount(entries: value?["entries"]?.whole ?? 0, bytes: value?["bytes"]?.whole ?? 0)
+  }
+
+  private static func words(_ amount: EntryAmount) -> String {
+    "\(Figures.count(amount.entries)) entries (\(Figures.bytes(amount.bytes)))"
+  }
+}
