@@ -1,3 +1,5 @@
+import CLinux
+
 #if canImport(Glibc)
   import Glibc
 #elseif canImport(Musl)
@@ -22,12 +24,6 @@ package enum WakePolicy: Int32, Sendable {
   /// without /proc, keep their policy: that is slower but harmless.
   package func adopt() {
     guard Self.isOurs, let threads = try? POSIXDisk().list("/proc/self/task") else { return }
-    var parameters = sched_param()
-    for thread in threads.compactMap({ pid_t($0) }) {
-      let current = sched_getscheduler(thread)
-      // The thread has ended.
-      if current < 0 { continue }
-      _ = sched_setscheduler(thread, rawValue | current & Self.resetOnFork, &parameters)
-    }
+    for thread in threads.compactMap({ pid_t($0) }) { _ = leasehold_set_policy(thread, rawValue) }
   }
 }

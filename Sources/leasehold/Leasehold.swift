@@ -1,4 +1,5 @@
 import ArgumentParser
+import CLinux
 import FoundationEssentials
 import Glibc
 
@@ -23,14 +24,24 @@ struct Leasehold: AsyncParsableCommand {
   /// process writes there, except for libdispatch's reports of its own bugs.
   private static func muteSystemLog() { setlogmask((1 << (LOG_WARNING + 1)) - 1) }
 
+  /// Swift's runtime finds the arguments through /proc, and reports none if that fails.
+  private static func arguments() throws(CommandFailure) -> [String] {
+    if let first = leasehold_arguments() {
+      return (0...).lazy.map { first[$0] }.prefix { $0 != nil }.compactMap { $0.map { String(cString: $0) } }
+    }
+    guard !CommandLine.arguments.isEmpty else { throw CommandFailure("cannot read the arguments: mount /proc") }
+    return CommandLine.arguments
+  }
+
   static func main() async {
     muteSystemLog()
     do {
       let environment = ProcessInfo.processInfo.environment
-      if let start = CcacheStart(arguments: CommandLine.arguments, environment: environment) {
+      let arguments = try arguments()
+      if let start = CcacheStart(arguments: arguments, environment: environment) {
         return try await start.run()
       }
-      var command = try parseAsRoot()
+      var command = try parseAsRoot(Array(arguments.dropFirst()))
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {

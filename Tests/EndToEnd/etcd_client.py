@@ -96,6 +96,10 @@ class EtcdClient:
             raise AssertionError(f"{name}: {call.error}")
         return call.answer
 
+    def begin(self, name, request):
+        """Sends a request without waiting for it. Returns grpc's future."""
+        return self._callable(name).future(request, timeout=self.seconds)
+
     def watch(self, requests):
         return self._callable("Watch")(requests)
 
