@@ -168,7 +168,7 @@ package final class TrustStore: @unchecked Sendable {
       if leasehold_push_certificate(untrusted, other.pointer) == 0 { X509_free(other.pointer) }
     }
     guard X509_STORE_CTX_init(context, store, leaf.pointer, untrusted) == 1,
-      configure(context, role, name, occasion)
+      configure(context, role, name.map { Self.spelling(of: $0, in: leaf) }, occasion)
     else {
       return .failure(.internalFailure(takeLibraryError()))
     }
@@ -220,6 +220,16 @@ package final class TrustStore: @unchecked Sendable {
       return X509_VERIFY_PARAM_set1_host(parameters, host, host.utf8.count) == 1
     case .ip(let address):
       return X509_VERIFY_PARAM_set1_ip_asc(parameters, address) == 1
+    }
+  }
+
+  /// libcrypto compares bytes. But a final dot does not change a name, and an IPv4 address equals its mapped form.
+  private static func spelling(of name: PeerName, in leaf: Certificate) -> PeerName {
+    let host = HostAddresses.canonical(name.description)
+    let stated = leaf.alternativeNames
+    switch name {
+    case .dns: return .dns(stated.dns.first { HostAddresses.canonical($0) == host } ?? host)
+    case .ip: return .ip(stated.ip.first { HostAddresses.canonical($0) == host } ?? host)
     }
   }
 

@@ -41,6 +41,23 @@ package struct PeerURL: Hashable, Sendable, CustomStringConvertible {
     return urls.isEmpty ? nil : urls.sorted()
   }
 
+  /// The URLs that lead to none of `others`. As in etcd, two URLs are equal if their texts are, or if they have the
+  /// same scheme, port and address. `localhost` is not resolved.
+  /// - Parameter addresses: the addresses of a name or an address, each in one canonical form.
+  package static func urls(
+    _ texts: [String], missingIn others: [String], addresses: (_ host: String) -> [String]
+  ) -> [String] {
+    let candidates = others.compactMap { try? PeerURL($0) }.filter { $0.host != "localhost" }
+    return texts.filter { text in
+      guard !others.contains(text) else { return false }
+      guard let url = try? PeerURL(text), url.host != "localhost" else { return true }
+      return !candidates.contains { other in
+        other.isSecure == url.isSecure && other.port == url.port
+          && !Set(addresses(other.host)).isDisjoint(with: addresses(url.host))
+      }
+    }
+  }
+
   /// `host:port` or `[v6]:port`; nil for anything else.
   package static func split(_ authority: some StringProtocol) -> (host: String, port: Int)? {
     guard let colon = authority.lastIndex(of: ":"), let port = Int(authority[authority.index(after: colon)...]),

@@ -2,7 +2,7 @@ import Primitives
 
 extension InitialCluster {
   /// Parses `--initial-cluster`: `name=peerURL`, separated by commas. A name with several URLs is repeated. URLs are
-  /// normalized, because members compare them as text.
+  /// normalized, because the members' IDs are derived from them.
   package static func parse(
     _ text: String, token: String, setting: String = "--initial-cluster"
   ) throws(SettingsError) -> InitialCluster {
@@ -35,18 +35,21 @@ extension InitialCluster {
 
   /// etcd's checks before a member without data starts (`VerifyBootstrap`, `VerifyJoinExisting`): this member must be
   /// in the list with the URLs that it advertises. Once a member has data, the setting is ignored.
-  package func check(name: String, advertisedPeerURLs: [String]) throws(SettingsError) {
+  /// - Parameter addresses: resolves a host. It is called only for URLs whose texts differ.
+  package func check(
+    name: String, advertisedPeerURLs: [String], addresses: (String) -> [String] = { _ in [] }
+  ) throws(SettingsError) {
     guard let own = member(named: name) else {
       throw SettingsError("couldn't find local name \"\(name)\" in the initial cluster configuration \(text)")
     }
     let advertised = advertisedPeerURLs.sorted()
-    let silent = own.peerURLs.filter { !advertised.contains($0) }
+    let silent = PeerURL.urls(own.peerURLs, missingIn: advertised, addresses: addresses)
     guard silent.isEmpty else {
       throw SettingsError(
         "--initial-cluster has \(Self.shown(name, silent)) but missing from --initial-advertise-peer-urls="
           + advertised.joined(separator: ","))
     }
-    let unknown = advertised.filter { !own.peerURLs.contains($0) }
+    let unknown = PeerURL.urls(advertised, missingIn: own.peerURLs, addresses: addresses)
     guard unknown.isEmpty else {
       throw SettingsError(
         "--initial-advertise-peer-urls has \(Self.shown(name, unknown)) but missing from --initial-cluster="

@@ -65,12 +65,14 @@ extension NodeSettings.Cluster {
 
 extension NodeSettings {
   /// Checks the settings for the first start of a member. Once it has data, they are ignored.
-  package func checkFirstStart() throws(SettingsError) {
+  /// - Parameter addresses: resolves a host.
+  package func checkFirstStart(addresses: (String) -> [String] = { _ in [] }) throws(SettingsError) {
     if let search = cluster.search {
       throw SettingsError(
         "\(search) is not offered, and without it this member would form a cluster by itself: name the first members "
           + "with --initial-cluster, such as a=http://a:2380,b=http://b:2380")
     }
-    try cluster.initial.check(name: name, advertisedPeerURLs: advertisePeerURLs.map(\.description))
+    try cluster.initial.check(
+      name: name, advertisedPeerURLs: advertisePeerURLs.map(\.description), addresses: addresses)
   }
 }

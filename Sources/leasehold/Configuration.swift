@@ -1,6 +1,7 @@
 import CacheSidecar
 import FoundationEssentials
 import LogStorage
+import PKI
 import Primitives
 import Settings
 
@@ -86,7 +87,9 @@ extension NodeSettings: ServiceSettings {
       check.authorities(tls.trustedCAFile, "peer-trusted-ca-file")
       check.revocations(tls.revocationListFile, "peer-crl-file")
     }
-    if !DataDirectory.isEstablished(at: dataDirectory) { check.note { try checkFirstStart() } }
+    if !DataDirectory.isEstablished(at: dataDirectory) {
+      check.note { try checkFirstStart(addresses: HostAddresses.of) }
+    }
     check.file("auth-token") { _ = try Credentials.load(self) }
     if let sidecar { check.access(sidecar.access) }
     return check.faults

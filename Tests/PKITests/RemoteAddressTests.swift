@@ -38,6 +38,8 @@ struct RemoteAddressTests {
     #expect(isCovered("10.0.0.1", dns: ["*.cluster.example"], names: names))
     #expect(!isCovered("10.0.0.2", dns: ["*.cluster.example"], names: names))
     #expect(isCovered("10.0.0.1", dns: ["m0.cluster.example"], names: names))
+    #expect(isCovered("10.0.0.1", dns: ["*.Cluster.Example"], names: names))
+    #expect(isCovered("10.0.0.1", dns: ["M0.cluster.example."], names: names))
   }
 
   @Test("A certificate without names is accepted")

@@ -22,7 +22,8 @@ struct TrustStoreTests {
       #expect(verified.dnsNames == ["node1.example"])
       #expect(verified.ipAddresses == ["127.0.0.1", "::1"])
     }
-    for name in ["node1.example", "NODE1.example", "127.0.0.1", "::1", "0:0:0:0:0:0:0:1"] {
+    let spellings = ["NODE1.example", "node1.example.", "::ffff:127.0.0.1", "0:0:0:0:0:0:0:1"]
+    for name in ["node1.example", "127.0.0.1", "::1"] + spellings {
       #expect(throws: Never.self, "\(name)") {
         try store.verify(chainDER: chain, purpose: .server, hostName: PeerName(name)).get()
       }

@@ -62,6 +62,22 @@ import Testing
     #expect(message { try cluster.check(name: "b", advertisedPeerURLs: ["http://b:2", "http://b:1"]) } == "no error")
   }
 
+  @Test("A member's URLs are equal if they have the same scheme, port and address")
+  func resolvedURLs() throws {
+    let hosts = ["a.svc": ["10.0.0.9", "10.0.0.1"], "localhost": ["10.0.0.1"], "unknown": []]
+    func isEqual(_ listed: String, _ advertised: String) throws -> Bool {
+      let cluster = try parse("a=\(listed)")
+      return message { try cluster.check(name: "a", advertisedPeerURLs: [advertised]) { hosts[$0] ?? [$0] } }
+        == "no error"
+    }
+    #expect(try isEqual("http://a.svc:1", "http://10.0.0.1:1"))
+    #expect(try isEqual("http://10.0.0.1:1", "http://a.svc:1"))
+    #expect(try isEqual("http://unknown:1", "http://unknown:1"))
+    for other in ["http://10.0.0.2:1", "http://10.0.0.1:2", "https://10.0.0.1:1", "http://localhost:1"] {
+      #expect(try !isEqual("http://a.svc:1", other), "\(other)")
+    }
+  }
+
   // MARK: Settings
 
   @Test("Without settings, a member forms a cluster of one")
