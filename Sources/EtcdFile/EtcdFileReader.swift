@@ -1,5 +1,6 @@
 import BoltFormat
 import Keyspace
+import Leases
 import Primitives
 import StateMachine
 
@@ -36,6 +37,9 @@ package struct EtcdFileReader<Source: BoltSource> {
   private var versionsChecksum: UInt32 = 0
   /// The data that only Leasehold writes; nil for a file that etcd has written or restored.
   private let ours: OurState?
+  /// Keys of an etcd whose lease is missing in the file, with the revisions of their latest versions. etcd keeps such
+  /// keys, so they are read as keys without a lease.
+  package private(set) var strandedKeys: [Bytes: Revision] = [:]
 
   package init(_ source: Source, recordingChanges: Bool = false) throws(EtcdFileFailure) {
     let file = try Self.wrap { () throws(BoltFailure) in try BoltFile(source) }
@@ -51,6 +55,7 @@ package struct EtcdFileReader<Source: BoltSource> {
       try readAlarms()
     }
     try readLeases()
+    if ours == nil { try findStrandedKeys() }
   }
 
   /// Reads about `byteCount` more bytes. Returns whether more follow.
@@ -61,9 +66,8 @@ package struct EtcdFileReader<Source: BoltSource> {
       left -= key.count + value.count
       if ours != nil { versionsChecksum = Self.checksum(key, value, versionsChecksum) }
       try Self.in(EtcdBucket.versions) { () throws(DecodingFailure) in
-        var reader = ByteReader(key)
-        let (revision, isTombstone) = try reader.readRevision()
-        guard let version = try StoredVersion(decoding: value, at: revision, isTombstone: isTombstone) else { return }
+        guard var version = try Self.version(key, value) else { return }
+        if !strandedKeys.isEmpty, strandedKeys[version.key] == version.revision { version.lease = 0 }
         try assembly.add(version)
       }
     }
@@ -171,12 +175,30 @@ extension EtcdFileReader {
     }
     if let ours, ours.leasesChecksum != checksum { throw Self.wrongChecksum(of: EtcdBucket.leases) }
   }
+
+  /// This takes a pass of its own, because earlier versions may name a lease that has ended.
+  private mutating func findStrandedKeys() throws(EtcdFileFailure) {
+    let leases = assembly.machine.leases
+    var found: [Bytes: Revision] = [:]
+    try Self.forEach(in: EtcdBucket.versions, file) { (key, value) throws(DecodingFailure) in
+      guard let version = try Self.version(key, value) else { return }
+      let isStranded = version.kind == .put && version.lease != 0 && !leases.contains(version.lease)
+      found[version.key] = isStranded ? version.revision : nil
+    }
+    strandedKeys = found
+  }
 }
 
 // MARK: - Entries
 
 extension EtcdFileReader {
   typealias Pair = (key: ArraySlice<UInt8>, value: ArraySlice<UInt8>)
+
+  static func version(_ key: ArraySlice<UInt8>, _ value: ArraySlice<UInt8>) throws(DecodingFailure) -> StoredVersion? {
+    var reader = ByteReader(key)
+    let (revision, isTombstone) = try reader.readRevision()
+    return try StoredVersion(decoding: value, at: revision, isTombstone: isTombstone)
+  }
 
   /// Skips nested buckets, which etcd does not use.
   fileprivate static func next(_ cursor: inout BoltCursor<Source>) throws(EtcdFileFailure) -> Pair? {

@@ -53,11 +53,7 @@ extension EtcdFileReader {
     var hash = VersionsHash()
     try forEach(in: EtcdBucket.versions, file) { (key, value) throws(DecodingFailure) in
       if ours != nil { versionsChecksum = checksum(key, value, versionsChecksum) }
-      var reader = ByteReader(key)
-      let (revision, isTombstone) = try reader.readRevision()
-      guard let version = try StoredVersion(decoding: value, at: revision, isTombstone: isTombstone),
-        summary.keeps(version)
-      else { return }
+      guard let version = try version(key, value), summary.keeps(version) else { return }
       hash.add(version)
       summary.count(version)
     }

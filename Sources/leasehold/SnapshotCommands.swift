@@ -1,19 +1,17 @@
 import ArgumentParser
 import ClusterNode
 import FoundationEssentials
+import PKI
 import Primitives
 import Settings
 import SidecarCore
 
-/// `leasehold snapshot`: reads files written by `etcdctl snapshot save`, from a node or from etcd.
+/// `leasehold snapshot`: writes and reads the files of `etcdctl snapshot save`, from a node or from etcd.
 struct SnapshotCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "snapshot", abstract: "Look at a snapshot file, or make a data directory out of it.",
-    discussion: """
-      `etcdctl --endpoints … snapshot save FILE` writes one, from a running node or from an etcd. etcd's tools take the \
-      node's file, too.
-      """,
-    subcommands: [Status.self, Restore.self])
+    commandName: "snapshot", abstract: "Save a snapshot file, look at one, or make a data directory out of it.",
+    discussion: "The files are those of `etcdctl snapshot save`, from a node or from an etcd. etcd's tools take both.",
+    subcommands: [SnapshotSaveCommand.self, Status.self, Restore.self])
 
   struct Status: ParsableCommand {
     static let configuration = CommandConfiguration(abstract: "Check a snapshot file and say what is in it.")
@@ -62,10 +60,13 @@ struct SnapshotCommand: ParsableCommand {
     var bumpRevision: Int64 = SnapshotRestore.defaultRevisionBump
     @Flag(help: "Take a file whose SHA-256 is wrong or missing; its own checksums still count.")
     var skipHashCheck = false
+    @Flag(help: "Has no effect, because --bump-revision always marks the history as compacted. etcdutl needs it.")
+    var markCompacted = false
 
     func validate() throws {
       if name.isEmpty { throw ValidationError("--name must not be empty") }
       if bumpRevision < 0 { throw ValidationError("--bump-revision must not be negative: revisions never go back") }
+      if markCompacted, bumpRevision == 0 { throw ValidationError("--mark-compacted needs a --bump-revision above 0") }
     }
 
     func run() throws {
@@ -76,7 +77,7 @@ struct SnapshotCommand: ParsableCommand {
         name: name, dataDirectory: dataDir ?? "\(name).etcd", clusterToken: initialClusterToken, peerURLs: urls)
       if let initialCluster {
         configuration.initialCluster = try InitialCluster.parse(initialCluster, token: initialClusterToken)
-        try configuration.initialCluster.check(name: name, advertisedPeerURLs: urls)
+        try configuration.initialCluster.check(name: name, advertisedPeerURLs: urls, addresses: HostAddresses.of)
       }
       let snapshot = try SnapshotFile(path: file, checksHash: !skipHashCheck)
       let outcome = try SnapshotRestore(snapshot, configuration: configuration, revisionBump: bumpRevision).run()
@@ -84,6 +85,11 @@ struct SnapshotCommand: ParsableCommand {
         "restored \(outcome.keyCount) keys and \(outcome.leaseCount) leases at revision \(outcome.revision) into "
           + "\(configuration.dataDirectory) as member \(String(outcome.identity.memberID, radix: 16)) of cluster "
           + String(outcome.identity.clusterID, radix: 16))
+      if let first = outcome.strandedKeys.first {
+        Console.complain(
+          "warning: keys whose lease is missing in \(file) are restored without a lease and never expire: "
+            + "\(outcome.strandedKeys.count), the first is \("\(first)".printable). Delete those that you do not need")
+      }
       if !outcome.alarms.isEmpty {
         print("the old cluster's alarm is still active: see 'etcdctl alarm list' and 'etcdctl alarm disarm'")
       }

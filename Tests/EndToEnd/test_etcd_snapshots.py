@@ -1,5 +1,6 @@
 """Transfers snapshot files from Leasehold to etcd, from etcd to Leasehold, and back."""
 
+import hashlib
 import os
 import shutil
 import unittest
@@ -123,6 +124,34 @@ class EtcdSnapshots(unittest.TestCase):
         self.check_contents(again, expected)
         self.check_users(etcd)
         self.check_users(again)
+
+    def test_a_key_whose_lease_is_missing_stays_as_in_etcd(self):
+        etcd = self.start(Etcd)
+        client = self.client(etcd)
+        missing, other = 0x1122334455667701, 0x1122334455667702
+        for lease in (LEASE, missing):
+            client.ask("LeaseGrant", rpc.LeaseGrantRequest(ID=lease, TTL=TTL))
+        client.ask("Txn", rpc.TxnRequest(success=[put(b"stranded", b"1", missing), put(b"moved", b"1", missing)]))
+        client.ask("Put", rpc.PutRequest(key=b"moved", lease=LEASE))
+        file = self.space / "theirs"
+        done = run(leasehold(), "snapshot", "save", file, "--endpoints", etcd.endpoint)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        # The lease gets another ID in its bucket, where the ID is both the key and the first field of the value.
+        old, new = (
+            lease.to_bytes(8, "big") + rpc.LeaseRevokeRequest(ID=lease).SerializeToString()
+            for lease in (missing, other))
+        pages = file.read_bytes()[:-32]
+        self.assertIn(old, pages)
+        pages = pages.replace(old, new)
+        file.write_bytes(pages + hashlib.sha256(pages).digest())
+
+        done = run(leasehold(), "snapshot", "restore", file, "--data-dir", self.space / "ours", "--name", "ours")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        self.assertRegex(done.stderr, "warning: keys whose lease is missing .*: 1, the first is .?stranded")
+        pairs = self.client(self.start(Node, self.space / "ours")).everything()[1]
+        self.assertEqual({pair.key: pair.lease for pair in pairs}, {b"stranded": 0, b"moved": LEASE})
+        theirs = self.client(self.start(Etcd, self.restore(["etcdctl"], file, "there"))).everything()[1]
+        self.assertEqual([pair.key for pair in theirs], [pair.key for pair in pairs])
 
     def test_we_start_from_an_etcds_snapshot_and_from_its_own_database(self):
         etcd = self.start(Etcd)

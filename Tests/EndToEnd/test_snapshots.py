@@ -107,6 +107,32 @@ class Snapshots(unittest.TestCase):
         self.assertIn("required revision has been compacted", done.stdout + done.stderr)
         self.assertEqual(client.ask("Put", rpc.PutRequest(key=b"new")).header.revision, revisions[1] + BUMP + 1)
 
+    def test_a_backup_needs_no_etcdctl(self):
+        self.fill()
+        file = self.space / "own"
+        said = self.leasehold("snapshot", "save", file, "--endpoints", self.node.endpoint).stdout
+        self.assertIn(f"saved {KEYS} keys and 1 leases", said)
+        own, other = (fields(self.leasehold("snapshot", "status", path).stdout) for path in (file, self.save()))
+        self.assertEqual((own["hash"], own["revision"]), (other["hash"], other["revision"]))
+        self.assertEqual(file.stat().st_mode & 0o777, 0o600)
+        # The flags that Kubernetes' manual gives to etcdutl.
+        restore = ["snapshot", "restore", file, "--data-dir", self.space / "new", "--mark-compacted", "--bump-revision"]
+        self.assertIn("needs a --bump-revision above 0", self.leasehold(*restore, 0, code=64).stderr)
+        self.assertIn(f"at revision {int(own['revision']) + BUMP} ", self.leasehold(*restore, BUMP).stdout)
+
+    def test_a_backup_that_fails_leaves_the_previous_one(self):
+        file = self.space / "own"
+        file.write_text("the previous one")
+        for command in (("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
+            self.assertEqual(self.node.etcdctl(*command).returncode, 0)
+        save = ["snapshot", "save", "--endpoints", self.node.endpoint]
+        self.assertIn("user name is empty", self.leasehold(*save, file, code=1).stderr)
+        self.assertIn("No such file", self.leasehold(*save, self.space / "absent" / "file", code=1).stderr)
+        self.leasehold(*save, "--user", "root:secret", self.space / "other")
+        self.node.stop()
+        self.leasehold(*save, "--command-timeout", "200ms", file, code=69)
+        self.assertEqual([path.read_text() for path in self.space.path.glob("own*")], ["the previous one"])
+
     def test_equal_states_have_equal_hashes_wherever_they_are(self):
         self.fill()
         file = self.save()

@@ -32,14 +32,14 @@ package struct SnapshotFile {
   /// - Parameters:
   ///   - recordingChanges: required if `betweenPieces` takes cuts.
   ///   - betweenPieces: receives the state built so far, which is verified only at the end.
-  /// - Returns: the verified state.
+  /// - Returns: the verified state, and the keys of an etcd that are kept although their lease is missing, sorted.
   package func read(
     recordingChanges: Bool = false,
     betweenPieces: (inout StateMachine) throws(OfflineFailure) -> Void = { (_) throws(OfflineFailure) in }
-  ) throws(OfflineFailure) -> StateMachine {
+  ) throws(OfflineFailure) -> (machine: StateMachine, strandedKeys: [Bytes]) {
     let (file, isReleased) = try open()
-    return isReleased
-      ? try readReleased(file, recordingChanges, betweenPieces) : try readEtcd(file, recordingChanges, betweenPieces)
+    if isReleased { return (try readReleased(file, recordingChanges, betweenPieces), []) }
+    return try readEtcd(file, recordingChanges, betweenPieces)
   }
 
   private func open() throws(OfflineFailure) -> (file: FileReader, isReleased: Bool) {
@@ -74,7 +74,7 @@ package struct SnapshotFile {
 
   private func readEtcd(
     _ file: FileReader, _ recordingChanges: Bool, _ betweenPieces: (inout StateMachine) throws(OfflineFailure) -> Void
-  ) throws(OfflineFailure) -> StateMachine {
+  ) throws(OfflineFailure) -> (machine: StateMachine, strandedKeys: [Bytes]) {
     let pages = try pages(of: file)
     var reader = try etcd { () throws(EtcdFileFailure) in
       try EtcdFileReader(pages, recordingChanges: recordingChanges)
@@ -83,7 +83,7 @@ package struct SnapshotFile {
       try betweenPieces(&reader.assembly.machine)
     }
     let complete = reader
-    return try etcd { () throws(EtcdFileFailure) in try complete.finish() }
+    return (try etcd { () throws(EtcdFileFailure) in try complete.finish() }, reader.strandedKeys.keys.sorted())
   }
 
   private func etcd<R>(_ body: () throws(EtcdFileFailure) -> R) throws(OfflineFailure) -> R {
@@ -186,7 +186,7 @@ package struct SnapshotSummary: Hashable, Sendable {
       (keyCount, leaseCount) = (summary.keyCount, summary.leaseCount)
       return
     }
-    let machine = try file.read()
+    let machine = try file.read().machine
     hash = try OfflineFailure.wrap { () throws(KeyspaceError) in
       try machine.keyspace.hash(at: machine.keyspace.revision)
     }

@@ -1,5 +1,6 @@
 import Keyspace
 import LogStorage
+import Primitives
 import StateMachine
 import StateStorage
 
@@ -29,6 +30,8 @@ package struct SnapshotRestore {
     package var leaseCount: Int
     /// Alarms of the old cluster, which the new one begins with.
     package var alarms: Set<Alarm.Kind>
+    /// Keys whose lease is missing in the file, sorted. They are restored without a lease.
+    package var strandedKeys: [Bytes]
   }
 
   private let file: SnapshotFile
@@ -73,7 +76,7 @@ package struct SnapshotRestore {
       try StateEngine.open(directory: directory.statePath, options: EngineOptions(unsafeNoSync: true))
     }
     defer { engine.close() }
-    var machine = try file.read(recordingChanges: true) { (machine) throws(OfflineFailure) in
+    var (machine, strandedKeys) = try file.read(recordingChanges: true) { (machine) throws(OfflineFailure) in
       if machine.uncommittedBytes >= Self.commitAfterBytes { try commit(&machine, to: engine) }
     }
     if revisionBump > 0, !machine.bumpRevision(by: revisionBump) {
@@ -87,7 +90,7 @@ package struct SnapshotRestore {
     try OfflineFailure.wrap { () throws(StorageError) in try engine.sync() }
     return Outcome(
       identity: identity, revision: machine.keyspace.revision, keyCount: machine.keyspace.keyCount,
-      leaseCount: machine.leases.count, alarms: Set(machine.alarms.map(\.kind)))
+      leaseCount: machine.leases.count, alarms: Set(machine.alarms.map(\.kind)), strandedKeys: strandedKeys)
   }
 
   private func commit(_ machine: inout StateMachine, to engine: StateEngine) throws(OfflineFailure) {

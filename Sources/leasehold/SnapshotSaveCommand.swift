@@ -1,0 +1,41 @@
+import ArgumentParser
+import ClusterNode
+import EtcdClient
+import LogStorage
+import Synchronization
+
+/// `leasehold snapshot save`. The file gets its name only when it is complete, checked and durable, so a failure never
+/// harms an earlier backup.
+struct SnapshotSaveCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "save", abstract: "Write the state of a running member to a snapshot file, and check that file.",
+    discussion: "With several endpoints, one that accepts the connection is asked. The member needs no quorum.")
+
+  @Argument(help: "The file. An existing one is replaced.")
+  var file: String
+  @OptionGroup var cluster: ClusterOptions
+
+  func run() async throws {
+    let client = try cluster.client()
+    let (disk, part) = (POSIXDisk(), file + ".part")
+    let output = try disk.open(part, create: true)
+    defer { output.close() }
+    do {
+      let written = Atomic<Int>(0)
+      try await client.downloadSnapshot { piece in
+        try output.write(piece, at: written.add(piece.count, ordering: .relaxed).oldValue)
+      }
+      await client.close()
+      try output.sync()
+      let summary = try SnapshotSummary(of: SnapshotFile(path: part))
+      try disk.rename(part, to: file)
+      try disk.syncDirectory(Paths.parent(of: file))
+      print(
+        "saved \(summary.keyCount) keys and \(summary.leaseCount) leases at revision \(summary.revision) to \(file)")
+    } catch {
+      await client.close()
+      if Paths.exists(part) { try disk.remove(part) }
+      throw (error as? EtcdError).map { CommandFailure($0) } ?? error
+    }
+  }
+}
