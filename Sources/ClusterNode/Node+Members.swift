@@ -1,4 +1,5 @@
 import NIOCore
+import PeerProtocol
 import StateMachine
 
 // The cluster's members: reading and changing them.
@@ -9,6 +10,11 @@ extension Node {
   package var isLearner: Bool { published.isLearner }
 
   package var isCorrupt: Bool { published.isCorrupt }
+
+  package var takesPart: Bool { milestones.admission.isReached && !milestones.end.isReached }
+
+  /// Passes on another member's answer to the question of this start; nil if it could not be reached.
+  package func note(_ testimony: Testimony?, from witness: UInt64) { inbox.post(.testified(testimony, by: witness)) }
 
   package func changeMembership(
     _ change: MemberChange, on eventLoop: any EventLoop,

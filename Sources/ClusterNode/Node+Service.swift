@@ -1,3 +1,4 @@
+import NIOCore
 import NodeCore
 import Primitives
 import Raft
@@ -47,6 +48,18 @@ extension Node {
         answer.finish()
       })
     return await answers.first { _ in true } ?? []
+  }
+
+  /// Returns when this member has a leader and has applied everything that was acknowledged before the call. Throws
+  /// only when its task is cancelled.
+  package func catchUp(on eventLoop: any EventLoop) async throws {
+    await milestones.leader.reached()
+    while true {
+      let (outcomes, outcome) = AsyncStream<Result<Void, ProposalError>>.makeStream()
+      eventLoop.execute { self.readBarrier(on: eventLoop) { outcome.yield($0) } }
+      if case .success? = await outcomes.first(where: { _ in true }) { return }
+      try await Task.sleep(for: .milliseconds(configuration.heartbeatIntervalMilliseconds))
+    }
   }
 
   /// Takes the settings that may change while the member runs: the quota, compaction, and the rules for members and

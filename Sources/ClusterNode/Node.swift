@@ -24,13 +24,12 @@ package final class Node: NodeHandle {
   private let dueKeys = DueKeyListeners()
   private let barriers = ReadBarriers()
   private let backlog = ProposalBacklog()
-  private let removal = OneShotCallback()
-  private let listing = OneShotCallback()
+  package let milestones = Milestones()
   let log: WriteAheadLog
   let writer: EngineWriter
   package let quota: SpaceQuota
   let watchCounters: WatchCounters
-  private let directory: DataDirectory
+  package let directory: DataDirectory
   private let leaseIDs: Mutex<SystemRandomNumberGenerator>
   private let thread = Mutex<DedicatedThread?>(nil)
 
@@ -83,6 +82,7 @@ package final class Node: NodeHandle {
       log.noteBase(base)
       logger.warning("this member has formed a new cluster", metadata: ["index": "\(base.index)"])
     }
+    let origin = try directory.settleOrigin(vote: recovered.vote, machine, entries, identity.memberID, logger)
     quota = SpaceQuota(setting: configuration.quotaBackendBytes)
     quota.note(usedBytes: machine.quotaBytes)
     auth = AuthGate(machine.auth, tokenTTLSeconds: configuration.authTokenTTLSeconds)
@@ -97,7 +97,7 @@ package final class Node: NodeHandle {
     let receiver = NodePeerReceiver(
       inbox: inbox, applied: applied, store: engine, folder: directory.statePath, logger: logger)
     peers = connect(identity, receiver)
-    startLoop(base: base, vote: recovered.vote, entries: entries, logger: logger)
+    startLoop(base: base, vote: recovered.vote, entries: entries, origin, logger: logger)
   }
 
   private static func entries(
@@ -112,19 +112,21 @@ package final class Node: NodeHandle {
   }
 
   private func startLoop(
-    base: LogBase, vote: PersistentVote, entries: [Entry], logger: Logger
+    base: LogBase, vote: PersistentVote, entries: [Entry], _ origin: DataOrigin, logger: Logger
   ) {
     let now = MonotonicTime.now
-    let core = applied.withLock { contents in
+    var core = applied.withLock { contents in
       MemberCore(
         settings: memberSettings(of: configuration),
         raft: raft(base: base, vote: vote, entries: entries, contents.machine, at: now),
         machine: contents.machine, at: now)
     }
+    applied.withLock { core.checkData(origin, $0.machine, at: now) }
+    if core.takesPart { milestones.admission.note() }
     let loop = NodeLoop(
       core: core, log: log, applied: applied, auth: auth, writer: writer, quota: quota, peers: peers,
-      removal: removal, listing: listing, dueKeys: dueKeys, inbox: inbox, barriers: barriers, backlog: backlog,
-      published: published, configuration: configuration, logger: logger)
+      milestones: milestones, directory: directory, dueKeys: dueKeys, inbox: inbox, barriers: barriers,
+      backlog: backlog, published: published, configuration: configuration, logger: logger)
     // Only the new thread uses the loop from here on.
     nonisolated(unsafe) let moved = loop
     thread.withLock {
@@ -166,23 +168,6 @@ package final class Node: NodeHandle {
         commit: max(vote.commit, base.index)),
       log: (snapshotIndex: base.index, snapshotTerm: base.term, entries: entries),
       now: Instant(milliseconds: now.milliseconds))
-  }
-
-  /// `action` runs once, on any thread, when the cluster has removed this member. The member serves no requests after
-  /// that.
-  package func whenRemoved(_ action: @escaping @Sendable () -> Void) { removal.whenNoted(action) }
-
-  /// Returns when the cluster lists this member with its current name and client URLs, or after `patience`. Clients
-  /// that look up the members take one without URLs for one that has not started. Call it at most once.
-  package func listed(within patience: Duration) async {
-    let (listed, continuation) = AsyncStream<Void>.makeStream()
-    listing.whenNoted { continuation.finish() }
-    await withTaskGroup { tasks in
-      tasks.addTask { for await _ in listed {} }
-      tasks.addTask { try? await Task.sleep(for: patience) }
-      await tasks.next()
-      tasks.cancelAll()
-    }
   }
 
   /// Transfers the leadership to another member, if this one leads and another is able to: client requests are then not

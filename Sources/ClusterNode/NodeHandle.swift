@@ -86,6 +86,10 @@ package protocol NodeHandle: Sendable {
   /// Whether this member's state was found to differ from the cluster's. Every request reads it, so it is cheap.
   var isCorrupt: Bool { get }
 
+  /// False until the member's data is checked at its start, and after it has left the cluster. Every request reads it,
+  /// so it is cheap.
+  var takesPart: Bool { get }
+
   /// Users and roles as applied here.
   var auth: AuthGate { get }
 
@@ -140,6 +144,7 @@ extension NodeHandle {
 
   package var spaceQuota: SpaceQuota? { nil }
   package var isDiskFull: Bool { false }
+  package var takesPart: Bool { true }
   package var backgroundUnits: Int { Limits.maxJournalChunkItems }
   package var isServingCallers: Bool { false }
   package var canLetKeysLast: Bool { true }

@@ -17,9 +17,9 @@ package struct MemberIdentity: Hashable, Sendable {
   }
 }
 
-/// A member's files on disk, locked by one process: `<data-dir>/member` with `wal`, `state`, `VERSION`, `IDENTITY` and
-/// `LOCK`. Directories have mode 0700, files 0600. The locks are flock's, so they end with the process, however it
-/// ends. `wal` may be a link to another directory.
+/// A member's files on disk, locked by one process: `<data-dir>/member` with `wal`, `state`, `VERSION`, `IDENTITY`,
+/// `ORIGIN` and `LOCK`. Directories have mode 0700, files 0600. The locks are flock's, so they end with the process,
+/// however it ends. `wal` may be a link to another directory.
 package final class DataDirectory: Sendable {
   package static let version = "leasehold 2"
 
@@ -174,7 +174,7 @@ package final class DataDirectory: Sendable {
     return Int32(String(decoding: buffer[..<count].prefix { $0 != UInt8(ascii: "\n") }, as: UTF8.self))
   }
 
-  private static func readFile(_ path: String) throws(StorageError) -> String? {
+  static func readFile(_ path: String) throws(StorageError) -> String? {
     do throws(DiskFailure) {
       let file = try POSIXDisk().open(path, create: false)
       defer { file.close() }
@@ -185,13 +185,18 @@ package final class DataDirectory: Sendable {
     }
   }
 
+  static func replaceFile(_ path: String, with text: String) throws(StorageError) {
+    try replaceFile(path) { _ in text }
+  }
+
   /// Atomic: after a crash the file has either its old content or the new.
-  private static func replaceFile(_ path: String, with text: String) throws(StorageError) {
+  /// - Parameter content: receives the path of the new, empty file.
+  static func replaceFile(_ path: String, content: (String) throws(DiskFailure) -> String) throws(StorageError) {
     let disk = POSIXDisk()
     do throws(DiskFailure) {
       let file = try disk.open(path + temporarySuffix, create: true)
       defer { file.close() }
-      try file.write(Array(text.utf8), at: 0)
+      try file.write(Array(try content(path + temporarySuffix).utf8), at: 0)
       try file.sync()
       try disk.rename(path + temporarySuffix, to: path)
       try disk.syncDirectory(Paths.parent(of: path))

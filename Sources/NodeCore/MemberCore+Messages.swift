@@ -7,6 +7,7 @@ import StateMachine
 
 extension MemberCore {
   mutating func receive(_ message: PeerMessage, from peer: NodeID, at now: MonotonicTime) {
+    guard takesPart else { return }
     switch message {
     case .raft(let message):
       guard message.from == peer else { return }

@@ -86,6 +86,7 @@ package struct MemberCore: ~Copyable, Sendable {
   /// The engine lags, so a follower accepts no entries that it would have to apply.
   var isStoreFull = false
   var nextTimeoutCheck: MonotonicTime
+  var participation = Participation.full
 
   package struct AppliedMark: Sendable {
     var index: LogIndex
@@ -180,6 +181,7 @@ package struct MemberCore: ~Copyable, Sendable {
       reads.add(ticket, deadline: now.advanced(byMilliseconds: settings.requestTimeoutMilliseconds))
     case .persisted(let index, let term): step(.persisted(index: index, term: term), at: now)
     case .received(let message, let peer): receive(message, from: peer, at: now)
+    case .testified(let testimony, let witness): note(testimony, from: witness)
     case .disconnected(let peer): step(.unreachable(peer), at: now)
     case .stored(let index, let logBytes):
       let keep = raft.isAlone ? index : tail.note(stored: index, logBytes: logBytes, sending: sentStates.values.min())
@@ -202,6 +204,7 @@ package struct MemberCore: ~Copyable, Sendable {
   /// Handles the passing of time: ticks, timeouts, and proposals and reads that wait for a leader or for space.
   package mutating func advance(at now: MonotonicTime, load: StoreLoad) {
     isStoreFull = load.isFull
+    advanceDataCheck(at: now)
     if now.milliseconds >= raft.nextDeadline.milliseconds { step(.tick, at: now) }
     if now >= nextTimeoutCheck { checkTimeouts(at: now) }
     if !raft.isAlone { watchDisk(at: now) }
@@ -214,9 +217,8 @@ package struct MemberCore: ~Copyable, Sendable {
     if postponedStep != nil { return now }
     var wake = now.advanced(byMilliseconds: UpkeepSchedule.idleMilliseconds)
     // Compare in milliseconds, because the deadline of a leader without peers is too large for nanoseconds.
-    if raft.nextDeadline.milliseconds < wake.milliseconds {
-      wake = MonotonicTime(nanoseconds: raft.nextDeadline.milliseconds * 1_000_000)
-    }
+    let deadline = consensusDeadline.milliseconds
+    if deadline < wake.milliseconds { wake = MonotonicTime(nanoseconds: deadline * 1_000_000) }
     if hasWaiters { wake = min(wake, nextTimeoutCheck) }
     if let end = gathering.end { wake = min(wake, end) }
     if let due = patient.nextDue { wake = min(wake, due) }
@@ -257,7 +259,9 @@ package struct MemberCore: ~Copyable, Sendable {
   }
 
   mutating func step(_ event: Event, at now: MonotonicTime) {
+    guard takesPart else { return }
     raft.step(event, at: Instant(milliseconds: now.milliseconds), into: &output.raft)
+    if let loss = output.raft.loss { end(after: loss) }
   }
 
   // MARK: Leadership

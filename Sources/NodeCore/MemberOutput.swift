@@ -14,6 +14,8 @@ package enum MemberEvent: Sendable {
   /// Writes to the log are durable: see Raft's event of the same name.
   case persisted(index: LogIndex, term: Term)
   case received(PeerMessage, from: NodeID)
+  /// Another member's answer to the question of a start (`MemberCore.checkData`); nil if it could not be reached.
+  indirect case testified(Testimony?, by: NodeID)
   /// The connection to that member is lost. The last messages may be lost too.
   case disconnected(NodeID)
   /// The engine has stored the state up to this entry. `logBytes` is the current length of the log.
@@ -122,6 +124,10 @@ package enum Notice: Sendable {
   case diskIsStuck(successor: NodeID)
   /// This member's state differs from the one on which a majority agrees.
   case corrupt(index: LogIndex, own: UInt64, agreed: UInt64)
+  /// The member's disk has everything that the member may have acknowledged. From now on its data is `DataOrigin.own`.
+  case dataIsConfirmed
+  /// The member takes no further part in the cluster, and its process has to end.
+  case dataIsLost(DataLoss)
   /// This member has been removed from the cluster.
   case removed
 }

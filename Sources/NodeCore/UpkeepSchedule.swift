@@ -210,14 +210,24 @@ extension MemberCore {
       // refused client may not send another request. Only one proposal is under way at a time.
       chores.wantsAlarm = !stands
       if !stands { propose(.alarm(.activate, alarm), as: .alarm, .quotaAlarm(.activate), at: now) }
-    } else if stands, load.takesAlarmBack, load.isRelaxed {
-      propose(.alarm(.deactivate, alarm), as: .alarm, .quotaAlarm(.deactivate), at: now)
+    } else if load.takesAlarmBack, load.isRelaxed, let cleared = stands ? alarm : abandonedAlarm(machine) {
+      propose(.alarm(.deactivate, cleared), as: .alarm, .quotaAlarm(.deactivate), at: now)
     }
+  }
+
+  /// For the leader: the quota alarm of a member that cannot clear it, because it is absent or removed. All members
+  /// have the same data, so the leader's usage decides. A member with a smaller quota raises its alarm again.
+  private func abandonedAlarm(_ machine: borrowing StateMachine) -> Alarm? {
+    guard isReady, machine.isActive(.noSpace) else { return nil }
+    let away = raft.progress.filter { !$0.isActive }.map(\.id) + machine.cluster.removedMembers
+    return machine.alarms.first { $0.kind == .noSpace && away.contains($0.memberID) }
   }
 
   /// Publishes the name and client URLs in the list of members once this member has started (etcd's `publish`).
   private mutating func publishAttributes(_ machine: borrowing StateMachine, at now: MonotonicTime) {
-    guard raft.leader != nil, let known = machine.cluster.member(memberID) else { return }
+    // `DataCheck` concludes from the publication that this member has stored an entry.
+    guard raft.leader != nil, applied.index > StateMachine.genesisIndex, let known = machine.cluster.member(memberID)
+    else { return }
     guard known.name != settings.name || known.clientURLs != settings.clientURLs else { return }
     let publication = MemberChange.publish(id: memberID, name: settings.name, clientURLs: settings.clientURLs)
     propose(.member(publication), as: .attributes, nil, at: now)

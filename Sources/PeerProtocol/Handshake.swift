@@ -4,7 +4,7 @@ import Raft
 // The frames of a handshake:
 //
 //   hello    oldest version varint · newest version varint · purpose u8 · cluster u64 · sender u64 · addressee u64 ·
-//            count · the sender's peer URLs
+//            count · the sender's peer URLs · optionally: has lost data u8
 //   welcome  version varint · cluster u64 · member u64
 //   refusal  code u8 · two numbers u64 · text
 //
@@ -33,7 +33,8 @@ package enum PeerPurpose: UInt8, Hashable, Sendable, CaseIterable {
   case bulk = 2
   /// One transfer of a snapshot.
   case snapshot = 3
-  /// Asks a member for its description. The sender does not know the cluster yet, so the IDs in its hello are ignored.
+  /// Asks a member for its description. The IDs in the hello are 0 if the sender does not know the cluster yet.
+  /// Otherwise it asks for a `Testimony` about itself.
   case describe = 4
 }
 
@@ -47,6 +48,8 @@ package struct PeerHello: Hashable, Sendable {
   package var addresseeID: NodeID
   /// URLs of the sender, for a receiver that does not know it yet.
   package var senderURLs: [String]
+  /// With `describe`: the sender has found that its data is wrong, and is about to end.
+  package var hasLostData = false
 
   package init(
     purpose: PeerPurpose, clusterID: UInt64, senderID: NodeID, addresseeID: NodeID, senderURLs: [String],
@@ -115,6 +118,7 @@ extension ByteWriter {
     writeFixed(hello.addresseeID)
     writeCount(hello.senderURLs.count)
     for url in hello.senderURLs { writeText(url) }
+    if hello.hasLostData { writeBool(true) }
   }
 
   mutating func write(_ welcome: PeerWelcome) {
@@ -154,9 +158,11 @@ extension ByteReader {
     let addresseeID = try readFixed(NodeID.self)
     var urls: [String] = []
     for _ in 0..<(try readCount()) { urls.append(try readText()) }
-    return PeerHello(
+    var hello = PeerHello(
       purpose: purpose, clusterID: clusterID, senderID: senderID, addresseeID: addresseeID, senderURLs: urls,
       oldestVersion: oldest, newestVersion: newest)
+    if purpose == .describe, !isAtEnd { hello.hasLostData = try readBool() }
+    return hello
   }
 
   mutating func readWelcome() throws(DecodingFailure) -> PeerWelcome {

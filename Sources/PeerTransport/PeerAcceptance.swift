@@ -4,8 +4,8 @@ import PeerProtocol
 /// A transport's response to a hello.
 enum Admission {
   case refused(PeerRefusal)
-  /// The response to `describe`.
-  case description([UInt8])
+  /// The response to `describe`, which may take a moment. The function passes it on.
+  case description((@escaping @Sendable ([UInt8]) -> Void) -> Void)
   /// The conversation for the hello's purpose. Its traffic is counted in the counters.
   case admitted(any PeerConversation, PeerCounters)
 }
@@ -37,8 +37,9 @@ final class AcceptedHandshake: PeerConversation {
     switch admit(hello, connection) {
     case .refused(let refusal):
       connection.close(after: .refusal(refusal), .refused(refusal))
-    case .description(let bytes):
-      connection.close(after: .description(bytes), .released)
+    case .description(let describe):
+      let (eventLoop, bound) = (connection.eventLoop, NIOLoopBound(connection, eventLoop: connection.eventLoop))
+      describe { bytes in eventLoop.execute { bound.value.close(after: .description(bytes), .released) } }
     case .admitted(let conversation, let counters):
       let version = PeerVersion.common(with: hello) ?? PeerVersion.oldest
       connection.counters = counters

@@ -4,7 +4,7 @@ import NIOPosix
 import PeerProtocol
 import Primitives
 
-/// Asks a member for its cluster and members, before this member knows its own cluster ID.
+/// Asks a member for its cluster and members, on a connection of its own.
 package enum PeerDescription {
   package struct Failure: Error, Hashable, Sendable, CustomStringConvertible {
     package var url: PeerURL
@@ -13,14 +13,16 @@ package enum PeerDescription {
     package var description: String { "\(url): \(reason)" }
   }
 
+  /// The hello of a member that does not know its cluster yet.
+  package static let stranger = PeerHello(purpose: .describe, clusterID: 0, senderID: 0, addresseeID: 0, senderURLs: [])
+
   /// - Returns: the result of the member's `PeerReceiver.describe`.
   package static func ask(
-    _ url: PeerURL, tls: PeerTLS?, timing: PeerTiming = PeerTiming(), group: any EventLoopGroup,
-    threadPool: NIOThreadPool = .singleton, logger: Logger
+    _ url: PeerURL, with hello: PeerHello = stranger, tls: PeerTLS?, timing: PeerTiming = PeerTiming(),
+    group: any EventLoopGroup, threadPool: NIOThreadPool = .singleton, logger: Logger
   ) async throws -> [UInt8] {
     let eventLoop = group.any()
     let dialer = PeerDialer(tls: tls, timing: timing, threadPool: threadPool, logger: logger)
-    let hello = PeerHello(purpose: .describe, clusterID: 0, senderID: 0, addresseeID: 0, senderURLs: [])
     let answer = eventLoop.makePromise(of: [UInt8].self)
     eventLoop.execute { dialer.dial(url, hello, on: eventLoop, Question(url, answer)) }
     return try await answer.futureResult.get()

@@ -12,6 +12,9 @@ package protocol PeerReceiver: Sendable {
   func expelled(by peer: UInt64)
   /// Returns the response to `describe`: cluster ID and members, opaque here. Must not block.
   func describe() -> [UInt8]
+  /// The same for a member of this cluster, with what is known about it. Must not block; `answer` is called on any
+  /// thread, unless this member stops first.
+  func describe(to member: UInt64, hasLostData: Bool, _ answer: @escaping @Sendable ([UInt8]) -> Void)
   /// Accepts a snapshot, or throws the reason why it is not wanted. Called on a thread that may block. The sink of an
   /// earlier snapshot may still exist; it is abandoned after this call has returned a new one.
   /// - Parameter sender: a member, or a peer that claims to be one and that this member does not know yet.

@@ -86,7 +86,10 @@ package final class PeerTransport: Sendable {
     guard PeerVersion.common(with: hello) != nil else {
       return .refused(.unknownVersion(oldest: PeerVersion.oldest, newest: PeerVersion.newest))
     }
-    if hello.purpose == .describe { return .description(receiver.describe()) }
+    if hello.purpose == .describe {
+      guard hello.clusterID == configuration.clusterID else { return .description { $0(self.receiver.describe()) } }
+      return .description { self.receiver.describe(to: hello.senderID, hasLostData: hello.hasLostData, $0) }
+    }
     let oldest = needed.oldest.load(ordering: .relaxed)
     guard hello.newestVersion >= oldest else {
       return .refused(.unknownVersion(oldest: oldest, newest: PeerVersion.newest))

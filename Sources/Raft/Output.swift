@@ -34,6 +34,8 @@ package struct Output: Sendable {
   /// here. Each peer is listed once, and receives no entries until `.snapshotSent` or `.snapshotFailed` has arrived for
   /// it.
   package var sendSnapshot: [NodeID] = []
+  /// A leader's message has proved that this member's data is wrong. The shell must pass no further events.
+  package var loss: DataLoss?
 
   package init() {}
 
@@ -50,6 +52,7 @@ package struct Output: Sendable {
     accepted = nil
     refusedMembership = nil
     sendSnapshot.removeAll(keepingCapacity: true)
+    loss = nil
   }
 }
 

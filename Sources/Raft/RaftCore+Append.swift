@@ -58,7 +58,7 @@ extension RaftCore {
   mutating func handle(_ heartbeat: Heartbeat, from leader: NodeID, at now: Instant, into output: inout Output) {
     guard !state.isLeader else { return }
     becomeFollower(term: term, leader: leader, at: now, into: &output)
-    _ = commit(through: min(heartbeat.commit, log.lastIndex))
+    _ = commit(through: heartbeat.commit)
     let answer = HeartbeatResponse(readRound: heartbeat.readRound)
     output.sendNow.append(message(to: leader, .heartbeatResponse(answer)))
     repeatForwardedRead(at: now, into: &output)

@@ -9,6 +9,10 @@ extension RaftCore {
       answerStale(message, into: &output)
       return
     }
+    if let loss = loss(provenBy: message) {
+      output.loss = loss
+      return
+    }
     switch message.body {
     case .voteRequest(let request): handle(request, message, at: now, into: &output)
     case .voteResponse(let response): handle(response, message, at: now, into: &output)

@@ -14,7 +14,7 @@ extension RaftCore {
 
   /// Answers without changing any state. A grant repeats the requested term; a refusal contains the current one.
   private func answerPreVote(_ request: VoteRequest, _ asked: Message, at now: Instant, into output: inout Output) {
-    let isGranted = asked.term > term && !hearsLeader(at: now) && log.isNoNewer(than: request.last)
+    let isGranted = asked.term > term && !hearsLeader(at: now) && isElectable(request.last)
     output.sendNow.append(
       Message(
         from: configuration.id, to: asked.from, term: isGranted ? asked.term : term,
@@ -27,7 +27,7 @@ extension RaftCore {
     _ request: VoteRequest, _ asked: Message, at now: Instant, into output: inout Output
   ) {
     let mayVote = vote == asked.from || (vote == 0 && leader == nil)
-    let isGranted = mayVote && log.isNoNewer(than: request.last)
+    let isGranted = mayVote && isElectable(request.last)
     let answer = message(to: asked.from, .voteResponse(VoteResponse(isPreVote: false, isGranted: isGranted)))
     guard isGranted else {
       output.sendNow.append(answer)
@@ -36,6 +36,11 @@ extension RaftCore {
     vote = asked.from
     resetElectionDeadline(now)
     hold(answer, entry: nil, into: &output)
+  }
+
+  /// Whether a candidate whose log ends with `last` may receive this member's vote (thesis §3.6.1).
+  private func isElectable(_ last: EntryID) -> Bool {
+    !last.isOlder(than: log.last) && !last.isOlder(than: oldestElectable)
   }
 
   mutating func handle(_ response: VoteResponse, _ answered: Message, at now: Instant, into output: inout Output) {

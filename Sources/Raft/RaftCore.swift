@@ -23,6 +23,10 @@ package struct RaftCore: Sendable {
   package var abstains = false
   /// Number of heartbeats that were sent more than two intervals after the previous ones, counted per peer.
   package internal(set) var lateHeartbeats = 0
+  /// This member helps to elect no log that is older than this entry: see `assumeForgotten`.
+  var oldestElectable = EntryID(index: 0, term: 0)
+  /// See `acknowledged(by:)`.
+  var formerAcknowledgements: [NodeID: EntryID] = [:]
   /// The hard state that was handed out last.
   private var recorded: HardState
 
@@ -124,7 +128,7 @@ package struct RaftCore: Sendable {
 
   // MARK: Shared by all roles
 
-  var mayCampaign: Bool { standing.mayCampaign && !abstains }
+  var mayCampaign: Bool { standing.mayCampaign && !abstains && !log.last.isOlder(than: oldestElectable) }
 
   /// A random time between one and two election timeouts from now, so that members rarely campaign at the same time
   /// (thesis §3.4).
@@ -150,6 +154,7 @@ package struct RaftCore: Sendable {
       return
     }
     refuseReads(into: &output)
+    keepAcknowledgements()
     if newTerm > term {
       term = newTerm
       vote = 0

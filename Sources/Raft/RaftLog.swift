@@ -58,12 +58,6 @@ struct RaftLog: Sendable {
 
   func contains(_ id: EntryID) -> Bool { term(at: id.index) == id.term }
 
-  /// Whether a candidate whose log ends with `other` may receive this member's vote (thesis §3.6.1).
-  func isNoNewer(than other: EntryID) -> Bool {
-    let mine = last
-    return other.term > mine.term || (other.term == mine.term && other.index >= mine.index)
-  }
-
   /// Entries from `first` on, up to a weight of `maxBytes`, but at least one if there is one.
   func slice(from first: LogIndex, maxBytes: Int) -> (entries: [Entry], bytes: Int) {
     guard first > base.index, first <= lastIndex else { return ([], 0) }

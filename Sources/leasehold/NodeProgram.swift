@@ -5,6 +5,7 @@ import LogStorage
 import Logging
 import NIOCore
 import NIOPosix
+import PKI
 import PeerTransport
 import Settings
 import Wire
@@ -17,6 +18,9 @@ struct NodeProgram {
   /// How long a new member without a quorum waits for the cluster to list it. Afterwards it serves what it can. The
   /// default is etcd's.
   private static let listingPatience = Duration.seconds(5)
+  /// How long the host of a peer URL may be unknown at the first start.
+  private static let namePatience = Duration.seconds(30)
+  private static let namePause = Duration.seconds(1)
 
   let process: ServiceProcess<NodeSettings>
 
@@ -33,7 +37,7 @@ struct NodeProgram {
     NIOSingletons.groupLoopCountSuggestion = Self.eventLoopCount
     let tls = try ClientTLS.load(settings.clientTLS, settings.tls, logger: logger)
     let auth = try Credentials.load(settings)
-    if !DataDirectory.isEstablished(at: settings.dataDirectory) { try settings.checkFirstStart() }
+    if !DataDirectory.isEstablished(at: settings.dataDirectory) { try await checkFirstStart() }
     let host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger)
     try checkPorts()
     let group = MultiThreadedEventLoopGroup.singleton
@@ -47,7 +51,8 @@ struct NodeProgram {
       return TransportLink(transport)
     }
     let termination = await Termination.listen()
-    node.whenRemoved { termination.request() }
+    node.milestones.end.whenReached { termination.request() }
+    let witnesses = WitnessRound(node, access)
     let server = WireServer(group: group, logger: logger)
     let files = TLSReload((tls.map { [$0] } ?? []) + (access.trust?.materials ?? []), logger: logger)
     let followingFiles = Task { await files.run() }
@@ -58,19 +63,46 @@ struct NodeProgram {
       if settings.cluster.listenPeerURLs.isEmpty, node.members.count > 1 {
         logger.error("the cluster has other members, but --listen-peer-urls is not given: they cannot reach this one")
       }
-      await node.listed(within: Self.listingPatience)
+      async let admission: Void = witnesses.run()
+      await node.milestones.listing.reached(within: Self.listingPatience)
       try Task.checkCancellation()
       try await serveClients(node, peers, on: server, tls: tls?.settings, auth)
+      if !node.takesPart { process.reporter.note(.waiting("waits for other members to confirm its data")) }
+      await admission
+      try Task.checkCancellation()
       let sidecar = try await startSidecar(host, node, on: group.any())
       status.report(host?.plan)
-      return (sidecar, reload(node, sidecar, status, on: reloads))
+      return (sidecar: sidecar, tasks: [reload(node, sidecar, status, on: reloads), announceReadiness(of: node)])
     }
     let result = await termination.signalled(starting: start, logger, process.reporter)
     let started = try? result.get()
-    started?.1.cancel()
-    await started?.1.value
-    await stop(node, server, started?.0, peers)
+    for task in started?.tasks ?? [] {
+      task.cancel()
+      await task.value
+    }
+    await stop(node, server, started?.sidecar, peers)
+    if let loss = node.milestones.loss { throw await witnesses.announce(loss) }
     if case .failure(let error) = result, !(error is CancellationError) { throw error }
+  }
+
+  /// Compares this member's URLs with `--initial-cluster`. In a new pod its name may not be in DNS yet, so a name
+  /// without addresses is looked up again for some time.
+  private func checkFirstStart() async throws {
+    let end = ContinuousClock.now + Self.namePatience
+    while true {
+      var unknownHost: String?
+      do {
+        return try settings.checkFirstStart { host in
+          let addresses = HostAddresses.of(host)
+          if addresses.isEmpty { unknownHost = host }
+          return addresses
+        }
+      } catch {
+        guard let unknownHost, .now < end else { throw error }
+        logger.warning("the host of a peer URL has no address yet", metadata: ["host": "\(unknownHost)"])
+        try await Task.sleep(for: Self.namePause)
+      }
+    }
   }
 
   /// Opens the data, which may take long, and starts the raft thread.
@@ -95,12 +127,19 @@ struct NodeProgram {
     _ host: SidecarHost?, _ node: Node, on eventLoop: any EventLoop
   ) async throws -> SidecarHost.Running? {
     // Only one process can use a member's data, so after a restart it is the same candidate.
-    let running = try await host?.start(
+    try await host?.start(
       on: EmbeddedStore(node: node, eventLoop: eventLoop), candidate: "member-\(node.identity.memberID)",
       name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
       logger: logger, reporter: process.reporter)
-    logger.info("ready to serve client requests", metadata: ["member": "\(settings.name)"])
-    return running
+  }
+
+  /// Logs the end of the start when the member has a leader and has caught up.
+  private func announceReadiness(of node: Node) -> Task<Void, Never> {
+    Task { [logger, name = settings.name] in
+      // It fails only if the process stops first.
+      guard (try? await node.catchUp(on: MultiThreadedEventLoopGroup.singleton.any())) != nil else { return }
+      logger.info("ready to serve client requests", metadata: ["member": "\(name)"])
+    }
   }
 
   /// Changes what can change in a running member. See `SettingsChange.changeable`.
@@ -184,6 +223,7 @@ struct NodeProgram {
     await CertificateFiles(settings).observe(in: metrics.registry)
     var grpc = GRPCRegistry()
     EtcdServices.register(into: &grpc, node: node, settings: etcd, metrics: metrics)
+    grpc = grpc.behind(FirstLeaderGate(node, on: MultiThreadedEventLoopGroup.singleton.any()))
     var http = HTTPRouter()
     EtcdHTTP.register(into: &http, node: node, settings: etcd, metrics: metrics)
     let limits = wireLimits

@@ -3,6 +3,7 @@ import LogStorage
 import Logging
 import NIOCore
 import NIOPosix
+import PKI
 import PeerProtocol
 import PeerTransport
 import Primitives
@@ -44,26 +45,28 @@ struct PeerAccess {
     }
   }
 
-  // MARK: Joining an existing cluster
+  // MARK: Asking other members
+
+  /// The peer URLs of the other members in `--initial-cluster`.
+  var initialPeerURLs: [String] {
+    settings.cluster.initial.members.filter { $0.name != settings.name }.flatMap(\.peerURLs)
+  }
 
   /// Asks the configured members for the cluster's ID and its list of members, and finds this member in the list by its
   /// peer URLs (etcd's `ValidateClusterAndAssignIDs`).
   func joiningIdentity() async throws -> MemberIdentity {
-    let own = Set(settings.advertisePeerURLs.map(\.description))
+    let own = settings.advertisePeerURLs.map(\.description).sorted()
     var failures: [String] = []
-    for member in settings.cluster.initial.members where member.name != settings.name {
-      for text in member.peerURLs {
-        let url = try PeerURL(text)
-        do {
-          let cluster = try await describe(url)
-          guard let listed = cluster.members.first(where: { Set($0.peerURLs) == own }) else {
-            failures.append("\(url) knows no member with the peer URLs \(own.sorted().joined(separator: ","))")
-            continue
-          }
-          return MemberIdentity(clusterID: cluster.id, memberID: listed.id, name: settings.name)
-        } catch {
-          failures.append("\(error)")
+    for url in initialPeerURLs {
+      do {
+        let cluster = try await describe(url).cluster
+        guard let listed = member(withPeerURLs: own, in: cluster) else {
+          failures.append("\(url) knows no member with the peer URLs \(own.joined(separator: ","))")
+          continue
         }
+        return MemberIdentity(clusterID: cluster.id, memberID: listed.id, name: settings.name)
+      } catch {
+        failures.append("\(error)")
       }
     }
     throw SettingsError(
@@ -71,11 +74,17 @@ struct PeerAccess {
     )
   }
 
-  private func describe(_ url: PeerURL) async throws -> ClusterState {
-    let bytes = try await PeerDescription.ask(url, tls: tls, group: group, logger: logger)
-    var reader = ByteReader(bytes[...])
-    let cluster = try reader.readCluster()
-    try reader.finish()
-    return cluster
+  /// Resolves names only if no member has these very URLs.
+  private func member(withPeerURLs urls: [String], in cluster: ClusterState) -> ClusterMember? {
+    cluster.members.first { Set($0.peerURLs) == Set(urls) }
+      ?? cluster.members.first { member in
+        PeerURL.urls(urls, missingIn: member.peerURLs, addresses: HostAddresses.of).isEmpty
+          && PeerURL.urls(member.peerURLs, missingIn: urls, addresses: HostAddresses.of).isEmpty
+      }
+  }
+
+  func describe(_ url: String, with hello: PeerHello = PeerDescription.stranger) async throws -> Testimony {
+    let bytes = try await PeerDescription.ask(PeerURL(url), with: hello, tls: tls, group: group, logger: logger)
+    return try Testimony(decoding: bytes)
   }
 }

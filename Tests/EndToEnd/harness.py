@@ -466,9 +466,13 @@ class Node(Server, SidecarPorts):
         if "--log-level" in flags and flags[flags.index("--log-level") + 1] == "error" or any(
                 str(flag).startswith("--log-outputs") for flag in self.extra):
             return True
+        return READY in self.current_log()
+
+    def current_log(self):
+        """What the latest process has logged."""
         with open(self.log, errors="replace") as log:
             log.seek(self._log_start)
-            return READY in log.read()
+            return log.read()
 
     def log_bytes(self):
         """Bytes in use in the log's segments. Segments are filled with zeros in advance, so this counts up to the last byte that

@@ -90,13 +90,14 @@ class Forming(ClusterCase):
 
 class FirstOfThree(unittest.TestCase):
     def test_a_member_without_a_quorum_serves_what_it_can(self):
-        """It waits until the cluster lists it, but not forever."""
+        """It waits until the cluster lists it, but not forever. It may have lost its keys, so it serves none."""
         space = Workspace()
         self.addCleanup(space.close)
         member = Cluster(space, None, 3, tls=False)["m0"]
         member.spawn()
-        wait_until(lambda: member.etcdctl("get", "k", "--consistency=s").returncode == 0, "a serializable read", 30)
-        self.assertEqual(member.get("/health")[0], 503)
+        wait_until(member.status, "its status", 30)
+        self.assertEqual([member.get(path)[0] for path in ("/health", "/livez", "/metrics")], [503, 200, 200])
+        self.assertIn("no leader", member.etcdctl("get", "k", "--consistency=s").stderr)
 
 
 class Failures(ClusterCase):

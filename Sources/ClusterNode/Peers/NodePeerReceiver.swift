@@ -34,10 +34,16 @@ final class NodePeerReceiver: PeerReceiver {
 
   func expelled(by peer: UInt64) { inbox.post(.expelled) }
 
-  func describe() -> [UInt8] {
-    var writer = ByteWriter(reserving: 512)
-    applied.withLock { writer.write($0.machine.cluster) }
-    return writer.bytes
+  func describe() -> [UInt8] { Testimony(cluster: applied.withLock { $0.machine.cluster }, log: nil).encoded }
+
+  func describe(to member: UInt64, hasLostData: Bool, _ answer: @escaping @Sendable ([UInt8]) -> Void) {
+    if hasLostData {
+      let (id, name) = (hexadecimal(member), applied.withLock { $0.machine.cluster.member(member)?.name })
+      logger.warning(
+        "a member has lost data and ends: run 'etcdctl member remove \(id)', and add it again with an empty directory",
+        metadata: ["member": "\(name ?? id)"])
+    }
+    inbox.post(.testify(about: member) { answer($0.encoded) })
   }
 
   func snapshotOffered(_ offer: SnapshotOffer, from sender: UInt64) throws(SnapshotRefusal) -> any SnapshotSink {

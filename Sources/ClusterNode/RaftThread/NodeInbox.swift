@@ -16,6 +16,10 @@ enum NodeEvent: Sendable {
   case received([PeerMessage], from: NodeID)
   /// The connection to that member is lost.
   case disconnected(NodeID)
+  /// See `MemberEvent.testified`.
+  indirect case testified(Testimony?, by: NodeID)
+  /// Another member starts, and asks what this one knows about it.
+  case testify(about: NodeID, @Sendable (Testimony) -> Void)
   /// Another member reports that this one has been removed.
   case expelled
   /// Another member's state has been received and can replace this one's.

@@ -27,18 +27,18 @@ final class NodeLoop {
   private let auth: AuthGate
   private let barriers: ReadBarriers
   private let backlog: ProposalBacklog
-  private let published: PublishedStatus
-  private let quota: SpaceQuota
+  let published: PublishedStatus
+  let quota: SpaceQuota
   private let writer: EngineWriter
   private let peers: any PeerLink
-  private let removal: OneShotCallback
-  private let listing: OneShotCallback
+  let milestones: Milestones
+  let directory: DataDirectory
   private let dueKeys: DueKeyListeners
   private var configuration: NodeConfiguration
-  private let logger: Logger
+  let logger: Logger
   private let log: WriteAheadLog
 
-  private var core: MemberCore
+  private(set) var core: MemberCore
   private var busy = BusyRatio(openedAt: .now)
   private var crowd = LoadGauge(openedAt: .now)
   private var callers = PendingCalls<(waiter: Waiter, bytes: Int)>()
@@ -48,11 +48,12 @@ final class NodeLoop {
   private var appliedEvents: [KeyspaceEvent] = []
   private var receivedState: ReceivedState?
   private var members: [ClusterMember] = []
+  private var isListed = false
   private var stopRequests: [@Sendable () -> Void] = []
 
   init(
     core: consuming MemberCore, log: WriteAheadLog, applied: AppliedState, auth: AuthGate, writer: EngineWriter,
-    quota: SpaceQuota, peers: any PeerLink, removal: OneShotCallback, listing: OneShotCallback,
+    quota: SpaceQuota, peers: any PeerLink, milestones: Milestones, directory: DataDirectory,
     dueKeys: DueKeyListeners, inbox: Mailbox<NodeEvent>,
     barriers: ReadBarriers, backlog: ProposalBacklog, published: PublishedStatus, configuration: NodeConfiguration,
     logger: Logger
@@ -64,8 +65,8 @@ final class NodeLoop {
     self.writer = writer
     self.quota = quota
     self.peers = peers
-    self.removal = removal
-    self.listing = listing
+    self.milestones = milestones
+    self.directory = directory
     self.dueKeys = dueKeys
     self.inbox = inbox
     self.barriers = barriers
@@ -80,6 +81,7 @@ final class NodeLoop {
   func run() {
     var events: Deque<NodeEvent> = []
     followMembers()
+    noteMilestones()
     while stopRequests.isEmpty {
       // Often the disk is ready before the other members, and only their answer commits the entry.
       events = inbox.takeAll(until: core.nextWake(after: .now), spare: events, isEager: core.raft.awaitsDisk)
@@ -138,6 +140,8 @@ final class NodeLoop {
     case .received(let messages, let peer):
       for message in messages { core.take(.received(message, from: peer), at: now) }
     case .disconnected(let peer): core.take(.disconnected(peer), at: now)
+    case .testified(let testimony, let witness): core.take(.testified(testimony, by: witness), at: now)
+    case .testify(let member, let answer): answer(applied.withLock { core.testimony(about: member, $0.machine) })
     case .expelled: tell(.removed)
     case .snapshotReady(let state): offer(state, at: now)
     case .snapshotSent(let peer, let index): core.take(.snapshotSent(to: peer, index: index), at: now)
@@ -189,6 +193,7 @@ final class NodeLoop {
     if core.output.alarmIsSettled { quota.releaseAlarm() }
     // Publish before any caller is answered: a caller that has transferred the leadership must see the new leader.
     published.update(core, pending: core.pendingCount, at: now)
+    noteMilestones()
     answer()
   }
 
@@ -290,42 +295,24 @@ final class NodeLoop {
     }
   }
 
-  private func tell(_ notice: Notice) {
-    switch notice {
-    case .leads(let term, let clock):
-      logger.info("leading", metadata: ["term": "\(term)", "lease-clock": "\(clock)"])
-    case .noLongerLeads: logger.info("no longer leading", metadata: ["term": "\(core.raft.term)"])
-    case .expiring(let leases, let lag): published.observe(expiryBatch: leases, lagMilliseconds: lag)
-    case .diskIsStuck(let successor):
-      logger.warning("log writes have stalled: transferring leadership", metadata: ["successor": "\(successor)"])
-    case .quotaAlarm(.activate):
-      logger.warning(
-        "no space left: the quota is used up",
-        metadata: ["quota-bytes": "\(quota.limitBytes ?? 0)", "used-bytes": "\(quota.usedBytes)"])
-    case .autoCompaction(let revision): logger.info("auto compaction", metadata: ["revision": "\(revision)"])
-    case .quotaAlarm(.deactivate):
-      logger.warning("there is space again", metadata: ["used-bytes": "\(quota.usedBytes)"])
-    case .corrupt(let index, let own, let agreed):
-      published.noteCorruption()
-      logger.critical(
-        "this member's state differs from the cluster's; it serves no requests until it is replaced",
-        metadata: ["index": "\(index)", "hash": "\(own)", "agreed-hash": "\(agreed)"])
-    case .removed:
-      if removal.note() { logger.critical("this member has been removed from the cluster; it ends") }
-    }
-  }
-
   // MARK: Other members
 
   private func followMembers() {
     let (cluster, hasLastingKeys) = applied.withLock { ($0.machine.cluster, !$0.machine.lastingPrefixes.isEmpty) }
     let own = cluster.member(core.memberID)
     published.note(isLearner: own?.isLearner ?? false)
-    if let own, own.name == configuration.name, own.clientURLs == configuration.clientURLs { listing.note() }
+    isListed = own?.name == configuration.name && own?.clientURLs == configuration.clientURLs
     peers.setMembers(
       cluster.members, removed: cluster.removedMembers,
       oldestVersion: hasLastingKeys ? PeerVersion.lastingKeys : PeerVersion.oldest)
     members = cluster.members
+  }
+
+  private func noteMilestones() {
+    guard core.takesPart else { return }
+    milestones.admission.note()
+    if isListed { milestones.listing.note() }
+    if core.raft.leader != nil { milestones.leader.note() }
   }
 
   private var outlook: MemberOutlook {

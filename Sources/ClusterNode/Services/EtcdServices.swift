@@ -90,10 +90,13 @@ final class ServiceContext<Node: NodeHandle>: Sendable {
   /// For responses that have no revision of their own.
   func headerNow() -> EtcdResponseHeader { header(revision: revision) }
 
-  /// Refuses calls that a learner does not serve (as etcd's interceptors do), all calls if this member's state is
-  /// corrupt, and calls whose metadata requires a leader if there is none.
+  /// The status for every request that would use this member's state, while that state may be wrong.
+  var stateRefusal: GRPCStatus? { node.isCorrupt ? EtcdErrors.corrupt : node.takesPart ? nil : EtcdErrors.noLeader }
+
+  /// Refuses calls that a learner does not serve (as etcd's interceptors do), the same calls if this member's state may
+  /// be wrong, and calls whose metadata requires a leader if there is none.
   func refusal(of call: any GRPCCall, onLearners: Bool = false) -> GRPCStatus? {
-    if !onLearners, node.isCorrupt { return EtcdErrors.corrupt }
+    if !onLearners, let refusal = stateRefusal { return refusal }
     if !onLearners, node.isLearner { return EtcdErrors.notSupportedForLearner }
     guard call.requiresLeader, node.status.leaderID == 0 else { return nil }
     return EtcdErrors.noLeader

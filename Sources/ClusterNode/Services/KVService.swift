@@ -35,7 +35,9 @@ struct KVService<Node: NodeHandle>: Sendable {
     } catch {
       return call.fail(error)
     }
-    if request.isSerializable {
+    if let refusal = context.stateRefusal {
+      call.fail(refusal)
+    } else if request.isSerializable {
       answer(request.query, call)
     } else if context.node.isLearner {
       call.fail(EtcdErrors.notSupportedForLearner)

@@ -22,6 +22,8 @@ final class SnapshotDownload<Node: NodeHandle>: GRPCHandler {
   func receive(_ message: ByteBuffer) {
     guard !isStarted else { return }
     isStarted = true
+    // An empty state must not become a backup.
+    guard context.node.takesPart else { return feed.finish(EtcdErrors.noLeader) }
     do { _ = try EtcdSnapshotRequest(wire: message) } catch {
       return feed.finish(EtcdErrors.undecodable(error, streaming: true))
     }

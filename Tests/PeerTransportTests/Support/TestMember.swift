@@ -46,6 +46,10 @@ final class Recorder: PeerReceiver {
 
   func describe() -> [UInt8] { Array("the members".utf8) }
 
+  func describe(to member: UInt64, hasLostData: Bool, _ answer: @escaping @Sendable ([UInt8]) -> Void) {
+    answer(Array("member \(member), lost: \(hasLostData)".utf8))
+  }
+
   func snapshotOffered(_ offer: SnapshotOffer, from sender: UInt64) throws(SnapshotRefusal) -> any SnapshotSink {
     seen.change { $0.offers.append(offer) }
     if let refusal { throw refusal }
