@@ -2,8 +2,10 @@
 # All of them are in `man leasehold-node`; /usr/share/doc/leasehold/examples/node.yaml is a node with TLS.
 name: n0
 data-dir: /var/lib/leasehold
-listen-client-urls: http://127.0.0.1:2379       # etcd's API, for programs on this machine
-advertise-client-urls: http://127.0.0.1:2379
+# etcd's API, for the group leasehold. With http://127.0.0.1:2379, every user of this machine could change the leases.
+listen-client-urls: unix:///run/leasehold/etcd.sock
+advertise-client-urls: unix:///run/leasehold/etcd.sock
+#listen-metrics-urls: http://127.0.0.1:2381     # /metrics and /health alone, for Prometheus
 auto-compaction-retention: 1h       # old versions of keys count towards the quota until they are compacted
 
 sidecar:

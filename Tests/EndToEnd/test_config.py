@@ -7,7 +7,7 @@ import signal
 import unittest
 
 import yaml
-from harness import REPOSITORY, PKI, Background, Node, Workspace, free_port, leasehold, run, wait_until
+from harness import READY, REPOSITORY, PKI, Background, Node, Workspace, free_port, leasehold, run, wait_until
 
 CONFIG = REPOSITORY / "Config"
 
@@ -143,6 +143,22 @@ class Settings(unittest.TestCase):
         for name in ("leasehold.yaml", "sidecar.yaml"):
             checked = run(leasehold(), "check-config", CONFIG / name)
             self.assertEqual((0, "✓  well"), (checked.returncode, checked.stdout.strip()), checked.stderr)
+
+    def test_the_package_serves_etcds_api_only_to_its_group(self):
+        space = Workspace()
+        self.addCleanup(space.close)
+        text = (CONFIG / "leasehold.yaml").read_text()
+        self.assertNotIn("http", str(yaml.safe_load(text)), "no port is open")
+        (space / "run").mkdir()
+        (space / "node.yaml").write_text(
+            text.replace("/var/lib/leasehold", str(space / "data")).replace("/run/leasehold", str(space / "run")))
+        node = space.own(Background(space, "node", [leasehold(), "node", "--config-file", space / "node.yaml"]))
+        wait_until(lambda: READY in node.text(), "readiness", log=node.log)
+        socket = space / "run" / "etcd.sock"
+        self.assertEqual(socket.stat().st_mode & 0o777, 0o660)
+        for command in (["snapshot", "save", space / "backup.db"], ["lock", "job", "--", "true"]):
+            done = run(leasehold(), *command, environment={"ETCDCTL_ENDPOINTS": f"unix://{socket}"})
+            self.assertEqual(done.returncode, 0, done.stderr)
 
 
 if __name__ == "__main__":

@@ -46,6 +46,8 @@ class ContainerImage(unittest.TestCase):
         output(*inside, f"chroot {image}/root sh -c {shlex.quote(values['RUN'])}", seconds=INSTALL_SECONDS)
         left = output(*inside, f"ls {image}/root{folder} {image}/root/var/lib/apt/lists")
         self.assertNotIn("leasehold", left)
+        settings = output(*inside, f"cat {image}/root/etc/leasehold/leasehold.yaml")
+        self.assertIn("listen-client-urls: http://127.0.0.1:2379", settings)
 
         words = [word for name in ("ENTRYPOINT", "CMD") for word in re.findall(r'"([^"]*)"', values[name])]
         chroot = f"chroot --userspec={values['USER']} {image}/root"
