@@ -130,7 +130,8 @@ struct NodeProgram {
     try await host?.start(
       on: EmbeddedStore(node: node, eventLoop: eventLoop), candidate: "member-\(node.identity.memberID)",
       name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
-      logger: logger, reporter: process.reporter)
+      logger: logger, reporter: process.reporter,
+      openURLs: { [urls = settings.clientURLsWithoutCertificates] in node.auth.isEnabled ? [] : urls })
   }
 
   /// Logs the end of the start when the member has a leader and has caught up.
@@ -291,5 +292,15 @@ struct NodeProgram {
       try await server.listenUnix(path: path, services: services)
     }
     logger.info("listening", metadata: ["url": "\(url)"])
+  }
+}
+
+extension NodeSettings {
+  /// The client URLs on TCP that accept a connection from anybody.
+  fileprivate var clientURLsWithoutCertificates: [String] {
+    (listenClientURLs + listenClientHTTPURLs).filter { url in
+      guard case .tcp = url.address else { return false }
+      return !url.isSecure || clientTLS?.trustedCAFile == nil
+    }.map(\.description)
   }
 }

@@ -64,7 +64,8 @@ struct SidecarHost {
   /// See `Sidecar` for `candidate`. `name` is the node's name in the event stream's `hello`.
   func start(
     on store: any SidecarStore, candidate: String = Sidecar.anonymousCandidate(), name: String, dataDirectory: String,
-    certificates: CertificateFiles, logger: Logger, reporter: ServiceReporter
+    certificates: CertificateFiles, logger: Logger, reporter: ServiceReporter,
+    openURLs: @escaping @Sendable () -> [String] = { [] }
   ) async throws -> Running {
     let sidecar = Sidecar(
       store: store, policies: plan.policies, layout: layout, cancelPrefix: Bytes(settings.cancelPrefix),
@@ -95,7 +96,8 @@ struct SidecarHost {
       running.tasks.append(Task(priority: .utility) { await sidecar.run() })
       try await EventSocket.listen(
         hub, on: server, path: settings.eventsPath, mode: settings.access.socketMode, limits: SidecarAccess.limits)
-      let checkup = CheckupAPI(sidecar, hub, eventsPath: settings.eventsPath) { await certificates.read() }
+      var checkup = CheckupAPI(sidecar, hub, eventsPath: settings.eventsPath) { await certificates.read() }
+      checkup.openURLs = openURLs
       try await listenAPI(sidecar, hub, beats, checkup, on: server, logger)
     } catch {
       await running.stop()

@@ -92,6 +92,17 @@ class Doctor(unittest.TestCase):
         wait_until(
             lambda: "1 eviction waits for " in self.text("janitor"), "the eviction that is owed")
 
+    def test_a_port_without_certificates_and_users_is_noted(self):
+        self.assertNotIn("port", self.findings())
+        node = Node(self.space, None, "open", tls=False, caches=["c:ttl=1h"], extra=["--bcrypt-cost", "4"])
+        self.space.own(node).start()
+        finding = self.findings(api=f"unix:{node.api_path}")["port"]
+        self.assertEqual(finding["mark"], "note")
+        self.assertIn(node.endpoint, finding["text"])
+        for command in (("user", "add", "root:secret"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
+            self.assertEqual(node.etcdctl(*command).returncode, 0)
+        self.assertNotIn("port", self.findings(api=f"unix:{node.api_path}"))
+
     def test_who_may_not_ask_hears_whom_to_join(self):
         self.addCleanup(self.space.path.chmod, 0o700)
         socket = self.node.api_path

@@ -13,6 +13,8 @@ package struct CheckupAPI: Sendable {
   private let hub: EventHub
   private let eventsPath: String
   private let certificates: Certificates
+  /// See `Checkup.Store.openURLs`.
+  package var openURLs: @Sendable () -> [String] = { [] }
   private let oldest: OldestEvictions
   private let begunAtMilliseconds: Int64
   private let begunWallMilliseconds: Int64
@@ -48,6 +50,7 @@ package struct CheckupAPI: Sendable {
     let clock = sidecar.context.clock
     var store = await lookAtStore()
     store.space = sidecar.context.store.space
+    store.openURLs = openURLs()
     let subscribers = await hub.statistics()
     var caches: [Checkup.Cache] = []
     for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {

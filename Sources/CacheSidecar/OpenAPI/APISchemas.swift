@@ -87,7 +87,7 @@ enum APISchemas {
     ("TTLEffect", object("shortened:Amount due:Amount")),
     ("ActionFacts", object("place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s begins:s? ends:s? reason:s?")),
-    ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts?")),
+    ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s?")),
     (
       "Checkup",
       object(

@@ -21,6 +21,7 @@ extension Checkup {
         usedBytes: space.whole("used"), quotaBytes: space.whole("quota"), hasAlarm: space["alarm"] == .bool(true),
         refusedCount: space.whole("refused"))
     }
+    self.store.openURLs = store.text("open_urls")?.split(separator: ",").map(String.init) ?? []
     for cache in value.elements("caches") { caches.append(try Cache(cache)) }
     certificates = value.elements("certificates").map(Certificate.init)
     strayLines = LineTally(value["stray_lines"])

@@ -11,6 +11,7 @@ extension Checkup {
       writer.member("answers", store.problem == nil)
       writer.member("took", secondsOfMilliseconds: store.answerMilliseconds)
       if let problem = store.problem { writer.member("reason", problem) }
+      if !store.openURLs.isEmpty { writer.member("open_urls", store.openURLs.joined(separator: ",")) }
       guard let space = store.space else { return }
       writer.object("space") { writer in
         writer.member("used", space.usedBytes)

@@ -154,6 +154,8 @@ package struct Checkup: Hashable, Sendable {
     package var problem: String?
     /// Nil unless the store is a node with a quota.
     package var space: Space?
+    /// A node's client URLs on TCP that ask for neither a certificate nor a password.
+    package var openURLs: [String] = []
 
     package init(answerMilliseconds: Int64, problem: String?) {
       self.answerMilliseconds = answerMilliseconds

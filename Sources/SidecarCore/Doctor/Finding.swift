@@ -8,7 +8,7 @@ package struct Finding: Hashable, Sendable {
   }
 
   package enum Topic: String, Hashable, Sendable {
-    case hearing, lines, actions, janitor, disk, aging, size, store, quota, certificate, clock
+    case hearing, lines, actions, janitor, disk, aging, size, store, quota, port, certificate, clock
   }
 
   package var mark: Mark
@@ -63,6 +63,7 @@ package struct Diagnosis: Hashable, Sendable {
     }
     findings.append(Self.store(checkup.store))
     if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }
+    findings += checkup.store.openURLs.map(Self.openPort)
     findings += CertificateDiagnosis.findings(certificates + checkup.certificates, at: checkup.wallMilliseconds)
     findings += Self.clock(
       checkup, ahead: clockAheadMilliseconds, uncertainty: uncertaintyMilliseconds)
@@ -91,6 +92,12 @@ package struct Diagnosis: Hashable, Sendable {
         remedy: "nothing is evicted until it does: see that most members of the cluster run and reach each other")
     }
     return Finding(.well, .store, "it has a leader and answers in \(store.answerMilliseconds) ms")
+  }
+
+  private static func openPort(_ url: String) -> Finding {
+    Finding(
+      .note, .port, "every user who can reach \(url) can change and delete the leases",
+      remedy: "set listen-client-urls to a socket, such as unix:///run/leasehold/etcd.sock, or use client-cert-auth")
   }
 
   /// Nil while there is room, and nothing was refused.
