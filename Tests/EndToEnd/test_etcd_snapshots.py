@@ -125,6 +125,12 @@ class EtcdSnapshots(unittest.TestCase):
         self.check_users(etcd)
         self.check_users(again)
 
+    def test_we_save_the_snapshot_of_an_etcd(self):
+        etcd = self.start(Etcd)
+        self.client(etcd).ask("Put", rpc.PutRequest(key=b"k"))
+        done = run(leasehold(), "snapshot", "save", self.space / "theirs", "--endpoints", etcd.endpoint)
+        self.assertIn("saved 1 keys and 0 leases at revision 2", done.stdout, done.stderr)
+
     def test_a_key_whose_lease_is_missing_stays_as_in_etcd(self):
         etcd = self.start(Etcd)
         client = self.client(etcd)
@@ -133,9 +139,7 @@ class EtcdSnapshots(unittest.TestCase):
             client.ask("LeaseGrant", rpc.LeaseGrantRequest(ID=lease, TTL=TTL))
         client.ask("Txn", rpc.TxnRequest(success=[put(b"stranded", b"1", missing), put(b"moved", b"1", missing)]))
         client.ask("Put", rpc.PutRequest(key=b"moved", lease=LEASE))
-        file = self.space / "theirs"
-        done = run(leasehold(), "snapshot", "save", file, "--endpoints", etcd.endpoint)
-        self.assertEqual(done.returncode, 0, done.stderr)
+        file = self.save(etcd, "theirs")
         # The lease gets another ID in its bucket, where the ID is both the key and the first field of the value.
         old, new = (
             lease.to_bytes(8, "big") + rpc.LeaseRevokeRequest(ID=lease).SerializeToString()

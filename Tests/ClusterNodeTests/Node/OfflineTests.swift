@@ -59,9 +59,9 @@ import Testing
   func roundTrip(keys: Int, leases: Int) throws {
     let machine = Self.state(keys: keys, leases: leases)
     let released = try saved(Self.releasedFile(of: machine))
-    #expect(try firstDifference(released.read().encoded(), machine.encoded()) == nil)
+    #expect(try firstDifference(released.read().machine.encoded(), machine.encoded()) == nil)
     let file = try saved(Self.file(of: machine))
-    #expect(try firstDifference(file.read().encoded(), machine.encoded()) == nil)
+    #expect(try firstDifference(file.read().machine.encoded(), machine.encoded()) == nil)
     let summary = try SnapshotSummary(of: file)
     #expect(summary.revision == machine.keyspace.revision)
     #expect(summary.keyCount == machine.keyspace.keyCount && summary.leaseCount == leases)
@@ -91,7 +91,7 @@ import Testing
     bytes[bytes.count - 1] ^= 1
     #expect(throws: OfflineFailure.self) { try saved(bytes).read() }
     let file = try SnapshotFile(path: folder.file("file"), checksHash: false)
-    #expect(try firstDifference(file.read().encoded(), machine.encoded()) == nil)
+    #expect(try firstDifference(file.read().machine.encoded(), machine.encoded()) == nil)
     let value = try #require(bytes.firstRange(of: Array("v42".utf8)))
     bytes[value.lowerBound] ^= 1
     try folder.write(bytes, "file")
