@@ -1,9 +1,10 @@
-"""Slow, stuck, full and broken disks of running members, and writes that are lost or damaged.
+"""Slow, stuck, full and broken disks of running members, writes that are lost or damaged, and lost directories.
 
 The library failing_disk.so is loaded into every member; a file per member controls its disk. A member that ends, as it must when
 its log cannot be synced, is restarted on a healthy disk; a member with damaged data is replaced.
 """
 
+import shutil
 import time
 
 import shared  # noqa: F401
@@ -181,3 +182,59 @@ def torn_tail(chaos, random):
     victim.start()
     chaos.wait_until_served(victim)
     yield f"{victim} has {what} behind its log"
+
+
+# ---- Lost directories ------------------------------------------------------------------------------------------------
+
+def _losing(chaos, random, victim, put_back):
+    """Starts the victim with a directory that lacks acknowledged writes. Often only the victim and the leader have
+    them, and the leader dies too: the victim must not help the others to elect one of them. A victim that ends is
+    replaced, as its message says. `put_back` makes the directory."""
+    cluster, leader = chaos.cluster, chaos.leader(random)
+    others = [member for member in cluster.members if member is not victim and member is not leader]
+    is_cornered = victim is not leader and random.random() < 0.6
+    lagging = others[:(cluster.count - 1) // 2] if is_cornered else []
+    for member in lagging:
+        member.kill()
+    _expect_a_write(chaos, time.monotonic(), lagging or "a fault")
+    victim.kill()
+    if is_cornered:
+        leader.kill()
+    shutil.rmtree(victim.folder)
+    put_back()
+    before = victim.log.stat().st_size
+    for member in (*lagging, victim):
+        member.start()
+    if is_cornered:
+        time.sleep(random.uniform(2, 6) * cluster.election_seconds)
+        leader.start()
+    wait_until(
+        lambda: not victim.is_running or cluster.serves(victim), f"an end or answer of {victim}", ENDED_SECONDS)
+    whom = f"{victim}, while {lagging} lag and {leader} is down" if is_cornered else f"{victim}"
+    if victim.is_running:
+        return f"{whom}: nobody remembered, and it has caught up"
+    if victim.process.returncode != 1 or b"has lost data" not in victim.log.read_bytes()[before:]:
+        raise AssertionError(f"{victim} ended with {victim.process.returncode}:\n{tail(victim.log)}")
+    cluster.remove(victim)
+    fresh = cluster.add()
+    chaos.wait_until_served(fresh)
+    return f"{whom}: it ended and was replaced by {fresh}"
+
+
+@fault("disk-wiped", hold=(0.1, 1.0), needs="damage")
+def disk_wiped(chaos, random):
+    """A member starts with its old flags and without its directory."""
+    victim = random.choice(chaos.cluster.members)
+    yield "an empty directory for " + _losing(chaos, random, victim, lambda: None)
+
+
+@fault("disk-rolled-back", hold=(0.1, 1.0), needs="damage")
+def disk_rolled_back(chaos, random):
+    """A member starts with an older copy of its directory."""
+    victim = random.choice(chaos.cluster.members)
+    backup = f"{victim.folder}.backup"
+    victim.kill()
+    shutil.copytree(victim.folder, backup)
+    victim.start()
+    chaos.wait_until_served(victim)
+    yield "an older directory for " + _losing(chaos, random, victim, lambda: shutil.move(backup, victim.folder))

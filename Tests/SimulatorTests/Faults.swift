@@ -12,6 +12,7 @@ struct Faults {
   var counts: [String: Int] = [:]
   /// Members whose removal was requested. Their processes end when the cluster has agreed.
   var leaving: Set<NodeID> = []
+  var disks = LostDisks()
 }
 
 extension World {
@@ -23,7 +24,7 @@ extension World {
     guard let id = ids.randomElement(using: &generator), let other = ids.randomElement(using: &generator) else {
       return
     }
-    switch Int.random(in: 0..<18, using: &generator) {
+    switch Int.random(in: 0..<22, using: &generator) {
     case 0, 1: count("crash", crash(id, losingPower: false))
     case 2, 3: count("power loss", crash(id, losingPower: true))
     case 4: count("power loss of all", ids.forEach { crash($0, losingPower: true) })
@@ -41,7 +42,21 @@ extension World {
       network.maxDelayMicroseconds = random(500, 400_000)
     case 15: count("slow disk", members[id]!.isDiskSlow.toggle())
     case 16: count("full store", members[id]!.isStoreFull.toggle())
-    default: try changeMembers()
+    case 17: try changeMembers()
+    case 18: count("backup", try backUp(id))
+    default: try takeDisk(of: id)
+    }
+  }
+
+  /// Often the others go down too, so that nobody remembers what the victim has acknowledged.
+  private func takeDisk(of id: NodeID) throws {
+    guard mayLoseDisk else { return }
+    let ids = members.keys.sorted()
+    for other in ids where Int.random(in: 0..<3, using: &generator) == 0 { crash(other, losingPower: false) }
+    if let (copied, backup) = faults.disks.backups.filter({ members[$0.key] != nil }).min(by: { $0.key < $1.key }) {
+      count("rolled-back disk", try loseDisk(of: copied, restoring: backup))
+    } else {
+      count("wiped disk", try loseDisk(of: id, restoring: nil))
     }
   }
 
@@ -93,7 +108,8 @@ extension World {
       guard let target = voters.randomElement(using: &generator) else { return }
       count("transfer", ())
       try handle(clients.askForTransfer(to: target.id, at: asked, now: now), at: asked)
-    case 1 where cluster.members.count > 3:
+    // With a lost disk, the removal of another member could cost the quorum for good.
+    case 1 where cluster.members.count > 3 && faults.disks.victims.allSatisfy { members[$0] == nil }:
       count("remove member", ())
       faults.leaving.insert(victim.id)
       try handle(clients.ask(.member(.remove(id: victim.id)), at: asked, now: now), at: asked)
@@ -110,6 +126,7 @@ extension World {
 
   /// Starts members that the cluster has added and stops those that it has removed.
   func settleMembers() throws {
+    try removeEndedMembers()
     for known in members.values.compactMap({ $0.life?.machine.cluster }) {
       for member in known.members where members[member.id] == nil && !known.removedMembers.contains(member.id) {
         members[member.id] = SimulatedMember(id: member.id, clusterID: genesis.id)

@@ -44,7 +44,9 @@ final class SimulatedMember {
 
   let id: NodeID
   let clusterID: UInt64
-  let disk = SimulatedDisk()
+  var disk = SimulatedDisk()
+  /// What `member/ORIGIN` says.
+  var origin = DataOrigin.unconfirmed
   var engine = MemoryEngine()
   var life: Life?
   var lives = 0
@@ -97,7 +99,9 @@ final class SimulatedMember {
         commit: max(recovered.vote.commit, base.index)),
       log: (base.index, base.term, try recovered.records.map(Entry.init(record:))),
       now: Instant(milliseconds: now.milliseconds))
-    let core = MemberCore(settings: settings, raft: raft, machine: machine, at: now)
+    var core = MemberCore(settings: settings, raft: raft, machine: machine, at: now)
+    if recovered.vote.term == 0 { origin = .unconfirmed }
+    core.checkData(origin, machine, at: now)
     lives += 1
     backlog = []
     isPaused = false

@@ -1,5 +1,6 @@
 import Foundation
 import Keyspace
+import NodeCore
 import StateMachine
 import Testing
 
@@ -47,6 +48,37 @@ struct SimulatorTests {
     #expect(world.oracle.violations == [])
     #expect(world.oracle.found == [victim])
     if ofLeader { #expect(world.members[victim]!.life!.core.isLeader == false) }
+  }
+
+  @Test(
+    "A member with a lost disk elects no member that lacks a write, and the oracle sees it if it does",
+    arguments: [(true, true), (false, true), (false, false)])
+  func lostDisk(isWiped: Bool, isChecked: Bool) throws {
+    let world = World(seed: 7, memberCount: 3, hasSidecars: false)
+    world.faults.isOver = true
+    try world.begin()
+    try world.run(forMilliseconds: 5_000)
+    let leader = try #require(world.members.values.first { $0.life?.core.isLeader == true }?.id)
+    let followers = world.members.keys.sorted().filter { $0 != leader }
+    let (lagging, victim) = (followers[0], followers[1])
+    try world.backUp(victim)
+    try world.run(forMilliseconds: 1_000)
+    world.crash(lagging, losingPower: false)
+    try world.run(forMilliseconds: 3_000)
+    world.crash(leader, losingPower: false)
+    try world.loseDisk(of: victim, restoring: isWiped ? nil : world.faults.disks.backups[victim])
+    if !isChecked {
+      world.crash(victim, losingPower: false)
+      world.members[victim]!.origin = .own
+    }
+    for id in followers { try world.start(id, genesis: nil) }
+    try world.run(forMilliseconds: 10_000)
+    try world.start(leader, genesis: nil)
+    let before = world.oracle.appliedIndex
+    try world.run(forMilliseconds: 15_000)
+    #expect(world.oracle.violations.isEmpty == isChecked, "\(world.oracle.violations)")
+    #expect(world.faults.disks.ended == (isWiped ? [victim] : []))
+    if isChecked { #expect(world.oracle.appliedIndex > before) }
   }
 
   @Test("Auto compaction works under any leader")

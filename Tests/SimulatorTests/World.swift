@@ -18,6 +18,7 @@ final class World {
     case storeEnd(NodeID, life: Int)
     case stateArrives(StateMachine, SnapshotMark, Sending, term: Term)
     case stateFails(Sending)
+    case inquiry(Inquiry)
     case fault
     case client(Int)
     case sidecar(NodeID, life: Int, task: Int)
@@ -156,6 +157,7 @@ final class World {
     case .stateArrives(let state, let mark, let sending, let term):
       if ends(sending) { try stateArrives(state, mark, sending, term: term) }
     case .stateFails(let sending): if ends(sending) { try fails(sending) }
+    case .inquiry(let inquiry): try advance(inquiry)
     case .fault: try injectFault()
     case .client(let number): try clientActs(number)
     case .sidecar(let id, let life, let task):
@@ -190,6 +192,7 @@ final class World {
     trace.note(now, "start \(id)")
     schedule(.storeBegin(id, life: life), afterMilliseconds: random(50, 500))
     oracle.started(id, member.life!.machine)
+    schedule(.inquiry(Inquiry(asker: id, life: life, step: .round)), afterMilliseconds: 0)
     try turn(member, [])
   }
 
@@ -237,6 +240,7 @@ final class World {
     oracle.check(member.id, member.life!.core)
     answer(output, of: member)
     scheduleWake(of: member, at: time)
+    followData(output.notices, of: member)
   }
 
   private func answer(_ output: MemberOutput, of member: SimulatedMember) {

@@ -81,6 +81,20 @@ package final class SimulatedDisk: Disk {
     }
   }
 
+  /// Another disk on which everything that can be read here is durable.
+  package func copy() -> SimulatedDisk {
+    let copy = SimulatedDisk()
+    copy.state.directories = withState { $0.directories }.mapValues { directory in
+      let files = directory.content.mapValues { original in
+        let file = File()
+        (file.durable, file.content) = (original.content, original.content)
+        return file
+      }
+      return Directory(durable: files, content: files)
+    }
+    return copy
+  }
+
   /// The power fails and returns.
   package func losePower(tearing: Bool, generator: inout SeededGenerator) {
     lock.withLock { _ in
