@@ -142,6 +142,6 @@ extension EntryID {
 }
 
 extension ClusterMember {
-  /// A member publishes its client URLs after it has stored an entry. First members have a name from the beginning.
+  /// A member publishes its client URLs when it leads or has stored an entry. A first member always has a name.
   fileprivate var hasServed: Bool { !clientURLs.isEmpty }
 }

@@ -225,9 +225,10 @@ extension MemberCore {
 
   /// Publishes the name and client URLs in the list of members once this member has started (etcd's `publish`).
   private mutating func publishAttributes(_ machine: borrowing StateMachine, at now: MonotonicTime) {
-    // `DataCheck` concludes from the publication that this member has stored an entry.
-    guard raft.leader != nil, applied.index > StateMachine.genesisIndex, let known = machine.cluster.member(memberID)
-    else { return }
+    // `DataCheck` concludes from the publication that this member has stored an entry, or has confirmed data as every
+    // leader has.
+    let mayPublish = isLeader || raft.leader != nil && applied.index > StateMachine.genesisIndex
+    guard mayPublish, let known = machine.cluster.member(memberID) else { return }
     guard known.name != settings.name || known.clientURLs != settings.clientURLs else { return }
     let publication = MemberChange.publish(id: memberID, name: settings.name, clientURLs: settings.clientURLs)
     propose(.member(publication), as: .attributes, nil, at: now)
