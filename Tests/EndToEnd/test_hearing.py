@@ -85,7 +85,8 @@ class Hearing(unittest.TestCase):
         self.assertIn(done.returncode, (0, 1), done.stderr)
         found = {}
         for finding in json.loads(done.stdout)["findings"]:
-            if finding["mark"] != "well":
+            # This node has no TLS, so its client port is always noted.
+            if finding["mark"] != "well" and finding["topic"] != "port":
                 text = f"{finding['text']} → {finding.get('remedy')}"
                 found[finding.get("cache", "")] = found.get(finding.get("cache", ""), "") + text
         return found, done.returncode
