@@ -1,24 +1,38 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// Arrows of the design, enforced here: a pure target may import the standard library, Collections and
-// other pure targets; everything that touches a clock, a disk, a socket or a C library is a shell.
+// A target may import only what it lists here: `Config/compile` refuses anything else. docs/architecture.md explains
+// the folders.
 
-func pure(_ name: String, _ dependencies: [Target.Dependency] = []) -> Target {
-  .target(name: name, dependencies: dependencies)
+/// A target that touches a clock, a disk, a socket or a C library. `path` is below `Sources`, and ends with its name.
+func shell(_ path: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+  .target(
+    name: String(path.split(separator: "/")[1]), dependencies: dependencies, path: "Sources/\(path)", exclude: exclude)
+}
+
+/// A target that imports only the standard library, Collections and other pure targets. `PurityTests` see to that.
+func pure(_ path: String, _ dependencies: [Target.Dependency]) -> Target { shell(path, dependencies) }
+
+func system(_ name: String, pkgConfig: String? = nil, apt: String? = nil) -> Target {
+  .systemLibrary(name: name, path: "Sources/C/\(name)", pkgConfig: pkgConfig, providers: apt.map { [.apt([$0])] })
+}
+
+/// Helpers that several test targets share.
+func support(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+  .target(name: name, dependencies: dependencies, path: "Tests/Swift/\(name)")
+}
+
+/// Tests that compute: simulations, models, and readers of ten thousands of events.
+func computingTests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+  .testTarget(name: name, dependencies: dependencies, path: "Tests/Swift/\(name)", exclude: exclude)
 }
 
 /// Tests that compare and wait. Optimizing them takes twice as long as all the rest of their compilation, and gains nothing:
 /// the product that they drive is optimized.
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
-  .testTarget(
-    name: name, dependencies: dependencies,
-    swiftSettings: [.unsafeFlags(["-Onone"], .when(configuration: .release))])
-}
-
-/// Tests that compute: simulations, models, and readers of ten thousands of events.
-func computingTests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-  .testTarget(name: name, dependencies: dependencies, exclude: exclude)
+  let target = computingTests(name, dependencies)
+  target.swiftSettings = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+  return target
 }
 
 /// LMDB must find the program's own `fdatasync` (`StepwiseSync`) before the C library's.
@@ -29,6 +43,8 @@ let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
 let nioHTTP1 = Target.Dependency.product(name: "NIOHTTP1", package: "swift-nio")
 let nioWebSocket = Target.Dependency.product(name: "NIOWebSocket", package: "swift-nio")
+let nioTLS = Target.Dependency.product(name: "NIOTLS", package: "swift-nio")
+let nioLocks = Target.Dependency.product(name: "NIOConcurrencyHelpers", package: "swift-nio")
 let nioSSL = Target.Dependency.product(name: "NIOSSL", package: "swift-nio-ssl")
 let protobuf = Target.Dependency.product(name: "SwiftProtobuf", package: "swift-protobuf")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
@@ -54,157 +70,168 @@ let package = Package(
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
   ],
   targets: [
-    // Pure core
-    pure("Primitives", ["CChecksum", "CPrefetch"]),
-    pure("Raft", ["Primitives", collections]),
-    pure("Keyspace", ["Primitives", "CPrefetch", collections]),
-    pure("Leases", ["Primitives", collections]),
-    pure("LogFormat", ["Primitives"]),
-    pure("StateMachine", ["Primitives", "Keyspace", "Leases"]),
-    pure("BoltFormat", ["Primitives"]),
-    pure("EtcdFile", ["Primitives", "BoltFormat", "Keyspace", "Leases", "StateMachine"]),
-    pure("NodeCore", ["Primitives", "LogFormat", "Raft", "Keyspace", "Leases", "StateMachine", "PeerProtocol"]),
-    pure("SidecarCore", ["Primitives", "Keyspace", collections]),
-    pure("BucketCore", ["Primitives", "SidecarCore"]),
-    pure("CoordinationCore", ["Primitives"]),
-    pure("PeerProtocol", ["Primitives", "Raft", "StateMachine", "Leases"]),
-
-    // C libraries of the system
-    .systemLibrary(
-      name: "CLibcrypto", pkgConfig: "libcrypto", providers: [.apt(["libssl-dev"])]),
-    .systemLibrary(
-      name: "CLMDB", pkgConfig: "lmdb", providers: [.apt(["liblmdb-dev"])]),
-    .systemLibrary(
-      name: "CLibyaml", pkgConfig: "yaml-0.1", providers: [.apt(["libyaml-dev"])]),
-    .systemLibrary(name: "CMimalloc", providers: [.apt(["libmimalloc-dev"])]),
-    .systemLibrary(
-      name: "CNghttp2", pkgConfig: "libnghttp2", providers: [.apt(["libnghttp2-dev"])]),
-    .systemLibrary(name: "CZlib", pkgConfig: "zlib", providers: [.apt(["zlib1g-dev"])]),
-
-    .systemLibrary(name: "CLibcrypt"),
-    .systemLibrary(name: "CLinux"),
-    .systemLibrary(name: "CChecksum"),
-    .systemLibrary(name: "CPrefetch"),
-
-    // Shells
+    // What everything may use
+    pure("Base/Primitives", ["CChecksum", "CPrefetch"]),
+    pure("Base/TextFormats", ["Primitives"]),
+    shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
+    shell("Base/Wire", ["CNghttp2", "CZlib", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
     // swift-metrics has a module Metrics, and a program may use both packages.
-    .target(name: "ServerMetrics"),
-    .target(name: "LogStorage", dependencies: ["CLinux", "Primitives", "LogFormat", logging]),
-    .target(
-      name: "StateStorage",
-      dependencies: [
-        "CLinux", "CLMDB", "CPrefetch", "Primitives", "Keyspace", "Leases", "StateMachine", "LogStorage", logging,
+    shell("Base/ServerMetrics", []),
+    shell("Base/Settings", ["CLibyaml", "Primitives"]),
+
+    // The cluster node
+    pure("Node/Raft", ["Primitives", collections]),
+    pure("Node/Keyspace", ["CPrefetch", "Primitives"]),
+    pure("Node/Leases", ["Primitives"]),
+    pure("Node/StateMachine", ["Keyspace", "Leases", "Primitives"]),
+    pure("Node/LogFormat", ["Primitives"]),
+    pure("Node/PeerProtocol", ["Primitives", "Raft", "StateMachine"]),
+    pure("Node/NodeCore", ["Keyspace", "LogFormat", "PeerProtocol", "Primitives", "Raft", "StateMachine"]),
+    pure("Node/BoltFormat", ["Primitives"]),
+    pure("Node/EtcdFile", ["BoltFormat", "Keyspace", "Leases", "Primitives", "StateMachine", "TextFormats"]),
+    shell("Node/LogStorage", ["CLinux", "LogFormat", "Primitives"]),
+    shell(
+      "Node/StateStorage", ["CLMDB", "CLinux", "CPrefetch", "Keyspace", "LogStorage", "Primitives", "StateMachine"]),
+    shell(
+      "Node/PeerTransport", ["PeerProtocol", "Primitives", "Raft", "Wire", collections, logging, nioCore, nioPosix]),
+    shell(
+      "Node/ClusterNode",
+      [
+        "BoltFormat", "EtcdAPI", "EtcdCoding", "EtcdFile", "Keyspace", "Leases", "LogStorage", "NodeCore", "PKI",
+        "PeerProtocol", "PeerTransport", "Primitives", "Raft", "ServerMetrics", "StateMachine", "StateStorage",
+        "TextFormats", "Wire", collections, logging, nioCore, nioPosix, protobuf,
       ]),
-    .target(name: "PKI", dependencies: ["CLibcrypt", "CLibcrypto"]),
-    .target(name: "EtcdAPI", dependencies: [protobuf, nioCore], exclude: ["Protos"]),
-    .target(
-      name: "Wire",
-      dependencies: ["CNghttp2", "CZlib", nioCore, nioPosix, nioHTTP1, nioWebSocket, nioSSL, logging]),
-    .target(
-      name: "EtcdClient",
-      dependencies: [
-        "EtcdAPI", "PKI", "Primitives", "Wire", collections, logging, nioCore, nioPosix, protobuf,
+    shell("Node/Gateway", ["EtcdAPI", "Wire", nioCore, nioPosix, protobuf]),
+
+    // etcd's API, and the two libraries
+    shell("Client/EtcdAPI", [nioCore, protobuf], exclude: ["Protos"]),
+    shell("Client/EtcdCoding", ["Keyspace", "Primitives", nioCore]),
+    shell(
+      "Client/EtcdClient", ["EtcdAPI", "PKI", "Primitives", "Wire", collections, logging, nioCore, nioPosix, protobuf]),
+    pure("Client/CoordinationCore", ["Primitives"]),
+    shell("Client/Coordination", ["CoordinationCore", "EtcdClient", "Primitives", lifecycle, logging]),
+
+    // The sidecar. Only its two drivers know the node or the client
+    pure("Sidecar/AccessLogs", ["Primitives", "TextFormats"]),
+    pure("Sidecar/SidecarCore", ["AccessLogs", "Keyspace", "Primitives", "TextFormats", collections]),
+    pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "TextFormats"]),
+    pure("Sidecar/InsightCore", ["DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
+    shell("Sidecar/HostSupport", ["PKI", "Primitives", "SidecarCore", logging]),
+    shell(
+      "Sidecar/CacheSidecar",
+      [
+        "CoordinationCore", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace", "Primitives", "ServerMetrics",
+        "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ]),
-    .target(
-      name: "Coordination", dependencies: ["CoordinationCore", "EtcdClient", "Primitives", lifecycle, logging]),
-    .target(name: "Gateway", dependencies: ["EtcdAPI", "Wire", nioCore, nioPosix, protobuf]),
-    .target(
-      name: "PeerTransport",
-      dependencies: ["Primitives", "Raft", "PeerProtocol", "Wire", nioCore, nioPosix, nioSSL, logging, collections]),
-    .target(
-      name: "ClusterNode",
-      dependencies: [
-        "Primitives", "Raft", "Keyspace", "Leases", "LogFormat", "StateMachine", "PeerProtocol", "PeerTransport",
-        "NodeCore", "BoltFormat", "EtcdFile",
-        "LogStorage", "StateStorage", "PKI", "ServerMetrics", "EtcdAPI", "Wire", logging, nioCore, nioPosix,
-        collections,
+    shell(
+      "Sidecar/SidecarServer",
+      [
+        "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace", "PKI", "Primitives", "ServerMetrics",
+        "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
+      ], exclude: ["Page/page.html"]),
+    shell(
+      "Sidecar/EmbeddedStore",
+      [
+        "CacheSidecar", "ClusterNode", "HostSupport", "InsightCore", "Keyspace", "Primitives", "SidecarCore",
+        "StateMachine", collections, nioCore,
       ]),
-    .target(
-      name: "CacheSidecar",
-      dependencies: [
-        "Primitives", "Keyspace", "SidecarCore", "BucketCore", "CoordinationCore", "StateMachine", "ClusterNode",
-        "EtcdClient", "Wire", "PKI", "ServerMetrics",
-        logging, nioCore, nioPosix, nioHTTP1,
-      ],
-      exclude: [
-        "Page/page.html"
+    shell(
+      "Sidecar/EtcdStore",
+      ["CacheSidecar", "EtcdClient", "EtcdCoding", "HostSupport", "Keyspace", "Primitives", "SidecarCore", logging]),
+
+    // Janitors, import and reporters of use: other processes, which know only the sidecar's protocols
+    pure("Tools/CacheToolsCore", ["DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
+    shell(
+      "Tools/CacheTools",
+      [
+        "CacheToolsCore", "DeliveryCore", "HostSupport", "PKI", "Primitives", "SidecarCore", "TextFormats", "Wire",
+        logging, nioCore, nioPosix,
       ]),
-    .target(name: "Settings", dependencies: ["CLibyaml", "Primitives"]),
+
     .executableTarget(
       name: "leasehold",
       dependencies: [
-        "CMimalloc", "Primitives", "PKI", "Wire", "Gateway", "Keyspace", "StateMachine", "LogStorage", "StateStorage",
-        "PeerProtocol",
-        "PeerTransport",
-        "ClusterNode", "ServerMetrics",
-        "SidecarCore", "BucketCore", "CacheSidecar", "EtcdClient", "Coordination", "CLinux", "Settings",
-        arguments, logging, nioCore, nioPosix, nioHTTP1,
+        "AccessLogs", "CLinux", "CMimalloc", "CacheSidecar", "CacheTools", "CacheToolsCore", "ClusterNode",
+        "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "Gateway", "HostSupport",
+        "InsightCore", "LogStorage", "PKI", "PeerProtocol", "PeerTransport", "Primitives", "Raft", "ServerMetrics",
+        "Settings", "SidecarCore", "SidecarServer", "StateMachine", "TextFormats", "Wire", arguments, logging, nioCore,
+        nioHTTP1, nioPosix,
       ]),
 
+    // C libraries of the system, and headers of our own
+    system("CLibcrypto", pkgConfig: "libcrypto", apt: "libssl-dev"),
+    system("CLMDB", pkgConfig: "lmdb", apt: "liblmdb-dev"),
+    system("CLibyaml", pkgConfig: "yaml-0.1", apt: "libyaml-dev"),
+    system("CMimalloc", apt: "libmimalloc-dev"),
+    system("CNghttp2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
+    system("CZlib", pkgConfig: "zlib", apt: "zlib1g-dev"),
+    system("CLibcrypt"), system("CLinux"), system("CChecksum"), system("CPrefetch"),
+
     // Tests
-    .target(
-      name: "TestSupport", dependencies: ["Primitives", "Keyspace", "StateMachine", "LogStorage"],
-      path: "Tests/TestSupport"),
-    tests("PrimitivesTests", ["Primitives"]),
-    computingTests("RaftTests", ["Primitives", "Raft"], exclude: ["Traces"]),
-    computingTests("KeyspaceTests", ["Keyspace", "TestSupport"]),
-    computingTests("LeasesTests", ["Leases"]),
-    computingTests("StateMachineTests", ["StateMachine", "TestSupport"]),
+    support("NodeTestSupport", ["ClusterNode", "Keyspace", "LogStorage", "Primitives", "StateMachine", nioCore]),
+    support("TestSupport", ["Keyspace", "LogStorage", "Primitives", "StateMachine"]),
     computingTests("BoltFormatTests", ["BoltFormat", "Primitives"]),
-    computingTests(
-      "EtcdFileTests",
-      ["EtcdFile", "BoltFormat", "Keyspace", "Leases", "StateMachine", "Primitives", "TestSupport"],
-      exclude: ["etcd-3.4.23.db"]),
-    tests("SettingsTests", ["Settings", "Primitives"]),
-    computingTests("LogStorageTests", ["LogStorage", "LogFormat", "Primitives", "TestSupport"]),
-    computingTests(
-      "StateStorageTests",
-      ["StateStorage", "LogStorage", "StateMachine", "Keyspace", "Leases", "Primitives", "TestSupport"]),
-    tests("PKITests", ["PKI"]),
-    tests("WireTests", ["Wire", "TestSupport", nioCore, nioPosix, nioEmbedded]),
     tests(
-      "EtcdClientTests",
-      ["EtcdClient", "EtcdAPI", "Wire", "PKI", "TestSupport", logging, nioCore, nioPosix, nioEmbedded, protobuf]),
+      "CacheSidecarTests",
+      [
+        "CacheSidecar", "CacheTools", "CacheToolsCore", "ClusterNode", "DeliveryCore", "EmbeddedStore", "EtcdStore",
+        "HostSupport", "InsightCore", "Keyspace", "LogStorage", "NodeTestSupport", "Primitives", "SidecarCore",
+        "SidecarServer", "StateMachine", "TestSupport", "TextFormats", "Wire", logging, nioCore, nioPosix,
+      ]),
+    tests(
+      "CacheToolsCoreTests", ["CacheToolsCore", "DeliveryCore", "PKI", "Primitives", "SidecarCore", "TestSupport"]),
     tests(
       "ClusterNodeTests",
       [
-        "ClusterNode", "Gateway", "EtcdAPI", "Wire", "StateMachine", "Raft", "Keyspace", "Leases", "LogStorage",
-        "StateStorage", "PKI", "Primitives", "ServerMetrics",
-        "TestSupport",
-        nioCore, nioPosix, nioEmbedded, logging,
+        "ClusterNode", "EtcdAPI", "EtcdCoding", "Gateway", "Keyspace", "Leases", "LogStorage", "PKI", "Primitives",
+        "ServerMetrics", "StateMachine", "StateStorage", "TestSupport", "TextFormats", "Wire", logging, nioCore,
+        nioEmbedded, nioPosix, protobuf,
       ]),
-    tests("PeerProtocolTests", ["PeerProtocol", "Raft", "StateMachine", "Primitives", "TestSupport"]),
-    tests(
-      "PeerTransportTests",
-      [
-        "PeerTransport", "PeerProtocol", "Raft", "StateMachine", "Primitives", "PKI", "Wire", "TestSupport", nioCore,
-        nioPosix, logging,
-      ]),
-    tests("SidecarCoreTests", ["SidecarCore", "TestSupport"]),
-    tests("BucketCoreTests", ["BucketCore", "SidecarCore", "Primitives", "PKI"]),
     computingTests("CoordinationCoreTests", ["CoordinationCore", "EtcdClient", "Primitives", "TestSupport"]),
     tests(
       "CoordinationTests",
       [
-        "Coordination", "CoordinationCore", "EtcdClient", "EtcdAPI", "Wire", "TestSupport", lifecycle, logging, nioCore,
-        nioPosix, protobuf,
+        "Coordination", "EtcdAPI", "EtcdClient", "Primitives", "TestSupport", "Wire", lifecycle, logging, nioCore,
+        nioPosix,
+      ]),
+    tests(
+      "EtcdClientTests", ["EtcdAPI", "EtcdClient", "PKI", "TestSupport", "Wire", logging, nioCore, nioLocks, nioPosix]),
+    computingTests(
+      "EtcdFileTests", ["BoltFormat", "EtcdFile", "Keyspace", "Primitives", "StateMachine", "TestSupport"],
+      exclude: ["etcd-3.4.23.db"]),
+    computingTests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
+    computingTests("LeasesTests", ["Leases", "Primitives"]),
+    computingTests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),
+    tests(
+      "NodeCoreTests", ["Keyspace", "LogFormat", "NodeCore", "PeerProtocol", "Primitives", "Raft", "StateMachine"]),
+    tests("PKITests", ["PKI"]),
+    tests("PeerProtocolTests", ["PeerProtocol", "Primitives", "Raft", "StateMachine", "TestSupport"]),
+    tests(
+      "PeerTransportTests",
+      ["PKI", "PeerProtocol", "PeerTransport", "Primitives", "Raft", "TestSupport", "Wire", logging, nioCore, nioPosix]),
+    tests("PrimitivesTests", ["Primitives"]),
+    computingTests("RaftTests", ["Primitives", "Raft"], exclude: ["Traces"]),
+    tests("SettingsTests", ["Primitives", "Settings"]),
+    tests(
+      "SidecarCoreTests",
+      [
+        "AccessLogs", "CacheSidecar", "DeliveryCore", "InsightCore", "Keyspace", "Primitives", "SidecarCore",
+        "TestSupport", "TextFormats",
       ]),
     computingTests(
       "SimulatorTests",
       [
-        "Primitives", "Raft", "Keyspace", "StateMachine", "LogStorage", "PeerProtocol", "NodeCore", "SidecarCore",
-        "TestSupport",
+        "CacheSidecar", "ClusterNode", "DeliveryCore", "EmbeddedStore", "HostSupport", "Keyspace", "LogStorage",
+        "NodeCore", "NodeTestSupport", "PeerProtocol", "Primitives", "Raft", "SidecarCore", "StateMachine",
+        "TestSupport", logging, nioCore, nioEmbedded,
       ]),
-    tests(
-      "NodeCoreTests",
-      ["Primitives", "LogFormat", "Raft", "Keyspace", "StateMachine", "PeerProtocol", "NodeCore"]),
+    computingTests("StateMachineTests", ["Keyspace", "Primitives", "StateMachine", "TestSupport"]),
+    computingTests(
+      "StateStorageTests",
+      ["Keyspace", "Leases", "LogStorage", "Primitives", "StateMachine", "StateStorage", "TestSupport"]),
     computingTests("StyleTests", ["TestSupport"]),
     tests(
-      "CacheSidecarTests",
-      [
-        "CacheSidecar", "ClusterNode", "StateMachine", "SidecarCore", "Keyspace", "LogStorage", "Primitives", "Wire",
-        "TestSupport", nioCore, nioPosix, logging,
-      ]),
+      "WireTests", ["CNghttp2", "CZlib", "TestSupport", "Wire", logging, nioCore, nioEmbedded, nioLocks, nioPosix]),
   ],
   swiftLanguageModes: [.v6]
 )

@@ -1,6 +1,6 @@
 import CacheSidecar
+import InsightCore
 import ServerMetrics
-import SidecarCore
 
 extension CertificateFiles {
   /// Adds the certificates to the node's `/metrics`. Reading files would hold up a request for metrics, so it shows what

@@ -1,7 +1,7 @@
+import InsightCore
 import NIOPosix
 import PKI
 import Settings
-import SidecarCore
 
 /// The certificates that a process uses, for `leasehold doctor`. They are read again for each request, because the
 /// files may change.

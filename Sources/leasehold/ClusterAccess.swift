@@ -3,6 +3,7 @@ import CacheSidecar
 import EtcdClient
 import FoundationEssentials
 import Glibc
+import HostSupport
 import Settings
 
 extension ClusterAccessSettings {

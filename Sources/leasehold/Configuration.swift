@@ -1,5 +1,6 @@
 import CacheSidecar
 import FoundationEssentials
+import HostSupport
 import LogStorage
 import PKI
 import Primitives

@@ -1,6 +1,7 @@
 import CacheSidecar
 import PKI
 import Settings
+import SidecarServer
 
 /// Reads the files that a configuration names, to find out whether a service could use them.
 struct FileCheck {

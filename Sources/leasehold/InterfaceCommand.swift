@@ -1,8 +1,12 @@
+import AccessLogs
 import ArgumentParser
 import CacheSidecar
+import DeliveryCore
 import Gateway
+import HostSupport
 import Settings
 import SidecarCore
+import SidecarServer
 
 /// `leasehold interface`: names that programs rely on, and that are not shown elsewhere in a machine-readable form.
 /// Each line has the name of a list, a tab, the item, and its promised properties, each after two spaces.

@@ -1,6 +1,8 @@
 import ArgumentParser
 import CacheSidecar
+import CacheTools
 import Glibc
+import HostSupport
 import Primitives
 import Synchronization
 

@@ -1,3 +1,4 @@
+import CacheSidecar
 import ClusterNode
 import FoundationEssentials
 import Settings

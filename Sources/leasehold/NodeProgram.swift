@@ -1,5 +1,6 @@
 import CacheSidecar
 import ClusterNode
+import EmbeddedStore
 import Gateway
 import LogStorage
 import Logging
@@ -126,9 +127,11 @@ struct NodeProgram {
   private func startSidecar(
     _ host: SidecarHost?, _ node: Node, on eventLoop: any EventLoop
   ) async throws -> SidecarHost.Running? {
+    guard let host else { return nil }
+    let store = NodeStore(node: node, layout: host.layout, eventLoop: eventLoop)
     // Only one process can use a member's data, so after a restart it is the same candidate.
-    try await host?.start(
-      on: EmbeddedStore(node: node, eventLoop: eventLoop), candidate: "member-\(node.identity.memberID)",
+    return try await host.start(
+      on: store, local: store, candidate: "member-\(node.identity.memberID)",
       name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
       logger: logger, reporter: process.reporter,
       openURLs: { [urls = settings.clientURLsWithoutCertificates] in node.auth.isEnabled ? [] : urls })

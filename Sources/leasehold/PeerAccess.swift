@@ -1,4 +1,5 @@
 import ClusterNode
+import HostSupport
 import LogStorage
 import Logging
 import NIOCore

@@ -4,6 +4,7 @@ import PKI
 import Primitives
 import Settings
 import SidecarCore
+import SidecarServer
 import Synchronization
 import Wire
 

@@ -1,9 +1,11 @@
 import CacheSidecar
+import HostSupport
 import Logging
 import PKI
 import Primitives
 import Settings
 import SidecarCore
+import SidecarServer
 import Synchronization
 import Wire
 

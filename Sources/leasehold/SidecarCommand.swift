@@ -1,14 +1,15 @@
 import ArgumentParser
 import CacheSidecar
 import EtcdClient
+import EtcdStore
 import FoundationEssentials
 import Glibc
+import HostSupport
 import Logging
 import NIOCore
 import NIOPosix
 import Primitives
 import Settings
-import SidecarCore
 import Wire
 
 /// `leasehold sidecar`. Its settings are read in the same way as those of `leasehold node`.
@@ -40,7 +41,7 @@ struct SidecarProgram {
     }
     let client = try EtcdClient(
       settings.cluster.clientConfiguration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger)
-    let store = EtcdStore(
+    let store = ClusterStore(
       backend: EtcdClientBackend(client), layout: host.layout,
       shortestWindowMilliseconds: host.plan.policies.map(\.shortestWindowMilliseconds).min() ?? 0, logger: logger)
     let reloads = await ReloadRequests.listen()

@@ -4,6 +4,7 @@ import Logging
 import Primitives
 import Settings
 import SidecarCore
+import SidecarServer
 import Synchronization
 
 /// The hooks of a running sidecar: the syslog socket and the logs that are followed. They can change to another plan

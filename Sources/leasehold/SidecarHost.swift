@@ -1,5 +1,4 @@
 import CacheSidecar
-import ClusterNode
 import Glibc
 import Logging
 import NIOCore
@@ -7,6 +6,7 @@ import NIOPosix
 import Primitives
 import Settings
 import SidecarCore
+import SidecarServer
 import Wire
 
 /// Starts the sidecar on a store, which belongs to a node or an external cluster: entries, event stream, hooks and the
@@ -24,7 +24,7 @@ struct SidecarHost {
   /// All parts that were started, to be stopped together.
   struct Running {
     fileprivate let sidecar: Sidecar
-    fileprivate let hub: EventHub
+    fileprivate let links: ShareLinks
     /// A separate server, so that its connections are not counted with etcd's.
     fileprivate let server: WireServer
     fileprivate var hooks: SidecarHooks?
@@ -33,8 +33,9 @@ struct SidecarHost {
 
     /// Changes policies, caches and hooks without closing a connection. Waits for the store while it has no quorum.
     func take(_ plan: SidecarPlan, logger: Logger) async throws {
-      sidecar.links.use(try ShareConnection.links(plan.shares, access))
-      try await SidecarHost.whenAvailable(logger) { () async throws(SidecarStoreError) in
+      links.use(try ShareConnection.links(plan.shares, access))
+      try await Sidecar.whenAvailable({ try await SidecarHost.wait($0, logger) }) {
+        () async throws(SidecarStoreError) in
         try await sidecar.take(plan.policies)
       }
       sidecar.actions.use(plan.contents)
@@ -45,7 +46,6 @@ struct SidecarHost {
       await server.stop(grace: SidecarHost.stopGrace)
       for task in tasks { task.cancel() }
       await hooks?.stop()
-      hub.stop()
       for task in tasks { await task.value }
     }
   }
@@ -61,44 +61,40 @@ struct SidecarHost {
 
   var layout: StoreLayout { StoreLayout(prefix: Bytes(settings.prefix)) }
 
-  /// See `Sidecar` for `candidate`. `name` is the node's name in the event stream's `hello`.
+  /// See `Sidecar.Setup` for `candidate`. `local` is the store again if it runs in this process.
   func start(
-    on store: any SidecarStore, candidate: String = Sidecar.anonymousCandidate(), name: String, dataDirectory: String,
-    certificates: CertificateFiles, logger: Logger, reporter: ServiceReporter,
+    on store: any SidecarStore, local: (any LocalStore)? = nil, candidate: String? = nil, name: String,
+    dataDirectory: String, certificates: CertificateFiles, logger: Logger, reporter: ServiceReporter,
     openURLs: @escaping @Sendable () -> [String] = { [] }
   ) async throws -> Running {
-    let sidecar = Sidecar(
-      store: store, policies: plan.policies, layout: layout, cancelPrefix: Bytes(settings.cancelPrefix),
-      candidate: candidate, hearer: Hearer(name: name, host: ElectCommand.hostName, isUnique: store is EmbeddedStore),
-      logger: logger)
-    sidecar.actions.use(plan.contents)
-    await sidecar.remember(in: dataDirectory)
-    try await Self.whenAvailable(logger, reporter) { () async throws(SidecarStoreError) in try await sidecar.open() }
-    let hub = try await Self.whenAvailable(logger, reporter) { () async throws(SidecarStoreError) in
-      try await loadHub(sidecar, store, node: name, logger: logger)
-    }
-    try await Self.whenAvailable(logger, reporter) { () async throws(SidecarStoreError) in
-      try await sidecar.takeBackEvictions()
-    }
-    sidecar.setDirectory { [weak hub] in hub?.directory }
-    sidecar.follow(by: hub)
-    sidecar.links.use(try ShareConnection.links(plan.shares, settings.access))
-    hub.start()
+    var setup = Sidecar.Setup(policies: plan.policies)
+    setup.contents = plan.contents
+    setup.cancelPrefix = Bytes(settings.cancelPrefix)
+    setup.candidate = candidate
+    setup.nodeName = name
+    setup.hearer = Hearer(name: name, host: ElectCommand.hostName, isUnique: local != nil)
+    setup.dataFolder = dataDirectory
+    reporter.note(.starting("reading the caches"))
+    let sidecar = try await Sidecar.open(setup, on: store, logger: logger) { try await Self.wait($0, logger, reporter) }
+    let links = ShareLinks(try ShareConnection.links(plan.shares, settings.access))
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: logger)
     let access = access
     let beats = beats(on: store, name: name, logger)
+    // Evictions and their delivery give way to callers, who wait for an answer.
+    let hub = Task(priority: .utility) { await sidecar.hub.run() }
     var running = Running(
-      sidecar: sidecar, hub: hub, server: server, hooks: nil, access: settings.access,
-      tasks: [Task { await access.follow() }, Task { await beats.run() }])
+      sidecar: sidecar, links: links, server: server, hooks: nil, access: settings.access,
+      tasks: [hub, Task { await access.follow() }, Task { await beats.run() }])
     do {
       running.hooks = try SidecarHooks(settings, plan, sidecar, dataDirectory: dataDirectory, logger: logger)
-      // Its background work gives way to callers.
       running.tasks.append(Task(priority: .utility) { await sidecar.run() })
       try await EventSocket.listen(
-        hub, on: server, path: settings.eventsPath, mode: settings.access.socketMode, limits: SidecarAccess.limits)
-      var checkup = CheckupAPI(sidecar, hub, eventsPath: settings.eventsPath) { await certificates.read() }
+        sidecar.hub, on: server, path: settings.eventsPath, mode: settings.access.socketMode,
+        limits: SidecarAccess.limits)
+      var checkup = CheckupAPI(sidecar, eventsPath: settings.eventsPath) { await certificates.read() }
       checkup.openURLs = openURLs
-      try await listenAPI(sidecar, hub, beats, checkup, on: server, logger)
+      let router = SidecarAPI.router(sidecar, checkup: checkup, beats: beats, links: links, local: local)
+      try await listen(router, on: server, logger)
     } catch {
       await running.stop()
       throw error
@@ -106,34 +102,11 @@ struct SidecarHost {
     return running
   }
 
-  /// Repeats a read while the store has no quorum, because a member may start before the others. Ends when the task is
-  /// cancelled.
-  private static func whenAvailable<Value: Sendable>(
-    _ logger: Logger, _ reporter: ServiceReporter? = nil, _ read: () async throws(SidecarStoreError) -> Value
-  ) async throws -> Value {
-    reporter?.note(.starting("reading the caches"))
-    while true {
-      do {
-        return try await read()
-      } catch {
-        guard case .unavailable(let why) = error else { throw error }
-        logger.warning("the sidecar waits for the cluster", metadata: ["reason": "\(why)"])
-        reporter?.note(.waiting("the sidecar waits for the cluster: \(why)"))
-      }
-      try await Task.sleep(for: Self.retryDelay)
-    }
-  }
-
-  private func loadHub(
-    _ sidecar: Sidecar, _ store: any SidecarStore, node: String, logger: Logger
-  ) async throws(SidecarStoreError) -> EventHub {
-    var options = EventHub.Options()
-    options.node = node
-    options.isSweeper = { sidecar.metrics.snapshot.isEvictor }
-    options.policyNames = Dictionary(uniqueKeysWithValues: plan.policies.map { ($0.name, Set($0.subscribers)) })
-    return try await EventHub.load(
-      store: store, layout: layout, journal: sidecar.journal, outcomes: sidecar.outcomes, trimming: sidecar.journal,
-      options: options, logger: logger)
+  /// Pauses while the store has no quorum, because a member may start before the others.
+  private static func wait(_ why: String, _ logger: Logger, _ reporter: ServiceReporter? = nil) async throws {
+    logger.warning("the sidecar waits for the cluster", metadata: ["reason": "\(why)"])
+    reporter?.note(.waiting("the sidecar waits for the cluster: \(why)"))
+    try await Task.sleep(for: Self.retryDelay)
   }
 
   /// The heartbeat that shows this process as a node in `/v1/cluster`.
@@ -152,16 +125,8 @@ struct SidecarHost {
 
   // MARK: API
 
-  private func listenAPI(
-    _ sidecar: Sidecar, _ hub: EventHub, _ beats: NodeBeats, _ checkup: CheckupAPI, on server: WireServer,
-    _ logger: Logger
-  ) async throws {
+  private func listen(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async throws {
     guard let api = settings.api else { return }
-    var router = HTTPRouter()
-    sidecar.addRoutes(to: &router, hub: hub, checkup: checkup)
-    EventHTTP.register(hub, on: &router)
-    ClusterAPI(beats).addRoutes(to: &router)
-    checkup.addRoutes(to: &router)
     let limits = SidecarAccess.limits
     switch api {
     case .tcp(let host, let port):

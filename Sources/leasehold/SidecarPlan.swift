@@ -1,3 +1,4 @@
+import AccessLogs
 import CacheSidecar
 import Primitives
 import Settings

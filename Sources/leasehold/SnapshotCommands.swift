@@ -4,7 +4,7 @@ import FoundationEssentials
 import PKI
 import Primitives
 import Settings
-import SidecarCore
+import TextFormats
 
 /// `leasehold snapshot`: writes and reads the files of `etcdctl snapshot save`, from a node or from etcd.
 struct SnapshotCommand: ParsableCommand {

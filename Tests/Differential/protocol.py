@@ -15,7 +15,7 @@ from pathlib import Path
 
 import grpc
 
-PROTOS = Path(__file__).resolve().parents[2] / "Sources" / "EtcdAPI" / "Protos"
+PROTOS = Path(__file__).resolve().parents[2] / "Sources" / "Client" / "EtcdAPI" / "Protos"
 CALL_SECONDS = 100
 MAX_MESSAGE_BYTES = 1 << 26
 SERVICES = ("KV", "Lease", "Watch", "Maintenance", "Cluster")

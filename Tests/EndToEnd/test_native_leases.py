@@ -8,7 +8,7 @@ import unittest
 import grpc
 from harness import PATIENCE, PKI, REPOSITORY, Node, Workspace, wait_until
 
-PROTOS = REPOSITORY / "Sources" / "EtcdAPI" / "Protos"
+PROTOS = REPOSITORY / "Sources" / "Client" / "EtcdAPI" / "Protos"
 CALL_SECONDS = 20 * PATIENCE
 # The node's minimum TTL with its default election timeout, in milliseconds.
 MINIMUM = 2_000

@@ -1,7 +1,7 @@
 """Watch streams with manual HTTP/2 frames on plain sockets, so that a test controls when a byte is read and which window is
 granted, and so that a thousand watchers cost the client almost nothing.
 
-Only cleartext connections. Messages are encoded and decoded field by field; Sources/EtcdAPI/Protos has the numbers.
+Only cleartext connections. Messages are encoded and decoded field by field; Sources/Client/EtcdAPI/Protos has the numbers.
 """
 
 import resource

@@ -72,7 +72,7 @@ def kinships(graph, symbols):
 def symbol_graph(module):
     build = build_folder()
     # The C modules that these modules import: the project's own, and those of other packages.
-    maps = [*(REPOSITORY / "Sources").glob("*/module.modulemap"), *build.glob("*.build/module.modulemap")]
+    maps = [*(REPOSITORY / "Sources").glob("C/*/module.modulemap"), *build.glob("*.build/module.modulemap")]
     maps += build.parents[1].glob("checkouts/*/Sources/*/include/module.modulemap")
     target = json.loads(subprocess.run(["swiftc", "-print-target-info"], check=True, capture_output=True).stdout)
     with tempfile.TemporaryDirectory() as folder:

@@ -12,7 +12,7 @@ from cluster import Cluster
 from harness import REPOSITORY, Sidecar, Workspace, leasehold, run, wait_until
 from program import fields
 
-PROTOS = REPOSITORY / "Sources" / "EtcdAPI" / "Protos"
+PROTOS = REPOSITORY / "Sources" / "Client" / "EtcdAPI" / "Protos"
 # The node's paths besides the gateway's, which the program lists.
 NODE_PATHS = ["/health", "/livez", "/metrics", "/readyz", "/version"]
 # Uses every setting of a policy; entries outlive any test.

@@ -3,6 +3,7 @@ import CacheSidecar
 import FoundationEssentials
 import PKI
 import Settings
+import SidecarServer
 import Wire
 
 /// Address and credentials of the sidecar's HTTP API, for the operator's commands.

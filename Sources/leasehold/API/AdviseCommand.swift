@@ -1,6 +1,8 @@
 import ArgumentParser
+import InsightCore
 import NIOHTTP1
 import SidecarCore
+import TextFormats
 
 struct AdviseCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

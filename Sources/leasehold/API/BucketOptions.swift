@@ -1,6 +1,7 @@
 import ArgumentParser
-import BucketCore
 import CacheSidecar
+import CacheTools
+import CacheToolsCore
 import FoundationEssentials
 
 /// The bucket of a cache, for commands that otherwise work on its directory.

@@ -1,7 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import Glibc
-import SidecarCore
+import TextFormats
 
 struct CacheOptions: ParsableArguments {
   @OptionGroup var connection: APIOptions
@@ -24,7 +24,7 @@ struct CacheOptions: ParsableArguments {
 
   /// The path of the cache's resource; `rest` must be percent-encoded.
   func path(_ rest: String) throws -> String {
-    "/v1/caches/\(try name().percentEncodedPath.replacing("/", with: "%2F"))" + rest
+    "/v1/caches/\(PercentEncoding.encoded(try name().utf8))" + rest
   }
 
   /// Prints the outcome of a command for one key, as a word or as JSON.

@@ -2,6 +2,7 @@ import ArgumentParser
 import NIOHTTP1
 import Primitives
 import SidecarCore
+import TextFormats
 
 struct CopyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

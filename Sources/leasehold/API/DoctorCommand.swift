@@ -1,8 +1,9 @@
 import ArgumentParser
+import InsightCore
 import NIOCore
 import NIOHTTP1
 import Primitives
-import SidecarCore
+import TextFormats
 import Wire
 
 struct DoctorCommand: AsyncParsableCommand {

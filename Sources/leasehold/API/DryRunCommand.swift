@@ -1,6 +1,7 @@
 import ArgumentParser
 import NIOHTTP1
 import SidecarCore
+import TextFormats
 
 struct DryRunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,4 +1,5 @@
 import CacheSidecar
+import CacheTools
 import Glibc
 import Primitives
 import SidecarCore

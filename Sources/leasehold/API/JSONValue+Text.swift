@@ -1,4 +1,4 @@
-import SidecarCore
+import TextFormats
 
 extension JSONValue {
   /// Parses an answer of the sidecar. Throws `CommandFailure` if it is not JSON.
@@ -6,37 +6,6 @@ extension JSONValue {
     do { return try JSONValue(parsing: Array(text.utf8)[...], maxBytes: text.utf8.count) } catch {
       throw CommandFailure("the answer is not JSON (\(error)): check --api")
     }
-  }
-
-  /// The value as JSON on a single line.
-  var jsonText: String {
-    switch self {
-    case .null: "null"
-    case .bool(let value): value ? "true" : "false"
-    case .integer(let value): String(value)
-    case .number(let value): "\(value)"
-    case .text(let value): Self.quoted(value)
-    case .array(let values): "[" + values.map(\.jsonText).joined(separator: ",") + "]"
-    case .object(let members):
-      "{" + members.map { "\(Self.quoted($0.name)):\($0.value.jsonText)" }.joined(separator: ",") + "}"
-    }
-  }
-
-  private static func quoted(_ text: String) -> String {
-    var quoted = "\""
-    for scalar in text.unicodeScalars {
-      switch scalar {
-      case "\"", "\\": quoted += "\\\(scalar)"
-      case "\n": quoted += "\\n"
-      case "\r": quoted += "\\r"
-      case "\t": quoted += "\\t"
-      case "\0"..<" ", "\u{7f}":
-        let digits = String(scalar.value, radix: 16)
-        quoted += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-      default: quoted.unicodeScalars.append(scalar)
-      }
-    }
-    return quoted + "\""
   }
 
   /// The value in a table cell: text and numbers as they are, everything else as JSON.

@@ -7,6 +7,7 @@ import NIOHTTP1
 import NIOPosix
 import PKI
 import Settings
+import SidecarServer
 import Wire
 
 /// Serves the sidecar's page on the loopback. Browsers do not open Unix sockets, and know no token files.

@@ -1,7 +1,7 @@
 import ArgumentParser
 import NIOHTTP1
 import Primitives
-import SidecarCore
+import TextFormats
 
 struct PinCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

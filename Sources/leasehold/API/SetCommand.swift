@@ -1,7 +1,9 @@
 import ArgumentParser
+import InsightCore
 import NIOHTTP1
 import Primitives
 import SidecarCore
+import TextFormats
 import Wire
 
 struct SetCommand: AsyncParsableCommand {

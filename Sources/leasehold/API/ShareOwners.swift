@@ -1,7 +1,9 @@
 import CacheSidecar
+import CacheTools
 import NIOHTTP1
 import Primitives
 import SidecarCore
+import TextFormats
 
 /// The sidecars that a command was given for one cache, with the share of the keys that each has.
 struct ShareOwners {

@@ -1,8 +1,11 @@
+import CacheSidecar
+import CacheTools
 import FoundationEssentials
 import Glibc
 import NIOCore
 import NIOHTTP1
 import Settings
+import TextFormats
 import Wire
 
 /// The sidecar's HTTP API, for the operator's commands.
@@ -116,19 +119,20 @@ extension StringProtocol {
   }
 
   /// Percent-encodes the text for a path: everything except RFC 3986's unreserved characters and the slash.
-  var percentEncodedPath: String {
-    var encoded = ""
-    for byte in utf8 {
-      switch byte {
-      case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-        UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "."), UInt8(ascii: "_"),
-        UInt8(ascii: "~"), UInt8(ascii: "/"):
-        encoded.unicodeScalars.append(Unicode.Scalar(byte))
-      default:
-        let digits = String(byte, radix: 16, uppercase: true)
-        encoded += "%" + (digits.count == 1 ? "0" : "") + digits
+  var percentEncodedPath: String { PercentEncoding.encoded(utf8, keepsSlashes: true) }
+}
+
+extension UseReporter {
+  static func sender(cache: String, _ client: @escaping @Sendable () throws -> SidecarClient) -> Send {
+    { method, rest, body in
+      let path = "/v1/caches/\(PercentEncoding.encoded(cache.utf8))\(rest)"
+      let answer: SidecarClient.Answer
+      do { answer = try await client().send(HTTPMethod(rawValue: method), path, body: body) } catch {
+        throw error as? CommandFailure ?? CommandFailure(FailureText.of(error))
+      }
+      do { return (answer.status, try SidecarClient.checked(answer).body, "") } catch {
+        return (answer.status, "", "\(error)")
       }
     }
-    return encoded
   }
 }

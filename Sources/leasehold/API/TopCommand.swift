@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import NIOHTTP1
 import SidecarCore
+import TextFormats
 
 struct TopCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

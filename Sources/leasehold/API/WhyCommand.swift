@@ -1,6 +1,7 @@
 import ArgumentParser
+import InsightCore
 import NIOHTTP1
-import SidecarCore
+import TextFormats
 
 struct WhyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

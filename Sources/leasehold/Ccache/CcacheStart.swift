@@ -1,7 +1,8 @@
 import CacheSidecar
+import CacheTools
 import Glibc
 import Logging
-import SidecarCore
+import TextFormats
 
 /// The way in which ccache starts a storage helper: without arguments, with the URL and its attributes in variables. It
 /// has no use for the helper's output or exit code.
@@ -35,7 +36,7 @@ struct CcacheStart {
     if url.hasPrefix(bucketScheme) { return "--s3=\(url)" }
     guard url.hasPrefix(scheme) else { return "--url=\(url)" }
     let path = Array(url.utf8.dropFirst(scheme.utf8.count))
-    let decoded = String(decoding: KeyEncoding.percentDecoded(path[...]) ?? path, as: UTF8.self)
+    let decoded = String(decoding: PercentEncoding.decoded(path[...]) ?? path, as: UTF8.self)
     return "--root=" + (decoded.hasPrefix("//") ? "/" + decoded.drop { $0 == "/" } : decoded)
   }
 

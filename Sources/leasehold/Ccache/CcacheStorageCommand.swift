@@ -1,11 +1,14 @@
 import ArgumentParser
 import CacheSidecar
+import CacheTools
+import CacheToolsCore
 import FoundationEssentials
 import Glibc
 import Logging
 import NIOHTTP1
 import Primitives
 import Settings
+import TextFormats
 import Wire
 
 /// `leasehold ccache-storage`: ccache's storage helper. ccache can start it by itself, see `CcacheStart`.
@@ -39,6 +42,8 @@ struct CcacheStorageCommand: AsyncParsableCommand {
   var log: String?
 
   private static let defaultCache = "ccache"
+  private static let maxWaitingReports = 100_000
+  private static let maxReportAgeMilliseconds: Int64 = 3_600_000
 
   func run() async throws { try await program().run() }
 
@@ -94,26 +99,21 @@ struct CcacheStorageCommand: AsyncParsableCommand {
       headers.append(("authorization", "Bearer \(bearerToken)"))
     } else if let user = url.user(percentEncoded: false) {
       let credentials = "\(user):\(url.password(percentEncoded: false) ?? "")"
-      headers.append(("authorization", "Basic \(Data(credentials.utf8).base64EncodedString())"))
+      headers.append(("authorization", "Basic \(Base64.padded(Bytes(credentials)))"))
     }
     return WebStore(
       .tcp(host: host, port: port), tls: isSecure ? try ClientTLSContext(authorities: nil, identity: nil) : nil,
       place: "\(scheme)://\(host):\(port)\(path)", path: path, headers: headers)
   }
 
-  private func reporter(_ logger: Logger) throws -> BlobReporter {
+  private func reporter(_ logger: Logger) throws -> UseReporter {
     let name = (try? CacheOptions.name(cache)) ?? Self.defaultCache
-    let path = "/v1/caches/\(name.percentEncodedPath.replacing("/", with: "%2F"))"
     // Finds wrong options now. Each request has a client of its own, because the sidecar may start later, and tokens
     // may change.
     _ = try connection.client()
-    return BlobReporter(logger: logger) { [connection] method, rest, body throws(BlobReporter.Failure) in
-      do {
-        let client = try connection.client()
-        return try await client.succeed(HTTPMethod(rawValue: method), path + rest, body: body).body
-      } catch let failure as CommandFailure {
-        throw BlobReporter.Failure(failure.description, isUnknown: failure.code == .unknown)
-      } catch { throw BlobReporter.Failure(FailureText.of(error)) }
-    }
+    var limits = BlobUseQueue.Limits()
+    (limits.waitingUses, limits.waitingMilliseconds) = (Self.maxWaitingReports, Self.maxReportAgeMilliseconds)
+    return UseReporter(
+      limits: limits, logger: logger, send: UseReporter.sender(cache: name) { [connection] in try connection.client() })
   }
 }

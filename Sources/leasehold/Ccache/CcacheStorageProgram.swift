@@ -1,4 +1,5 @@
 import CacheSidecar
+import CacheTools
 import Logging
 import Wire
 
@@ -6,7 +7,7 @@ import Wire
 struct CcacheStorageProgram {
   var socket: String
   var store: any BlobStore
-  var reporter: BlobReporter?
+  var reporter: UseReporter?
   /// 0: it never ends by itself.
   var idleMilliseconds: Int64
   var logger: Logger

@@ -2,7 +2,7 @@ import ArgumentParser
 import Coordination
 import EtcdClient
 import Glibc
-import SidecarCore
+import TextFormats
 
 struct ServiceCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(

@@ -1,5 +1,5 @@
 import ArgumentParser
-import SidecarCore
+import TextFormats
 
 /// A command as its users see it, for the manual pages and the completions.
 struct CommandTree {

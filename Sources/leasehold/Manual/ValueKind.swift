@@ -1,4 +1,4 @@
-import SidecarCore
+import AccessLogs
 
 /// What a shell can offer as the value of an option.
 enum ValueKind: Hashable {

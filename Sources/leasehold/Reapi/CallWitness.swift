@@ -1,5 +1,5 @@
+import CacheToolsCore
 import NIOCore
-import SidecarCore
 import Wire
 
 /// The messages of a successful call.

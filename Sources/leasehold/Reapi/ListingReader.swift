@@ -1,8 +1,8 @@
+import CacheToolsCore
 import Logging
 import NIOCore
 import NIOPosix
 import Primitives
-import SidecarCore
 import Wire
 
 /// Reads blobs that list others from the gRPC cache, one at a time, over a connection of its own.

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CacheSidecar
+import CacheTools
 import Glibc
 import Logging
 import NIOCore
@@ -40,10 +41,11 @@ struct ReapiCommand: AsyncParsableCommand {
     let logger = log.logger
     let name = try CacheOptions.name(cache)
     let server = try upstreamAccess.server(upstream, logger: logger)
-    let reporter = UseReporter(
-      api: CacheAPI(client: try connection.client(), cache: name), server: server, resultsAreBlobs: resultsInCas,
-      logger: logger)
-    try await reporter.check()
+    let client = try connection.client()
+    let send = UseReporter.sender(cache: name) { client }
+    try await Self.check(send, logger)
+    let reporter = CallReader(
+      reporter: UseReporter(logger: logger, send: send), server: server, resultsAreBlobs: resultsInCas, logger: logger)
     let termination = await Termination.listen()
     try await ServiceReporter.report(logger: logger) { status in
       let reporting = Task { await reporter.run() }
@@ -64,9 +66,9 @@ struct ReapiCommand: AsyncParsableCommand {
         reporting.cancel()
         throw error
       }
+      await reporter.finish()
       reporting.cancel()
       await reporting.value
-      await reporter.finish()
     }
   }
 
@@ -82,7 +84,17 @@ struct ReapiCommand: AsyncParsableCommand {
     }
   }
 
-  private static func services(_ server: RemoteCacheServer, _ reporter: UseReporter, logger: Logger) -> WireServices {
+  /// Throws if the sidecar has no such cache. If it does not answer, calls are passed on without it.
+  private static func check(_ send: UseReporter.Send, _ logger: Logger) async throws {
+    let answer: UseReporter.Answer
+    do { answer = try await send("GET", "", []) } catch { answer = (503, "", "\(error)") }
+    if [400, 404, 414].contains(answer.status) { throw CommandFailure(answer.problem, code: .unknown) }
+    guard answer.status >= 400 else { return }
+    logger.warning(
+      "the sidecar does not answer; builds go on, and reports wait", metadata: ["reason": "\(answer.problem)"])
+  }
+
+  private static func services(_ server: RemoteCacheServer, _ reporter: CallReader, logger: Logger) -> WireServices {
     var limits = WireLimits()
     limits.maxConnections = DescriptorLimit.connections / 2  // Each has one to the server.
     limits.maxHeaderBytes = 64 * 1024

@@ -5,6 +5,7 @@ import Logging
 import NIOCore
 import PKI
 import Settings
+import SidecarServer
 import Synchronization
 import Wire
 

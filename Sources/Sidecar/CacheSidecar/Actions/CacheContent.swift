@@ -1,0 +1,100 @@
+import HostSupport
+import NIOCore
+import Primitives
+import SidecarCore
+import TextFormats
+import Wire
+
+/// The place where the sidecar can read what a cache has stored under a key: the cache's folder or its URL.
+package struct CacheContent: Sendable, Equatable, CustomStringConvertible {
+  enum Place: Sendable, Equatable {
+    case folder(String)
+    /// `path` begins and ends with a slash.
+    case server(host: String, port: Int, path: String)
+  }
+
+  package enum Failure: Error, Hashable, Sendable {
+    /// There is nothing under this key.
+    case absent
+    case tooLong
+    /// The place cannot be used, which is probably so for every key.
+    case unusable(String)
+  }
+
+  let place: Place
+  /// Nil for a folder.
+  let client: WebClient?
+
+  package init(folder: String) {
+    place = .folder(folder)
+    client = nil
+  }
+
+  package init(host: String, port: Int, path: String) {
+    let folder = (path.hasPrefix("/") ? "" : "/") + path + (path.hasSuffix("/") ? "" : "/")
+    place = .server(host: host, port: port, path: folder)
+    var limits = WebClient.Limits()
+    limits.answerTimeout = .seconds(30)
+    limits.maxAnswerBytes = ActionContents.maxMessageBytes
+    client = WebClient(.tcp(host: host, port: port), limits: limits)
+  }
+
+  package static func == (left: CacheContent, right: CacheContent) -> Bool { left.place == right.place }
+
+  package var description: String {
+    switch place {
+    case .folder(let path): path
+    case .server(let host, let port, let path): "http://\(host.contains(":") ? "[\(host)]" : host):\(port)\(path)"
+    }
+  }
+}
+
+/// Reads one cache.
+struct ContentSource: Sendable {
+  let content: CacheContent
+  let cache: String
+  let ownReads: OwnReads
+
+  private static let patience = Duration.seconds(30)
+
+  /// Reads a blob as a whole, unless it has more than `ActionContents.maxMessageBytes`.
+  func read(_ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
+    switch content.place {
+    case .folder(let folder):
+      let answer = await within(Self.patience) {
+        await ContentFolder(path: folder).read(key, maxBytes: ActionContents.maxMessageBytes)
+      }
+      guard let answer else { throw .unusable("no answer within \(Self.patience)") }
+      return ByteBuffer(bytes: try answer.get())
+    case .server(_, _, let path):
+      return try await download(path + PercentEncoding.encoded(key.array, keepsSlashes: true), key)
+    }
+  }
+
+  /// The keys without a blob. Empty also if the place cannot tell it cheaply.
+  func absent(of keys: [Bytes]) async -> [Bytes] {
+    guard case .folder(let folder) = content.place else { return [] }
+    return await ContentFolder(path: folder).absent(of: keys)
+  }
+
+  // MARK: HTTP
+
+  private func download(_ target: String, _ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
+    guard let client = content.client else { throw .unusable("the place is not a server") }
+    ownReads.expect(EntryName(cache: cache, key: key))
+    let answer: WebAnswer
+    do throws(WebFailure) {
+      answer = try await client.send("GET", target, headers: [(name: "range", value: "bytes=0-")])
+    } catch {
+      if case .tooLong = error { throw .tooLong }
+      throw .unusable(error.description)
+    }
+    switch answer.status {
+    case 200, 206: return answer.body
+    // A file without bytes has no range.
+    case 416: return ByteBuffer()
+    case 404, 410: throw .absent
+    default: throw .unusable("the server answers with status \(answer.status)")
+    }
+  }
+}

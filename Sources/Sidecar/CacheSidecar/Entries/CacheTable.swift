@@ -1,0 +1,60 @@
+import DeliveryCore
+import SidecarCore
+import Synchronization
+
+/// The caches by name. Caches are added while the sidecar runs and never removed, so a look-up needs no lock.
+package final class CacheTable: Sendable, Sequence {
+  /// The entries and bytes of all caches.
+  let totals = Mutex(TotalsBook())
+  private let first: [String: SidecarCache]
+  /// The caches that were added later.
+  private let rest = AtomicLazyReference<CacheTable>()
+
+  init(_ caches: [String: SidecarCache]) { first = caches }
+
+  /// Call it on one thread at a time, with names that are not in the table.
+  func add(_ caches: [String: SidecarCache]) {
+    if let rest = rest.load() { rest.add(caches) } else { _ = rest.storeIfNil(CacheTable(caches)) }
+  }
+
+  package subscript(name: String) -> SidecarCache? { first[name] ?? rest.load()?[name] }
+
+  package var all: [String: SidecarCache] {
+    guard let rest = rest.load() else { return first }
+    return first.merging(rest.all) { known, _ in known }
+  }
+
+  package var count: Int { all.count }
+  package var keys: Dictionary<String, SidecarCache>.Keys { all.keys }
+  package var values: Dictionary<String, SidecarCache>.Values { all.values }
+  package func makeIterator() -> Dictionary<String, SidecarCache>.Iterator { all.makeIterator() }
+  func mapValues<Value>(_ body: (SidecarCache) -> Value) -> [String: Value] { all.mapValues(body) }
+
+  // MARK: Committed changes
+
+  func note(_ change: EntryChange, revision: Int64) {
+    if change.isUnread { self[change.entry.cache]?.unreadActions.ring() }
+    totals.withLock {
+      $0.note(cache: change.entry.cache, before: change.before, after: change.after, revision: revision)
+    }
+  }
+
+  /// A live entry has ended without an eviction.
+  func noteDeparture(_ change: EntryChange, revision: Int64) {
+    note(change, revision: revision)
+    guard let cache = self[change.entry.cache] else { return }
+    cache.forget(change.entry.key, revision: revision, at: cache.clock.monotonicMilliseconds())
+  }
+
+  /// Counts the records of evictions that were removed.
+  func noteRemoved(_ gone: [AcknowledgementRounds.Gone]) {
+    totals.withLock { totals in
+      for records in gone {
+        var change = CacheTotals()
+        change.evictingEntries = -records.count
+        change.evictingBytes = 0 &- records.sizeBytes
+        totals.note(cache: records.cache, change, revision: records.revision)
+      }
+    }
+  }
+}

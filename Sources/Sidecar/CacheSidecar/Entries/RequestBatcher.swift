@@ -1,0 +1,380 @@
+import DequeModule
+import Keyspace
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// Takes requests from any thread and carries them out in batches. Requests that arrive while the store is busy form
+/// the next batch. Each round reads the unknown entries, plans (`EntryPlanner`), and commits renewals, changes and
+/// journal entries in parallel. Requests that lost a race are read and planned again.
+package final class RequestBatcher: Sendable {
+  private struct State {
+    /// The requests that were submitted together stay together, so that a large batch is not copied.
+    var queue: Deque<[EntryWork]> = []
+    var queuedCount = 0
+    var runningCount = 0
+
+    mutating func takeBatch() -> [EntryWork] {
+      guard var batch = queue.popFirst() else { return [] }
+      while let next = queue.first, batch.count + next.count <= RequestBatcher.maxBatch {
+        batch += next
+        queue.removeFirst()
+      }
+      queuedCount -= batch.count
+      return batch
+    }
+  }
+
+  /// The most requests that are submitted together.
+  static let maxBatch = 4_096
+  /// The number of batches that may be with the store at the same time: enough to fill the log's own batches, and few
+  /// enough that requests can gather.
+  private static let maxConcurrentBatches = 4
+  /// A request that loses this many races in a row fails as "too many changes".
+  private static let maxRounds = 16
+
+  let context: SidecarContext
+  let journal: JournalWriter
+  private let decider: EvictionDecider
+  private let state = Mutex(State())
+
+  init(context: SidecarContext, journal: JournalWriter, decider: EvictionDecider) {
+    self.context = context
+    self.journal = journal
+    self.decider = decider
+  }
+
+  /// Requests that wait for a batch.
+  package var backlog: Int { state.withLock { $0.queuedCount } }
+
+  /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,
+  /// on any thread.
+  func hit(_ cache: SidecarCache, _ key: Bytes, completion: () -> EntryCompletion) -> Bool {
+    var works: [EntryWork] = []
+    let isCoalesced = admit(
+      key, KeyMark(key), to: cache, at: context.clock.monotonicMilliseconds(), into: &works, completion: completion)
+    submit(works)
+    return isCoalesced
+  }
+
+  /// Does the same as `hit`, but appends the work to `works`, and the caller submits it. `sizeBytes` is the blob's size
+  /// if the hit includes it.
+  func admit(
+    _ key: Bytes, _ mark: KeyMark, sizeBytes: Int64? = nil, to cache: SidecarCache, by hook: HookKind = .http,
+    at now: Int64, into works: inout [EntryWork], completion: () -> EntryCompletion
+  ) -> Bool {
+    let policyNumber = cache.policyNumber
+    switch cache.admitHit(mark, tellsSize: sizeBytes != nil, at: now, completion: completion) {
+    case .coalesced: return true
+    case .joined: return false
+    case .mustRenew(let known):
+      var work = EntryWork(
+        cache: cache, key: key, mark: mark, request: sizeBytes.map { .read(sizeBytes: $0) } ?? .hit,
+        policyNumber: policyNumber, known: known, hook: hook, completion: nil)
+      if let known { work.take(known, at: now) }
+      works.append(work)
+      return false
+    }
+  }
+
+  func submit(_ works: [EntryWork]) { submit([works]) }
+
+  /// Batches of at most `maxBatch` requests. They are carried out in this order, as long as no others are submitted.
+  func submit(_ batches: [[EntryWork]]) {
+    if batches.allSatisfy(\.isEmpty) { return }
+    let mustStart = state.withLock { state in
+      for batch in batches where !batch.isEmpty {
+        state.queue.append(batch)
+        state.queuedCount += batch.count
+      }
+      guard state.runningCount < Self.maxConcurrentBatches else { return false }
+      state.runningCount += 1
+      return true
+    }
+    // Callers wait for them, even if background work has submitted the first.
+    if mustStart { Task(priority: .medium) { await run() } }
+  }
+
+  private func run() async {
+    while true {
+      let batch = state.withLock { state -> [EntryWork] in
+        let batch = state.takeBatch()
+        if batch.isEmpty { state.runningCount -= 1 }
+        return batch
+      }
+      if batch.isEmpty { return }
+      await process(batch)
+    }
+  }
+
+  private func process(_ batch: [EntryWork]) async {
+    var open = batch
+    for _ in 0..<Self.maxRounds where !open.isEmpty {
+      open = await round(open)
+    }
+    for work in open { finish(work, .failure(.unavailable("too many changes of this entry at the same time"))) }
+  }
+
+  // MARK: One round
+
+  private struct Renewal {
+    var work: EntryWork
+    var renewal: EntryRenewal
+  }
+
+  private struct Change {
+    var work: EntryWork
+    var change: EntryChange
+    var outcome: EntryOutcome
+    var lease: LeaseID
+    var terms: LeaseTerms
+  }
+
+  private struct Plans {
+    var renewals: [Renewal] = []
+    var changes: [Change] = []
+    /// They are committed apart from the other changes, because the store refuses them at its quota.
+    var additions: [Change] = []
+    var evictions: [(work: EntryWork, candidate: EvictionCandidate)] = []
+    var revivals: [(work: EntryWork, candidate: RevivalCandidate)] = []
+  }
+
+  /// Returns the requests that lost a race.
+  private func round(_ batch: [EntryWork]) async -> [EntryWork] {
+    let plans = await plan(batch)
+    if plans.changes.isEmpty, plans.additions.isEmpty, plans.evictions.isEmpty, plans.revivals.isEmpty {
+      return await renew(plans.renewals)
+    }
+    async let renewals = renew(plans.renewals)
+    async let changes = commit(plans.changes, needRoom: false)
+    async let additions = commit(plans.additions, needRoom: true)
+    async let evictions = evict(plans.evictions)
+    async let revivals = revive(plans.revivals)
+    return await renewals + changes + additions + evictions + revivals
+  }
+
+  private func plan(_ batch: [EntryWork]) async -> Plans {
+    var plans = Plans()
+    var lookups: [EntryWork] = []
+    // With shared leases, a renewal writes the record as well.
+    let needsRecords = context.storesUse && !context.store.limits.leasesKeepUse
+    for work in batch {
+      guard let known = work.known, !known.hasRefs, !needsRecords else {
+        lookups.append(work)
+        continue
+      }
+      plans.renewals.append(Renewal(work: work, renewal: EntryRenewal(known)))
+    }
+    if lookups.isEmpty { return plans }
+    do {
+      let entries = try await context.store.readEntries(lookups.map(\.entry), haveEnded: false)
+      let times = context.store.knownTimeLeft(entries)
+      let (now, steady) = (try await context.now(), context.clock.monotonicMilliseconds())
+      // Nearly always, all are of one cache.
+      var cache = lookups[0].cache
+      var (planner, aging) = (context.planner(of: cache, at: now), cache.aging(at: now).withoutOpenGap)
+      for (index, entry) in entries.enumerated() {
+        var work = lookups[index]
+        if work.cache !== cache {
+          cache = work.cache
+          (planner, aging) = (context.planner(of: cache, at: now), cache.aging(at: now).withoutOpenGap)
+        }
+        switch entry {
+        case .success(let stored):
+          work.age = times[index].flatMap { time in
+            stored.record.map { LeaseAge(time, $0, work.key, stored.marker, aging, at: steady) }
+          }
+          plan(work, stored, by: planner, at: steady, into: &plans)
+        case .failure(let error): finish(work, .failure(error))
+        }
+      }
+    } catch {
+      for work in lookups { finish(work, .failure(error)) }
+    }
+    return plans
+  }
+
+  private func plan(
+    _ given: EntryWork, _ stored: StoredEntry, by planner: EntryPlanner, at now: Int64, into plans: inout Plans
+  ) {
+    var work = given
+    work.known = nil
+    work.take(stored.record)
+    switch planner.plan(work.request, stored, newLease: context.leaseNumbers.next()) {
+    case .answer(let outcome): finish(work, .success(outcome))
+    case .renew(let renewal):
+      if work.completion != nil, work.cache.isFresh(work.mark, markerRevision: renewal.markerRevision, at: now) {
+        finish(work, .success(.coalesced))
+      } else {
+        plans.renewals.append(Renewal(work: work, renewal: renewal))
+      }
+    case .change(let change, let outcome, let lease, let terms):
+      work.take(change.after)
+      let planned = Change(work: work, change: change, outcome: outcome, lease: lease, terms: terms)
+      if change.needsRoom { plans.additions.append(planned) } else { plans.changes.append(planned) }
+    case .evict(let candidate): plans.evictions.append((work, candidate))
+    case .revive(let candidate):
+      work.take(candidate.after)
+      plans.revivals.append((work, candidate))
+    }
+  }
+
+  private func renew(_ renewals: [Renewal]) async -> [EntryWork] {
+    if renewals.isEmpty { return [] }
+    let issuedAt = context.clock.monotonicMilliseconds()
+    let outcomes: [RenewalOutcome]
+    do {
+      outcomes = try await context.store.renew(
+        renewals.map { MarkerRenewal(entry: $0.work.entry, renewal: $0.renewal) })
+    } catch {
+      for renewal in renewals { finish(renewal.work, .failure(error)) }
+      return []
+    }
+    let now = context.clock.monotonicMilliseconds()
+    var lost: [EntryWork] = []
+    var uses = UseCollector()
+    // Read by their places, here and below: requests are large, and so expensive to copy.
+    for place in renewals.indices {
+      let ahead = place + SidecarCache.prefetchDistance
+      if ahead < renewals.count { renewals[ahead].work.cache.prefetch(renewals[ahead].work.mark) }
+      switch outcomes[place] {
+      case .renewed:
+        let lease = renewals[place].renewal.renewed(issuedAtMilliseconds: issuedAt)
+        uses.add(renewals[place].work, lease)
+        finish(renewals[place].work, .success(.renewed), remembering: lease, at: now)
+      case .placed(let placement):
+        let renewal = renewals[place].renewal
+        let lease = RenewedLease(
+          renewal.terms, generation: renewal.generation, placement: placement, issuedAtMilliseconds: issuedAt)
+        uses.add(renewals[place].work, lease, revision: placement.revision)
+        finish(renewals[place].work, .success(.renewed), remembering: lease, at: now)
+      case .gone:
+        // The entry is being evicted, or has another lease: look it up.
+        var work = renewals[place].work
+        work.known = nil
+        lost.append(work)
+      }
+    }
+    uses.report()
+    context.metrics.countRenewals(renewals.count - lost.count)
+    return lost
+  }
+
+  private func commit(_ changes: [Change], needRoom: Bool) async -> [EntryWork] {
+    if changes.isEmpty { return [] }
+    let issuedAt = context.clock.monotonicMilliseconds()
+    let outcomes: [TransitionOutcome]
+    do { outcomes = try await context.store.commit(changes.map(\.change), needRoom: needRoom) } catch {
+      for change in changes { finish(change.work, .failure(error)) }
+      return []
+    }
+    let now = context.clock.monotonicMilliseconds()
+    var lost: [EntryWork] = []
+    var uses = UseCollector()
+    for place in changes.indices {
+      let ahead = place + SidecarCache.prefetchDistance
+      if ahead < changes.count { changes[ahead].work.cache.prefetch(changes[ahead].work.mark) }
+      guard let revision = outcomes[place].revision else {
+        lost.append(changes[place].work)
+        continue
+      }
+      context.caches.note(changes[place].change, revision: revision)
+      let terms = changes[place].terms
+      let lease = RenewedLease(
+        EntryLease(id: changes[place].lease, terms: terms), generation: changes[place].change.after?.generation ?? 0,
+        placement: outcomes[place].placements.first, revision: revision, issuedAtMilliseconds: issuedAt)
+      uses.add(changes[place].work, lease, changes[place].change, revision: revision)
+      // An adopted entry's lease must not be renewed. It is not remembered, so the next hit looks the entry up.
+      finish(
+        changes[place].work, .success(changes[place].outcome), remembering: terms.idleMilliseconds == 0 ? lease : nil,
+        at: now)
+    }
+    uses.report()
+    return lost
+  }
+
+  /// Evicts the entries and everything that refers to them. Referrers go first.
+  private func evict(_ evictions: [(work: EntryWork, candidate: EvictionCandidate)]) async -> [EntryWork] {
+    if evictions.isEmpty { return [] }
+    let revisions: [EntryName: Int64]
+    do { revisions = try await decider.delete(evictions.map(\.work.entry)) } catch {
+      for eviction in evictions { finish(eviction.work, .failure(error)) }
+      return []
+    }
+    var lost: [EntryWork] = []
+    for (work, _) in evictions {
+      guard let revision = revisions[work.entry] else {
+        lost.append(work)
+        continue
+      }
+      work.cache.forget(work.key, revision: revision, at: context.clock.monotonicMilliseconds())
+      finish(work, .success(.evictionStarted))
+    }
+    return lost
+  }
+
+  private func revive(_ revivals: [(work: EntryWork, candidate: RevivalCandidate)]) async -> [EntryWork] {
+    if revivals.isEmpty { return [] }
+    let issuedAt = context.clock.monotonicMilliseconds()
+    let revived: [Revival?]
+    do { revived = try await journal.revive(revivals.map(\.candidate)) } catch {
+      for revival in revivals { finish(revival.work, .failure(error)) }
+      return []
+    }
+    var lost: [EntryWork] = []
+    var uses = UseCollector()
+    for (revival, done) in zip(revivals, revived) {
+      guard let done else {
+        lost.append(revival.work)
+        continue
+      }
+      if revival.candidate.isUnread { revival.work.cache.unreadActions.ring() }
+      let lease = RenewedLease(revival.candidate, done, issuedAtMilliseconds: issuedAt)
+      uses.add(revival.work, reviving: revival.candidate, at: context.clock.wallMilliseconds())
+      finish(revival.work, .success(.revived), remembering: lease)
+    }
+    uses.report()
+    return lost
+  }
+
+  // MARK: The end of a request
+
+  /// `now` is read from the clock when it is nil.
+  private func finish(
+    _ work: EntryWork, _ result: EntryResult, remembering given: RenewedLease? = nil, at now: Int64? = nil
+  ) {
+    let now = now ?? context.clock.monotonicMilliseconds()
+    var lease = given
+    lease?.hasRefs = !work.refs.isEmpty
+    lease?.lacksSize = work.lacksSize
+    lease?.size = work.size
+    lease?.hasOwnTTL = work.hasOwnTTL
+    lease?.reporter = work.hook.reporter
+    if lease != nil, !work.refs.isEmpty, mustTouchRefs(of: work, result) { touchRefs(of: work) }
+    guard let completion = work.completion else {
+      let uncovered = work.cache.finishHit(
+        work.mark, result, remembering: lease, policyNumber: work.policyNumber, at: now)
+      for waiter in uncovered {
+        if hit(work.cache, work.key, completion: { waiter }) { waiter(.success(.coalesced)) }
+      }
+      return
+    }
+    if let lease { work.cache.remember(work.mark, lease, policyNumber: work.policyNumber, at: now) }
+    completion(result)
+  }
+
+  /// A hit on an entry also renews the entries that it refers to. No caller waits for these renewals. If one fails, the
+  /// eviction rules still keep the entry for as long as its referrer. An eviction that is under way is cancelled by its
+  /// first acknowledgement (`AcknowledgementCommitter`).
+  func touchRefs(of work: EntryWork) {
+    let wave = work.wave ?? RefsWave(work.key)
+    for ref in wave.admit(work.refs) {
+      let metrics = context.metrics
+      submit([
+        EntryWork(
+          cache: work.cache, key: ref, mark: KeyMark(ref), request: .touch, policyNumber: work.cache.policyNumber,
+          known: nil, hook: work.hook, completion: { result in metrics.countTouch(result) }, wave: wave)
+      ])
+    }
+  }
+}

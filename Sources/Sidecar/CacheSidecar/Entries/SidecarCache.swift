@@ -1,0 +1,224 @@
+import HostSupport
+import Primitives
+import SidecarCore
+import Synchronization
+
+package typealias EntryResult = Result<EntryOutcome, SidecarStoreError>
+package typealias EntryCompletion = @Sendable (EntryResult) -> Void
+
+/// One configured cache in memory: its rules, the leases that were renewed recently, and the callers that wait for a
+/// renewal.
+///
+/// Hits come from any thread. A coalesced hit costs one short lock on one shard, and does not switch threads.
+package final class SidecarCache: Sendable {
+  package let name: String
+  package let insight: CacheInsight
+  let clock: SidecarClock
+  /// Rung when an action waits to be read.
+  let unreadActions = Bell()
+  private let configuredPolicy: Mutex<CachePolicy>
+  private let heard = Mutex(HeardTime())
+  private let currentRules: Mutex<CacheRules>
+  private let policyCount = Atomic<Int>(0)
+  /// The number and the count of `share`, for each request without a lock; 0 without a share.
+  private let packedShare: Atomic<UInt64>
+  private let shards: [Shard]
+
+  private static let shardCount = 16
+  /// How many keys ahead a loop calls `prefetch`. Handling so many takes about as long as a load from memory.
+  static let prefetchDistance = 4
+
+  /// Says what happens with a hit.
+  enum Admission {
+    case coalesced
+    /// The completion waits for the renewal that is under way.
+    case joined
+    /// The caller must bring the hit to the batcher, which calls `finishHit`.
+    case mustRenew(RenewedLease?)
+  }
+
+  private struct Waiter {
+    var hitAtMilliseconds: Int64
+    var completion: EntryCompletion
+  }
+
+  /// The callers that wait for one renewal. Nearly always, there is one.
+  private struct Waiters {
+    var first: Waiter
+    var others: [Waiter] = []
+  }
+
+  private final class Shard: Sendable {
+    struct State {
+      var coalescer: HitCoalescer
+      /// Indexed by the numbers that the coalescer gives to renewals. An element is nil only while its number is free.
+      var waiters: [Waiters?] = []
+      var coalescedCount: UInt64 = 0
+    }
+    let state: Mutex<State>
+
+    init(memoryMilliseconds: Int64, now: Int64) {
+      state = Mutex(State(coalescer: HitCoalescer(memoryMilliseconds: memoryMilliseconds, now: now)))
+    }
+  }
+
+  init(policy: CachePolicy, clock: SidecarClock) {
+    name = policy.name
+    self.clock = clock
+    insight = CacheInsight(policy, clock: clock)
+    configuredPolicy = Mutex(policy)
+    currentRules = Mutex(CacheRules(policy: policy))
+    packedShare = Atomic(Self.packed(policy.share))
+    let now = clock.monotonicMilliseconds()
+    shards = (0..<Self.shardCount).map { _ in Shard(memoryMilliseconds: policy.memoryMilliseconds, now: now) }
+  }
+
+  /// The policy in this sidecar's configuration. Settings changed through the API override it.
+  package var startPolicy: CachePolicy {
+    get { configuredPolicy.withLock { $0 } }
+    set { configuredPolicy.withLock { $0 = newValue } }
+  }
+
+  /// The part of the cache's keys that this sidecar takes care of; nil: all of them.
+  package var share: KeyShare? {
+    let packed = packedShare.load(ordering: .relaxed)
+    return packed == 0
+      ? nil : KeyShare(UInt32(truncatingIfNeeded: packed >> 32), of: UInt32(truncatingIfNeeded: packed))
+  }
+
+  private static func packed(_ share: KeyShare?) -> UInt64 {
+    share.map { UInt64($0.number) << 32 | UInt64($0.count) } ?? 0
+  }
+
+  package var rules: CacheRules { currentRules.withLock { $0 } }
+  package var policy: CachePolicy { currentRules.withLock { $0.policy } }
+  /// Counts the policies that have been in force. A lease is remembered only if this number is still the one from
+  /// before the entry was read. Otherwise hits on a hot key would go on renewing by an old policy.
+  var policyNumber: Int { policyCount.load(ordering: .acquiring) }
+  func aging(at now: StoreMoment) -> Aging { Aging(policy, heard.withLock { $0 }, at: now) }
+
+  /// A gap that has ended moves the deadlines of entries.
+  func take(_ new: HeardTime) {
+    let hasMoved = heard.withLock { heard in
+      defer { heard = new }
+      return heard.history.gaps != new.history.gaps
+    }
+    if hasMoved { insight.update { book, _ in book.noteMovedDeadlines() } }
+  }
+
+  /// Takes rules from the store, and ignores those that are older than the current ones. Returns whether the policy has
+  /// changed.
+  @discardableResult
+  func take(_ rules: CacheRules) -> Bool {
+    let changesLeases = currentRules.withLock { current -> Bool in
+      guard rules.revision >= current.revision else { return false }
+      defer { current = rules }
+      packedShare.store(Self.packed(rules.policy.share), ordering: .relaxed)
+      insight.update { $0.take(rules, at: $1) }
+      return rules.policy != current.policy
+    }
+    guard changesLeases else { return false }
+    // The next hit on each entry looks it up, and grants a new lease if the policy requires it.
+    forgetAll()
+    return true
+  }
+
+  /// Forgets all leases, so that the next hit on each key looks it up. Renewals that are under way are not remembered
+  /// either.
+  func forgetAll() {
+    policyCount.add(1, ordering: .releasing)
+    let memoryMilliseconds = policy.memoryMilliseconds
+    for shard in shards { shard.state.withLock { $0.coalescer.forgetAll(memoryMilliseconds: memoryMilliseconds) } }
+  }
+
+  package func entry(_ key: Bytes) -> EntryName { EntryName(cache: name, key: key) }
+
+  private func shard(_ key: KeyMark) -> Shard { shards[key.shard(of: Self.shardCount)] }
+
+  /// Begins to load what is known of this key. A loop calls it `prefetchDistance` keys ahead.
+  func prefetch(_ key: KeyMark) { shard(key).state.withLock { $0.coalescer.prefetch(key) } }
+
+  func admitHit(
+    _ key: KeyMark, tellsSize: Bool, at now: Int64, completion: () -> EntryCompletion
+  ) -> Admission {
+    shard(key).state.withLock { state in
+      switch state.coalescer.hit(key, tellsSize: tellsSize, at: now) {
+      case .coalesced:
+        state.coalescedCount += 1
+        return .coalesced
+      case .join(let number):
+        state.waiters[number]?.others.append(Waiter(hitAtMilliseconds: now, completion: completion()))
+        return .joined
+      case .renew(let known, let number):
+        if number == state.waiters.count { state.waiters.append(nil) }
+        state.waiters[number] = Waiters(first: Waiter(hitAtMilliseconds: now, completion: completion()))
+        return .mustRenew(known)
+      }
+    }
+  }
+
+  /// Ends the renewal of this key and passes the result to the waiting callers. A hit that came too long after the
+  /// renewal was issued is not covered by it: the completions of such hits are returned, and the caller treats them as
+  /// new hits.
+  func finishHit(
+    _ key: KeyMark, _ result: EntryResult, remembering lease: RenewedLease?, policyNumber number: Int, at now: Int64
+  ) -> [EntryCompletion] {
+    let waiters = shard(key).state.withLock { state in
+      if let lease, number == policyNumber { state.coalescer.remember(key, lease, at: now) }
+      return state.coalescer.finish(key).flatMap { state.waiters[$0].take() }
+    }
+    guard let waiters else { return [] }
+    var uncovered: [EntryCompletion] = []
+    func answer(_ waiter: Waiter) {
+      if let lease, !lease.covers(hitAtMilliseconds: waiter.hitAtMilliseconds) {
+        uncovered.append(waiter.completion)
+      } else {
+        waiter.completion(result)
+      }
+    }
+    answer(waiters.first)
+    for waiter in waiters.others { answer(waiter) }
+    return uncovered
+  }
+
+  func remember(_ key: KeyMark, _ lease: RenewedLease, policyNumber number: Int, at now: Int64) {
+    shard(key).state.withLock { state in
+      if number == policyNumber { state.coalescer.remember(key, lease, at: now) }
+    }
+  }
+
+  func forget(_ key: Bytes, revision: Int64, at now: Int64) {
+    let mark = KeyMark(key)
+    shard(mark).state.withLock { $0.coalescer.forget(mark, revision: revision, at: now) }
+  }
+
+  func drop(_ key: Bytes, revision: Int64, at now: Int64) {
+    let mark = KeyMark(key)
+    shard(mark).state.withLock { $0.coalescer.drop(mark, revision: revision, at: now) }
+  }
+
+  /// Frees the memory of old renewals, also in a cache that is not hit.
+  func forgetOld(at now: Int64) { for shard in shards { shard.state.withLock { $0.coalescer.forgetOld(at: now) } } }
+
+  func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
+    shard(key).state.withLock { $0.coalescer.isFresh(key, markerRevision: markerRevision, at: now) }
+  }
+
+  /// The time since the last use of an entry whose record is dated. Hits that this sidecar has coalesced lately count, too.
+  func idleMilliseconds(of record: EntryRecord, _ key: Bytes, _ aging: Aging, at now: Int64) -> Int64 {
+    let written = aging.idleMilliseconds(of: record)
+    guard written <= 2 * aging.policy.memoryMilliseconds else { return written }
+    let mark = KeyMark(key)
+    return shard(mark).state.withLock { $0.coalescer.lastHit(mark) }.map { min(written, max(0, now - $0)) } ?? written
+  }
+
+  /// The number of hits that were coalesced since the start, over all hooks.
+  package var coalescedCount: UInt64 {
+    shards.reduce(0) { $0 + $1.state.withLock { $0.coalescedCount } }
+  }
+
+  /// The number of keys in memory.
+  package var knownCount: Int {
+    shards.reduce(0) { $0 + $1.state.withLock { $0.coalescer.knownCount } }
+  }
+}

@@ -1,0 +1,272 @@
+import DeliveryCore
+import HostSupport
+import Keyspace
+import Logging
+import Primitives
+import Synchronization
+
+/// Manages the subscribers of this sidecar. It follows the directory of all subscribers, serves those that connect
+/// here, runs their timers, and trims the journal.
+///
+/// A subscriber is served by the sidecar to which it connected last. That sidecar writes itself into the subscriber's
+/// record, and the previous one sees this and closes its connection.
+package final class EventHub: Sendable {
+  /// The maximum number of subscribers. Each has a record and a state in memory.
+  package static let maxSubscribers = 1_000
+  private static let tickMilliseconds: Int64 = 100
+  private static let sweepMilliseconds: Int64 = 5_000
+
+  let context: SidecarContext
+  let journal: JournalWriter
+  let roster: SubscriberRoster
+  package let timing: StreamOutlet.Timing
+  private let committer: AcknowledgementCommitter
+  private let janitors: JanitorReports
+  private let logger: Logger
+  private let failures: FailureLog
+  private let services = Mutex<[String: SubscriberService]>([:])
+  private let connections = Atomic<UInt64>(0)
+
+  init(committer: AcknowledgementCommitter, janitors: JanitorReports, timing: StreamOutlet.Timing, logger: Logger) {
+    (context, journal, roster) = (committer.context, committer.journal, committer.roster)
+    self.committer = committer
+    self.janitors = janitors
+    self.timing = timing
+    self.logger = logger
+    failures = FailureLog(logger)
+  }
+
+  /// Serves subscribers until cancelled.
+  package func run() async {
+    await withDiscardingTaskGroup { group in
+      group.addTask { await self.committer.run() }
+      group.addTask { await self.followDirectory() }
+      group.addTask { await self.keepTime() }
+      group.addTask { await self.sweep() }
+    }
+    services.withLock { $0 = [:] }
+  }
+
+  /// Returns the subscriber that belongs to a consumer of this name on this node. If it is not known, the directory is
+  /// read again, because the consumer may just have subscribed at another sidecar.
+  package func serviceOfConsumer(_ name: String) async throws(OpFailure) -> SubscriberService {
+    if let service = knownServiceOfConsumer(name) { return service }
+    _ = try await asking { () async throws(SidecarStoreError) in try await self.readDirectory() }
+    if let service = knownServiceOfConsumer(name) { return service }
+    throw OpFailure(.nosub, "there is no subscriber \(name)")
+  }
+
+  private func knownServiceOfConsumer(_ name: String) -> SubscriberService? {
+    serviceIfKnown(name) ?? serviceIfKnown(roster.localName(name))
+  }
+
+  /// Reads the journal's head if an acknowledged event is newer: another sidecar may just have delivered it.
+  package func catchUp(through sequence: UInt64?) async throws(OpFailure) {
+    guard let sequence, sequence > journal.head else { return }
+    try await asking { () async throws(SidecarStoreError) in try await self.journal.catchUp() }
+  }
+
+  private func asking<Value>(_ body: () async throws(SidecarStoreError) -> Value) async throws(OpFailure) -> Value {
+    do { return try await body() } catch {
+      failures.note("the store cannot be asked for subscribers", metadata: ["error": "\(error)"])
+      throw OpFailure(.unavailable, "the store does not answer; ask again")
+    }
+  }
+
+  package var directory: SubscriberDirectory { roster.directory }
+
+  /// Returns the statistics of every subscriber, sorted by name, for `/metrics` and `/v1/status`. If another sidecar
+  /// serves a subscriber, only its record is known.
+  package func statistics() async -> [SubscriberStatistics] {
+    var result: [SubscriberStatistics] = []
+    for (name, record) in directory.records.sorted(by: { $0.key < $1.key }) {
+      if let service = services.withLock({ $0[name] }) {
+        result.append(await service.statistics)
+      } else {
+        result.append(
+          SubscriberStatistics(
+            name: name, isConnected: false, isPaused: false, head: journal.head, acknowledged: record.cursor.floor,
+            unacknowledged: 0, parked: record.parked.count, redelivered: 0))
+      }
+    }
+    return result
+  }
+
+  /// Whether the subscriber last connected to another sidecar, or to this one in an earlier run.
+  package func isServedElsewhere(_ record: SubscriberRecord) -> Bool {
+    record.owner != 0 && record.owner != committer.owner
+  }
+
+  package func newConnection() -> UInt64 { connections.add(1, ordering: .relaxed).newValue }
+
+  // MARK: subscribers by name
+
+  private var allServices: [SubscriberService] { services.withLock { $0.sorted { $0.key < $1.key }.map(\.value) } }
+
+  func serviceIfKnown(_ name: String) -> SubscriberService? {
+    services.withLock { services in
+      if let service = services[name] { return service }
+      guard let record = roster.directory.records[name] else { return nil }
+      let service = makeService(name, record)
+      services[name] = service
+      return service
+    }
+  }
+
+  private func makeService(_ name: String, _ record: SubscriberRecord) -> SubscriberService {
+    SubscriberService(name: name, record: record, committer: committer, janitors: janitors, logger: logger) {
+      [weak self] name in
+      self?.services.withLock { $0[name] = nil }
+      self?.roster.changes.ring()
+    }
+  }
+
+  /// Returns the subscriber that this subscription names. A new name gets a record, which is committed before this
+  /// returns. From then on evictions wait for it.
+  package func service(for subscription: Subscription) async throws(OpFailure) -> SubscriberService {
+    let name = roster.cursorName(subscription.name, in: subscription.cache)
+    guard Subscription.isValidName(name) else {
+      throw OpFailure(
+        .nosub, "\(name) is not a valid name for a cursor: a node's name has only letters, digits and . _ - : @")
+    }
+    if let record = directory.records[name] {
+      // A cursor counts the events outside its scope as passed, so another scope would never receive them.
+      guard record.scope == subscription.scope else {
+        throw OpFailure(
+          .nosub, "\(name) is subscribed to \(record.scope.text): forget it first (unsub forget), or take another name")
+      }
+    } else {
+      guard directory.records.count < Self.maxSubscribers else {
+        throw OpFailure(.nosub, "there are \(Self.maxSubscribers) subscribers already")
+      }
+      let floor = subscription.start == .now ? journal.head : journal.first - 1
+      let record = SubscriberRecord(
+        epoch: journal.epoch, scope: subscription.scope, start: floor + 1, cursor: SubscriberCursor(floor: floor),
+        owner: committer.owner)
+      try await commit { .create(name: name, record, $0) }
+    }
+    return try await claim(name)
+  }
+
+  /// Makes this sidecar serve the name. The previous connection ends, here or at another sidecar.
+  private func claim(_ name: String) async throws(OpFailure) -> SubscriberService {
+    // Read the record first. A late report that another sidecar has owned it would otherwise end the new connection.
+    try await asking { () async throws(SidecarStoreError) in try await self.roster.reload([name]) }
+    let result = await withCheckedContinuation { continuation in
+      committer.enqueue(.claim(name: name) { continuation.resume(returning: $0) })
+    }
+    switch result {
+    case .failure(let error):
+      failures.note("a subscriber is not taken over", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      throw OpFailure(.unavailable, "the store did not take the subscription; ask again")
+    case .success(nil):
+      await dropService(name)
+      throw OpFailure(.nosub, "\(name) has been forgotten meanwhile; subscribe again")
+    case .success(let claimed?):
+      // The state in memory may be older than what the subscriber has done at the other sidecar.
+      if claimed.wasElsewhere { await dropService(name) }
+      guard let service = serviceIfKnown(name) else {
+        throw OpFailure(.nosub, "\(name) has been forgotten meanwhile; subscribe again")
+      }
+      return service
+    }
+  }
+
+  private func dropService(_ name: String) async {
+    let service = services.withLock { services in
+      defer { services[name] = nil }
+      return services[name]
+    }
+    await service?.fence()
+  }
+
+  private func commit(
+    _ request: (@escaping AcknowledgementCommitter.Completion<Void>) -> AcknowledgementCommitter.Request
+  ) async throws(OpFailure) {
+    let result = await withCheckedContinuation { continuation in
+      committer.enqueue(request { continuation.resume(returning: $0) })
+    }
+    if case .failure(let error) = result {
+      failures.note("a subscription is not recorded", metadata: ["error": "\(error)"])
+      throw OpFailure(.unavailable, "the store did not take the subscription; ask again")
+    }
+  }
+
+  // MARK: the directory of all sidecars
+
+  /// Returns the revision at which the directory was read.
+  private func readDirectory() async throws(SidecarStoreError) -> Int64 {
+    try await roster.readAll { name, record in await self.tell(name, record) }
+  }
+
+  private func learn(_ stored: KeyRecord) async throws(SidecarStoreError) {
+    if stored.key == context.layout.roster { return roster.learnRoster(revision: stored.modRevision) }
+    let name = try roster.name(of: stored.key)
+    await learn(try roster.record(stored), of: name, revision: stored.modRevision)
+  }
+
+  private func learn(_ record: SubscriberRecord?, of name: String, revision: Int64) async {
+    if roster.learn(record, of: name, revision: revision) { await tell(name, record) }
+  }
+
+  /// Passes the record to the subscriber's service on this sidecar, or ends the service if another sidecar has taken
+  /// over.
+  private func tell(_ name: String, _ record: SubscriberRecord?) async {
+    guard let service = services.withLock({ $0[name] }) else { return }
+    guard let record else {
+      if await service.forgotten() { services.withLock { $0[name] = nil } }
+      return
+    }
+    if record.owner == committer.owner || record.owner == 0 {
+      await service.learn(record)
+    } else {
+      await dropService(name)
+    }
+  }
+
+  // MARK: background tasks
+
+  private func followDirectory() async {
+    await context.clock.retrying("the subscribers are read again", logger) {
+      let revision = try await readDirectory()
+      for try await batch in context.store.watch(
+        prefix: context.layout.allSubscribers, from: revision + 1, deletesOnly: false)
+      {
+        for event in batch.events {
+          switch event.kind {
+          case .put: try await learn(event.record)
+          case .delete: await learn(nil, of: try roster.name(of: event.record.key), revision: event.record.modRevision)
+          }
+        }
+      }
+      throw SidecarStoreError.unavailable("the watch on subscribers has ended")
+    }
+  }
+
+  private func keepTime() async {
+    while true {
+      for service in allServices { await service.tick() }
+      do { try await context.clock.pause(Self.tickMilliseconds) } catch { return }
+    }
+  }
+
+  /// One of several sidecars is enough to trim the journal, so the evictor does it.
+  private func sweep() async {
+    var sweeper = JournalSweeper(committer)
+    await context.clock.retrying("the journal is not trimmed", logger) {
+      while !Task.isCancelled {
+        if context.metrics.snapshot.isEvictor { try await sweeper.sweep() }
+        await roster.changes.wait(atMostMilliseconds: Self.sweepMilliseconds, on: context.clock)
+      }
+    }
+  }
+}
+
+extension SubscriberScope {
+  fileprivate var text: String {
+    switch self {
+    case .allCaches: "all caches"
+    case .cache(let name): "the cache \(name)"
+    }
+  }
+}

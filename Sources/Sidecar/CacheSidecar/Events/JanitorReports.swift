@@ -1,0 +1,77 @@
+import DeliveryCore
+import DequeModule
+import Keyspace
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// Takes the reports of the janitors that are connected to this sidecar, and answers their questions.
+package final class JanitorReports: Sendable {
+  /// A search for live entries reads at most so many records. Millions of evicted ones may be in between.
+  private static let maxSampledRecords = 65_536
+  private static let maxDeletedEntries = 65_536
+
+  package let disks = Mutex(DiskBook())
+  private let context: SidecarContext
+  /// The latest entries whose blobs the caches have deleted themselves, according to their logs.
+  private let deleted = Mutex<(entries: Set<EntryName>, order: Deque<EntryName>)>(([], []))
+
+  init(context: SidecarContext) { self.context = context }
+
+  /// Takes a janitor's report on its directory and disk. The janitor has answered all evictions up to `workedThrough`.
+  /// Returns the bytes that the cache's policy keeps free on the janitor's disk; nil if it has no floor.
+  @discardableResult
+  package func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64) -> Int64? {
+    let now = context.clock.monotonicMilliseconds()
+    disks.withLock { $0.take(report, from: subscriber, workedThrough: workedThrough, at: now) }
+    return report.disk.flatMap { context.caches[report.cache]?.policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
+  }
+
+  func forgetReport(from subscriber: String) { disks.withLock { $0.forget(subscriber) } }
+
+  /// Returns at most `count` live entries of this cache after `key`, continuing at the beginning if there are too few.
+  /// Moves `key` to where the next search goes on.
+  func livingKeys(of cache: String, after key: inout Bytes, _ count: Int) async throws(SidecarStoreError) -> [Bytes] {
+    let all = KeyRange.prefix(context.layout.records(of: cache))
+    var keys: [Bytes] = []
+    var (limit, read, hasWrapped) = (Int64(2 * count), 0, key.isEmpty)
+    while keys.count < count, read < Self.maxSampledRecords {
+      let range = key.isEmpty ? all : all.after(context.layout.record(EntryName(cache: cache, key: key)))
+      guard let range else { break }
+      let page = try await context.store.range(RangeQuery(range, limit: limit))
+      for stored in page.records where keys.count < count {
+        guard let entry = context.layout.entry(of: stored.key) else { continue }
+        key = entry.key
+        if (try? EntryRecord(decoding: stored.value))?.state == .live, !keys.contains(key) { keys.append(key) }
+      }
+      (limit, read) = (min(4 * limit, context.store.limits.maxWalkPage), read + page.records.count)
+      guard !page.more, keys.count < count else { continue }
+      key = Bytes()
+      if hasWrapped { break }
+      hasWrapped = true
+    }
+    return keys
+  }
+
+  // MARK: Blobs that a cache has deleted
+
+  /// Call this before the requests are carried out, so that the note exists when subscribers are notified of the
+  /// evictions.
+  func noteDeletions(_ requests: [(key: Bytes, request: EntryRequest)], in cache: String, by hook: HookKind) {
+    switch hook {
+    case .http, .batch: return
+    case .syslog, .tail: break
+    }
+    let gone = requests.lazy.filter { $0.request == .evict }.map { EntryName(cache: cache, key: $0.key) }
+    guard gone.first != nil else { return }
+    deleted.withLock { state in
+      for entry in gone where state.entries.insert(entry).inserted {
+        state.order.append(entry)
+        if state.order.count > Self.maxDeletedEntries { state.entries.remove(state.order.removeFirst()) }
+      }
+    }
+  }
+
+  /// A janitor that finds no file for such an entry needs no explanation. For the others it checks its directory.
+  func isDeletedByCache(_ entry: EntryName) -> Bool { deleted.withLock { $0.entries.contains(entry) } }
+}

@@ -1,0 +1,81 @@
+import DeliveryCore
+import SidecarCore
+
+/// Trims the journal up to the slowest subscriber. On the way, it removes evictions that all subscribers have
+/// acknowledged but that are still recorded. This happens after a subscriber was forgotten or a name was removed from a
+/// policy: acknowledgements of the others are then the last ones.
+///
+/// Trimming stops at an eviction that is due and still waits for a subscriber, for example because a `from now`
+/// subscriber has skipped it. The next subscriber that starts with the oldest event must find it.
+struct JournalSweeper {
+  private static let pageItems = 500
+
+  private let committer: AcknowledgementCommitter
+  /// All items below this position are settled.
+  private var position: UInt64 = 0
+
+  init(_ committer: AcknowledgementCommitter) { self.committer = committer }
+
+  private var journal: JournalWriter { committer.journal }
+
+  mutating func sweep() async throws(SidecarStoreError) {
+    let directory = committer.roster.directory
+    let isForNobody = directory.records.isEmpty && directory.policyNames.values.allSatisfy(\.isEmpty)
+    guard let floor = directory.minimumFloor ?? (isForNobody ? journal.head : nil) else { return }
+    position = max(position, journal.first)
+    let removed = committer.removed
+    while position <= floor {
+      // Nearly always, this process has removed them itself.
+      if let range = removed.range(containing: position) {
+        position = min(range.upperBound, floor) + 1
+        continue
+      }
+      let wanted = Int(min(floor - position + 1, UInt64(Self.pageItems)))
+      let page = try await journal.items(from: position, limit: wanted)
+      guard let last = page.last?.sequence else { break }
+      // No entry records these notices, so they are kept for the first subscriber.
+      if isForNobody, let notice = page.first(where: { $0.item.isForWhoComesFirst }) {
+        position = notice.sequence
+        break
+      }
+      let evictions = page.lazy.filter { !removed.contains($0.sequence) }.compactMap { sequence, item in
+        item.eviction(sequence: sequence)
+      }
+      if let owed = try await settle(Array(evictions)) {
+        position = owed
+        break
+      }
+      position = last + 1
+    }
+    if position > journal.first { try await journal.trim(below: position) }
+  }
+
+  /// Removes the evictions that are acknowledged. Returns the first sequence number that must stay.
+  private func settle(_ evictions: [CursorAdvance.Eviction]) async throws(SidecarStoreError) -> UInt64? {
+    guard !evictions.isEmpty else { return nil }
+    let revisions = try await journal.revisionsOfDue(evictions.map { ($0.sequence, $0.entry) })
+    let due = zip(evictions, revisions).compactMap { eviction, revision -> CursorAdvance.Eviction? in
+      guard let revision else { return nil }
+      var eviction = eviction
+      eviction.recordRevision = revision
+      return eviction
+    }
+    let directory = committer.roster.directory
+    let (settled, owed) = directory.sweep(due)
+    guard !settled.isEmpty else { return owed }
+    _ = try await committer.settle(settled, rosterRevision: directory.rosterRevision, cursors: [])
+    // An eviction must stay if a subscriber for it has been added in the meantime.
+    let left = try await journal.areDue(settled.map { ($0.sequence, $0.entry) })
+    return zip(settled, left).first { $1 }?.0.sequence ?? owed
+  }
+}
+
+extension JournalItem {
+  /// Whether the item is kept while there is no subscriber at all.
+  fileprivate var isForWhoComesFirst: Bool {
+    switch self {
+    case .notice(.service), .evict, .cancel: false
+    case .notice: true
+    }
+  }
+}

@@ -1,0 +1,111 @@
+import DeliveryCore
+import HostSupport
+import Keyspace
+import Primitives
+import Synchronization
+
+/// The subscribers of all sidecars, as they are committed, and those that the policies name.
+package final class SubscriberRoster: Sendable {
+  /// Rung when evictions may have fewer subscribers to wait for.
+  package let changes = Bell()
+  /// The name of this node.
+  let node: String
+  private let context: SidecarContext
+  private let journal: JournalWriter
+  private let committed = Mutex(SubscriberDirectory())
+
+  init(context: SidecarContext, journal: JournalWriter, node: String) {
+    self.context = context
+    self.journal = journal
+    self.node = node
+    takePolicies()
+  }
+
+  var directory: SubscriberDirectory { committed.withLock { $0 } }
+
+  /// Evictions wait for the subscribers that a policy names, even if these have not subscribed yet.
+  func takePolicies() {
+    committed.withLock { committed in
+      committed.policyNames = context.caches.mapValues { cache in
+        Set(cache.policy.subscribers.map { cursorName($0, in: cache.name) })
+      }
+    }
+    changes.ring()
+  }
+
+  /// The name under which a consumer's cursor is kept. With `scope=node`, each node has its own.
+  func cursorName(_ name: String, in cache: String?) -> String {
+    cache.flatMap { context.caches[$0] }?.policy.scope == .node ? localName(name) : name
+  }
+
+  func localName(_ name: String) -> String { "\(name)@\(node)" }
+
+  // MARK: Changes
+
+  /// Takes over a record that the store has reported. Returns whether it differs from the known one.
+  func learn(_ record: SubscriberRecord?, of name: String, revision: Int64) -> Bool {
+    committed.withLock { $0.learn(record, of: name, revision: revision) }
+  }
+
+  func learnRoster(revision: Int64) { committed.withLock { $0.learnRoster(revision: revision) } }
+
+  func note(_ change: AcknowledgementBatch.CursorChange, revision: Int64) {
+    committed.withLock { committed in
+      for (name, record) in change.records { committed.learn(record, of: name, revision: revision) }
+      if change.isNew { committed.learnRoster(revision: revision) }
+    }
+  }
+
+  /// Reads these records again, because another sidecar may have changed them.
+  func reload(_ names: [String]) async throws(SidecarStoreError) {
+    for name in names {
+      let found = try await context.store.range(RangeQuery(.single(context.layout.subscriber(name))))
+      let stored = found.records.first
+      _ = learn(try stored.map(record), of: name, revision: stored?.modRevision ?? found.revision)
+    }
+  }
+
+  /// Reads all subscribers, and returns the revision at which they were read. The roster comes last, because its
+  /// revision says that all subscribers are known. Calls `onChange` for each record that differs from the known one.
+  @discardableResult
+  func readAll(
+    onChange: (String, SubscriberRecord?) async -> Void = { _, _ in }
+  ) async throws(SidecarStoreError) -> Int64 {
+    let found = try await context.store.range(RangeQuery(.prefix(context.layout.allSubscribers)))
+    var names: Set<String> = []
+    for stored in found.records where stored.key != context.layout.roster {
+      let name = try name(of: stored.key)
+      let record = try record(stored)
+      names.insert(name)
+      if learn(record, of: name, revision: stored.modRevision) { await onChange(name, record) }
+    }
+    for name in directory.records.keys where !names.contains(name) {
+      if learn(nil, of: name, revision: found.revision) { await onChange(name, nil) }
+    }
+    if let roster = found.records.first(where: { $0.key == context.layout.roster }) {
+      learnRoster(revision: roster.modRevision)
+    }
+    return found.revision
+  }
+
+  func name(of key: Bytes) throws(SidecarStoreError) -> String {
+    guard let name = Bytes(key.array.dropFirst(context.layout.allSubscribers.count)).text else {
+      throw .refused("the key of a subscriber is not UTF-8: \(key)")
+    }
+    return name
+  }
+
+  /// Decodes a subscriber's record. Sequence numbers from another journal have no meaning, so such a subscriber starts
+  /// again at the beginning of this one.
+  func record(_ stored: KeyRecord) throws(SidecarStoreError) -> SubscriberRecord {
+    let record: SubscriberRecord
+    do { record = try SubscriberRecord(decoding: stored.value) } catch {
+      throw .refused("the record of subscriber \(try name(of: stored.key)) cannot be read: \(error)")
+    }
+    guard record.epoch != journal.epoch else { return record }
+    let floor = journal.first - 1
+    return SubscriberRecord(
+      epoch: journal.epoch, scope: record.scope, start: floor + 1, cursor: SubscriberCursor(floor: floor),
+      owner: record.owner)
+  }
+}

@@ -1,0 +1,333 @@
+import DeliveryCore
+import HostSupport
+import Logging
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// Serves one named subscriber: passes events to `SubscriberState` in order, and carries out its actions.
+package actor SubscriberService {
+  package typealias Answer = @Sendable (EventMessage) -> Void
+
+  package nonisolated let name: String
+  private let journal: JournalWriter
+  private let janitors: JanitorReports
+  private let committer: AcknowledgementCommitter
+  private let logger: Logger
+  private let failures: FailureLog
+  private var state: SubscriberState
+  /// The journal's head when this service began. Later evictions wait for the subscriber.
+  private let headAtStart: UInt64
+  private var sinks: [UInt64: any EventSink] = [:]
+  private var answers: [UInt64: Answer] = [:]
+  private var nextRequest: UInt64 = 1
+  /// Events that an action has caused. They are processed before any others.
+  private var pending: [SubscriberEvent] = []
+  private var isProcessing = false
+  private let onForget: @Sendable (String) -> Void
+  /// Another service has taken over, so this one serves no connections any more.
+  private var isRetired = false
+  private var isBeingForgotten = false
+  /// The last live entry that was reported to a janitor when it asked for some.
+  private var sampledThrough = Bytes()
+  private let following = Mutex<Task<Void, Never>?>(nil)
+
+  init(
+    name: String, record: SubscriberRecord, committer: AcknowledgementCommitter, janitors: JanitorReports,
+    logger: Logger, onForget: @escaping @Sendable (String) -> Void
+  ) {
+    self.name = name
+    self.committer = committer
+    self.janitors = janitors
+    self.logger = logger
+    self.onForget = onForget
+    journal = committer.journal
+    failures = FailureLog(logger)
+    let bounds = journal.bounds
+    headAtStart = bounds.head
+    state = SubscriberState(name: name, record: record, bounds: bounds, seed: committer.context.clock.random())
+    // Evictions give way to callers, who wait for an answer.
+    let task = Task(priority: .utility) { [weak self, journal] in
+      for await _ in journal.advances() { await self?.advanced() }
+    }
+    following.withLock { $0 = task }
+  }
+
+  deinit { following.withLock { $0?.cancel() } }
+
+  package var statistics: SubscriberStatistics { state.statistics }
+  var parkings: [UInt64: SubscriberState.Parking] { state.parkings }
+
+  package func attach(_ connection: UInt64, _ subscription: Subscription, _ kind: AttachmentKind, _ sink: any EventSink)
+  {
+    guard !isRetired else {
+      var bytes: [UInt8] = []
+      EventMessage.refused(.fenced, "a newer connection has subscribed as \(name)").encodeLines(into: &bytes)
+      return sink.close(after: bytes)
+    }
+    sinks[connection] = sink
+    process(.attached(connection: connection, subscription, kind, node: committer.roster.node, journal.bounds))
+  }
+
+  /// Answers with live entries. Each call continues after the last entry of the previous one, through the whole cache.
+  private func sample(_ cache: String, _ count: Int, _ answer: Answer) async {
+    do throws(SidecarStoreError) {
+      var place = sampledThrough
+      let live = try await janitors.livingKeys(of: cache, after: &place, count)
+      sampledThrough = place
+      answer(.ok(.sampled(state.statistics, live: live)))
+    } catch {
+      failures.note("entries cannot be read for a janitor", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      answer(.refused(.unavailable, "the store does not answer; ask again"))
+    }
+  }
+
+  package func detach(_ connection: UInt64) {
+    if state.connection == connection { janitors.forgetReport(from: name) }
+    sinks[connection] = nil
+    process(.detached(connection: connection))
+  }
+
+  /// `connection` is the one that sent the request, and must still be the subscriber's. It is nil for requests over
+  /// HTTP.
+  package func perform(_ op: SubscriberOp, connection: UInt64?, answer: @escaping Answer) {
+    if let connection, state.connection != connection {
+      return answer(.refused(.fenced, "a newer connection has subscribed as \(name)"))
+    }
+    if case .terminate(let sequence, let why) = op {
+      logger.warning(
+        "a subscriber has given up an event; kick delivers it again",
+        metadata: ["subscriber": "\(name)", "sequence": "\(sequence)", "why": "\(why.prefix(200))"])
+    }
+    if case .report(let report, let wantedKeys) = op, state.scope.includes(report.cache) {
+      let floor = janitors.take(report, from: name, workedThrough: state.workedThrough)
+      if wantedKeys > 0 {
+        Task { await sample(report.cache, wantedKeys, answer) }
+        return
+      }
+      if let floor {
+        var statistics = state.statistics
+        statistics.floorBytes = floor
+        return answer(.ok(.statistics(statistics)))
+      }
+    }
+    // The notification that the journal has grown may still be on its way.
+    if let last = op.lastSettled, last > state.statistics.head { advanced() }
+    let request = nextRequest
+    nextRequest += 1
+    answers[request] = answer
+    process(.op(op, request: request))
+  }
+
+  /// Called when the subscriber has connected to another sidecar, or has been forgotten there.
+  package func fence() {
+    isRetired = true
+    janitors.forgetReport(from: name)
+    process(.fenced)
+  }
+
+  /// Called when the subscriber's record is gone. Returns false if this service is removing it: that request has its
+  /// own answer.
+  package func forgotten() -> Bool {
+    if isBeingForgotten { return false }
+    fence()
+    return true
+  }
+
+  package func learn(_ record: SubscriberRecord) { process(.learned(record)) }
+
+  package func writable(_ connection: UInt64) { process(.writable(connection: connection)) }
+
+  private func advanced() { process(.advanced(journal.bounds)) }
+
+  package func tick() {
+    if state.needsClock { process(.clock) }
+  }
+
+  package func heartbeat(_ connection: UInt64) {
+    guard state.connection == connection, let sink = sinks[connection] else { return }
+    let message = EventMessage.heartbeat(head: journal.head, acknowledged: state.cursor.floor)
+    send(message, to: sink)
+    if sink.flush() { process(.detached(connection: connection)) }
+  }
+
+  private func process(_ event: SubscriberEvent) {
+    pending.append(event)
+    guard !isProcessing else { return }
+    isProcessing = true
+    var touched: Set<UInt64> = []
+    var index = 0
+    while index < pending.count {
+      let event = pending[index]
+      index += 1
+      var actions: [SubscriberAction] = []
+      state.step(event, at: committer.context.clock.monotonicMilliseconds(), into: &actions)
+      for action in actions { carryOut(action, touched: &touched) }
+      if index == pending.count { flush(&touched) }
+    }
+    pending.removeAll(keepingCapacity: true)
+    isProcessing = false
+  }
+
+  private func flush(_ touched: inout Set<UInt64>) {
+    for connection in touched {
+      guard let sink = sinks[connection] else { continue }
+      if sink.flush() {
+        sinks[connection] = nil
+        pending.append(.detached(connection: connection))
+      } else if sink.isCongested {
+        pending.append(.congested(connection: connection))
+      }
+    }
+    touched = []
+  }
+
+  private func send(_ message: EventMessage, to sink: any EventSink) {
+    var bytes: [UInt8] = []
+    message.encodeLines(into: &bytes)
+    sink.send(bytes)
+  }
+
+  private func carryOut(_ action: SubscriberAction, touched: inout Set<UInt64>) {
+    switch action {
+    case .send(let connection, let message):
+      guard let sink = sinks[connection] else { return }
+      send(message, to: sink)
+      touched.insert(connection)
+    case .deliver(let connection, let events, let batch):
+      guard let sink = sinks[connection] else { return }
+      deliver(events, batch: batch, to: sink)
+      touched.insert(connection)
+    case .answer(let request, let message): answers.removeValue(forKey: request)?(message)
+    case .read(let from, let limit, let scope): Task { await read(from: from, limit: limit, scope) }
+    case .verify(let evictions): Task { await verify(evictions) }
+    case .settle(let settlement): settle(settlement)
+    case .keep(let request, let sequence, let entry, let ttl):
+      Task { await keep(request: request, sequence, entry, ttl) }
+    case .forget(let request): forget(request)
+    case .close(let connection, let message):
+      guard let sink = sinks.removeValue(forKey: connection) else { return }
+      var bytes: [UInt8] = []
+      message?.encodeLines(into: &bytes)
+      sink.close(after: bytes)
+    }
+  }
+
+  private func deliver(_ told: [EvictEvent], batch: Int, to sink: any EventSink) {
+    var events = told
+    for index in events.indices where events[index].reason == .deleted {
+      events[index].isDeletedByCache = janitors.isDeletedByCache(events[index].entry)
+    }
+    var bytes: [UInt8] = []
+    bytes.reserveCapacity(events.count * 200)
+    if batch > 1 {
+      var start = 0
+      while start < events.count {
+        let end = min(start + batch, events.count)
+        EventMessage.evictBatch(Array(events[start..<end])).encodeLines(into: &bytes)
+        start = end
+      }
+    } else {
+      for event in events { EventMessage.evict(event).encodeLines(into: &bytes) }
+    }
+    sink.send(bytes)
+    journal.delivered(events.lazy.filter { $0.attempt == 1 }.map(\.sequence))
+  }
+
+  private func read(from: UInt64, limit: Int, _ scope: SubscriberScope) async {
+    do throws(SidecarStoreError) {
+      var readings = try await journal.items(from: from, limit: limit).map {
+        JournalReading(sequence: $0.sequence, item: $0.item, isDue: false)
+      }
+      try await check(&readings, scope)
+      process(.read(readings))
+    } catch {
+      failures.note("the journal cannot be read", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      process(.readFailed)
+    }
+  }
+
+  /// Marks the evictions in the scope that are due.
+  private func check(
+    _ readings: inout [JournalReading], _ scope: SubscriberScope
+  ) async throws(SidecarStoreError) {
+    var asked: [(sequence: UInt64, entry: EntryName)] = []
+    var places: [Int] = []
+    for (place, reading) in readings.enumerated() {
+      guard case .evict(let entry, _, _, _, _, _, _) = reading.item, scope.includes(entry.cache) else { continue }
+      asked.append((reading.sequence, entry))
+      places.append(place)
+    }
+    guard let first = asked.first else { return }
+    let revisions = try await journal.revisionsOfDue(asked, areNew: first.sequence > headAtStart)
+    for (place, revision) in zip(places, revisions) {
+      guard let revision else { continue }
+      readings[place].isDue = true
+      readings[place].recordRevision = revision
+    }
+  }
+
+  private func verify(_ evictions: [CursorAdvance.Eviction]) async {
+    do throws(SidecarStoreError) {
+      let due = try await journal.areDue(evictions.map { ($0.sequence, $0.entry) })
+      process(.verified(notDue: Set(zip(evictions, due).lazy.filter { !$1 }.map(\.0.sequence))))
+    } catch {
+      failures.note("evictions cannot be checked", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      process(.readFailed)
+    }
+  }
+
+  private func settle(_ settlement: CursorAdvance) {
+    committer.enqueue(.settle(name: name, settlement) { await self.finish(settlement, $0) })
+  }
+
+  private func finish(
+    _ settlement: CursorAdvance, _ result: Result<[EventMessage.StaleEvent], SidecarStoreError>
+  ) {
+    switch result {
+    case .success(let stale): process(.settled(settlement, stale: stale))
+    case .failure(let error):
+      failures.note("acknowledgements are not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      process(.unsettled(settlement))
+    }
+  }
+
+  private func keep(request: UInt64, _ sequence: UInt64, _ known: EntryName?, _ ttl: Int64?) async {
+    do throws(SidecarStoreError) {
+      var entry = known
+      if entry == nil, let found = try await journal.items(from: sequence, limit: 1).first, found.sequence == sequence {
+        entry = found.item.eviction(sequence: sequence)?.entry
+      }
+      guard let entry, state.scope.includes(entry.cache) else {
+        process(.kept(request: request, sequence: sequence, .unknown))
+        return
+      }
+      let outcome = try await committer.keep(entry, sequence: sequence, ttlMilliseconds: ttl)
+      process(.kept(request: request, sequence: sequence, outcome))
+    } catch {
+      failures.note("a veto is not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      process(.kept(request: request, sequence: sequence, .failed))
+    }
+  }
+
+  private func forget(_ request: UInt64) {
+    let answer = answers.removeValue(forKey: request)
+    isBeingForgotten = true
+    committer.enqueue(.forget(name: name) { await self.finishForget(answer, $0) })
+  }
+
+  private func finishForget(_ answer: Answer?, _ result: Result<Void, SidecarStoreError>) {
+    switch result {
+    case .success:
+      onForget(name)
+      answer?(.ok(.plain(op: "unsub")))
+      guard let connection = state.connection, let sink = sinks.removeValue(forKey: connection) else { return }
+      sink.close(after: [])
+      process(.detached(connection: connection))
+    case .failure(let error):
+      isBeingForgotten = false
+      failures.note("a subscriber is not forgotten", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      answer?(.refused(.unavailable, "the store did not take it; ask again"))
+    }
+  }
+}

@@ -1,0 +1,118 @@
+import HostSupport
+import Logging
+import Primitives
+import SidecarCore
+
+/// Keeps the minimum free space (`size=free=15%`) on disks whose janitors are connected to this sidecar. The janitors
+/// measure, because the sidecar may not see the cache's directory. This therefore runs on every sidecar, not only on
+/// the evictor.
+final class FreeSpaceKeeper: Sendable {
+  private static let intervalMilliseconds: Int64 = 1_000
+  /// The pause after each round, as a multiple of the time that it took.
+  private static let walkShare: Int64 = 4
+  private static let evictionPage = 500
+  /// The time to wait for a janitor before its absence is logged.
+  private static let patienceMilliseconds: Int64 = 60_000
+  private static let reminderMilliseconds: Int64 = 3_600_000
+
+  private let context: SidecarContext
+  private let journal: JournalWriter
+  private let decider: EvictionDecider
+  private let janitors: JanitorReports
+  private let logger: Logger
+  private let complaints: FailureLog
+
+  init(
+    context: SidecarContext, journal: JournalWriter, decider: EvictionDecider,
+    janitors: JanitorReports, logger: Logger
+  ) {
+    self.janitors = janitors
+    self.context = context
+    self.journal = journal
+    self.decider = decider
+    self.logger = logger
+    complaints = FailureLog(logger, level: .error)
+  }
+
+  /// Runs until cancelled, or until the store fails.
+  func run() async throws {
+    var unmeasuredSince: [String: Int64] = [:]
+    while true {
+      try await context.clock.pause(Self.intervalMilliseconds)
+      let floors = context.caches.all.compactMapValues { $0.policy.freeSpace }
+      if floors.isEmpty { continue }
+      remind(floors, &unmeasuredSince)
+      let begun = context.clock.monotonicMilliseconds()
+      try await look()
+      try await context.clock.pause((context.clock.monotonicMilliseconds() - begun) * Self.walkShare)
+    }
+  }
+
+  /// Runs one round.
+  func look() async throws(SidecarStoreError) {
+    let floors = context.caches.all.compactMapValues { $0.policy.freeSpace }
+    let shares = context.caches.all.compactMapValues { $0.policy.share }
+    let now = context.clock.monotonicMilliseconds()
+    for shortage in janitors.disks.withLock({ $0.shortages(floors, shares: shares, at: now) }) {
+      if try await makeRoom(for: shortage) { complain(shortage) }
+    }
+  }
+
+  /// Evicts entries once. Returns whether all that may be evicted is too little.
+  private func makeRoom(for shortage: DiskShortage) async throws(SidecarStoreError) -> Bool {
+    let names = shortage.neededBytes.keys.sorted()
+    var selection = FreeSpaceSelection(shortage, rules: context.caches.mapValues(\.rules))
+    let now = try await context.now()
+    for cache in names.compactMap({ context.caches[$0] }) {
+      try await context.walk(cache, cache.aging(at: now)) { selection.add($0, of: cache.name) }
+    }
+    let plan = selection.plan()
+    for name in names {
+      guard let cache = context.caches[name] else { continue }
+      let victims = plan.victims.filter { $0.cache == name }.prefix(Int(cache.policy.ownEmitRate ?? .max))
+      for page in Array(victims).parts(of: Self.evictionPage) {
+        _ = try await decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)
+      }
+    }
+    if !plan.victims.isEmpty {
+      let head = journal.head
+      janitors.disks.withLock { $0.noteEvicted(for: shortage, through: head) }
+      logger.info(
+        "entries are evicted to keep a disk's free space",
+        metadata: [
+          "caches": "\(names.joined(separator: ", "))", "entries": "\(plan.victims.count)",
+          "needed": "\(shortage.neededBytes.values.max() ?? 0)",
+        ])
+    }
+    return plan.isTooLittle
+  }
+
+  private func complain(_ shortage: DiskShortage) {
+    complaints.note(
+      """
+      a disk has less free space than size=free asks for, and its caches have nothing left that may go: something else fills \
+      it, or the floor is too high
+      """,
+      metadata: ["caches": "\(shortage.neededBytes.keys.sorted().joined(separator: ", "))"])
+  }
+
+  /// Warns about minimum free space that is not kept because no janitor measures the disk.
+  private func remind(
+    _ floors: [String: FreeSpaceFloor], _ unmeasuredSince: inout [String: Int64]
+  ) {
+    let now = context.clock.monotonicMilliseconds()
+    for cache in floors.keys.sorted() {
+      if janitors.disks.withLock({ $0.isMeasured(cache, at: now) }) {
+        unmeasuredSince[cache] = nil
+      } else if let since = unmeasuredSince[cache] {
+        guard now - since >= Self.patienceMilliseconds else { continue }
+        logger.warning(
+          "size=free has no effect: no janitor of this cache is connected to measure the disk",
+          metadata: ["cache": "\(cache)"])
+        unmeasuredSince[cache] = now + Self.reminderMilliseconds
+      } else {
+        unmeasuredSince[cache] = now
+      }
+    }
+  }
+}

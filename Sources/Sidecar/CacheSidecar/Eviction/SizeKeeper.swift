@@ -1,0 +1,120 @@
+import HostSupport
+import Logging
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// Keeps caches below their size marks. Checks the known sizes every second, and walks a cache that is above its high
+/// mark. It also walks each cache from time to time, because other sidecars register entries too.
+final class SizeKeeper: Sendable {
+  private let context: SidecarContext
+  private let decider: EvictionDecider
+  private let hearing: HearingKeeper
+  private let logger: Logger
+  private let reminders: FailureLog
+  private let looks = Mutex<[String: Look]>([:])
+
+  private static let intervalMilliseconds: Int64 = 1_000
+  private static let minRecountMilliseconds: Int64 = 10_000
+  /// The pause after a recount, as a multiple of the time that it took.
+  private static let recountShare: Int64 = 20
+  /// The same while the cache is above its high mark.
+  private static let pressingShare: Int64 = 4
+  private static let evictionPage = 500
+
+  private struct Look {
+    var atMilliseconds: Int64
+    var tookMilliseconds: Int64
+  }
+
+  init(
+    context: SidecarContext, decider: EvictionDecider, hearing: HearingKeeper,
+    logger: Logger
+  ) {
+    self.context = context
+    self.decider = decider
+    self.hearing = hearing
+    self.logger = logger
+    reminders = FailureLog(logger)
+  }
+
+  /// Runs until cancelled, or until the store fails.
+  func run() async throws {
+    // The next evictor sets the alarms on its own sidecar.
+    defer { for name in context.caches.keys { _ = context.metrics.setSizeAlarm(name, false) } }
+    while true {
+      try await context.clock.pause(Self.intervalMilliseconds)
+      try await look()
+    }
+  }
+
+  /// Runs one round.
+  func look() async throws(SidecarStoreError) {
+    for (name, cache) in context.caches {
+      guard var marks = cache.policy.ownSize else { continue }
+      // Without hit reports, it is not known which entries are used least. Evict only what the hard mark requires.
+      if try await hearing.state(of: cache) == .deaf { marks = marks.onlyHard }
+      // The same applies while it is not known which blobs are needed.
+      if try await !decider.actions.knowsNeeds(of: cache) { marks = marks.onlyHard }
+      remind(name)
+      let known = context.caches.totals.withLock { $0.totals[name]?.liveBytes ?? 0 }
+      let begun = context.clock.monotonicMilliseconds()
+      if let last = looks.withLock({ $0[name] }) {
+        let took = last.tookMilliseconds
+        let pause =
+          known > marks.highBytes
+          ? took * Self.pressingShare : max(Self.minRecountMilliseconds, took * Self.recountShare)
+        if begun - last.atMilliseconds < pause { continue }
+      }
+      let bytes = try await look(at: cache, marks, expectedBytes: known)
+      // The cache is larger than expected, so the walk has kept too few entries to choose from.
+      if bytes > max(known, marks.highBytes) { _ = try await look(at: cache, marks, expectedBytes: bytes) }
+      let now = context.clock.monotonicMilliseconds()
+      looks.withLock { $0[name] = Look(atMilliseconds: now, tookMilliseconds: now - begun) }
+    }
+  }
+
+  /// Warns about a size limit that cannot work because no sizes are reported.
+  private func remind(_ name: String) {
+    guard context.caches.totals.withLock({ $0.isExact && $0.totals[name]?.hasSizes == false }) else { return }
+    reminders.note(
+      """
+      the size limit of a cache cannot work: its log tells no sizes. `leasehold import` learns them from the files, and \
+      size=free=15% keeps a part of the disk free without them
+      """, metadata: ["cache": "\(name)"])
+  }
+
+  /// Walks the cache once and evicts what its size marks require. Returns the live bytes that it found.
+  private func look(
+    at cache: SidecarCache, _ marks: SizeMarks, expectedBytes: Int64
+  ) async throws(SidecarStoreError) -> Int64 {
+    var selection = SizeSelection(expectedBytes: expectedBytes, marks: marks, rules: cache.rules)
+    try await context.walk(cache, context.aging(of: cache)) { selection.add($0) }
+    let bytes = selection.liveBytes
+    let plan = selection.plan(bytes: bytes)
+    if context.metrics.setSizeAlarm(cache.name, plan.isAlarming) {
+      if plan.isAlarming {
+        logger.error(
+          "a cache is above its hard mark: entries below min-age are evicted",
+          metadata: ["cache": "\(cache.name)", "bytes": "\(bytes)", "hard": "\(marks.hardBytes)"])
+      } else {
+        logger.info("a cache is below its hard mark again", metadata: ["cache": "\(cache.name)"])
+      }
+    }
+    // Referrers that are evicted with the victims count as well.
+    var left = bytes
+    let floor = plan.isAlarming ? marks.hardBytes : marks.lowBytes
+    var victims = plan.victims.prefix(Int(cache.policy.ownEmitRate ?? .max))
+    while !victims.isEmpty, left > floor {
+      var page: [(key: Bytes, idleMilliseconds: Int64)] = []
+      var pageBytes: Int64 = 0
+      while let next = victims.first, page.count < Self.evictionPage, left &- pageBytes > floor {
+        page.append((next.key, next.idleMilliseconds))
+        pageBytes &+= next.sizeBytes
+        victims.removeFirst()
+      }
+      left &-= try await decider.shrink(page, cache)
+    }
+    return bytes
+  }
+}

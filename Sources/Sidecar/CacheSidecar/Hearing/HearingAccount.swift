@@ -1,0 +1,38 @@
+import SidecarCore
+
+/// One sidecar's information about the hit reports of a cache. Times are durations up to now.
+package struct HearingAccount {
+  package var ears: [String: HookEar] = [:]
+  /// The time since a program last reported a use over the HTTP API.
+  package var toldMilliseconds: Int64?
+  /// The time since the last report to any sidecar; nil if there has never been one.
+  package var heardMilliseconds: Int64?
+  /// The other sidecars, by name.
+  package var others: [String: CacheHearing.Presence] = [:]
+  /// For how long certainly no other sidecar has changed entries.
+  var aloneMilliseconds: Int64 = 0
+
+  /// Whether other sidecars use the same store. Their renewals show only in a count or a walk.
+  var hasCompany: Bool { others.values.contains { $0 == .hears || $0 == .deaf } }
+}
+
+extension SidecarMetrics.Values {
+  /// The number of reports so far, by any hook. Those for other shares count as well: the cache is in use.
+  func reportCount(of cache: SidecarCache) -> UInt64 {
+    let own = hits.reduce(cache.coalescedCount) { $1.key.cache == cache.name ? $0 &+ $1.value : $0 }
+    return lines.reduce(own) { $1.key.cache == cache.name ? $0 &+ $1.value.elsewhere : $0 }
+  }
+
+  /// The number of uses that programs have reported over the HTTP API. Registrations by an import do not count.
+  func toldCount(of cache: SidecarCache) -> UInt64 {
+    let registrations = [EntryOutcome.registered, .known, .updated].map(\.label)
+    var told: UInt64 = 0
+    // A single call that is coalesced is counted only in its shard.
+    var coalesced: UInt64 = 0
+    for (labels, count) in hits where labels.cache == cache.name {
+      if labels.outcome == EntryOutcome.coalesced.label { coalesced += count }
+      if labels.hook == .http || labels.hook == .batch && !registrations.contains(labels.outcome) { told += count }
+    }
+    return told + max(cache.coalescedCount, coalesced) - coalesced
+  }
+}

@@ -1,0 +1,367 @@
+import HostSupport
+import Keyspace
+import Logging
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// Tracks whether the hits of each cache reach the sidecars. Hooks report the lines that they read and the faults that
+/// keep them from reading. The keeper logs the faults and writes this sidecar's record and the cache's gaps to the store,
+/// where the evictor reads them.
+package final class HearingKeeper: Sendable {
+  /// A fault as the log and the status show it.
+  package struct Fault: Hashable, Sendable {
+    package var source: String
+    package var fault: HearingFault
+  }
+
+  private struct Cache {
+    var state: HearingState?
+    var ears: [String: HookEar] = [:]
+    /// The faults that have been logged, and when.
+    var logged: [String: (fault: HearingFault, at: Int64)] = [:]
+    var reportCount: UInt64 = 0
+    /// The number of uses that programs have reported over the HTTP API, and when it last grew.
+    var toldCount: UInt64 = 0
+    /// Batches of uploads that programs have reported. They are not among the counted hits, where an import would look
+    /// the same.
+    var uploadCount: UInt64 = 0
+    var toldAt: Int64?
+    /// Nil when the store may have an older record.
+    var writtenAt: Int64?
+    /// Whether a change that affects evictions still has to be written. True at the start, because the store's record
+    /// may be out of date.
+    var hasNews = true
+    /// The store has not answered at the last look.
+    var isCutOff = false
+    var known = CacheHearing.State.hears
+    /// The records of all sidecars at the last look, and its time by the store's clock and by this process's clock.
+    var hearing = CacheHearing([:])
+    var lookedAt: (leaseTime: Int64, now: Int64)?
+
+    func hooks(at now: Int64) -> HearingState.Hooks {
+      if ears.values.contains(where: { $0.fault(at: now) != nil }) { return .faulty }
+      if ears.values.contains(where: { $0.behindSinceMilliseconds != nil }) { return .behind }
+      return .working(haveEverything: !ears.isEmpty && ears.values.allSatisfy(\.hasEverything))
+    }
+  }
+
+  private static let tickMilliseconds: Int64 = 1_000
+  private static let repeatMilliseconds: Int64 = 3_600_000
+  /// The maximum age of the records on which a decision or the displayed state is based.
+  private static let readingMilliseconds: Int64 = 1_000
+  private static let idleReadingMilliseconds: Int64 = 10_000
+
+  private let context: SidecarContext
+  private let name: String
+  private let logger: Logger
+  private let states: Mutex<[String: Cache]>
+  private let records: HearingRecords
+
+  init(context: SidecarContext, hearer: Hearer, logger: Logger) {
+    records = HearingRecords(context: context, hearer: hearer)
+    self.context = context
+    name = hearer.name
+    self.logger = logger
+    states = Mutex(context.caches.mapValues { _ in Cache() })
+  }
+
+  // MARK: Reports by hooks
+
+  /// Called when a hook begins to listen for a cache. `source` is the path of its log or socket.
+  package func listen(_ cache: String, source: String, prefix: String, isLog: Bool = true) {
+    let checksum = CRC32C.checksum(Array("\(source) \(prefix)".utf8))
+    states.withLock { states in
+      let hasHeard = states[cache]?.state?.record.settingsChecksum == checksum
+      states[cache]?.ears[source] = HookEar(prefix: prefix, isLog: isLog, hasHeard: hasHeard)
+    }
+  }
+
+  /// Called when a hook has ended. Its faults count no longer.
+  package func unlisten(_ cache: String, source: String) { states.withLock { $0[cache]?.ears[source] = nil } }
+
+  package func note(_ lines: LineTally, _ cache: String, source: String) {
+    let now = context.clock.monotonicMilliseconds()
+    states.withLock { $0[cache]?.ears[source]?.note(lines, at: now) }
+  }
+
+  package func noteLog(_ cache: String, source: String, _ fault: HearingFault.LogFault?) {
+    states.withLock { $0[cache]?.ears[source]?.noteLog(fault) }
+  }
+
+  /// `isBehind`: the log has lines that have waited for this sidecar.
+  package func noteLog(_ cache: String, source: String, isBehind: Bool) {
+    let now = context.clock.monotonicMilliseconds()
+    states.withLock { $0[cache]?.ears[source]?.noteLog(isBehind: isBehind, at: now) }
+  }
+
+  /// See `HookEar.hasEverything`.
+  package func noteLog(_ cache: String, source: String, hasEverything: Bool) {
+    states.withLock { $0[cache]?.ears[source]?.noteLog(hasEverything: hasEverything) }
+  }
+
+  package func noteLoss(_ cache: String, source: String) {
+    let now = context.clock.monotonicMilliseconds()
+    states.withLock { $0[cache]?.ears[source]?.noteLoss(at: now) }
+  }
+
+  /// Called when a program has reported uploads over the HTTP API.
+  package func noteUploads(_ cache: String) { states.withLock { $0[cache]?.uploadCount += 1 } }
+
+  // MARK: State and faults
+
+  package func ears(of cache: String) -> [String: HookEar] { states.withLock { $0[cache]?.ears ?? [:] } }
+
+  /// The faults that keep this sidecar's hooks from receiving the cache's hits.
+  package func faults(of cache: String) -> [Fault] {
+    let now = context.clock.monotonicMilliseconds()
+    return ears(of: cache).sorted { $0.key < $1.key }.compactMap { source, ear in
+      ear.fault(at: now).map { Fault(source: source, fault: $0) }
+    }
+  }
+
+  /// Says how to repair the fault. If permissions are the cause, it checks those of the file.
+  package func remedy(_ fault: Fault, of cache: String) -> String {
+    if case .log(.notPermitted) = fault.fault, let remedy = FileAccess.remedy(fault.source, .read) { return remedy }
+    return fault.fault.remedy(for: context.caches.count > 1 ? cache : nil)
+  }
+
+  /// The last known state over all sidecars, including this sidecar's current faults.
+  package func knownState(of cache: String) -> CacheHearing.State {
+    faults(of: cache).isEmpty ? states.withLock { $0[cache]?.known ?? .hears } : .deaf
+  }
+
+  /// The information that is available without a request to the store.
+  package func account(of cache: SidecarCache) -> HearingAccount {
+    let now = context.clock.monotonicMilliseconds()
+    guard let own = states.withLock({ $0[cache.name] }) else { return HearingAccount() }
+    var account = HearingAccount(ears: own.ears, toldMilliseconds: own.toldAt.map { now - $0 })
+    guard let looked = own.lookedAt else { return account }
+    var others = own.hearing
+    account.heardMilliseconds = others.reportedAtMilliseconds.map { max(0, looked.leaseTime - $0 + now - looked.now) }
+    others.records[name] = nil
+    account.others = others.presences(cache.policy, at: looked.leaseTime)
+    account.aloneMilliseconds = others.absenceMilliseconds(at: looked.leaseTime)
+    return account
+  }
+
+  /// The state over all sidecars, read from the store. A cache whose log has to be caught up with counts as deaf.
+  package func state(of cache: SidecarCache) async throws(SidecarStoreError) -> CacheHearing.State {
+    if hooks(of: cache.name) == .behind { return .deaf }
+    let now = try await context.store.leaseTime()
+    return try await reading(of: cache.name, at: now).hearing.state(cache.policy, at: now)
+  }
+
+  private func hooks(of cache: String) -> HearingState.Hooks? {
+    let now = context.clock.monotonicMilliseconds()
+    return states.withLock { $0[cache]?.hooks(at: now) }
+  }
+
+  /// The rule for evictions for age. The guard fails when a sidecar has reported a change since: a hook may have stopped
+  /// receiving between the read and the eviction.
+  /// - Parameter afresh: read the store again, because a decision by the previous answer has failed.
+  func aging(
+    of cache: SidecarCache, afresh: Bool
+  ) async throws(SidecarStoreError) -> (aging: Aging, guard: Comparison) {
+    let maxAge = afresh ? 0 : Self.readingMilliseconds
+    let reading = try await reading(of: cache.name, at: context.store.leaseTime(), maxAgeMilliseconds: maxAge)
+    let now = try await context.now()
+    return (
+      Aging(cache.policy, heardTime(of: cache, reading, at: now.storeMilliseconds, isForEvictor: true), at: now),
+      .isUnchanged(.single(context.layout.hearingNews(of: cache.name)), since: reading.revision)
+    )
+  }
+
+  /// `isForEvictor`: a log that has to be caught up with counts as a gap. For people it is none.
+  private func heardTime(
+    of cache: SidecarCache, _ reading: HearingRecords.Reading, at time: Int64, isForEvictor: Bool = false
+  ) -> HeardTime {
+    let (policy, now) = (cache.policy, context.clock.monotonicMilliseconds())
+    guard let own = states.withLock({ $0[cache.name] }), let state = own.state else { return HeardTime() }
+    var hearing = reading.hearing
+    hearing.records[name] = state.record
+    hearing.records[name]?.aliveAtMilliseconds = time
+    var heard = hearing.heardTime(reading.history, policy, at: time)
+    let hooks = own.hooks(at: now)
+    state.complete(&heard, hooks == .behind && !isForEvictor ? .working(haveEverything: true) : hooks, policy, at: time)
+    return heard
+  }
+
+  /// Returns the records of all sidecars. This sidecar's own record comes from memory, which is newer than the store;
+  /// in particular, it says that the sidecar is running.
+  func reading(
+    of cache: String, at leaseTime: Int64, maxAgeMilliseconds: Int64 = HearingKeeper.readingMilliseconds
+  ) async throws(SidecarStoreError) -> HearingRecords.Reading {
+    var reading = try await records.read(cache, maxAgeMilliseconds: maxAgeMilliseconds)
+    if var own = states.withLock({ $0[cache]?.state?.record }) {
+      own.aliveAtMilliseconds = leaseTime
+      reading.hearing.records[name] = own
+    }
+    return reading
+  }
+
+  /// The names of the other sidecars that have had one of the caches lately.
+  func otherSidecars(aliveWithinMilliseconds time: Int64) async throws(SidecarStoreError) -> Set<String> {
+    let now = try await context.store.leaseTime()
+    var names: Set<String> = []
+    for cache in context.caches.keys {
+      let records = try await reading(of: cache, at: now).hearing.records
+      names.formUnion(records.filter { now - $0.value.aliveAtMilliseconds <= time }.keys)
+    }
+    return names.subtracting([name])
+  }
+
+  // MARK: Background work
+
+  /// Must be called before the first hook listens.
+  func open() async throws(SidecarStoreError) { for cache in context.caches.values { try await open(cache) } }
+
+  /// Must be called before the first hook listens for the cache.
+  func open(_ cache: SidecarCache) async throws(SidecarStoreError) {
+    let reading = try await records.read(cache.name, maxAgeMilliseconds: 0)
+    // Read the time after the store has answered, as in `look`.
+    let now = try await context.now()
+    let monotonic = context.clock.monotonicMilliseconds()
+    let state = HearingState(of: name, in: reading.hearing, cache.policy, at: now, steady: monotonic)
+    states.withLock { states in
+      states[cache.name, default: Cache()].state = state
+      // For questions before the first round.
+      states[cache.name]?.hearing = reading.hearing
+      states[cache.name]?.lookedAt = (now.storeMilliseconds, monotonic)
+    }
+    cache.take(heardTime(of: cache, reading, at: now.storeMilliseconds))
+  }
+
+  /// Runs until cancelled.
+  func run() async {
+    while true {
+      await look()
+      do { try await context.clock.sleep(Self.tickMilliseconds) } catch { return }
+    }
+  }
+
+  /// Runs one round. `run` does this every second.
+  package func look() async {
+    for cache in context.caches.values {
+      do throws(SidecarStoreError) { try await look(at: cache) } catch {
+        if case .unavailable = error { states.withLock { $0[cache.name]?.isCutOff = true } }
+        // The next round tries again. Until then the store keeps the last record.
+        logger.debug("hearing is not recorded", metadata: ["cache": "\(cache.name)", "error": "\(error)"])
+      }
+    }
+  }
+
+  private func look(at cache: SidecarCache) async throws(SidecarStoreError) {
+    let faults = faults(of: cache.name)
+    report(faults, of: cache.name)
+    let (time, monotonic) = (try await context.store.leaseTime(), context.clock.monotonicMilliseconds())
+    guard let own = states.withLock({ $0[cache.name] }), let state = own.state else { return }
+    let isChange =
+      state.record.isDeaf == faults.isEmpty || own.isCutOff || state.suspectsStop(at: time, steady: monotonic)
+    let maxAge = isChange ? 0 : min(Self.idleReadingMilliseconds, cache.policy.hearingBeatMilliseconds)
+    let reading = try await reading(of: cache.name, at: time, maxAgeMilliseconds: maxAge)
+    // Read the time after the store has answered: a member that was cut off learns only then how late it is. All
+    // reports lost so far were lost before this time.
+    let now = try await context.now()
+    let metrics = context.metrics.snapshot
+    let (count, told) = (metrics.reportCount(of: cache), metrics.toldCount(of: cache))
+    let due = states.withLock { states -> Cache? in
+      guard var own = states[cache.name] else { return nil }
+      defer { states[cache.name] = own }
+      if context.storesUse, reading.history == nil { own.hasNews = true }
+      return update(&own, reading.hearing, cache.policy, reportCount: count, toldCount: told, at: now) ? own : nil
+    }
+    cache.take(heardTime(of: cache, reading, at: now.storeMilliseconds))
+    if let due { try await write(due, cache, over: reading, at: now.storeMilliseconds) }
+  }
+
+  /// Returns whether the record has to be written.
+  private func update(
+    _ own: inout Cache, _ known: CacheHearing, _ policy: CachePolicy, reportCount: UInt64, toldCount: UInt64,
+    at now: StoreMoment
+  ) -> Bool {
+    guard var state = own.state else { return false }
+    let (time, monotonic) = (now.storeMilliseconds, context.clock.monotonicMilliseconds())
+    let hasCompany = known.presences(policy, at: time).contains { $0.key != name && $0.value != .removed }
+    let hasReports = reportCount != own.reportCount
+    state.reachedStore(at: time, steady: monotonic, wasCutOff: own.isCutOff)
+    if state.update(own.hooks(at: monotonic), policy, hasCompany: hasCompany, at: time) { own.hasNews = true }
+    if state.update(hasReports: hasReports, known, policy, at: time) { own.hasNews = true }
+    if toldCount &+ own.uploadCount != own.toldCount {
+      (own.toldCount, own.toldAt) = (toldCount &+ own.uploadCount, monotonic)
+    }
+    // The first report must survive a restart. A log's hook notes its lines only after the store has taken them, and
+    // this round may have come in between.
+    if let checksum = checksum(own.ears, isTold: own.toldAt != nil), state.heard(settingsChecksum: checksum) {
+      own.hasNews = true
+    }
+    if context.storesUse, !state.unsaved.isEmpty { own.hasNews = true }
+    state.live(at: now)
+    (own.state, own.reportCount, own.isCutOff, own.lookedAt) = (state, reportCount, false, (time, monotonic))
+    own.hearing = known
+    own.hearing.records[name] = state.record
+    own.known = own.hearing.state(policy, at: time)
+    // The record says since when the cache is silent, and to other sidecars since when this one is away.
+    let isUrgent =
+      hasCompany || policy.silenceMilliseconds != nil && state.record.reportedAtMilliseconds > own.writtenAt ?? 0
+    let beat = isUrgent ? policy.hearingBeatMilliseconds : CacheHearing.beatMilliseconds
+    guard own.hasNews || own.writtenAt.map({ time - $0 >= beat }) ?? true else { return false }
+    own.writtenAt = time
+    return true
+  }
+
+  private func write(
+    _ own: Cache, _ cache: SidecarCache, over reading: HearingRecords.Reading, at time: Int64
+  ) async throws(SidecarStoreError) {
+    guard let state = own.state else { return }
+    // The first history takes over what sidecars of format version 2 have noted.
+    var history = reading.history ?? own.hearing.heardTime(nil, cache.policy, at: time).history
+    history.add(state.unsaved)
+    let (savesHistory, isNews) = (context.storesUse, history != reading.history)
+    var isWritten = false
+    defer {
+      states.withLock { states in
+        if isWritten { states[cache.name]?.hasNews = false } else { states[cache.name]?.writtenAt = nil }
+        if isWritten, savesHistory { states[cache.name]?.state?.saved(state.unsaved) }
+      }
+    }
+    isWritten = try await records.write(
+      state.record, history: savesHistory && isNews ? history : nil, isNews: own.hasNews, cache.name, over: reading)
+  }
+
+  /// `isTold`: programs have reported uses over the HTTP API. Returns nil if there was no report at all.
+  private func checksum(_ ears: [String: HookEar], isTold: Bool) -> UInt32? {
+    guard let (source, ear) = ears.filter({ $0.value.hasHeard }).min(by: { $0.key < $1.key }) else {
+      return isTold ? HearingRecord.toldChecksum : nil
+    }
+    return CRC32C.checksum(Array("\(source) \(ear.prefix)".utf8))
+  }
+
+  /// Logs each fault once, and again every hour while it lasts.
+  private func report(_ faults: [Fault], of cache: String) {
+    let now = context.clock.monotonicMilliseconds()
+    let (news, mended) = states.withLock { states -> ([Fault], [String]) in
+      guard var own = states[cache] else { return ([], []) }
+      defer { states[cache] = own }
+      let news = faults.filter { fault in
+        guard let logged = own.logged[fault.source] else { return true }
+        return logged.fault.kind != fault.fault.kind || now - logged.at >= Self.repeatMilliseconds
+      }
+      let mended = own.logged.keys.filter { source in !faults.contains { $0.source == source } }.sorted()
+      for source in mended { own.logged[source] = nil }
+      for fault in news { own.logged[fault.source] = (fault.fault, now) }
+      return (news, mended)
+    }
+    for fault in news {
+      logger.error(
+        "a cache is not heard: none of its entries expires until it is",
+        metadata: [
+          "cache": "\(cache)", "source": "\(fault.source)", "reason": "\(fault.fault.reason)",
+          "remedy": "\(remedy(fault, of: cache))",
+        ])
+    }
+    for source in mended {
+      logger.info("a cache is heard again", metadata: ["cache": "\(cache)", "source": "\(source)"])
+    }
+  }
+}

@@ -1,0 +1,245 @@
+import CoordinationCore
+import HostSupport
+import Keyspace
+import Logging
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// Registers this process as a node of the engine's cluster, and tracks the other nodes. Each node has a key under a
+/// session's lease, and writes it again at each beat. `BeatWatch` defines when a node is late or down.
+package final class NodeBeats: Sendable {
+  package static let standardInterval: Int64 = 30_000
+  private static let tickMilliseconds: Int64 = 1_000
+  /// The time for which nodes that are down are still shown.
+  private static let memoryMilliseconds: Int64 = 86_400_000
+  private static let retryDelay: Int64 = 500
+  private static let farewell = Duration.seconds(1)
+
+  package struct View: Sendable {
+    package var nodes: [(name: String, node: BeatWatch.Node, record: NodeRecord)]
+    /// The store has not answered for too long.
+    package var isStale: Bool
+    package var now: Int64
+  }
+
+  private struct State {
+    var watch = BeatWatch(
+      tickMilliseconds: NodeBeats.tickMilliseconds, memoryMilliseconds: NodeBeats.memoryMilliseconds)
+    var records: [String: NodeRecord] = [:]
+    /// The time of the store's last answer.
+    var heardAt: Int64?
+    var isBlind = true
+  }
+
+  private struct Ended: Error {}
+
+  private let store: any SidecarStore
+  private let prefix: Bytes
+  private let name: String
+  private let record: NodeRecord
+  private let interval: Int64
+  private let clock: SidecarClock
+  private let logger: Logger
+  private let state = Mutex(State())
+
+  /// - Parameter metadata: more information to show about this node.
+  package init(
+    store: any SidecarStore, layout: StoreLayout, name: String, address: String, metadata: [String: String] = [:],
+    intervalMilliseconds: Int64 = NodeBeats.standardInterval, clock: SidecarClock = .system, logger: Logger
+  ) {
+    self.store = store
+    prefix = layout.allNodes
+    self.name = name
+    var metadata = metadata
+    metadata[NodeRecord.intervalName] = String(intervalMilliseconds)
+    record = NodeRecord(address: address, metadata: metadata)
+    interval = intervalMilliseconds
+    self.clock = clock
+    self.logger = logger
+  }
+
+  /// Runs until the task is cancelled.
+  package func run() async {
+    await withTaskGroup { group in
+      group.addTask { await self.again { try await self.beat() } }
+      group.addTask { await self.again { try await self.follow() } }
+      group.addTask { await self.judge() }
+    }
+  }
+
+  private func again(_ body: () async throws -> Void) async {
+    while !Task.isCancelled {
+      do {
+        try await body()
+      } catch {
+        if Task.isCancelled { return }
+        logger.debug("the nodes' keys", metadata: ["reason": "\(error)"])
+      }
+      // A cancelled wait ends the loop.
+      try? await clock.sleep(Self.retryDelay)
+    }
+  }
+
+  private var now: MonotonicTime { MonotonicTime(nanoseconds: clock.monotonicMilliseconds() * 1_000_000) }
+
+  // MARK: Beating
+
+  /// Runs until the session ends. Failed requests are repeated while the lease may still exist: a key that disappears
+  /// and comes back would look like a node that has restarted.
+  private func beat() async throws {
+    var session = SessionWatch(ttlMilliseconds: interval, grantedAt: clock.monotonicMilliseconds())
+    let lease = try await store.openSession(ttlMilliseconds: interval)
+    do {
+      var step = 0
+      while true {
+        let issuedAt = clock.monotonicMilliseconds()
+        do {
+          // The lease is renewed three times a beat.
+          if step % 3 == 0 { try await write(lease) }
+          if step > 0 {
+            guard try await store.keepSession(lease) else { throw Ended() }
+            session.renewed(issuedAt: issuedAt)
+          }
+          heard()
+          step += 1
+        } catch let error as SidecarStoreError {
+          guard case .unavailable = error, !session.isOverdue(at: clock.monotonicMilliseconds()) else { throw error }
+        }
+        try await clock.sleep(session.intervalMilliseconds)
+      }
+    } catch {
+      await end(lease)
+      throw error
+    }
+  }
+
+  private func write(_ lease: LeaseID) async throws {
+    let put = PutRequest(prefix + Bytes(name), record.bytes, lease: lease)
+    let outcomes = try await store.commit([Transition(operations: [.put(put)])])
+    guard outcomes.first?.revision != nil else { throw Ended() }
+  }
+
+  private func heard() {
+    let now = clock.monotonicMilliseconds()
+    state.withLock { $0.heardAt = now }
+  }
+
+  /// Ends the session, even if this task is cancelled. If that fails, the key expires with its lease.
+  private func end(_ lease: LeaseID) async {
+    let (store, logger) = (store, logger)
+    await Task {
+      await withTaskGroup { group in
+        group.addTask {
+          do { try await store.endSession(lease) } catch {
+            logger.debug("a node's key was not removed; it expires by itself", metadata: ["reason": "\(error)"])
+          }
+        }
+        group.addTask { try? await Task.sleep(for: Self.farewell) }
+        await group.next()
+        group.cancelAll()
+      }
+    }.value
+  }
+
+  // MARK: Listening
+
+  private func follow() async throws {
+    var revision = try await look()
+    for try await batch in store.watch(prefix: prefix, from: revision + 1, deletesOnly: false) {
+      let events = batch.events.filter { $0.record.modRevision > revision }
+      revision = max(revision, batch.revision)
+      take(events)
+    }
+  }
+
+  private func look() async throws -> Int64 {
+    let found = try await store.range(RangeQuery(.prefix(prefix)))
+    let now = now
+    state.withLock { state in
+      state.watch.setBlind(false, at: now)
+      state.isBlind = false
+      state.heardAt = now.milliseconds
+      var verdicts: [BeatWatch.Verdict] = []
+      for record in found.records { hear(record, &state, &verdicts, now) }
+      let present = Set(found.records.compactMap { nodeName($0.key) })
+      for name in state.records.keys where !present.contains(name) { state.watch.gone(name, at: now, &verdicts) }
+      tell(verdicts)
+    }
+    return found.revision
+  }
+
+  private func nodeName(_ key: Bytes) -> String? {
+    guard key.hasPrefix(prefix) else { return nil }
+    return String(decoding: key.array[prefix.count...], as: UTF8.self)
+  }
+
+  private func hear(
+    _ found: KeyRecord, _ state: inout State, _ verdicts: inout [BeatWatch.Verdict], _ now: MonotonicTime
+  ) {
+    guard let name = nodeName(found.key) else { return }
+    let record = NodeRecord(found.value)
+    state.records[name] = record
+    state.watch.heard(
+      name, beat: found.modRevision, intervalMilliseconds: record.intervalMilliseconds, at: now, &verdicts)
+  }
+
+  private func take(_ events: [KeyspaceEvent]) {
+    let now = now
+    state.withLock { state in
+      var verdicts: [BeatWatch.Verdict] = []
+      for event in events {
+        if case .put = event.kind {
+          hear(event.record, &state, &verdicts, now)
+        } else if let name = nodeName(event.record.key) {
+          state.watch.gone(name, at: now, &verdicts)
+        }
+      }
+      tell(verdicts)
+    }
+  }
+
+  /// Checks the nodes once a tick. While the store does not answer, their states do not change. When it answers again,
+  /// all nodes are read.
+  private func judge() async {
+    let patience = interval / 3 + 2 * Self.tickMilliseconds
+    while (try? await clock.sleep(Self.tickMilliseconds)) != nil {
+      let now = now
+      let mustLook = state.withLock { state -> Bool in
+        guard let heardAt = state.heardAt else { return false }
+        let isBlind = now.milliseconds - heardAt > patience
+        if isBlind, !state.isBlind {
+          state.watch.setBlind(true, at: now)
+          state.isBlind = true
+        }
+        guard !state.isBlind else { return !isBlind }
+        var verdicts: [BeatWatch.Verdict] = []
+        state.watch.tick(at: now, &verdicts)
+        state.records = state.records.filter { state.watch.nodes[$0.key] != nil }
+        tell(verdicts)
+        return false
+      }
+      if mustLook {
+        do { _ = try await look() } catch { logger.debug("the nodes' keys", metadata: ["reason": "\(error)"]) }
+      }
+    }
+  }
+
+  private func tell(_ verdicts: [BeatWatch.Verdict]) {
+    for verdict in verdicts {
+      logger.info("node state changed", metadata: ["node": "\(verdict.name)", "state": "\(verdict.state)"])
+    }
+  }
+
+  // MARK: Showing
+
+  package var view: View {
+    let now = clock.monotonicMilliseconds()
+    return state.withLock { state in
+      let nodes = state.watch.nodes.sorted { $0.key < $1.key }.map { name, node in
+        (name: name, node: node, record: state.records[name] ?? NodeRecord(address: "", metadata: [:]))
+      }
+      return View(nodes: nodes, isStale: state.isBlind, now: now)
+    }
+  }
+}

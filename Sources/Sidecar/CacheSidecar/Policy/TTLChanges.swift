@@ -1,0 +1,149 @@
+import InsightCore
+import Keyspace
+import Logging
+import Primitives
+import SidecarCore
+
+/// Brings a changed TTL to the entries that exist. Live entries need nothing for a longer one: the evictor applies it when
+/// their leases end (`Aging`).
+package struct TTLChanges: Sendable {
+  /// What a shorter TTL does to the live entries.
+  package struct Effect: Sendable {
+    /// The entries that have a longer TTL.
+    package var shortened = EntryAmount()
+    /// The entries among them that are due at once, unless others refer to them.
+    package var due = EntryAmount()
+  }
+
+  private static let pageEntries = 500
+  private static let maxRounds = 4
+  /// The time for other sidecars to learn of a policy. Until then they renew leases of the former length.
+  private static let spreadMilliseconds: Int64 = 1_000
+
+  let context: SidecarContext
+  let journal: JournalWriter
+  let hearing: HearingKeeper
+  let logger: Logger
+
+  // MARK: A longer TTL
+
+  /// Cancels the evictions for age that no subscriber has carried out and that the present TTLs would not have caused. Does
+  /// nothing if the TTLs are those of the last call.
+  func takeBack(in cache: SidecarCache) async throws(SidecarStoreError) {
+    let (key, ttls) = (context.layout.checkedTTLs(of: cache.name), Bytes(cache.policy.ttlsText))
+    if try await context.store.get([key])[0]?.value == ttls { return }
+    try await journal.catchUp()
+    var (next, count) = (journal.first, 0)
+    let head = journal.head
+    while next <= head {
+      let items = try await journal.items(from: max(next, journal.first), limit: Limits.maxJournalChunkItems)
+      guard let last = items.last else { break }
+      next = last.sequence + 1
+      let names = items.compactMap { _, item -> EntryName? in
+        guard case .evict(let entry, _, .expired, _, _, _, _) = item, entry.cache == cache.name else { return nil }
+        return entry
+      }
+      count += try await takeBack(names, in: cache)
+    }
+    _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, ttls))])])
+    guard count > 0 else { return }
+    logger.info("a longer TTL has cancelled evictions", metadata: ["cache": "\(cache.name)", "entries": "\(count)"])
+  }
+
+  /// What an entry refers to comes back with it. If that has no time left of its own, the evictor holds it.
+  private func takeBack(_ names: [EntryName], in cache: SidecarCache) async throws(SidecarStoreError) -> Int {
+    var (open, areReferred, count) = (names, false, 0)
+    while !open.isEmpty {
+      let aging = try await hearing.aging(of: cache, afresh: false).aging
+      let planner = context.planner(of: cache, at: aging.now)
+      let distinct = Set(open).sorted { $0.key < $1.key }
+      let candidates = try await context.store.readable(distinct, datedBy: aging).compactMap {
+        stored -> RevivalCandidate? in
+        guard let record = stored.record else { return nil }
+        let life = aging.life(
+          of: record, stored.entry.key, ttlMilliseconds: aging.ttlMilliseconds(of: record, stored.entry.key))
+        let hasTime = life.ttlMilliseconds > record.ttlMilliseconds && life.remainingMilliseconds > 0
+        return hasTime || areReferred ? planner.planTakeBack(stored, life, newLease: context.leaseNumbers.next()) : nil
+      }
+      // One that has changed meanwhile was used or deleted.
+      let revived = zip(candidates, try await journal.revive(candidates)).filter { $1 != nil }.map(\.0)
+      count += revived.count
+      (open, areReferred) = (revived.flatMap(\.after.refs).map(cache.entry), true)
+    }
+    return count
+  }
+
+  // MARK: A shorter TTL
+
+  /// What `shorten` would do under this policy.
+  package func preview(_ policy: CachePolicy, of cache: SidecarCache) async throws(SidecarStoreError) -> Effect {
+    let present = try await context.aging(of: cache)
+    var (wanted, rules, effect) = (present, cache.rules, Effect())
+    (wanted.policy, rules.policy) = (policy, policy)
+    try await context.walk(cache, present) { entry in
+      guard let life = wanted.shorterLife(of: entry.record, entry.key) else { return }
+      effect.add(entry.record, isDue: life.remainingMilliseconds <= 0 && !entry.isHeld && !rules.isPinned(entry.key))
+    }
+    return effect
+  }
+
+  /// Gives the policy's TTL to all entries that have a longer one, counted from their last use.
+  func shorten(in cache: SidecarCache) async throws(SidecarStoreError) -> Effect {
+    if hearing.account(of: cache).hasCompany {
+      do { try await context.clock.sleep(Self.spreadMilliseconds) } catch {
+        throw .unavailable("the request has ended")
+      }
+    }
+    defer { cache.insight.update { book, _ in book.noteMovedDeadlines() } }
+    var effect = Effect()
+    let limit = Int(context.store.limits.maxWalkPage)
+    var pages = StorePages(
+      .prefix(context.layout.records(of: cache.name)), of: context.store, limit: limit, keysOnly: true)
+    while let records = try await pages.next() {
+      for part in records.compactMap({ context.layout.entry(of: $0.key) }).parts(of: Self.pageEntries) {
+        var open = Array(part)
+        for _ in 0..<Self.maxRounds where !open.isEmpty { open = try await shorten(open, in: cache, &effect) }
+      }
+    }
+    return effect
+  }
+
+  /// Returns the entries that have changed meanwhile.
+  private func shorten(
+    _ names: [EntryName], in cache: SidecarCache, _ effect: inout Effect
+  ) async throws(SidecarStoreError) -> [EntryName] {
+    let (aging, rules) = (try await hearing.aging(of: cache, afresh: false).aging, cache.rules)
+    let planner = context.planner(of: cache, at: aging.now)
+    var planned: [(change: EntryChange, isDue: Bool)] = []
+    var holds: [EntryChange] = []
+    for stored in try await context.store.readable(names, datedBy: aging) {
+      guard let record = stored.record else { continue }
+      guard let life = aging.shorterLife(of: record, stored.entry.key) else {
+        // What holds it may have less time now.
+        if stored.marker?.isHold == true {
+          holds.append(planner.planHold(stored, record, forMilliseconds: 1, newLease: context.leaseNumbers.next()))
+        }
+        continue
+      }
+      let isDue = life.remainingMilliseconds <= 0 && stored.marker?.isHold != true && !rules.isPinned(stored.entry.key)
+      planned.append((planner.planRest(stored, record, life, newLease: context.leaseNumbers.next()), isDue))
+    }
+    if planned.isEmpty, holds.isEmpty { return [] }
+    var changed: [EntryName] = []
+    for ((change, isDue), outcome) in zip(planned, try await context.store.commit(planned.map(\.change) + holds)) {
+      guard outcome.revision != nil, let record = change.after else {
+        changed.append(change.entry)
+        continue
+      }
+      effect.add(record, isDue: isDue)
+    }
+    return changed
+  }
+}
+
+extension TTLChanges.Effect {
+  fileprivate mutating func add(_ record: EntryRecord, isDue: Bool) {
+    shortened.add(record)
+    if isDue { due.add(record) }
+  }
+}

@@ -1,0 +1,57 @@
+import SidecarCore
+
+extension Sidecar {
+  /// Takes the policies of a changed configuration. Entries of known caches age by the new policy from now on, and new
+  /// caches are served. Settings that were changed through the API still override the policies.
+  ///
+  /// After an error, the call may be repeated. Must not be called concurrently.
+  package func take(_ policies: [CachePolicy]) async throws(SidecarStoreError) {
+    try await refuseReferences(in: policies)
+    var added: [String: SidecarCache] = [:]
+    for policy in policies {
+      if let cache = caches[policy.name] {
+        cache.startPolicy = policy
+        await insight.remember(cache)
+      } else {
+        let cache = SidecarCache(policy: policy, clock: context.clock)
+        try await hearing.open(cache)
+        added[policy.name] = cache
+      }
+    }
+    for cache in added.values { await insight.remember(cache) }
+    if !added.isEmpty { caches.add(added) }
+    try await rules.load()
+    // `rules` only reports changed policies. A new cache may still have the policy with which it was created.
+    if !added.isEmpty { roster.takePolicies() }
+    try await takeBackEvictions()
+  }
+
+  /// Cancels the evictions that the present TTLs would not have caused.
+  func takeBackEvictions() async throws(SidecarStoreError) {
+    for cache in caches.values { try await ttlChanges.takeBack(in: cache) }
+  }
+
+  /// Overrides settings of the cache's configured policy. `appliesNow`: a shorter TTL reaches the entries that exist, and
+  /// the result says how.
+  @discardableResult
+  package func set(
+    _ settings: [String: String], of cache: SidecarCache, appliesNow: Bool
+  ) async throws(SidecarStoreError) -> TTLChanges.Effect? {
+    defer { surveys.forget(cache.name) }
+    try await rules.setPolicy(settings, of: cache)
+    try await ttlChanges.takeBack(in: cache)
+    return appliesNow ? try await ttlChanges.shorten(in: cache) : nil
+  }
+
+  /// Refuses to divide a cache whose entries refer to each other: an entry that is used only through another one would
+  /// expire on its node.
+  func refuseReferences(in policies: some Sequence<CachePolicy>) async throws(SidecarStoreError) {
+    for policy in policies {
+      if let share = policy.share, try await context.store.hasReferences(in: policy.name) {
+        throw .refused(
+          "cache \"\(policy.name)\": share=\(share.text) is not possible, because entries of this cache refer to each other "
+            + "(refs), and another node may have the other entry: keep the whole cache on one node")
+      }
+    }
+  }
+}

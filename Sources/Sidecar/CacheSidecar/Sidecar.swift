@@ -1,0 +1,235 @@
+import HostSupport
+import Logging
+import Primitives
+import SidecarCore
+
+/// A sidecar on one store: entries, hits, evictions, the journal and its subscribers.
+///
+///     let sidecar = try await Sidecar.open(setup, on: store, logger: logger)
+///     async let serving: Void = sidecar.hub.run()  // delivers events
+///     await sidecar.run()                          // evicts
+package final class Sidecar: Sendable {
+  package struct Setup: Sendable {
+    package var policies: [CachePolicy]
+    /// The places where the caches can be read, for `refs=bazel`.
+    package var contents: [String: CacheContent] = [:]
+    /// A put by any client below this prefix cancels a pipeline.
+    package var cancelPrefix: Bytes = "/pipelines/cancel/"
+    /// The name in the election of the evictor; nil for a random one. A sidecar that restarts under the same identity
+    /// should have a permanent name that no other sidecar uses: it then remains the evictor.
+    package var candidate: String?
+    /// The name in the event stream's `hello`, and in the cursors of `scope=node`.
+    package var nodeName = "sidecar"
+    package var hearer: Hearer = "sidecar"
+    /// The folder for what the sidecar learns of its caches. Without one, a restart forgets that.
+    package var dataFolder: String?
+    package var streamTiming = StreamOutlet.Timing()
+    package var clock = SidecarClock.system
+
+    package init(policies: [CachePolicy]) { self.policies = policies }
+  }
+
+  private static let rescanMilliseconds: Int64 = 3_600_000
+
+  package let journal: JournalWriter
+  package let hub: EventHub
+  package let committer: AcknowledgementCommitter
+  /// Reads what Bazel's actions refer to.
+  package let actions: ActionReader
+  /// Tracks whether the hits of each cache are received.
+  package let hearing: HearingKeeper
+  package let quiet: QuietKeeper
+  package let confirmations: Confirmations
+  package let cancels: PipelineCancels
+  package let context: SidecarContext
+  package let batcher: RequestBatcher
+  package let roster: SubscriberRoster
+  package let janitors: JanitorReports
+  package let rules: RulesKeeper
+  package let ttlChanges: TTLChanges
+  package let surveys: AgeSurveys
+  package let insight: InsightKeeper
+  private let format: FormatKeeper
+  private let services: ServiceChanges
+  private let sizes: SizeKeeper
+  private let freeSpace: FreeSpaceKeeper
+  private let decider: EvictionDecider
+  private let evictor: Evictor
+  private let election: EvictorElection
+  private let logger: Logger
+
+  package var caches: CacheTable { context.caches }
+  package var metrics: SidecarMetrics { context.metrics }
+
+  private init(_ setup: Setup, store: any SidecarStore, logger: Logger) {
+    self.logger = logger
+    context = SidecarContext(store: store, clock: setup.clock, policies: setup.policies)
+    journal = JournalWriter(context: context, logger: logger)
+    roster = SubscriberRoster(context: context, journal: journal, node: setup.nodeName)
+    janitors = JanitorReports(context: context)
+    rules = RulesKeeper(context: context, roster: roster, logger: logger)
+    hearing = HearingKeeper(context: context, hearer: setup.hearer, logger: logger)
+    format = FormatKeeper(context: context, hearing: hearing)
+    surveys = AgeSurveys(context: context)
+    decider = EvictionDecider(context: context, journal: journal, rules: rules, hearing: hearing, logger: logger)
+    ttlChanges = TTLChanges(context: context, journal: journal, hearing: hearing, logger: logger)
+    quiet = QuietKeeper(context: context, hearing: hearing, decider: decider, logger: logger)
+    batcher = RequestBatcher(context: context, journal: journal, decider: decider)
+    actions = ActionReader(context: context, batcher: batcher, contents: setup.contents, logger: logger)
+    confirmations = Confirmations(context: context, journal: journal, logger: logger)
+    cancels = PipelineCancels(context: context, journal: journal, prefix: setup.cancelPrefix, logger: logger)
+    services = ServiceChanges(context: context, journal: journal, logger: logger)
+    sizes = SizeKeeper(context: context, decider: decider, hearing: hearing, logger: logger)
+    freeSpace = FreeSpaceKeeper(
+      context: context, journal: journal, decider: decider, janitors: janitors, logger: logger)
+    committer = AcknowledgementCommitter(
+      context: context, journal: journal, roster: roster, batcher: batcher, decider: decider)
+    hub = EventHub(committer: committer, janitors: janitors, timing: setup.streamTiming, logger: logger)
+    insight = InsightKeeper(
+      context: context, journal: journal, hearing: hearing, roster: roster, folder: setup.dataFolder, logger: logger)
+    let unclaimed = UnclaimedEvictions(context: context, committer: committer, logger: logger)
+    evictor = Evictor(
+      context: context, journal: journal, decider: decider, unclaimed: unclaimed, insight: insight, logger: logger)
+    let candidate = setup.candidate ?? String(setup.clock.random(), radix: 16)
+    election = EvictorElection(context: context, name: candidate, hearer: setup.hearer.name, logger: logger)
+  }
+
+  /// Returns a sidecar that takes requests. Throws if the store has data that it does not understand.
+  /// - Parameter wait: is called with the reason while the store does not answer. The next attempt follows its return.
+  package static func open(
+    _ setup: Setup, on store: any SidecarStore, logger: Logger,
+    wait: (String) async throws -> Void = { throw SidecarStoreError.unavailable($0) }
+  ) async throws -> Sidecar {
+    let sidecar = Sidecar(setup, store: store, logger: logger)
+    try await whenAvailable(wait, sidecar.load)
+    return sidecar
+  }
+
+  /// Repeats `work` while the store does not answer. See `open` for `wait`.
+  package static func whenAvailable(
+    _ wait: (String) async throws -> Void, _ work: () async throws(SidecarStoreError) -> Void
+  ) async throws {
+    while true {
+      do { return try await work() } catch {
+        guard case .unavailable(let why) = error else { throw error }
+        try await wait(why)
+      }
+    }
+  }
+
+  private func load() async throws(SidecarStoreError) {
+    try await format.open()
+    try await context.store.prepare()
+    try await refuseReferences(in: caches.values.map(\.startPolicy))
+    try await journal.open()
+    for cache in caches.values { await insight.remember(cache) }
+    try await rules.load()
+    try await hearing.open()
+    try await format.beginIfNew()
+    try await evictor.open()
+    try await roster.readAll()
+    try await takeBackEvictions()
+  }
+
+  /// Follows the caches' rules, and evicts due entries while this sidecar is the evictor, until the task is cancelled.
+  /// The hooks must be listening by then: a log may have the reports of the time in which the sidecar did not run.
+  package func run() async {
+    await withDiscardingTaskGroup { [context, logger] group in
+      group.addTask { await self.rules.run() }
+      group.addTask { await context.clock.retrying("the store's upkeep has failed", logger, context.store.maintain) }
+      group.addTask { await context.clock.retrying("the format cannot be raised yet", logger, self.format.run) }
+      group.addTask { await self.hearing.run() }
+      group.addTask { await self.quiet.run() }
+      group.addTask { await self.insight.run() }
+      group.addTask { await self.actions.run() }
+      await election.run { await self.serve(isEvictor: $0) }
+    }
+  }
+
+  /// Runs the background work. Only the elected evictor decides evictions for age and size, and reports what other
+  /// clients have written to the store. Every sidecar handles requests and keeps the free space of its disks.
+  private func serve(isEvictor: Bool) async {
+    await withDiscardingTaskGroup { group in
+      group.addTask { await self.evictor.serve(isEvictor: isEvictor) }
+      group.addTask { await self.keepDoing("free space") { try await self.freeSpace.run() } }
+      guard isEvictor else { return }
+      let interval = context.store.limits.rescanMilliseconds
+      group.addTask { await self.keepDoing("confirmations", every: interval) { try await self.confirmations.follow() } }
+      group.addTask { await self.keepDoing("cancelled pipelines") { try await self.cancels.follow() } }
+      group.addTask { await self.keepDoing("services", every: interval) { try await self.services.follow() } }
+      group.addTask { await self.keepDoing("sizes") { try await self.sizes.run() } }
+    }
+  }
+
+  /// Runs `body` until cancelled. Starts it again when it fails, and at each interval, because it begins with a scan.
+  private func keepDoing(
+    _ what: String, every milliseconds: Int64 = Sidecar.rescanMilliseconds,
+    _ body: @escaping @Sendable () async throws -> Void
+  ) async {
+    var logger = logger
+    logger[metadataKey: "what"] = "\(what)"
+    await context.clock.retrying("a background task failed; starting it again", logger) { [context] in
+      while !Task.isCancelled {
+        try await withThrowingTaskGroup(of: Void.self) { group in
+          group.addTask { try await body() }
+          group.addTask { try await context.clock.pause(milliseconds) }
+          defer { group.cancelAll() }
+          try await group.next()
+        }
+      }
+    }
+  }
+
+  // MARK: Single steps of `run`, for a caller that moves the clock
+
+  /// See `DueEntries.Handler`.
+  package func evict(_ due: DueEntries) async throws(SidecarStoreError) -> [StoredEntry] {
+    try await decider.evict(due)
+  }
+
+  /// Counts the entries, and evicts those without a lease. `run` does so at its start and hourly.
+  package func recount() async throws(SidecarStoreError) { try await evictor.scan() }
+
+  /// Raises the format and keeps the size limits. `run` does so every second.
+  package func tend() async throws(SidecarStoreError) {
+    try await format.look()
+    try await sizes.look()
+    try await freeSpace.look()
+  }
+
+  /// Reads the policies and pins again. `run` does so whenever a sidecar has changed them.
+  package func loadRules() async throws(SidecarStoreError) { try await rules.load() }
+
+  // MARK: Requests
+
+  /// Performs requests to one cache concurrently. The results have the order of the requests.
+  package func perform(
+    _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, hook: HookKind
+  ) async -> [EntryResult] {
+    janitors.noteDeletions(requests, in: cache.name, by: hook)
+    let results = await batcher.perform(requests, in: cache, by: hook)
+    count(results, cache: cache, hook: hook)
+    return results
+  }
+
+  /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,
+  /// on any thread.
+  package func hit(_ cache: SidecarCache, _ key: Bytes, completion: () -> EntryCompletion) -> Bool {
+    batcher.hit(cache, key, completion: completion)
+  }
+
+  package func count(_ results: [EntryResult], cache: SidecarCache, hook: HookKind) {
+    var counts = [UInt64](repeating: 0, count: EntryOutcome.allCases.count)
+    var failures: UInt64 = 0
+    for result in results {
+      switch result {
+      case .success(let outcome): counts[outcome.rawValue] += 1
+      case .failure: failures += 1
+      }
+    }
+    for (outcome, count) in zip(EntryOutcome.allCases, counts) where count > 0 {
+      metrics.countHit(cache: cache.name, hook: hook, outcome: outcome.label, count)
+    }
+    if failures > 0 { metrics.countHit(cache: cache.name, hook: hook, outcome: "failed", failures) }
+  }
+}

@@ -1,0 +1,43 @@
+import HostSupport
+import SidecarCore
+import Synchronization
+
+/// What every part of the sidecar needs.
+package final class SidecarContext: Sendable {
+  package let store: any SidecarStore
+  package let layout: StoreLayout
+  package let clock: SidecarClock
+  let leaseNumbers: LeaseNumbers
+  let metrics = SidecarMetrics()
+  let caches: CacheTable
+  /// Set by `FormatKeeper`: see `EntryPlanner.storesUse`.
+  let hasPresentFormat = Atomic(false)
+
+  init(store: any SidecarStore, clock: SidecarClock, policies: [CachePolicy]) {
+    self.store = store
+    self.clock = clock
+    layout = store.layout
+    leaseNumbers = LeaseNumbers(clock)
+    caches = CacheTable(
+      Dictionary(uniqueKeysWithValues: policies.map { ($0.name, SidecarCache(policy: $0, clock: clock)) }))
+  }
+
+  var storesUse: Bool { hasPresentFormat.load(ordering: .relaxed) }
+
+  func now() async throws(SidecarStoreError) -> StoreMoment {
+    StoreMoment(store: try await store.leaseTime(), wall: clock.wallMilliseconds())
+  }
+
+  func planner(of cache: SidecarCache, at now: StoreMoment) -> EntryPlanner {
+    EntryPlanner(layout: layout, policy: cache.policy, now: now, storesUse: storesUse)
+  }
+
+  func planner(of cache: SidecarCache) async throws(SidecarStoreError) -> EntryPlanner {
+    planner(of: cache, at: try await now())
+  }
+
+  /// The rule with the gaps that were known a second ago. Evictions for age ask `HearingKeeper`.
+  package func aging(of cache: SidecarCache) async throws(SidecarStoreError) -> Aging {
+    cache.aging(at: try await now())
+  }
+}

@@ -1,0 +1,109 @@
+import Primitives
+import SidecarCore
+
+/// The latest reports of the janitors about their directories, and the evictions that the free-space floors require.
+///
+/// Never evicts more than needed, however long deletions take. Files in a janitor's trash count as free. After entries
+/// have been evicted for a disk, no more are until its janitors have processed all of them and measured the disk again.
+package struct DiskBook: Sendable {
+  package struct Measurement: Hashable, Sendable {
+    package var report: JanitorReport
+    /// The janitor has answered every eviction up to this sequence number.
+    package var workedThrough: UInt64
+    package var toldAtMilliseconds: Int64
+  }
+
+  private struct Round {
+    /// Sequence number of its last eviction.
+    var through: UInt64
+    var mostUnsized: Int
+  }
+
+  /// Older reports are ignored.
+  package static let freshMilliseconds: Int64 = 30_000
+  /// How many entries without a size the first round evicts. Each round that was not enough doubles it, up to
+  /// `manyUnsized`.
+  static let fewUnsized = 8
+  static let manyUnsized = 65_536
+  /// Evictions free 1/8 of the floor more than required, so that not every upload starts the next round.
+  private static let slackShare: Int64 = 8
+
+  /// By subscriber name.
+  private var measurements: [String: Measurement] = [:]
+  /// By disk.
+  private var rounds: [String: Round] = [:]
+
+  package init() {}
+
+  package mutating func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64, at now: Int64) {
+    measurements[subscriber] = Measurement(report: report, workedThrough: workedThrough, toldAtMilliseconds: now)
+  }
+
+  package mutating func forget(_ subscriber: String) { measurements[subscriber] = nil }
+
+  /// The janitors of one cache, by subscriber.
+  package func measurements(of cache: String) -> [(subscriber: String, measurement: Measurement)] {
+    measurements.filter { $0.value.report.cache == cache }.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+  }
+
+  /// Whether the disk of this cache has been measured recently.
+  package func isMeasured(_ cache: String, at now: Int64) -> Bool {
+    measurements.values.contains { $0.report.cache == cache && $0.report.disk != nil && isFresh($0, now) }
+  }
+
+  private func isFresh(_ measurement: Measurement, _ now: Int64) -> Bool {
+    now - measurement.toldAtMilliseconds < Self.freshMilliseconds
+  }
+
+  /// The space to free now, by disk. `floors` contains only caches that have a floor. The sidecars of a divided cache
+  /// see the same disk, so each frees its part; `shares` says how a cache is divided.
+  package mutating func shortages(
+    _ floors: [String: FreeSpaceFloor], shares: [String: KeyShare] = [:], at now: Int64
+  ) -> [DiskShortage] {
+    let fresh = measurements.values.filter { $0.report.disk != nil && isFresh($0, now) }
+    let disks = Dictionary(grouping: fresh) { $0.report.disk?.id ?? "" }
+    return disks.keys.sorted().compactMap { disk in
+      guard let measurements = disks[disk], let needed = needs(of: measurements, floors, shares) else { return nil }
+      if needed.isEmpty {
+        rounds[disk] = nil
+        return nil
+      }
+      let round = rounds[disk]
+      if let round, measurements.contains(where: { needed[$0.report.cache] != nil && $0.workedThrough < round.through })
+      {
+        return nil
+      }
+      let mostUnsized = round.map { min(2 * $0.mostUnsized, Self.manyUnsized) } ?? Self.fewUnsized
+      return DiskShortage(disk: disk, neededBytes: needed, mostUnsized: mostUnsized)
+    }
+  }
+
+  /// How many bytes each cache on this disk has to free. Nil if the disk has not been measured.
+  private func needs(
+    of measurements: [Measurement], _ floors: [String: FreeSpaceFloor], _ shares: [String: KeyShare]
+  ) -> [String: Int64]? {
+    guard let newest = measurements.max(by: { $0.toldAtMilliseconds < $1.toldAtMilliseconds })?.report.disk else {
+      return nil
+    }
+    // The other shares' trash is about as large as this one's.
+    let trash = measurements.reduce(Int64(0)) {
+      $0 &+ ($1.report.disk?.trashBytes ?? 0) &* Int64(shares[$1.report.cache]?.count ?? 1)
+    }
+    let available = newest.freeBytes &+ trash
+    var needed: [String: Int64] = [:]
+    // If the janitor does not find the cache's files, evictions free nothing, and its directory may be on another disk.
+    for measurement in measurements where measurement.report.fits == true {
+      guard let floor = floors[measurement.report.cache]?.bytes(ofDisk: newest.totalBytes), available < floor else {
+        continue
+      }
+      let missing = min(floor + floor / Self.slackShare, newest.totalBytes) - available
+      needed[measurement.report.cache] = shares[measurement.report.cache]?.part(of: missing) ?? missing
+    }
+    return needed
+  }
+
+  /// Records that entries have been evicted for this shortage, up to this sequence number.
+  package mutating func noteEvicted(for shortage: DiskShortage, through: UInt64) {
+    rounds[shortage.disk] = Round(through: through, mostUnsized: shortage.mostUnsized)
+  }
+}

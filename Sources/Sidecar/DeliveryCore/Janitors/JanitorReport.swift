@@ -1,0 +1,87 @@
+import Primitives
+import TextFormats
+
+/// A janitor's report on its cache's directory, sent from time to time and in `stat`:
+///
+///     {"op":"stat","janitor":{"cache":"c","root":"/cache","layout":"{key}","found":7,"absent":1,"waiting":0,
+///       "fits":true,"disk":"fd00","free":123,"total":456,"trash":7},"live":16}
+///
+/// `live` asks for that many keys of live entries; the answer returns them as `live`.
+package struct JanitorReport: Hashable, Sendable {
+  /// The disk that holds the directory. The janitor measures it because the sidecar may have no access to it.
+  package struct Disk: Hashable, Sendable {
+    /// Identical for all directories on one disk of one machine.
+    package var id: String
+    /// Bytes that the cache may still write.
+    package var freeBytes: Int64
+    package var totalBytes: Int64
+    /// Size of deleted files that are unlinked when their grace period ends.
+    package var trashBytes: Int64
+
+    package init(id: String, freeBytes: Int64, totalBytes: Int64, trashBytes: Int64) {
+      self.id = id
+      self.freeBytes = freeBytes
+      self.totalBytes = totalBytes
+      self.trashBytes = trashBytes
+    }
+  }
+
+  package var cache: String
+  package var root: String
+  package var layout: String
+  /// Evicted entries whose files existed, since the janitor's start.
+  package var found: Int64
+  /// Evicted entries whose files something else had already deleted.
+  package var absent: Int64
+  /// Evicted entries that are not acknowledged, because there is no proof that `root` and `layout` lead to the cache's
+  /// files.
+  package var waiting: Int64
+  /// Whether `root` and `layout` lead to the cache's files; nil while that is unknown.
+  package var fits: Bool?
+  package var disk: Disk?
+
+  package init(cache: String, root: String, layout: String) {
+    self.cache = cache
+    self.root = root
+    self.layout = layout
+    found = 0
+    absent = 0
+    waiting = 0
+  }
+
+  package func encode(into writer: inout JSONWriter) {
+    writer.member("cache", cache)
+    writer.member("root", root)
+    writer.member("layout", layout)
+    writer.member("found", found)
+    writer.member("absent", absent)
+    writer.member("waiting", waiting)
+    if let fits { writer.member("fits", fits) }
+    guard let disk else { return }
+    writer.member("disk", disk.id)
+    writer.member("free", disk.freeBytes)
+    writer.member("total", disk.totalBytes)
+    writer.member("trash", disk.trashBytes)
+  }
+
+  package init(fields: JSONValue) throws(OpFailure) {
+    guard case .text(let cache)? = fields["cache"] else {
+      throw OpFailure(.badjson, "janitor.cache: a text is missing")
+    }
+    func text(_ name: String) -> String { if case .text(let text)? = fields[name] { text } else { "" } }
+    func number(_ name: String) throws(OpFailure) -> Int64? {
+      switch fields[name] {
+      case nil, .null: return nil
+      case .integer(let value) where value >= 0: return value
+      default: throw OpFailure(.badjson, "janitor.\(name): not a number from 0 on")
+      }
+    }
+    self.init(cache: cache, root: text("root"), layout: text("layout"))
+    found = try number("found") ?? 0
+    absent = try number("absent") ?? 0
+    waiting = try number("waiting") ?? 0
+    if case .bool(let fits)? = fields["fits"] { self.fits = fits }
+    guard let free = try number("free"), let total = try number("total") else { return }
+    disk = Disk(id: text("disk"), freeBytes: free, totalBytes: total, trashBytes: try number("trash") ?? 0)
+  }
+}

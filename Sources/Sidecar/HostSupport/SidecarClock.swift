@@ -1,0 +1,39 @@
+import Glibc
+
+/// The sidecar's two clocks, in milliseconds. Neither decides deadlines. These follow the store's lease clock or, if
+/// the store has none, the store clock, which is derived from monotonic clocks.
+package struct SidecarClock: Sendable {
+  /// Throws when the task is cancelled.
+  package typealias Wait = @Sendable (_ milliseconds: Int64) async throws -> Void
+
+  /// Never goes back, and includes the time for which the machine was suspended, because leases elsewhere went on in
+  /// that time. It measures the renewal window.
+  package var monotonicMilliseconds: @Sendable () -> Int64
+  /// Milliseconds since 1970, for output to users.
+  package var wallMilliseconds: @Sendable () -> Int64
+  /// Waits until the monotonic clock has advanced by this time.
+  package var sleep: Wait = Self.realWait
+  /// Waits between two polls or attempts. Nothing depends on the length, so a test that moves the clocks by hand lets
+  /// it pass in real time.
+  package var pause: Wait = Self.realWait
+  /// For IDs and the jitter of pauses. The simulator replaces it along with the time.
+  package var random: @Sendable () -> UInt64 = { .random(in: .min ... .max) }
+
+  private static let realWait: Wait = { try await Task.sleep(for: .milliseconds($0)) }
+
+  package init(
+    monotonicMilliseconds: @escaping @Sendable () -> Int64, wallMilliseconds: @escaping @Sendable () -> Int64
+  ) {
+    self.monotonicMilliseconds = monotonicMilliseconds
+    self.wallMilliseconds = wallMilliseconds
+  }
+
+  package static let system = SidecarClock(
+    monotonicMilliseconds: { read(CLOCK_BOOTTIME) }, wallMilliseconds: { read(CLOCK_REALTIME) })
+
+  private static func read(_ clock: clockid_t) -> Int64 {
+    var time = timespec()
+    guard clock_gettime(clock, &time) == 0 else { preconditionFailure("the system has no clock \(clock)") }
+    return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
+  }
+}

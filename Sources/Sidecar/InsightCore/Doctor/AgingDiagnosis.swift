@@ -1,0 +1,112 @@
+import Primitives
+import SidecarCore
+
+/// Whether unused entries really go, and whether the size limits can work.
+struct AgingDiagnosis {
+  let checkup: Checkup
+  let cache: Checkup.Cache
+
+  /// Evictions may wait for a connected subscriber for a TTL, and at least for this long. A janitor answers at once, but other
+  /// programs may work in rounds.
+  private static let minOwedMilliseconds: (janitor: Int64, other: Int64) = (10_000, 600_000)
+  /// Gaps explain an entry that has been unused for so many TTLs, but the operator should know of them.
+  private static let manyTTLs: Int64 = 4
+  /// A janitor has reported its disk by this time after the sidecar's start.
+  private static let reportMilliseconds: Int64 = 10_000
+
+  var findings: [Finding] { [outcome, olderTTL, marks, floor].compactMap(\.self) }
+
+  private static func words(_ milliseconds: Int64) -> String { Figures.duration(seconds: Double(milliseconds) / 1_000) }
+
+  private static func words(_ amount: EntryAmount) -> String {
+    "\(Figures.count(amount.entries)) \(amount.entries == 1 ? "entry" : "entries") (\(Figures.bytes(amount.bytes)))"
+  }
+
+  // MARK: Age
+
+  private var outcome: Finding? {
+    let connected = cache.subscribers.filter(\.isConnected)
+    let least =
+      connected.allSatisfy { $0.janitor != nil } ? Self.minOwedMilliseconds.janitor : Self.minOwedMilliseconds.other
+    if let waited = cache.owedMilliseconds, waited > max(cache.ttlMilliseconds, least), !connected.isEmpty,
+      connected.count == cache.subscribers.count
+    {
+      return Finding(
+        .fault, cache.name, .aging, "an entry that was evicted \(Self.words(waited)) ago is still not deleted",
+        remedy:
+          "see the output of the subscribers; `leasehold ls --subscribers` shows which one has not acknowledged it")
+    }
+    if cache.survey == nil, cache.liveEntries > 0, checkup.store.problem == nil {
+      return Finding(
+        .note, cache.name, .aging, "the ages of its entries are still being read", remedy: "ask again in a minute")
+    }
+    guard let survey = cache.survey, let idle = survey.longestIdleMilliseconds else { return nil }
+    let oldest = "the oldest entry was used \(Self.words(idle)) ago"
+    if survey.overdue.entries > 0 {
+      return Finding(
+        .fault, cache.name, .aging, "\(Self.words(survey.overdue)) should have gone long ago; \(oldest)",
+        remedy: cache.hasEmitRate
+          ? "raise emit-rate in the cache's policy" : "see the log of the sidecar that is the evictor for what stops it"
+      )
+    }
+    let ttl = max(cache.ttlMilliseconds, survey.longestOlderTTLMilliseconds)
+    guard cache.hearing == .hears, cache.missingMilliseconds > Self.manyTTLs * ttl else {
+      return Finding(.well, cache.name, .aging, oldest)
+    }
+    return Finding(
+      .note, cache.name, .aging,
+      "\(oldest), and reports were missing for \(Self.words(cache.missingMilliseconds)) since",
+      remedy:
+        "entries age only while their cache is heard; if it often rests, a longer silence in its policy lets them age")
+  }
+
+  private var olderTTL: Finding? {
+    guard let survey = cache.survey, survey.older.entries > 0 else { return nil }
+    let command = "leasehold set ttl=\(DurationText.text(milliseconds: cache.ttlMilliseconds)) --cache \(cache.name)"
+    let longest = DurationText.text(milliseconds: survey.longestOlderTTLMilliseconds)
+    return Finding(
+      .note, cache.name, .aging, "an older TTL of up to \(longest) still applies to \(Self.words(survey.older))",
+      remedy: "`\(command)` shows what the present TTL would evict, asks, and applies it")
+  }
+
+  // MARK: Size
+
+  private var marks: Finding? {
+    guard let high = cache.highBytes else { return nil }
+    let limit = "the size limit of \(Figures.bytes(high)) cannot work"
+    if !cache.hasSizes {
+      return Finding(
+        .fault, cache.name, .size,
+        "\(limit): \(Figures.count(cache.unsizedEntries)) of \(Figures.count(cache.liveEntries)) entries have no size",
+        remedy: "report sizes with the uses, or run `leasehold import`; size=free=15% needs no sizes")
+    }
+    guard let pinned = cache.survey?.pinned, pinned.bytes > high else { return nil }
+    return Finding(
+      .fault, cache.name, .size, "\(limit): pins keep \(Self.words(pinned))", remedy: "unpin some, or raise the limit")
+  }
+
+  private var floor: Finding? {
+    guard let text = cache.freeSpace, let floor = FreeSpaceFloor(text: text) else { return nil }
+    let disks = cache.subscribers.compactMap { $0.janitor?.disk }
+    if disks.isEmpty {
+      // An absent subscriber has a finding of its own, and may be the janitor.
+      guard !cache.subscribers.isEmpty, cache.subscribers.allSatisfy(\.isConnected),
+        checkup.runningMilliseconds > Self.reportMilliseconds
+      else { return nil }
+      return Finding(
+        .fault, cache.name, .size, "size=free=\(text) cannot work: no subscriber measures the disk",
+        remedy: "run `leasehold janitor` on the cache's folder, or limit the cache by size=high=… instead")
+    }
+    guard cache.hasSizes, let survey = cache.survey else { return nil }
+    let evictable = cache.liveBytes &- survey.pinned.bytes
+    let isOutOfReach = disks.contains {
+      $0.freeBytes &+ $0.trashBytes &+ evictable < floor.bytes(ofDisk: $0.totalBytes)
+    }
+    guard isOutOfReach, cache.owed == 0 else { return nil }
+    return Finding(
+      .fault, cache.name, .size, "size=free=\(text) cannot be kept: evicting the whole cache would not free enough",
+      remedy:
+        "other files fill the disk: remove some, run `leasehold import` if they belong to the cache, or lower the floor"
+    )
+  }
+}

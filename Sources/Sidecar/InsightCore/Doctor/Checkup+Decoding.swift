@@ -1,0 +1,144 @@
+import DeliveryCore
+import Primitives
+import SidecarCore
+import TextFormats
+
+/// Reads the output of `Checkup.encode`. Missing members count as unknown, so that answers of other versions can be
+/// read.
+extension Checkup {
+  package struct Problem: Error, Hashable, CustomStringConvertible {
+    package var description: String
+  }
+
+  package init(_ value: JSONValue) throws(Problem) {
+    guard let time = value.milliseconds("time"), let store = value["store"], case .bool(let answers)? = store["answers"]
+    else { throw Problem(description: "the time or the state of the store is missing") }
+    self.init(
+      wallMilliseconds: time, runningMilliseconds: value.milliseconds("running") ?? 0,
+      clockShiftMilliseconds: value.milliseconds("clock_shift") ?? 0, events: value.text("events") ?? "",
+      store: Store(
+        answerMilliseconds: store.milliseconds("took") ?? 0,
+        problem: answers ? nil : store.text("reason") ?? "no reason is given"))
+    self.store.space = store["space"].map { space in
+      StoreSpace(
+        usedBytes: space.whole("used"), quotaBytes: space.whole("quota"), hasAlarm: space["alarm"] == .bool(true),
+        refusedCount: space.whole("refused"))
+    }
+    self.store.openURLs = store.text("open_urls")?.split(separator: ",").map(String.init) ?? []
+    for cache in value.elements("caches") { caches.append(try Cache(cache)) }
+    certificates = value.elements("certificates").map(Certificate.init)
+    strayLines = LineTally(value["stray_lines"])
+  }
+}
+
+extension Checkup.Cache {
+  fileprivate init(_ value: JSONValue) throws(Checkup.Problem) {
+    guard let name = value.text("cache") else { throw Checkup.Problem(description: "a cache has no name") }
+    self.init(name: name, ttlMilliseconds: value.milliseconds("ttl") ?? 0)
+    hearing = value.text("state").flatMap(CacheHearing.State.init) ?? .hears
+    deafSidecars = value.texts("deaf_sidecars")
+    goneSidecars = value.texts("gone_sidecars")
+    silenceMilliseconds = value.milliseconds("silence")
+    keepsWhenDeaf = value["keeps_when_deaf"] != .bool(false)
+    liveEntries = value.whole("live")
+    for hook in value.elements("hooks") { if let hook = Checkup.Hook(hook) { hooks.append(hook) } }
+    toldMilliseconds = value.milliseconds("told")
+    heardMilliseconds = value.milliseconds("heard")
+    for subscriber in value.elements("subscribers") { subscribers.append(try Checkup.Subscriber(subscriber)) }
+    owed = value.whole("owed")
+    owedMilliseconds = value.milliseconds("owed_for")
+    freeSpace = value.text("free_space")
+    highBytes = value["high"] == nil ? nil : value.whole("high")
+    liveBytes = value.whole("bytes")
+    unsizedEntries = value.whole("without_size")
+    hasEmitRate = value["has_emit_rate"] == .bool(true)
+    survey = value["ages"].map(AgeSurvey.init)
+    missingMilliseconds = value["ages"]?.milliseconds("missing") ?? 0
+    actions = value["actions"].map { value in
+      Checkup.Actions(place: value.text("place"), unread: value.whole("unread"), problem: value.text("reason"))
+    }
+  }
+}
+
+extension AgeSurvey {
+  fileprivate init(_ value: JSONValue) {
+    self.init()
+    func amount(_ name: String) -> EntryAmount {
+      EntryAmount(entries: value[name]?.whole("entries") ?? 0, bytes: value[name]?.whole("bytes") ?? 0)
+    }
+    longestIdleMilliseconds = value.milliseconds("longest_idle")
+    (overdue, older, pinned) = (amount("overdue"), amount("older_ttl"), amount("pinned"))
+    longestOlderTTLMilliseconds = value.milliseconds("longest_older_ttl") ?? 0
+  }
+}
+
+extension Checkup.Hook {
+  /// Nil for a kind that only a later version knows.
+  fileprivate init?(_ value: JSONValue) {
+    guard let kind = value.text("kind").flatMap(Kind.init), let source = value.text("source") else { return nil }
+    self.init(kind, source: source, prefix: value.text("prefix") ?? "/")
+    lines = LineTally(value["lines"])
+    heardMilliseconds = value.milliseconds("heard")
+    if let fault = value["fault"], let reason = fault.text("reason") {
+      self.fault = Fault(reason: reason, remedy: fault.text("remedy") ?? "")
+    }
+  }
+}
+
+extension Checkup.Subscriber {
+  fileprivate init(_ value: JSONValue) throws(Checkup.Problem) {
+    self.init(name: value.text("name") ?? "", isConnected: value["connected"] == .bool(true))
+    isElsewhere = value["elsewhere"] == .bool(true)
+    parked = Int(value.whole("parked"))
+    guard let report = value["janitor"] else { return }
+    do throws(OpFailure) { janitor = try JanitorReport(fields: report) } catch {
+      throw Checkup.Problem(description: "the report of the janitor \(name) cannot be read: \(error.message)")
+    }
+  }
+}
+
+extension Checkup.Certificate {
+  fileprivate init(_ value: JSONValue) {
+    self.init(file: value.text("file") ?? "", use: value.text("use") ?? "")
+    problem = value.text("reason")
+    beginsMilliseconds = value.text("begins").flatMap { TimestampText.milliseconds($0) } ?? 0
+    endsMilliseconds = value.text("ends").flatMap { TimestampText.milliseconds($0) } ?? 0
+  }
+}
+
+extension LineTally {
+  fileprivate init(_ value: JSONValue?) {
+    self.init()
+    guard let value else { return }
+    func count(_ name: String) -> UInt64 { UInt64(clamping: value.whole(name)) }
+    self.init(
+      reports: count("reports"), elsewhere: count("elsewhere"), idle: count("nothing"), outside: count("outside"),
+      unreadable: count("unreadable"), latestKey: value.text("latest_key"),
+      outsideExample: value.text("outside_example"), unreadableExample: value.text("unreadable_example"))
+  }
+}
+
+extension JSONValue {
+  fileprivate func text(_ name: String) -> String? { if case .text(let text)? = self[name] { text } else { nil } }
+
+  fileprivate func whole(_ name: String) -> Int64 { if case .integer(let value)? = self[name] { value } else { 0 } }
+
+  /// Converts a number of seconds.
+  fileprivate func milliseconds(_ name: String) -> Int64? {
+    let seconds: Double
+    switch self[name] {
+    case .integer(let value)?: seconds = Double(value)
+    case .number(let value)?: seconds = value
+    default: return nil
+    }
+    return Int64(exactly: (seconds * 1_000).rounded())
+  }
+
+  fileprivate func elements(_ name: String) -> [JSONValue] {
+    if case .array(let elements)? = self[name] { elements } else { [] }
+  }
+
+  fileprivate func texts(_ name: String) -> [String] {
+    elements(name).compactMap { if case .text(let text) = $0 { text } else { nil } }
+  }
+}

@@ -1,0 +1,122 @@
+import Primitives
+import SidecarCore
+import TextFormats
+
+/// Writes a checkup as JSON. Unknown values are left out.
+extension Checkup {
+  package func encode(into writer: inout JSONWriter) {
+    writer.member("time", secondsOfMilliseconds: wallMilliseconds)
+    writer.member("running", secondsOfMilliseconds: runningMilliseconds)
+    writer.member("clock_shift", secondsOfMilliseconds: clockShiftMilliseconds)
+    writer.member("events", events)
+    writer.object("store") { writer in
+      writer.member("answers", store.problem == nil)
+      writer.member("took", secondsOfMilliseconds: store.answerMilliseconds)
+      if let problem = store.problem { writer.member("reason", problem) }
+      if !store.openURLs.isEmpty { writer.member("open_urls", store.openURLs.joined(separator: ",")) }
+      guard let space = store.space else { return }
+      writer.object("space") { writer in
+        writer.member("used", space.usedBytes)
+        writer.member("quota", space.quotaBytes)
+        writer.member("alarm", space.hasAlarm)
+        writer.member("refused", space.refusedCount)
+      }
+    }
+    writer.array("caches") { writer in for cache in caches { writer.object { cache.encode(into: &$0) } } }
+    writer.array("certificates") { writer in
+      for certificate in certificates { writer.object { certificate.encode(into: &$0) } }
+    }
+    writer.object("stray_lines") { strayLines.encode(into: &$0) }
+  }
+}
+
+extension Checkup.Cache {
+  fileprivate func encode(into writer: inout JSONWriter) {
+    writer.member("cache", name)
+    writer.member("state", hearing.rawValue)
+    writer.member("deaf_sidecars", texts: deafSidecars)
+    writer.member("gone_sidecars", texts: goneSidecars)
+    writer.member("ttl", secondsOfMilliseconds: ttlMilliseconds)
+    if let silenceMilliseconds { writer.member("silence", secondsOfMilliseconds: silenceMilliseconds) }
+    writer.member("keeps_when_deaf", keepsWhenDeaf)
+    writer.member("live", liveEntries)
+    writer.array("hooks") { writer in for hook in hooks { writer.object { hook.encode(into: &$0) } } }
+    if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }
+    if let heardMilliseconds { writer.member("heard", secondsOfMilliseconds: heardMilliseconds) }
+    writer.array("subscribers") { writer in
+      for subscriber in subscribers { writer.object { subscriber.encode(into: &$0) } }
+    }
+    writer.member("owed", owed)
+    if let owedMilliseconds { writer.member("owed_for", secondsOfMilliseconds: owedMilliseconds) }
+    if let freeSpace { writer.member("free_space", freeSpace) }
+    if let highBytes { writer.member("high", highBytes) }
+    writer.member("bytes", liveBytes)
+    writer.member("without_size", unsizedEntries)
+    writer.member("has_emit_rate", hasEmitRate)
+    if let survey {
+      writer.object("ages") { writer in
+        if let idle = survey.longestIdleMilliseconds { writer.member("longest_idle", secondsOfMilliseconds: idle) }
+        writer.member("missing", secondsOfMilliseconds: missingMilliseconds)
+        writer.object("overdue") { survey.overdue.encode(into: &$0) }
+        writer.object("older_ttl") { survey.older.encode(into: &$0) }
+        writer.member("longest_older_ttl", secondsOfMilliseconds: survey.longestOlderTTLMilliseconds)
+        writer.object("pinned") { survey.pinned.encode(into: &$0) }
+      }
+    }
+    guard let actions else { return }
+    writer.object("actions") { writer in
+      if let place = actions.place { writer.member("place", place) }
+      writer.member("unread", actions.unread)
+      if let problem = actions.problem { writer.member("reason", problem) }
+    }
+  }
+}
+
+extension Checkup.Hook {
+  fileprivate func encode(into writer: inout JSONWriter) {
+    writer.member("kind", kind.rawValue)
+    writer.member("source", source)
+    writer.member("prefix", prefix)
+    writer.object("lines") { lines.encode(into: &$0) }
+    if let heardMilliseconds { writer.member("heard", secondsOfMilliseconds: heardMilliseconds) }
+    guard let fault else { return }
+    writer.object("fault") { writer in
+      writer.member("source", source)
+      writer.member("reason", fault.reason)
+      writer.member("remedy", fault.remedy)
+    }
+  }
+}
+
+extension Checkup.Subscriber {
+  fileprivate func encode(into writer: inout JSONWriter) {
+    writer.member("name", name)
+    writer.member("connected", isConnected)
+    writer.member("elsewhere", isElsewhere)
+    writer.member("parked", parked)
+    if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }
+  }
+}
+
+extension Checkup.Certificate {
+  fileprivate func encode(into writer: inout JSONWriter) {
+    writer.member("file", file)
+    writer.member("use", use)
+    if let problem { return writer.member("reason", problem) }
+    writer.member("begins", timestamp: beginsMilliseconds)
+    writer.member("ends", timestamp: endsMilliseconds)
+  }
+}
+
+extension LineTally {
+  fileprivate func encode(into writer: inout JSONWriter) {
+    writer.member("reports", reports)
+    if elsewhere > 0 { writer.member("elsewhere", elsewhere) }
+    writer.member("nothing", idle)
+    writer.member("outside", outside)
+    writer.member("unreadable", unreadable)
+    if let latestKey { writer.member("latest_key", latestKey) }
+    if let outsideExample { writer.member("outside_example", outsideExample) }
+    if let unreadableExample { writer.member("unreadable_example", unreadableExample) }
+  }
+}

@@ -1,0 +1,169 @@
+import DeliveryCore
+import Primitives
+import SidecarCore
+
+/// A sidecar's state for `leasehold doctor`: the answer to `GET /v1/doctor`. It holds only facts; `Diagnosis` judges
+/// them in the command. Times are durations before the moment at which the checkup was made.
+package struct Checkup: Hashable, Sendable {
+  /// A log file that is followed, or the syslog socket.
+  package struct Hook: Hashable, Sendable {
+    package enum Kind: String, Hashable, Sendable {
+      case log, socket
+    }
+
+    package struct Fault: Hashable, Sendable {
+      package var reason: String
+      package var remedy: String
+
+      package init(reason: String, remedy: String) {
+        self.reason = reason
+        self.remedy = remedy
+      }
+    }
+
+    package var kind: Kind
+    /// Path of the log file or socket.
+    package var source: String
+    /// The URL prefix in front of the key.
+    package var prefix: String
+    /// Counted since the sidecar's start.
+    package var lines = LineTally()
+    /// Time since the last report; nil if none has arrived since the start.
+    package var heardMilliseconds: Int64?
+    package var fault: Fault?
+
+    package init(_ kind: Kind, source: String, prefix: String) {
+      self.kind = kind
+      self.source = source
+      self.prefix = prefix
+    }
+  }
+
+  /// A consumer of evictions: a janitor, or a program of the user's own.
+  package struct Subscriber: Hashable, Sendable {
+    package var name: String
+    package var isConnected: Bool
+    /// Its last connection was to another sidecar. Only that sidecar knows whether it is still connected.
+    package var isElsewhere = false
+    package var parked = 0
+    package var janitor: JanitorReport?
+
+    package init(name: String, isConnected: Bool) {
+      self.name = name
+      self.isConnected = isConnected
+    }
+  }
+
+  package struct Cache: Hashable, Sendable {
+    package var name: String
+    package var hearing = CacheHearing.State.hears
+    /// Other sidecars that receive no reports of this cache.
+    package var deafSidecars: [String] = []
+    /// Sidecars that have stopped and may come back. Until then they count as deaf.
+    package var goneSidecars: [String] = []
+    package var ttlMilliseconds: Int64
+    package var silenceMilliseconds: Int64?
+    /// The policy's `when-deaf`: whether entries stay while usage reports may be missing.
+    package var keepsWhenDeaf = true
+    package var liveEntries: Int64 = 0
+    package var hooks: [Hook] = []
+    /// Time since a program last reported a use through the HTTP API; nil if none has since the start.
+    package var toldMilliseconds: Int64?
+    /// Time since the last report at any sidecar, earlier runs included; nil if there has never been one.
+    package var heardMilliseconds: Int64?
+    package var subscribers: [Subscriber] = []
+    /// Evictions that are not acknowledged. `owedMilliseconds` is how long the oldest has waited.
+    package var owed: Int64 = 0
+    package var owedMilliseconds: Int64?
+    /// The policy's text: `15%`.
+    package var freeSpace: String?
+    /// The policy's high mark.
+    package var highBytes: Int64?
+    package var liveBytes: Int64 = 0
+    package var unsizedEntries: Int64 = 0
+    package var hasEmitRate = false
+    /// Nil if the walk over the entries has not ended in time.
+    package var survey: AgeSurvey?
+    /// For how long reports were missing since the use of the survey's oldest entry.
+    package var missingMilliseconds: Int64 = 0
+    /// Nil unless the cache has `refs=bazel`.
+    package var actions: Actions?
+
+    var hasSizes: Bool { CacheTotals.hasSizes(unsized: unsizedEntries, of: liveEntries) }
+
+    package init(name: String, ttlMilliseconds: Int64) {
+      self.name = name
+      self.ttlMilliseconds = ttlMilliseconds
+    }
+  }
+
+  /// Whether the results of Bazel's actions can be read.
+  package struct Actions: Hashable, Sendable {
+    /// The folder or URL; nil if none is set.
+    package var place: String?
+    package var unread: Int64
+    package var problem: String?
+
+    package init(place: String?, unread: Int64 = 0, problem: String? = nil) {
+      self.place = place
+      self.unread = unread
+      self.problem = problem
+    }
+  }
+
+  /// The certificates in one file.
+  package struct Certificate: Hashable, Sendable {
+    package var file: String
+    /// Purpose of the certificate: `the client port`.
+    package var use: String
+    /// Validity in wall time. If the file holds several certificates, it is that of the relevant one.
+    package var beginsMilliseconds: Int64 = 0
+    package var endsMilliseconds: Int64 = 0
+    /// Why the file cannot be read.
+    package var problem: String?
+
+    package init(file: String, use: String) {
+      self.file = file
+      self.use = use
+    }
+  }
+
+  package struct Store: Hashable, Sendable {
+    /// How long a linearizable read took, which needs a leader and a quorum.
+    package var answerMilliseconds: Int64
+    /// Why the store did not answer.
+    package var problem: String?
+    /// Nil unless the store is a node with a quota.
+    package var space: StoreSpace?
+    /// A node's client URLs on TCP that ask for neither a certificate nor a password.
+    package var openURLs: [String] = []
+
+    package init(answerMilliseconds: Int64, problem: String?) {
+      self.answerMilliseconds = answerMilliseconds
+      self.problem = problem
+    }
+  }
+
+  /// The sidecar's wall clock.
+  package var wallMilliseconds: Int64
+  package var runningMilliseconds: Int64
+  /// How far the wall clock was moved while the sidecar ran.
+  package var clockShiftMilliseconds: Int64
+  /// The event socket's path.
+  package var events: String
+  package var store: Store
+  package var caches: [Cache] = []
+  package var certificates: [Certificate] = []
+  /// Lines at the syslog socket that match no cache.
+  package var strayLines = LineTally()
+
+  package init(
+    wallMilliseconds: Int64, runningMilliseconds: Int64, clockShiftMilliseconds: Int64, events: String, store: Store
+  ) {
+    self.wallMilliseconds = wallMilliseconds
+    self.runningMilliseconds = runningMilliseconds
+    self.clockShiftMilliseconds = clockShiftMilliseconds
+    self.events = events
+    self.store = store
+  }
+}

@@ -1,0 +1,153 @@
+import SidecarCore
+
+/// One result of `leasehold doctor`.
+package struct Finding: Hashable, Sendable {
+  package enum Mark: String, Hashable, Sendable {
+    case well
+    /// Worth knowing, but not a fault.
+    case note
+    case fault
+  }
+
+  package enum Topic: String, Hashable, Sendable {
+    case hearing, lines, actions, janitor, disk, aging, size, store, quota, port, certificate, clock
+  }
+
+  package var mark: Mark
+  /// Nil if it concerns all caches.
+  package var cache: String?
+  package var topic: Topic
+  package var text: String
+  /// Advice for the operator.
+  package var remedy: String?
+
+  package init(_ mark: Mark, _ cache: String?, _ topic: Topic, _ text: String, remedy: String? = nil) {
+    self.mark = mark
+    self.cache = cache
+    self.topic = topic
+    self.text = text
+    self.remedy = remedy
+  }
+
+  init(_ mark: Mark, _ topic: Topic, _ text: String, remedy: String? = nil) {
+    self.init(mark, nil, topic, text, remedy: remedy)
+  }
+}
+
+/// The findings that follow from a checkup: first each cache, sorted by name, then what they share.
+package struct Diagnosis: Hashable, Sendable {
+  package let findings: [Finding]
+
+  package var isWell: Bool { !findings.contains { $0.mark == .fault } }
+
+  private init(findings: [Finding]) { self.findings = findings }
+
+  /// The findings about this cache, and those that concern all caches.
+  package func only(_ cache: String) -> Diagnosis {
+    Diagnosis(findings: findings.filter { $0.cache == nil || $0.cache == cache })
+  }
+
+  /// `certificates` are those given to the command itself. `clockAheadMilliseconds` is how far the command's clock is
+  /// ahead of the sidecar's, and `uncertaintyMilliseconds` how long the request took.
+  package init(
+    _ checkup: Checkup, certificates: [Checkup.Certificate] = [], clockAheadMilliseconds: Int64 = 0,
+    uncertaintyMilliseconds: Int64 = 0
+  ) {
+    var findings: [Finding] = []
+    for cache in checkup.caches.sorted(by: { $0.name < $1.name }) {
+      findings += HearingDiagnosis(checkup: checkup, cache: cache).findings
+      if let actions = cache.actions { findings.append(Self.actions(actions, of: cache.name)) }
+      findings += JanitorDiagnosis(checkup: checkup, cache: cache).findings
+      findings += AgingDiagnosis(checkup: checkup, cache: cache).findings
+    }
+    if checkup.caches.contains(where: { $0.hooks.contains { $0.kind == .socket } }) {
+      findings += HearingDiagnosis.strays(checkup.strayLines)
+    }
+    findings.append(Self.store(checkup.store))
+    if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }
+    findings += checkup.store.openURLs.map(Self.openPort)
+    findings += CertificateDiagnosis.findings(certificates + checkup.certificates, at: checkup.wallMilliseconds)
+    findings += Self.clock(
+      checkup, ahead: clockAheadMilliseconds, uncertainty: uncertaintyMilliseconds)
+    self.findings = findings
+  }
+
+  private static func actions(_ actions: Checkup.Actions, of cache: String) -> Finding {
+    guard let place = actions.place else {
+      return Finding(
+        .fault, cache, .actions, "refs=bazel: it is unknown where the results of its actions are",
+        remedy: "give --sidecar-content \(cache)=FOLDER, or its URL; until then no blob of the cache expires")
+    }
+    guard let problem = actions.problem else {
+      return Finding(.well, cache, .actions, "what Bazel's actions need is read from \(place)")
+    }
+    return Finding(
+      .fault, cache, .actions, "results of Bazel's actions cannot be read from \(place): \(problem)",
+      remedy: "see that --sidecar-content leads to its files, and that the sidecar may read them; a URL of the cache's "
+        + "server does as well as a folder. Until then no blob of the cache expires")
+  }
+
+  private static func store(_ store: Checkup.Store) -> Finding {
+    if let problem = store.problem {
+      return Finding(
+        .fault, .store, "the store does not answer: \(problem)",
+        remedy: "nothing is evicted until it does: see that most members of the cluster run and reach each other")
+    }
+    return Finding(.well, .store, "it has a leader and answers in \(store.answerMilliseconds) ms")
+  }
+
+  private static func openPort(_ url: String) -> Finding {
+    Finding(
+      .note, .port, "every user who can reach \(url) can change and delete the leases",
+      remedy: "set listen-client-urls to a socket, such as unix:///run/leasehold/etcd.sock, or use client-cert-auth")
+  }
+
+  /// Nil while there is room, and nothing was refused.
+  private static func quota(_ space: StoreSpace) -> Finding? {
+    let percent = Int(Double(space.usedBytes) / Double(max(1, space.quotaBytes)) * 100)
+    var text = "\(Figures.bytes(space.usedBytes)) of \(Figures.bytes(space.quotaBytes)) are used (\(percent) %)"
+    let raise = "raise quota-backend-bytes, or shorten the TTL"
+    let adopt = "`leasehold import` registers the files that were refused, which otherwise stay until they are used"
+    if space.refusedCount > 0 {
+      text += "; \(Figures.count(space.refusedCount)) new entries were refused since the start"
+    }
+    if space.hasAlarm {
+      return Finding(.fault, .quota, "no new entries are taken: \(text)", remedy: "\(raise). After that, \(adopt)")
+    }
+    if space.usedBytes >= space.warningBytes {
+      return Finding(.note, .quota, text, remedy: "\(raise): at the quota, no new entries are taken")
+    }
+    return space.refusedCount > 0 ? Finding(.note, .quota, text, remedy: "raise quota-backend-bytes; \(adopt)") : nil
+  }
+
+  // MARK: Clocks
+
+  /// Two machines' clocks may differ by this much before a janitor mistakes old files for new ones.
+  package static let harmlessDifferenceMilliseconds: Int64 = 2_000
+  /// With a larger difference, valid certificates may be rejected and files are not deleted.
+  package static let worstDifferenceMilliseconds: Int64 = 60_000
+
+  private static func clock(_ checkup: Checkup, ahead: Int64, uncertainty: Int64) -> [Finding] {
+    var findings: [Finding] = []
+    func words(_ shift: Int64) -> String {
+      "\(Figures.duration(seconds: Double(shift.magnitude) / 1_000)) \(shift > 0 ? "forward" : "back")"
+    }
+    if abs(ahead) - uncertainty > harmlessDifferenceMilliseconds {
+      let isFault = abs(ahead) - uncertainty > worstDifferenceMilliseconds
+      findings.append(
+        Finding(
+          isFault ? .fault : .note, .clock,
+          "this machine's clock is \(Figures.duration(seconds: Double(abs(ahead)) / 1_000)) "
+            + "\(ahead > 0 ? "ahead of" : "behind") the sidecar's",
+          remedy: "set both by NTP: a janitor compares times of files with the sidecar's"))
+    }
+    if abs(checkup.clockShiftMilliseconds) > harmlessDifferenceMilliseconds {
+      findings.append(
+        Finding(
+          .note, .clock,
+          "the sidecar's clock was moved \(words(checkup.clockShiftMilliseconds)) while it ran, or its machine slept",
+          remedy: "leases do not go by it; certificates and times that people read do"))
+    }
+    return findings.isEmpty ? [Finding(.well, .clock, "right")] : findings
+  }
+}

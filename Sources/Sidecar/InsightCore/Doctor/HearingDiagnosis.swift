@@ -1,0 +1,151 @@
+import SidecarCore
+
+/// Whether reports of a cache's use arrive, and if not, why.
+struct HearingDiagnosis {
+  let checkup: Checkup
+  let cache: Checkup.Cache
+
+  /// A cache is reported as quiet after a quarter of its TTL without a report, and at least an hour.
+  private static let quietShare: Int64 = 4
+  private static let minQuietMilliseconds: Int64 = 3_600_000
+  private static let maxDelayMilliseconds: Int64 = 5_000
+  private static let maxExampleCharacters = 160
+
+  var findings: [Finding] {
+    let faults = cache.hooks.compactMap { hook in hook.fault.map { finding(hook, $0) } }
+    let others = sidecars
+    let lines = cache.hooks.compactMap(lines)
+    if !faults.isEmpty || others.contains(where: { $0.mark == .fault }) { return faults + others + lines }
+    return [state] + others + lines
+  }
+
+  private func finding(_ hook: Checkup.Hook, _ fault: Checkup.Hook.Fault) -> Finding {
+    let counts = hook.lines.total > 0 ? " (\(Self.counts(hook, withExamples: false)))" : ""
+    let meanwhile =
+      cache.keepsWhenDeaf
+      ? "until then none of its entries expires" : "when-deaf=evict: entries in use are deleted meanwhile"
+    return Finding(
+      .fault, cache.name, .hearing, "\(hook.source): \(fault.reason)\(counts)", remedy: "\(fault.remedy); \(meanwhile)")
+  }
+
+  private var sidecars: [Finding] {
+    let deaf = cache.deafSidecars.map {
+      Finding(.fault, cache.name, .hearing, "the sidecar \($0) does not hear it", remedy: "run leasehold doctor there")
+    }
+    return deaf
+      + cache.goneSidecars.map {
+        Finding(
+          .note, cache.name, .hearing, "the sidecar \($0) has ended, and what it would have heard is missing",
+          remedy: "start it again; if it was removed, entries age again after a day at the latest")
+      }
+  }
+
+  // MARK: Without a fault
+
+  private var state: Finding {
+    let latest = cache.hooks.filter { $0.heardMilliseconds != nil }
+      .min { ($0.heardMilliseconds ?? 0) < ($1.heardMilliseconds ?? 0) }
+    let here = [latest?.heardMilliseconds, cache.toldMilliseconds].compactMap(\.self).min()
+    guard let anywhere = cache.heardMilliseconds ?? here else { return nothingYet }
+    // The sidecars' shared record lags behind by a moment.
+    let isHere = here.map { $0 - anywhere < Self.maxDelayMilliseconds } ?? false
+    let heard = isHere ? here ?? anywhere : anywhere
+    let ago = Figures.duration(seconds: Double(heard) / 1_000) + " ago"
+    if cache.hearing == .silent {
+      return Finding(
+        .note, cache.name, .hearing, "silent: the last report came \(ago)",
+        remedy: "none of its entries expires until the next one; if the cache is in use, look for its log")
+    }
+    if cache.silenceMilliseconds == nil, cache.liveEntries > 0,
+      heard > max(cache.ttlMilliseconds / Self.quietShare, Self.minQuietMilliseconds)
+    {
+      let left = Figures.duration(seconds: Double(max(0, cache.ttlMilliseconds - heard)) / 1_000)
+      return Finding(
+        .note, cache.name, .hearing, "the last report came \(ago): without another one the cache is empty in \(left)",
+        remedy: "if it is in use, look for its log; silence=1d in its policy keeps a cache that is not used for a while"
+      )
+    }
+    if let latest, latest.heardMilliseconds == heard {
+      let key = latest.lines.latestKey.map { "\($0) was used" } ?? "heard"
+      return Finding(.well, cache.name, .hearing, "\(key) \(ago), says \(latest.source)")
+    }
+    let place = isHere ? "by the HTTP API" : "before this sidecar began, or at another one"
+    return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
+  }
+
+  private var nothingYet: Finding {
+    let text = "nothing has ever been heard of this cache"
+    // A few unreadable lines alone do not make a hook faulty, but here they are the only clue.
+    if let hook = cache.hooks.first(where: { $0.lines.unreadable + $0.lines.outside > 0 }) {
+      return Finding(
+        .fault, cache.name, .hearing, "\(text); \(hook.source): \(Self.counts(hook))", remedy: advice(hook))
+    }
+    if cache.hooks.contains(where: { $0.kind == .socket }), checkup.strayLines.total > 0 {
+      return Finding(.fault, cache.name, .hearing, text, remedy: Self.tagAdvice)
+    }
+    let places = cache.hooks.map {
+      $0.kind == .log
+        ? "writes its log to \($0.source)" : "may write to the socket \($0.source) and sends its log there"
+    }
+    guard !places.isEmpty else {
+      return Finding(
+        .fault, cache.name, .hearing, text,
+        remedy: "let the sidecar follow its log (--sidecar-tail, --sidecar-syslog), or report hits by the HTTP API")
+    }
+    return Finding(
+      .fault, cache.name, .hearing, text,
+      remedy:
+        "fetch something from it and look again; if this stays, see that the server \(places.joined(separator: ", or "))"
+    )
+  }
+
+  // MARK: Lines
+
+  private func lines(_ hook: Checkup.Hook) -> Finding? {
+    guard hook.fault == nil, hook.lines.heard + hook.lines.idle > 0 else { return nil }
+    let text = "\(hook.source): \(Self.counts(hook))"
+    guard hook.lines.unreadable > 0 else { return Finding(.well, cache.name, .lines, text) }
+    return Finding(.note, cache.name, .lines, text, remedy: "if these are requests: \(advice(hook))")
+  }
+
+  private static func counts(_ hook: Checkup.Hook, withExamples: Bool = true) -> String {
+    func example(_ text: String?) -> String { withExamples ? Self.example(text) : "" }
+    let lines = hook.lines
+    var parts = ["lines read: \(Figures.count(Int64(clamping: lines.total)))"]
+    if lines.elsewhere > 0 { parts.append("for other shares: \(Figures.count(Int64(clamping: lines.elsewhere)))") }
+    if lines.unreadable > 0 {
+      parts.append(
+        "not understood: \(Figures.count(Int64(clamping: lines.unreadable)))\(example(lines.unreadableExample))")
+    }
+    if lines.outside > 0 {
+      let request = lines.outsideExample.map(LineAdvice.request)
+      parts.append("outside \(hook.prefix): \(Figures.count(Int64(clamping: lines.outside)))\(example(request))")
+    }
+    return parts.joined(separator: ", ")
+  }
+
+  private static func example(_ text: String?) -> String {
+    guard let text else { return "" }
+    let isLong = text.count > maxExampleCharacters
+    return " (such as \(text.prefix(maxExampleCharacters))\(isLong ? "…" : ""))"
+  }
+
+  private func advice(_ hook: Checkup.Hook) -> String {
+    let owner = checkup.caches.count > 1 ? "\(cache.name)=" : ""
+    if let line = hook.lines.unreadableExample { return LineAdvice.format(of: line, owner) }
+    return LineAdvice.prefix(of: hook.lines.outsideExample ?? "", insteadOf: hook.prefix, owner)
+  }
+
+  private static let tagAdvice =
+    "let the server's tag= name the cache (with _ for - and .), or give --sidecar-strip CACHE=/PREFIX/"
+
+  static func strays(_ lines: LineTally) -> [Finding] {
+    guard lines.unreadable > 0 else { return [] }
+    return [
+      Finding(
+        .note, .lines,
+        "lines at the syslog socket that belong to no cache: \(Figures.count(Int64(clamping: lines.unreadable)))"
+          + example(lines.unreadableExample), remedy: tagAdvice)
+    ]
+  }
+}

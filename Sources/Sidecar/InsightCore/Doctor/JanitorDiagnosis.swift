@@ -1,0 +1,91 @@
+import SidecarCore
+
+/// Whether evicted entries are deleted, and how much room the disk has.
+struct JanitorDiagnosis {
+  let checkup: Checkup
+  let cache: Checkup.Cache
+
+  /// Evictions that a connected subscriber leaves unanswered for longer are reported.
+  private static let slowMilliseconds: Int64 = 600_000
+  /// A disk with less free space counts as full.
+  private static let fullPercent: Int64 = 2
+
+  var findings: [Finding] {
+    guard !cache.subscribers.isEmpty else { return [nobody] }
+    return cache.subscribers.map(finding) + disks
+  }
+
+  private var owed: String {
+    guard cache.owed > 0 else { return "nothing waits" }
+    let time = cache.owedMilliseconds.map { Figures.duration(seconds: Double($0) / 1_000) }
+    if cache.owed == 1 { return "1 eviction waits" + (time.map { " for \($0)" } ?? "") }
+    return "\(Figures.count(cache.owed)) evictions wait" + (time.map { ", the oldest for \($0)" } ?? "")
+  }
+
+  private var command: String {
+    "leasehold janitor --cache \(cache.name) --root FOLDER --events \(checkup.events)"
+  }
+
+  private var nobody: Finding {
+    Finding(
+      .fault, cache.name, .janitor, "no janitor deletes what is evicted; \(owed)",
+      remedy: "run as the owner of the cache's folder: \(command)")
+  }
+
+  private func finding(_ subscriber: Checkup.Subscriber) -> Finding {
+    guard subscriber.isConnected else { return absent(subscriber) }
+    if let janitor = subscriber.janitor, janitor.fits == false {
+      let place = janitor.root.hasPrefix("s3://") ? "--s3" : "--root"
+      return Finding(
+        .fault, cache.name, .janitor,
+        "\(subscriber.name) finds no file of the cache in \(janitor.root) (layout \(janitor.layout)); \(owed)",
+        remedy:
+          "start it with the \(place) and --layout that lead to the files, or with --emptied if they are gone on purpose"
+      )
+    }
+    var text = "\(subscriber.name) is connected; \(owed)"
+    if let janitor = subscriber.janitor, janitor.found + janitor.absent > 0 {
+      text += "; \(Figures.count(janitor.found)) files found, \(Figures.count(janitor.absent)) absent"
+    }
+    if subscriber.parked > 0 {
+      return Finding(
+        .note, cache.name, .janitor, "\(text); it has given up \(subscriber.parked) of them",
+        remedy: "see its output for the reason; `kick` on the event socket brings them back")
+    }
+    if cache.owed > 0, let waiting = cache.owedMilliseconds, waiting > Self.slowMilliseconds {
+      return Finding(.note, cache.name, .janitor, text, remedy: "see its output for what keeps it")
+    }
+    return Finding(.well, cache.name, .janitor, text)
+  }
+
+  private func absent(_ subscriber: Checkup.Subscriber) -> Finding {
+    if subscriber.isElsewhere {
+      return Finding(
+        .note, cache.name, .janitor, "\(subscriber.name) has connected to another sidecar; \(owed)",
+        remedy: "run leasehold doctor there")
+    }
+    return Finding(
+      .fault, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
+      remedy:
+        "start it again (a janitor: \(command)); evictions wait for it until it is back or has unsubscribed for good")
+  }
+
+  private var disks: [Finding] {
+    cache.subscribers.compactMap { subscriber in
+      guard let janitor = subscriber.janitor, let disk = janitor.disk, disk.totalBytes > 0 else { return nil }
+      let free = disk.freeBytes &+ disk.trashBytes
+      let percent = Int64(Double(free) / Double(disk.totalBytes) * 100)
+      var text = "\(janitor.root): \(Figures.bytes(free)) of \(Figures.bytes(disk.totalBytes)) free (\(percent) %)"
+      let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
+      if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
+        text += ", less than size=free=\(floor.text)"
+        return Finding(
+          .note, cache.name, .disk, text,
+          remedy: "the least recently used entries go until it is kept; others may fill the disk, too")
+      }
+      guard percent < Self.fullPercent else { return Finding(.well, cache.name, .disk, text) }
+      return Finding(
+        .fault, cache.name, .disk, text, remedy: "size=free=15% in the cache's policy keeps that much of the disk free")
+    }
+  }
+}

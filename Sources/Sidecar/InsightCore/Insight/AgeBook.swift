@@ -1,0 +1,94 @@
+import Primitives
+import SidecarCore
+
+/// The ledgers of the last three months, one for each week, so that old habits are forgotten. Times are in milliseconds
+/// since 1970.
+package struct AgeBook: Hashable, Sendable {
+  package struct Week: Hashable, Sendable {
+    package var begunAt: Int64
+    package var endedAt: Int64
+    /// The part of this time in which the sidecar ran.
+    package var observedMilliseconds: Int64 = 0
+    package var ledger = AgeLedger()
+
+    /// The observed time after `start`.
+    func observedMilliseconds(after start: Int64) -> Double {
+      guard endedAt > max(start, begunAt) else { return 0 }
+      return Double(observedMilliseconds) * Double(endedAt - max(start, begunAt)) / Double(endedAt - begunAt)
+    }
+  }
+
+  package static let weekMilliseconds: Int64 = 7 * 86_400_000
+  package static let maxWeeks = 13
+
+  package internal(set) var weeks: [Week] = []
+  /// The earliest use that any event has told of. Greater ages cannot have occurred yet.
+  package internal(set) var earliestUseAt = Int64.max
+  /// Evicted entries are remembered since then, so that requests for them are noticed.
+  package var regretsSince: Int64
+
+  package init(regretsSince: Int64 = 0) { self.regretsSince = regretsSince }
+
+  package var begunAt: Int64? { weeks.first?.begunAt }
+  package var observedMilliseconds: Int64 { weeks.reduce(0) { $0 + $1.observedMilliseconds } }
+
+  /// Lets time pass. `isRunning` is false at the start of the process: the time since the last call was not observed.
+  package mutating func advance(to now: Int64, isRunning: Bool = true) {
+    guard let last = weeks.indices.last else {
+      weeks = [Week(begunAt: now, endedAt: now)]
+      return
+    }
+    // A wall clock that was set back stands still here.
+    let passed = max(0, now - weeks[last].endedAt)
+    weeks[last].endedAt += passed
+    if isRunning { weeks[last].observedMilliseconds += passed }
+    guard weeks[last].endedAt - weeks[last].begunAt >= Self.weekMilliseconds else { return }
+    weeks.append(Week(begunAt: weeks[last].endedAt, endedAt: weeks[last].endedAt))
+    if weeks.count > Self.maxWeeks { weeks.removeFirst(weeks.count - Self.maxWeeks) }
+  }
+
+  package mutating func note(
+    _ event: AgeEvent, ageMilliseconds: Int64, size: CompactSize, weight: Int64 = 1, at now: Int64
+  ) {
+    if weeks.isEmpty { advance(to: now) }
+    weeks[weeks.count - 1].ledger.note(event, ageMilliseconds: ageMilliseconds, size: size, weight: weight)
+    earliestUseAt = min(earliestUseAt, now - ageMilliseconds)
+  }
+
+  package mutating func noteCoalesced(_ count: Int64, at now: Int64) {
+    if weeks.isEmpty { advance(to: now) }
+    weeks[weeks.count - 1].ledger.noteCoalesced(count)
+  }
+
+  package var sum: AgeLedger { weeks.reduce(into: AgeLedger()) { $0.add($1.ledger) } }
+
+  /// Events in a day, in one bin. `starts` has the times from which on several ages in this bin could occur; the observed
+  /// time is their mean, so that it grows with the part of the bin that can have events. Nil if there was no such time.
+  func perDay(_ event: AgeEvent, _ bin: Int, from starts: [Int64]) -> (entries: Double, bytes: Double)? {
+    var (entries, bytes, days) = (0.0, 0.0, 0.0)
+    for week in weeks {
+      let observed =
+        starts.reduce(0) { $0 + week.observedMilliseconds(after: $1) } / Double(starts.count) / 86_400_000
+      guard observed > 0 else { continue }
+      days += observed
+      entries += Double(week.ledger[event, bin].entries)
+      bytes += Double(week.ledger[event, bin].bytes)
+    }
+    return days > 0 ? (entries / days, bytes / days) : nil
+  }
+
+  func observedMilliseconds(after start: Int64) -> Double {
+    weeks.reduce(0) { $0 + $1.observedMilliseconds(after: start) }
+  }
+}
+
+extension AgeLedger {
+  mutating func add(_ other: AgeLedger) {
+    for index in amounts.indices { amounts[index] += other.amounts[index] }
+    for index in seconds.indices {
+      seconds[index] += other.seconds[index]
+      byteSeconds[index] += other.byteSeconds[index]
+    }
+    coalescedHits += other.coalescedHits
+  }
+}

@@ -1,0 +1,147 @@
+import Primitives
+
+/// A cache's size limits. Above `high`, the least recently used entries are evicted until at most `low` is
+/// left. Entries used within `minAge` are evicted only above `hard`, until at most `hard` is left.
+///
+/// Written as `high=80GiB;low=70GiB;hard=90GiB;min-age=6h`. By default, `low` is an eighth less than `high`, `hard` is
+/// an eighth more, and there is no minimum age.
+package struct SizeMarks: Hashable, Sendable {
+  package var highBytes: Int64
+  package var lowBytes: Int64
+  package var hardBytes: Int64
+  package var minAgeMilliseconds: Int64
+
+  fileprivate init?(_ parts: SizeParts, cache: String) throws(CachePolicyError) {
+    guard let high = parts.bytes["high"] else {
+      if parts.free != nil, parts.bytes.isEmpty { return nil }
+      throw CachePolicyError(
+        cache: cache, field: "size.high",
+        detail: "missing: above it entries are evicted; free=15% keeps that much of the disk free instead")
+    }
+    highBytes = high
+    lowBytes = parts.bytes["low"] ?? max(1, high - high / 8)
+    hardBytes = parts.bytes["hard"] ?? high.addingReportingOverflow(high / 8).partialValue
+    minAgeMilliseconds = parts.minAgeMilliseconds
+    guard lowBytes <= highBytes else {
+      throw CachePolicyError(cache: cache, field: "size.low", detail: "must be at most high")
+    }
+    guard hardBytes >= highBytes else {
+      throw CachePolicyError(cache: cache, field: "size.hard", detail: "must be at least high")
+    }
+  }
+}
+
+extension SizeMarks {
+  /// Marks with which nothing is evicted below `hard`.
+  package var onlyHard: SizeMarks {
+    var marks = self
+    (marks.highBytes, marks.lowBytes) = (hardBytes, hardBytes)
+    return marks
+  }
+}
+
+/// How much of the disk with the cache's files must stay free. This is measured on the disk; the registered sizes of
+/// entries do not count. If less is free, the least recently used entries are evicted, those used within
+/// `minAge` only if the others are not enough.
+///
+/// Written as `free=15%` or `free=50GiB`, alone or together with the marks of `SizeMarks`.
+package struct FreeSpaceFloor: Hashable, Sendable {
+  package enum Amount: Hashable, Sendable {
+    case bytes(Int64)
+    /// Percentage of the whole disk, 1 to 99.
+    case percent(Int64)
+  }
+
+  package var amount: Amount
+  package var minAgeMilliseconds: Int64
+
+  package init(_ amount: Amount, minAgeMilliseconds: Int64 = 0) {
+    self.amount = amount
+    self.minAgeMilliseconds = minAgeMilliseconds
+  }
+
+  package func bytes(ofDisk totalBytes: Int64) -> Int64 {
+    switch amount {
+    case .bytes(let bytes): min(bytes, totalBytes)
+    case .percent(let percent): totalBytes / 100 * percent + totalBytes % 100 * percent / 100
+    }
+  }
+
+  package var text: String {
+    switch amount {
+    case .bytes(let bytes): ByteSizeText.text(bytes: bytes)
+    case .percent(let percent): "\(percent)%"
+    }
+  }
+
+  package init?(text: String) {
+    if text.hasSuffix("%") {
+      guard let percent = Int64(text.dropLast()), (1...99).contains(percent) else { return nil }
+      self.init(.percent(percent))
+    } else {
+      guard let bytes = ByteSizeText.bytes(text), bytes > 0 else { return nil }
+      self.init(.bytes(bytes))
+    }
+  }
+}
+
+/// The parts of the setting `size`.
+private struct SizeParts {
+  var bytes: [String: Int64] = [:]
+  var free: FreeSpaceFloor?
+  var minAgeMilliseconds: Int64 = 0
+
+  init(_ text: String, cache: String) throws(CachePolicyError) {
+    for part in text.split(separator: ";", omittingEmptySubsequences: false) {
+      let sides = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+      switch sides[0] {
+      case "min-age" where sides.count == 2:
+        minAgeMilliseconds = try CachePolicy.duration(sides[1], field: "size.min-age", cache: cache)
+      case "high" where sides.count == 2, "low" where sides.count == 2, "hard" where sides.count == 2:
+        guard let value = ByteSizeText.bytes(sides[1]), value > 0 else {
+          throw CachePolicyError(
+            cache: cache, field: "size.\(sides[0])",
+            detail: "\"\(sides[1])\" is not a valid size (examples: 512MiB, 80GiB, or a number of bytes)")
+        }
+        bytes[sides[0]] = value
+      case "free" where sides.count == 2:
+        guard let floor = FreeSpaceFloor(text: sides[1]) else {
+          throw CachePolicyError(
+            cache: cache, field: "size.free", detail: "\"\(sides[1])\" is not a part of a disk; write 15% or 50GiB")
+        }
+        free = floor
+      default:
+        throw CachePolicyError(
+          cache: cache, field: "size", detail: "\"\(part)\" is unknown; known are high, low, hard and min-age, and free"
+        )
+      }
+    }
+    free?.minAgeMilliseconds = minAgeMilliseconds
+  }
+}
+
+extension CachePolicy {
+  /// Both are nil without a text.
+  static func parseSize(
+    _ text: String?, cache: String
+  ) throws(CachePolicyError) -> (marks: SizeMarks?, floor: FreeSpaceFloor?) {
+    guard let text, !text.isEmpty else { return (nil, nil) }
+    let parts = try SizeParts(text, cache: cache)
+    return (try SizeMarks(parts, cache: cache), parts.free)
+  }
+
+  /// The setting `size` as pairs from which it can be made again.
+  var sizeParts: [(name: StaticString, value: String)] {
+    var parts: [(name: StaticString, value: String)] = []
+    if let size {
+      parts.append(("high", ByteSizeText.text(bytes: size.highBytes)))
+      parts.append(("low", ByteSizeText.text(bytes: size.lowBytes)))
+      parts.append(("hard", ByteSizeText.text(bytes: size.hardBytes)))
+    }
+    if let freeSpace { parts.append(("free", freeSpace.text)) }
+    if let minAge = size?.minAgeMilliseconds ?? freeSpace?.minAgeMilliseconds {
+      parts.append(("min-age", DurationText.text(milliseconds: minAge)))
+    }
+    return parts
+  }
+}

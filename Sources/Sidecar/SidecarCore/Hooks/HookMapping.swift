@@ -1,0 +1,91 @@
+import AccessLogs
+import Primitives
+
+/// The meaning of a log line for its cache.
+package enum LineMeaning: Hashable, Sendable {
+  /// An entry was used, written or deleted.
+  case report(key: Bytes, EntryRequest)
+  /// The same for an entry that belongs to another node's share of the cache.
+  case elsewhere(key: Bytes)
+  /// The line was parsed but has no effect: a miss, an error, another method, a message of the program.
+  case nothing
+  /// A request for a path outside of the cache's prefix.
+  case outside
+  /// Not a line of this format, or a key over the limit. A hit may be lost.
+  case unreadable
+}
+
+/// How to interpret the log lines of one cache.
+package struct HookMapping: Hashable, Sendable {
+  package let cache: String
+  package let format: AccessLogFormat
+  /// The folder that precedes the key in log lines, without its final slash. Paths outside of it do not belong to this
+  /// cache.
+  package let folder: Bytes
+  /// The part of the cache's keys that this sidecar takes care of; nil: all of them.
+  package let share: KeyShare?
+
+  /// `strippedPrefix` may end with or without a slash: `/cache/` or `/cache`.
+  package init(
+    cache: String, format: AccessLogFormat = .auto, strippedPrefix: Bytes = "/", share: KeyShare? = nil
+  ) {
+    self.cache = cache
+    self.format = format
+    self.share = share
+    var folder = strippedPrefix.array
+    while folder.last == UInt8(ascii: "/") { folder.removeLast() }
+    self.folder = Bytes(folder)
+  }
+
+  /// The prefix for display.
+  package var prefixText: String { String(decoding: folder.array, as: UTF8.self) + "/" }
+
+  package func meaning(of line: ArraySlice<UInt8>) -> LineMeaning { shared(meaning(of: format.read(line.span))) }
+
+  /// Takes out reports that belong to another share.
+  func shared(_ meaning: LineMeaning) -> LineMeaning {
+    guard let share, case .report(let key, _) = meaning, !share.owns(key) else { return meaning }
+    return .elsewhere(key: key)
+  }
+
+  /// The meaning for the whole cache.
+  func meaning(of reading: AccessLogReading?) -> LineMeaning {
+    guard let reading else { return .unreadable }
+    guard case .request(let line) = reading else { return .nothing }
+    guard let start = startOfKey(in: line) else { return .outside }
+    guard start < line.path.count, let request = Self.request(for: line) else { return .nothing }
+    guard line.path.count - start <= Limits.maxCacheKeyBytes else { return .unreadable }
+    return .report(key: Bytes(line.path.array[start...]), request)
+  }
+
+  /// Nil if the path is outside of the folder.
+  private func startOfKey(in line: AccessLogLine) -> Int? {
+    guard line.instanceBytes > 0 else { return startOfKey(in: line.path.array[...]) }
+    // A blob is the same under every instance name, so the name is not part of the key.
+    if let start = startOfKey(in: line.path.array[line.instanceBytes...]) { return start }
+    return startOfKey(in: line.path.array[...]).map { max($0, line.instanceBytes + 1) }
+  }
+
+  private func startOfKey(in path: ArraySlice<UInt8>) -> Int? {
+    guard path.starts(with: folder.array) else { return nil }
+    let end = path.startIndex + folder.count
+    guard end < path.endIndex, path[end] != UInt8(ascii: "/") else { return min(end + 1, path.endIndex) }
+    // `/cache-` may be the start of a name, but `/cache` does not match `/cache2`.
+    return folder.array.last.map(Self.isPunctuation) == true ? end : nil
+  }
+
+  private static func isPunctuation(_ byte: UInt8) -> Bool {
+    byte < 0x80 && !byte.isDigit && !(byte & ~0x20).isUpperCaseLetter
+  }
+
+  /// An upload registers the entry with its size, a successful read is a hit, a delete evicts.
+  private static func request(for line: AccessLogLine) -> EntryRequest? {
+    switch (line.method, line.status) {
+    case (.put, 200), (.put, 201), (.put, 204): .register(EntryRegistration(sizeBytes: line.sizeBytes))
+    case (.get, 200): line.sizeBytes.flatMap { $0 > 0 ? .read(sizeBytes: $0) : nil } ?? .hit
+    case (.get, 206), (.get, 304), (.head, 200), (.head, 304): .hit
+    case (.delete, 200), (.delete, 202), (.delete, 204): .evict
+    default: nil
+    }
+  }
+}

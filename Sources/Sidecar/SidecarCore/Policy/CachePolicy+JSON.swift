@@ -1,0 +1,111 @@
+import Primitives
+import TextFormats
+
+/// A policy as JSON: the format of the API, and of the config file's YAML after conversion.
+///
+///     {"ttl":"7d","window":"1h","rules":[{"prefix":"tmp/","ttl":"1h"}],"size":{"high":"80GiB"},"subscribers":["a"]}
+extension CachePolicy {
+  package func encode(into writer: inout JSONWriter) {
+    writer.member("ttl", DurationText.text(milliseconds: ttlMilliseconds))
+    writer.member("window", DurationText.text(milliseconds: windowMilliseconds))
+    writer.member("jitter", "0..\(jitterPercent)%")
+    writer.member("register", registration.rawValue)
+    if share == nil { writer.member("refs", refs.rawValue) }
+    writer.array("rules") { writer in
+      for rule in rules {
+        writer.object { writer in
+          writer.member("prefix", PrefixRule.encoded(rule.prefix))
+          if let ttl = rule.ttlMilliseconds { writer.member("ttl", DurationText.text(milliseconds: ttl)) }
+          if rule.isPinned { writer.member("pin", true) }
+        }
+      }
+    }
+    let size = sizeParts
+    if !size.isEmpty {
+      writer.object("size") { writer in
+        for part in size { writer.member(part.name, part.value) }
+      }
+    }
+    if let emitRate { writer.member("emit-rate", emitRate) }
+    if let unclaimed = unclaimedAfterMilliseconds {
+      writer.member("unclaimed-after", DurationText.text(milliseconds: unclaimed))
+    }
+    writer.member("when-deaf", keepsWhenDeaf ? "keep" : "evict")
+    if let silenceMilliseconds { writer.member("silence", DurationText.text(milliseconds: silenceMilliseconds)) }
+    writer.member("memory", DurationText.text(milliseconds: chronicleMilliseconds))
+    if let share { writer.member("share", share.text) }
+    writer.member("scope", scope.rawValue)
+    writer.member("subscribers", texts: subscribers)
+  }
+
+  /// The settings in an object, as texts. `null` counts as absent. The values are not checked here.
+  package static func settings(of value: JSONValue, cache: String) throws(CachePolicyError) -> [String: String] {
+    guard case .object(let members) = value else {
+      throw CachePolicyError(cache: cache, field: "policy", detail: "write a JSON object of settings")
+    }
+    var settings: [String: String] = [:]
+    for member in members {
+      guard knownSettings.contains(member.name) else {
+        throw CachePolicyError(
+          cache: cache, field: member.name,
+          detail: "unknown setting; known are \(knownSettings.joined(separator: ", "))")
+      }
+      settings[member.name] = try text(of: member.value, field: member.name, cache: cache)
+    }
+    return settings
+  }
+
+  /// The settings that override this policy on all sidecars. `memory` and `share` are not among them: they belong to
+  /// each sidecar, and older sidecars, which do not know them, would ignore all the others with them.
+  package func overrides(in settings: [String: String]) throws(CachePolicyError) -> [String: String] {
+    try Self.check(refs: settings["refs"], with: share, cache: name)
+    let wanted = try overlaid(by: settings)
+    guard wanted.chronicleMilliseconds == chronicleMilliseconds else {
+      throw CachePolicyError(
+        cache: name, field: "memory", detail: "set it in the configuration of each sidecar")
+    }
+    guard wanted.share == share else {
+      throw CachePolicyError(cache: name, field: "share", detail: "set it in the configuration of each sidecar")
+    }
+    return settings.filter { $0.key != "memory" && $0.key != "share" }
+  }
+
+  private static func text(
+    of value: JSONValue, field: String, cache: String
+  ) throws(CachePolicyError) -> String? {
+    switch value {
+    case .null: return nil
+    case .text(let text): return text
+    case .integer(let number): return String(number)
+    case .bool(let flag): return String(flag)
+    case .number: throw CachePolicyError(cache: cache, field: field, detail: "write a whole number or a text")
+    case .object(let members):
+      var parts: [String] = []
+      for member in members {
+        guard let text = try text(of: member.value, field: "\(field).\(member.name)", cache: cache) else { continue }
+        parts.append("\(member.name)=\(text)")
+      }
+      return parts.joined(separator: ";")
+    case .array(let elements):
+      var parts: [String] = []
+      for element in elements { parts.append(try part(of: element, field: field, cache: cache)) }
+      return parts.joined(separator: field == "rules" ? "|" : "+")
+    }
+  }
+
+  /// An element of a list: a name, or a rule.
+  private static func part(of element: JSONValue, field: String, cache: String) throws(CachePolicyError) -> String {
+    if field != "rules", case .text(let text) = element { return text }
+    guard field == "rules", case .object(let members) = element, case .text(let prefix)? = element["prefix"] else {
+      throw CachePolicyError(
+        cache: cache, field: field,
+        detail: field == "rules" ? "each is an object such as {\"prefix\":\"tmp/\",\"ttl\":\"1h\"}" : "each is a text")
+    }
+    var text = prefix
+    for member in members where member.name != "prefix" {
+      guard let value = try Self.text(of: member.value, field: "rules.\(member.name)", cache: cache) else { continue }
+      text += ";\(member.name)=\(value)"
+    }
+    return text
+  }
+}

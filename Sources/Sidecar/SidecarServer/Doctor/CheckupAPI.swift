@@ -1,0 +1,194 @@
+import CacheSidecar
+import DeliveryCore
+import HostSupport
+import InsightCore
+import Primitives
+import SidecarCore
+import TextFormats
+import Wire
+
+/// Serves `GET /v1/doctor`: what the sidecar knows about itself. It answers promptly even if the store does not.
+package struct CheckupAPI: Sendable {
+  package typealias Certificates = @Sendable () async -> [Checkup.Certificate]
+
+  private static let storePatience = Duration.seconds(2)
+  private static let leastPatience = Duration.milliseconds(100)
+
+  private let sidecar: Sidecar
+  private let eventsPath: String
+  private let certificates: Certificates
+  /// See `Checkup.Store.openURLs`.
+  package var openURLs: @Sendable () -> [String] = { [] }
+  private let oldest: OldestEvictions
+  private let begunAtMilliseconds: Int64
+  private let begunWallMilliseconds: Int64
+
+  /// `certificates` returns the certificates that this process uses, as they are on the disk.
+  package init(
+    _ sidecar: Sidecar, eventsPath: String, certificates: @escaping Certificates = { [] }
+  ) {
+    self.sidecar = sidecar
+    self.eventsPath = FileAccess.absolute(eventsPath)
+    self.certificates = certificates
+    oldest = OldestEvictions(context: sidecar.context, journal: sidecar.journal)
+    begunAtMilliseconds = sidecar.context.clock.monotonicMilliseconds()
+    begunWallMilliseconds = sidecar.context.clock.wallMilliseconds()
+  }
+
+  package func addRoutes(to router: inout HTTPRouter) {
+    FindingsAPI(answers: SharedAnswers()) { await checkup() }.addRoutes(to: &router)
+    router.on("GET", "/v1/doctor") { _, responder in
+      responder.answer {
+        let checkup = await checkup()
+        var writer = JSONWriter(reserving: 4_096)
+        writer.object { checkup.encode(into: &$0) }
+        writer.endLine()
+        return .json(writer.bytes)
+      }
+    }
+  }
+
+  /// `surveys`: also look at the ages of all entries.
+  package func checkup(surveys: Bool = true) async -> Checkup {
+    let clock = sidecar.context.clock
+    var store = await lookAtStore()
+    store.space = sidecar.context.store.figures.space
+    store.openURLs = openURLs()
+    let subscribers = await sidecar.hub.statistics()
+    var caches: [Checkup.Cache] = []
+    for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {
+      caches.append(look(at: cache, subscribers))
+    }
+    if store.problem == nil { await addTimes(of: &caches) }
+    if store.problem == nil, surveys { await addSurveys(of: &caches) }
+    let running = clock.monotonicMilliseconds() - begunAtMilliseconds
+    let certificates = await certificates()
+    // Read the clock last, because the caller compares it with its own.
+    let wall = clock.wallMilliseconds()
+    var checkup = Checkup(
+      wallMilliseconds: wall, runningMilliseconds: running,
+      clockShiftMilliseconds: wall - begunWallMilliseconds - (clock.monotonicMilliseconds() - begunAtMilliseconds),
+      events: eventsPath, store: store)
+    checkup.caches = caches
+    checkup.certificates = certificates
+    checkup.strayLines =
+      sidecar.metrics.snapshot.lines[SidecarMetrics.LineLabels(cache: "", hook: .syslog)] ?? LineTally()
+    return checkup
+  }
+
+  /// A linearizable read: only a leader with a quorum answers it.
+  private func lookAtStore() async -> Checkup.Store {
+    let context = sidecar.context
+    let begun = context.clock.monotonicMilliseconds()
+    let answer = await within(Self.storePatience) { () async -> Result<Void, SidecarStoreError> in
+      do throws(SidecarStoreError) {
+        _ = try await context.store.get([context.layout.journalHead])
+        return .success(())
+      } catch {
+        return .failure(error)
+      }
+    }
+    let problem: String? =
+      switch answer {
+      case .success?: nil
+      case .failure(let error)?: error.description
+      case nil: "it is silent for \(Self.storePatience)"
+      }
+    return Checkup.Store(answerMilliseconds: context.clock.monotonicMilliseconds() - begun, problem: problem)
+  }
+
+  // MARK: One cache
+
+  /// Whether entries are about to be lost because no use is reported.
+  func isQuiet(_ cache: String) -> Bool { sidecar.quiet.warning(of: cache) != nil }
+
+  private func look(at cache: SidecarCache, _ statistics: [SubscriberStatistics]) -> Checkup.Cache {
+    let policy = cache.policy
+    let account = sidecar.hearing.account(of: cache)
+    let totals = sidecar.totals(of: cache).totals
+    var result = Checkup.Cache(name: cache.name, ttlMilliseconds: policy.ttlMilliseconds)
+    result.hearing = sidecar.hearing.knownState(of: cache.name)
+    result.deafSidecars = account.others.filter { $0.value == .deaf }.keys.sorted()
+    result.goneSidecars = account.others.filter { $0.value == .gone }.keys.sorted()
+    result.silenceMilliseconds = policy.silenceMilliseconds
+    result.keepsWhenDeaf = policy.keepsWhenDeaf
+    result.liveEntries = totals.liveEntries
+    result.hooks = hooks(of: cache, account)
+    result.toldMilliseconds = account.toldMilliseconds
+    result.heardMilliseconds = account.heardMilliseconds
+    let hasOthers = account.others.values.contains { $0 == .hears || $0 == .deaf }
+    result.subscribers = subscribers(of: cache, statistics, hasOtherSidecars: hasOthers)
+    result.owed = totals.evictingEntries
+    result.freeSpace = policy.freeSpace?.text
+    result.highBytes = policy.ownSize?.highBytes
+    (result.liveBytes, result.unsizedEntries) = (totals.liveBytes, totals.unsizedEntries)
+    result.hasEmitRate = policy.emitRate != nil
+    if policy.refs == .bazel { result.actions = sidecar.actions.checkup(of: cache.name) }
+    return result
+  }
+
+  private func hooks(of cache: SidecarCache, _ account: HearingAccount) -> [Checkup.Hook] {
+    let now = sidecar.context.clock.monotonicMilliseconds()
+    let faults = sidecar.hearing.faults(of: cache.name)
+    return account.ears.sorted { $0.key < $1.key }.map { source, ear in
+      var hook = Checkup.Hook(ear.isLog ? .log : .socket, source: FileAccess.absolute(source), prefix: ear.prefix)
+      hook.lines = ear.total
+      hook.heardMilliseconds = ear.heardAtMilliseconds.map { max(0, now - $0) }
+      hook.fault = faults.first { $0.source == source }.map {
+        Checkup.Hook.Fault(reason: $0.fault.reason, remedy: sidecar.hearing.remedy($0, of: cache.name))
+      }
+      return hook
+    }
+  }
+
+  /// All subscribers that the cache's evictions wait for.
+  private func subscribers(
+    of cache: SidecarCache, _ statistics: [SubscriberStatistics], hasOtherSidecars: Bool
+  ) -> [Checkup.Subscriber] {
+    let directory = sidecar.hub.directory
+    let reports = sidecar.janitors.disks.withLock { $0.measurements(of: cache.name) }
+    return directory.waiters(for: .max, cache: cache.name).sorted().map { name in
+      let known = statistics.first { $0.name == name }
+      var subscriber = Checkup.Subscriber(name: name, isConnected: known?.isConnected ?? false)
+      subscriber.isElsewhere =
+        hasOtherSidecars && directory.records[name].map(sidecar.hub.isServedElsewhere) ?? false
+      subscriber.parked = known?.parked ?? 0
+      subscriber.janitor = reports.first { $0.subscriber == name }?.measurement.report
+      return subscriber
+    }
+  }
+
+  private func addSurveys(of caches: inout [Checkup.Cache]) async {
+    let deadline = ContinuousClock.now + Self.storePatience
+    for index in caches.indices {
+      guard let cache = sidecar.caches[caches[index].name] else { continue }
+      let found = await within(max(deadline - .now, Self.leastPatience)) { [sidecar] () async -> (AgeSurvey, Int64)? in
+        guard let survey = await sidecar.surveys.survey(of: cache),
+          let aging = try? await sidecar.context.aging(of: cache)
+        else { return nil }
+        let now = aging.now.wallMilliseconds
+        return (survey, aging.missingMilliseconds(from: now - (survey.longestIdleMilliseconds ?? 0), until: now))
+      }
+      if case let (survey, missing)?? = found {
+        (caches[index].survey, caches[index].missingMilliseconds) = (survey, missing)
+      }
+    }
+  }
+
+  // MARK: Pending evictions
+
+  private func addTimes(of caches: inout [Checkup.Cache]) async {
+    let owing = caches.filter { $0.owed > 0 }.map(\.name)
+    guard !owing.isEmpty else { return }
+    let times = await within(Self.storePatience) { [oldest] () async -> [String: Int64] in
+      var times: [String: Int64] = [:]
+      // The store answered a moment ago. If it has failed since, the next checkup reports it.
+      for name in owing { times[name] = try? await oldest.decidedAt(in: name) }
+      return times
+    }
+    let now = sidecar.context.clock.wallMilliseconds()
+    for index in caches.indices {
+      caches[index].owedMilliseconds = times?[caches[index].name].map { max(0, now - $0) }
+    }
+  }
+}

@@ -1,0 +1,78 @@
+import CacheSidecar
+import NIOCore
+import Primitives
+import SidecarCore
+import TextFormats
+import Wire
+
+/// Serves `POST /v1/caches/{cache}/entries`: many registrations in one request, to adopt a cache or to upload in bulk.
+/// Each line is a JSON object, `{"key":…,"size":…,"idle":…}`, with the fields of `PUT …/entries/{key}`.
+struct RegistrationsAPI: Sendable {
+  let sidecar: Sidecar
+  let links: ShareLinks
+
+  func register(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
+    let requests: [(key: Bytes, request: EntryRequest)]
+    var lines: [ArraySlice<UInt8>] = []
+    let share = cache.share
+    do throws(HitsAPI.BatchProblem) {
+      requests = try HitsAPI.requests(in: request.body) { line, number throws(HitsAPI.BatchProblem) in
+        if share != nil { lines.append(line) }
+        let (key, attributes) = try HitsAPI.registration(in: line, number, cache)
+        return (key, .register(attributes))
+      }
+      if let share {
+        return SharesAPI(sidecar: sidecar, links: links).batch(
+          requests, lines, of: cache, share, request, responder, Self.answer)
+      }
+    } catch {
+      responder.respond(.problem(error.status, "line \(error.line): \(error.detail)", field: "body"))
+      return
+    }
+    responder.answer { [sidecar] in Self.response(to: await sidecar.performBatch(requests, in: cache)) }
+  }
+
+  private static let answer = DividedBatch.Answer(numbers: ["entries", "registered", "known", "evicting"]) {
+    response(to: $1)
+  }
+
+  /// Answers 200 when all requests succeeded, with the number of lines by outcome:
+  /// `{"entries":…,"registered":…,"known":…,"evicting":…}`.
+  private static func response(to results: [EntryResult]) -> HTTPResponse {
+    var registered = 0
+    var evicting = 0
+    for result in results {
+      switch result {
+      case .success(.registered), .success(.revived): registered += 1
+      case .success(.evicting), .success(.evictionStarted): evicting += 1
+      case .success: break
+      case .failure(let error): return .storeProblem(error)
+      }
+    }
+    var writer = JSONWriter(reserving: 128)
+    writer.object { writer in
+      writer.member("entries", results.count)
+      writer.member("registered", registered)
+      writer.member("known", results.count - registered - evicting)
+      writer.member("evicting", evicting)
+    }
+    writer.endLine()
+    return .json(writer.bytes)
+  }
+}
+
+extension Sidecar {
+  /// Carries out the lines of one request. New blobs show that the cache is in use.
+  func performBatch(_ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache) async -> [EntryResult] {
+    let results = await perform(requests, in: cache, hook: .batch)
+    if requests.contains(where: { $0.request.isUpload }) { hearing.noteUploads(cache.name) }
+    return results
+  }
+}
+
+extension EntryRequest {
+  /// Whether a program has just stored the blob. An import tells how long each blob has been idle.
+  fileprivate var isUpload: Bool {
+    if case .register(let attributes) = self { attributes.idleMilliseconds == nil } else { false }
+  }
+}

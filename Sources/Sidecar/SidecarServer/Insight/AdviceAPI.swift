@@ -1,0 +1,74 @@
+import CacheSidecar
+import InsightCore
+import Primitives
+import TextFormats
+import Wire
+
+/// Serves `GET /v1/caches/{cache}/advice`: at which ages entries are used and go, what was asked for again, and which
+/// TTL fits.
+struct AdviceAPI: Sendable {
+  let sidecar: Sidecar
+  let answers: SharedAnswers<HTTPResponse>
+
+  private static let validity = Duration.seconds(2)
+
+  func advice(_ cache: SidecarCache, _ responder: any HTTPResponder) {
+    responder.answer {
+      await answers.response("advice \(cache.name)", validFor: Self.validity) { answer(cache) }
+    }
+  }
+
+  private func answer(_ cache: SidecarCache) -> HTTPResponse {
+    let coalesced = cache.coalescedCount
+    let (ages, live, now) = cache.insight.update { book, now in
+      book.advance(to: now, coalescedHits: coalesced)
+      return (book.record.ages, book.deadlines.tally.total.shown, now)
+    }
+    let policy = cache.policy
+    let advice = Advisor(policy: policy, live: live).advice(ages)
+    var writer = JSONWriter(reserving: 8_192)
+    writer.object { writer in
+      writer.member("cache", cache.name)
+      writer.member("time", timestamp: now.wall)
+      writer.member("since", timestamp: ages.begunAt ?? now.wall)
+      writer.member("ttl", secondsOfMilliseconds: policy.ttlMilliseconds)
+      writer.member("text", advice.text)
+      writer.member("verdict", advice.verdict.rawValue)
+      writer.array("options") { writer in
+        for option in advice.options { writer.object { Self.encode(option, live, into: &$0) } }
+      }
+      Self.encode(ages.sum, window: AgeLedger.bin(ofMilliseconds: policy.windowMilliseconds), into: &writer)
+    }
+    writer.endLine()
+    return .json(writer.bytes)
+  }
+
+  private static func encode(_ option: Advice.Option, _ live: EntryAmount, into writer: inout JSONWriter) {
+    writer.member("ttl", secondsOfMilliseconds: option.ttlMilliseconds)
+    writer.member("hits", option.hits)
+    writer.member("hits_change", thousandths: Int64((option.hitsChange * 1_000).rounded()))
+    writer.member("bytes", live.bytes + option.change.bytes)
+    writer.member("bytes_change", option.change.bytes)
+    writer.member("entries_change", option.change.entries)
+  }
+
+  /// Hits within the renewal window are in the bin in which the window ends: their exact age is not measured.
+  private static func encode(_ ages: AgeLedger, window: Int, into writer: inout JSONWriter) {
+    writer.array("ages") { writer in
+      for bin in 0..<AgeLedger.binCount {
+        let hits = ages[.hit, bin]
+        let ends = [AgeEvent.expired, .inherited, .squeezed].map { ages[$0, bin] }
+        let regrets = [ages[.regretted, bin], ages[.missed, bin]]
+        writer.object { writer in
+          if bin < AgeLedger.bounds.count { writer.member("to", AgeLedger.bounds[bin]) }
+          writer.member("hits", hits.entries + (bin == window ? ages.coalescedHits : 0))
+          writer.member("hit_bytes", hits.bytes)
+          writer.member("evictions", ends.reduce(0) { $0 + $1.entries })
+          writer.member("evicted_bytes", ends.reduce(0) { $0 + $1.bytes })
+          writer.member("regrets", regrets.reduce(0) { $0 + $1.entries })
+          writer.member("regret_bytes", regrets.reduce(0) { $0 + $1.bytes })
+        }
+      }
+    }
+  }
+}

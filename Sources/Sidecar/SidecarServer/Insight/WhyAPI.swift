@@ -1,0 +1,103 @@
+import CacheSidecar
+import InsightCore
+import Keyspace
+import Primitives
+import SidecarCore
+import TextFormats
+import Wire
+
+/// Serves `GET /v1/caches/{cache}/why/{key}`: the story of one entry, from the store and the chronicle.
+struct WhyAPI: Sendable {
+  let sidecar: Sidecar
+
+  private static let maxReferrers: Int64 = 100
+
+  func why(_ cache: SidecarCache, _ key: Bytes, _ responder: any HTTPResponder) {
+    responder.answer {
+      do throws(SidecarStoreError) { return .json(try await answer(cache, key)) } catch { return .storeProblem(error) }
+    }
+  }
+
+  private func answer(_ cache: SidecarCache, _ key: Bytes) async throws(SidecarStoreError) -> [UInt8] {
+    let entry = try await sidecar.entry(key, in: cache)
+    let referrers = try await referrers(of: cache.entry(key))
+    let search = await sidecar.insight.search(key, in: cache)
+    let aging = try await sidecar.context.aging(of: cache)
+    let now = aging.now.wallMilliseconds
+    var story = EntryStory(
+      entry.map { Self.present($0, aging) }, search ?? ChronicleSearch(key, oldestSeconds: .max), referrers: referrers)
+    if let end = story.end, let idle = end.idleMilliseconds {
+      story.missingMilliseconds = aging.missingMilliseconds(from: end.at - idle, until: end.at)
+    }
+    return Self.encoded(story, cache.name, key, at: now, since: search?.rememberedSince ?? now)
+  }
+
+  private static func present(_ view: EntryView, _ aging: Aging) -> EntryStory.Present {
+    let now = aging.now.wallMilliseconds
+    var present = EntryStory.Present(
+      record: view.record, usedAt: view.idleMilliseconds.map { now - $0 }, deadline: now + view.remainingMilliseconds,
+      isPinned: view.isPinned, isHeld: view.isHeld)
+    (present.keptMilliseconds, present.isUnheard) = (view.keptMilliseconds, aging.missingSinceMilliseconds != nil)
+    return present
+  }
+
+  /// The live entries that refer to this one.
+  private func referrers(of entry: EntryName) async throws(SidecarStoreError) -> [Bytes] {
+    let layout = sidecar.context.layout
+    let prefix = layout.referrers(of: entry)
+    var query = RangeQuery(.prefix(prefix), limit: Self.maxReferrers)
+    query.keysOnly = true
+    let keys = try await sidecar.context.store.range(query).records.map { Bytes($0.key.array[prefix.count...]) }
+    if keys.isEmpty { return [] }
+    let names = keys.map { EntryName(cache: entry.cache, key: $0) }
+    let entries = try await sidecar.context.store.readEntries(names, haveEnded: false)
+    return entries.compactMap { result in
+      guard case .success(let stored) = result, stored.record?.refs.contains(entry.key) == true else { return nil }
+      return stored.entry.key
+    }
+  }
+
+  // MARK: Encoding
+
+  private static func encoded(
+    _ story: EntryStory, _ cache: String, _ key: Bytes, at now: Int64, since: Int64
+  ) -> [UInt8] {
+    var writer = JSONWriter(reserving: 1_024)
+    writer.object { writer in
+      writer.member("cache", cache)
+      writer.key(key)
+      writer.member("state", story.state.rawValue)
+      writer.member("text", texts: story.sentences(at: now, rememberedSince: since))
+      if let generation = story.generation { writer.member("gen", generation) }
+      if let size = story.sizeBytes { writer.member("size", size) }
+      if let registered = story.registered { writer.object("registered") { encode(registered, into: &$0) } }
+      if let used = story.used { writer.object("hit") { encode(used, into: &$0) } }
+      if let end = story.end {
+        writer.object("went") { writer in
+          writer.member("time", timestamp: end.at)
+          writer.member("why", end.reason.label)
+          if let idle = end.idleMilliseconds { writer.member("idle", secondsOfMilliseconds: idle) }
+          writer.member("seq", end.sequence)
+        }
+      }
+      writer.array("acknowledged") { writer in
+        for (subscriber, at) in story.acknowledgements {
+          writer.object { writer in
+            writer.member("subscriber", subscriber)
+            writer.member("time", timestamp: at)
+          }
+        }
+      }
+      writer.member("referrers", texts: story.referrers.map { $0.text ?? "base64:" + Base64.text(of: $0) })
+      if let cameBackAt = story.cameBackAt { writer.object("again") { $0.member("time", timestamp: cameBackAt) } }
+      writer.object("memory") { $0.member("since", timestamp: since) }
+    }
+    writer.endLine()
+    return writer.bytes
+  }
+
+  private static func encode(_ report: EntryStory.Report, into writer: inout JSONWriter) {
+    writer.member("time", timestamp: report.at)
+    if let by = report.by { writer.member("by", by.name) }
+  }
+}

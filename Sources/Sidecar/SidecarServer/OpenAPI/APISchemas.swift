@@ -1,0 +1,139 @@
+import TextFormats
+
+/// The types of bodies, as JSON Schema. An object may have more members than are named here.
+enum APISchemas {
+  private static let types: [(name: String, schema: String)] = [
+    ("Problem", object("type:s title:s status:i detail:s field:s?")),
+    (
+      "Entry",
+      object(
+        "key:s? key64:s? state:s gen:i deadline:s? remaining:n? age:n? pinned:b? held:b? idle:n? seq:i? why:s? acknowledged:b? "
+          + "size:i registered:s ttl:s refs:[s labels:m")
+    ),
+    ("Page", object("entries:[Entry next:s? next64:s?")),
+    ("Outcome", object("outcome:s")),
+    ("Registration", object("size:i? ttl:s? refs:[s? labels:m? idle:n?")),
+    ("Hit", object("key:s? key64:s? size:i? ttl:s? refs:[s? labels:m? idle:n?")),
+    ("Registrations", object("entries:i registered:i known:i evicting:i")),
+    ("Hits", object("hits:i renewed:i coalesced:i registered:i unknown:[s evicting:[s")),
+    ("Pin", object("key:s? key64:s? prefix:s? prefix64:s?")),
+    ("Pins", object("pins:[Pin")),
+    ("Rule", object("prefix:s ttl:s? pin:b?")),
+    ("SizeMarks", object("high:s? low:s? hard:s? free:s? min-age:s?")),
+    (
+      "Policy",
+      object(
+        "ttl:s? window:s? jitter:s? register:s? refs:s? rules:[Rule? size:SizeMarks? emit-rate:i? unclaimed-after:s? "
+          + "scope:s? subscribers:[s? when-deaf:s? silence:s? memory:s? share:s?")
+    ),
+    ("Counts", object("live:i evicting:i")),
+    (
+      "Cache",
+      object(
+        "cache:s applied:TTLEffect? policy:Policy overrides:m pins:i entries:Counts bytes:Counts exact:b without_size:i window_keys:i "
+          + "janitors:[Janitor hearing:Hearing")
+    ),
+    (
+      "Janitor",
+      object(
+        "subscriber:s told:n cache:s root:s layout:s found:i absent:i waiting:i fits:b? disk:s? free:i? total:i? trash:i?"
+      )
+    ),
+    ("Fault", object("source:s reason:s remedy:s")),
+    ("Quiet", object("since:s entries:i bytes:i first_loss:s empty:s setting:s")),
+    ("Hearing", object("state:s faults:[Fault quiet:Quiet?")),
+    ("Caches", object("caches:[Cache")),
+    (
+      "DryRunLine",
+      object(
+        "cache:s? at:s? entries:i? bytes:i? evicting:Amount? shown:i? key:s? key64:s? size:i? deadline:s? remaining:n? "
+          + "why:s? state:s?")
+    ),
+    ("Bucket", object("from:n? to:n? entries:i bytes:i")),
+    ("Horizon", object("cache:s buckets:[Bucket beyond:Bucket pinned:Bucket")),
+    ("Remark", object("by:s? note:s?")),
+    ("Cancelled", object("id:s seq:i")),
+    ("Opening", object("timeout:s")),
+    ("Confirmation", object("id:s state:s timeout:s opened:s remaining:n? ended:s? by:s? note:s?")),
+    ("Confirmations", object("confirmations:[Confirmation next:s?")),
+    ("Message", object("t:s seq:i?")),
+    ("Subscriber", object("name:s connected:b paused:b head:i acked:i unacked:i parked:i redelivered:i")),
+    ("Subscribers", object("subscribers:[Subscriber")),
+    ("Journal", object("epoch:s first:i head:i")),
+    ("Status", object("journal:Journal evictor:b backlog:i caches:[Cache")),
+    ("Node", object("name:s address:s state:s in_state:n last_beat:n beat:n metadata:m")),
+    ("Cluster", object("stale:b nodes:[Node")),
+    (
+      "Lines",
+      object(
+        "reports:i nothing:i elsewhere:i? outside:i unreadable:i latest_key:s? outside_example:s? unreadable_example:s?"
+      )
+    ),
+    ("Hook", object("kind:s source:s prefix:s lines:Lines heard:n? fault:Fault?")),
+    ("Consumer", object("name:s connected:b elsewhere:b parked:i janitor:JanitorReport?")),
+    (
+      "JanitorReport",
+      object("cache:s root:s layout:s found:i absent:i waiting:i fits:b? disk:s? free:i? total:i? trash:i?")
+    ),
+    (
+      "CacheFacts",
+      object(
+        "cache:s state:s deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b live:i hooks:[Hook told:n? heard:n? "
+          + "subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
+          + "ages:AgeFacts? actions:ActionFacts?")
+    ),
+    ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
+    ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
+    ("TTLEffect", object("shortened:Amount due:Amount")),
+    ("ActionFacts", object("place:s? unread:i reason:s?")),
+    ("Certificate", object("file:s use:s begins:s? ends:s? reason:s?")),
+    ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s?")),
+    (
+      "Checkup",
+      object(
+        "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
+          + "stray_lines:Lines")
+    ),
+    ("Finding", object("mark:s cache:s? topic:s text:s remedy:s?")),
+    ("Findings", object("well:b findings:[Finding")),
+    ("Health", object("health:s reason:s")),
+    ("Document", object("openapi:s")),
+    ("Text", #"{"type":"string"}"#),
+  ]
+
+  /// Parses members of the form `name:type`, with `?` after those that may be absent. Types are s (text), i (whole
+  /// number), n (number), b (flag), m (object of texts), `[t` (array of t) and the names of schemas.
+  static func object(_ members: String) -> String {
+    var properties: [String] = []
+    var required: [String] = []
+    for member in members.split(separator: " ") {
+      let sides = member.split(separator: ":", maxSplits: 1)
+      var type = sides[1]
+      if type.last == "?" { type = type.dropLast() } else { required.append("\"\(sides[0])\"") }
+      properties.append("\"\(sides[0])\":\(schema(type))")
+    }
+    return #"{"type":"object","properties":{"# + properties.joined(separator: ",") + #"},"required":["#
+      + required.joined(separator: ",") + "]}"
+  }
+
+  private static func schema(_ type: Substring) -> String {
+    switch type {
+    case "s": #"{"type":"string"}"#
+    case "i": #"{"type":"integer"}"#
+    case "n": #"{"type":"number"}"#
+    case "b": #"{"type":"boolean"}"#
+    case "m": #"{"type":"object","additionalProperties":{"type":"string"}}"#
+    case _ where type.hasPrefix("["): #"{"type":"array","items":"# + schema(type.dropFirst()) + "}"
+    default: ##"{"$ref":"#/components/schemas/\##(type)"}"##
+    }
+  }
+
+  static let all: JSONValue = .object(
+    (types + insight).map { type in
+      do {
+        return JSONMember(type.name, try JSONValue(parsing: type.schema.utf8))
+      } catch {
+        preconditionFailure("the schema of \(type.name) is not JSON: \(error)")
+      }
+    })
+}

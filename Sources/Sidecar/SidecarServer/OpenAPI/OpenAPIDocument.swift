@@ -1,0 +1,95 @@
+import NIOCore
+import TextFormats
+import Wire
+
+/// Serves `/openapi.json`: `APITable` as an OpenAPI 3.1 document.
+enum OpenAPIDocument {
+  static func addRoute(to router: inout HTTPRouter) {
+    let response = HTTPResponse.json(bytes)
+    router.on("GET", "/openapi.json") { _, responder in responder.respond(response) }
+  }
+
+  static let bytes: [UInt8] = {
+    var writer = JSONWriter(reserving: 32 * 1024)
+    writer.value(document)
+    writer.endLine()
+    return writer.bytes
+  }()
+
+  private static var document: JSONValue {
+    var paths: [JSONMember] = []
+    for operation in APITable.operations where !paths.contains(where: { $0.name == operation.path }) {
+      let same = APITable.operations.filter { $0.path == operation.path }
+      paths.append(JSONMember(operation.path, .object(same.map { JSONMember($0.method.lowercased(), described($0)) })))
+    }
+    return .object([
+      JSONMember("openapi", .text("3.1.0")),
+      JSONMember(
+        "info",
+        .object([
+          JSONMember("title", .text("Leasehold sidecar")), JSONMember("version", .text("1")),
+          JSONMember(
+            "description",
+            .text("A build cache's entries age; hits renew them; evictions go to subscribers that acknowledge them.")),
+        ])),
+      JSONMember("paths", .object(paths)),
+      JSONMember("components", .object([JSONMember("schemas", APISchemas.all)])),
+    ])
+  }
+
+  private static func described(_ operation: APIOperation) -> JSONValue {
+    var members = [
+      JSONMember("summary", .text(operation.summary)),
+      JSONMember("operationId", .text(operationID(operation))),
+    ]
+    if !operation.parameters.isEmpty {
+      members.append(JSONMember("parameters", .array(operation.parameters.map(described))))
+    }
+    if let type = operation.bodyType { members.append(JSONMember("requestBody", body(of: operation, type))) }
+    var answers: [JSONMember] = []
+    for answer in operation.answers where !answers.contains(where: { $0.name == String(answer.status) }) {
+      answers.append(JSONMember(String(answer.status), described(answer)))
+    }
+    members.append(JSONMember("responses", .object(answers)))
+    return .object(members)
+  }
+
+  private static func operationID(_ operation: APIOperation) -> String {
+    let words = operation.path.split { "/{}._-".contains($0) }.map { $0.prefix(1).uppercased() + $0.dropFirst() }
+    return operation.method.lowercased() + words.joined()
+  }
+
+  private static func described(_ parameter: APIOperation.Parameter) -> JSONValue {
+    .object([
+      JSONMember("name", .text(parameter.name)), JSONMember("in", .text(parameter.place)),
+      JSONMember("required", .bool(parameter.place == "path")), JSONMember("description", .text(parameter.help)),
+      JSONMember("schema", .object([JSONMember("type", .text("string"))])),
+    ])
+  }
+
+  private static func body(of operation: APIOperation, _ type: String) -> JSONValue {
+    var content: [JSONMember] = [JSONMember("schema", schema(operation.bodySchema ?? "Text"))]
+    if let example = operation.examples.first(where: { $0.status < 300 && !$0.body.isEmpty }) {
+      content.append(JSONMember("example", exampleValue(example.body, type)))
+    }
+    return .object([JSONMember("content", .object([JSONMember(type, .object(content))]))])
+  }
+
+  private static func exampleValue(_ text: String, _ type: String) -> JSONValue {
+    guard type == "application/json", let value = try? JSONValue(parsing: text.utf8) else { return .text(text) }
+    return value
+  }
+
+  private static func described(_ answer: APIOperation.Answer) -> JSONValue {
+    var members = [JSONMember("description", .text(answer.help))]
+    if let name = answer.schema {
+      let media = JSONValue.object([JSONMember("schema", schema(name))])
+      members.append(JSONMember("content", .object([JSONMember(answer.contentType, media)])))
+    }
+    return .object(members)
+  }
+
+  private static func schema(_ name: String) -> JSONValue {
+    .object([JSONMember("$ref", .text("#/components/schemas/\(name)"))])
+  }
+}

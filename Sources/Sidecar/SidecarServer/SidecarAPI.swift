@@ -1,0 +1,26 @@
+import CacheSidecar
+import Wire
+
+/// The HTTP API of a sidecar, without its page and without checks of access.
+package enum SidecarAPI {
+  /// - Parameters:
+  ///   - links: the sidecars that have other shares of the caches' keys.
+  ///   - local: the store, if it runs in this process.
+  package static func router(
+    _ sidecar: Sidecar, checkup: CheckupAPI, beats: NodeBeats, links: ShareLinks, local: (any LocalStore)?
+  ) -> HTTPRouter {
+    var router = HTTPRouter()
+    EntriesAPI(sidecar: sidecar, links: links).addRoutes(to: &router)
+    EngineAPI(confirmations: sidecar.confirmations, cancels: sidecar.cancels, clock: sidecar.context.clock).addRoutes(
+      to: &router)
+    StatusAPI(sidecar: sidecar).addRoutes(to: &router, checkup: checkup)
+    OpenAPIDocument.addRoute(to: &router)
+    StoreAPI(sidecar: sidecar, local: local).addRoutes(to: &router)
+    SubscribersAPI.register(sidecar.hub, on: &router)
+    DeliveriesAPI(sidecar: sidecar).addRoutes(to: &router)
+    EventHTTP.register(sidecar.hub, on: &router)
+    ClusterAPI(beats: beats).addRoutes(to: &router)
+    checkup.addRoutes(to: &router)
+    return router
+  }
+}

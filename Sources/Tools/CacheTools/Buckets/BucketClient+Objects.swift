@@ -1,0 +1,156 @@
+import CacheToolsCore
+import HostSupport
+import NIOCore
+import PKI
+import Primitives
+import TextFormats
+import Wire
+
+/// The operations on objects.
+extension BucketClient {
+  /// A page of the objects below the cache's prefix.
+  package func page(after: Bytes? = nil, continuation: String? = nil) async throws(BucketFailure) -> ObjectPage {
+    try await listing(after: after, continuation: continuation).page
+  }
+
+  private func listing(
+    after: Bytes?, continuation: String? = nil
+  ) async throws(BucketFailure) -> (page: ObjectPage, clockAhead: ClockOffset?) {
+    let request = ObjectPage.request(prefix: Bytes(place.prefix), after: after, continuation: continuation)
+    let sentAt = wallMilliseconds()
+    let answer = try await send(request)
+    do throws(BucketFault) {
+      return (try ObjectPage(parsing: Array(answer.body.readableBytesView)), ClockOffset(answer, sentAt: sentAt))
+    } catch {
+      throw .fault(error)
+    }
+  }
+
+  /// Nil if the object does not exist.
+  package func head(_ key: Bytes) async throws(BucketFailure) -> StoredObject? { try await look(at: key).object }
+
+  private func look(
+    at key: Bytes
+  ) async throws(BucketFailure) -> (object: StoredObject?, clockAhead: ClockOffset?) {
+    let sentAt = wallMilliseconds()
+    guard let answer = try await find(StoreRequest("HEAD", key: key)) else { return (nil, nil) }
+    guard let modified = answer.header("last-modified").flatMap({ HTTPDate.milliseconds($0) }) else {
+      throw .fault(.answer("the store does not say when \(key) was written"))
+    }
+    let object = StoredObject(
+      key: key, sizeBytes: answer.header("content-length").flatMap { Int64($0) } ?? 0, modifiedAtMilliseconds: modified,
+      tag: answer.header("etag") ?? "")
+    return (object, ClockOffset(answer, sentAt: sentAt))
+  }
+
+  /// The object's content; nil if it does not exist.
+  package func get(_ key: Bytes) async throws(BucketFailure) -> ByteBuffer? {
+    try await find(StoreRequest("GET", key: key))?.body
+  }
+
+  package func put(_ key: Bytes, _ content: [UInt8]) async throws(BucketFailure) {
+    var request = StoreRequest("PUT", key: key)
+    request.body = content
+    _ = try await send(request)
+  }
+
+  private func find(
+    _ request: StoreRequest, maxTries: Int = BucketClient.maxTries
+  ) async throws(BucketFailure) -> WebAnswer? {
+    do throws(BucketFailure) {
+      return try await send(request, maxTries: maxTries)
+    } catch {
+      if case .refused(let refusal) = error, refusal.status == 404, refusal.code != "NoSuchBucket" { return nil }
+      throw error
+    }
+  }
+
+  /// Deletes up to 1,000 objects. On Amazon's servers, only those that are unchanged since they were looked at. A
+  /// deletion that fails is not repeated here: by then the objects must be looked at again.
+  package func delete(
+    _ objects: [StoredObject]
+  ) async throws(BucketFailure) -> [Bytes: ObjectDeletion.Outcome] {
+    let named = objects.filter { ObjectDeletion.canName($0.key) }
+    var outcomes: [Bytes: ObjectDeletion.Outcome] = [:]
+    if !named.isEmpty {
+      let request = ObjectDeletion.request(named, onlyUnchanged: address.isAmazon) {
+        Base64.padded(Bytes(MD5.digest(of: $0)))
+      }
+      let answer = try await send(request, maxTries: 1)
+      do throws(BucketFault) {
+        outcomes = try ObjectDeletion.outcomes(of: named, parsing: Array(answer.body.readableBytesView))
+      } catch {
+        throw .fault(error)
+      }
+    }
+    for object in objects where !ObjectDeletion.canName(object.key) { outcomes[object.key] = try await delete(object) }
+    return outcomes
+  }
+
+  private func delete(_ object: StoredObject) async throws(BucketFailure) -> ObjectDeletion.Outcome {
+    var request = StoreRequest("DELETE", key: object.key)
+    if address.isAmazon, !object.tag.isEmpty { request.headers = [.init("if-match", object.tag)] }
+    do throws(BucketFailure) {
+      _ = try await find(request, maxTries: 1)
+      return .deleted
+    } catch {
+      if case .refused(let refusal) = error, refusal.status == 412 || refusal.status == 409 { return .changed }
+      throw error
+    }
+  }
+
+  /// Looks at many objects. Those that are not in the result do not exist.
+  func survey(
+    _ keys: [Bytes]
+  ) async throws(BucketFailure) -> (found: [Bytes: StoredObject], clockAheadMilliseconds: Int64) {
+    var survey = ObjectSurvey(keys)
+    var offset: ClockOffset?
+    while let step = survey.next() {
+      switch step {
+      case .list(let after):
+        let (page, clockAhead) = try await listing(after: after)
+        survey.take(page)
+        offset = clockAhead ?? offset
+      case .ask(let keys):
+        for (object, clockAhead) in try await look(at: keys) {
+          if let object { survey.take(object) }
+          offset = clockAhead ?? offset
+        }
+      }
+    }
+    return (survey.found, offset?.aheadMilliseconds ?? 0)
+  }
+
+  /// Asks for all of them at once; the client's connections limit the requests under way.
+  private func look(
+    at keys: [Bytes]
+  ) async throws(BucketFailure) -> [(object: StoredObject?, clockAhead: ClockOffset?)] {
+    typealias Answer = Result<(object: StoredObject?, clockAhead: ClockOffset?), BucketFailure>
+    let answers = await withTaskGroup(of: Answer.self) { group in
+      for key in keys {
+        group.addTask {
+          do throws(BucketFailure) { return .success(try await self.look(at: key)) } catch { return .failure(error) }
+        }
+      }
+      var answers: [Answer] = []
+      for await answer in group { answers.append(answer) }
+      return answers
+    }
+    return try answers.map { answer throws(BucketFailure) in try answer.get() }
+  }
+}
+
+/// How far the store's clock is ahead of this machine's. Answers state the time in whole seconds.
+private struct ClockOffset: Sendable {
+  private static let precisionMilliseconds: Int64 = 1_000
+
+  /// 0 while the clocks may agree.
+  let aheadMilliseconds: Int64
+
+  init?(_ answer: WebAnswer, sentAt: Int64) {
+    guard let date = answer.header("date").flatMap({ HTTPDate.milliseconds($0) }) else { return nil }
+    let least = date - wallMilliseconds()
+    let most = date + Self.precisionMilliseconds - sentAt
+    aheadMilliseconds = least > 0 ? least : min(most, 0)
+  }
+}

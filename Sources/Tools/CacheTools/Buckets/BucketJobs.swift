@@ -1,0 +1,51 @@
+import CacheToolsCore
+import Primitives
+import Synchronization
+
+/// Does the jobs of a `BucketSweep` in the background, and keeps their results until they are fetched.
+final class BucketJobs: Sendable {
+  enum Result: Sendable {
+    case looked(Int, found: [Bytes: StoredObject], clockAheadMilliseconds: Int64)
+    case deleted(Int, [Bytes: ObjectDeletion.Outcome])
+    /// `other` is an object below the prefix if none of the `count` was found.
+    case proved(Int, found: Bytes?, count: Int, other: Bytes?)
+    case failed(Int, reason: String)
+  }
+
+  private let client: BucketClient
+  private let results = Mutex<[Result]>([])
+
+  init(_ client: BucketClient) { self.client = client }
+
+  func start(_ job: BucketSweep.Job) {
+    Task {
+      let result = await result(of: job)
+      results.withLock { $0.append(result) }
+    }
+  }
+
+  func takeResults() -> [Result] {
+    results.withLock { results in
+      defer { results = [] }
+      return results
+    }
+  }
+
+  private func result(of job: BucketSweep.Job) async -> Result {
+    do throws(BucketFailure) {
+      switch job.work {
+      case .look(let keys):
+        let (found, ahead) = try await client.survey(keys)
+        return .looked(job.id, found: found, clockAheadMilliseconds: ahead)
+      case .delete(let objects): return .deleted(job.id, try await client.delete(objects))
+      case .prove(let keys):
+        for key in keys where try await client.head(key) != nil {
+          return .proved(job.id, found: key, count: keys.count, other: nil)
+        }
+        return .proved(job.id, found: nil, count: keys.count, other: try await client.page().objects.first?.key)
+      }
+    } catch {
+      return .failed(job.id, reason: error.description)
+    }
+  }
+}

@@ -1,0 +1,47 @@
+import HostSupport
+import Primitives
+
+/// Runs `leasehold janitor --s3`, except for parsing flags and handling signals.
+package struct BucketProgram: Sendable {
+  package var cache: String
+  package var eventSocketPath: String
+  /// The subscriber's name. The default is `janitor-CACHE-s3`, so that a janitor for files has a name of its own.
+  package var name: String
+  package var layout: JanitorLayout
+  /// The same as in `Janitor.Options`.
+  package var emptiedAtMilliseconds: Int64?
+  package var isDryRun = false
+  package var isVerbose = false
+  /// A dry run ends when nothing has arrived for this long.
+  package var dryRunQuietMilliseconds: Int64 = 2_000
+
+  /// Unanswered events. Many of them are neighbours in the bucket, which one listing shows.
+  private static let inflight = 10_000
+
+  package init(cache: String, eventSocketPath: String, name: String? = nil, layout: JanitorLayout) {
+    self.cache = cache
+    self.eventSocketPath = eventSocketPath
+    self.name = name ?? "janitor-\(cache)-s3"
+    self.layout = layout
+    self.layout.isForObjects = true
+  }
+
+  /// Runs until `isStopped` returns true, on the calling thread. The parameters are those of `JanitorProgram.run`.
+  package func run(
+    _ client: BucketClient, isStopped: () -> Bool, report: @escaping (String) -> Void,
+    connected: @escaping () -> Void = {}
+  ) throws(JanitorError) -> Janitor.Totals {
+    var options = BucketJanitor.Options(cache: cache, layout: layout)
+    options.emptiedAtMilliseconds = emptiedAtMilliseconds
+    options.isDryRun = isDryRun
+    options.isVerbose = isVerbose
+    var connectionOptions = JanitorConnection.Options(
+      socketPath: eventSocketPath, name: isDryRun ? "\(name)-dry-run" : name,
+      dryRunQuietMilliseconds: dryRunQuietMilliseconds)
+    connectionOptions.inflight = Self.inflight
+    var connection = JanitorConnection(
+      connectionOptions, janitor: BucketJanitor(options, client: client, report: report), report: report,
+      connected: connected)
+    return try connection.run(isStopped: isStopped)
+  }
+}

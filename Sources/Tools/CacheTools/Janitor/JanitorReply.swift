@@ -1,0 +1,49 @@
+import TextFormats
+
+/// Collects a janitor's answers: lines with their LF, with all acknowledgements at the end.
+struct JanitorReply {
+  /// This many sequence numbers, with up to 20 digits each, stay far below the limit of a line.
+  private static let maxAcknowledgementsPerLine = 1_000
+
+  private var acknowledged: [UInt64] = []
+  private var writer = JSONWriter()
+
+  mutating func acknowledge(_ sequences: [UInt64]) { acknowledged += sequences }
+
+  /// Adds an operation on one event, with a reason if there is one.
+  mutating func say(_ op: String, _ sequence: UInt64, why: String? = nil) {
+    line { writer in
+      writer.member("op", op)
+      writer.member("seq", sequence)
+      if let why { writer.member("why", why) }
+    }
+  }
+
+  /// Acknowledges the cancel of an eviction whose blob is deleted already. The entry must not promise a blob that the
+  /// cache does not have.
+  mutating func acknowledgeGone(_ sequence: UInt64) {
+    line { writer in
+      writer.member("op", "ack")
+      writer.member("seqs", integers: [sequence])
+      writer.member("gone", true)
+    }
+  }
+
+  mutating func line(_ body: (inout JSONWriter) -> Void) {
+    writer.object(body)
+    writer.endLine()
+  }
+
+  consuming func bytes() -> [UInt8] {
+    var rest = acknowledged[...]
+    while !rest.isEmpty {
+      let part = rest.prefix(Self.maxAcknowledgementsPerLine)
+      rest = rest.dropFirst(part.count)
+      line { writer in
+        writer.member("op", "ack")
+        writer.member("seqs", integers: part)
+      }
+    }
+    return writer.bytes
+  }
+}

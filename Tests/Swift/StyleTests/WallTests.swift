@@ -1,0 +1,69 @@
+import Testing
+
+/// The walls between the products, as docs/architecture.md draws them. The build refuses an import that the manifest
+/// does not list, and a circle. These tests say what the manifest may list.
+@Suite("Walls")
+struct WallTests {
+  private static let maxSidecarTargetLines = 10_000
+
+  private static let sources = Dictionary(grouping: SourceTree.swift.filter(\.isSource), by: \.target)
+
+  /// The targets that this one imports, directly or through others.
+  private static func reached(from target: String) -> Set<String> {
+    var (reached, open): (Set<String>, [String]) = ([], [target])
+    while let next = open.popLast() {
+      open += (imports[next] ?? []).filter { reached.insert($0).inserted }
+    }
+    return reached
+  }
+
+  private static let imports = sources.mapValues { files in
+    let lines = files.flatMap { $0.lines.filter { $0.has("import ") && !$0.has("//") } }
+    return Set(lines.compactMap { $0.split(separator: " ").last.map(String.init) }).intersection(sources.keys)
+  }
+
+  private static func targets(of product: String) -> Set<String> {
+    Set(sources.filter { $0.value[0].product == product }.keys)
+  }
+
+  @Test(
+    "A product knows only those below it",
+    arguments: [
+      ("Base", ["Node", "Client", "Sidecar", "Tools"]), ("Node", ["Sidecar", "Tools"]),
+      ("Client", ["Sidecar", "Tools"]),
+      ("Sidecar", ["Tools"]),
+    ])
+  func products(_ product: String, _ unknown: [String]) {
+    #expect(!Self.targets(of: product).isEmpty)
+    for target in Self.targets(of: product) {
+      #expect(Self.reached(from: target).intersection(unknown.flatMap(Self.targets)) == [], "\(target)")
+    }
+  }
+
+  @Test("Only its drivers connect the sidecar to the node or to etcd's client")
+  func drivers() {
+    // The sidecar's keys and transactions are values of `Keyspace`.
+    let node = Self.targets(of: "Node").subtracting(["Keyspace"])
+    let client: Set = ["EtcdClient", "Coordination"]
+    for target in Self.targets(of: "Sidecar").union(Self.targets(of: "Tools")) {
+      let reached = Self.reached(from: target)
+      #expect(reached.isDisjoint(with: node) == (target != "EmbeddedStore"), "\(target)")
+      #expect(reached.isDisjoint(with: client) == (target != "EtcdStore"), "\(target)")
+    }
+  }
+
+  @Test("The tools know the sidecar's protocols, and not the sidecar")
+  func tools() {
+    for target in Self.targets(of: "Tools") {
+      #expect(Self.reached(from: target).isDisjoint(with: ["CacheSidecar", "InsightCore"]), "\(target)")
+    }
+  }
+
+  @Test("No target of the sidecar has more than 10,000 lines")
+  func sizes() {
+    for target in Self.targets(of: "Sidecar") {
+      #expect(
+        Self.sources[target, default: []].reduce(0) { $0 + $1.lineCount } <= Self.maxSidecarTargetLines, "\(target)")
+    }
+  }
+}
