@@ -1,5 +1,5 @@
 """Typical uses of PyPI's `etcd3` client. Runs in a separate process, because the client needs another protobuf than Debian's:
-    python_etcd3.py '{"port": 2379, "ca": …, "key": …, "certificate": …, "folder": …, "auth": true}'
+    python_etcd3.py '{"port": 2379, "ca": …, "key": …, "certificate": …, "folder": …, "is_control": false}'
 
 Each function below uses the client and returns its observations, without values that always differ. The last line printed is
 JSON: {function: its result, or {"error": …}}."""
@@ -193,8 +193,6 @@ class Program:
 
     def users(self):
         """The client has no calls to manage users, so this uses its stub, then logs in."""
-        if not self.options["auth"]:
-            return "skipped"
         c, rpc = self.client, etcd3.etcdrpc
         c.put("secret", "1")
         c.put("open/a", "2")

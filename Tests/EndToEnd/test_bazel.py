@@ -74,15 +74,17 @@ class MinimalDownloads(unittest.TestCase):
         clients = {name: BazelClient(self.nginx.port, f"/cache/{name}") for name in ("folder", "web", "old")}
         used, unused = self.actions("used", 6), self.actions("unused", 6)
         wanted = {key for action in used for key in (action.key, *action.blobs)}
+        built = stalled = time.monotonic()
         for name in ("folder", "web"):
             self.assertEqual(clients[name].build(used + unused), [])
         self.fill(used + unused, used)
-        uploaded, losses = time.monotonic(), []
+        has_stalled = False
 
         def has_lasted():
-            """Whether no build had to upload anything for longer than two TTLs, and nothing else is left. If the machine stands
-            still for longer than a TTL, what is used goes too. Then it is uploaded again, as by Bazel, and the time begins anew."""
-            nonlocal uploaded
+            """Whether all that is used has stayed for more than two TTLs, and nothing else is left. Only if the machine has
+            stood still for a TTL between two builds may something be lost. It is then uploaded again, as by Bazel."""
+            nonlocal built, stalled, has_stalled
+            begun, losses = time.monotonic(), []
             for name, client in clients.items():
                 cached = client.build(used)
                 files = self.files(name)
@@ -90,13 +92,19 @@ class MinimalDownloads(unittest.TestCase):
                 for action in lost:
                     client.upload(action)
                 if lost or len(cached) < len(used):
-                    uploaded = time.monotonic()
                     losses.append(f"{name}: {len(lost)} without outputs, {len(used) - len(cached)} gone")
-            return time.monotonic() > uploaded + 2.5 * TTL and all(self.files(name) == wanted for name in clients)
+            now = time.monotonic()
+            if now - built > TTL:
+                stalled, has_stalled = now, True
+            built = begun
+            # The janitor deletes what was evicted during a stall a moment later.
+            if not has_stalled or now > stalled + 2 * TTL:
+                self.assertEqual([], losses)
+            return now > stalled + 2.5 * TTL and all(self.files(name) == wanted for name in clients)
 
         def state():
             left = {name: (len(self.files(name) - wanted), len(wanted - self.files(name))) for name in clients}
-            return f"a time without losses (too many, too few: {left}; lost: {losses[-5:]})"
+            return f"the end of what is unused (too many, too few: {left})"
 
         wait_until(has_lasted, state, 120, interval=0.5)
         for name, client in clients.items():

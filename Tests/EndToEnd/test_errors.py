@@ -307,9 +307,6 @@ class Errors(unittest.TestCase):
 
     def test_auth(self):
         sides = self.sides()
-        probe = sides[1].grpc().call("AuthStatus", rpc.AuthStatusRequest())
-        if probe.error and "UNIMPLEMENTED" in probe.error:
-            self.skipTest("the server has no Auth service")
         self.provoke(WITHOUT_AUTH, sides)
         for side in sides:
             enable(side.grpc())

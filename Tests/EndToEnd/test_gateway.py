@@ -223,8 +223,6 @@ class Table(Servers):
 
 class Tokens(Servers):
     def test_a_token_travels_as_etcds_clients_send_it(self):
-        if self.node.post("/v3/auth/status", {})[0] == 501:
-            self.skipTest("this member knows no users")
         stories = []
         for client in (self.etcd, self.node):
             story = [later(client.post("/v3/auth/authenticate", {"name": "root", "password": "r"})[0])]

@@ -33,12 +33,11 @@ class PythonClient(unittest.TestCase):
         # If no space is used up, an alarm that was raised manually would end automatically.
         flags = {"leasehold": ["--quota-alarm-manual"]}
         sides = [Side(program, space, pki, tls=True, flags=flags).start() for program in PROGRAMS]
-        cls.has_auth = "Unimplemented" not in sides[1].members[0].etcdctl("user", "list").stderr
         cls.seen = {}
         for side in sides:
             options = {
                 "port": side.members[0].port, "ca": str(pki.authority), "key": str(pki.key("operator")),
-                "certificate": str(pki.certificate("operator")), "folder": str(side.folder), "auth": cls.has_auth,
+                "certificate": str(pki.certificate("operator")), "folder": str(side.folder),
                 "is_control": side.program == "etcd"}
             done = run(PYTHON, PROGRAM, json.dumps(options), timeout=300, environment={
                 "PYTHONPATH": str(packages), "GRPC_VERBOSITY": "NONE"})
@@ -56,8 +55,6 @@ class PythonClient(unittest.TestCase):
                 self.assertEqual(theirs[area], ours[area])
 
     def test_users(self):
-        if not self.has_auth:
-            self.skipTest("the server has no Auth service")
         self.assertEqual(self.seen["leasehold"]["users"][:2], ["1", "2"])
 
 
