@@ -1,4 +1,4 @@
-"""Makes the modules of Tests/EndToEnd importable (import it before them), and defines how these programs end."""
+"""Makes the modules of Tests/Harness importable (import it before them), and defines how these programs end."""
 
 import os
 import signal
@@ -7,7 +7,7 @@ import traceback
 from pathlib import Path
 
 sys.dont_write_bytecode = True
-_folder = str(Path(__file__).resolve().parents[1] / "EndToEnd")
+_folder = str(Path(__file__).resolve().parents[1] / "Harness")
 if _folder not in sys.path:
     sys.path.append(_folder)
 

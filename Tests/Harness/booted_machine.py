@@ -17,7 +17,7 @@ class Machine:
         self._name = space.path.name
         self.process = spawn(
             ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
-             REPOSITORY / "Tests" / "EndToEnd" / "boot_machine", self._name, folder, root, *options], self._log)
+             REPOSITORY / "Tests" / "Harness" / "boot_machine", self._name, folder, root, *options], self._log)
         space.own(self)
         wait_until(lambda: self._first_process() or self.process.poll() is not None, "the start of systemd", log=self._log)
         # Services of the host may fail in a container. The tests look at their own.

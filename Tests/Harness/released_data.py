@@ -18,7 +18,7 @@ class Release:
     """`opened`: the date of its confirmation. `status`: what `snapshot status` says of its snapshot."""
 
     def __init__(self, commit, opened, **status):
-        self.folder = Path(__file__).resolve().parent / "released" / commit
+        self.folder = Path(__file__).resolve().parents[1] / "EndToEnd" / "released" / commit
         self.snapshot = self.folder / "snapshot.db"
         self.opened, self.status = opened, status
 
