@@ -39,7 +39,7 @@ extension Sidecar {
   ) async throws(SidecarStoreError) -> TTLChanges.Effect? {
     defer { surveys.forget(cache.name) }
     try await rules.setPolicy(settings, of: cache)
-    try await ttlChanges.takeBack(in: cache)
+    try await context.clock.repeating { () async throws(SidecarStoreError) in try await ttlChanges.takeBack(in: cache) }
     return appliesNow ? try await ttlChanges.shorten(in: cache) : nil
   }
 

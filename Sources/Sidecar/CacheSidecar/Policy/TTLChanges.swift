@@ -80,7 +80,7 @@ package struct TTLChanges: Sendable {
     let present = try await context.aging(of: cache)
     var (wanted, rules, effect) = (present, cache.rules, Effect())
     (wanted.policy, rules.policy) = (policy, policy)
-    try await context.walk(cache, present) { entry in
+    try await context.walk(cache, present, isPatient: true) { entry in
       guard let life = wanted.shorterLife(of: entry.record, entry.key) else { return }
       effect.add(entry.record, isDue: life.remainingMilliseconds <= 0 && !entry.isHeld && !rules.isPinned(entry.key))
     }
@@ -99,10 +99,15 @@ package struct TTLChanges: Sendable {
     let limit = Int(context.store.limits.maxWalkPage)
     var pages = StorePages(
       .prefix(context.layout.records(of: cache.name)), of: context.store, limit: limit, keysOnly: true)
-    while let records = try await pages.next() {
+    let clock = context.clock
+    while let records = try await clock.repeating({ () async throws(SidecarStoreError) in try await pages.next() }) {
       for part in records.compactMap({ context.layout.entry(of: $0.key) }).parts(of: Self.pageEntries) {
         var open = Array(part)
-        for _ in 0..<Self.maxRounds where !open.isEmpty { open = try await shorten(open, in: cache, &effect) }
+        for _ in 0..<Self.maxRounds where !open.isEmpty {
+          open = try await clock.repeating { () async throws(SidecarStoreError) in
+            try await shorten(open, in: cache, &effect)
+          }
+        }
       }
     }
     return effect

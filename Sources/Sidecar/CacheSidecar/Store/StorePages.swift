@@ -22,9 +22,11 @@ package struct StorePages {
     query?.keysOnly = keysOnly
   }
 
+  /// After an error, the next call reads the same page.
   package mutating func next() async throws(SidecarStoreError) -> [KeyRecord]? {
-    guard var query = query.take() else { return nil }
+    guard var query else { return nil }
     let page = try await store.range(query)
+    self.query = nil
     size?.note(page.records)
     if page.more, let last = page.records.last, let rest = query.range.after(last.key) {
       (query.range, query.limit) = (rest, size?.limit ?? query.limit)
