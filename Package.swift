@@ -144,8 +144,8 @@ let package = Package(
     shell(
       "Tools/CacheTools",
       [
-        "CacheToolsCore", "DeliveryCore", "HostSupport", "PKI", "Primitives", "SidecarCore", "TextFormats", "Wire",
-        logging, nioCore, nioPosix,
+        "CFolders", "CacheToolsCore", "DeliveryCore", "HostSupport", "PKI", "Primitives", "SidecarCore", "TextFormats",
+        "Wire", logging, nioCore, nioPosix,
       ]),
 
     .executableTarget(
@@ -165,7 +165,7 @@ let package = Package(
     system("CMimalloc", apt: "libmimalloc-dev"),
     system("CNghttp2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
     system("CZlib", pkgConfig: "zlib", apt: "zlib1g-dev"),
-    system("CLibcrypt"), system("CLinux"), system("CChecksum"), system("CPrefetch"),
+    system("CLibcrypt"), system("CLinux"), system("CChecksum"), system("CPrefetch"), system("CFolders"),
 
     // Tests
     support("NodeTestSupport", ["ClusterNode", "Keyspace", "LogStorage", "Primitives", "StateMachine", nioCore]),

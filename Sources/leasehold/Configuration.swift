@@ -12,6 +12,7 @@ protocol ServiceSettings: Sendable {
   /// etcd's own variables do not apply to every command.
   static func concerns(variable: String) -> Bool
   init(_ raw: RawSettings) throws(SettingsError)
+  var dataDirectory: String { get }
   var logLevel: NodeSettings.LogLevel { get }
   var logging: NodeSettings.Logging { get }
   /// The sidecar's settings.
@@ -36,6 +37,7 @@ struct Configuration<Settings: ServiceSettings>: Sendable {
     settings = try Settings(raw)
     do throws(SidecarPlan.Fault) {
       plan = try settings.hosted.map { sidecar throws(SidecarPlan.Fault) in try SidecarPlan(sidecar) }
+      try plan?.checkRoots(dataDirectory: settings.dataDirectory)
     } catch {
       throw SettingsError(raw.places.located(error.description, error.places))
     }

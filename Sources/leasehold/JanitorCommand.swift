@@ -1,6 +1,7 @@
 import ArgumentParser
 import CacheSidecar
 import CacheTools
+import CacheToolsCore
 import Glibc
 import HostSupport
 import Primitives
@@ -12,7 +13,7 @@ private let stopRequested = Atomic<Bool>(false)
 struct JanitorCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "janitor",
-    abstract: "Delete the files of evicted entries, in a directory or an S3 bucket, safely, and acknowledge.",
+    abstract: "Delete the files of evicted entries, in a directory, in an S3 bucket or by a command, and acknowledge.",
     discussion: """
       It acknowledges an absent file only while other files of the cache are found where --root and --layout lead; until \
       then evictions wait. It also measures the disk for policies with size=free=15%. Not for bazel-remote, which must not \
@@ -24,14 +25,33 @@ struct JanitorCommand: ParsableCommand {
   @Option(help: "The cache's directory. Nothing outside of it is ever touched.")
   var root: String?
   @OptionGroup var bucket: BucketOptions
+  @Option(
+    help: ArgumentHelp(
+      "For any other store: a shell command that deletes the keys on its standard input, one a line. Exit code 0 acknowledges; "
+        + "after any other they come again.", valueName: "command"))
+  var exec: String?
+  @Flag(help: "With --exec: each key ends with a NUL byte instead of a line break.")
+  var null = false
   @Option(help: "The sidecar's event socket. If several nodes share the cache: that of each (repeatable).")
   var events: [String]
-  @Option(help: "The subscriber's name (default: janitor-CACHE; with --s3 janitor-CACHE-s3).")
+  @Option(help: "The subscriber's name (default: janitor-CACHE; with --s3 or --exec janitor-CACHE-s3 or -exec).")
   var name: String?
   @Option(help: "Where a key's file is: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote, buildgrid.")
   var layout: String = "{key}"
   @Option(help: "How long a file stays in the trash, to be brought back by a cancel.")
   var grace: String = Self.defaultGrace
+  @Option(
+    help: ArgumentHelp(
+      "Compare folder and entries this often: adopt unknown files, forget absent ones, correct sizes. Then every unused file "
+        + "in the folder is deleted, also one that was never reported.", valueName: "duration"))
+  var adoptEvery: String?
+  @Option(help: "What an entry is: a file, or a directory at depth=N or with marker=NAME.")
+  var unit: String = "file"
+  @Option(
+    help: ArgumentHelp("Never delete files of this name, or below folders of it (repeatable).", valueName: "glob"))
+  var exclude: [String] = []
+  @Flag(help: "A newer access or change time does not count as use; a newer modification time does.")
+  var ignoreTimes = false
   @Flag(help: "Keep folders that become empty, for a server that does not create folders.")
   var keepFolders = false
   @Flag(help: "The cache was emptied on purpose: the files of its present entries may be absent.")
@@ -44,12 +64,22 @@ struct JanitorCommand: ParsableCommand {
   private static let defaultGrace = "2m"
 
   func validate() throws {
-    try bucket.validate(root: root)
+    if exec == nil { try bucket.validate(root: root) }
+    if exec != nil, root != nil || bucket.s3 != nil || dryRun || emptied || layout != "{key}" {
+      throw ValidationError(
+        "--exec gets the keys as they are: leave out --root, --s3, --layout, --emptied and --dry-run")
+    }
+    if exec == nil, null { throw ValidationError("--null belongs to --exec") }
     if root == nil, grace != Self.defaultGrace || keepFolders {
-      throw ValidationError("a bucket has neither a trash nor folders: leave out --grace and --keep-folders")
+      let store = exec == nil ? "a bucket" : "a command"
+      throw ValidationError("\(store) has neither a trash nor folders: leave out --grace and --keep-folders")
+    }
+    if root == nil, adoptEvery != nil || unit != "file" || !exclude.isEmpty || ignoreTimes {
+      throw ValidationError("--adopt-every, --unit, --exclude and --ignore-times need --root")
     }
     if root == nil, events.count > 1 {
-      throw ValidationError("a janitor with --s3 serves one event socket: start one for each --events")
+      throw ValidationError(
+        "a janitor with \(exec == nil ? "--s3" : "--exec") serves one event socket: start one for each --events")
     }
   }
 
@@ -61,15 +91,21 @@ struct JanitorCommand: ParsableCommand {
     for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
     if let root {
       var program = JanitorProgram(cache: cache, root: root, eventSocketPath: events[0], name: name)
-      program.layout = layout
-      program.graceMilliseconds = try graceMilliseconds()
-      program.keepsFolders = keepFolders || layout.keepsFolders
+      try configure(&program.folder)
       program.emptiedAtMilliseconds = emptiedAt
-      program.isDryRun = dryRun
       program.isVerbose = verbose
       try work { isStopped, report, connected throws(JanitorError) in
         try JanitorGroup(program, eventSocketPaths: events)
           .run(isStopped: isStopped, report: report, connected: connected)
+      }
+    } else if let exec {
+      try work { isStopped, report, connected throws(JanitorError) in
+        var connection = JanitorConnection(
+          CommandJanitor.connection(socketPath: events[0], name: name ?? "janitor-\(cache)-exec"),
+          janitor: CommandJanitor(
+            cache: cache, command: exec, endsKeysWithNUL: null, isVerbose: verbose, report: report),
+          report: report, connected: connected)
+        _ = try connection.run(isStopped: isStopped)
       }
     } else if let client = try bucket.client() {
       var program = BucketProgram(cache: cache, eventSocketPath: events[0], name: name, layout: layout)
@@ -82,11 +118,19 @@ struct JanitorCommand: ParsableCommand {
     }
   }
 
-  private func graceMilliseconds() throws -> Int64 {
+  private func configure(_ folder: inout FolderSettings) throws {
     guard let milliseconds = DurationText.milliseconds(grace) else {
       throw CommandFailure("--grace '\(grace)' is not a valid duration (examples: 30s, 2m, 1h)")
     }
-    return milliseconds
+    guard let parsed = FolderSettings.Unit(unit), parsed == .file || layout == "{key}" else {
+      throw CommandFailure("--unit '\(unit)' is not valid: write \(FolderSettings.Unit.forms), and no --layout with it")
+    }
+    folder.adoptEveryMilliseconds = adoptEvery.flatMap(FolderSettings.interval)
+    if let adoptEvery, folder.adoptEveryMilliseconds == nil {
+      throw CommandFailure("--adopt-every '\(adoptEvery)' is not a valid duration from 1s on (example: 6h)")
+    }
+    (folder.layout, folder.graceMilliseconds, folder.unit, folder.excluded) = (layout, milliseconds, parsed, exclude)
+    (folder.keepsFolders, folder.ignoresTimes, folder.isDryRun) = (keepFolders, ignoreTimes, dryRun)
   }
 
   /// Runs a janitor, and tells systemd how it does.

@@ -10,7 +10,8 @@ struct Leasehold: AsyncParsableCommand {
     abstract: "Leases for build caches: a sidecar that evicts unused entries, on an etcd-style node of its own.",
     version: "leasehold \(Version.own) (etcd API \(Version.etcdServer))",
     subcommands: [
-      DoctorCommand.self, OpenCommand.self, TopCommand.self, ListCommand.self, ShowCommand.self, WhyCommand.self,
+      WatchCommand.self, DoctorCommand.self, OpenCommand.self, TopCommand.self, ListCommand.self, ShowCommand.self,
+      WhyCommand.self,
       AdviseCommand.self, DryRunCommand.self, CopyCommand.self,
       HitCommand.self, EvictCommand.self, PinCommand.self, UnpinCommand.self, SetCommand.self, ImportCommand.self,
       NodeCommand.self, SidecarCommand.self, JanitorCommand.self, ReapiCommand.self, CheckConfigCommand.self,

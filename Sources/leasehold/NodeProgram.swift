@@ -1,4 +1,5 @@
 import CacheSidecar
+import CacheTools
 import ClusterNode
 import EmbeddedStore
 import Gateway
@@ -24,6 +25,8 @@ struct NodeProgram {
   private static let namePause = Duration.seconds(1)
 
   let process: ServiceProcess<NodeSettings>
+  /// Set by `leasehold watch`.
+  var owner: (any FolderProgram.Owner)?
 
   private var settings: NodeSettings { process.configuration.settings }
   private var logger: Logger { process.log.logger }
@@ -127,7 +130,8 @@ struct NodeProgram {
   private func startSidecar(
     _ host: SidecarHost?, _ node: Node, on eventLoop: any EventLoop
   ) async throws -> SidecarHost.Running? {
-    guard let host else { return nil }
+    guard var host else { return nil }
+    host.owner = owner
     let store = NodeStore(node: node, layout: host.layout, eventLoop: eventLoop)
     // Only one process can use a member's data, so after a restart it is the same candidate.
     return try await host.start(

@@ -1,5 +1,7 @@
 import CacheSidecar
+import CacheTools
 import Glibc
+import InsightCore
 import Logging
 import NIOCore
 import NIOPosix
@@ -20,6 +22,8 @@ struct SidecarHost {
   private let settings: NodeSettings.Sidecar
   let plan: SidecarPlan
   private let access: SidecarAccess
+  /// Set by `leasehold watch`.
+  var owner: (any FolderProgram.Owner)?
 
   /// All parts that were started, to be stopped together.
   struct Running {
@@ -28,6 +32,7 @@ struct SidecarHost {
     /// A separate server, so that its connections are not counted with etcd's.
     fileprivate let server: WireServer
     fileprivate var hooks: SidecarHooks?
+    fileprivate let folders: HostedFolders
     fileprivate let access: NodeSettings.Sidecar.Access
     fileprivate var tasks: [Task<Void, Never>]
 
@@ -40,9 +45,11 @@ struct SidecarHost {
       }
       sidecar.actions.use(plan.contents)
       try await hooks?.take(plan)
+      await folders.take(plan)
     }
 
     func stop() async {
+      await folders.stop()
       await server.stop(grace: SidecarHost.stopGrace)
       for task in tasks { task.cancel() }
       await hooks?.stop()
@@ -79,27 +86,38 @@ struct SidecarHost {
     let links = ShareLinks(try ShareConnection.links(plan.shares, settings.access))
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: logger)
     let access = access
+    let folders = HostedFolders(plan, sidecar, eventsPath: settings.eventsPath, owner: owner, logger: logger)
     let beats = beats(on: store, name: name, logger)
     // Evictions and their delivery give way to callers, who wait for an answer.
     let hub = Task(priority: .utility) { await sidecar.hub.run() }
     var running = Running(
-      sidecar: sidecar, links: links, server: server, hooks: nil, access: settings.access,
+      sidecar: sidecar, links: links, server: server, hooks: nil, folders: folders, access: settings.access,
       tasks: [hub, Task { await access.follow() }, Task { await beats.run() }])
     do {
       running.hooks = try SidecarHooks(settings, plan, sidecar, dataDirectory: dataDirectory, logger: logger)
       running.tasks.append(Task(priority: .utility) { await sidecar.run() })
       try await EventSocket.listen(
         sidecar.hub, on: server, path: settings.eventsPath, mode: settings.access.socketMode,
-        limits: SidecarAccess.limits)
+        limits: SidecarAccess.limits, folders: FolderAPI(sidecar))
       var checkup = CheckupAPI(sidecar, eventsPath: settings.eventsPath) { await certificates.read() }
       checkup.openURLs = openURLs
+      checkup.shortQueue = shortQueue
       let router = SidecarAPI.router(sidecar, checkup: checkup, beats: beats, links: links, local: local)
       try await listen(router, on: server, logger)
+      await folders.take(plan)
     } catch {
       await running.stop()
       throw error
     }
     return running
+  }
+
+  /// See `Checkup.shortQueue`.
+  private var shortQueue: Int? {
+    guard settings.syslogPath != nil, let length = SyslogHook.queueLength(upTo: Checkup.enoughDatagrams) else {
+      return nil
+    }
+    return length < Checkup.enoughDatagrams ? length : nil
   }
 
   /// Pauses while the store has no quorum, because a member may start before the others.

@@ -1,5 +1,8 @@
 import AccessLogs
 import CacheSidecar
+import CacheTools
+import CacheToolsCore
+import HostSupport
 import Primitives
 import Settings
 import SidecarCore
@@ -8,6 +11,8 @@ import SidecarCore
 /// change to another plan.
 struct SidecarPlan {
   let policies: [CachePolicy]
+  /// The caches that have a root.
+  let folders: [String: FolderSettings]
   /// The access logs to follow.
   let tails: [NodeSettings.CachePath]
   /// Where the caches with `refs=bazel` can be read.
@@ -25,9 +30,10 @@ struct SidecarPlan {
 
   init(_ settings: NodeSettings.Sidecar) throws(Fault) {
     var policies: [CachePolicy] = []
+    var folders: [String: FolderSettings] = [:]
     for flag in settings.caches {
-      let policy: CachePolicy
-      do throws(CachePolicyError) { policy = try CachePolicy(flag: flag) } catch { throw Fault(error) }
+      let (policy, folder) = try Self.cache(flag)
+      folders[policy.name] = folder
       if policies.contains(where: { $0.name == policy.name }) {
         throw Fault(description: "--cache '\(policy.name)' is given twice", places: ["cache \(policy.name)"])
       }
@@ -57,9 +63,63 @@ struct SidecarPlan {
     }
     self.shares = shares
     self.policies = policies
+    self.folders = folders
     self.formats = formats
     tails = settings.tails
     stripped = settings.stripped
+  }
+
+  /// Divides the settings of a `--cache` between its policy and its folder.
+  private static func cache(_ flag: String) throws(Fault) -> (policy: CachePolicy, folder: FolderSettings?) {
+    var (name, settings): (String, [CachePolicy.Setting])
+    do throws(CachePolicyError) { (name, settings) = try CachePolicy.settings(ofFlag: flag) } catch {
+      throw Fault(error)
+    }
+    let folder = try folder(of: name, among: settings)
+    settings.removeAll { FolderSettings.names.contains($0.key) }
+    do throws(CachePolicyError) {
+      let policy = try CachePolicy(name: name, settings: settings)
+      // Otherwise another subscriber could end an eviction before the janitor has first connected.
+      let janitor = FolderProgram.subscriber(of: name)
+      guard let folder, !folder.isDryRun, !policy.subscribers.contains(janitor) else { return (policy, folder) }
+      return (try policy.overlaid(by: ["subscribers": (policy.subscribers + [janitor]).joined(separator: "+")]), folder)
+    } catch {
+      throw Fault(error)
+    }
+  }
+
+  private static func folder(of cache: String, among settings: [CachePolicy.Setting]) throws(Fault) -> FolderSettings? {
+    do throws(FolderSettings.Problem) {
+      guard var folder = try FolderSettings(among: settings) else { return nil }
+      folder.root = FileAccess.absolute(folder.root)
+      let layout: JanitorLayout
+      do { layout = try JanitorLayout(folder.layout) } catch {
+        throw FolderSettings.Problem("layout", error.description)
+      }
+      if layout.needsFileHeads, folder.kernel != .off {
+        throw FolderSettings.Problem(
+          "layout", "nginx keeps its files open, so uses must come from its log: set kernel=off")
+      }
+      return folder
+    } catch {
+      throw Fault(cache: cache, field: error.field, error.detail)
+    }
+  }
+
+  /// Refuses roots that nobody can mean, and those that overlap: one cache would delete what the other keeps.
+  func checkRoots(dataDirectory: String) throws(Fault) {
+    let roots = folders.mapValues { (FolderGuard.resolved($0.root) ?? $0.root) + "/" }
+    for (cache, folder) in folders.sorted(by: { $0.key < $1.key }) {
+      // A client of the cache can upload a file called .git. That stops the janitor, but must not stop the node.
+      let isNew = !FolderGuard.hasBeenKept(folder.root)
+      if let reason = FolderGuard.refusal(of: folder, dataDirectory: dataDirectory, judgesContents: isNew) {
+        throw Fault(cache: cache, field: "root", "\(folder.root): \(reason)")
+      }
+      if let other = roots.first(where: { $0.key != cache && roots[cache]?.hasPrefix($0.value) == true }) {
+        throw Fault(
+          cache: cache, field: "root", "\(folder.root) lies in the root of \(other.key): choose separate folders")
+      }
+    }
   }
 
   private static func contents(
@@ -87,6 +147,8 @@ struct SidecarPlan {
     var faults: [Fault] = []
     do throws(CachePolicyError) {
       var (name, settings) = try CachePolicy.settings(ofFlag: flag)
+      do throws(Fault) { _ = try folder(of: name, among: settings) } catch { faults.append(error) }
+      settings.removeAll { FolderSettings.names.contains($0.key) }
       while true {
         do throws(CachePolicyError) {
           _ = try CachePolicy(name: name, settings: settings)
@@ -120,6 +182,12 @@ extension CachePolicyError {
 }
 
 extension SidecarPlan.Fault {
+  fileprivate init(cache: String, field: String, _ detail: String) {
+    self.init(
+      description: "cache \"\(cache)\": \(field): \(detail)",
+      places: ["cache \(cache) \(field)", "cache \(cache)", "cache"])
+  }
+
   fileprivate init(_ error: CachePolicyError) {
     self.init(
       description: error.description,

@@ -177,7 +177,7 @@ extension SettingDefinition {
   ]
 
   static let sidecar: [SettingDefinition] = [
-    .init("cache", .repeated, "A build cache and its policy: NAME:ttl=7d,window=1h,register=on-hit,… (repeatable)."),
+    .init("cache", .repeated, "A build cache and its policy: NAME:ttl=7d,size=100GB,root=FOLDER,… (repeatable)."),
     .init("sidecar-api", .text, "Address of the sidecar's HTTP API: host:port or unix:/path."),
     .init("sidecar-events", .text, "Unix socket of the eviction stream (default: DATA-DIR/events.sock)."),
     .init("sidecar-syslog", .text, "Unix datagram socket that receives access-log lines in syslog format."),

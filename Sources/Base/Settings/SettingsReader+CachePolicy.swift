@@ -11,10 +11,19 @@ extension SettingsReader {
     var fields: [String] = []
     for (field, content) in policy {
       let fieldName = field.text ?? ""
-      let text = try policyText(of: content, place: "\(place), key 'sidecar.caches.\(name).\(fieldName)'")
+      let place = "\(place), key 'sidecar.caches.\(name).\(fieldName)'"
+      let isPath = fieldName == "root" || fieldName == "exclude"
+      let text = isPath ? try pathsText(of: content, place: place) : try policyText(of: content, place: place)
       fields.append("\(fieldName)=\(text)")
     }
     return fields.isEmpty ? name : "\(name):\(fields.joined(separator: ","))"
+  }
+
+  /// Paths may contain the flag's separators, which are percent-encoded.
+  private func pathsText(of node: YAMLNode, place: String) throws(SettingsError) -> String {
+    let paths = if let text = node.text { [text] } else { try texts(of: node, place: place) }
+    return paths.map { $0.replacing("%", with: "%25").replacing(",", with: "%2C").replacing("+", with: "%2B") }
+      .joined(separator: "+")
   }
 
   /// A plain value; a list as `a+b`; a mapping as `a=1;b=2`; a list of mappings joined by `|`, each with its `prefix`

@@ -39,6 +39,9 @@ extension SettingsReader {
     let place = place(of: key, file)
     if name == "sidecar" {
       try readSidecar(value, place: place, file: file, into: &settings)
+    } else if name == "caches" {
+      settings.places.note("cache", key)
+      try readCaches(value, place: place, file: file, into: &settings)
     } else if let keys = ConfigFileSections.keys[name] {
       try readSection(value, name, keys, place: place, file: file, into: &settings)
     } else if let definition = byName[name] {
@@ -134,6 +137,6 @@ extension SettingsReader {
     for name in byName.keys where name.hasPrefix("sidecar-") {
       keys.append((name.replacing("sidecar-", with: "sidecar.", maxReplacements: 1), name))
     }
-    return keys + [("sidecar.caches", "cache")]
+    return keys + [("sidecar.caches", "cache"), ("caches", "cache")]
   }
 }

@@ -11,8 +11,8 @@ struct APIOptions: ParsableArguments {
   @Option(
     help:
       """
-      The sidecar's HTTP API: unix:/path, host:port or https://host:port (default: $LEASEHOLD_API, \(LocalSidecar.address) \
-      or unix:\(LocalSidecar.socket)). Given several times, import asks all of them, other commands the last.
+      The sidecar's HTTP API: unix:/path, host:port or https://host:port (default: $LEASEHOLD_API, your own \
+      `leasehold watch`, \(LocalSidecar.address) or unix:\(LocalSidecar.socket)). Given several times, import asks all of them, other commands the last.
       """)
   var api: [String] = []
   @Option(
@@ -32,14 +32,14 @@ struct APIOptions: ParsableArguments {
     if (cert == nil) != (key == nil) { throw ValidationError("--cert and --key go together") }
   }
 
-  func client(limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
-    let address = api.last ?? ProcessInfo.processInfo.environment["LEASEHOLD_API"] ?? LocalSidecar.find()
-    return try client(at: address, limits: limits)
-  }
+  /// Whether the user has said where the sidecar is.
+  var isGiven: Bool { !api.isEmpty || ProcessInfo.processInfo.environment["LEASEHOLD_API"] != nil }
 
-  /// One client for each `--api`.
-  func clients(limits: WebClient.Limits = WebClient.Limits()) throws -> [SidecarClient] {
-    api.isEmpty ? [try client(limits: limits)] : try api.map { text in try client(at: text, limits: limits) }
+  /// `cache` chooses among the user's watches.
+  func client(for cache: String? = nil, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
+    let given = api.last ?? ProcessInfo.processInfo.environment["LEASEHOLD_API"]
+    let address = try given ?? LocalWatch.find(cache: try? CacheOptions.name(cache))?.address ?? LocalSidecar.find()
+    return try client(at: address, limits: limits)
   }
 
   func client(at address: String, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {

@@ -11,7 +11,7 @@ struct AdviseCommand: AsyncParsableCommand {
   @OptionGroup var options: CacheOptions
 
   func run() async throws {
-    let body = try await options.connection.client().succeed(.GET, try options.path("/advice")).body
+    let body = try await options.client().succeed(.GET, try options.path("/advice")).body
     let advice = try JSONValue.answer(body)
     guard let text = advice["text"]?.plainText, case .array(let choices)? = advice["options"] else {
       throw CommandFailure("the answer is not a sidecar's advice: is --api right?")

@@ -2,16 +2,32 @@ import ArgumentParser
 import FoundationEssentials
 import Glibc
 import TextFormats
+import Wire
 
 struct CacheOptions: ParsableArguments {
   @OptionGroup var connection: APIOptions
 
-  @Option(help: "The cache's name (default: $LEASEHOLD_CACHE).")
+  @Option(help: "The cache's name (default: $LEASEHOLD_CACHE, or that of your `leasehold watch`).")
   var cache: String?
   @Flag(help: "Print JSON, one object a line.")
   var json = false
 
-  func name() throws -> String { try Self.name(cache) }
+  func name() throws -> String {
+    do { return try Self.name(cache) } catch {
+      guard let watch = connection.isGiven ? nil : try LocalWatch.find(cache: nil) else { throw error }
+      return watch.cache
+    }
+  }
+
+  func client(limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
+    try connection.client(for: cache, limits: limits)
+  }
+
+  /// One client for each `--api`.
+  func clients(limits: WebClient.Limits = WebClient.Limits()) throws -> [SidecarClient] {
+    guard !connection.api.isEmpty else { return [try client(limits: limits)] }
+    return try connection.api.map { try connection.client(at: $0, limits: limits) }
+  }
 
   /// The cache's name. `LEASEHOLD_CACHE` may also contain its policy, as for `node` and `sidecar`.
   static func name(_ given: String?) throws -> String {

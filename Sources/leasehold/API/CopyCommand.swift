@@ -24,7 +24,7 @@ struct CopyCommand: AsyncParsableCommand {
   private static let headers = [(name: "leasehold-share", value: "only")]
 
   func run() async throws {
-    let source = try options.connection.client()
+    let source = try options.client()
     let target = try await ShareOwners(to.map { text in try options.connection.client(at: text) }, of: options)
     let cache = try JSONValue.answer(try await source.succeed(.GET, try options.path("")).body)
     try await copySettings(cache["overrides"], to: target)

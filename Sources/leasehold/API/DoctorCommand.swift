@@ -25,7 +25,7 @@ struct DoctorCommand: AsyncParsableCommand {
     var limits = WebClient.Limits()
     limits.connectTimeout = Self.connectTimeout
     limits.answerTimeout = Self.answerTimeout
-    let client = try connection.client(limits: limits)
+    let client = try connection.client(for: cache, limits: limits)
     let begun = WallClock.milliseconds()
     let answer = try await client.send(.GET, "/v1/doctor")
     let ended = WallClock.milliseconds()

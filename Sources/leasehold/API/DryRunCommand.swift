@@ -23,7 +23,7 @@ struct DryRunCommand: AsyncParsableCommand {
   func run() async throws {
     let lines = limit == 0 ? Self.maxLines : limit
     let path = try options.path("/dry-run?at=\(at.percentEncodedPath)&limit=\(lines)")
-    let body = try await options.connection.client().succeed(.GET, path).body
+    let body = try await options.client().succeed(.GET, path).body
     if options.json { return print(body, terminator: "") }
     // The first line is the summary, the others are entries.
     var rest = body.split(separator: "\n")[...]

@@ -15,7 +15,7 @@ struct HitCommand: AsyncParsableCommand {
   private static let keysPerRequest = 10_000
 
   func run() async throws {
-    let client = try options.connection.client()
+    let client = try options.client()
     if keys == ["-"] { return try await report(client) }
     for key in keys {
       let answer = try await client.succeed(.POST, try options.path("/hit/\(key.percentEncodedPath)"))
@@ -84,7 +84,7 @@ struct ShowCommand: AsyncParsableCommand {
 
   func run() async throws {
     let path = try options.path(key.map { "/entries/\($0.percentEncodedPath)" } ?? "")
-    let value = try JSONValue.answer(try await options.connection.client().succeed(.GET, path).body)
+    let value = try JSONValue.answer(try await options.client().succeed(.GET, path).body)
     if options.json { return print(value.jsonText) }
     var table = TextTable([.left(""), .left("")])
     for row in Self.rows(value, prefix: "") { table.add(row) }
@@ -127,7 +127,7 @@ struct EvictCommand: AsyncParsableCommand {
   @Argument var keys: [String]
 
   func run() async throws {
-    let client = try options.connection.client()
+    let client = try options.client()
     for key in keys {
       _ = try await client.succeed(.DELETE, try options.path("/entries/\(key.percentEncodedPath)"))
       options.say("evicting", key: key)
@@ -159,7 +159,7 @@ struct ListCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let client = try options.connection.client()
+    let client = try options.client()
     if subscribers { return try await listSubscribers(client) }
     var after = ""
     var remaining = limit == 0 ? Int.max : limit

@@ -58,7 +58,7 @@ struct ImportCommand: AsyncParsableCommand {
     let store = try bucket.client()
     if let root, let reason = CacheDirectory.refusal(of: root) { throw CommandFailure("\(root): \(reason)") }
     // Reports a wrong cache or address before the walk begins.
-    let owners = dryRun ? nil : try await ShareOwners(options.connection.clients(), of: options)
+    let owners = dryRun ? nil : try await ShareOwners(options.clients(), of: options)
     let place = store.map { "\($0.place)" } ?? absolute(root ?? "")
     let name = try options.name()
     let position = state.map { ImportPosition(path: $0, subject: "\(name) \(layout) \(place)") }
@@ -86,7 +86,7 @@ struct ImportCommand: AsyncParsableCommand {
     let walk = try CacheWalk(path: root, after: after) { progress.complain($0) }
     if ignoreAtime {
       options.lastUse = .write
-    } else if !walk.hasAccessTimes {
+    } else if walk.recording == .never {
       options.lastUse = .unknown
       progress.complain(
         "\(root) is mounted with noatime, so reads leave no trace: all files count as used now (--ignore-atime: when written)"

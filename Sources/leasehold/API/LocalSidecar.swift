@@ -14,16 +14,21 @@ enum LocalSidecar {
   private static var hasSocket: Bool { access(socket, F_OK) == 0 || errno == EACCES }
 
   private static var isListening: Bool {
-    let descriptor = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-    guard descriptor >= 0 else { return false }
-    defer { close(descriptor) }
     var address = sockaddr_in()
     address.sin_family = sa_family_t(AF_INET)
     address.sin_port = port.bigEndian
     address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
-    return withUnsafePointer(to: &address) {
+    return accepts(address, family: AF_INET)
+  }
+
+  /// Whether a connection to this `sockaddr` can be made.
+  static func accepts<Address>(_ address: Address, family: Int32) -> Bool {
+    let descriptor = Glibc.socket(family, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+    guard descriptor >= 0 else { return false }
+    defer { close(descriptor) }
+    return withUnsafePointer(to: address) {
       $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-        connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
+        connect(descriptor, $0, socklen_t(MemoryLayout<Address>.size)) == 0
       }
     }
   }

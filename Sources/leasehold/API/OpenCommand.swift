@@ -18,6 +18,8 @@ struct OpenCommand: AsyncParsableCommand {
     discussion: "Runs until it is interrupted. The address holds a secret, because other users reach this port too.")
 
   @OptionGroup var connection: APIOptions
+  @Option(help: "The cache, if you run several `leasehold watch`.")
+  var cache: String?
   @Option(help: "The port on 127.0.0.1 (0: a free one).")
   var port = 0
 
@@ -28,7 +30,7 @@ struct OpenCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let client = try connection.client()
+    let client = try connection.client(for: cache)
     _ = try await client.succeed(.GET, "/v1/caches")
     let termination = await Termination.listen()
     let token = [UInt64.random(in: 0...UInt64.max), UInt64.random(in: 0...UInt64.max)]

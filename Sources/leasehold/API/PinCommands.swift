@@ -13,7 +13,7 @@ struct PinCommand: AsyncParsableCommand {
   var key: String?
 
   func run() async throws {
-    let client = try options.connection.client()
+    let client = try options.client()
     guard let key else { return try await list(client) }
     _ = try await client.succeed(.PUT, try options.path(place.path(key)))
     options.say("pinned", key: key)
@@ -43,7 +43,7 @@ struct UnpinCommand: AsyncParsableCommand {
   var key: String
 
   func run() async throws {
-    _ = try await options.connection.client().succeed(.DELETE, try options.path(place.path(key)))
+    _ = try await options.client().succeed(.DELETE, try options.path(place.path(key)))
     options.say("unpinned", key: key)
   }
 }

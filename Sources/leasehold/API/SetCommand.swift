@@ -34,7 +34,7 @@ struct SetCommand: AsyncParsableCommand {
     // A large cache takes minutes.
     var limits = WebClient.Limits()
     limits.answerTimeout = .hours(1)
-    let clients = try options.connection.clients(limits: limits)
+    let clients = try options.clients(limits: limits)
     var options = options
     options.cache = try await cacheName(clients[0])
     let cache = try JSONValue.answer(try await clients[0].succeed(.GET, try options.path("")).body)

@@ -14,7 +14,7 @@ struct WhyCommand: AsyncParsableCommand {
 
   func run() async throws {
     let path = try options.path("/why/\(key.percentEncodedPath)")
-    let story = try JSONValue.answer(try await options.connection.client().succeed(.GET, path).body)
+    let story = try JSONValue.answer(try await options.client().succeed(.GET, path).body)
     guard case .array(let sentences)? = story["text"], let state = story["state"]?.plainText else {
       throw CommandFailure("the answer is not the story of an entry: is --api right?")
     }

@@ -110,10 +110,11 @@ struct CcacheStorageCommand: AsyncParsableCommand {
     let name = (try? CacheOptions.name(cache)) ?? Self.defaultCache
     // Finds wrong options now. Each request has a client of its own, because the sidecar may start later, and tokens
     // may change.
-    _ = try connection.client()
+    _ = try connection.client(for: name)
     var limits = BlobUseQueue.Limits()
     (limits.waitingUses, limits.waitingMilliseconds) = (Self.maxWaitingReports, Self.maxReportAgeMilliseconds)
     return UseReporter(
-      limits: limits, logger: logger, send: UseReporter.sender(cache: name) { [connection] in try connection.client() })
+      limits: limits, logger: logger,
+      send: UseReporter.sender(cache: name) { [connection] in try connection.client(for: name) })
   }
 }

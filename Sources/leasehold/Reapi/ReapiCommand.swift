@@ -41,7 +41,7 @@ struct ReapiCommand: AsyncParsableCommand {
     let logger = log.logger
     let name = try CacheOptions.name(cache)
     let server = try upstreamAccess.server(upstream, logger: logger)
-    let client = try connection.client()
+    let client = try connection.client(for: name)
     let send = UseReporter.sender(cache: name) { client }
     try await Self.check(send, logger)
     let reporter = CallReader(

@@ -163,7 +163,7 @@ import Testing
   func keptFolders() throws {
     let cache = JanitorCache()
     try cache.write("a/1")
-    var janitor = try cache.janitor { $0.keepsFolders = true }
+    var janitor = try cache.janitor { $0.folder.keepsFolders = true }
     _ = janitor.answers(.evictions("a/1"))
     janitor.emptyTrash(now: cache.now + 61_000)
     #expect(cache.has("a") && cache.trash == [])
@@ -176,9 +176,6 @@ import Testing
     var janitor = try cache.janitor()
     let answer = janitor.answers(.evictions("ahead", used: cache.now))
     #expect(answer == "{\"op\":\"ack\",\"seqs\":[1]}\n" && !cache.has("ahead"))
-    #expect(LastWrite(modified: 5, changed: 9, now: 5) == .at(5))
-    #expect(LastWrite(modified: 6, changed: 4, now: 5) == .at(4), "set by hand, at 4")
-    #expect(LastWrite(modified: 6, changed: 6, now: 5) == .inTheFuture, "the clock was set back")
   }
 
   @Test("The cache program's own files are left alone")
@@ -197,7 +194,7 @@ import Testing
     try cache.write(file)
     for root in [cache.path, cache.path + "/" + String(file.prefix { $0 != "/" })] {
       var program = JanitorProgram(cache: "c", root: root, eventSocketPath: "/none")
-      program.isDryRun = true
+      program.folder.isDryRun = true
       #expect(throws: JanitorError.self) { try program.run(isStopped: { true }, report: { _ in }) }
       #expect(CacheDirectory.refusal(of: root)?.contains("only listen to its log") == true)
     }

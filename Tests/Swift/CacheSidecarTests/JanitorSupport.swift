@@ -1,5 +1,6 @@
 import CacheSidecar
 import CacheTools
+import CacheToolsCore
 import DeliveryCore
 import Foundation
 import HostSupport
@@ -33,13 +34,11 @@ struct JanitorCache {
     layout: String = "{key}", grace: Int64 = 60_000, dryRun: Bool = false,
     _ adjust: (inout Janitor.Options) -> Void = { _ in }
   ) throws -> Janitor {
-    var options = Janitor.Options(cache: "c")
-    options.layout = try JanitorLayout(layout)
-    options.graceMilliseconds = grace
-    options.isDryRun = dryRun
+    var options = Janitor.Options(cache: "c", FolderSettings(root: path))
+    (options.folder.layout, options.folder.graceMilliseconds, options.folder.isDryRun) = (layout, grace, dryRun)
     adjust(&options)
     let reports = reports
-    var janitor = try Janitor(options, directory: CacheDirectory(path: path)) { reports.add($0) }
+    var janitor = try Janitor(options, directory: CacheDirectory(path: path, isReadOnly: dryRun)) { reports.add($0) }
     _ = janitor.take([.hello(.init(node: "n", epoch: 0xab, first: 1, head: 9, acknowledged: 0))])
     return janitor
   }
@@ -54,7 +53,7 @@ final class Reports: Sendable {
 extension ReceivedMessage {
   /// Evictions of these keys, numbered from 1.
   static func evictions(
-    _ keys: Bytes..., registered: Int64 = 1_000_000, used: Int64 = 1_000_000, isDeletedByCache: Bool = false
+    _ keys: Bytes..., registered: Int64 = 1_000_000, used: Int64 = wallMilliseconds(), isDeletedByCache: Bool = false
   ) -> ReceivedMessage {
     .evict(
       keys.enumerated().map { place, key in

@@ -1,5 +1,6 @@
 import CacheSidecar
 import CacheTools
+import CacheToolsCore
 import DeliveryCore
 import Foundation
 import HostSupport
@@ -10,7 +11,7 @@ import TestSupport
 import Testing
 
 private func evict(
-  _ key: Bytes, _ sequence: UInt64 = 1, registered: Int64 = 1_000_000, used: Int64 = 1_000_000
+  _ key: Bytes, _ sequence: UInt64 = 1, registered: Int64 = 1_000_000, used: Int64 = wallNow()
 ) -> ReceivedMessage {
   .evict([
     EvictEvent(
@@ -80,7 +81,8 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let cache = JanitorCache()
     try cache.write("young", modified: 1_502_001)
     try cache.write("same", modified: 1_501_900)
-    var janitor = try cache.janitor()
+    // The times of the last change are those of the real clock.
+    var janitor = try cache.janitor { $0.folder.ignoresTimes = true }
     let answers = janitor.answers(evict("young", 1, used: 1_500_000), evict("same", 2, used: 1_500_000))
     #expect(answers == "{\"op\":\"keep\",\"seq\":1}\n{\"op\":\"ack\",\"seqs\":[2]}\n")
     #expect(cache.has("young"))
@@ -88,6 +90,16 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     #expect(cache.reports.all.contains("left alone"))
     let tooLate = ReceivedMessage.failure(code: "stale", message: "another subscriber has deleted it", sequences: [1])
     #expect(janitor.answers(tooLate) == "{\"op\":\"ack\",\"seqs\":[1]}\n", "a veto that comes too late")
+  }
+
+  @Test("A newer change or access time keeps a file, unless such times are ignored", arguments: [false, true])
+  func touchedFile(ignoresTimes: Bool) throws {
+    let cache = JanitorCache()
+    try cache.write("old date")
+    var janitor = try cache.janitor { $0.folder.ignoresTimes = ignoresTimes }
+    let answer = janitor.answers(evict("old date", used: wallNow() - 60_000))
+    #expect(answer == (ignoresTimes ? "{\"op\":\"ack\",\"seqs\":[1]}\n" : "{\"op\":\"keep\",\"seq\":1}\n"))
+    #expect(cache.has("old date") != ignoresTimes)
   }
 
   /// Uploads and hits of a known entry do not change its time of registration.
@@ -100,7 +112,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     fixture.node.advance(milliseconds: 3_000)
     try cache.write("k", modified: fixture.node.now)
     _ = await fixture.register("k")
-    var janitor = try cache.janitor()
+    var janitor = try cache.janitor { $0.folder.ignoresTimes = true }
     fixture.node.advance(milliseconds: 11_001)
     try await fixture.sidecar.scan()
     #expect(janitor.answers(try await event(1, of: fixture)) == "{\"op\":\"ack\",\"seqs\":[1]}\n")
@@ -134,8 +146,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let cache = JanitorCache()
     try cache.write("root/a/b")
     try cache.write("secret")
-    var options = Janitor.Options(cache: "c")
-    options.layout = .plain
+    let options = Janitor.Options(cache: "c", FolderSettings(root: cache.path + "/root"))
     var janitor = try Janitor(options, directory: CacheDirectory(path: cache.path + "/root")) { _ in }
     let answer = janitor.answers(evict(Bytes(key), 3))
     #expect(answer.hasPrefix("{\"op\":\"term\",\"seq\":3,\"why\":\"the key "))
@@ -170,7 +181,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     #expect(janitor.answers(evict("a", 1), evict("../a", 2)) == "")
     janitor.emptyTrash(now: wallNow() + 1_000)
     #expect(cache.has("a"))
-    #expect(cache.trashed == [])
+    #expect(!cache.has(".leasehold-trash"))
     #expect(cache.reports.all.contains("would delete a"))
     #expect(janitor.summary == "would delete 1 files, 5 bytes, 1 refused")
   }
@@ -252,9 +263,9 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let directory = TemporaryDirectory()
     let test = try await EventTestServer.start(backend, in: directory)
     for number in 1...300 { try cache.write("k\(number)") }
-    try await test.evict((1...200).map { "k\($0)" }, registeredAt: 1_000_000)
+    try await test.evict((1...200).map { "k\($0)" }, registeredAt: wallNow())
     var program = JanitorProgram(cache: "c", root: cache.path, eventSocketPath: test.socket)
-    program.graceMilliseconds = 100
+    program.folder.graceMilliseconds = 100
     let box = StopBox()
     let reports = cache.reports
     let thread = Thread { [program] in
@@ -263,7 +274,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     thread.start()
     try await eventually("200 are freed") { try await backend.due().isEmpty && cache.trashed.isEmpty }
     await test.stop()
-    try await backend.evict((201...300).map { "k\($0)" }, registeredAt: 1_000_000)
+    try await backend.evict((201...300).map { "k\($0)" }, registeredAt: wallNow())
     let again = try await EventTestServer.start(backend, in: directory)
     try await eventually("the rest is freed after a reconnection") {
       try await backend.due().isEmpty && cache.trashed.isEmpty
@@ -280,9 +291,9 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let cache = JanitorCache()
     let test = try await EventTestServer.start()
     try cache.write("k1")
-    try await test.evict(["k1", "../k1"], registeredAt: 1_000_000)
+    try await test.evict(["k1", "../k1"], registeredAt: wallNow())
     var program = JanitorProgram(cache: "c", root: cache.path, eventSocketPath: test.socket)
-    program.isDryRun = true
+    program.folder.isDryRun = true
     program.dryRunQuietMilliseconds = 10_000
     let box = StopBox()
     let reports = cache.reports
@@ -301,7 +312,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
   func startErrors() {
     func failure(_ root: String, _ socket: String) -> String {
       var program = JanitorProgram(cache: "c", root: root, eventSocketPath: socket)
-      program.isDryRun = true
+      program.folder.isDryRun = true
       do { _ = try program.run(isStopped: { false }, report: { _ in }) } catch { return error.description }
       return "nothing"
     }

@@ -61,6 +61,7 @@ struct ContentSource: Sendable {
   func read(_ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
     switch content.place {
     case .folder(let folder):
+      ownReads.expectOpening(EntryName(cache: cache, key: key))
       let answer = await within(Self.patience) {
         await ContentFolder(path: folder).read(key, maxBytes: ActionContents.maxMessageBytes)
       }

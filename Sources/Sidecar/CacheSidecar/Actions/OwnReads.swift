@@ -21,8 +21,17 @@ package final class OwnReads: Sendable {
   /// Spares the lock while nothing is expected.
   private let expectedCount = Atomic<Int>(0)
   private let expected = Mutex<[EntryName: Expected]>([:])
+  private let watched = Mutex<Set<String>>([])
 
   package init(clock: SidecarClock) { self.clock = clock }
+
+  /// Called when the kernel begins or ceases to report the use of a cache's folder, and so the sidecar's reads in it.
+  package func setWatched(_ cache: String, _ isWatched: Bool) {
+    watched.withLock { if isWatched { $0.insert(cache) } else { $0.remove(cache) } }
+  }
+
+  /// Must be called before the entry's file is opened.
+  func expectOpening(_ entry: EntryName) { if watched.withLock({ $0.contains(entry.cache) }) { expect(entry) } }
 
   /// Must be called before the request is sent, because its report may come before its answer.
   package func expect(_ entry: EntryName) {

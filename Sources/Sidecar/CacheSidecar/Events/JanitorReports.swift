@@ -15,8 +15,27 @@ package final class JanitorReports: Sendable {
   private let context: SidecarContext
   /// The latest entries whose blobs the caches have deleted themselves, according to their logs.
   private let deleted = Mutex<(entries: Set<EntryName>, order: Deque<EntryName>)>(([], []))
+  /// By cache and root.
+  private let censuses = Mutex<[String: [String: (census: FolderCensus, atMilliseconds: Int64)]]>([:])
 
   init(context: SidecarContext) { self.context = context }
+
+  func take(_ census: FolderCensus, of cache: String) {
+    let now = context.clock.monotonicMilliseconds()
+    censuses.withLock { all in
+      all[cache] = all[cache]?.filter { now - $0.value.atMilliseconds < DiskBook.freshMilliseconds }
+      all[cache, default: [:]][census.root] = (census, now)
+    }
+  }
+
+  /// What the running janitors have found in the cache's folders.
+  package func folders(of cache: String) -> [FolderCensus] {
+    let now = context.clock.monotonicMilliseconds()
+    let known = censuses.withLock { $0[cache] ?? [:] }.values
+    return known.filter { now - $0.atMilliseconds < DiskBook.freshMilliseconds }.map(\.census).sorted {
+      $0.root < $1.root
+    }
+  }
 
   /// Takes a janitor's report on its directory and disk. The janitor has answered all evictions up to `workedThrough`.
   /// Returns the bytes that the cache's policy keeps free on the janitor's disk; nil if it has no floor.
@@ -60,7 +79,7 @@ package final class JanitorReports: Sendable {
   func noteDeletions(_ requests: [(key: Bytes, request: EntryRequest)], in cache: String, by hook: HookKind) {
     switch hook {
     case .http, .batch: return
-    case .syslog, .tail: break
+    case .syslog, .tail, .kernel, .comparison: break
     }
     let gone = requests.lazy.filter { $0.request == .evict }.map { EntryName(cache: cache, key: $0.key) }
     guard gone.first != nil else { return }

@@ -39,7 +39,7 @@ final class FreeSpaceKeeper: Sendable {
     var unmeasuredSince: [String: Int64] = [:]
     while true {
       try await context.clock.pause(Self.intervalMilliseconds)
-      let floors = context.caches.all.compactMapValues { $0.policy.freeSpace }
+      let floors = context.caches.all.compactMapValues { $0.policy.freeSpace ?? $0.policy.freeInodes }
       if floors.isEmpty { continue }
       remind(floors, &unmeasuredSince)
       let begun = context.clock.monotonicMilliseconds()
@@ -50,11 +50,16 @@ final class FreeSpaceKeeper: Sendable {
 
   /// Runs one round.
   func look() async throws(SidecarStoreError) {
-    let floors = context.caches.all.compactMapValues { $0.policy.freeSpace }
     let shares = context.caches.all.compactMapValues { $0.policy.share }
     let now = context.clock.monotonicMilliseconds()
-    for shortage in janitors.disks.withLock({ $0.shortages(floors, shares: shares, at: now) }) {
-      if try await makeRoom(for: shortage) { complain(shortage) }
+    var served: Set<String> = []
+    for resource in DiskResource.allCases {
+      let floors = context.caches.all.compactMapValues { resource.floor(of: $0.policy) }
+      let shortages = janitors.disks.withLock { $0.shortages(floors, of: resource, shares: shares, at: now) }
+      // Evictions for bytes free inodes, too.
+      for shortage in shortages where served.insert(shortage.disk).inserted {
+        if try await makeRoom(for: shortage) { complain(shortage) }
+      }
     }
   }
 

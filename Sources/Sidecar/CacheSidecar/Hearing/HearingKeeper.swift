@@ -68,12 +68,12 @@ package final class HearingKeeper: Sendable {
 
   // MARK: Reports by hooks
 
-  /// Called when a hook begins to listen for a cache. `source` is the path of its log or socket.
-  package func listen(_ cache: String, source: String, prefix: String, isLog: Bool = true) {
+  /// Called when a hook begins to listen for a cache. `source` is the path of its log, socket or folder.
+  package func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind = .log) {
     let checksum = CRC32C.checksum(Array("\(source) \(prefix)".utf8))
     states.withLock { states in
       let hasHeard = states[cache]?.state?.record.settingsChecksum == checksum
-      states[cache]?.ears[source] = HookEar(prefix: prefix, isLog: isLog, hasHeard: hasHeard)
+      states[cache]?.ears[source] = HookEar(prefix: prefix, kind: kind, hasHeard: hasHeard)
     }
   }
 
@@ -87,6 +87,10 @@ package final class HearingKeeper: Sendable {
 
   package func noteLog(_ cache: String, source: String, _ fault: HearingFault.LogFault?) {
     states.withLock { $0[cache]?.ears[source]?.noteLog(fault) }
+  }
+
+  package func noteFolder(_ cache: String, source: String, _ fault: HearingFault?) {
+    states.withLock { $0[cache]?.ears[source]?.noteFolder(fault) }
   }
 
   /// `isBehind`: the log has lines that have waited for this sidecar.

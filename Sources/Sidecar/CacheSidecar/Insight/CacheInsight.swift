@@ -32,6 +32,8 @@ extension HookKind {
     case .batch: .batch
     case .syslog: .syslog
     case .tail: .tail
+    case .kernel: .kernel
+    case .comparison: .comparison
     }
   }
 }

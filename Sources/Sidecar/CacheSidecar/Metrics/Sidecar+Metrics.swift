@@ -81,7 +81,8 @@ extension Sidecar {
       }
     }
     text.family(
-      "leasehold_hook_gaps_total", "counter", "Log files that disappeared before a hook had read them to the end.")
+      "leasehold_hook_gaps_total", "counter",
+      "Log files that disappeared before a hook had read them to the end, and overflows of the kernel's queue.")
     text.sample([("hook", HookKind.tail.rawValue)], Int64(values.gapsByHook[.tail] ?? 0))
   }
 }

@@ -8,6 +8,8 @@ package enum HookKind: String, Hashable, Sendable, CaseIterable {
   case batch
   case syslog
   case tail
+  case kernel
+  case comparison
 }
 
 /// The entry half's counters, behind one short lock. Coalesced hits of single HTTP calls are counted where they are

@@ -30,8 +30,8 @@ package struct DiskBook: Sendable {
 
   /// By subscriber name.
   private var measurements: [String: Measurement] = [:]
-  /// By disk.
-  private var rounds: [String: Round] = [:]
+  /// By resource and disk.
+  private var rounds: [DiskResource: [String: Round]] = [:]
 
   package init() {}
 
@@ -58,52 +58,56 @@ package struct DiskBook: Sendable {
   /// The space to free now, by disk. `floors` contains only caches that have a floor. The sidecars of a divided cache
   /// see the same disk, so each frees its part; `shares` says how a cache is divided.
   package mutating func shortages(
-    _ floors: [String: FreeSpaceFloor], shares: [String: KeyShare] = [:], at now: Int64
+    _ floors: [String: FreeSpaceFloor], of resource: DiskResource = .bytes, shares: [String: KeyShare] = [:],
+    at now: Int64
   ) -> [DiskShortage] {
     let fresh = measurements.values.filter { $0.report.disk != nil && isFresh($0, now) }
     let disks = Dictionary(grouping: fresh) { $0.report.disk?.id ?? "" }
     return disks.keys.sorted().compactMap { disk in
-      guard let measurements = disks[disk], let needed = needs(of: measurements, floors, shares) else { return nil }
-      if needed.isEmpty {
-        rounds[disk] = nil
+      guard let measurements = disks[disk], let needed = needs(of: measurements, floors, resource, shares) else {
         return nil
       }
-      let round = rounds[disk]
+      if needed.isEmpty {
+        rounds[resource]?[disk] = nil
+        return nil
+      }
+      let round = rounds[resource]?[disk]
       if let round, measurements.contains(where: { needed[$0.report.cache] != nil && $0.workedThrough < round.through })
       {
         return nil
       }
       let mostUnsized = round.map { min(2 * $0.mostUnsized, Self.manyUnsized) } ?? Self.fewUnsized
-      return DiskShortage(disk: disk, neededBytes: needed, mostUnsized: mostUnsized)
+      var shortage = DiskShortage(disk: disk, neededBytes: needed, mostUnsized: mostUnsized)
+      shortage.resource = resource
+      return shortage
     }
   }
 
-  /// How many bytes each cache on this disk has to free. Nil if the disk has not been measured.
+  /// How much each cache on this disk has to free. Nil if the disk has not been measured.
   private func needs(
-    of measurements: [Measurement], _ floors: [String: FreeSpaceFloor], _ shares: [String: KeyShare]
+    of measurements: [Measurement], _ floors: [String: FreeSpaceFloor], _ resource: DiskResource,
+    _ shares: [String: KeyShare]
   ) -> [String: Int64]? {
-    guard let newest = measurements.max(by: { $0.toldAtMilliseconds < $1.toldAtMilliseconds })?.report.disk else {
-      return nil
-    }
+    let latest = measurements.max { $0.toldAtMilliseconds < $1.toldAtMilliseconds }
+    guard let newest = latest?.report.disk?.room(for: resource) else { return nil }
     // The other shares' trash is about as large as this one's.
     let trash = measurements.reduce(Int64(0)) {
-      $0 &+ ($1.report.disk?.trashBytes ?? 0) &* Int64(shares[$1.report.cache]?.count ?? 1)
+      $0 &+ ($1.report.disk?.room(for: resource)?.trash ?? 0) &* Int64(shares[$1.report.cache]?.count ?? 1)
     }
-    let available = newest.freeBytes &+ trash
+    let available = newest.free &+ trash
     var needed: [String: Int64] = [:]
     // If the janitor does not find the cache's files, evictions free nothing, and its directory may be on another disk.
-    for measurement in measurements where measurement.report.fits == true {
-      guard let floor = floors[measurement.report.cache]?.bytes(ofDisk: newest.totalBytes), available < floor else {
-        continue
-      }
-      let missing = min(floor + floor / Self.slackShare, newest.totalBytes) - available
-      needed[measurement.report.cache] = shares[measurement.report.cache]?.part(of: missing) ?? missing
+    for report in measurements.map(\.report) where report.fits == true {
+      guard let floor = floors[report.cache]?.bytes(ofDisk: newest.total), available < floor else { continue }
+      var missing = min(floor + floor / Self.slackShare, newest.total) - available
+      if resource == .inodes { missing = (missing - 1) / max(1, report.disk?.inodes?.perEntry ?? 1) + 1 }
+      needed[report.cache] = shares[report.cache]?.part(of: missing) ?? missing
     }
     return needed
   }
 
   /// Records that entries have been evicted for this shortage, up to this sequence number.
   package mutating func noteEvicted(for shortage: DiskShortage, through: UInt64) {
-    rounds[shortage.disk] = Round(through: through, mostUnsized: shortage.mostUnsized)
+    rounds[shortage.resource, default: [:]][shortage.disk] = Round(through: through, mostUnsized: shortage.mostUnsized)
   }
 }

@@ -1,4 +1,5 @@
 import Primitives
+import SidecarCore
 import TextFormats
 
 /// A janitor's report on its cache's directory, sent from time to time and in `stat`:
@@ -17,12 +18,30 @@ package struct JanitorReport: Hashable, Sendable {
     package var totalBytes: Int64
     /// Size of deleted files that are unlinked when their grace period ends.
     package var trashBytes: Int64
+    /// Nil on file systems without a fixed number of them.
+    package var inodes: Inodes?
+
+    func room(for resource: DiskResource) -> (free: Int64, total: Int64, trash: Int64)? {
+      resource == .bytes ? (freeBytes, totalBytes, trashBytes) : inodes.map { ($0.free, $0.total, $0.trash) }
+    }
 
     package init(id: String, freeBytes: Int64, totalBytes: Int64, trashBytes: Int64) {
       self.id = id
       self.freeBytes = freeBytes
       self.totalBytes = totalBytes
       self.trashBytes = trashBytes
+    }
+  }
+
+  package struct Inodes: Hashable, Sendable {
+    package var free: Int64
+    package var total: Int64
+    package var trash: Int64
+    /// How many the deletion of an entry frees, on average.
+    package var perEntry: Int64
+
+    package init(free: Int64, total: Int64, trash: Int64, perEntry: Int64) {
+      (self.free, self.total, self.trash, self.perEntry) = (free, total, trash, perEntry)
     }
   }
 
@@ -62,6 +81,11 @@ package struct JanitorReport: Hashable, Sendable {
     writer.member("free", disk.freeBytes)
     writer.member("total", disk.totalBytes)
     writer.member("trash", disk.trashBytes)
+    guard let inodes = disk.inodes else { return }
+    writer.member("free_inodes", inodes.free)
+    writer.member("total_inodes", inodes.total)
+    writer.member("trash_inodes", inodes.trash)
+    writer.member("entry_inodes", inodes.perEntry)
   }
 
   package init(fields: JSONValue) throws(OpFailure) {
@@ -83,5 +107,8 @@ package struct JanitorReport: Hashable, Sendable {
     if case .bool(let fits)? = fields["fits"] { self.fits = fits }
     guard let free = try number("free"), let total = try number("total") else { return }
     disk = Disk(id: text("disk"), freeBytes: free, totalBytes: total, trashBytes: try number("trash") ?? 0)
+    guard let free = try number("free_inodes"), let total = try number("total_inodes") else { return }
+    disk?.inodes = Inodes(
+      free: free, total: total, trash: try number("trash_inodes") ?? 0, perEntry: try number("entry_inodes") ?? 1)
   }
 }

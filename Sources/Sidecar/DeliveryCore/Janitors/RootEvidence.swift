@@ -27,13 +27,19 @@ package struct RootEvidence: Hashable, Sendable {
   package static let validMilliseconds: Int64 = 60_000
 
   /// With fewer missing files of live entries than this, nothing is reported, unless evictions wait for an answer.
-  static let fewEntries = 4
+  package static let fewEntries = 4
 
   package private(set) var state = State.unknown
   /// Wall time at which the cache was emptied, according to the operator.
   private let emptiedAtMilliseconds: Int64?
+  private let isCertain: Bool
 
-  package init(emptiedAtMilliseconds: Int64? = nil) { self.emptiedAtMilliseconds = emptiedAtMilliseconds }
+  /// `isCertain`: the keys come from this directory, so it is the cache's whatever it holds.
+  package init(emptiedAtMilliseconds: Int64? = nil, isCertain: Bool = false) {
+    self.emptiedAtMilliseconds = emptiedAtMilliseconds
+    self.isCertain = isCertain
+    if isCertain { state = .fits(seenAtMilliseconds: 0) }
+  }
 
   /// Interprets the absence of this entry's file.
   package func verdict(onAbsent event: EvictEvent, at now: Int64) -> Verdict {
@@ -43,7 +49,7 @@ package struct RootEvidence: Hashable, Sendable {
   }
 
   package func fits(at now: Int64) -> Bool {
-    if case .fits(let seen) = state { now - seen < Self.validMilliseconds } else { false }
+    if case .fits(let seen) = state { isCertain || now - seen < Self.validMilliseconds } else { false }
   }
 
   /// Records that an entry's file was found. Returns true if the directory was in doubt before.

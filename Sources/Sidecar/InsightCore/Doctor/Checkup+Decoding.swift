@@ -28,6 +28,7 @@ extension Checkup {
     for cache in value.elements("caches") { caches.append(try Cache(cache)) }
     certificates = value.elements("certificates").map(Certificate.init)
     strayLines = LineTally(value["stray_lines"])
+    shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
   }
 }
 
@@ -54,6 +55,7 @@ extension Checkup.Cache {
     hasEmitRate = value["has_emit_rate"] == .bool(true)
     survey = value["ages"].map(AgeSurvey.init)
     missingMilliseconds = value["ages"]?.milliseconds("missing") ?? 0
+    folders = value.elements("folders").compactMap(FolderCensus.init)
     actions = value["actions"].map { value in
       Checkup.Actions(place: value.text("place"), unread: value.whole("unread"), problem: value.text("reason"))
     }

@@ -1,3 +1,4 @@
+import DeliveryCore
 import Primitives
 import SidecarCore
 import TextFormats
@@ -27,6 +28,7 @@ extension Checkup {
       for certificate in certificates { writer.object { certificate.encode(into: &$0) } }
     }
     writer.object("stray_lines") { strayLines.encode(into: &$0) }
+    if let shortQueue { writer.member("short_queue", shortQueue) }
   }
 }
 
@@ -63,6 +65,7 @@ extension Checkup.Cache {
         writer.object("pinned") { survey.pinned.encode(into: &$0) }
       }
     }
+    writer.array("folders") { writer in for folder in folders { writer.object { folder.encode(into: &$0) } } }
     guard let actions else { return }
     writer.object("actions") { writer in
       if let place = actions.place { writer.member("place", place) }

@@ -5,11 +5,9 @@ import SidecarCore
 /// A sidecar's state for `leasehold doctor`: the answer to `GET /v1/doctor`. It holds only facts; `Diagnosis` judges
 /// them in the command. Times are durations before the moment at which the checkup was made.
 package struct Checkup: Hashable, Sendable {
-  /// A log file that is followed, or the syslog socket.
+  /// A log file that is followed, the syslog socket, or a folder that the kernel reports on.
   package struct Hook: Hashable, Sendable {
-    package enum Kind: String, Hashable, Sendable {
-      case log, socket
-    }
+    package typealias Kind = HookEar.Kind
 
     package struct Fault: Hashable, Sendable {
       package var reason: String
@@ -22,7 +20,7 @@ package struct Checkup: Hashable, Sendable {
     }
 
     package var kind: Kind
-    /// Path of the log file or socket.
+    /// Path of the log file, socket or folder.
     package var source: String
     /// The URL prefix in front of the key.
     package var prefix: String
@@ -88,6 +86,8 @@ package struct Checkup: Hashable, Sendable {
     package var missingMilliseconds: Int64 = 0
     /// Nil unless the cache has `refs=bazel`.
     package var actions: Actions?
+    /// What janitors have found in the cache's folders.
+    package var folders: [FolderCensus] = []
 
     var hasSizes: Bool { CacheTotals.hasSizes(unsized: unsizedEntries, of: liveEntries) }
 
@@ -156,6 +156,10 @@ package struct Checkup: Hashable, Sendable {
   package var certificates: [Certificate] = []
   /// Lines at the syslog socket that match no cache.
   package var strayLines = LineTally()
+  /// How many datagrams may wait in the syslog socket, if they are fewer than `enoughDatagrams`.
+  package var shortQueue: Int?
+
+  package static let enoughDatagrams = 128
 
   package init(
     wallMilliseconds: Int64, runningMilliseconds: Int64, clockShiftMilliseconds: Int64, events: String, store: Store

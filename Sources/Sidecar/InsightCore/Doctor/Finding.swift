@@ -10,7 +10,7 @@ package struct Finding: Hashable, Sendable {
   }
 
   package enum Topic: String, Hashable, Sendable {
-    case hearing, lines, actions, janitor, disk, aging, size, store, quota, port, certificate, clock
+    case hearing, lines, actions, janitor, disk, folder, sweeps, aging, size, store, quota, port, certificate, clock
   }
 
   package var mark: Mark
@@ -58,10 +58,11 @@ package struct Diagnosis: Hashable, Sendable {
       findings += HearingDiagnosis(checkup: checkup, cache: cache).findings
       if let actions = cache.actions { findings.append(Self.actions(actions, of: cache.name)) }
       findings += JanitorDiagnosis(checkup: checkup, cache: cache).findings
+      findings += FolderDiagnosis(checkup: checkup, cache: cache).findings
       findings += AgingDiagnosis(checkup: checkup, cache: cache).findings
     }
     if checkup.caches.contains(where: { $0.hooks.contains { $0.kind == .socket } }) {
-      findings += HearingDiagnosis.strays(checkup.strayLines)
+      findings += HearingDiagnosis.strays(checkup.strayLines) + HearingDiagnosis.queue(checkup)
     }
     findings.append(Self.store(checkup.store))
     if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }

@@ -20,7 +20,7 @@ struct HearingDiagnosis {
   }
 
   private func finding(_ hook: Checkup.Hook, _ fault: Checkup.Hook.Fault) -> Finding {
-    let counts = hook.lines.total > 0 ? " (\(Self.counts(hook, withExamples: false)))" : ""
+    let counts = hook.kind != .folder && hook.lines.total > 0 ? " (\(Self.counts(hook, withExamples: false)))" : ""
     let meanwhile =
       cache.keepsWhenDeaf
       ? "until then none of its entries expires" : "when-deaf=evict: entries in use are deleted meanwhile"
@@ -67,13 +67,20 @@ struct HearingDiagnosis {
     }
     if let latest, latest.heardMilliseconds == heard {
       let key = latest.lines.latestKey.map { "\($0) was used" } ?? "heard"
-      return Finding(.well, cache.name, .hearing, "\(key) \(ago), says \(latest.source)")
+      return Finding(
+        .well, cache.name, .hearing, "\(key) \(ago), says \(latest.kind == .folder ? "the kernel" : latest.source)")
     }
+    if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
     let place = isHere ? "by the HTTP API" : "before this sidecar began, or at another one"
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
   }
 
+  private func unused(_ folder: Checkup.Hook) -> Finding {
+    Finding(.well, cache.name, .hearing, "the kernel reports uses in \(folder.source); there was none since the start")
+  }
+
   private var nothingYet: Finding {
+    if let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
     let text = "nothing has ever been heard of this cache"
     // A few unreadable lines alone do not make a hook faulty, but here they are the only clue.
     if let hook = cache.hooks.first(where: { $0.lines.unreadable + $0.lines.outside > 0 }) {
@@ -102,7 +109,7 @@ struct HearingDiagnosis {
   // MARK: Lines
 
   private func lines(_ hook: Checkup.Hook) -> Finding? {
-    guard hook.fault == nil, hook.lines.heard + hook.lines.idle > 0 else { return nil }
+    guard hook.kind != .folder, hook.fault == nil, hook.lines.heard + hook.lines.idle > 0 else { return nil }
     let text = "\(hook.source): \(Self.counts(hook))"
     guard hook.lines.unreadable > 0 else { return Finding(.well, cache.name, .lines, text) }
     return Finding(.note, cache.name, .lines, text, remedy: "if these are requests: \(advice(hook))")
@@ -138,6 +145,19 @@ struct HearingDiagnosis {
 
   private static let tagAdvice =
     "let the server's tag= name the cache (with _ for - and .), or give --sidecar-strip CACHE=/PREFIX/"
+
+  /// A short queue matters only if a cache has no other hook, or datagrams arrive.
+  static func queue(_ checkup: Checkup) -> [Finding] {
+    let isUsed = checkup.caches.contains { cache in
+      cache.hooks.allSatisfy { $0.kind == .socket } || cache.hooks.contains { $0.kind == .socket && $0.lines.total > 0 }
+    }
+    guard isUsed, let length = checkup.shortQueue else { return [] }
+    return [
+      Finding(
+        .note, .lines, "the syslog socket holds only \(length) lines, so a parallel build loses reports unnoticed",
+        remedy: "set net.unix.max_dgram_qlen=512 in this network namespace and restart, or give the cache a root")
+    ]
+  }
 
   static func strays(_ lines: LineTally) -> [Finding] {
     guard lines.unreadable > 0 else { return [] }

@@ -11,8 +11,27 @@ struct JanitorDiagnosis {
   private static let fullPercent: Int64 = 2
 
   var findings: [Finding] {
+    if cache.folders.contains(where: \.isDryRun) { return [dryRun] }
     guard !cache.subscribers.isEmpty else { return [nobody] }
-    return cache.subscribers.map(finding) + disks
+    return cache.subscribers.map(finding) + disks + inodes
+  }
+
+  private var dryRun: Finding {
+    Finding(
+      .note, cache.name, .janitor, "a dry run deletes nothing; \(owed)",
+      remedy: "`leasehold dry-run` lists what would go; start without --dry-run to delete it")
+  }
+
+  /// Only if they are nearly used up.
+  private var inodes: [Finding] {
+    cache.subscribers.compactMap(\.janitor).compactMap { janitor in
+      guard let inodes = janitor.disk?.inodes, inodes.free &+ inodes.trash < inodes.total / 100 * Self.fullPercent
+      else { return nil }
+      return Finding(
+        .fault, cache.name, .disk,
+        "\(janitor.root): \(Figures.count(inodes.free)) of \(Figures.count(inodes.total)) inodes are free",
+        remedy: "size=free-inodes=5% in the cache's policy keeps that many free")
+    }
   }
 
   private var owed: String {

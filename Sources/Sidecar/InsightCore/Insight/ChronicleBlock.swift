@@ -20,8 +20,10 @@ package struct ChronicleBlock: Sendable {
   /// 64 MiB
   package static let standardRingCount: UInt32 = 16_384
   private static let magic: UInt32 = 0x5243_484c
-  private static let formatVersion: UInt16 = 1
+  private static let formatVersions: ClosedRange<UInt16> = 1...2
 
+  /// The lowest that has all records of the block, so that a release can read a chronicle without a folder.
+  private var formatVersion: UInt16 = 1
   package var number: UInt64
   package var epoch: UInt32
   package var begunAtSeconds: UInt32
@@ -49,6 +51,7 @@ package struct ChronicleBlock: Sendable {
       records.removeSubrange(count...)
       return false
     }
+    formatVersion = max(formatVersion, record.formatVersion)
     return true
   }
 
@@ -56,7 +59,7 @@ package struct ChronicleBlock: Sendable {
     var writer = ByteWriter(reserving: Self.byteCount)
     writer.writeFixed(UInt32(0))
     writer.writeFixed(Self.magic)
-    writer.writeFixed(Self.formatVersion)
+    writer.writeFixed(formatVersion)
     writer.writeFixed(UInt16(records.count))
     writer.writeFixed(epoch)
     writer.writeFixed(number)
@@ -97,7 +100,8 @@ package struct ChronicleBlock: Sendable {
     if head.checksum == 0, head.magic == 0, head.used == 0 { throw .empty }
     guard head.magic == Self.magic else { throw .damaged }
     // The version comes first: another one may have another checksum.
-    guard head.version == Self.formatVersion else { throw .unknownVersion(head.version) }
+    guard Self.formatVersions.contains(head.version) else { throw .unknownVersion(head.version) }
+    formatVersion = head.version
     guard CRC32C.checksum(bytes.dropFirst(4)) == head.checksum else { throw .damaged }
     do {
       epoch = try reader.readFixed()

@@ -16,6 +16,14 @@ package struct CarriedReferences: Hashable, Sendable {
   /// The most that the references in one record may have.
   package static let maxBytes = Limits.maxEntryAttributeBytes / 2
 
+  private static let mark = ".refs-"
+
+  /// Whether this is the key of a carrier, which has no blob.
+  package static func isCarrier(_ key: Bytes) -> Bool {
+    let digits = key.array.reversed().prefix { $0 >= UInt8(ascii: "0") && $0 <= UInt8(ascii: "9") }.count
+    return digits > 0 && key.array.dropLast(digits).suffix(mark.utf8.count).elementsEqual(mark.utf8)
+  }
+
   /// An entry without references refers to itself, which shows that they are known.
   package init(_ all: [Bytes], of key: Bytes) {
     var parts: [[Bytes]] = [[]]
@@ -32,7 +40,8 @@ package struct CarriedReferences: Hashable, Sendable {
       refs = parts[0].isEmpty ? [key] : parts[0]
       return
     }
-    carriers = parts.enumerated().map { place, refs in Carrier(key: key + Bytes(".refs-\(place + 1)"), refs: refs) }
+    carriers = parts.enumerated().map { place, refs in Carrier(key: key + Bytes("\(Self.mark)\(place + 1)"), refs: refs)
+    }
     refs = carriers.map(\.key)
   }
 }

@@ -2,9 +2,11 @@ import Keyspace
 import Primitives
 
 extension EntryPlanner {
-  /// Handles the import of an entry that is already known: only a missing size is added, and the lease stays unchanged.
+  /// Handles the import of an entry that is already known: only its size may change, and the lease stays unchanged.
   func planSize(_ registration: EntryRegistration, _ stored: StoredEntry, _ record: EntryRecord) -> EntryPlan {
-    guard record.sizeBytes == 0, let size = registration.sizeBytes, size > 0 else { return .answer(.known) }
+    guard record.sizeBytes == 0 || registration.correctsSize, let size = registration.sizeBytes,
+      size != record.sizeBytes
+    else { return .answer(.known) }
     var after = record
     after.sizeBytes = size
     let change = EntryChange(

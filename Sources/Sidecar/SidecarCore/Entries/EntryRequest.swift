@@ -22,6 +22,8 @@ package struct EntryRegistration: Hashable, Sendable {
   /// Set when existing contents of a cache are adopted: how long the entry has been unused, 0 or more. Its first lease
   /// is shorter by this time. A known entry stays unchanged, except that a missing size is added.
   package var idleMilliseconds: Int64?
+  /// The size of an adopted entry was measured just now, and replaces a known one.
+  package var correctsSize = false
 
   package init(
     sizeBytes: Int64? = nil, ttlMilliseconds: Int64? = nil, refs: [Bytes]? = nil, labels: [String: String]? = nil,

@@ -4,6 +4,8 @@ package enum Reporter: UInt8, Hashable, Sendable, CaseIterable {
   case batch = 1
   case syslog = 2
   case tail = 3
+  case kernel = 4
+  case comparison = 5
 
   /// Completes "registered …" and "used …".
   package var text: String {
@@ -12,6 +14,8 @@ package enum Reporter: UInt8, Hashable, Sendable, CaseIterable {
     case .batch: "in a batch over HTTP"
     case .syslog: "by the access log, over syslog"
     case .tail: "by the access log, from its file"
+    case .kernel: "by the kernel"
+    case .comparison: "by a look at the folder"
     }
   }
 
@@ -22,6 +26,8 @@ package enum Reporter: UInt8, Hashable, Sendable, CaseIterable {
     case .batch: "batch"
     case .syslog: "syslog"
     case .tail: "tail"
+    case .kernel: "kernel"
+    case .comparison: "comparison"
     }
   }
 }

@@ -29,11 +29,12 @@ package struct FreeSpaceSelection: Sendable {
   }
 
   private let mostUnsized: Int
+  private let resource: DiskResource
   private var caches: [String: Candidates] = [:]
 
   /// `shortage` has the bytes that each cache is short of, `rules` the rules of these caches.
   package init(_ shortage: DiskShortage, rules: [String: CacheRules]) {
-    mostUnsized = shortage.mostUnsized
+    (mostUnsized, resource) = (shortage.mostUnsized, shortage.resource)
     for (cache, needed) in shortage.neededBytes {
       guard let rules = rules[cache] else { continue }
       let idlest = IdlestEntries(neededBytes: needed, mostUnsized: shortage.mostUnsized)
@@ -43,8 +44,9 @@ package struct FreeSpaceSelection: Sendable {
 
   package mutating func add(_ entry: AgedEntry, of cache: String) {
     guard let candidates = caches[cache], !candidates.rules.isPinned(entry.key) else { return }
-    let choice = SizeSelection.Choice(entry)
-    let minAge = candidates.rules.policy.freeSpace?.minAgeMilliseconds ?? 0
+    var choice = SizeSelection.Choice(entry)
+    if resource == .inodes { choice.sizeBytes = 1 }
+    let minAge = resource.floor(of: candidates.rules.policy)?.minAgeMilliseconds ?? 0
     if choice.idleMilliseconds >= minAge {
       caches[cache]?.old.add(choice)
     } else {
@@ -91,11 +93,22 @@ package struct FreeSpaceSelection: Sendable {
   }
 }
 
+/// What a disk can run out of.
+package enum DiskResource: Hashable, Sendable, CaseIterable {
+  case bytes
+  case inodes
+
+  package func floor(of policy: CachePolicy) -> FreeSpaceFloor? {
+    self == .bytes ? policy.freeSpace : policy.freeInodes
+  }
+}
+
 /// Caches on one disk that has less free space than their floors require.
 package struct DiskShortage: Hashable, Sendable {
   /// `JanitorReport.Disk.id`
   package var disk: String
-  /// Bytes to free, by cache.
+  package var resource = DiskResource.bytes
+  /// Bytes to free, by cache. If inodes are short, it is the number of entries.
   package var neededBytes: [String: Int64]
   /// How many entries without a size may be evicted before the disk is measured again.
   package var mostUnsized: Int

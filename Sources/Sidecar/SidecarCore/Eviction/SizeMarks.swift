@@ -4,7 +4,7 @@ import Primitives
 /// left. Entries used within `minAge` are evicted only above `hard`, until at most `hard` is left.
 ///
 /// Written as `high=80GiB;low=70GiB;hard=90GiB;min-age=6h`. By default, `low` is an eighth less than `high`, `hard` is
-/// an eighth more, and there is no minimum age.
+/// an eighth more, and there is no minimum age. A size alone is `high`.
 package struct SizeMarks: Hashable, Sendable {
   package var highBytes: Int64
   package var lowBytes: Int64
@@ -13,7 +13,7 @@ package struct SizeMarks: Hashable, Sendable {
 
   fileprivate init?(_ parts: SizeParts, cache: String) throws(CachePolicyError) {
     guard let high = parts.bytes["high"] else {
-      if parts.free != nil, parts.bytes.isEmpty { return nil }
+      if parts.free != nil || parts.freeInodes != nil, parts.bytes.isEmpty { return nil }
       throw CachePolicyError(
         cache: cache, field: "size.high",
         detail: "missing: above it entries are evicted; free=15% keeps that much of the disk free instead")
@@ -44,7 +44,8 @@ extension SizeMarks {
 /// entries do not count. If less is free, the least recently used entries are evicted, those used within
 /// `minAge` only if the others are not enough.
 ///
-/// Written as `free=15%` or `free=50GiB`, alone or together with the marks of `SizeMarks`.
+/// Written as `free=15%` or `free=50GiB`, alone or together with the marks of `SizeMarks`. `free-inodes=5%` is the
+/// same with inodes in place of bytes.
 package struct FreeSpaceFloor: Hashable, Sendable {
   package enum Amount: Hashable, Sendable {
     case bytes(Int64)
@@ -89,11 +90,13 @@ package struct FreeSpaceFloor: Hashable, Sendable {
 private struct SizeParts {
   var bytes: [String: Int64] = [:]
   var free: FreeSpaceFloor?
+  var freeInodes: FreeSpaceFloor?
   var minAgeMilliseconds: Int64 = 0
 
   init(_ text: String, cache: String) throws(CachePolicyError) {
     for part in text.split(separator: ";", omittingEmptySubsequences: false) {
-      let sides = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+      var sides = part.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false).map(String.init)
+      if sides.count == 1, part.first?.isNumber == true { sides.insert("high", at: 0) }
       switch sides[0] {
       case "min-age" where sides.count == 2:
         minAgeMilliseconds = try CachePolicy.duration(sides[1], field: "size.min-age", cache: cache)
@@ -110,24 +113,31 @@ private struct SizeParts {
             cache: cache, field: "size.free", detail: "\"\(sides[1])\" is not a part of a disk; write 15% or 50GiB")
         }
         free = floor
+      case "free-inodes" where sides.count == 2:
+        guard sides[1].hasSuffix("%"), let floor = FreeSpaceFloor(text: sides[1]) else {
+          throw CachePolicyError(
+            cache: cache, field: "size.free-inodes", detail: "\"\(sides[1])\" is not a part of the inodes; write 5%")
+        }
+        freeInodes = floor
       default:
         throw CachePolicyError(
-          cache: cache, field: "size", detail: "\"\(part)\" is unknown; known are high, low, hard and min-age, and free"
-        )
+          cache: cache, field: "size",
+          detail: "\"\(part)\" is unknown; known are high, low, hard and min-age, and free and free-inodes")
       }
     }
     free?.minAgeMilliseconds = minAgeMilliseconds
+    freeInodes?.minAgeMilliseconds = minAgeMilliseconds
   }
 }
 
 extension CachePolicy {
-  /// Both are nil without a text.
+  /// All are nil without a text.
   static func parseSize(
     _ text: String?, cache: String
-  ) throws(CachePolicyError) -> (marks: SizeMarks?, floor: FreeSpaceFloor?) {
-    guard let text, !text.isEmpty else { return (nil, nil) }
+  ) throws(CachePolicyError) -> (marks: SizeMarks?, floor: FreeSpaceFloor?, inodes: FreeSpaceFloor?) {
+    guard let text, !text.isEmpty else { return (nil, nil, nil) }
     let parts = try SizeParts(text, cache: cache)
-    return (try SizeMarks(parts, cache: cache), parts.free)
+    return (try SizeMarks(parts, cache: cache), parts.free, parts.freeInodes)
   }
 
   /// The setting `size` as pairs from which it can be made again.
@@ -139,7 +149,8 @@ extension CachePolicy {
       parts.append(("hard", ByteSizeText.text(bytes: size.hardBytes)))
     }
     if let freeSpace { parts.append(("free", freeSpace.text)) }
-    if let minAge = size?.minAgeMilliseconds ?? freeSpace?.minAgeMilliseconds {
+    if let freeInodes { parts.append(("free-inodes", freeInodes.text)) }
+    if let minAge = size?.minAgeMilliseconds ?? (freeSpace ?? freeInodes)?.minAgeMilliseconds {
       parts.append(("min-age", DurationText.text(milliseconds: minAge)))
     }
     return parts

@@ -12,6 +12,8 @@ package enum HearingFault: Hashable, Sendable {
   case lostReports
   /// A log has had unread lines for long.
   case behind
+  /// The kernel cannot report all uses in a folder.
+  case folder(reason: String, remedy: String)
 
   /// The problem with a log file.
   package enum LogFault: Hashable, Sendable {
@@ -29,6 +31,7 @@ package enum HearingFault: Hashable, Sendable {
     case .outsidePrefix: "outside the prefix"
     case .lostReports: "lost reports"
     case .behind: "behind"
+    case .folder(let reason, _): "folder: \(reason)"
     }
   }
 
@@ -42,6 +45,7 @@ package enum HearingFault: Hashable, Sendable {
     case .outsidePrefix(let prefix, let example): "no request lies below \(prefix); the last was: \(example)"
     case .lostReports: "reports are lost because the store does not take them fast enough"
     case .behind: "its newest lines have not been read for more than a minute"
+    case .folder(let reason, _): reason
     }
   }
 
@@ -57,12 +61,17 @@ package enum HearingFault: Hashable, Sendable {
     case .unreadableLines(let example): return LineAdvice.format(of: example, owner)
     case .outsidePrefix(let prefix, let example): return LineAdvice.prefix(of: example, insteadOf: prefix, owner)
     case .lostReports, .behind: return "check the store's disk and load"
+    case .folder(_, let remedy): return remedy
     }
   }
 }
 
 /// One hook's state for one cache, judged by its most recent lines.
 package struct HookEar: Hashable, Sendable {
+  package enum Kind: String, Hashable, Sendable {
+    case log, socket, folder
+  }
+
   /// With fewer lines, the hook is not judged yet.
   static let minLines: UInt64 = 3
   /// When more lines than this are counted, all counts are halved, so that recent lines weigh more.
@@ -74,8 +83,7 @@ package struct HookEar: Hashable, Sendable {
   static let maxBehindMilliseconds: Int64 = 60_000
 
   package let prefix: String
-  /// True for a log file, false for a socket.
-  package let isLog: Bool
+  package let kind: Kind
   /// All lines since the start.
   package private(set) var total = LineTally()
   /// Whether a line that concerns the cache has arrived under these settings.
@@ -88,14 +96,16 @@ package struct HookEar: Hashable, Sendable {
   package private(set) var hasEverything = false
   private var readable: UInt64 = 0
   private var unreadable: UInt64 = 0
-  private var logFault: HearingFault.LogFault?
+  /// The fault of the log or the folder.
+  private var sourceFault: HearingFault?
   private var lossesUntilMilliseconds = Int64.min
 
   /// `hasHeard`: an earlier process has already received lines under the same settings.
-  package init(prefix: String, isLog: Bool = true, hasHeard: Bool = false) {
+  package init(prefix: String, kind: Kind = .log, hasHeard: Bool = false) {
     self.prefix = prefix
-    self.isLog = isLog
-    self.hasHeard = hasHeard
+    self.kind = kind
+    // Only lines can prove that the settings of a log or a socket are right.
+    self.hasHeard = hasHeard || kind == .folder
   }
 
   package mutating func note(_ lines: LineTally, at now: Int64) {
@@ -110,7 +120,9 @@ package struct HookEar: Hashable, Sendable {
     }
   }
 
-  package mutating func noteLog(_ fault: HearingFault.LogFault?) { logFault = fault }
+  package mutating func noteLog(_ fault: HearingFault.LogFault?) { sourceFault = fault.map { .log($0) } }
+
+  package mutating func noteFolder(_ fault: HearingFault?) { sourceFault = fault }
 
   package mutating func noteLog(isBehind: Bool, at now: Int64) {
     behindSinceMilliseconds = isBehind ? behindSinceMilliseconds ?? now : nil
@@ -122,7 +134,7 @@ package struct HookEar: Hashable, Sendable {
 
   /// Nil while the hook works.
   package func fault(at now: Int64) -> HearingFault? {
-    if let logFault { return .log(logFault) }
+    if let sourceFault { return sourceFault }
     if unreadable >= Self.minLines, unreadable > readable {
       return .unreadableLines(example: total.unreadableExample ?? "a line that is too long")
     }
@@ -130,7 +142,11 @@ package struct HookEar: Hashable, Sendable {
     if !hasHeard, total.outside >= Self.minLines {
       return .outsidePrefix(prefix: prefix, example: total.outsideExample ?? "")
     }
-    if let since = behindSinceMilliseconds, now - since > Self.maxBehindMilliseconds { return .behind }
-    return now < lossesUntilMilliseconds ? .lostReports : nil
+    if kind == .log, let since = behindSinceMilliseconds, now - since > Self.maxBehindMilliseconds { return .behind }
+    guard now < lossesUntilMilliseconds else { return nil }
+    guard kind == .folder else { return .lostReports }
+    return .folder(
+      reason: "the kernel's queue of events has overflowed",
+      remedy: "the files' times make up for it; if it happens often, raise fs.inotify.max_queued_events with sysctl")
   }
 }

@@ -49,6 +49,7 @@ package struct CachePolicy: Hashable, Sendable {
   package private(set) var size: SizeMarks?
   /// Set by `size`, too.
   package private(set) var freeSpace: FreeSpaceFloor?
+  package private(set) var freeInodes: FreeSpaceFloor?
   /// Maximum evictions for age or size per second; nil: no limit.
   package private(set) var emitRate: Int64?
   /// How long an eviction without subscribers is kept; nil: until somebody subscribes.
@@ -104,7 +105,7 @@ package struct CachePolicy: Hashable, Sendable {
     registration = try Self.parseWord(given["register"], or: .onHit, field: "register", "on-hit or explicit", name)
     refs = try Self.parseWord(given["refs"], or: .renew, field: "refs", "renew, keep or bazel", name)
     rules = try PrefixRule.parse(given["rules"], cache: name)
-    (size, freeSpace) = try Self.parseSize(given["size"], cache: name)
+    (size, freeSpace, freeInodes) = try Self.parseSize(given["size"], cache: name)
     emitRate = try Self.parseEmitRate(given["emit-rate"], cache: name)
     unclaimedAfterMilliseconds = try Self.parseUnclaimed(given["unclaimed-after"], cache: name)
     scope = try Self.parseWord(given["scope"], or: .group, field: "scope", "group or node", name)

@@ -19,6 +19,8 @@ package struct CheckupAPI: Sendable {
   private let certificates: Certificates
   /// See `Checkup.Store.openURLs`.
   package var openURLs: @Sendable () -> [String] = { [] }
+  /// See `Checkup.shortQueue`.
+  package var shortQueue: Int?
   private let oldest: OldestEvictions
   private let begunAtMilliseconds: Int64
   private let begunWallMilliseconds: Int64
@@ -70,6 +72,7 @@ package struct CheckupAPI: Sendable {
       clockShiftMilliseconds: wall - begunWallMilliseconds - (clock.monotonicMilliseconds() - begunAtMilliseconds),
       events: eventsPath, store: store)
     checkup.caches = caches
+    checkup.shortQueue = shortQueue
     checkup.certificates = certificates
     checkup.strayLines =
       sidecar.metrics.snapshot.lines[SidecarMetrics.LineLabels(cache: "", hook: .syslog)] ?? LineTally()
@@ -118,6 +121,7 @@ package struct CheckupAPI: Sendable {
     result.heardMilliseconds = account.heardMilliseconds
     let hasOthers = account.others.values.contains { $0 == .hears || $0 == .deaf }
     result.subscribers = subscribers(of: cache, statistics, hasOtherSidecars: hasOthers)
+    result.folders = sidecar.janitors.folders(of: cache.name)
     result.owed = totals.evictingEntries
     result.freeSpace = policy.freeSpace?.text
     result.highBytes = policy.ownSize?.highBytes
@@ -131,7 +135,7 @@ package struct CheckupAPI: Sendable {
     let now = sidecar.context.clock.monotonicMilliseconds()
     let faults = sidecar.hearing.faults(of: cache.name)
     return account.ears.sorted { $0.key < $1.key }.map { source, ear in
-      var hook = Checkup.Hook(ear.isLog ? .log : .socket, source: FileAccess.absolute(source), prefix: ear.prefix)
+      var hook = Checkup.Hook(ear.kind, source: FileAccess.absolute(source), prefix: ear.prefix)
       hook.lines = ear.total
       hook.heardMilliseconds = ear.heardAtMilliseconds.map { max(0, now - $0) }
       hook.fault = faults.first { $0.source == source }.map {

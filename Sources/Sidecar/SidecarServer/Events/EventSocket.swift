@@ -10,10 +10,11 @@ package enum EventSocket {
   @discardableResult
   package static func listen(
     _ hub: EventHub, on server: WireServer, path: String, mode: UInt16 = 0o660,
-    limits: WireLimits = WireLimits()
+    limits: WireLimits = WireLimits(), folders: FolderAPI? = nil
   ) async throws -> WireServer.Listener {
     var router = HTTPRouter()
     EventHTTP.register(hub, on: &router)
+    folders?.addRoute(to: &router)
     return try await server.listenUnix(path: path, mode: mode, services: WireServices(http: router, limits: limits)) {
       channel in
       try installLines(hub, on: channel)

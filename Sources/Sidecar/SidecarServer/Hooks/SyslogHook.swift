@@ -63,7 +63,7 @@ package final class SyslogHook: Sendable {
   }
 
   private func listen(_ mapping: HookMapping) {
-    sidecar.hearing.listen(mapping.cache, source: path, prefix: mapping.prefixText, isLog: false)
+    sidecar.hearing.listen(mapping.cache, source: path, prefix: mapping.prefixText, kind: .socket)
   }
 
   /// Replaces the mappings while the hook reads. `changed` are those that are new or different.
@@ -182,14 +182,30 @@ package final class SyslogHook: Sendable {
     guard unlink(path) == 0 else { throw failure("replace", path) }
   }
 
+  /// How many datagrams may wait in a socket, up to `most`; nil if that cannot be found out. It fills a socket of its own,
+  /// because a sandbox may hide net.unix.max_dgram_qlen.
+  package static func queueLength(upTo most: Int) -> Int? {
+    let kind = Int32(SOCK_DGRAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue)
+    let (receiver, sender) = (socket(AF_UNIX, kind, 0), socket(AF_UNIX, kind, 0))
+    defer { for descriptor in [receiver, sender] where descriptor >= 0 { close(descriptor) } }
+    // A name that begins with a zero byte has no file.
+    var address = sockaddr_un()
+    address.sun_family = sa_family_t(AF_UNIX)
+    withUnsafeMutableBytes(of: &address.sun_path) {
+      $0.copyBytes(from: "\0leasehold-\(UInt64.random(in: 0...(.max)))".utf8)
+    }
+    guard call({ bind($0, $1, $2) }, receiver, address) == 0, call({ connect($0, $1, $2) }, sender, address) == 0 else {
+      return nil
+    }
+    let sent = (0..<most).first { _ in send(sender, "x", 1, Int32(MSG_DONTWAIT)) != 1 }
+    return sent == nil || errno == EAGAIN ? sent ?? most : nil
+  }
+
   private static func setOptions(_ descriptor: Int32, _ path: String) throws(Failure) {
     var timeout = timeval(tv_sec: 0, tv_usec: suseconds_t(wakeIntervalMicroseconds))
     guard
       setsockopt(descriptor, SOL_SOCKET, SO_RCVTIMEO, &timeout, socklen_t(MemoryLayout<timeval>.size)) == 0
     else { throw failure("configure", path) }
-    // More room for bursts; the kernel grants what its limit allows.
-    var size: Int32 = 8 * 1024 * 1024
-    _ = setsockopt(descriptor, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<Int32>.size))
   }
 
   private static func call(

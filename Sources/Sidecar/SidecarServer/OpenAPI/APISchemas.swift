@@ -73,14 +73,22 @@ enum APISchemas {
     ("Consumer", object("name:s connected:b elsewhere:b parked:i janitor:JanitorReport?")),
     (
       "JanitorReport",
-      object("cache:s root:s layout:s found:i absent:i waiting:i fits:b? disk:s? free:i? total:i? trash:i?")
+      object(
+        "cache:s root:s layout:s found:i absent:i waiting:i fits:b? disk:s? free:i? total:i? trash:i? "
+          + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?")
     ),
     (
       "CacheFacts",
       object(
         "cache:s state:s deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b live:i hooks:[Hook told:n? heard:n? "
           + "subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
-          + "ages:AgeFacts? actions:ActionFacts?")
+          + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts")
+    ),
+    (
+      "FolderFacts",
+      object(
+        "root:s adopts:b dry_run:b directories:b compared:s? entries:i bytes:i known:i absent:i unreadable:i kept_by_times:i "
+          + "swept:s? swept_files:i")
     ),
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
@@ -92,7 +100,7 @@ enum APISchemas {
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
-          + "stray_lines:Lines")
+          + "stray_lines:Lines short_queue:i?")
     ),
     ("Finding", object("mark:s cache:s? topic:s text:s remedy:s?")),
     ("Findings", object("well:b findings:[Finding")),

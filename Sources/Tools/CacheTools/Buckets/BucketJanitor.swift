@@ -133,7 +133,7 @@ struct BucketJanitor: EvictionWorker {
     for output in outputs {
       switch output {
       case .acknowledge(let sequence): reply.acknowledge([sequence])
-      case .gone(let sequence): reply.acknowledgeGone(sequence)
+      case .gone(let sequence): reply.acknowledgeGone([sequence])
       case .keep(let sequence): reply.say("keep", sequence)
       case .callBack: reply.line { $0.member("op", "kick") }
       case .report(let line): report(line)
@@ -143,7 +143,7 @@ struct BucketJanitor: EvictionWorker {
   }
 
   /// There is no trash: an object is deleted at once.
-  mutating func emptyTrash(now: Int64) {}
+  mutating func keepHouse(now: Int64) {}
 
   // MARK: Whether this is the cache's bucket
 

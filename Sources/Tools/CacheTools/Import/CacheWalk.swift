@@ -1,3 +1,4 @@
+import CacheToolsCore
 import HostSupport
 
 #if canImport(Glibc)
@@ -14,11 +15,7 @@ package final class CacheWalk {
     /// The names from the cache's directory down to the file.
     package var components: [[UInt8]]
     package var sizeBytes: Int64
-    /// Milliseconds since 1970.
-    package var modifiedAtMilliseconds: Int64
-    package var accessedAtMilliseconds: Int64
-    /// Whether the access time is later than the last change of the file and its attributes, be it by a nanosecond.
-    package var isReadSinceChange: Bool
+    package var times: FileTimes
 
     /// The path as messages show it.
     package var path: String {
@@ -36,10 +33,6 @@ package final class CacheWalk {
 
   /// Deeper than any cache's layout, and far below the limit of open files.
   private static let maxDepth = 64
-  /// Linux's ST_NOATIME, which the C library defines for GNU sources only.
-  private static let isWithoutAccessTimes: UInt = 1_024
-  /// Linux's ST_RELATIME, for the same reason.
-  private static let isRelative: UInt = 4_096
   private static let directoryFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
 
   private struct Level {
@@ -51,10 +44,7 @@ package final class CacheWalk {
   }
 
   package private(set) var passedOver = PassedOver()
-  /// False on a mount with `noatime`, where reading a file does not change its access time.
-  package let hasAccessTimes: Bool
-  /// True on a mount with `relatime`, as nearly all are: reading a file changes its access time once a day.
-  package let hasRelativeAccessTimes: Bool
+  package let recording: FileTimes.Recording
   private let path: String
   private let after: [[UInt8]]
   private let device: dev_t
@@ -79,10 +69,7 @@ package final class CacheWalk {
       throw .directory(path, reason)
     }
     device = status.st_dev
-    var mount = statvfs()
-    let flags = fstatvfs(root, &mount) == 0 ? UInt(mount.f_flag) : 0
-    hasAccessTimes = flags & Self.isWithoutAccessTimes == 0
-    hasRelativeAccessTimes = flags & Self.isRelative != 0
+    recording = FileTimes.Recording(ofFolder: root)
     do throws(JanitorError) { try enter(root, isOnTheWay: !after.isEmpty) } catch {
       close(root)
       throw error
@@ -114,13 +101,21 @@ package final class CacheWalk {
   /// permitted.
   package func head(of file: File, maxBytes: Int) -> [UInt8] {
     guard let folder = levels.last?.descriptor, let name = file.components.last else { return [] }
-    let flags = O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK
-    var descriptor = withName(name) { openat(folder, $0, flags | keepsAccessTime) }
-    if descriptor < 0, errno == EPERM { descriptor = withName(name) { openat(folder, $0, flags) } }
-    guard descriptor >= 0 else {
-      complain(errno, file.components)
-      return []
+    return withName(name) { name in
+      do throws(FolderStream.Failure) { return try Self.head(of: name, in: folder, maxBytes: maxBytes) } catch {
+        complain(error.code, file.components)
+        return []
+      }
     }
+  }
+
+  static func head(of name: UnsafePointer<CChar>, in folder: Int32, maxBytes: Int) throws(FolderStream.Failure)
+    -> [UInt8]
+  {
+    let flags = O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK
+    var descriptor = openat(folder, name, flags | keepsAccessTime)
+    if descriptor < 0, errno == EPERM { descriptor = openat(folder, name, flags) }
+    guard descriptor >= 0 else { throw FolderStream.Failure(code: errno) }
     defer { close(descriptor) }
     var bytes = [UInt8](repeating: 0, count: maxBytes)
     let count = read(descriptor, &bytes, maxBytes)
@@ -139,11 +134,7 @@ package final class CacheWalk {
     switch status.st_mode & S_IFMT {
     case S_IFREG:
       if isOnTheWay { return nil }
-      return File(
-        components: components + [name], sizeBytes: Int64(status.st_size),
-        modifiedAtMilliseconds: milliseconds(status.st_mtim), accessedAtMilliseconds: milliseconds(status.st_atim),
-        isReadSinceChange: isLater(status.st_atim, than: status.st_mtim)
-          && isLater(status.st_atim, than: status.st_ctim))
+      return File(components: components + [name], sizeBytes: Int64(status.st_size), times: status.times)
     case S_IFDIR:
       if status.st_dev == device {
         descend(into: name, from: level.descriptor, isOnTheWay)
@@ -212,12 +203,6 @@ package final class CacheWalk {
 
   private func withName<Result>(_ name: [UInt8], _ body: (UnsafePointer<CChar>) -> Result) -> Result {
     (name + [0]).withUnsafeBytes { body($0.baseAddress!.assumingMemoryBound(to: CChar.self)) }
-  }
-
-  private func milliseconds(_ time: timespec) -> Int64 { Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000 }
-
-  private func isLater(_ time: timespec, than other: timespec) -> Bool {
-    (time.tv_sec, time.tv_nsec) > (other.tv_sec, other.tv_nsec)
   }
 }
 

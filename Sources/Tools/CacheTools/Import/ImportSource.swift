@@ -1,3 +1,4 @@
+import CacheToolsCore
 import HostSupport
 import Primitives
 import TextFormats
@@ -80,20 +81,11 @@ package struct ImportSource {
     return batch.position.isEmpty ? nil : batch
   }
 
-  /// Under `relatime`, Linux updates the access time only if it is not later than the last change, or if it is a day
-  /// old. Reads within the day after it leave no trace, so the last one may have been up to a day later.
-  private func lastRead(_ file: CacheWalk.File) -> Int64 {
-    let isKeptBack = walk.hasRelativeAccessTimes && file.isReadSinceChange
-    return file.accessedAtMilliseconds + (isKeptBack ? Self.dayMilliseconds : 0)
-  }
-
-  private static let dayMilliseconds: Int64 = 86_400_000
-
   /// A time in the future counts as now.
   private func idle(_ file: CacheWalk.File, _ now: Int64) -> Int64 {
     switch options.lastUse {
-    case .access: max(0, now - max(file.modifiedAtMilliseconds, lastRead(file)))
-    case .write: max(0, now - file.modifiedAtMilliseconds)
+    case .access: max(0, now - max(file.times.modified, file.times.lastUse(walk.recording) ?? file.times.accessed))
+    case .write: max(0, now - file.times.modified)
     case .unknown: 0
     }
   }

@@ -58,6 +58,9 @@ package struct ProgramFiles: Sendable {
     included = including.map(Pattern.init)
   }
 
+  /// Leaves out these patterns, and none of the known ones.
+  init(only patterns: [String]) { (excluded, included) = (patterns.map(Pattern.init), []) }
+
   /// Whether the file with this path is not a blob.
   package func leavesOut(_ components: [[UInt8]]) -> Bool {
     let names = components.map { String(decoding: $0, as: UTF8.self) }
@@ -75,13 +78,16 @@ package struct ProgramFiles: Sendable {
   }
 
   /// Whether this file configures the cache program. Its deletion would change how the cache works.
-  static func isConfiguration(_ components: [[UInt8]]) -> Bool {
-    guard let name = components.last.map({ String(decoding: $0, as: UTF8.self) }) else { return false }
-    switch name {
+  static func isConfiguration(_ components: [[UInt8]]) -> Bool { isConfiguration(path: [UInt8](names: components)) }
+
+  static func isConfiguration(path: [UInt8]) -> Bool {
+    // Spares a string for each digest.
+    guard path.lastName.count <= "gc.properties".utf8.count else { return false }
+    switch String(decoding: path.lastName, as: UTF8.self) {
     case "ccache.conf", "CACHEDIR.TAG", "gc.properties": return true
     case "stats":
       // ccache keeps statistics in the cache's directory and in folders with a name of one hex digit.
-      return components.dropLast().allSatisfy { $0.count == 1 && Character(UnicodeScalar($0[0])).isHexDigit }
+      return path.names.dropLast().allSatisfy { $0.count == 1 && Character(UnicodeScalar($0[0])).isHexDigit }
     default: return false
     }
   }

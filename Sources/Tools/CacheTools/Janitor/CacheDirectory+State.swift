@@ -1,3 +1,4 @@
+import CacheToolsCore
 import DeliveryCore
 
 #if canImport(Glibc)
@@ -13,19 +14,24 @@ extension CacheDirectory {
     var there = stat()
     var here = stat()
     var trash = stat()
-    guard stat(path, &there) == 0, fstat(root, &here) == 0, fstat(self.trash, &trash) == 0 else { return false }
-    return there.st_dev == here.st_dev && there.st_ino == here.st_ino && trash.st_nlink > 0
+    guard stat(path, &there) == 0, fstat(root, &here) == 0 else { return false }
+    let hasTrash = self.trash < 0 || fstat(self.trash, &trash) == 0 && trash.st_nlink > 0
+    return there.st_dev == here.st_dev && there.st_ino == here.st_ino && hasTrash
   }
 
   /// The space that the cache's owner may still write to, and the size of the disk.
-  package func disk(trashBytes: Int64) -> JanitorReport.Disk? {
+  package func disk(trash: TrashQueue, inodesPerEntry: Int64) -> JanitorReport.Disk? {
     var space = statvfs()
-    var status = stat()
-    guard fstatvfs(root, &space) == 0, fstat(root, &status) == 0 else { return nil }
+    guard fstatvfs(root, &space) == 0 else { return nil }
     let unit = Int64(space.f_frsize)
-    return JanitorReport.Disk(
-      id: String(status.st_dev, radix: 16), freeBytes: Int64(space.f_bavail) * unit,
-      totalBytes: Int64(space.f_blocks) * unit, trashBytes: trashBytes)
+    var disk = JanitorReport.Disk(
+      id: String(device, radix: 16), freeBytes: Int64(space.f_bavail) * unit, totalBytes: Int64(space.f_blocks) * unit,
+      trashBytes: trash.bytes)
+    guard space.f_files > 0 else { return disk }
+    disk.inodes = JanitorReport.Inodes(
+      free: Int64(clamping: space.f_favail), total: Int64(clamping: space.f_files), trash: trash.inodes,
+      perEntry: inodesPerEntry)
+    return disk
   }
 
   /// Returns a message if this folder belongs to bazel-remote, otherwise nil. bazel-remote keeps an index of its files

@@ -1,3 +1,5 @@
+import CFolders
+import CacheToolsCore
 import HostSupport
 
 #if canImport(Glibc)
@@ -10,12 +12,16 @@ import HostSupport
 /// component at a time, without following a symbolic link, so that nothing outside can be reached.
 package final class CacheDirectory {
   package enum Removal: Hashable, Sendable {
-    case moved(bytes: Int64)
+    case moved(bytes: Int64, inodes: Int64)
     /// The disk had no room to move it, so it is deleted for good.
     case unlinked(bytes: Int64)
     case absent
-    /// The file was written after the given time, so it is not the one that was meant.
-    case newer
+    /// It has been used since the last use that the eviction knows of.
+    case used
+    /// It may be in use. That is decided later.
+    case busy
+    /// It exists, but is not an entry by the folder's rules.
+    case leftOut(String)
     /// A link or a folder is in the way. The janitor never removes these.
     case refused(String)
     case failed(String)
@@ -30,71 +36,54 @@ package final class CacheDirectory {
     case failed(String)
   }
 
-  package struct TrashedFile: Hashable, Sendable {
-    package var name: String
-    package var bytes: Int64
-    /// The time when it was moved, in milliseconds since 1970.
-    package var movedAtMilliseconds: Int64
-  }
-
   package static let trashName = JanitorLayout.trashName
   static let directoryFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
+  /// Linux's O_PATH. A folder that is opened in this way does not count as listed.
+  static let passingFlags = 0o10_000_000 | directoryFlags
 
   package let path: String
   let root: Int32
+  /// Negative if the directory is only read.
   let trash: Int32
+  let device: dev_t
 
-  /// `path` itself may be a link. The trash folder is created if it is missing.
-  package init(path: String) throws(JanitorError) {
+  /// `path` itself may be a link. The trash folder is created if it is missing, unless the directory is only read.
+  package init(path: String, isReadOnly: Bool = false) throws(JanitorError) {
     self.path = path
     let root = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     guard root >= 0 else { throw .directory(path, describe(errno)) }
-    if mkdirat(root, Self.trashName, 0o700) != 0, errno != EEXIST {
+    var (status, trash): (stat, Int32) = (stat(), -1)
+    if fstat(root, &status) == 0, !isReadOnly, mkdirat(root, Self.trashName, 0o700) == 0 || errno == EEXIST {
+      trash = openat(root, Self.trashName, Self.directoryFlags)
+    }
+    guard isReadOnly || trash >= 0 else {
       let reason = describe(errno)
       close(root)
       throw .directory("\(path)/\(Self.trashName)", reason)
     }
-    let trash = openat(root, Self.trashName, Self.directoryFlags)
-    guard trash >= 0 else {
-      let reason = describe(errno)
-      close(root)
-      throw .directory("\(path)/\(Self.trashName)", reason)
-    }
-    self.root = root
-    self.trash = trash
+    (self.root, self.trash, device) = (root, trash, status.st_dev)
   }
 
   deinit {
-    close(trash)
+    if trash >= 0 { close(trash) }
     close(root)
   }
 
-  /// Moves the file into the trash under `name`, unless it was modified after `newest` (milliseconds since 1970).
-  package func remove(_ components: [[UInt8]], as name: String, newest: Int64, dryRun: Bool) -> Removal {
+  /// Moves a file or a directory into the trash under `name`.
+  /// - Parameter judge: takes the last look. It returns `moved` with the size if it may go, and otherwise the reason why not.
+  func remove(_ components: [[UInt8]], as name: String, judge: (stat) -> Removal) -> Removal {
     withParent(of: components) { parent, file in
       switch look(parent, file) {
       case .failure(let code): return code == ENOENT ? .absent : .failed(describe(code))
       case .success(let status):
-        guard status.st_mode & S_IFMT == S_IFREG else { return .refused("not a regular file") }
-        switch LastWrite(modified: modifiedAt(status), changed: changedAt(status), now: wallMilliseconds()) {
-        case .at(let time): guard time <= newest else { return .newer }
-        case .inTheFuture:
-          // Such a file counts as written now, and gets the current time. Otherwise it would be newer for ever.
-          if !dryRun { markAsWrittenNow(parent, file) }
-          return .newer
+        if status.isFile, status.times.written > wallMilliseconds() {
+          // The clock was set back. The file counts as written now, and gets the current time. Otherwise it would be newer for ever.
+          if trash >= 0 { markAsWrittenNow(parent, file) }
+          return .used
         }
-        if dryRun { return .moved(bytes: size(status)) }
-        guard renameat(parent, file, trash, name) == 0 else {
-          let code = errno
-          if code == ENOENT {
-            if case .success = look(parent, file) { return .failed("\(Self.trashName) is gone") }
-            return .absent
-          }
-          // The trash may need another block for the name.
-          if code == ENOSPC || code == EDQUOT, unlinkat(parent, file, 0) == 0 { return .unlinked(bytes: size(status)) }
-          return code == EXDEV ? .refused("on another file system than the cache's directory") : .failed(describe(code))
-        }
-        return confirm(status, parent, file, name)
+        let verdict = judge(status)
+        guard case .moved = verdict, trash >= 0 else { return verdict }
+        return move(status, parent, file, to: name) ?? verdict
       }
     } orElse: { code in
       switch code {
@@ -105,43 +94,73 @@ package final class CacheDirectory {
     }
   }
 
-  /// Checks that the file in the trash is the one that was meant. A newer file may have taken its name before the move,
-  /// and is put back.
-  private func confirm(
-    _ meant: stat, _ parent: Int32, _ file: UnsafePointer<CChar>, _ name: String
-  ) -> Removal {
-    guard case .success(let moved) = look(trash, name) else { return .failed("lost in the trash") }
-    if moved.st_ino == meant.st_ino, modifiedAt(moved) == modifiedAt(meant) { return .moved(bytes: size(moved)) }
-    // If yet another file is there, it is the newest one.
-    if linkat(trash, name, parent, file, 0) == 0 || errno == EEXIST {
-      unlinkat(trash, name, 0)
-      return .newer
+  /// Nil if it is in the trash afterwards.
+  private func move(_ status: stat, _ parent: Int32, _ file: UnsafePointer<CChar>, to name: String) -> Removal? {
+    // Moving a directory writes its `..`.
+    if status.isFolder, status.st_mode & S_IWUSR == 0 { allowWrites(parent, file, status) }
+    if renameat(parent, file, trash, name) == 0 { return confirm(status, parent, file, name) }
+    let code = errno
+    switch code {
+    case ENOENT:
+      if case .success = look(parent, file) { return .failed("\(Self.trashName) is gone") }
+      return .absent
+    // The trash may need another block for the name.
+    case ENOSPC, EDQUOT:
+      do { return .unlinked(bytes: try destroy(file, in: parent, status)) } catch { return .failed(describe(code)) }
+    case EXDEV, EBUSY:
+      return .refused("it is on another mount than the cache's directory: give that mount a cache of its own")
+    default: return .failed(describe(code))
     }
-    return .failed("cannot be put back: \(describe(errno))")
+  }
+
+  /// Checks that what is in the trash is what was meant. A newer file may have taken its name before the move, and is put
+  /// back.
+  private func confirm(_ meant: stat, _ parent: Int32, _ file: UnsafePointer<CChar>, _ name: String) -> Removal? {
+    guard case .success(let moved) = look(trash, name) else { return .failed("lost in the trash") }
+    if moved.st_ino == meant.st_ino, moved.times.modified == meant.times.modified { return nil }
+    switch putBack(name, as: file, in: parent) {
+    case .failed(let reason): return .failed("cannot be put back: \(reason)")
+    // Yet another file is there, which is the newest one.
+    case .replaced: _ = try? discard(name)
+    case .restored, .notInTrash: break
+    }
+    return .used
   }
 
   /// Puts a file back from the trash. Never replaces another one. Its folder may have become empty and been removed.
   package func restore(_ components: [[UInt8]], from name: String) -> Restoration {
     guard case .success = look(trash, name) else { return .notInTrash }
     makeFolders(for: components)
-    return withParent(of: components) { parent, file in
-      guard linkat(trash, name, parent, file, 0) == 0 else {
-        return errno == EEXIST ? .replaced : .failed(describe(errno))
-      }
-      guard unlinkat(trash, name, 0) == 0 else { return .failed(describe(errno)) }
-      return .restored
-    } orElse: { code in
-      .failed(describe(code))
+    return withParent(of: components) {
+      putBack(name, as: $1, in: $0)
+    } orElse: {
+      .failed(describe($0))
     }
+  }
+
+  /// A link, unlike a rename, is refused for another user's file (fs.protected_hardlinks). But NFS has no rename that
+  /// spares an existing name.
+  private func putBack(_ name: String, as file: UnsafePointer<CChar>, in parent: Int32) -> Restoration {
+    if leasehold_rename_new(trash, name, parent, file) == 0 { return .restored }
+    if errno == EINVAL || errno == ENOSYS {
+      if linkat(trash, name, parent, file, 0) == 0 {
+        return unlinkat(trash, name, 0) == 0 ? .restored : .failed(describe(errno))
+      }
+      if errno != EEXIST {
+        if case .success = look(parent, file) { return .replaced }
+        if renameat(trash, name, parent, file) == 0 { return .restored }
+      }
+    }
+    return errno == EEXIST ? .replaced : .failed(describe(errno))
   }
 
   /// Whether a file of this name is in the trash. An earlier run or an earlier delivery has then moved it there.
   package func hasTrashed(_ name: String) -> Bool { if case .success = look(trash, name) { true } else { false } }
 
-  /// Whether a regular file certainly exists at this path.
-  package func holds(_ components: [[UInt8]]) -> Bool {
+  /// Whether a regular file, or else a directory, certainly exists at this path.
+  package func holds(_ components: [[UInt8]], asDirectory: Bool = false) -> Bool {
     withParent(of: components) { parent, file in
-      if case .success(let status) = look(parent, file) { status.st_mode & S_IFMT == S_IFREG } else { false }
+      if case .success(let status) = look(parent, file) { asDirectory ? status.isFolder : status.isFile } else { false }
     } orElse: { _ in
       false
     }
@@ -157,40 +176,6 @@ package final class CacheDirectory {
     }
   }
 
-  /// Unlinks a file in the trash. Returns the number of bytes freed; nil if the file is not there, because it has been
-  /// restored.
-  package func discard(_ name: String) throws(JanitorError) -> Int64? {
-    guard case .success(let status) = look(trash, name) else { return nil }
-    guard unlinkat(trash, name, 0) == 0 else {
-      if errno == ENOENT { return nil }
-      throw .directory("\(path)/\(Self.trashName)/\(name)", describe(errno))
-    }
-    // Another hard link keeps the bytes.
-    return status.st_nlink > 1 ? 0 : size(status)
-  }
-
-  /// Lists the files in the trash, including those of earlier runs.
-  package func trashedFiles() throws(JanitorError) -> [TrashedFile] {
-    let copy = openat(trash, ".", Self.directoryFlags)
-    guard copy >= 0, let stream = fdopendir(copy) else {
-      if copy >= 0 { close(copy) }
-      throw .directory("\(path)/\(Self.trashName)", describe(errno))
-    }
-    defer { closedir(stream) }
-    var files: [TrashedFile] = []
-    while let entry = readdir(stream) {
-      let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
-        String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
-      }
-      guard case .success(let status) = look(trash, name), status.st_mode & S_IFMT == S_IFREG else { continue }
-      files.append(
-        TrashedFile(
-          name: name, bytes: size(status),
-          movedAtMilliseconds: changedAt(status)))
-    }
-    return files
-  }
-
   /// Opens the folder that contains the file. `body` gets it with the file's name.
   func withParent<Result>(
     of components: [[UInt8]], _ body: (Int32, UnsafePointer<CChar>) -> Result, orElse: (Int32) -> Result
@@ -198,7 +183,7 @@ package final class CacheDirectory {
     var folder = root
     defer { if folder != root { close(folder) } }
     for component in components.dropLast() {
-      let next = withName(component) { openat(folder, $0, Self.directoryFlags) }
+      let next = withName(component) { openat(folder, $0, Self.passingFlags) }
       let code = errno
       guard next >= 0 else { return orElse(code) }
       if folder != root { close(folder) }
@@ -222,16 +207,6 @@ package final class CacheDirectory {
     return fstatat(folder, name, &status, AT_SYMLINK_NOFOLLOW) == 0 ? .success(status) : .failure(errno)
   }
 
-  private func size(_ status: stat) -> Int64 { Int64(status.st_size) }
-
-  private func modifiedAt(_ status: stat) -> Int64 { milliseconds(status.st_mtim) }
-
-  func changedAt(_ status: stat) -> Int64 { milliseconds(status.st_ctim) }
-
-  private func milliseconds(_ time: timespec) -> Int64 {
-    Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
-  }
-
   private func markAsWrittenNow(_ parent: Int32, _ file: UnsafePointer<CChar>) {
     let times = [timespec(tv_sec: 0, tv_nsec: Self.omitted), timespec(tv_sec: 0, tv_nsec: Self.present)]
     // If this is not permitted, the file is checked again the next time that its entry expires.
@@ -241,20 +216,4 @@ package final class CacheDirectory {
   // UTIME_NOW and UTIME_OMIT, which are macros that Swift does not see.
   private static let present = (1 << 30) - 1
   private static let omitted = (1 << 30) - 2
-}
-
-/// The time when a file was last written, as far as it is known.
-package enum LastWrite: Hashable, Sendable {
-  case at(Int64)
-  case inTheFuture
-
-  /// A modification time in the future was set by hand, or by a wrong clock. In that case, the kernel's time of the
-  /// last change is more reliable. All times are in milliseconds since 1970.
-  package init(modified: Int64, changed: Int64, now: Int64) {
-    if modified <= now {
-      self = .at(modified)
-    } else {
-      self = changed <= now ? .at(changed) : .inTheFuture
-    }
-  }
 }

@@ -22,6 +22,8 @@ struct EmptiedFolders {
   }
 
   private var folders: [[[UInt8]]: Folder] = [:]
+  /// The time of the last look at all folders, and a time before which no file was moved out of any.
+  private var looked: (at: Int64, earliest: Int64) = (.min, .min / 2)
 
   /// Takes over the records of earlier runs.
   init(in directory: CacheDirectory) {
@@ -35,6 +37,7 @@ struct EmptiedFolders {
   /// Records that a file has been moved out of this folder. The cache's own directory is never removed.
   mutating func note(_ components: [[UInt8]], in directory: CacheDirectory, now: Int64) {
     guard !components.isEmpty else { return }
+    looked.earliest = min(looked.earliest, now)
     if folders[components] != nil {
       folders[components]?.movedAtMilliseconds = now
       return
@@ -47,6 +50,8 @@ struct EmptiedFolders {
 
   /// Removes the empty folders whose grace period is over. Returns their number.
   mutating func remove(in directory: CacheDirectory, graceMilliseconds: Int64, now: Int64) -> Int {
+    guard now < looked.at || now - looked.earliest >= graceMilliseconds else { return 0 }
+    defer { looked = (now, folders.values.reduce(now) { min($0, $1.movedAtMilliseconds) }) }
     var count = 0
     for (components, folder) in folders {
       // A time in the future (the clock was set back) counts as now.
@@ -89,7 +94,7 @@ extension CacheDirectory {
         readlinkat(trash, name, $0.baseAddress!.assumingMemoryBound(to: CChar.self), $0.count)
       }
       guard count > 0 else { continue }
-      records.append((name, path[..<count].split(separator: UInt8(ascii: "/")).map(Array.init), changedAt(status)))
+      records.append((name, path[..<count].split(separator: UInt8(ascii: "/")).map(Array.init), status.times.changed))
     }
     return records
   }

@@ -6,6 +6,8 @@ package protocol EvictionWorker {
   var isDryRun: Bool { get }
   /// Work is under way whose result is not known yet.
   var isBusy: Bool { get }
+  /// Work waits that should not be slowed down by waiting for messages.
+  var hasUrgentWork: Bool { get }
   var totals: Janitor.Totals { get }
   /// Sums up in one line what has been done so far.
   var summary: String { get }
@@ -18,9 +20,13 @@ package protocol EvictionWorker {
   /// Returns the lines to send. Called several times a second.
   mutating func tend(at now: Int64) -> [UInt8]
   /// Called several times a second, also without a connection. `now` is in milliseconds since 1970.
-  mutating func emptyTrash(now: Int64)
+  mutating func keepHouse(now: Int64)
   /// Called when the connection is lost.
   mutating func disconnected()
+}
+
+extension EvictionWorker {
+  package var hasUrgentWork: Bool { false }
 }
 
 extension Janitor: EvictionWorker {
@@ -28,4 +34,10 @@ extension Janitor: EvictionWorker {
   package var isDryRun: Bool { options.isDryRun }
   /// Files are moved at once.
   package var isBusy: Bool { false }
+  package var hasUrgentWork: Bool { hasDueTrash || keeper?.hasUrgentWork == true }
+
+  package mutating func keepHouse(now: Int64) {
+    keeper?.tend()
+    emptyTrash(now: now)
+  }
 }

@@ -24,6 +24,9 @@ struct JanitorConversation {
   var askedAt: Int64?
   var prolongedAt: Int64?
   var explainedAt: Int64?
+  var lookedAgainAt: Int64?
+  /// When the sidecar was last asked about hits on what is in the trash.
+  var askedForHitsAt: Int64?
   /// A live entry whose file was not found.
   var missingKey: Bytes?
   /// The number of reports without a question that have not been answered yet.
@@ -35,9 +38,13 @@ struct JanitorConversation {
 /// Finds out whether the janitor's directory is the cache's. Until this is known, events wait without an answer, so
 /// that no eviction is lost. They continue as soon as a file of the cache is found.
 extension Janitor {
+  /// What a directory of unknown size is taken to hold, so that they are evicted one by one.
+  private static let unknownInodes: Int64 = 1 << 30
+
   /// A subscription has begun: events without an answer are delivered again.
   mutating func begin(_ reply: inout JanitorReply) {
-    open = [:]
+    (open, busy) = ([:], [:])
+    if conversation.hasCalledBack { keeper?.compareSoon() }
     conversation.isSubscribed = true
     conversation.plainAnswersDue = 0
     conversation.toldAt = nil
@@ -57,6 +64,7 @@ extension Janitor {
   package mutating func tend(at now: Int64 = monotonicMilliseconds()) -> [UInt8] {
     guard !options.isDryRun, conversation.isSubscribed else { return [] }
     var reply = JanitorReply()
+    lookAgain(&reply, now)
     if conversation.isDue(conversation.toldAt, JanitorConversation.reportMilliseconds, at: now) {
       if refreshDirectory() == nil, let key = openEntryWithFile { noteProof(key, &reply, now) }
       if !open.isEmpty, evidence.fits(at: now) { reconsider(&reply, now) }
@@ -79,7 +87,9 @@ extension Janitor {
   /// An entry whose file exists after all. The disk may have been mounted, or the cache restored.
   private var openEntryWithFile: Bytes? {
     for case .eviction(let event) in open.values {
-      if let components = try? options.layout.components(of: event.entry.key), directory.holds(components) {
+      if let components = try? rules.layout.components(of: event.entry.key),
+        directory.holds(components, asDirectory: rules.hasDirectories)
+      {
         return event.entry.key
       }
     }
@@ -90,7 +100,7 @@ extension Janitor {
   /// cache's.
   private mutating func tell(_ reply: inout JanitorReply, _ now: Int64) {
     conversation.toldAt = now
-    var told = JanitorReport(cache: options.cache, root: directory.path, layout: options.layout.description)
+    var told = JanitorReport(cache: options.cache, root: directory.path, layout: rules.layout.description)
     told.found = Int64(totals.found)
     told.absent = Int64(totals.absent)
     told.waiting = Int64(open.count)
@@ -99,7 +109,7 @@ extension Janitor {
     case .fits: told.fits = true
     case .misses: told.fits = false
     }
-    told.disk = directory.disk(trashBytes: bytesInTrash)
+    told.disk = directory.disk(trash: trash, inodesPerEntry: keeper?.inodesPerEntry ?? Self.unknownInodes)
     let interval = open.isEmpty ? JanitorConversation.idleQuestionMilliseconds : 0
     let asks = !evidence.fits(at: now) && conversation.isDue(conversation.askedAt, interval, at: now)
     if asks { conversation.askedAt = now } else { conversation.plainAnswersDue += 1 }
@@ -130,8 +140,8 @@ extension Janitor {
   mutating func look(for keys: [Bytes], _ reply: inout JanitorReply, _ now: Int64) {
     conversation.missingKey = keys.first
     let found = keys.first { key in
-      guard let components = try? options.layout.components(of: key) else { return false }
-      return directory.holds(components)
+      guard let components = try? rules.layout.components(of: key) else { return false }
+      return directory.holds(components, asDirectory: rules.hasDirectories)
     }
     if let found {
       noteProof(found, &reply, now)
@@ -159,7 +169,10 @@ extension Janitor {
   mutating func refreshDirectory() -> String? {
     if directory.isCurrent { return nil }
     do throws(JanitorError) {
-      try work(in: CacheDirectory(path: directory.path))
+      if keeper?.options.adopts == true, let reason = FolderGuard.refusal(of: options.folder) {
+        throw .unsuitable(directory.path, reason)
+      }
+      try work(in: CacheDirectory(path: directory.path, isReadOnly: options.isDryRun))
       return nil
     } catch {
       return error.description
@@ -173,8 +186,8 @@ extension Janitor {
 
   /// Says where a file should be, and names one that exists.
   package var misplacement: String {
-    var text = "no file of this cache is where --root '\(directory.path)' and --layout '\(options.layout)' lead"
-    if let key = exampleOfAbsence, let components = try? options.layout.components(of: key) {
+    var text = "no file of this cache is where --root '\(directory.path)' and --layout '\(rules.layout)' lead"
+    if let key = exampleOfAbsence, let components = try? rules.layout.components(of: key) {
       text += ": the entry \(key) should be \(shown(components))"
     }
     text += firstFile.map { "; a file that is there: \($0)" } ?? "; the folder is empty"

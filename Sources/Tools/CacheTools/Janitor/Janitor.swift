@@ -1,3 +1,4 @@
+import CacheToolsCore
 import DeliveryCore
 import HostSupport
 import Primitives
@@ -12,25 +13,22 @@ import SidecarCore
 /// The file may be absent because another program has deleted it, or because `--root` or `--layout` is wrong.
 /// `RootEvidence` decides which it is. Until it can, the event waits without an answer (`Janitor+Doubts.swift`).
 ///
-/// A file that was modified after the last use in the event (plus `clockTolerance`) has been uploaded again, or read by
-/// a cache that marks its hits in this way, and nobody has reported it. The janitor leaves it alone and vetoes the
-/// eviction, because a file without an entry would never be deleted. If it is too late for a veto, the janitor
+/// If the last look (`Janitor+LastLook.swift`) finds a use that nobody has reported, the janitor leaves the file alone and
+/// vetoes the eviction, because a file without an entry would never be deleted. If it is too late for a veto, the janitor
 /// acknowledges the event, and the next hit creates a new entry.
 package struct Janitor {
   package struct Options: Sendable {
     package var cache: String
-    package var layout = JanitorLayout.plain
-    package var graceMilliseconds: Int64 = 120_000
-    /// Keeps folders that become empty, for a cache that does not create them itself.
-    package var keepsFolders = false
+    package var folder: FolderSettings
     /// The wall time at which the cache was emptied by other means. Entries registered before need not have a file.
     package var emptiedAtMilliseconds: Int64?
     /// Whether this janitor empties the trash of earlier runs.
     package var takesLeftovers = true
-    package var isDryRun = false
     package var isVerbose = false
 
-    package init(cache: String) { self.cache = cache }
+    package init(cache: String, _ folder: FolderSettings) { (self.cache, self.folder) = (cache, folder) }
+
+    var isDryRun: Bool { folder.isDryRun }
   }
 
   package struct Totals: Hashable, Sendable {
@@ -54,32 +52,40 @@ package struct Janitor {
     case cancel(of: UInt64, EntryName)
   }
 
-  /// How much later than its last use a file's time may be. The event has whole seconds, file systems round times, and
-  /// the clocks of nodes differ.
-  package static let clockToleranceMilliseconds: Int64 = 2_000
-
   package let options: Options
   package internal(set) var totals = Totals()
   var directory: CacheDirectory
+  let rules: FolderRules
+  let keeper: FolderKeeper?
+  let lastLook: LastLook
   let report: (String) -> Void
   var evidence: RootEvidence
   /// Events whose files are absent, while nothing shows that the janitor looks in the right place.
   var open: [UInt64: Open] = [:]
+  /// Evictions of entries that are busy, with the time of the first look.
+  var busy: [UInt64: (event: EvictEvent, since: Int64)] = [:]
   var conversation = JanitorConversation()
+  var trash: TrashQueue
+  /// What could not be deleted from the trash, and when to try again.
+  var undeleted: [(item: TrashQueue.Item, notBefore: Int64)] = []
+  var folders: EmptiedFolders
+  /// The free space that the cache's policy asks for, as the sidecar has last said.
+  private(set) var floorBytes: Int64 = 0
+  /// More in the trash is due than the last round has deleted.
+  var hasDueTrash = false
   /// The journal's epoch, which is part of the names in the trash.
   private var epoch: UInt32 = 0
-  private var trash: [CacheDirectory.TrashedFile] = []
-  private var folders: EmptiedFolders
-  /// The free space that the cache's policy asks for, as the sidecar has last said.
-  private var floorBytes: Int64 = 0
 
   /// Takes over the files that earlier runs have left in the trash. `report` prints one line.
-  package init(_ options: Options, directory: CacheDirectory, report: @escaping (String) -> Void) throws(JanitorError) {
-    self.options = options
-    self.directory = directory
-    self.report = report
-    evidence = RootEvidence(emptiedAtMilliseconds: options.emptiedAtMilliseconds)
-    trash = options.takesLeftovers ? try directory.trashedFiles() : []
+  package init(
+    _ options: Options, directory: CacheDirectory, keeper: FolderKeeper? = nil, report: @escaping (String) -> Void
+  ) throws(JanitorError) {
+    (self.options, self.directory, self.keeper, self.report) = (options, directory, keeper, report)
+    rules = try FolderRules(options.folder)
+    lastLook = keeper?.lastLook ?? LastLook(options.folder)
+    evidence = RootEvidence(
+      emptiedAtMilliseconds: options.emptiedAtMilliseconds, isCertain: keeper != nil && options.folder.kernel != .off)
+    trash = TrashQueue(options.takesLeftovers ? try directory.leftovers() : [])
     folders = EmptiedFolders(in: directory)
   }
 
@@ -88,6 +94,7 @@ package struct Janitor {
   package mutating func take(_ messages: [ReceivedMessage], at now: Int64 = monotonicMilliseconds()) -> [UInt8] {
     var reply = JanitorReply()
     let trouble = refreshDirectory()
+    keeper?.catchUp()
     for message in messages {
       switch message {
       case .hello(let hello):
@@ -139,26 +146,26 @@ package struct Janitor {
 
   // MARK: One eviction
 
-  private mutating func remove(_ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) {
+  mutating func remove(_ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) {
     // The subscription is for one cache only. Events of other caches need no action.
     guard event.entry.cache == options.cache else { return reply.acknowledge([event.sequence]) }
     let components: [[UInt8]]
     do throws(JanitorLayout.Refusal) {
-      components = try options.layout.components(of: event.entry.key)
+      components = try rules.layout.components(of: event.entry.key)
     } catch {
       return refuse(event, error.description, &reply)
     }
-    if ProgramFiles.isConfiguration(components) {
-      report("left alone, a file of the cache program's own: \(event.entry.key)")
-      return reply.acknowledge([event.sequence])
-    }
-    let lastUse = max(event.registeredAtMilliseconds, event.lastUseMilliseconds)
-    let newest = lastUse.addingReportingOverflow(Self.clockToleranceMilliseconds).partialValue
     let name = trashName(event.sequence)
-    switch directory.remove(components, as: name, newest: newest, dryRun: options.isDryRun) {
-    case .moved(let bytes):
+    let busySince = busy.removeValue(forKey: event.sequence)?.since ?? now
+    switch removeUnlessUsed(components, as: name, for: event) {
+    case .moved(let bytes, let inodes):
       noteFound(event.entry.key, &reply, now)
-      noteMoved(components, name, bytes)
+      noteMoved(
+        components,
+        TrashQueue.Item(
+          name: name, bytes: bytes, inodes: inodes, movedAtMilliseconds: wallMilliseconds(),
+          key: event.reason.isForDisuse ? event.entry.key : nil))
+      if !event.reason.isForDisuse { trash.forget(event.entry.key) }
       say("\(options.isDryRun ? "would delete" : "deleted") \(event.entry.key) (\(bytes) bytes, \(event.reason.text))")
       reply.acknowledge([event.sequence])
     case .unlinked(let bytes):
@@ -176,7 +183,13 @@ package struct Janitor {
       totals.absent += 1
       say("absent \(event.entry.key)")
       reply.acknowledge([event.sequence])
-    case .newer:
+    // An eviction for size does not wait: the next entry can go in its place.
+    case .busy where event.reason != .size && now - busySince < busyPatienceMilliseconds:
+      busy[event.sequence] = (event, busySince)
+    case .leftOut(let why):
+      report("left alone, \(why): \(event.entry.key)")
+      reply.acknowledge([event.sequence])
+    case .used, .busy:
       noteFound(event.entry.key, &reply, now)
       totals.newer += 1
       report("left alone, used since the last report: \(event.entry.key)")
@@ -186,13 +199,13 @@ package struct Janitor {
     }
   }
 
-  private mutating func noteMoved(_ components: [[UInt8]], _ name: String, _ bytes: Int64) {
+  private mutating func noteMoved(_ components: [[UInt8]], _ item: TrashQueue.Item) {
     totals.moved += 1
-    totals.movedBytes += bytes
+    totals.movedBytes += item.bytes
     guard !options.isDryRun else { return }
-    let now = wallMilliseconds()
-    trash.append(CacheDirectory.TrashedFile(name: name, bytes: bytes, movedAtMilliseconds: now))
-    if !options.keepsFolders { folders.note(components.dropLast(), in: directory, now: now) }
+    trash.add(item)
+    if options.folder.keepsFolders || rules.layout.keepsFolders || rules.hasDirectories { return }
+    folders.note(components.dropLast(), in: directory, now: item.movedAtMilliseconds)
   }
 
   private mutating func refuse(_ event: EvictEvent, _ why: String, _ reply: inout JanitorReply) {
@@ -217,15 +230,15 @@ package struct Janitor {
     _ entry: EntryName, of: UInt64, _ reply: inout JanitorReply, sequence: UInt64, _ now: Int64
   ) {
     // An event that was still waiting has not deleted anything.
-    let wasOpen = open.removeValue(forKey: of) != nil
+    let wasOpen = open.removeValue(forKey: of) != nil || busy.removeValue(forKey: of) != nil
     guard !options.isDryRun, !wasOpen, entry.cache == options.cache,
-      let components = try? options.layout.components(of: entry.key)
+      let components = try? rules.layout.components(of: entry.key)
     else { return reply.acknowledge([sequence]) }
     let name = trashName(of)
     switch directory.restore(components, from: name) {
     case .restored:
       totals.restored += 1
-      trash.removeAll { $0.name == name }
+      trash.remove(name)
       say("restored \(entry.key)")
     case .notInTrash:
       if !directory.hasFile(components) {
@@ -235,8 +248,13 @@ package struct Janitor {
         }
         sayGone(entry, of, &reply)
       }
-    case .replaced: say("not restored, a newer file is there: \(entry.key)")
+    case .replaced:
+      trash.add(trash.remove(name) ?? TrashQueue.Item(name: name, bytes: 0, movedAtMilliseconds: wallMilliseconds()))
+      trash.forget(entry.key)
+      say("not restored, a newer file is there: \(entry.key)")
     case .failed(let why):
+      // Its grace does not end while it is owed.
+      trash.remove(name)
       totals.failed += 1
       report("not restored, will be tried again: \(entry.key): \(why)")
       return reply.say("nak", sequence, why: why)
@@ -248,47 +266,12 @@ package struct Janitor {
   /// period.
   private func sayGone(_ entry: EntryName, _ sequence: UInt64, _ reply: inout JanitorReply) {
     report("cancelled too late, the file is gone: \(entry.key)")
-    reply.acknowledgeGone(sequence)
+    reply.acknowledgeGone([sequence])
   }
-
-  // MARK: The trash
-
-  /// Unlinks files that have been in the trash for the grace period, and removes the folders that are empty since then.
-  /// While the disk is below its floor, the oldest files get no grace. `now` is in milliseconds since 1970.
-  package mutating func emptyTrash(now: Int64) {
-    guard !options.isDryRun else { return }
-    let free = trash.isEmpty || floorBytes == 0 ? nil : directory.disk(trashBytes: 0)?.freeBytes
-    var missingBytes = free.map { floorBytes - $0 } ?? 0
-    var kept: [CacheDirectory.TrashedFile] = []
-    for var file in trash {
-      // A time in the future (the clock was set back) counts as now.
-      file.movedAtMilliseconds = min(file.movedAtMilliseconds, now)
-      guard now - file.movedAtMilliseconds >= options.graceMilliseconds || missingBytes > 0 else {
-        kept.append(file)
-        continue
-      }
-      do {
-        if let bytes = try directory.discard(file.name) {
-          totals.freed += 1
-          totals.freedBytes += bytes
-          missingBytes -= bytes
-        }
-      } catch {
-        report("\(error)")
-        file.movedAtMilliseconds = now
-        kept.append(file)
-      }
-    }
-    trash = kept
-    totals.folders += folders.remove(in: directory, graceMilliseconds: options.graceMilliseconds, now: now)
-  }
-
-  package var filesInTrash: Int { trash.count }
-  var bytesInTrash: Int64 { trash.reduce(0) { $0 + $1.bytes } }
 
   /// Continues in another directory that has taken the place of the opened one.
   mutating func work(in other: CacheDirectory) throws(JanitorError) {
-    trash = options.takesLeftovers ? try other.trashedFiles() : []
+    trash = TrashQueue(options.takesLeftovers ? try other.leftovers() : [])
     folders = EmptiedFolders(in: other)
     directory = other
   }
@@ -299,7 +282,7 @@ package struct Janitor {
       options.isDryRun
       ? ["would delete \(totals.moved) files, \(totals.movedBytes) bytes"]
       : ["freed \(totals.freedBytes) bytes in \(totals.freed) files"]
-    if !trash.isEmpty { parts.append("\(bytesInTrash) bytes in \(trash.count) files wait in the trash") }
+    if trash.count > 0 { parts.append("\(trash.bytes) bytes in \(trash.count) files wait in the trash") }
     for (count, what) in [
       (totals.absent, "absent"), (open.count, "not acknowledged (no file of this cache is found)"),
       (totals.newer, "left alone (newer)"), (totals.restored, "restored"), (totals.refused, "refused"),

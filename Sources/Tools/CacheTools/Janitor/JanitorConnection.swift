@@ -11,8 +11,7 @@ import Wire
 #endif
 
 /// Keeps a janitor connected to the event socket: it subscribes, passes on events and answers, and reconnects with a
-/// back-off. It also empties the trash and prints what was freed. It blocks its thread, because a janitor is a process
-/// of its own.
+/// back-off. It also empties the trash and prints what was freed. It blocks its thread.
 package struct JanitorConnection {
   package struct Options: Sendable {
     package var socketPath: String
@@ -97,7 +96,7 @@ package struct JanitorConnection {
   }
 
   private mutating func keepHouse() {
-    janitor.emptyTrash(now: wallMilliseconds())
+    janitor.keepHouse(now: wallMilliseconds())
     let now = monotonicMilliseconds()
     guard now - summaryAt >= options.summaryMilliseconds else { return }
     summaryAt = now
@@ -259,7 +258,7 @@ package struct JanitorConnection {
 
   private func receive(_ descriptor: Int32) -> Received {
     var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-    let ready = poll(&waiting, 1, Int32(Self.pollMilliseconds))
+    let ready = poll(&waiting, 1, janitor.hasUrgentWork ? 0 : Int32(Self.pollMilliseconds))
     guard ready > 0 else { return ready == 0 || errno == EINTR ? .quiet : .closed(describe(errno)) }
     var buffer = [UInt8](repeating: 0, count: 64 * 1024)
     let count = recv(descriptor, &buffer, buffer.count, 0)

@@ -50,7 +50,7 @@ package struct JanitorGroup {
       return
     }
     // The process changes its user before there are other threads.
-    try JanitorUser.assume(ownerOf: programs[0].root)
+    try JanitorUser.assume(ownerOf: programs[0].folder.root)
     let board = Board(running: programs.count)
     let threads = NIOThreadPool(numberOfThreads: programs.count)
     threads.start()

@@ -1,44 +1,30 @@
+import CacheToolsCore
 import HostSupport
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Runs `leasehold janitor`, except for parsing flags and handling signals.
 package struct JanitorProgram: Sendable {
   package var cache: String
-  package var root: String
+  /// The janitor adopts files only if `adoptEveryMilliseconds` is set.
+  package var folder: FolderSettings
   package var eventSocketPath: String
   /// The subscriber's name. The default is `janitor-CACHE`.
   package var name: String
-  package var layout = JanitorLayout.plain
-  package var graceMilliseconds: Int64 = 120_000
-  package var keepsFolders = false
   /// The same as in `Janitor.Options`.
   package var emptiedAtMilliseconds: Int64?
   /// The same as in `Janitor.Options`.
   package var takesLeftovers = true
-  package var isDryRun = false
   package var isVerbose = false
   /// A dry run ends when nothing has arrived for this long.
   package var dryRunQuietMilliseconds: Int64 = 2_000
 
   package init(cache: String, root: String, eventSocketPath: String, name: String? = nil) {
     self.cache = cache
-    self.root = root
+    // An absolute path, for readers of the reports. Links are kept, because they may be changed to another folder.
+    folder = FolderSettings(root: FileAccess.absolute(root))
+    folder.kernel = .off
     self.eventSocketPath = eventSocketPath
     self.name = name ?? "janitor-\(cache)"
-  }
-
-  /// An absolute path, for readers of the janitor's reports in other places. Links are kept, because they may be
-  /// changed to another folder.
-  private var absoluteRoot: String {
-    guard !root.hasPrefix("/"), let folder = getcwd(nil, 0) else { return root }
-    defer { free(folder) }
-    return "\(String(cString: folder))/\(root)"
   }
 
   /// Runs until `isStopped` returns true, on the calling thread. This must be the only thread if root has to become the
@@ -50,17 +36,20 @@ package struct JanitorProgram: Sendable {
   package func run(
     isStopped: () -> Bool, report: @escaping (String) -> Void, connected: @escaping () -> Void = {}
   ) throws(JanitorError) -> Janitor.Totals {
-    if let reason = CacheDirectory.refusal(of: root) { throw .unsuitable(root, reason) }
+    let (root, isDryRun, adopts) = (folder.root, folder.isDryRun, folder.adoptEveryMilliseconds != nil)
+    if let reason = adopts ? FolderGuard.refusal(of: folder) : CacheDirectory.refusal(of: root) {
+      throw .unsuitable(root, reason)
+    }
     try JanitorUser.assume(ownerOf: root)
-    var options = Janitor.Options(cache: cache)
-    options.layout = layout
-    options.graceMilliseconds = graceMilliseconds
-    options.keepsFolders = keepsFolders
+    var options = Janitor.Options(cache: cache, folder)
     options.emptiedAtMilliseconds = emptiedAtMilliseconds
     options.takesLeftovers = takesLeftovers
-    options.isDryRun = isDryRun
     options.isVerbose = isVerbose
-    let janitor = try Janitor(options, directory: CacheDirectory(path: absoluteRoot), report: report)
+    var keeping = FolderKeeper.Options(cache: cache, eventSocketPath: eventSocketPath, settings: folder)
+    (keeping.adopts, keeping.isEmptied) = (adopts, emptiedAtMilliseconds != nil)
+    let janitor = try Janitor(
+      options, directory: CacheDirectory(path: root, isReadOnly: isDryRun),
+      keeper: isDryRun ? nil : FolderKeeper(keeping, report: report), report: report)
     var connection = JanitorConnection(
       JanitorConnection.Options(
         socketPath: eventSocketPath, name: isDryRun ? "\(name)-dry-run" : name,

@@ -19,12 +19,12 @@ struct JanitorReply {
     }
   }
 
-  /// Acknowledges the cancel of an eviction whose blob is deleted already. The entry must not promise a blob that the
-  /// cache does not have.
-  mutating func acknowledgeGone(_ sequence: UInt64) {
+  /// Acknowledges evictions whose blobs are deleted, even if they have been cancelled. An entry must not promise a blob that
+  /// the cache does not have.
+  mutating func acknowledgeGone(_ sequences: [UInt64]) {
     line { writer in
       writer.member("op", "ack")
-      writer.member("seqs", integers: [sequence])
+      writer.member("seqs", integers: sequences)
       writer.member("gone", true)
     }
   }

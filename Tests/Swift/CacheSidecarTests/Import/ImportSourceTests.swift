@@ -1,5 +1,6 @@
 import CacheSidecar
 import CacheTools
+import CacheToolsCore
 import Foundation
 import HostSupport
 import Primitives
@@ -202,7 +203,7 @@ private func components(_ path: String) -> [[UInt8]] { path.split(separator: "/"
     }
     let walk = try CacheWalk(path: tree.path) { Issue.record("\($0)") }
     // Other mounts record every read, or none.
-    guard walk.hasRelativeAccessTimes else { return }
+    guard walk.recording == .daily else { return }
     let begun = Date()
     // The clock of the file system advances in steps.
     while !read() { try #require(Date().timeIntervalSince(begun) < 60) }

@@ -69,7 +69,7 @@ final class YearSite {
       var setup = Sidecar.Setup(policies: [policy])
       (setup.clock, setup.hearer) = (clock, hearer)
       let sidecar = try await Sidecar.open(setup, on: store, logger: quietLogger)
-      sidecar.hearing.listen("c", source: Self.source, prefix: "/", isLog: followsLog)
+      sidecar.hearing.listen("c", source: Self.source, prefix: "/", kind: followsLog ? .log : .socket)
       sidecar.hearing.noteLog("c", source: Self.source, hasEverything: followsLog)
       sidecar.hearing.noteLog("c", source: Self.source, isBehind: followsLog)
       sidecars[place] = sidecar

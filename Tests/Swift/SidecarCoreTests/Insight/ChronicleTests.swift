@@ -118,11 +118,20 @@ import Testing
     #expect(count <= block.count)
   }
 
+  @Test("Only a block with a folder's reporter has version 2", arguments: Reporter.allCases)
+  func version(reporter: Reporter) throws {
+    var pages = ChroniclePages(epoch: 1, ringCount: 8)
+    for one in [reporter, .http] { pages.append(ChronicleRecord(7, at: 1, .used(one))) }
+    let bytes = try #require(pages.takeChanged().first).encoded()
+    #expect(bytes[8] == (reporter == .kernel || reporter == .comparison ? 2 : 1))
+    #expect(try ChronicleBlock(decoding: bytes[...]).encoded() == bytes)
+  }
+
   @Test("A block of a later version is refused by its number")
   func laterVersion() {
     var block = ChronicleBlock(number: 1, epoch: 1, begunAtSeconds: 1).encoded()
-    block[8] = 2
-    #expect(throws: ChronicleBlock.Problem.unknownVersion(2)) { try ChronicleBlock(decoding: block[...]) }
+    block[8] = 3
+    #expect(throws: ChronicleBlock.Problem.unknownVersion(3)) { try ChronicleBlock(decoding: block[...]) }
     #expect(throws: ChronicleBlock.Problem.empty) {
       try ChronicleBlock(decoding: [UInt8](repeating: 0, count: ChronicleBlock.byteCount)[...])
     }

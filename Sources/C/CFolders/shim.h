@@ -1,0 +1,40 @@
+#include <linux/stat.h>
+#include <sys/inotify.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+// What a janitor needs of Linux, and the C library offers only to GNU sources.
+
+/// Renames unless the new name exists: renameat2 with RENAME_NOREPLACE. 0, or -1 and errno.
+static inline int leasehold_rename_new(int from, const char *name, int to, const char *new_name) {
+  return (int)syscall(SYS_renameat2, from, name, to, new_name, 1);
+}
+
+/// Whether something is mounted at this name, also a folder of the same disk. 0 on kernels before 5.8.
+static inline int leasehold_is_mount(int folder, const char *name) {
+  struct statx status;
+  int flags = 0x100 /* AT_SYMLINK_NOFOLLOW */ | 0x800 /* AT_NO_AUTOMOUNT */ | 0x4000 /* AT_STATX_DONT_SYNC */;
+  return syscall(SYS_statx, folder, name, flags, 0, &status) == 0 && (status.stx_attributes & 0x2000) != 0;
+}
+
+static inline unsigned long long leasehold_device(unsigned int high, unsigned int low) { return makedev(high, low); }
+
+/// Reads device and inode of what a link leads to, without asking a file server, which may hang. 0, or -1 and errno.
+static inline int leasehold_identity(int folder, const char *name, unsigned long long *device, unsigned long long *inode) {
+  struct statx status;
+  if (syscall(SYS_statx, folder, name, 0x4000 /* AT_STATX_DONT_SYNC */, STATX_INO, &status) != 0) return -1;
+  *device = makedev(status.stx_dev_major, status.stx_dev_minor);
+  *inode = status.stx_ino;
+  return 0;
+}
+
+/// The magic number of a file system, or 0.
+static inline unsigned int leasehold_file_system(int descriptor) {
+  struct statfs status;
+  return fstatfs(descriptor, &status) == 0 ? (unsigned int)status.f_type : 0;
+}
+
+/// A file in memory that is closed by exec. Its descriptor, or -1 and errno.
+static inline int leasehold_memory_file(const char *name) { return (int)syscall(SYS_memfd_create, name, 1); }

@@ -1,0 +1,68 @@
+import DeliveryCore
+import Keyspace
+import Primitives
+import SidecarCore
+
+/// Answers the janitors that compare their folders with the entries.
+extension Sidecar {
+  package func answer(
+    _ request: FolderRequest, about cache: SidecarCache
+  ) async throws(SidecarStoreError) -> FolderAnswer {
+    let account = hearing.account(of: cache)
+    var answer = FolderAnswer(
+      cache.policy, isReported: account.heardMilliseconds != nil || account.toldMilliseconds != nil)
+    switch request {
+    case .entries(let after): try await addPage(after: after, of: cache, to: &answer)
+    case .living(let keys):
+      let records = try await context.store.get(keys.map { context.layout.record(cache.entry($0)) })
+      for (key, stored) in zip(keys, records) {
+        guard let stored, let record = try? EntryRecord(decoding: stored.value), record.state == .live else { continue }
+        answer.entries.append(FolderAnswer.Entry(key, isLive: true, sizeBytes: record.sizeBytes))
+      }
+    case .report(let news):
+      try await take(news.filter { !$0.isFromKernel }, of: cache, hook: .comparison)
+      try await take(news.filter(\.isFromKernel), of: cache, hook: .kernel)
+    case .census(let census): janitors.take(census, of: cache.name)
+    }
+    return answer
+  }
+
+  private func addPage(
+    after key: Bytes, of cache: SidecarCache, to answer: inout FolderAnswer
+  ) async throws(SidecarStoreError) {
+    let all = KeyRange.prefix(context.layout.records(of: cache.name))
+    guard let range = key.isEmpty ? all : all.after(context.layout.record(cache.entry(key))) else { return }
+    let page = try await context.store.range(RangeQuery(range, limit: Int64(FolderRequest.maxKeys)))
+    let (aging, rules) = (try await context.aging(of: cache), cache.rules)
+    var evicting: [FolderAnswer.Entry] = []
+    try await context.visit(page.records, of: cache, aging, at: context.clock.monotonicMilliseconds()) { key, record in
+      evicting.append(FolderAnswer.Entry(key, isLive: false, sizeBytes: record.sizeBytes, isDue: true))
+    } _: { entry in
+      let used = entry.record.lastUse.map { $0.at.wallMilliseconds + $0.windowMilliseconds } ?? 0
+      let isOld = entry.idleMilliseconds >= aging.ttlMilliseconds(of: entry.record, entry.key)
+      answer.entries.append(
+        FolderAnswer.Entry(
+          entry.key, isLive: true, sizeBytes: entry.record.sizeBytes,
+          usedUntilMilliseconds: max(used, entry.record.registeredAtMilliseconds),
+          isDue: isOld && !rules.isPinned(entry.key)))
+    }
+    answer.entries += evicting
+    if page.more, let last = page.records.last.flatMap({ context.layout.entry(of: $0.key) }) { answer.next = last.key }
+  }
+
+  /// Fails only if the store does not answer. A later comparison adopts what the store has refused at its quota.
+  private func take(_ news: [FolderNews], of cache: SidecarCache, hook: HookKind) async throws(SidecarStoreError) {
+    let policy = cache.policy
+    let requests = news.compactMap { news -> (key: Bytes, request: EntryRequest)? in
+      let request = news.request
+      // With scope=node, the eviction would delete the copies of the other nodes.
+      guard policy.owns(news.key), request != .evict || policy.scope == .group else { return nil }
+      return news.kind == .opened && actions.ownReads.claims(cache.name, news.key, .hit) ? nil : (news.key, request)
+    }
+    if requests.isEmpty { return }
+    for case .failure(let error) in await perform(requests, in: cache, hook: hook) {
+      if case .unavailable = error { throw error }
+      metrics.countLost(hook, 1)
+    }
+  }
+}

@@ -1,0 +1,61 @@
+import TextFormats
+
+/// What a janitor has found in its folder. The counts are those of its last comparison of folder and entries.
+package struct FolderCensus: Hashable, Sendable {
+  package var root: String
+  /// Whether the comparison changes entries. Otherwise it only counts.
+  package var adopts = false
+  package var isDryRun = false
+  package var hasDirectories = false
+  /// Wall time; nil until the first comparison has ended.
+  package var comparedAtMilliseconds: Int64?
+  /// The files, or the directories that are entries.
+  package var entries: Int64 = 0
+  package var bytes: Int64 = 0
+  /// How many of them the sidecar knew.
+  package var known: Int64 = 0
+  /// Live entries without a file.
+  package var absent: Int64 = 0
+  /// Folders and files that could not be read.
+  package var unreadable: Int64 = 0
+  /// How many entries were kept lately by access and change times alone; 0 unless that was most of them.
+  package var keptByTimes: Int64 = 0
+  /// Wall time of the last sweep, which did not count as use.
+  package var sweptAtMilliseconds: Int64?
+  /// 0 for a sweep that is known only from the files' times.
+  package var sweptFiles: Int64 = 0
+
+  package init(root: String) { self.root = root }
+
+  package func encode(into writer: inout JSONWriter) {
+    writer.member("root", root)
+    writer.member("adopts", adopts)
+    writer.member("dry_run", isDryRun)
+    writer.member("directories", hasDirectories)
+    if let comparedAtMilliseconds { writer.member("compared", timestamp: comparedAtMilliseconds) }
+    writer.member("entries", entries)
+    writer.member("bytes", bytes)
+    writer.member("known", known)
+    writer.member("absent", absent)
+    writer.member("unreadable", unreadable)
+    writer.member("kept_by_times", keptByTimes)
+    if let sweptAtMilliseconds { writer.member("swept", timestamp: sweptAtMilliseconds) }
+    writer.member("swept_files", sweptFiles)
+  }
+
+  /// Nil without a root. Other members that are missing count as unknown.
+  package init?(_ value: JSONValue) {
+    guard case .text(let root)? = value["root"] else { return nil }
+    func count(_ name: String) -> Int64 { if case .integer(let count)? = value[name] { max(0, count) } else { 0 } }
+    func time(_ name: String) -> Int64? {
+      if case .text(let text)? = value[name] { TimestampText.milliseconds(text) } else { nil }
+    }
+    self.root = root
+    adopts = value["adopts"] == .bool(true)
+    isDryRun = value["dry_run"] == .bool(true)
+    hasDirectories = value["directories"] == .bool(true)
+    (comparedAtMilliseconds, sweptAtMilliseconds) = (time("compared"), time("swept"))
+    (entries, bytes, known, absent) = (count("entries"), count("bytes"), count("known"), count("absent"))
+    (unreadable, keptByTimes, sweptFiles) = (count("unreadable"), count("kept_by_times"), count("swept_files"))
+  }
+}

@@ -1,0 +1,204 @@
+import Primitives
+import SidecarCore
+import TextFormats
+
+/// What a janitor has learned about one file or directory.
+package struct FolderNews: Hashable, Sendable {
+  package enum Kind: UInt8, Hashable, Sendable, CaseIterable {
+    /// The kernel has reported these three.
+    case opened, written, removed
+    /// Its times are newer than its last known use.
+    case touched
+    /// It exists with this size. An unknown one is adopted.
+    case found
+    case absent
+  }
+
+  package var key: Bytes
+  package var kind: Kind
+  /// 0 if it is unknown.
+  package var sizeBytes: Int64
+  /// For `found`: how long it has been unused.
+  package var idleMilliseconds: Int64
+
+  package init(_ key: Bytes, _ kind: Kind, sizeBytes: Int64 = 0, idleMilliseconds: Int64 = 0) {
+    (self.key, self.kind, self.sizeBytes, self.idleMilliseconds) = (key, kind, sizeBytes, idleMilliseconds)
+  }
+
+  package var isFromKernel: Bool { kind == .opened || kind == .written || kind == .removed }
+
+  package var request: EntryRequest {
+    switch kind {
+    case .opened, .touched: return sizeBytes > 0 ? .read(sizeBytes: sizeBytes) : .hit
+    case .written: return .register(EntryRegistration(sizeBytes: sizeBytes))
+    case .removed, .absent: return .evict
+    case .found:
+      var registration = EntryRegistration(sizeBytes: sizeBytes, idleMilliseconds: idleMilliseconds)
+      registration.correctsSize = true
+      return .register(registration)
+    }
+  }
+}
+
+/// A janitor's request about the entries of its folder: the body of `POST /v1/folder?cache=NAME` on the event socket. It is
+/// binary, because a comparison reads millions of entries. The first byte of a request and of an answer is the version.
+package enum FolderRequest: Hashable, Sendable {
+  /// One page of entries, in the order of their keys. An empty key asks for the first.
+  case entries(after: Bytes)
+  /// Asks which of these keys have live entries.
+  case living([Bytes])
+  case report([FolderNews])
+  case census(FolderCensus)
+
+  package static let path = "/v1/folder"
+  /// The most keys in a request or an answer.
+  package static let maxKeys = 4_096
+  fileprivate static let version: UInt8 = 1
+
+  package func encoded() -> [UInt8] {
+    var writer = ByteWriter()
+    writer.writeByte(Self.version)
+    switch self {
+    case .entries(let after):
+      writer.writeByte(0)
+      writer.writeBytes(after)
+    case .living(let keys):
+      writer.writeByte(1)
+      for key in keys { writer.writeBytes(key) }
+    case .report(let news):
+      writer.writeByte(2)
+      for one in news {
+        writer.writeBytes(one.key)
+        writer.writeByte(one.kind.rawValue)
+        writer.writeSigned(one.sizeBytes)
+        writer.writeSigned(one.idleMilliseconds)
+      }
+    case .census(let census):
+      writer.writeByte(3)
+      var json = JSONWriter()
+      json.object { census.encode(into: &$0) }
+      writer.bytes += json.bytes
+    }
+    return writer.bytes
+  }
+
+  package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+    var reader = ByteReader(bytes)
+    try reader.readVersion()
+    switch try reader.readByte() {
+    case 0: self = .entries(after: try reader.readBytes())
+    case 1: self = .living(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
+    case 2: self = .report(try reader.readAll(Self.news))
+    case 3:
+      let json = try? JSONValue(parsing: reader.readRest(), maxBytes: Limits.maxEventLineBytes)
+      guard let census = json.flatMap(FolderCensus.init) else { throw .malformed(offset: 2, "not a valid census") }
+      self = .census(census)
+    default: throw .malformed(offset: 1, "an unknown kind of request")
+    }
+    try reader.finish()
+  }
+
+  private static func news(_ reader: inout ByteReader) throws(DecodingFailure) -> FolderNews {
+    let key = try reader.readKey()
+    guard let kind = FolderNews.Kind(rawValue: try reader.readByte()) else {
+      throw .malformed(offset: reader.offset, "an unknown kind of news")
+    }
+    return FolderNews(
+      key, kind, sizeBytes: min(max(0, try reader.readSigned()), Limits.maxEntrySizeBytes),
+      idleMilliseconds: min(max(0, try reader.readSigned()), CachePolicy.maxTTLMilliseconds))
+  }
+}
+
+/// The answer to a `FolderRequest`.
+package struct FolderAnswer: Hashable, Sendable {
+  package struct Entry: Hashable, Sendable {
+    package var key: Bytes
+    package var isLive: Bool
+    package var sizeBytes: Int64
+    /// The wall time up to which the sidecar has accounted for uses; 0 if it was not asked for.
+    package var usedUntilMilliseconds: Int64
+    /// It is being evicted, or has been unused for its TTL.
+    package var isDue: Bool
+
+    package init(_ key: Bytes, isLive: Bool, sizeBytes: Int64, usedUntilMilliseconds: Int64 = 0, isDue: Bool = false) {
+      (self.key, self.isLive, self.sizeBytes) = (key, isLive, sizeBytes)
+      (self.usedUntilMilliseconds, self.isDue) = (usedUntilMilliseconds, isDue)
+    }
+  }
+
+  package var policy: CachePolicy
+  /// Whether a hook has ever reported a use of the cache.
+  package var isReported: Bool
+  /// The key after which the next page begins; empty after the last.
+  package var next = Bytes()
+  package var entries: [Entry] = []
+
+  package init(_ policy: CachePolicy, isReported: Bool) { (self.policy, self.isReported) = (policy, isReported) }
+
+  package func encoded() -> [UInt8] {
+    var writer = ByteWriter(reserving: 256 + entries.count * 64)
+    writer.writeByte(FolderRequest.version)
+    writer.writeText(policy.name)
+    writer.writeCount(policy.given.count)
+    for (name, value) in policy.given.sorted(by: { $0.key < $1.key }) {
+      writer.writeText(name)
+      writer.writeText(value)
+    }
+    writer.writeBool(isReported)
+    writer.writeBytes(next)
+    for entry in entries {
+      writer.writeBytes(entry.key)
+      writer.writeBool(entry.isLive)
+      writer.writeSigned(entry.sizeBytes)
+      writer.writeSigned(entry.usedUntilMilliseconds)
+      writer.writeBool(entry.isDue)
+    }
+    return writer.bytes
+  }
+
+  /// Leaves out the settings that only a later version knows.
+  package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
+    var reader = ByteReader(bytes)
+    try reader.readVersion()
+    let name = try reader.readText()
+    var settings: [CachePolicy.Setting] = []
+    for _ in 0..<(try reader.readCount()) { settings.append((try reader.readText(), try reader.readText())) }
+    do throws(CachePolicyError) {
+      policy = try CachePolicy(name: name, settings: settings.filter { CachePolicy.knownSettings.contains($0.key) })
+    } catch {
+      throw .malformed(offset: reader.offset, "not a valid policy")
+    }
+    isReported = try reader.readBool()
+    next = try reader.readBytes()
+    entries = try reader.readAll { reader throws(DecodingFailure) in
+      Entry(
+        try reader.readKey(), isLive: try reader.readBool(), sizeBytes: try reader.readSigned(),
+        usedUntilMilliseconds: try reader.readSigned(), isDue: try reader.readBool())
+    }
+  }
+}
+
+extension ByteReader {
+  fileprivate mutating func readVersion() throws(DecodingFailure) {
+    let version = try readByte()
+    guard version == FolderRequest.version else { throw .unknownVersion(UInt64(version)) }
+  }
+
+  fileprivate mutating func readKey() throws(DecodingFailure) -> Bytes {
+    let key = try readBytes()
+    guard (1...Limits.maxCacheKeyBytes).contains(key.count) else { throw .malformed(offset: offset, "not a valid key") }
+    return key
+  }
+
+  /// Reads elements up to the end.
+  fileprivate mutating func readAll<Element>(
+    _ read: (inout ByteReader) throws(DecodingFailure) -> Element
+  ) throws(DecodingFailure) -> [Element] {
+    var elements: [Element] = []
+    while !isAtEnd {
+      guard elements.count < FolderRequest.maxKeys else { throw .malformed(offset: offset, "too many keys") }
+      elements.append(try read(&self))
+    }
+    return elements
+  }
+}

@@ -1,0 +1,59 @@
+import DeliveryCore
+import SidecarCore
+
+/// Whether the entries are what the cache's folder holds, and whether something touches all of it.
+struct FolderDiagnosis {
+  let checkup: Checkup
+  let cache: Checkup.Cache
+
+  /// It is a fault if more than this part of the files is unknown.
+  private static let unknownShare: Int64 = 10
+
+  var findings: [Finding] { cache.folders.flatMap { [contents($0), sweeps($0)].compactMap(\.self) } }
+
+  private func ago(_ wallMilliseconds: Int64) -> String {
+    Figures.duration(seconds: Double(checkup.wallMilliseconds - wallMilliseconds) / 1_000) + " ago"
+  }
+
+  private func contents(_ folder: FolderCensus) -> Finding {
+    guard let compared = folder.comparedAtMilliseconds else {
+      return Finding(.well, cache.name, .folder, "\(folder.root): the first comparison with the entries is under way")
+    }
+    let unknown = folder.entries - folder.known
+    var text = "\(folder.root): \(Figures.count(folder.entries)) \(folder.hasDirectories ? "directories" : "files")"
+    text += " (\(Figures.bytes(folder.bytes))), \(Figures.count(folder.known)) known"
+    if folder.adopts, unknown > 0 { text += ", \(Figures.count(unknown)) adopted" }
+    text += " when compared \(ago(compared))"
+    if folder.absent > 0 {
+      text += "; \(Figures.count(folder.absent)) entries without a file" + (folder.adopts ? " were forgotten" : "")
+    }
+    if folder.unreadable > 0 {
+      return Finding(
+        .fault, cache.name, .folder, "\(text); \(Figures.count(folder.unreadable)) folders or files cannot be read",
+        remedy: "they are never deleted: the log names the first; give this user access, or exclude them")
+    }
+    guard !folder.adopts, unknown + folder.absent > 0 else { return Finding(.well, cache.name, .folder, text) }
+    return Finding(
+      unknown > folder.entries / Self.unknownShare ? .fault : .note, cache.name, .folder, text,
+      remedy: "unknown files are never deleted, and absent ones count towards the size limit: start the janitor with "
+        + "--adopt-every 6h")
+  }
+
+  private func sweeps(_ folder: FolderCensus) -> Finding? {
+    if folder.keptByTimes > 0 {
+      return Finding(
+        .note, cache.name, .sweeps,
+        "\(folder.root): most entries (\(Figures.count(folder.keptByTimes))) were kept only by their access or change times",
+        remedy:
+          "if a backup, a scanner or chown has set these, nothing will ever go: set ignore-times=true (for a janitor: "
+          + "--ignore-times)")
+    }
+    return folder.sweptAtMilliseconds.map { time in
+      let files = folder.sweptFiles > 0 ? "\(Figures.count(folder.sweptFiles)) files" : "the files"
+      return Finding(
+        .well, cache.name, .sweeps,
+        "\(folder.root): a sweep, such as a backup, touched \(files) \(ago(time)); it did not count as use (sweeps=ignore)"
+      )
+    }
+  }
+}

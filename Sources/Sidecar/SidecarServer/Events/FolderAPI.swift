@@ -1,0 +1,33 @@
+import CacheSidecar
+import DeliveryCore
+import NIOCore
+import Primitives
+import Wire
+
+/// Serves `FolderRequest` on the event socket, which is all that a janitor knows of the sidecar.
+package struct FolderAPI: Sendable {
+  private let sidecar: Sidecar
+
+  package init(_ sidecar: Sidecar) { self.sidecar = sidecar }
+
+  func addRoute(to router: inout HTTPRouter) {
+    router.on("POST", FolderRequest.path) { [sidecar] request, responder in
+      let name = request.parameter("cache") ?? ""
+      guard let cache = sidecar.caches[name] else {
+        return responder.respond(.problem(404, "no cache is called \"\(name)\"", field: "cache"))
+      }
+      responder.answer { [body = request.body] in
+        let asked: FolderRequest
+        do throws(DecodingFailure) { asked = try FolderRequest(decoding: Array(body.readableBytesView)) } catch {
+          return .problem(400, "not a valid request of a janitor: \(error)", field: "body")
+        }
+        do throws(SidecarStoreError) {
+          let answer = try await sidecar.answer(asked, about: cache).encoded()
+          return HTTPResponse(status: 200, contentType: "application/octet-stream", body: ByteBuffer(bytes: answer))
+        } catch {
+          return .storeProblem(error)
+        }
+      }
+    }
+  }
+}

@@ -1,0 +1,64 @@
+import DeliveryCore
+import NIOCore
+import NIOPosix
+import Primitives
+import SidecarCore
+import TextFormats
+import Wire
+
+/// The sidecar's entries of one cache, as a janitor asks about them on the event socket. Calls block their thread.
+final class FolderLedger {
+  enum Failure: Error, CustomStringConvertible {
+    case away(String)
+    /// The sidecar is of an earlier version, or does not have the cache.
+    case refused(String)
+
+    var description: String {
+      switch self {
+      case .away(let reason), .refused(let reason): reason
+      }
+    }
+  }
+
+  /// Short enough for the janitor to keep its subscription, and to stop when it is told to.
+  private static let answerTimeout = TimeAmount.seconds(10)
+
+  /// The cache's policy in the last answer.
+  private(set) var policy: CachePolicy?
+  /// See `FolderAnswer.isReported`.
+  private(set) var isReported = true
+  private let client: WebClient
+  private let target: String
+
+  init(socketPath: String, cache: String) {
+    var limits = WebClient.Limits()
+    limits.answerTimeout = Self.answerTimeout
+    client = WebClient(.unix(path: socketPath), limits: limits)
+    target = "\(FolderRequest.path)?cache=\(PercentEncoding.encoded(cache.utf8))"
+  }
+
+  @discardableResult
+  func ask(_ request: FolderRequest) throws(Failure) -> FolderAnswer {
+    let (client, target, body) = (client, target, ByteBuffer(bytes: request.encoded()))
+    let received: WebAnswer
+    do {
+      received = try MultiThreadedEventLoopGroup.singleton.any().makeFutureWithTask {
+        try await client.send("POST", target, headers: [("host", "leasehold")], body: body, isIdempotent: true)
+      }.wait()
+    } catch {
+      throw .away("\(error)")
+    }
+    guard received.status == 200 else {
+      let detail = (try? JSONValue(parsing: received.body.readableBytesView))?["detail"]
+      let reason = if case .text(let text)? = detail { text } else { "the sidecar answers \(received.status)" }
+      throw received.status >= 500 ? .away(reason) : .refused(reason)
+    }
+    do {
+      let answer = try FolderAnswer(decoding: Array(received.body.readableBytesView))
+      (policy, isReported) = (answer.policy, answer.isReported)
+      return answer
+    } catch {
+      throw .refused("the sidecar's answer cannot be read: \(error)")
+    }
+  }
+}

@@ -1,0 +1,167 @@
+import CFolders
+import CacheToolsCore
+import DeliveryCore
+import Glibc
+import HostSupport
+import Primitives
+
+/// The janitor of `--exec`: a command of the user's deletes the blobs. One command runs at a time.
+///
+/// The keys are on its standard input, because clients of the cache choose them, and a shell would interpret them in a
+/// command line.
+package struct CommandJanitor: EvictionWorker {
+  /// A command that runs longer is killed, and counts as failed.
+  private static let maxRunMilliseconds: Int64 = 600_000
+  /// How long a round waits for the command's end, so that a quick one is followed by the next at once.
+  private static let waitMilliseconds: Int32 = 5
+
+  package let cache: String
+  package private(set) var totals = Janitor.Totals()
+  private let command: String
+  private let separator: UInt8
+  private let isVerbose: Bool
+  private let report: (String) -> Void
+  private var queue = CommandQueue()
+  private var child: (id: pid_t, begunAt: Int64)?
+  private var conversation = JanitorConversation()
+  private var lastFailure: String?
+
+  package init(
+    cache: String, command: String, endsKeysWithNUL: Bool, isVerbose: Bool, report: @escaping (String) -> Void
+  ) {
+    (self.cache, self.command, self.isVerbose, self.report) = (cache, command, isVerbose, report)
+    separator = endsKeysWithNUL ? 0 : UInt8(ascii: "\n")
+  }
+
+  package static func connection(socketPath: String, name: String) -> JanitorConnection.Options {
+    var options = JanitorConnection.Options(socketPath: socketPath, name: name, dryRunQuietMilliseconds: 0)
+    options.inflight = 2 * CommandQueue.maxBatch
+    return options
+  }
+
+  package var isDryRun: Bool { false }
+  package var isBusy: Bool { child != nil }
+  package var hasUrgentWork: Bool { child.map { monotonicMilliseconds() - $0.begunAt < 1_000 } ?? false }
+  package var misplacement: String { "" }
+
+  package var summary: String {
+    let others = [(totals.failed, "failed runs"), (totals.refused, "refused")].filter { $0.0 > 0 }.map {
+      ", \($0.0) \($0.1)"
+    }
+    return "the command has deleted \(totals.moved) keys" + others.joined()
+  }
+
+  package mutating func take(_ messages: [ReceivedMessage], at now: Int64) -> [UInt8] {
+    var reply = JanitorReply()
+    for message in messages {
+      switch message {
+      case .hello:
+        queue.dropWaiting()
+        conversation.isSubscribed = true
+        // The separator may have changed.
+        if !conversation.hasCalledBack { reply.line { $0.member("op", "kick") } }
+        conversation.hasCalledBack = true
+      case .evict(let events): for event in events { add(event, &reply) }
+      case .cancel(let sequence, let of, _, _):
+        queue.cancel(of)
+        reply.acknowledge([sequence])
+      case .other(_, let sequence): if let sequence { reply.acknowledge([sequence]) }
+      case .gap(let first): report("the journal starts at \(first): older evictions are no longer delivered")
+      case .failure(let code, let message, _):
+        if code != EventErrorCode.stale.rawValue { report("\(code): \(message)") }
+      case .ok, .heartbeat, .live: break
+      }
+    }
+    return reply.bytes()
+  }
+
+  private mutating func add(_ event: EvictEvent, _ reply: inout JanitorReply) {
+    guard event.entry.cache == cache else { return reply.acknowledge([event.sequence]) }
+    let key = event.entry.key
+    guard key.array.contains(separator) || key.array.contains(0) else { return queue.add(event.sequence, key) }
+    let why =
+      key.array.contains(0) ? "the key has a NUL byte" : "the key has a line break: start the janitor with --null"
+    totals.refused += 1
+    report("refused: \(key): \(why)")
+    reply.say("term", event.sequence, why: why)
+  }
+
+  package mutating func tend(at now: Int64) -> [UInt8] {
+    guard conversation.isSubscribed else { return [] }
+    var reply = JanitorReply()
+    if let child { collect(child.id, isLate: now - child.begunAt > Self.maxRunMilliseconds, &reply, now) }
+    if child == nil, let keys = queue.begin(at: now) {
+      do { child = (try start(keys), now) } catch { fail("cannot be started: \(describe(error.code))", now) }
+    }
+    if conversation.isDue(conversation.prolongedAt, JanitorConversation.prolongMilliseconds, at: now) {
+      conversation.prolongedAt = now
+      for sequence in queue.sequences { reply.say("wip", sequence) }
+    }
+    return reply.bytes()
+  }
+
+  package mutating func keepHouse(now: Int64) {}
+
+  package mutating func disconnected() { conversation.isSubscribed = false }
+
+  // MARK: The command
+
+  private mutating func collect(_ id: pid_t, isLate: Bool, _ reply: inout JanitorReply, _ now: Int64) {
+    if isLate { kill(-id, SIGKILL) }
+    poll(nil, 0, Self.waitMilliseconds)
+    var status: Int32 = 0
+    let ended = waitpid(id, &status, WNOHANG)
+    guard ended != 0 else { return }
+    child = nil
+    guard ended == id else { return fail("has ended in an unknown way: \(describe(errno))", now) }
+    guard status == 0 else {
+      let signal = status & 0x7f
+      let why = signal == 0 ? "has ended with code \(status >> 8 & 0xff)" : "was killed by signal \(signal)"
+      return fail(
+        isLate ? "has run for more than \(DurationText.text(milliseconds: Self.maxRunMilliseconds))" : why, now)
+    }
+    if isVerbose { for job in queue.running { report("deleted \(job.key)") } }
+    let done = queue.end(hasSucceeded: true, at: now)
+    totals.moved += done.count
+    // A hit may have cancelled an eviction while the command ran. The blob is deleted all the same.
+    reply.acknowledgeGone(done)
+  }
+
+  private mutating func fail(_ why: String, _ now: Int64) {
+    let keys = queue.running.count == 1 ? "the key \(queue.running[0].key)" : "its keys"
+    let line = "the command \(why); \(keys) will be tried again"
+    if line != lastFailure { report(line) }
+    lastFailure = line
+    totals.failed += 1
+    _ = queue.end(hasSucceeded: false, at: now)
+  }
+
+  /// The input is a file in memory, so the command may read it at any pace, or not at all.
+  private func start(_ keys: [Bytes]) throws(FolderStream.Failure) -> pid_t {
+    let input = leasehold_memory_file("keys")
+    guard input >= 0 else { throw FolderStream.Failure(code: errno) }
+    defer { close(input) }
+    let text = keys.flatMap { $0.array + [separator] }
+    guard pwrite(input, text, text.count, 0) == text.count else { throw FolderStream.Failure(code: errno) }
+    var (actions, attributes) = (posix_spawn_file_actions_t(), posix_spawnattr_t())
+    posix_spawn_file_actions_init(&actions)
+    posix_spawnattr_init(&attributes)
+    let arguments = ["sh", "-c", command].map { (text: String) in strdup(text) }
+    defer {
+      posix_spawn_file_actions_destroy(&actions)
+      posix_spawnattr_destroy(&attributes)
+      for argument in arguments { free(argument) }
+    }
+    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
+    var (all, none) = (sigset_t(), sigset_t())
+    sigfillset(&all)
+    sigemptyset(&none)
+    posix_spawnattr_setsigdefault(&attributes, &all)
+    posix_spawnattr_setsigmask(&attributes, &none)
+    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP))
+    var id: pid_t = 0
+    let code = posix_spawn(&id, "/bin/sh", &actions, &attributes, arguments + [nil], environ)
+    guard code == 0 else { throw FolderStream.Failure(code: code) }
+    return id
+  }
+}

@@ -1,0 +1,47 @@
+import CacheSidecar
+import DeliveryCore
+import Primitives
+import SidecarCore
+import Testing
+
+/// What the sidecar does with a janitor's news of its folder.
+@Suite struct FolderAnswerTests {
+  private func report(_ news: FolderNews..., to fixture: EntryFixture) async throws {
+    _ = try await fixture.sidecar.answer(.report(news), about: fixture.cache)
+  }
+
+  @Test("A file that is found is adopted, or gets its size corrected without a renewal")
+  func found() async throws {
+    let fixture = try await EntryFixture("c:ttl=100s,window=1s,jitter=0")
+    _ = await fixture.register("known", size: 9)
+    fixture.node.advance(milliseconds: 20_000)
+    try await report(.init("known", .found, sizeBytes: 4), .init("new", .found, idleMilliseconds: 50_000), to: fixture)
+    let known = try await fixture.sidecar.entry("known", in: fixture.cache)
+    #expect(known?.record.sizeBytes == 4 && known?.remainingMilliseconds == 81_000)
+    #expect(try await fixture.sidecar.entry("new", in: fixture.cache)?.remainingMilliseconds == 51_000)
+    #expect(fixture.sidecar.totals(of: fixture.cache).totals.liveBytes == 4)
+  }
+
+  @Test("An absent file ends its entry, unless other nodes have copies", arguments: ["group", "node"])
+  func absent(scope: String) async throws {
+    let fixture = try await EntryFixture("c:scope=\(scope)")
+    _ = await fixture.perform([("a", .hit), ("b", .hit)])
+    try await report(.init("a", .absent), .init("unknown", .removed), to: fixture)
+    let living = try await fixture.sidecar.answer(.living(["a", "b", "unknown"]), about: fixture.cache)
+    #expect(living.entries.map(\.key) == (scope == "group" ? ["b"] : ["a", "b"]))
+  }
+
+  @Test("The pages of a comparison have every entry once")
+  func pages() async throws {
+    let fixture = try await EntryFixture()
+    let count = FolderRequest.maxKeys + 10
+    _ = await fixture.perform((0..<count).map { (Bytes("k\($0)"), .hit) })
+    _ = await fixture.evict("k7")
+    let first = try await fixture.sidecar.answer(.entries(after: Bytes()), about: fixture.cache)
+    let second = try await fixture.sidecar.answer(.entries(after: first.next), about: fixture.cache)
+    let all = first.entries + second.entries
+    #expect(second.next.isEmpty && all.count == count && Set(all.map(\.key)).count == count)
+    #expect(all.filter { !$0.isLive }.map(\.key) == ["k7"])
+    #expect(all.first?.usedUntilMilliseconds == fixture.node.now + 1_000)
+  }
+}
