@@ -11,11 +11,12 @@ auto-compaction-retention: 1h       # old versions of keys count towards the quo
 sidecar:
   api: unix:/run/leasehold/api.sock       # leasehold ls --api unix:/run/leasehold/api.sock
   events: /run/leasehold/events.sock      # evictions, for janitors and programs of your own
-  syslog: /run/leasehold/hits.sock        # nginx reports uses here: /etc/nginx/sites-available/leasehold
-  strip: [ccache=/cache/]                 # what stands before the key in the URLs of this cache
+  #syslog: /run/leasehold/hits.sock       # for uses that nginx reports: /etc/nginx/sites-available/leasehold
+  #strip: [ccache=/cache/]                # what stands before the key in the URLs of those reports
   caches:
     ccache:
-      ttl: 7d              # evicted when unused for this long while uses are reported
-      silence: 1d          # without any report for so long the cache does not age until the next one
+      root: /var/cache/leasehold/ccache   # the node hears what is used in this folder, and deletes the rest
+      ttl: 7d              # evicted when unused for this long while the cache is in use
+      silence: 1d          # without any use for so long the cache does not age until the next one
       size: {free: 5%}     # below this much free disk, the least recently used entries go before their time
-      subscribers: [janitor-ccache]       # evictions wait for leasehold-janitor@ccache
+      #subscribers: [janitor-ccache]      # for a cache without `root`: evictions wait for leasehold-janitor@ccache

@@ -15,17 +15,18 @@ client-transport-security:          # made by: leasehold pki init|issue
 sidecar:
   api: unix:/run/leasehold/api.sock       # or 127.0.0.1:7379
   events: /run/leasehold/events.sock      # evictions; mode 0660
-  syslog: /run/leasehold/hits.sock        # nginx: access_log syslog:server=unix:…,nohostname,tag=ccache leasehold;
-  strip: [ccache=/cache/]                 # what log lines carry before the key
+  #syslog: /run/leasehold/hits.sock       # nginx: access_log syslog:server=unix:…,nohostname,tag=ccache leasehold;
+  #strip: [ccache=/cache/]                # what log lines carry before the key
   caches:
     ccache:
-      ttl: 7d              # evicted when unused for this long while uses are reported
+      root: /var/cache/leasehold/ccache   # the node hears what is used in this folder, and deletes the rest
+      ttl: 7d              # evicted when unused for this long while the cache is in use
       window: 1h           # hits this close to the last renewal write nothing
       jitter: 25           # percent of the TTL over which a mass upload is spread; never shortens
       register: on-hit     # a hit on an unknown key registers it (explicit: it is a 404)
-      silence: 1d          # without any report for so long the cache does not age until the next one
+      silence: 1d          # without any use for so long the cache does not age until the next one
       rules:               # the first prefix that a key has
         - {prefix: tmp/, ttl: 1h}
         - {prefix: release/, pin: true}
       size: {high: 80GiB, low: 70GiB, hard: 90GiB, min-age: 6h, free: 5%}   # of the disk, which the janitor measures
-      subscribers: [janitor-ccache]   # evictions wait for these, besides all that have subscribed
+      #subscribers: [janitor-ccache]      # evictions wait for these, besides all that have subscribed

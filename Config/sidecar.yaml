@@ -10,7 +10,12 @@ data-dir: /var/lib/leasehold              # the positions in access logs
 sidecar:
   api: unix:/run/leasehold/api.sock
   events: /run/leasehold/events.sock
-  syslog: /run/leasehold/hits.sock
-  strip: [ccache=/cache/]                 # what stands before the key in the URLs of this cache
+  #syslog: /run/leasehold/hits.sock       # for uses that nginx reports: /etc/nginx/sites-available/leasehold
+  #strip: [ccache=/cache/]                # what stands before the key in the URLs of those reports
   caches:
-    ccache: {ttl: 7d, silence: 1d, size: {free: 5%}, subscribers: [janitor-ccache]}
+    ccache:
+      root: /var/cache/leasehold/ccache   # the sidecar hears what is used in this folder, and deletes the rest
+      ttl: 7d
+      silence: 1d
+      size: {free: 5%}
+      #subscribers: [janitor-ccache]      # for a cache without `root`: evictions wait for leasehold-janitor@ccache
