@@ -1,12 +1,10 @@
-# A build cache with its sidecar in one pod: nginx serves and reports, the node keeps the leases, the janitor deletes. The
-# sockets are on a volume that the containers share; only nginx's port and the node's metrics (2381) leave the pod.
+# A build cache in one pod: nginx serves the files, and the node hears from the kernel which of them are used and deletes the
+# others. Only nginx's port and the node's metrics (2381) leave the pod.
 #
-#   Config/package image && podman build --file Config/Containerfile --tag REGISTRY/leasehold image
-#   podman push REGISTRY/leasehold                                                            # and name it below
-#   leasehold pki init --dir pki && leasehold pki issue --dir pki --name node --server --client --host 127.0.0.1
-#   kubectl create secret tls leasehold-tls --cert=pki/node.crt --key=pki/node.key
-#   kubectl create secret generic leasehold-ca --from-file=ca.crt=pki/ca.crt
+#   Config/package image && podman build --file Config/Containerfile --tag REGISTRY/leasehold:0.1.0 image
+#   podman push REGISTRY/leasehold:0.1.0              # and name it below; give each new image a tag of its own
 #   kubectl apply -f Config/kubernetes.yaml
+#   kubectl exec build-cache-0 -c leasehold -- leasehold doctor
 #
 # After a change of the ConfigMap and another `kubectl apply`, the node and nginx take the new settings within two minutes,
 # without a restart.
@@ -19,33 +17,41 @@ data:
   node.yaml: |
     name: n0
     data-dir: /var/lib/leasehold/node
-    listen-client-urls: https://127.0.0.1:2379
-    advertise-client-urls: https://127.0.0.1:2379
+    listen-client-urls: unix:///run/leasehold/etcd.sock
+    advertise-client-urls: unix:///run/leasehold/etcd.sock
     auto-compaction-retention: 1h
-    client-transport-security:
-      cert-file: /etc/leasehold/tls/tls.crt
-      key-file: /etc/leasehold/tls/tls.key
-      client-cert-auth: true
-      trusted-ca-file: /etc/leasehold/ca/ca.crt
     listen-metrics-urls: http://0.0.0.0:2381        # metrics, health checks and a page; no clients
     sidecar:
       api: unix:/run/leasehold/api.sock
       events: /run/leasehold/events.sock
-      syslog: /run/leasehold/hits.sock
-      strip: [ccache=/cache/]
       caches:
-        ccache: {ttl: 7d, window: 1h, register: on-hit, silence: 1d, size: {free: 10%}, subscribers: [janitor-ccache]}
+        ccache:
+          root: /var/cache/leasehold/ccache
+          ttl: 7d
+          window: 1h
+          silence: 1d
+          size: {free: 10%}
+  # Config/nginx-cache.conf without its comments, on all addresses. A test fails when the two differ.
   default.conf: |
-    log_format leasehold '$request_method $status $content_length $uri';
     server {
       listen 8080;
       location = /healthz { return 204; access_log off; }
       location /cache/ {
         alias /var/cache/leasehold/ccache/;
         dav_methods PUT DELETE;
+        dav_access user:rw group:rw all:r;
         create_full_put_path on;
         client_max_body_size 500m;
-        access_log syslog:server=unix:/run/leasehold/hits.sock,nohostname,tag=ccache leasehold;
+        open_file_cache off;
+        access_log off;
+        if ($request_method = PROPFIND) {
+          return 207 '<?xml version="1.0"?>
+            <D:multistatus xmlns:D="DAV:"><D:response><D:href>/cache/</D:href><D:propstat>
+              <D:prop><D:getlastmodified>Thu, 01 Jan 1970 00:00:00 GMT</D:getlastmodified>
+                <D:resourcetype><D:collection/></D:resourcetype></D:prop>
+              <D:status>HTTP/1.1 200 OK</D:status>
+            </D:propstat></D:response></D:multistatus>';
+        }
       }
     }
   # The kubelet replaces the files of a mounted folder by changing the link `..data`.
@@ -63,6 +69,7 @@ metadata:
   name: build-cache
   labels: {app: build-cache}
 spec:
+  publishNotReadyAddresses: true    # nginx serves while the node restarts; the node then adopts the new files
   selector: {app: build-cache}
   ports:
     - {name: http, port: 80, targetPort: http}
@@ -97,16 +104,21 @@ spec:
     spec:
       automountServiceAccountToken: false
       shareProcessNamespace: true   # for `reload`
-      securityContext:        # one user for all: the janitor deletes what nginx has written
+      securityContext:        # one user for all: the node deletes what nginx has written
         runAsUser: 101
         runAsGroup: 101
         fsGroup: 101
+        fsGroupChangePolicy: OnRootMismatch   # or the kubelet changes every cached file at each start
         runAsNonRoot: true
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: folders
-          image: &image leasehold:latest
+          image: &image leasehold:0.1.0
+          imagePullPolicy: IfNotPresent
           command: [sh, -c, "mkdir -p /data/cache/ccache /data/node"]
+          resources:
+            requests: {cpu: 1m, memory: 4Mi}
+            limits: {memory: 32Mi}
           securityContext: &hardened
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
@@ -116,6 +128,7 @@ spec:
       containers:
         - name: leasehold
           image: *image
+          imagePullPolicy: IfNotPresent
           command: [leasehold, node, --config-file, /etc/leasehold/config/node.yaml]
           ports:
             - {name: metrics, containerPort: 2381}
@@ -138,22 +151,12 @@ spec:
           securityContext: *hardened
           volumeMounts:
             - {name: data, mountPath: /var/lib/leasehold/node, subPath: node}
-            - {name: sockets, mountPath: /run/leasehold}
-            - {name: config, mountPath: /etc/leasehold/config, readOnly: true}
-            - {name: tls, mountPath: /etc/leasehold/tls, readOnly: true}
-            - {name: ca, mountPath: /etc/leasehold/ca, readOnly: true}
-        - name: janitor
-          image: *image
-          command: [leasehold, janitor, --cache, ccache, --root, /var/cache/leasehold/ccache, --events, /run/leasehold/events.sock]
-          resources:
-            requests: {cpu: 10m, memory: 32Mi}
-            limits: {memory: 256Mi}
-          securityContext: *hardened
-          volumeMounts:
             - {name: data, mountPath: /var/cache/leasehold, subPath: cache}
             - {name: sockets, mountPath: /run/leasehold}
+            - {name: config, mountPath: /etc/leasehold/config, readOnly: true}
         - name: reload
           image: *image
+          imagePullPolicy: IfNotPresent
           command: [sh, /etc/leasehold/config/reload]
           resources:
             requests: {cpu: 1m, memory: 4Mi}
@@ -163,14 +166,17 @@ spec:
             - {name: config, mountPath: /etc/leasehold/config, readOnly: true}
         - name: nginx
           image: nginxinc/nginx-unprivileged:stable
+          imagePullPolicy: IfNotPresent
           ports:
             - {name: http, containerPort: 8080}
           readinessProbe:
             httpGet: {path: /healthz, port: http}
+          resources:
+            requests: {cpu: 100m, memory: 64Mi}
+            limits: {memory: 1Gi}
           securityContext: *hardened
           volumeMounts:
             - {name: data, mountPath: /var/cache/leasehold, subPath: cache}
-            - {name: sockets, mountPath: /run/leasehold}
             - {name: temporary, mountPath: /tmp}
             - {name: config, mountPath: /etc/nginx/conf.d, readOnly: true}
       volumes:
@@ -180,10 +186,6 @@ spec:
           emptyDir: {}
         - name: config
           configMap: {name: build-cache}
-        - name: tls
-          secret: {secretName: leasehold-tls, defaultMode: 0440}
-        - name: ca
-          secret: {secretName: leasehold-ca}
   volumeClaimTemplates:
     - metadata:
         name: data
