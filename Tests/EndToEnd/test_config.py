@@ -7,14 +7,27 @@ import signal
 import unittest
 
 import yaml
-from harness import READY, REPOSITORY, PKI, Background, Node, Workspace, free_port, leasehold, run, wait_until
-
-CONFIG = REPOSITORY / "Config"
+from harness import READY, PKI, Background, Node, Workspace, free_port, leasehold, run, wait_until
+from shipped import CONFIG, manifest, reported
 
 
 def flags_of(command):
     """The flags of `leasehold COMMAND`."""
     return set(re.findall(r"--[a-z][a-z0-9-]*", run(leasehold(), command, "--help").stdout))
+
+
+def directives(site):
+    """The lines of a file of nginx, without comments and indentation."""
+    return [line for line in (re.sub(r"(^|\s)#.*", "", line).strip() for line in site.splitlines()) if line]
+
+
+def moved(settings, space):
+    """The settings with their folders in the workspace."""
+    for folder in ("run", "cache/ccache"):
+        (space / folder).mkdir(parents=True, exist_ok=True)
+    for old, new in (("/var/lib/leasehold", "data"), ("/run/leasehold", "run"), ("/var/cache/leasehold", "cache")):
+        settings = settings.replace(old, str(space / new))
+    return settings
 
 
 def shown(space):
@@ -25,10 +38,9 @@ def shown(space):
 class Kubernetes(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        documents = list(yaml.safe_load_all((CONFIG / "kubernetes.yaml").read_text()))
-        (cls.data,) = (document["data"] for document in documents if document["kind"] == "ConfigMap")
-        cls.services = {document["metadata"]["name"]: document["spec"] for document in documents if document["kind"] == "Service"}
-        (cls.set,) = (document["spec"] for document in documents if document["kind"] == "StatefulSet")
+        (cls.data,) = (document["data"] for document in manifest("ConfigMap"))
+        cls.services = {document["metadata"]["name"]: document["spec"] for document in manifest("Service")}
+        (cls.set,) = (document["spec"] for document in manifest("StatefulSet"))
         cls.pod = cls.set["template"]["spec"]
         cls.containers = {container["name"]: container for container in cls.pod["containers"]}
 
@@ -57,16 +69,36 @@ class Kubernetes(unittest.TestCase):
                     self.assertIn(container[probe]["httpGet"]["port"], ports)
 
     def test_every_flag_exists(self):
-        for name, command in (("leasehold", "node"), ("janitor", "janitor")):
-            program, verb, *arguments = self.containers[name]["command"]
-            self.assertEqual((program, verb), ("leasehold", command))
-            self.assertLessEqual({word for word in arguments if word.startswith("--")}, flags_of(command))
+        program, verb, *arguments = self.containers["leasehold"]["command"]
+        self.assertEqual((program, verb), ("leasehold", "node"))
+        self.assertLessEqual({word for word in arguments if word.startswith("--")}, flags_of(verb))
 
-    def test_the_socket_that_nginx_logs_to_is_the_one_that_the_node_listens_on(self):
-        sidecar = yaml.safe_load(self.data["node.yaml"])["sidecar"]
-        self.assertIn(f"server=unix:{sidecar['syslog']},", self.data["default.conf"])
-        self.assertIn(sidecar["events"], self.containers["janitor"]["command"])
-        self.assertEqual(sidecar["caches"]["ccache"]["subscribers"], ["janitor-ccache"])
+    def test_the_site_is_that_of_the_package_on_all_addresses(self):
+        site = (CONFIG / "nginx-cache.conf").read_text().replace("listen 127.0.0.1:8080;", "listen 8080;")
+        self.assertEqual(directives(site), directives(self.data["default.conf"]))
+
+    def test_the_node_cleans_the_folder_that_nginx_serves(self):
+        root = yaml.safe_load(self.data["node.yaml"])["sidecar"]["caches"]["ccache"]["root"]
+        self.assertIn(f"alias {root}/;", directives(self.data["default.conf"]))
+        for name in ("leasehold", "nginx"):
+            self.assertIn(
+                {"name": "data", "mountPath": os.path.dirname(root), "subPath": "cache"}, self.containers[name]["volumeMounts"])
+        self.assertEqual({"leasehold", "nginx", "reload"}, set(self.containers))
+
+    def test_every_container_fits_a_resource_quota_and_is_not_pulled_at_each_start(self):
+        for container in [*self.pod["initContainers"], *self.pod["containers"]]:
+            with self.subTest(container["name"]):
+                self.assertEqual({"cpu", "memory"}, set(container["resources"]["requests"]))
+                self.assertIn("memory", container["resources"]["limits"])
+                self.assertRegex(container["image"], r":(?!latest$)[\w.-]+$")
+                self.assertEqual("IfNotPresent", container["imagePullPolicy"])
+
+    def test_the_kubelet_does_not_walk_the_cache_at_each_start(self):
+        self.assertEqual("OnRootMismatch", self.pod["securityContext"]["fsGroupChangePolicy"])
+
+    def test_it_needs_no_secret_and_has_no_port_for_etcds_api(self):
+        self.assertEqual([], [volume for volume in self.pod["volumes"] if "secret" in volume])
+        self.assertRegex(yaml.safe_load(self.data["node.yaml"])["listen-client-urls"], r"^unix://[^,]*$")
 
     @unittest.skipUnless(os.geteuid() == 0, "only root can make a namespace of processes")
     def test_a_changed_config_map_reloads_the_node(self):
@@ -112,19 +144,13 @@ class Kubernetes(unittest.TestCase):
 class Settings(unittest.TestCase):
     """The settings in Config/ are accepted, and start a node when only the paths are changed."""
 
-    def check(self, text):
+    def test_node_yaml(self):
         space = Workspace()
         self.addCleanup(space.close)
         pki = PKI(space / "pki")
         node = Node(space, pki)
-        (space / "run").mkdir()
-        for old, new in [
-            ("/etc/leasehold/pki/node", str(pki.folder / "node")), ("/etc/leasehold/pki/ca.crt", str(pki.authority)),
-            ("/etc/leasehold/tls/tls.crt", str(pki.certificate("node"))),
-            ("/etc/leasehold/tls/tls.key", str(pki.key("node"))), ("/etc/leasehold/ca/ca.crt", str(pki.authority)),
-            ("/var/lib/leasehold", str(space / "data")), ("/run/leasehold", str(space / "run")),
-            ("127.0.0.1:2379", f"127.0.0.1:{node.port}"), ("http://0.0.0.0:2381", "http://127.0.0.1:0"),
-        ]:
+        text = moved((CONFIG / "node.yaml").read_text(), space)
+        for old, new in [("/etc/leasehold/pki", str(pki.folder)), ("127.0.0.1:2379", f"127.0.0.1:{node.port}")]:
             text = text.replace(old, new)
         (space / "node.yaml").write_text(text)
         node.command = lambda: [leasehold(), "node", "--config-file", space / "node.yaml"]
@@ -132,26 +158,38 @@ class Settings(unittest.TestCase):
         for setting in ('"ttl":"7d"', '"silence":"1d"'):
             self.assertIn(setting, shown(space))
 
-    def test_node_yaml(self):
-        self.check((CONFIG / "node.yaml").read_text())
-
-    def test_the_one_in_the_manifest(self):
-        documents = list(yaml.safe_load_all((CONFIG / "kubernetes.yaml").read_text()))
-        self.check(documents[0]["data"]["node.yaml"])
-
     def test_the_settings_of_the_package(self):
+        space = Workspace()
+        self.addCleanup(space.close)
         for name in ("leasehold.yaml", "sidecar.yaml"):
-            checked = run(leasehold(), "check-config", CONFIG / name)
-            self.assertEqual((0, "✓  well"), (checked.returncode, checked.stdout.strip()), checked.stderr)
+            for text in ((CONFIG / name).read_text(), reported(name)):
+                (space / name).write_text(moved(text, space))
+                checked = run(leasehold(), "check-config", space / name)
+                self.assertEqual((0, "✓  well"), (checked.returncode, checked.stdout.strip()), checked.stderr)
+
+    def test_all_settings_clean_the_folder_that_nginx_serves(self):
+        site = directives((CONFIG / "nginx-cache.conf").read_text())
+        self.assertNotIn("syslog", str(site))
+        for name in ("leasehold.yaml", "sidecar.yaml", "node.yaml"):
+            sidecar = yaml.safe_load((CONFIG / name).read_text())["sidecar"]
+            self.assertIn(f"alias {sidecar['caches']['ccache']['root']}/;", site)
+
+    def test_the_reported_forms_fit_together_and_have_no_root(self):
+        site = directives(reported("nginx-cache.conf"))
+        self.assertNotIn("access_log off;", site)
+        for name in ("leasehold.yaml", "sidecar.yaml"):
+            sidecar = yaml.safe_load(reported(name))["sidecar"]
+            self.assertIn(f"access_log syslog:server=unix:{sidecar['syslog']},nohostname,tag=ccache leasehold;", site)
+            self.assertEqual(["ccache=/cache/"], sidecar["strip"])
+            self.assertEqual(["janitor-ccache"], sidecar["caches"]["ccache"]["subscribers"])
+            self.assertNotIn("root", sidecar["caches"]["ccache"])
 
     def test_the_package_serves_etcds_api_only_to_its_group(self):
         space = Workspace()
         self.addCleanup(space.close)
         text = (CONFIG / "leasehold.yaml").read_text()
         self.assertNotIn("http", str(yaml.safe_load(text)), "no port is open")
-        (space / "run").mkdir()
-        (space / "node.yaml").write_text(
-            text.replace("/var/lib/leasehold", str(space / "data")).replace("/run/leasehold", str(space / "run")))
+        (space / "node.yaml").write_text(moved(text, space))
         node = space.own(Background(space, "node", [leasehold(), "node", "--config-file", space / "node.yaml"]))
         wait_until(lambda: READY in node.text(), "readiness", log=node.log)
         socket = space / "run" / "etcd.sock"

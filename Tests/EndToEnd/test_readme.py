@@ -63,7 +63,7 @@ class Newcomer(unittest.TestCase):
         heading = shown[0].split()[:6]
         self.assertTrue(any(line.split() == heading for line in printed.splitlines()), f"no {heading} in:\n{printed}")
 
-        # The log line of a request may arrive after its answer.
+        # The node may hear of a request after its answer.
         ls, doctor = (next(line for line in commands.splitlines() if f"leasehold {name}" in line) for name in ("ls", "doctor"))
         wait_until(lambda: len(live(shell.paste(ls))) == 2, lambda: f"""the registration of both files ({shell.paste(
             f"{ls}; ccache --print-stats | grep remote_storage; sudo tail -n 5 /var/log/nginx/error.log")})""")

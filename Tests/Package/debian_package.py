@@ -41,14 +41,20 @@ def output(*command, seconds=60, environment=None):
     return result.stdout
 
 
-def changed(folder, version, edit):
-    """A package with another version, whose files `edit(root)` has changed. Returns its path in `folder`."""
-    root = folder / f"leasehold-{version}"
-    output("dpkg-deb", "--raw-extract", built(), root)
+def released(folder, commit):
+    """The package of a release, with its scripts, units and settings around the program under test, and with a version below
+    all others. Returns its path in `folder`."""
+    source, root = folder / "source", folder / "leasehold-0.0.1"
+    source.mkdir()
+    output("git", "-C", REPOSITORY, "archive", "--output", source / "files.tar", commit, "Config", "Examples")
+    output("tar", "--extract", "--directory", source, "--file", source / "files.tar")
+    output(source / "Config" / "package", source, seconds=PACKAGE_SECONDS,
+           environment={"LEASEHOLD": os.path.abspath(leasehold()), "DPKG_DEB_COMPRESSOR_TYPE": "none"})
+    output("dpkg-deb", "--raw-extract", next(source.glob("*.deb")), root)
+    shutil.rmtree(source)
     control = root / "DEBIAN" / "control"
     lines = control.read_text().splitlines()
-    control.write_text("".join(f"Version: {version}\n" if line.startswith("Version:") else f"{line}\n" for line in lines))
-    edit(root)
+    control.write_text("".join("Version: 0.0.1\n" if line.startswith("Version:") else f"{line}\n" for line in lines))
     path = folder / f"{root.name}.deb"
     output("dpkg-deb", "--build", "-Znone", root, path, seconds=PACKAGE_SECONDS)
     shutil.rmtree(root)

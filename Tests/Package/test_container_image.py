@@ -5,6 +5,7 @@ import re
 import shlex
 import unittest
 
+import yaml
 from debian_package import built, fresh_debian, output
 from harness import REPOSITORY, Background, Workspace, run, wait_until
 
@@ -48,6 +49,10 @@ class ContainerImage(unittest.TestCase):
         self.assertNotIn("leasehold", left)
         settings = output(*inside, f"cat {image}/root/etc/leasehold/leasehold.yaml")
         self.assertIn("listen-client-urls: http://127.0.0.1:2379", settings)
+        for name in ("leasehold.yaml", "sidecar.yaml"):
+            sidecar = yaml.safe_load(output(*inside, f"cat {image}/root/etc/leasehold/{name}"))["sidecar"]
+            self.assertNotIn("root", sidecar["caches"]["ccache"], "a new image brings no new way to delete")
+            self.assertEqual("/run/leasehold/hits.sock", sidecar["syslog"])
 
         words = [word for name in ("ENTRYPOINT", "CMD") for word in re.findall(r'"([^"]*)"', values[name])]
         chroot = f"chroot --userspec={values['USER']} {image}/root"

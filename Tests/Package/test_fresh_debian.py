@@ -5,7 +5,7 @@ import re
 import unittest
 
 from booted_machine import Machine
-from debian_package import built, changed, fresh_debian, output
+from debian_package import built, fresh_debian, output, released
 from harness import REPOSITORY, Workspace, wait_until
 
 API = "--api unix:/run/leasehold/api.sock"
@@ -13,13 +13,15 @@ URL = "http://127.0.0.1:8080/cache"
 FILES = "/var/cache/leasehold/ccache"
 APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --no-install-recommends --option Dpkg::Options::=--force-confold"
 INSTALL_SECONDS = 120
-# The released version has no package: one copies its units and settings.
+# This release has no package: one copies its units and settings.
 RELEASE = "a8973e8"
+PACKAGED_RELEASE = "5c15c3d8"
 
 
-def commands(page, title):
+def commands(page, title, commit=None):
     """The commands to paste in a section of a page."""
-    section = (REPOSITORY / page).read_text().split(f"\n## {title}\n")[1].split("\n## ")[0]
+    text = output("git", "-C", REPOSITORY, "show", f"{commit}:{page}") if commit else (REPOSITORY / page).read_text()
+    section = text.split(f"\n## {title}\n")[1].split("\n## ")[0]
     return "\n".join(re.findall(r"^```bash\n(.*?)^```$", section, re.MULTILINE | re.DOTALL))
 
 
@@ -40,10 +42,28 @@ class FreshDebian(unittest.TestCase):
     def install(self, *packages):
         self.machine.check(f"{APT} install {' '.join(packages)}", INSTALL_SECONDS)
 
-    def install_cache(self, package="/packages/leasehold_new.deb"):
-        """The package with nginx, as docs/deploying.md says."""
+    def follow(self, page, title, commit=None):
+        self.machine.check("set -e; sudo() { \"$@\"; }\n" + commands(page, title, commit), INSTALL_SECONDS)
+
+    def install_cache(self, package="/packages/leasehold_new.deb", manual=None):
+        """The package with nginx, as docs/deploying.md says, or said in the commit `manual`."""
         self.install(package, "nginx")
-        self.machine.check("sudo() { \"$@\"; }\n" + commands("docs/deploying.md", "A cache with nginx"), INSTALL_SECONDS)
+        self.follow("docs/deploying.md", "A cache with nginx", manual)
+
+    def doctor(self):
+        return self.machine.run(f"leasehold doctor {API}").stdout
+
+    def wait_for_ticks(self):
+        wait_until(lambda: {line[0] for line in self.doctor().splitlines()} == {"✓"}, lambda: f"only ticks ({self.doctor()})")
+
+    def programs(self):
+        """The command lines of all processes of Leasehold."""
+        return self.machine.check("for id in $(pidof leasehold); do xargs -0 </proc/$id/cmdline; done").splitlines()
+
+    def assert_eviction_deletes(self, key):
+        self.assertIn(key, self.files())
+        self.machine.check(f"leasehold evict {key} --cache ccache {API}")
+        wait_until(lambda: key not in self.files(), lambda: f"the deletion of {key} ({self.doctor()})")
 
     def put(self, key):
         self.machine.check(f"curl --silent --show-error --fail --upload-file /etc/hostname {URL}/{key}")
@@ -73,9 +93,8 @@ class FreshDebian(unittest.TestCase):
         self.assertEqual(
             self.machine.check("cat /etc/hostname"), self.machine.check(f"curl --silent --show-error --fail {URL}/ab/cd"))
         self.wait_for_entry("ab/cd")
-        # Every check is passed, also that of the janitor, which is said to be connected when its unit has started.
-        checked = self.machine.check(f"leasehold doctor {API}")
-        self.assertEqual({"✓"}, {line[0] for line in checked.splitlines()}, checked)
+        self.wait_for_ticks()
+        self.assertEqual(1, len(self.programs()), "one service does it all")
 
         self.set_ttl("2s")
         self.put("short/lived")
@@ -83,32 +102,81 @@ class FreshDebian(unittest.TestCase):
         wait_until(lambda: self.files() == ["ab/cd"], lambda: f"the deletion of the expired file ({self.files()})")
         self.assertEqual("", self.machine.check("systemctl --failed --quiet"))
 
-    def test_an_upgrade_keeps_entries_and_settings(self):
-        def edit(root):
-            """As in the releases, the settings are a conffile, and have no floor of free space."""
-            settings = (root / "usr/share/leasehold/leasehold.yaml").read_text()
-            (root / "etc/leasehold/leasehold.yaml").write_text(re.sub(r" *size: .*\n", "", settings))
-            with open(root / "DEBIAN/conffiles", "a") as conffiles:
-                conffiles.write("/etc/leasehold/leasehold.yaml\n")
-            for name in ("leasehold/leasehold.yaml", "nginx/sites-available/leasehold"):
-                path = root / "etc" / name
-                path.write_text(path.read_text() + "# of the older version\n")
+    def test_uploads_while_the_node_is_stopped_are_adopted_and_a_hit_restores_a_file_of_nginx(self):
+        self.install_cache()
+        self.machine.check("systemctl stop leasehold-node")
+        self.put("ab/cd/ef")
+        self.machine.check("systemctl start leasehold-node")
+        self.wait_for_entry("ab/cd/ef")
 
-        changed(self.packages, "0.0.1", edit)
-        self.install_cache("/packages/leasehold-0.0.1.deb")
+        self.set_ttl("2s")
+        self.put("short/lived/file")
+        wait_until(lambda: self.files() == ["ab/cd/ef"], lambda: f"the deletion of the expired file ({self.doctor()})")
+        self.set_ttl("7d")
+        self.machine.check(f"leasehold hit short/lived/file --cache ccache {API}")
+        wait_until(lambda: "short/lived/file" in self.files(), lambda: f"the return of the file ({self.doctor()})")
+        # nginx can use the folders that the node has made again.
+        self.machine.check(f"curl --silent --show-error --fail {URL}/short/lived/file")
+        self.put("short/lived/other/file")
+        self.wait_for_entry("short/lived/other/file")
+        self.assert_eviction_deletes("short/lived/other/file")
+
+    def test_the_commands_of_the_release_start_no_second_janitor_but_one_for_another_cache_adopts(self):
+        self.install_cache(manual=PACKAGED_RELEASE)
+        self.assertEqual(1, len(self.programs()))
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
+        self.wait_for_ticks()
+        self.assert_eviction_deletes("ab/cd")
+
+        self.machine.check("""
+            set -e
+            echo '    other: {ttl: 7d}' >>/etc/leasehold/leasehold.yaml
+            systemctl restart leasehold-node
+            install -d -o www-data -g www-data /var/cache/leasehold/other
+            install -o www-data /etc/hostname /var/cache/leasehold/other/unreported
+            systemctl enable --now leasehold-janitor@other
+        """)
+        wait_until(lambda: "unreported" in self.machine.run(f"leasehold ls {API} --cache other").stdout,
+                   lambda: f"the adoption ({self.doctor()})")
+
+    def test_an_upgrade_changes_no_setting_and_the_manual_leads_to_one_service(self):
+        self.install_cache(f"/packages/{released(self.packages, PACKAGED_RELEASE).name}", manual=PACKAGED_RELEASE)
+        self.put("ab/cd")
+        self.wait_for_entry("ab/cd")
+        self.machine.check(f"install -o www-data /etc/hostname {FILES}/unreported")
+        settings = f"tail -n +1 /etc/leasehold/* /etc/nginx/sites-enabled/leasehold; stat -c '%U %G %a' {FILES}"
+        before = self.machine.check(settings), sorted(self.programs())
         processes = self.machine.check("pidof leasehold").split()
 
         self.install("/packages/leasehold_new.deb")
+        self.machine.check("systemctl restart nginx")
         self.assertFalse(set(processes) & set(self.machine.check("pidof leasehold").split()), "all of them run the new version")
+        self.assertEqual(before, (self.machine.check(settings), sorted(self.programs())))
         self.assertNotIn('"size"', self.policy(), "an upgrade brings no new way to delete")
-        self.assertEqual(["ab/cd"], self.entries())
-        self.assertIn("of the older version", self.machine.check("tail -n 1 /etc/leasehold/leasehold.yaml"), "it stays")
-        self.assertNotIn("of the older version", self.machine.check("tail -n 1 /etc/nginx/sites-available/leasehold"))
         self.put("ef/gh")
         self.wait_for_entry("ef/gh")
-        self.assertEqual({"✓"}, {line[0] for line in self.machine.check(f"leasehold doctor {API}").splitlines()})
+        self.assertEqual(["ab/cd", "ef/gh"], self.entries())
+        self.assert_eviction_deletes("ef/gh")
+
+        self.follow("docs/upgrading.md", "Let the node watch the folder")
+        self.assertEqual(1, len(self.programs()))
+        self.put("ab/new/file")
+        for key in ("unreported", "ab/new/file"):
+            self.wait_for_entry(key)
+        self.wait_for_ticks()
+        for key in ("ab/cd", "unreported", "ab/new/file"):
+            self.assert_eviction_deletes(key)
+        self.assert_purge_leaves_nothing()
+
+    def test_a_first_installation_beside_cached_files_leaves_them_alone(self):
+        self.machine.check(f"install -d -o www-data -g www-data {FILES} && install -o www-data /etc/hostname {FILES}/unreported")
+        self.install_cache(manual=PACKAGED_RELEASE)
+        self.put("ab/cd")
+        self.wait_for_entry("ab/cd")
+        self.assertEqual(["ab/cd"], self.entries())
+        self.assertNotIn("--adopt-every", str(self.programs()))
+        self.assert_eviction_deletes("ab/cd")
 
     def test_removal_keeps_the_data_and_purge_leaves_nothing(self):
         self.install_cache()
@@ -120,7 +188,9 @@ class FreshDebian(unittest.TestCase):
         self.assertEqual(["ab/cd"], self.files())
         self.install("/packages/leasehold_new.deb")
         self.assertEqual(["ab/cd"], self.entries())
+        self.assert_purge_leaves_nothing()
 
+    def assert_purge_leaves_nothing(self):
         self.machine.check(f"{APT} purge leasehold", INSTALL_SECONDS)
         self.machine.check("systemctl restart nginx")
         self.assertEqual("", self.machine.check("find / -xdev -name '*leasehold*' -not -path '/packages*' -not -path '/proc/*'"))
@@ -131,12 +201,9 @@ class FreshDebian(unittest.TestCase):
         self.machine.check("systemctl disable --now leasehold-node")
         self.install("etcd-server")
         self.machine.check("systemctl enable --now leasehold-sidecar")
-        wait_until(
-            lambda: "janitor-ccache is connected" in self.machine.run(f"leasehold doctor {API}").stdout, "the janitor's return")
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
-        self.machine.check(f"leasehold evict ab/cd --cache ccache {API}")
-        wait_until(lambda: self.files() == [], "the deletion of the evicted file")
+        self.assert_eviction_deletes("ab/cd")
 
     def test_an_installation_by_hand_goes_on_and_moves_to_the_package(self):
         self.install("nginx", "adduser", "libnghttp2-14", "liblmdb0", "libmimalloc2.0", "libssl3", "libyaml-0-2")
@@ -175,7 +242,8 @@ class FreshDebian(unittest.TestCase):
         self.assertEqual("/usr/local/bin/leasehold", self.machine.check(program).strip())
         self.assertEqual(["ab/cd"], self.entries())
 
-        self.machine.check("sudo() { \"$@\"; }\n" + commands("docs/upgrading.md", "From an installation by hand"), INSTALL_SECONDS)
+        self.follow("docs/upgrading.md", "From an installation by hand")
+        self.assertNotIn("--adopt-every", str(self.programs()))
         self.assertEqual("/usr/bin/leasehold", self.machine.check(program).strip())
         self.assertEqual(["ab/cd"], self.entries())
         self.machine.check(f"leasehold evict ab/cd --cache ccache {API}")

@@ -4,14 +4,16 @@ import unittest
 
 from debian_package import built, output
 
-CONFFILES = ["/etc/nginx/sites-available/leasehold"]
+SETTINGS = [
+    f"/usr/share/leasehold/{form}{name}" for form in ("", "reported/")
+    for name in ("leasehold.yaml", "sidecar.yaml", "nginx-cache.conf")]
 FILES = {
     "/usr/bin/leasehold", "/usr/bin/ccache-storage-leasehold", "/usr/share/man/man1/leasehold.1.gz",
-    "/usr/share/man/man1/leasehold-node.1.gz", "/usr/share/leasehold/leasehold.yaml", "/usr/share/leasehold/sidecar.yaml",
+    "/usr/share/man/man1/leasehold-node.1.gz", "/usr/share/leasehold/janitor.env",
     "/usr/share/bash-completion/completions/leasehold", "/usr/share/zsh/vendor-completions/_leasehold",
     "/usr/share/fish/vendor_completions.d/leasehold.fish", "/usr/share/doc/leasehold/copyright",
     "/usr/share/doc/leasehold/examples/node.yaml", "/lib/systemd/system/leasehold-node.service",
-    "/lib/systemd/system/leasehold-sidecar.service", "/lib/systemd/system/leasehold-janitor@.service", *CONFFILES}
+    "/lib/systemd/system/leasehold-sidecar.service", "/lib/systemd/system/leasehold-janitor@.service", *SETTINGS}
 # Foundation's language data alone has 40 MB. It comes along when a file of ours or of a dependency imports Foundation instead of
 # FoundationEssentials.
 MOST_MEGABYTES = 48
@@ -28,8 +30,9 @@ class PackageFiles(unittest.TestCase):
         # Later releases have no /lib of its own.
         self.assertLessEqual(FILES, {path.removeprefix(".").replace("/usr/lib/systemd", "/lib/systemd") for path in listing})
 
-    def test_upgrades_keep_changed_settings(self):
-        self.assertEqual(CONFFILES, sorted(output("dpkg-deb", "--info", built(), "conffiles").split()))
+    def test_it_has_no_file_in_etc_that_an_upgrade_would_replace(self):
+        listing = [line.split() for line in output("dpkg-deb", "--contents", built()).splitlines()]
+        self.assertEqual([], [words[5] for words in listing if words[5].startswith("./etc/") and words[0][0] != "d"])
 
     def test_it_needs_libraries_of_the_system_only_and_is_small(self):
         needed = self.fields["Depends"]

@@ -30,6 +30,10 @@ class Units(unittest.TestCase):
             known = set(re.findall(r"--[a-z][a-z0-9-]*", run(leasehold(), name, "--help").stdout))
             self.assertLessEqual({word for word in arguments if word.startswith("--")}, known, path.name)
 
+    def test_the_flags_for_all_janitors_exist(self):
+        (value,) = re.findall(r"^ADOPT=(.*)$", (REPOSITORY / "Config" / "janitor.env").read_text(), re.MULTILINE)
+        self.assertIn(value.split()[0], re.findall(r"--[a-z][a-z0-9-]*", run(leasehold(), "janitor", "--help").stdout))
+
     def test_a_sidecar_may_read_the_logs_of_debian(self):
         for path in UNITS:
             groups = re.findall(r"^SupplementaryGroups=(.*)$", path.read_text(), re.MULTILINE)
