@@ -1,5 +1,5 @@
 """The settings and the nginx site of the package and of the pod lose no upload: not in a burst, not in a network namespace as
-containers have one, and not while the node restarts. Only their paths are changed."""
+containers have one, and not while the node restarts. Only their paths and times are changed."""
 
 import json
 import os
@@ -101,6 +101,10 @@ class Shipped(unittest.TestCase):
         self.site.spawn_node()
         self.site.wait_for_node()
 
+    def set(self, setting):
+        done = self.site.command("set", setting, "--yes")
+        self.assertEqual(0, done.returncode, done.stderr)
+
     def assert_uploaded(self, upload, count):
         self.assertEqual(0, upload.process.wait(BURST_SECONDS), upload.text()[-500:])
         statuses = upload.text().split()
@@ -110,6 +114,8 @@ class Shipped(unittest.TestCase):
         """Twenty folders: eight while the node runs and stops, four while it is away, eight while it starts."""
         site = self.site
         self.start()
+        # An entry outlives its TTL by the window under which it was last used.
+        self.set("window=100ms")
         before = site.upload(f"[10-17]/[1-{per_folder}]", clients)
         wait_until(lambda: site.totals("ccache")["live"] > 0, "the first entry", log=site.node.log)
         site.node.process.terminate()
@@ -122,8 +128,7 @@ class Shipped(unittest.TestCase):
         keys = {f"{folder}/{number}" for folder in range(10, 30) for number in range(1, per_folder + 1)}
         self.assert_known(keys)
 
-        shortened = site.command("set", "ttl=1s", "window=100ms", "--yes")
-        self.assertEqual(0, shortened.returncode, shortened.stderr)
+        self.set("ttl=1s")
         wait_until(lambda: site.totals("ccache") == {"live": 0, "evicting": 0},
                    lambda: f"the eviction of all ({site.totals('ccache')})", BURST_SECONDS, log=site.node.log)
         self.assertEqual([], sorted(site.files())[:10])

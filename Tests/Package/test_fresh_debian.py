@@ -19,10 +19,10 @@ PACKAGED_RELEASE = "5c15c3d8"
 
 
 def commands(page, title, commit=None):
-    """The commands to paste in a section of a page."""
+    """The first block of commands in a section of a page."""
     text = output("git", "-C", REPOSITORY, "show", f"{commit}:{page}") if commit else (REPOSITORY / page).read_text()
     section = text.split(f"\n## {title}\n")[1].split("\n## ")[0]
-    return "\n".join(re.findall(r"^```bash\n(.*?)^```$", section, re.MULTILINE | re.DOTALL))
+    return re.search(r"^```(?:bash)?\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[1]
 
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can start a system in a container")
@@ -164,10 +164,23 @@ class FreshDebian(unittest.TestCase):
         self.put("ab/new/file")
         for key in ("unreported", "ab/new/file"):
             self.wait_for_entry(key)
-        self.wait_for_ticks()
+        # The release's open port is a note, and no fault.
+        wait_until(lambda: self.machine.run(f"leasehold doctor {API}").returncode == 0, lambda: f"no fault ({self.doctor()})")
         for key in ("ab/cd", "unreported", "ab/new/file"):
             self.assert_eviction_deletes(key)
         self.assert_purge_leaves_nothing()
+
+    def test_the_manual_leads_from_one_service_to_a_separate_janitor(self):
+        self.install_cache()
+        self.put("ab/cd")
+        self.wait_for_entry("ab/cd")
+        self.follow("docs/deploying.md", "A separate janitor")
+        self.assertEqual(2, len(self.programs()))
+        self.put("ef/gh")
+        self.wait_for_entry("ef/gh")
+        self.wait_for_ticks()
+        for key in ("ab/cd", "ef/gh"):
+            self.assert_eviction_deletes(key)
 
     def test_a_first_installation_beside_cached_files_leaves_them_alone(self):
         self.machine.check(f"install -d -o www-data -g www-data {FILES} && install -o www-data /etc/hostname {FILES}/unreported")
