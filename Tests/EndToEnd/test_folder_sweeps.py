@@ -1,0 +1,130 @@
+"""Backups, scanners and `chown -R` touch everything and keep nothing; a build that uses everything keeps it."""
+
+import contextlib
+import os
+import random
+import time
+import unittest
+
+from folder_site import NOBODY, TTL, Folder, needs_root
+from harness import run
+
+# Through a pipe, because tar reads no file for an archive in /dev/null.
+TAR = 'tar -cf - -C "$0" . | wc -c'
+COPY = 'cp -a "$0" "$0.copy"; rm -rf "$0.copy"'
+SCAN = 'grep -r virus "$0"'
+CHOWN = f'chown -R {NOBODY}:{NOBODY} "$0"'
+
+
+@needs_root
+class Swept(Folder):
+    def fill(self):
+        return self.write([f"{folder}/{number}" for folder in "abcd" for number in range(15)])
+
+    def sweeping(self, sweep, condition):
+        """A condition that also sweeps the folder, twice in each TTL. `sweep` is a function, or a command for the shell."""
+        due = 0
+
+        def holds():
+            nonlocal due
+            if time.monotonic() > due:
+                due = time.monotonic() + TTL / 2
+                sweep() if callable(sweep) else run("sh", "-c", sweep, self.root)
+            return condition()
+
+        return holds
+
+    def assert_keeps_nothing(self, sweep, keys, use=None):
+        used, unused, end = keys[::20], [key for key in keys if key not in keys[::20]], time.monotonic() + 1.5 * TTL
+        self.live(used, self.sweeping(sweep, lambda: time.monotonic() > end and not self.present(unused)),
+                  lambda: f"the deletion of {len(self.present(unused))} files", use)
+
+    def read_in_disorder(self, keys):
+        """Reads each file once. The clock of file times ticks only every few milliseconds, so the order needs pauses."""
+        for key in random.Random(1).sample(keys, len(keys)):
+            with contextlib.suppress(FileNotFoundError):
+                self.read(key)
+            time.sleep(0.01)
+
+
+class HeardByTheKernel(Swept):
+    def assert_ignored(self, sweep, times):
+        self.mount(times)
+        self.watch()
+        self.assert_keeps_nothing(sweep, self.fill())
+        self.assertIn("sweep", self.findings("sweeps"))
+
+    def test_tar_keeps_nothing_under_noatime(self):
+        self.assert_ignored(TAR, "noatime")
+
+    def test_a_copy_keeps_nothing_although_it_leaves_access_times(self):
+        self.assert_ignored(COPY, "strictatime")
+
+    def test_a_scanner_keeps_nothing_under_relatime(self):
+        self.assert_ignored(SCAN, "relatime")
+
+    def test_chown_keeps_nothing(self):
+        self.assert_ignored(CHOWN, "noatime")
+
+
+class Uses(Swept):
+    def assert_keeps_all(self, keys, first, use):
+        """Each round begins with a command, and uses each file once."""
+        def step(key):
+            if key == keys[0]:
+                run("sh", "-c", first, self.root)
+            use(key)
+
+        self.outlive(keys, [], step, ttls=2)
+
+    def test_a_build_that_uses_everything_after_du_keeps_it(self):
+        self.mount("noatime")
+        self.watch()
+        keys = self.fill()
+        self.assert_keeps_all(random.Random(1).sample(keys, len(keys)), 'du -s "$0"', self.read)
+
+    def test_a_setting_makes_a_sweep_a_use(self):
+        self.mount("noatime")
+        self.watch(sweeps="use")
+        self.assert_keeps_all(self.fill(), TAR, lambda key: None)
+
+
+class SeenInTheTimes(Swept):
+    def setUp(self):
+        super().setUp()
+        self.mount("strictatime")
+
+    def test_tar_keeps_nothing_from_a_separate_janitor(self):
+        self.node()
+        self.janitor()
+        self.assert_keeps_nothing(TAR, self.register(self.fill()), self.hit)
+
+    def test_chown_keeps_nothing_from_a_janitor_that_adopts(self):
+        self.node()
+        self.janitor("--adopt-every", "1s")
+        self.assert_keeps_nothing(CHOWN, self.fill(), self.hit)
+
+    def test_doctor_names_a_sweep_that_is_not_recognised_and_a_flag_ignores_it(self):
+        self.node()
+        janitor = self.janitor()
+        keys = self.fill()
+
+        def is_named():
+            # After a long pause of this process the files have gone with good reason.
+            if absent := [key for key in keys if not self.entry(key)]:
+                self.register(self.write(absent))
+            return "note" in (found := self.findings("sweeps")) and "ignore-times" in found
+
+        self.wait(self.sweeping(lambda: self.read_in_disorder(keys), is_named), "the note of doctor", 30)
+        janitor.stop()
+        self.janitor("--ignore-times")
+        self.wait(self.sweeping(lambda: self.read_in_disorder(keys), lambda: not self.present(keys)), "the deletion of all")
+
+    def test_a_watch_can_ignore_the_times_but_not_a_write(self):
+        self.watch(kernel="off", ignore_times="true")
+        keys = self.fill()
+        self.assert_keeps_nothing(lambda: self.read_in_disorder(keys), keys, lambda key: os.truncate(self.root / key, 1))
+
+
+if __name__ == "__main__":
+    unittest.main()
