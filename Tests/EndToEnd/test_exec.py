@@ -12,7 +12,7 @@ class Exec(Folder):
 
     def setUp(self):
         super().setUp()
-        self.node(ttl="1s")
+        self.node(ttl="1s", subscriber="janitor-c-exec")
 
     def content(self, name="got"):
         return (self.space / name).read_bytes() if (self.space / name).exists() else b""
@@ -45,7 +45,7 @@ class Exec(Folder):
             [ -e repaired ] || { echo the store is away >&2; exit 3; }""")
         self.wait(lambda: len(self.got()) >= 3, "three tries")
         self.assertEqual(set(keys), self.known())
-        self.assertIn("the store is away", janitor.text())
+        self.wait(lambda: "the store is away" in janitor.text(), lambda: f"the command's words in {janitor.text()!r}")
         (self.space / "repaired").touch()
         self.wait_known([])
 
@@ -62,7 +62,7 @@ class Exec(Folder):
         janitor = self.subscriber("--exec", "cat >>got")
         self.wait(lambda: self.subscription()["parked"] == 1 and not self.entry("plain"), "one parked and one deleted key")
         self.assertEqual({"plain"}, set(self.got()))
-        self.assertIn("--null", janitor.text())
+        self.wait(lambda: "--null" in janitor.text(), lambda: f"the remedy in {janitor.text()!r}")
 
     def test_with_null_any_key_arrives_whole(self):
         self.assertEqual(201, self.server.call("PUT", "/v1/caches/c/entries/?key64=_w")[0])

@@ -70,7 +70,7 @@ class Building(Folder):
         return PATIENCE == 1 or idle < self.bound and disk.f_bavail * disk.f_frsize > 3 * self.BYTES
 
     def work(self, crashes_at=(), has_backups=False):
-        self.pace, self.built, next_build = Pace(), 0, 0
+        self.pace, self.built, next_build = Pace(self.longest_pause), 0, 0
 
         def is_done():
             nonlocal next_build

@@ -39,7 +39,7 @@ class Commands(Folder):
                      f"Authorization: Bearer {address[2]}", f"{address[1]}v1/caches")
         self.assertEqual(["c"], [cache["cache"] for cache in json.loads(answer.stdout)["caches"]])
 
-    def test_a_name_chooses_among_several_and_a_dead_one_does_not_count(self):
+    def test_a_name_or_the_working_directory_chooses_among_several_and_a_dead_one_does_not_count(self):
         self.write(["first"])
         self.write(["second"], root=self.space / "d")
         first, second = self.watch(ttl="1h"), self.watch(ttl="1h", root=self.space / "d")
@@ -49,6 +49,8 @@ class Commands(Folder):
         unclear = self.typed("ls", check=False)
         self.assertNotEqual(0, unclear.returncode)
         self.assertIn("--cache", unclear.stderr)
+        inside = self.run_as_user(leasehold(), "ls", prefix=[*ALONE, "env", f"--chdir={self.root}"])
+        self.assertIn("first", inside.stdout.split())
         first.kill()
         self.assertIn("second", self.typed("ls").stdout.split())
 

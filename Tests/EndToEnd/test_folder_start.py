@@ -153,7 +153,7 @@ class Refusals(Folder):
 
     def test_wrong_settings_are_named(self):
         for flag, value in (("--unit", "depth=0"), ("--unit", "tree"), ("--max-size", "much"), ("--min-free-inodes", "150%"),
-                            ("--set", "tll=3d"), ("--set", "kernel=maybe")):
+                            ("--set", "tll=3d"), ("--set", "kernel=maybe"), ("--set", "layout=nginx")):
             with self.subTest(value):
                 watch = self.watcher("--yes", flag, value).spawn()
                 self.assertEqual(64, watch.refusal(), watch.text())

@@ -5,8 +5,9 @@ import os
 import random
 import time
 import unittest
+from pathlib import Path
 
-from folder_site import NOBODY, TTL, Folder, needs_root
+from folder_site import NOBODY, Folder, needs_root
 from harness import run
 
 # Through a pipe, because tar reads no file for an archive in /dev/null.
@@ -18,24 +19,28 @@ CHOWN = f'chown -R {NOBODY}:{NOBODY} "$0"'
 
 @needs_root
 class Swept(Folder):
+    def setUp(self):
+        super().setUp()
+        self.rely_on_times()
+
     def fill(self):
         return self.write([f"{folder}/{number}" for folder in "abcd" for number in range(15)])
 
     def sweeping(self, sweep, condition):
-        """A condition that also sweeps the folder, twice in each TTL. `sweep` is a function, or a command for the shell."""
+        """A condition that also sweeps the folder, every second. `sweep` is a function, or a command for the shell."""
         due = 0
 
         def holds():
             nonlocal due
             if time.monotonic() > due:
-                due = time.monotonic() + TTL / 2
+                due = time.monotonic() + 1
                 sweep() if callable(sweep) else run("sh", "-c", sweep, self.root)
             return condition()
 
         return holds
 
     def assert_keeps_nothing(self, sweep, keys, use=None):
-        used, unused, end = keys[::20], [key for key in keys if key not in keys[::20]], time.monotonic() + 1.5 * TTL
+        used, unused, end = keys[::20], [key for key in keys if key not in keys[::20]], time.monotonic() + 1.3 * self.ttl
         self.live(used, self.sweeping(sweep, lambda: time.monotonic() > end and not self.present(unused)),
                   lambda: f"the deletion of {len(self.present(unused))} files", use)
 
@@ -75,13 +80,29 @@ class Uses(Swept):
                 run("sh", "-c", first, self.root)
             use(key)
 
-        self.outlive(keys, [], step, ttls=2)
+        self.outlive(keys, [], step, ttls=1.3)
 
     def test_a_build_that_uses_everything_after_du_keeps_it(self):
         self.mount("noatime")
         self.watch()
         keys = self.fill()
         self.assert_keeps_all(random.Random(1).sample(keys, len(keys)), 'du -s "$0"', self.read)
+
+    def assert_counts_after(self, sweep, use):
+        """One file has one use, at once after a sweep."""
+        self.mount("noatime")
+        self.watch(ttl="1h", window="0s")
+        used, other = self.fill()[:2]
+        self.wait(lambda: self.entry(used).get("idle", 0) >= 2, "two seconds without a use")
+        run("sh", "-c", sweep, self.root)
+        use(self.root / used)
+        self.wait(lambda: self.entry(used).get("idle", 99) + 1 < self.entry(other).get("idle", 0), "the report of the use")
+
+    def test_a_read_after_chown_is_a_use(self):
+        self.assert_counts_after(CHOWN, Path.read_bytes)
+
+    def test_a_touch_after_a_backup_is_a_use(self):
+        self.assert_counts_after(TAR, os.utime)
 
     def test_a_setting_makes_a_sweep_a_use(self):
         self.mount("noatime")

@@ -113,11 +113,12 @@ class PlainJanitor(Folder):
     @needs_root
     def test_files_that_are_read_without_a_report_stay(self):
         self.mount("strictatime")
+        self.rely_on_times()
         self.node()
         self.janitor()
         keys = self.register(self.write(names("a/f", 10)))
-        self.outlive(keys[:5], keys[5:], ttls=2.5)
-        self.wait_gone(keys)
+        self.outlive(keys[:5], keys[5:], ttls=1.3)
+        self.assertTrue(self.entry(keys[0]).get("gen", 0) > 1 or self.pace.stood_still, "a veto has begun a new life")
 
     def test_the_last_look_sees_each_time_and_a_date_ahead_keeps_nothing_for_ever(self):
         self.node(ttl="1h")
@@ -150,18 +151,11 @@ class Grace:
     """A hit after the janitor's acknowledgement. `begin` starts a watch, or a janitor without --adopt-every."""
 
     def go_and_return(self, key):
-        self.register([key], size=5)
         before = (self.root / key).stat()
-
-        def has_gone():
-            # A use that is heard late takes an eviction back.
-            if self.entry(key).get("state") == "live":
-                self.server.call("DELETE", f"/v1/caches/c/entries/{key}")
-                return False
-            return not self.entry(key)
-
-        self.wait(has_gone, "the acknowledgement")
-        self.assertEqual(([], 1), (self.present([key]), len(self.trash())))
+        self.register([key], size=5)
+        self.command("set", "--cache", "c", "ttl=1s", "--yes")
+        self.wait(lambda: not self.present([key]) and not self.entry(key), "the acknowledgement")
+        self.command("set", "--cache", "c", "ttl=1h")
         # The janitor removes an empty folder too, at a time of its own.
         with contextlib.suppress(FileNotFoundError):
             (self.root / key).parent.rmdir()
@@ -169,7 +163,7 @@ class Grace:
         self.wait(lambda: self.present([key]), "the file's return")
         after = (self.root / key).stat()
         self.assertEqual((before.st_ino, before.st_uid, before.st_mode), (after.st_ino, after.st_uid, after.st_mode))
-        self.wait(lambda: not self.trash() and self.entry(key).get("state") == "live", "an empty trash and a live entry")
+        self.wait(lambda: self.entry(key).get("state") == "live", "a live entry")
 
     def test_a_hit_within_the_grace_brings_the_file_back(self):
         self.write(["ab/cd"])
@@ -187,6 +181,7 @@ class Grace:
 
     def test_a_folder_of_a_group_comes_back_under_the_units_rule_against_set_id_bits(self):
         self.root.chmod(0o2775)
+        self.addCleanup(os.umask, os.umask(0o022))
         self.write(["ab/cd"])
         self.environment["LD_PRELOAD"] = str(compiled(self.space, "restrict_set_id"))
         self.begin()

@@ -35,11 +35,13 @@ class Units(Folder):
         self.wait_known(["team/job", "team/other"])
         self.assertGreaterEqual(self.entry("team/job")["size"], 20_000)
         inner = os.stat(self.root / "team/job/deep")
-        self.evict("team/job")
+        self.assertEqual(201, self.server.call("PUT", "/v1/caches/c/pins/team/other")[0])
+        self.command("set", "--cache", "c", "ttl=1s", "--yes")
         self.wait_known(["team/other"])
         self.assertEqual([], self.present(["team/job"]))
         (moved,) = (self.root / TRASH).rglob("deep")
         self.assertEqual((inner.st_ino, inner.st_ctime_ns), (moved.stat().st_ino, moved.stat().st_ctime_ns))
+        self.command("set", "--cache", "c", "ttl=1h")
         self.hit("team/job")
         self.wait(lambda: self.present(files) == files, "the directory's return")
 
@@ -79,11 +81,11 @@ class Units(Folder):
         self.assertEqual(["file"], os.listdir(outside))
 
     @needs_root
-    def test_a_directory_that_contains_a_mount_stays(self):
+    def test_a_directory_that_contains_a_mount_or_an_excluded_name_stays(self):
         self.mount(at=self.root / "job/deep/volume")
         self.mount("bind", at=self.root / "bound/volume", source=[self.folder(self.space / "elsewhere")])
-        kept = self.write(["job/file", "job/deep/volume/file", "bound/volume/file"])
-        self.watch("--unit", "depth=1", ttl="1s")
+        kept = self.write(["job/file", "job/deep/volume/file", "bound/volume/file", "release/deep/a.keep"])
+        self.watch("--unit", "depth=1", "--exclude", "*.keep", ttl="1s")
         self.wait_gone(self.write(["other/file"]))
         self.stay(kept, ttls=1)
 

@@ -81,6 +81,23 @@ class Uses(Folder):
         self.wait_known(["after", *self.write(["later"])])
         self.assertTrue((self.space / "former/before").exists())
 
+    def test_a_layout_turns_paths_into_keys_and_its_folders_may_stay(self):
+        digest = "ab" * 32
+        self.write([f"cas/ab/{digest}", "notes"])
+        self.watch(ttl="1h", layout="bazel-disk", keep_folders="true")
+        self.write([f"ac/ab/{digest}"])
+        self.wait_known([f"cas/{digest}", f"ac/{digest}"])
+        self.command("set", "--cache", "c", "ttl=1s", "--yes")
+        self.wait_gone([f"cas/ab/{digest}", f"ac/ab/{digest}"])
+        self.stay(["notes", "cas/ab"], ttls=0.5)
+
+    def test_with_silence_a_folder_that_nobody_uses_does_not_age(self):
+        self.watch(silence="1s")
+        unused = self.write(["unused"])
+        self.wait(lambda: self.server.call("GET", "/v1/caches/c")[1]["hearing"]["state"] == "silent", "the silence")
+        self.stay(unused)
+        self.outlive(self.write(["used"]), unused, ttls=0)
+
 
 class Limits(Folder):
     def test_above_the_size_the_least_recently_used_files_go(self):
@@ -172,11 +189,10 @@ class Deafness(Folder):
         self.server.program = program
         self.server.start()
         self.wait_for_finding("hearing", "fault", "max_user_watches")
-        self.assertIn("max_user_watches", self.server.text())
+        self.wait(lambda: "max_user_watches" in self.server.text(), "the remedy in the log")
         self.stay(keys, ttls=2)
-        raised = run("nsenter", f"--user=/proc/{self.server.process.pid}/ns/user", "--preserve-credentials",
-                     "sh", "-c", limit.format(1000))
-        self.assertEqual(0, raised.returncode, raised.stderr)
+        self.run_as_user("nsenter", f"--user=/proc/{self.server.process.pid}/ns/user", "--preserve-credentials",
+                         "sh", "-c", limit.format(1000))
         self.wait_gone(keys, 60)
         self.assertNotIn("fault", self.findings("hearing"))
 
@@ -197,6 +213,7 @@ class Deafness(Folder):
 
     def test_without_the_kernel_only_reports_and_times_count(self):
         self.mount("noatime")
+        self.rely_on_times()
         self.watch(kernel="off")
         unheard = self.write(["read"])
 
@@ -204,7 +221,7 @@ class Deafness(Folder):
             self.hit(key) if key == "reported" else os.utime(self.root / key)
             self.run_as_user("cat", self.root / "read", check=False)
 
-        self.outlive(self.write(["reported", "touched"]), unheard, use)
+        self.outlive(self.write(["reported", "touched"]), unheard, use, ttls=1.3)
 
 
 if __name__ == "__main__":

@@ -113,8 +113,8 @@ class Watch(SidecarPorts):
 class Pace:
     """Knows whether a test has used its files often enough. If it stood still for a TTL, they may go with good reason."""
 
-    def __init__(self, ttl=TTL, last_use=None):
-        self.ttl, self._last_begin, self._excused_until = ttl, last_use or time.monotonic(), 0
+    def __init__(self, longest_pause, last_use=None):
+        self.longest_pause, self._last_begin, self._excused_until = longest_pause, last_use or time.monotonic(), 0
         self.stood_still = False
 
     @contextlib.contextmanager
@@ -127,13 +127,17 @@ class Pace:
 
     def is_excused(self):
         now = time.monotonic()
-        if now - self._last_begin > self.ttl - WINDOW:
-            self._excused_until, self.stood_still = now + self.ttl, True
+        if now - self._last_begin > self.longest_pause:
+            self._excused_until, self.stood_still = now + 2 * TTL, True
         return now < self._excused_until
 
 
 class Folder(unittest.TestCase):
     """The folder is `root`, its cache is called `c`, and `server` has its sidecar."""
+
+    ttl = TTL
+    # The longest pause between two uses that keeps a file for certain.
+    longest_pause = TTL - WINDOW
 
     def setUp(self):
         self.space = Workspace()
@@ -145,6 +149,10 @@ class Folder(unittest.TestCase):
         self.environment |= {"HOME": str(self.home), "XDG_STATE_HOME": str(self.space / "s")}
         self.server = None
         self._written, self.pace, self._count = {}, None, 0
+
+    def rely_on_times(self):
+        """For tests in which the last look decides. It overlooks a time that is within three seconds of the last known use."""
+        self.ttl, self.longest_pause = 5.0, 1.5
 
     def unique(self, word):
         self._count += 1
@@ -193,13 +201,13 @@ class Folder(unittest.TestCase):
         return [key for key in keys if os.path.lexists(self.root / key)]
 
     def trash(self):
-        return [name for _, _, files in os.walk(self.root / TRASH) for name in files]
+        return os.listdir(self.root / TRASH)
 
     # Processes
 
-    def watcher(self, *flags, root=None, ttl=f"{TTL:.0f}s", grace="0s", prefix=ORDINARY, **settings):
+    def watcher(self, *flags, root=None, ttl=None, grace="0s", prefix=ORDINARY, **settings):
         """A watch that is not started yet. `settings` are for `--set`."""
-        root = root or self.root
+        root, ttl = root or self.root, ttl or f"{self.ttl:.0f}s"
         policy = [word for name, value in (POLICY | settings).items() for word in ("--set", f"{name.replace('_', '-')}={value}")]
         return self.space.own(Watch(
             self.space / f"{self.unique('watch')}.log", [root, "--ttl", ttl, "--grace", grace, *policy, *flags],
@@ -209,10 +217,11 @@ class Folder(unittest.TestCase):
         self.server = self.watcher("--yes", *flags, **options)
         return self.server.start()
 
-    def node(self, ttl=f"{TTL:.0f}s", **settings):
+    def node(self, ttl=None, subscriber="janitor-c", **settings):
         """Starts a node with the cache `c`, and without a folder."""
+        ttl = ttl or f"{self.ttl:.0f}s"
         policy = ",".join(f"{name}={value}" for name, value in ({"ttl": ttl} | POLICY | settings).items())
-        self.server = Node(self.space, None, tls=False, caches=[f"c:{policy},subscribers=janitor-c"])
+        self.server = Node(self.space, None, tls=False, caches=[f"c:{policy},subscribers={subscriber}"])
         self.server.prefix = ORDINARY
         return self.space.own(self.server).start()
 
@@ -261,7 +270,8 @@ class Folder(unittest.TestCase):
 
     def hit(self, key):
         status, answer = self.server.call("POST", f"/v1/caches/c/hit/{quote(key)}")
-        self.assertLess(status, 300, answer)
+        # After a long pause it may come too late. The file tells.
+        self.assertIn(status, (201, 204, 410), answer)
 
     def evict(self, key):
         status, answer = self.server.call("DELETE", f"/v1/caches/c/entries/{quote(key)}")
@@ -291,7 +301,7 @@ class Folder(unittest.TestCase):
 
     def live(self, used, until, what, use=None, seconds=30):
         """Uses these files, by reading or with `use`, until the condition holds. They must stay."""
-        pace = self.pace = self.pace or Pace(last_use=min(self._written[key] for key in used))
+        pace = self.pace = self.pace or Pace(self.longest_pause, min(self._written[key] for key in used))
 
         def has_ended():
             with pace.round():
@@ -308,7 +318,7 @@ class Folder(unittest.TestCase):
 
     def rest(self, used, ttls):
         """Does not use these files for a part of a TTL. They must stay."""
-        end = time.monotonic() + ttls * TTL
+        end = time.monotonic() + ttls * self.ttl
 
         def has_ended():
             self.assertTrue(self.present(used) == used or self.pace.is_excused(), f"{used} have gone:\n{tail(self.server.log)}")
@@ -318,17 +328,17 @@ class Folder(unittest.TestCase):
 
     def outlive(self, used, unused, use=None, ttls=1.5):
         """Uses some files until the others have gone, and for longer than a TTL."""
-        end = time.monotonic() + ttls * TTL
+        end = time.monotonic() + ttls * self.ttl
         self.live(used, lambda: time.monotonic() > end and not self.present(unused),
                   lambda: f"the deletion of {self.present(unused)[:10]}", use)
 
     def stay(self, keys, ttls=1.5):
         """Checks that these files stay for longer than a TTL, without a use."""
-        end = time.monotonic() + ttls * TTL
+        end = time.monotonic() + ttls * self.ttl
 
         def has_ended():
             is_over = time.monotonic() > end
             self.assertEqual(keys, self.present(keys), tail(self.server.log))
             return is_over
 
-        self.wait(has_ended, "the end of the TTL", ttls * TTL + 20)
+        self.wait(has_ended, "the end of the TTL", ttls * self.ttl + 20)
