@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 from folder_site import DAY, ORDINARY, POLICY, Folder, names, needs_root, state_of
-from harness import Background, Node, leasehold, run, wait_until
+from harness import REPOSITORY, Background, Node, leasehold, run, wait_until
 
 # Without --api the commands also try the places of an installed sidecar. In these namespaces there is none.
 ALONE = ["unshare", "--net", "--mount", "sh", "-ec", 'ip link set lo up; mount -t tmpfs none /run; exec "$@"', "sh"]
@@ -24,6 +24,26 @@ class Commands(Folder):
 
     def typed(self, *arguments, check=True):
         return self.run_as_user(leasehold(), *arguments, prefix=ALONE, check=check)
+
+    def test_the_first_screen_of_the_readme_works_as_it_is_typed(self):
+        start, calls = re.findall(r"^```bash\n(.*?)^```$", (REPOSITORY / "README.md").read_text(), re.MULTILINE | re.DOTALL)[:2]
+        change_folder, hit, subscribe, forget = calls.splitlines()
+        del self.environment["XDG_STATE_HOME"]
+        (self.folder(self.space / "bin") / "leasehold").symlink_to(leasehold())
+        self.environment["PATH"] = f"{self.space}/bin:{self.environment['PATH']}"
+        self.root = self.folder(self.home / "build-cache")
+        self.write(["ab/cd"])
+        watch = self.background("sh", "-c", f"exec {start}")
+        wait_until(lambda: "watching /" in watch.text(), "the start", log=watch.log)
+        self.run_as_user("sh", "-ec", f"{change_folder}\n{hit}")
+        self.assertIn("over HTTP", self.typed("why", "ab/cd").stdout)
+        listener = self.background("sh", "-c", f"{change_folder}\n{subscribe}")
+        wait_until(lambda: "hello" in listener.text(), "the subscription", log=listener.log)
+        self.typed("evict", "ab/cd")
+        wait_until(lambda: re.search(r'"t":"evict","seq":1,.*"key":"ab/cd"', listener.text()), "the callback", log=listener.log)
+        self.run_as_user("sh", "-ec", f"{change_folder}\n{forget}")
+        wait_until(lambda: "ab/cd" not in self.typed("ls").stdout, "the end of the entry", log=watch.log)
+        self.assertEqual([], self.present(["ab/cd"]))
 
     def test_they_find_the_watch_by_themselves(self):
         self.watch(ttl="1h")
