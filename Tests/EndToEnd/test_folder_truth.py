@@ -62,6 +62,20 @@ class Healing:
         self.wait(lambda: self.size() == 500_000, "the size of the folder")
         self.assertEqual(good, self.present(good))
 
+    def test_a_file_that_was_deleted_and_written_again_goes_like_any_other(self):
+        self.begin(ttl="1h")
+        keys = ["expires", "evicted"]
+        others = self.write(["other"])
+        self.wait_known(others + self.write(keys))
+        for key in keys:
+            (self.root / key).unlink()
+        self.wait_known(others)
+        self.wait_known(others + self.write(keys))
+        self.evict("evicted")
+        self.wait_gone(["evicted"])
+        self.command("set", "--cache", "c", "ttl=3s", "--yes")
+        self.wait_gone(["expires"])
+
     def test_changes_while_it_was_down_are_found(self):
         self.begin(ttl="1h")
         self.wait_known(self.write(["deleted", "grown"]))

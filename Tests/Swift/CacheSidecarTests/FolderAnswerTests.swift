@@ -22,13 +22,17 @@ import Testing
     #expect(fixture.sidecar.totals(of: fixture.cache).totals.liveBytes == 4)
   }
 
-  @Test("An absent file ends its entry, unless other nodes have copies", arguments: ["group", "node"])
-  func absent(scope: String) async throws {
-    let fixture = try await EntryFixture("c:scope=\(scope)")
+  @Test(
+    "An absent file ends its entry, unless other places have copies",
+    arguments: [
+      ("subscribers=janitor-c+me", true), ("scope=node", false), ("subscribers=janitor-c+janitor-c-s3", false),
+    ])
+  func absent(setting: String, ends: Bool) async throws {
+    let fixture = try await EntryFixture("c:\(setting)")
     _ = await fixture.perform([("a", .hit), ("b", .hit)])
     try await report(.init("a", .absent), .init("unknown", .removed), to: fixture)
     let living = try await fixture.sidecar.answer(.living(["a", "b", "unknown"]), about: fixture.cache)
-    #expect(living.entries.map(\.key) == (scope == "group" ? ["b"] : ["a", "b"]))
+    #expect(living.entries.map(\.key) == (ends ? ["b"] : ["a", "b"]))
   }
 
   @Test("The pages of a comparison have every entry once")

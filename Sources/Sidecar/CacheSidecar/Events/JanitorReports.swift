@@ -77,16 +77,17 @@ package final class JanitorReports: Sendable {
   /// Call this before the requests are carried out, so that the note exists when subscribers are notified of the
   /// evictions.
   func noteDeletions(_ requests: [(key: Bytes, request: EntryRequest)], in cache: String, by hook: HookKind) {
-    switch hook {
-    case .http, .batch: return
-    case .syslog, .tail, .kernel, .comparison: break
-    }
     let gone = requests.lazy.filter { $0.request == .evict }.map { EntryName(cache: cache, key: $0.key) }
     guard gone.first != nil else { return }
     deleted.withLock { state in
-      for entry in gone where state.entries.insert(entry).inserted {
-        state.order.append(entry)
-        if state.order.count > Self.maxDeletedEntries { state.entries.remove(state.order.removeFirst()) }
+      switch hook {
+      // This asks for a deletion. The blob may be back since an earlier one was reported.
+      case .http, .batch: state.entries.subtract(gone)
+      case .syslog, .tail, .kernel, .comparison:
+        for entry in gone where state.entries.insert(entry).inserted {
+          state.order.append(entry)
+          if state.order.count > Self.maxDeletedEntries { state.entries.remove(state.order.removeFirst()) }
+        }
       }
     }
   }

@@ -16,7 +16,7 @@ package struct FolderCensus: Hashable, Sendable {
   package var known: Int64 = 0
   /// Live entries without a file.
   package var absent: Int64 = 0
-  /// Folders and files that could not be read.
+  /// Folders and files that could not be read, or whose path is too long for a key.
   package var unreadable: Int64 = 0
   /// How many entries were kept lately by access and change times alone; 0 unless that was most of them.
   package var keptByTimes: Int64 = 0

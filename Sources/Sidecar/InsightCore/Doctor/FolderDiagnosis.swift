@@ -29,7 +29,8 @@ struct FolderDiagnosis {
     }
     if folder.unreadable > 0 {
       return Finding(
-        .fault, cache.name, .folder, "\(text); \(Figures.count(folder.unreadable)) folders or files cannot be read",
+        .fault, cache.name, .folder,
+        "\(text); \(Figures.count(folder.unreadable)) folders or files cannot be read, or have too long a path",
         remedy: "they are never deleted: the log names the first; give this user access, or exclude them")
     }
     guard !folder.adopts, unknown + folder.absent > 0 else { return Finding(.well, cache.name, .folder, text) }

@@ -113,7 +113,8 @@ final class FolderComparison {
 
   private func end(_ walk: FolderWalk) {
     folder.watch?.endWalk()
-    (result.unreadable, result.firstProblem) = (walk.unreadable, walk.firstProblem)
+    result.unreadable += walk.unreadable
+    result.firstProblem = walk.firstProblem ?? result.firstProblem
     phase = known.values.contains(where: \.isLive) ? .forgetting(after: Bytes()) : .done
   }
 
@@ -146,7 +147,8 @@ final class FolderComparison {
   }
 
   private func adopt(_ entry: FolderEntry, _ policy: CachePolicy, _ news: inout [FolderNews]) {
-    guard let key = key(of: entry), policy.owns(key) else { return }
+    guard let key = key(of: entry) else { return noteKeyless(entry) }
+    guard policy.owns(key) else { return }
     let now = wallMilliseconds()
     let used = folder.settings.ignoresTimes ? entry.times.written : entry.times.lastUse(recording) ?? now
     let idle =
@@ -160,6 +162,14 @@ final class FolderComparison {
       entry, isKnown: isYoung,
       isDue: idle >= policy.ttlMilliseconds(for: key) && policy.rule(for: key)?.isPinned != true)
     if adopts { news.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)) }
+  }
+
+  /// In other layouts, a file without a key belongs to the cache's program.
+  private func noteKeyless(_ entry: FolderEntry) {
+    guard folder.rules.layout == .plain else { return }
+    result.unreadable += 1
+    result.firstProblem =
+      result.firstProblem ?? "\(folder.directory.shown(entry.path)): a key has at most \(Limits.maxCacheKeyBytes) bytes"
   }
 
   private func count(_ entry: FolderEntry, isKnown: Bool, isDue: Bool) {

@@ -206,7 +206,7 @@ package final class FolderKeeper {
       found.entries, found.bytes, found.known, found.absent
     )
     census.unreadable = Int64(found.unreadable)
-    if let problem = found.firstProblem { complain("cannot be read, and is never deleted: \(problem)") }
+    if let problem = found.firstProblem { complain("left out, and never deleted: \(problem)") }
     tell(folder.fault)
   }
 
