@@ -58,14 +58,14 @@ extension MemberCore {
 
   /// The time at which a deferred proposal can be appended; nil if it first waits for an event.
   func nextDeferred(after now: MonotonicTime) -> MonotonicTime? {
-    guard !deferred.isEmpty, isReady, !isStepping, !isStoreFull, raft.transferTarget == nil else { return nil }
+    guard !deferred.isEmpty, isReady, !isStepping, !isBackgroundStopped, raft.transferTarget == nil else { return nil }
     return max(now, pace.nextLoneStep)
   }
 
   /// Appends the background proposal that has waited longest, in an entry of its own, behind those of callers. Takes
   /// turns with the expiry of leases.
   mutating func appendDeferred(at now: MonotonicTime) {
-    guard !deferred.isEmpty, mayStep(at: now) else { return }
+    guard !deferred.isEmpty, !isBackgroundStopped, mayStep(at: now) else { return }
     if chores.hasMoreDue, pace.lastKind == .proposal { return }
     let last = raft.lastIndex
     append([deferred.removeFirst()], at: now)

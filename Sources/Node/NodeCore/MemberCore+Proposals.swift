@@ -225,6 +225,10 @@ extension MemberCore {
   mutating func timeOutProposals(at now: MonotonicTime) {
     for proposal in waiting where proposal.deadline <= now { timeOut(proposal) }
     waiting.removeAll { $0.deadline <= now }
+    // Background work that has given way to callers is not late.
+    for place in deferred.indices where isBackgroundStopped && !isStoreFull {
+      deferred[place].deadline = now.advanced(byMilliseconds: settings.requestTimeoutMilliseconds)
+    }
     for proposal in deferred where proposal.deadline <= now { timeOut(proposal) }
     deferred.removeAll { $0.deadline <= now }
     for proposal in memberChanges where proposal.deadline <= now { timeOut(proposal) }

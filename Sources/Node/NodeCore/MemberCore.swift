@@ -85,6 +85,8 @@ package struct MemberCore: ~Copyable, Sendable {
   var patient = PatientMessages()
   /// The engine lags, so a follower accepts no entries that it would have to apply.
   var isStoreFull = false
+  /// See `StoreLoad.stopsBackground`.
+  var isBackgroundStopped = false
   var nextTimeoutCheck: MonotonicTime
   var participation = Participation.full
 
@@ -203,7 +205,7 @@ package struct MemberCore: ~Copyable, Sendable {
 
   /// Handles the passing of time: ticks, timeouts, and proposals and reads that wait for a leader or for space.
   package mutating func advance(at now: MonotonicTime, load: StoreLoad) {
-    isStoreFull = load.isFull
+    (isStoreFull, isBackgroundStopped) = (load.isFull, load.stopsBackground)
     advanceDataCheck(at: now)
     if now.milliseconds >= raft.nextDeadline.milliseconds { step(.tick, at: now) }
     if now >= nextTimeoutCheck { checkTimeouts(at: now) }

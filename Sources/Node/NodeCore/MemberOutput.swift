@@ -36,6 +36,8 @@ package enum MemberEvent: Sendable {
 package struct StoreLoad: Sendable {
   /// Nothing may be applied before the engine's next commit.
   package var isFull: Bool
+  /// The rest of the room before `isFull` is for callers. A large commit takes longer than they wait.
+  package var isNearlyFull = false
   /// The disk is full, so the engine cannot commit.
   package var isBlocked: Bool
   /// Usage is far enough below the quota to clear the alarm.
@@ -49,6 +51,9 @@ package struct StoreLoad: Sendable {
     self.isRelaxed = isRelaxed
     self.takesAlarmBack = takesAlarmBack
   }
+
+  /// Whether background work waits for the engine's commit. On a full disk none comes until evictions have made room.
+  var stopsBackground: Bool { isFull || isNearlyFull && !isBlocked }
 }
 
 /// A message and its addressee.

@@ -101,9 +101,9 @@ extension MemberCore {
       chores.nextWheelTurn = chores.soonestExpiryCheck
       machine.turnWheel(to: isReady ? clock.read(at: now) : machine.clock)
     }
-    let isCompacting = load.isFull ? false : advanceCompaction(&machine)
+    let isCompacting = load.stopsBackground ? false : advanceCompaction(&machine)
     chores.hasMoreDue = false
-    if isReady, !load.isFull { chores.hasMoreDue = proposeExpiries(machine, at: now) }
+    if isReady, !load.stopsBackground { chores.hasMoreDue = proposeExpiries(machine, at: now) }
     if !load.isFull { compactByRule(machine, at: now) }
     chores.nextExpiryCheck =
       chores.hasMoreDue ? nextStepCheck(at: now) : nextCheck(after: isReady ? nextDeadline(of: machine) : nil, at: now)

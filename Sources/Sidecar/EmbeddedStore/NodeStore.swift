@@ -90,7 +90,9 @@ package final class NodeStore: SidecarStore {
       let part = rest.prefixOfOneEntry(\.approximateBytes)
       rest = rest.dropFirst(part.count)
       let commands = part.map(\.command)
-      let results = try await part.contains(where: \.needsRoom) ? proposeWithinQuota(commands) : propose(commands)
+      let results =
+        try await part.contains(where: \.needsRoom)
+        ? proposeWithinQuota(commands) : propose(commands, inBackground: part.allSatisfy(\.isBackground))
       var refusal: SidecarStoreError?
       for result in results {
         switch Self.outcome(of: result) {

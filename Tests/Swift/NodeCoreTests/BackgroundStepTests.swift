@@ -13,6 +13,7 @@ private final class TestedMember {
   private var core: MemberCore
   private var machine: StateMachine
   private var written: [Entry] = []
+  var load = StoreLoad(isFull: false, isBlocked: false, isRelaxed: true, takesAlarmBack: true)
 
   init(with other: NodeID?) {
     self.other = other
@@ -58,7 +59,6 @@ private final class TestedMember {
       let commands = grants.leases.map { Command.leaseGrant(id: $0, ttlMilliseconds: 500) }
       core.take(.proposal(commands, bytes: 100, ticket: grants.ticket), at: now)
     }
-    let load = StoreLoad(isFull: false, isBlocked: false, isRelaxed: true, takesAlarmBack: true)
     core.advance(at: now, load: load)
     if core.upkeepIsDue(at: now) { core.upkeep(&machine, at: now, load: load) }
     written += core.takeParcel(at: now).persist.entries
@@ -111,6 +111,30 @@ private final class TestedMember {
     #expect(member.leaseCount == Self.leases.count + 1, "the expiry waits for the answer")
     #expect(!member.turn(at: Self.due + 500).mustGoOn)
     #expect(member.leaseCount < Self.leases.count)
+  }
+
+  @Test("Background work leaves the last room before a commit to callers, and goes on afterwards")
+  func nearlyFull() throws {
+    let member = try Self.member()
+    member.load.isNearlyFull = true
+    let work = MemberEvent.backgroundProposal([.put(PutRequest("k", "v"))], bytes: 10, ticket: 9)
+    #expect(member.turn((2, 2_001...2_001), taking: [work], at: Self.due) == .init(writes: 1))
+    func answers(_ tenths: Range<Int64>) -> [Ticket] {
+      tenths.flatMap { member.turn(at: Self.due + $0 * 100_000).answers }
+    }
+    #expect(answers(1..<200) == [2], "it waits for longer than a request may, without a time-out")
+    #expect(member.leaseCount == Self.leases.count + 1)
+    member.load.isNearlyFull = false
+    #expect(answers(200..<300) == [9])
+    #expect(member.leaseCount == 0)
+  }
+
+  @Test("On a full disk, background work takes the last room too")
+  func fullDisk() throws {
+    let member = try Self.member()
+    (member.load.isNearlyFull, member.load.isBlocked) = (true, true)
+    for tenth in Int64(0)..<100 { _ = member.turn(at: Self.due + tenth * 100_000) }
+    #expect(member.leaseCount == 0)
   }
 
   @Test("The next leases that are due wait a little for a request", arguments: [true, false])

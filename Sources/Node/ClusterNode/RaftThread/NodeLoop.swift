@@ -107,9 +107,11 @@ final class NodeLoop {
   }
 
   private var load: StoreLoad {
-    StoreLoad(
+    var load = StoreLoad(
       isFull: writer.load.isFull, isBlocked: writer.load.isBlocked, isRelaxed: quota.isRelaxed,
       takesAlarmBack: !configuration.disarmsAlarmsByHand)
+    load.isNearlyFull = writer.load.isNearlyFull
+    return load
   }
 
   /// Takes all events. A received state that is to replace this one's gets a turn of its own, so later events remain in

@@ -15,6 +15,9 @@ final class EngineLoad: Sendable {
   private let serving = Atomic<Bool>(false)
   private let lastSizes: Mutex<EngineSizes>
 
+  /// Background work stops here, and leaves the last eighth of the room to callers.
+  private static let maxBackgroundBytes = Limits.maxUncommittedBytes / 8 * 7
+
   init(sizes: EngineSizes) { lastSizes = Mutex(sizes) }
 
   // MARK: Read anywhere
@@ -22,6 +25,7 @@ final class EngineLoad: Sendable {
   var uncommittedBytes: Int { recentBytes.load(ordering: .relaxed) + cutBytes.load(ordering: .relaxed) }
   /// Uncommitted bytes have reached their limit: no more proposals are accepted before the next commit.
   var isFull: Bool { uncommittedBytes >= Limits.maxUncommittedBytes }
+  var isNearlyFull: Bool { uncommittedBytes >= Self.maxBackgroundBytes }
   /// The disk is full.
   var isBlocked: Bool { blocked.load(ordering: .relaxed) }
   /// Whether callers wait for the log, which shares the disk with a commit. When everything is full, they wait for the
@@ -31,8 +35,8 @@ final class EngineLoad: Sendable {
   /// It falls from 1 to 0 while the second half of the room for uncommitted changes fills up.
   var restShare: Double {
     guard serving.load(ordering: .relaxed) else { return 0 }
-    let roomBytes = max(0, Limits.maxUncommittedBytes - uncommittedBytes)
-    return min(1, Double(roomBytes) / Double(Limits.maxUncommittedBytes / 2))
+    let roomBytes = max(0, Self.maxBackgroundBytes - uncommittedBytes)
+    return min(1, Double(roomBytes) / Double(Self.maxBackgroundBytes / 2))
   }
   var sizes: EngineSizes { lastSizes.withLock { $0 } }
   var pending: CommitSchedule.Pending { .init(rawValue: wanted.load(ordering: .acquiring))! }

@@ -135,7 +135,8 @@ package struct TTLChanges: Sendable {
     }
     if planned.isEmpty, holds.isEmpty { return [] }
     var changed: [EntryName] = []
-    for ((change, isDue), outcome) in zip(planned, try await context.store.commit(planned.map(\.change) + holds)) {
+    let outcomes = try await context.store.commit(planned.map(\.change) + holds, inBackground: true)
+    for ((change, isDue), outcome) in zip(planned, outcomes) {
       guard outcome.revision != nil, let record = change.after else {
         changed.append(change.entry)
         continue

@@ -47,7 +47,9 @@ extension SidecarStore {
   }
 
   /// Commits changes, each after the operations that prepare it. Returns one outcome for each change.
-  func commit(_ changes: [EntryChange], needRoom: Bool = false) async throws(SidecarStoreError) -> [TransitionOutcome] {
+  func commit(_ changes: [EntryChange], needRoom: Bool = false, inBackground: Bool = false)
+    async throws(SidecarStoreError) -> [TransitionOutcome]
+  {
     var transitions: [Transition] = []
     transitions.reserveCapacity(changes.count)
     var places: [Int] = []
@@ -58,6 +60,7 @@ extension SidecarStore {
       transitions.append(Transition(changes[place]))
     }
     if needRoom { for place in transitions.indices { transitions[place].needsRoom = true } }
+    if inBackground { for place in transitions.indices { transitions[place].isBackground = true } }
     let outcomes = try await commit(transitions)
     return outcomes.count == places.count ? outcomes : places.map { outcomes[$0] }
   }

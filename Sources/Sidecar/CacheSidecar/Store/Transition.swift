@@ -20,6 +20,8 @@ package struct Transition: Sendable {
   /// It adds what a caller has sent. A node refuses only such transitions at its quota: the others keep what is used and
   /// remove what is not, which is how the node gets below its quota again.
   package var needsRoom = false
+  /// It is one of very many, and gives way to callers on a node.
+  package var isBackground = false
 
   package init(
     comparisons: [Comparison] = [], grants: [EntryLease] = [], operations: [Operation] = [], revokes: [LeaseID] = []
