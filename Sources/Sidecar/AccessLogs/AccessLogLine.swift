@@ -2,7 +2,7 @@ import Primitives
 
 /// The parts of an access-log request that the sidecar uses.
 package struct AccessLogLine: Hashable, Sendable {
-  package enum Method: Hashable, Sendable { case get, head, put, delete, other }
+  package enum Method: Hashable, Sendable { case get, head, put, post, delete, other }
 
   package var method: Method
   /// 0 for a request that was never answered.
@@ -13,6 +13,8 @@ package struct AccessLogLine: Hashable, Sendable {
   package var path: Bytes
   /// Length of the part before the blob's own path: bazel-remote's instance name.
   package var instanceBytes = 0
+  /// `blob` also if the log leaves out the query.
+  package var subject = RequestSubject.blob
 
   package init(method: Method, status: Int, sizeBytes: Int64? = nil, path: Bytes) {
     self.method = method
@@ -52,19 +54,25 @@ extension AccessLogReading {
     _ method: AccessLogLine.Method, _ status: Int, sizeBytes: Int64?, target range: Range<Int>, in line: Span<UInt8>,
     _ notation: Notation = .backslashes
   ) {
-    let target: RequestedFile
+    func read(_ text: Span<UInt8>, _ range: Range<Int>) -> (RequestedFile, RequestSubject) {
+      (RequestedFile(text, range), RequestSubject(text, range))
+    }
+    let (target, subject): (RequestedFile, RequestSubject)
     switch notation {
     case .backslashes where line.hasByte(UInt8(ascii: "\\"), in: range):
       let plain = LogEscapes.withoutBackslashes(line, range)
-      target = RequestedFile(plain.span, plain.indices)
+      (target, subject) = read(plain.span, plain.indices)
     case .hashes where line.hasByte(UInt8(ascii: "#"), in: range):
       let plain = LogEscapes.withoutHashes(line, range)
-      target = RequestedFile(plain.span, plain.indices)
-    default: target = RequestedFile(line, range)
+      (target, subject) = read(plain.span, plain.indices)
+    default: (target, subject) = read(line, range)
     }
     switch target {
     case .file(let path):
-      self = .request(AccessLogLine(method: method, status: status, sizeBytes: sizeBytes, path: path))
+      var request = AccessLogLine(
+        method: method, status: status, sizeBytes: subject == .blob ? sizeBytes : nil, path: path)
+      request.subject = subject
+      self = .request(request)
     case .notAFile: self = .remark
     case .malformed where (200..<400).contains(status): return nil
     case .malformed: self = .remark

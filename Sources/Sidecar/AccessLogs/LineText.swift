@@ -118,6 +118,7 @@ extension Span where Element == UInt8 {
     if isText("GET", range) { return .get }
     if isText("PUT", range) { return .put }
     if isText("HEAD", range) { return .head }
+    if isText("POST", range) { return .post }
     return isText("DELETE", range) ? .delete : .other
   }
 }

@@ -1,3 +1,4 @@
+import DeliveryCore
 import HostSupport
 import Logging
 import Primitives
@@ -206,10 +207,24 @@ package final class Sidecar: Sendable {
   package func perform(
     _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, hook: HookKind
   ) async -> [EntryResult] {
+    if hook.isObserver, requests.contains(where: { $0.request == .evict }), hasSeveralPlaces(cache) {
+      // A blob that is gone in one place must not take the other copies along. Its entry stays until it expires.
+      var rest = await perform(requests.filter { $0.request != .evict }, in: cache, hook: hook)[...]
+      return requests.map { $0.request == .evict ? .success(.known) : rest.removeFirst() }
+    }
     janitors.noteDeletions(requests, in: cache.name, by: hook)
     let results = await batcher.perform(requests, in: cache, by: hook)
     count(results, cache: cache, hook: hook)
     return results
+  }
+
+  /// Whether the cache's blobs are kept in more than one place. Janitors that are away are known only by their names.
+  private func hasSeveralPlaces(_ cache: SidecarCache) -> Bool {
+    let roots = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report.root)
+    let named = hub.directory.waiters(for: .max, cache: cache.name).count {
+      $0.hasPrefix("janitor-") && !$0.hasSuffix("-dry-run")
+    }
+    return cache.policy.scope == .node || Set(roots).count > 1 || named > 1
   }
 
   /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,

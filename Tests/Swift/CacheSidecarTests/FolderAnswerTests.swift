@@ -35,6 +35,14 @@ import Testing
     #expect(living.entries.map(\.key) == (ends ? ["b"] : ["a", "b"]))
   }
 
+  @Test("A hit that may be without a blob renews an entry, and makes none", arguments: ["renew", "keep"])
+  func renewal(refs: String) async throws {
+    let fixture = try await EntryFixture("c:ttl=10s,window=1s,jitter=0,refs=\(refs)")
+    _ = await fixture.register("known")
+    fixture.node.advance(milliseconds: 5_000)
+    #expect(await fixture.perform([("known", .renew), ("other", .renew)]) == [.renewed, .unknown])
+  }
+
   @Test("The pages of a comparison have every entry once")
   func pages() async throws {
     let fixture = try await EntryFixture()

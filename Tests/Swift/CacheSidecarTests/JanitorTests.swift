@@ -102,6 +102,15 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     #expect(cache.has("old date") != ignoresTimes)
   }
 
+  @Test("A file that was reported as deleted and exists is kept")
+  func wrongDeletion() throws {
+    let cache = JanitorCache()
+    try cache.write("k")
+    var janitor = try cache.janitor()
+    #expect(janitor.answers(.evictions("k", isDeletedByCache: true)) == "{\"op\":\"keep\",\"seq\":1}\n")
+    #expect(cache.has("k"))
+  }
+
   /// Uploads and hits of a known entry do not change its time of registration.
   @Test("A file that was uploaded again before the eviction is deleted")
   func rewrittenFile() async throws {

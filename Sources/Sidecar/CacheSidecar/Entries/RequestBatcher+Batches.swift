@@ -33,7 +33,7 @@ extension RequestBatcher {
       switch request {
       case .hit: hit(index, key, sizeBytes: nil)
       case .read(let size): hit(index, key, sizeBytes: size)
-      case .register, .touch, .evict:
+      case .register, .touch, .renew, .evict:
         works.append(
           EntryWork(
             cache: cache, key: key, mark: marks[index], request: request, policyNumber: cache.policyNumber, known: nil,

@@ -80,18 +80,15 @@ package final class JanitorReports: Sendable {
     let gone = requests.lazy.filter { $0.request == .evict }.map { EntryName(cache: cache, key: $0.key) }
     guard gone.first != nil else { return }
     deleted.withLock { state in
-      switch hook {
       // This asks for a deletion. The blob may be back since an earlier one was reported.
-      case .http, .batch: state.entries.subtract(gone)
-      case .syslog, .tail, .kernel, .comparison:
-        for entry in gone where state.entries.insert(entry).inserted {
-          state.order.append(entry)
-          if state.order.count > Self.maxDeletedEntries { state.entries.remove(state.order.removeFirst()) }
-        }
+      guard hook.isObserver else { return state.entries.subtract(gone) }
+      for entry in gone where state.entries.insert(entry).inserted {
+        state.order.append(entry)
+        if state.order.count > Self.maxDeletedEntries { state.entries.remove(state.order.removeFirst()) }
       }
     }
   }
 
-  /// A janitor that finds no file for such an entry needs no explanation. For the others it checks its directory.
+  /// A janitor that finds no file for such an entry needs no explanation, and one that finds a file keeps it.
   func isDeletedByCache(_ entry: EntryName) -> Bool { deleted.withLock { $0.entries.contains(entry) } }
 }

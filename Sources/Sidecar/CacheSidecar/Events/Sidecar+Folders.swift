@@ -50,23 +50,13 @@ extension Sidecar {
     if page.more, let last = page.records.last.flatMap({ context.layout.entry(of: $0.key) }) { answer.next = last.key }
   }
 
-  /// Whether the cache's blobs are kept in more than one place. Janitors that are away are known only by their names.
-  private func hasSeveralPlaces(_ cache: SidecarCache) -> Bool {
-    let roots = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report.root)
-    let named = hub.directory.waiters(for: .max, cache: cache.name).count {
-      $0.hasPrefix("janitor-") && !$0.hasSuffix("-dry-run")
-    }
-    return cache.policy.scope == .node || Set(roots).count > 1 || named > 1
-  }
-
   /// Fails only if the store does not answer. A later comparison adopts what the store has refused at its quota.
   private func take(_ news: [FolderNews], of cache: SidecarCache, hook: HookKind) async throws(SidecarStoreError) {
-    let (policy, hasOtherCopies) = (cache.policy, hasSeveralPlaces(cache))
+    let policy = cache.policy
     let requests = news.compactMap { news -> (key: Bytes, request: EntryRequest)? in
-      let request = news.request
-      // An absent file must not delete the entry's other copies. Its entry then stays until it expires.
-      guard policy.owns(news.key), request != .evict || !hasOtherCopies else { return nil }
-      return news.kind == .opened && actions.ownReads.claims(cache.name, news.key, .hit) ? nil : (news.key, request)
+      guard policy.owns(news.key) else { return nil }
+      return news.kind == .opened && actions.ownReads.claims(cache.name, news.key, .hit)
+        ? nil : (news.key, news.request)
     }
     if requests.isEmpty { return }
     for case .failure(let error) in await perform(requests, in: cache, hook: hook) {

@@ -10,6 +10,9 @@ package enum HookKind: String, Hashable, Sendable, CaseIterable {
   case tail
   case kernel
   case comparison
+
+  /// Whether it tells what has happened in the cache. Over HTTP, programs also say what is to happen.
+  var isObserver: Bool { self != .http && self != .batch }
 }
 
 /// The entry half's counters, behind one short lock. Coalesced hits of single HTTP calls are counted where they are

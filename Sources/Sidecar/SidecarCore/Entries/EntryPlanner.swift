@@ -199,11 +199,12 @@ package struct EntryPlanner: Sendable {
       return .evict(deletion(of: stored, record))
     case (.evicting, .evict):
       return .answer(.evictionStarted)
-    case (.evicting, .touch) where !record.canBeRevivedByReferrer:
+    case (.evicting, .touch) where !record.canBeRevivedByReferrer,
+      (.evicting, .renew) where !record.canBeRevivedByReferrer:
       return .answer(.evicting)
     case (.live, .touch) where policy.refs == .keep:
       return .answer(.known)
-    case (_, .hit), (_, .touch):
+    case (_, .hit), (_, .touch), (_, .renew):
       return planHit(telling: EntryRegistration(), stored, record, newLease: newLease)
     case (_, .read(let size)):
       let told = EntryRegistration(sizeBytes: record.sizeBytes == 0 ? size : nil)
@@ -248,7 +249,7 @@ package struct EntryPlanner: Sendable {
   private func planAbsent(_ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID) -> EntryPlan {
     let registration: EntryRegistration
     switch request {
-    case .evict, .touch: return .answer(.unknown)
+    case .evict, .touch, .renew: return .answer(.unknown)
     case .hit where policy.registration == .explicit, .read where policy.registration == .explicit:
       return .answer(.unknown)
     case .hit: registration = EntryRegistration()

@@ -5,6 +5,8 @@ package enum EntryRequest: Hashable, Sendable {
   case hit
   /// A hit that includes the blob's size, which is used if none is known.
   case read(sizeBytes: Int64)
+  /// A hit that does not prove that the blob exists. Never registers.
+  case renew
   case register(EntryRegistration)
   /// A hit on an entry that refers to this one, or its registration. Never registers. With `refs=keep`, it only cancels
   /// an eviction.

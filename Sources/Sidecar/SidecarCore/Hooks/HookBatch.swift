@@ -38,6 +38,9 @@ package struct HookBatch: Sendable {
       if registration.sizeBytes ?? 0 == 0 { registration.sizeBytes = size }
       return .register(registration)
     case (.register, .evict), (.evict, .hit), (.evict, .read), (.evict, .register): return nil
+    case (.renew, .renew), (.hit, .renew), (.read, .renew), (.register, .renew): return first
+    case (.renew, .hit), (.renew, .read), (.renew, .register), (.renew, .evict): return second
+    case (.evict, .renew): return nil
     // Log lines never produce a touch.
     case (.touch, _), (_, .touch): return nil
     }

@@ -80,12 +80,22 @@ package struct HookMapping: Hashable, Sendable {
 
   /// An upload registers the entry with its size, a successful read is a hit, a delete evicts.
   private static func request(for line: AccessLogLine) -> EntryRequest? {
+    switch line.subject {
+    case .blob, .description: break
+    // The line of a completed upload does not have the object's size.
+    case .upload(hasBegun: true) where line.method == .post && line.status == 200: return .register(EntryRegistration())
+    case .upload, .annotation: return nil
+    }
     switch (line.method, line.status) {
-    case (.put, 200), (.put, 201), (.put, 204): .register(EntryRegistration(sizeBytes: line.sizeBytes))
-    case (.get, 200): line.sizeBytes.flatMap { $0 > 0 ? .read(sizeBytes: $0) : nil } ?? .hit
-    case (.get, 206), (.get, 304), (.head, 200), (.head, 304): .hit
-    case (.delete, 200), (.delete, 202), (.delete, 204): .evict
-    default: nil
+    // A copy has no body either, so 0 may not be the blob's size.
+    case (.put, 200), (.put, 201), (.put, 204):
+      return .register(EntryRegistration(sizeBytes: line.sizeBytes == 0 ? nil : line.sizeBytes))
+    case (.get, 200): return line.sizeBytes.flatMap { $0 > 0 ? .read(sizeBytes: $0) : nil } ?? .hit
+    case (.get, 206), (.get, 304), (.head, 200), (.head, 304): return .hit
+    // A server may redirect without looking whether it has the blob.
+    case (.get, let status), (.head, let status): return [302, 303, 307, 308].contains(status) ? .renew : nil
+    case (.delete, 200), (.delete, 202), (.delete, 204): return .evict
+    default: return nil
     }
   }
 }

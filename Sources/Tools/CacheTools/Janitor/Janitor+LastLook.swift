@@ -42,8 +42,8 @@ extension Janitor {
         return .leftOut(Self.notAnEntry)
       }
       if status.isFile, !rules.takes(file: path) { return .leftOut(Self.notAnEntry) }
-      // It was reported as deleted, so this is a new one.
-      if event.isDeletedByCache, adopts { return .used }
+      // It was reported as deleted, so the report was wrong, or this is a new one.
+      if event.isDeletedByCache { return .used }
       let verdict =
         objection(to: event, at: path) ?? (status.isFile ? judge(file: path, status, event) : judge(path, event))
       if case .moved = verdict { keeper?.folder.watch?.willMove(path) }

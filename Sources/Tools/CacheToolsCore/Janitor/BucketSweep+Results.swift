@@ -58,9 +58,11 @@ extension BucketSweep {
     _ event: EvictEvent, _ object: StoredObject, clockAhead: Int64, _ outputs: inout [Output]
   ) -> Bool {
     let lastUse = max(event.registeredAtMilliseconds, event.lastUseMilliseconds)
-    if object.modifiedAtMilliseconds - clockAhead > lastUse + Self.clockToleranceMilliseconds {
+    let isNewer = object.modifiedAtMilliseconds - clockAhead > lastUse + Self.clockToleranceMilliseconds
+    if isNewer || event.isDeletedByCache {
       totals.newer += 1
-      outputs.append(.report("left alone, written since the last report: \(event.entry.key)"))
+      let why = isNewer ? "written since the last report" : "reported as deleted, but it exists"
+      outputs.append(.report("left alone, \(why): \(event.entry.key)"))
       settle(event.sequence, .keep(event.sequence), &outputs)
       return false
     }

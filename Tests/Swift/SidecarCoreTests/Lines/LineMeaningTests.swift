@@ -1,3 +1,4 @@
+import AccessLogs
 import Primitives
 import SidecarCore
 import Testing
@@ -66,6 +67,38 @@ import Testing
     #expect(meaning("DELETE 204 - /k") == .report(key: "k", .evict))
     for line in ["GET 404 - /k", "PUT 499 0 /k", "PUT 507 - /k", "POST 200 - /k", "MKCOL 201 - /k"] {
       #expect(meaning(line) == .nothing, "\(line)")
+    }
+  }
+
+  @Test("A redirected download renews a known entry, and registers none")
+  func redirects() {
+    let mapping = HookMapping(cache: "c")
+    for status in [302, 303, 307, 308] {
+      for method in ["GET", "HEAD"] {
+        #expect(mapping.meaning(of: Array("\(method) \(status) 9 /k".utf8)[...]) == .report(key: "k", .renew))
+      }
+    }
+    for line in ["GET 301 - /k", "PUT 307 5 /k", "DELETE 307 - /k"] {
+      #expect(mapping.meaning(of: Array(line.utf8)[...]) == .nothing, "\(line)")
+    }
+  }
+
+  @Test("S3's subresources neither delete an object nor give it a size")
+  func subresources() throws {
+    let mapping = HookMapping(cache: "c", format: try AccessLogFormat("{method} {status} {size} {uri}"))
+    let unsized = EntryRequest.register(EntryRegistration())
+    let requests: [String: EntryRequest?] = [
+      "POST 200 - /k?uploads": nil, "PUT 200 8 /k?partNumber=2&uploadId=a": nil, "GET 200 8 /k?uploadId=a": nil,
+      "DELETE 204 - /k?uploadId=a&x-id=AbortMultipartUpload": nil, "POST 200 99 /k?uploadId=a": unsized,
+      "DELETE 204 - /k?tagging": nil, "PUT 200 130 /k?versionId=1&tagging=": nil, "GET 200 130 /k?acl": nil,
+      "PUT 200 0 /k": unsized, "PUT 200 7 /k?x-id=CopyObject": unsized, "GET 200 99 /k?attributes": .hit,
+      "GET 206 8 /k?partNumber=1": .hit, "GET 200 5 /k?X-Amz-Signature=acl&x-id=GetObject": .read(sizeBytes: 5),
+      "DELETE 204 - /k?versionId=1": .evict, "GET 200 5 /k?": .read(sizeBytes: 5),
+      "GET 200 5 /k?&=&": .read(sizeBytes: 5),
+    ]
+    for (line, request) in requests {
+      #expect(
+        mapping.meaning(of: Array(line.utf8)[...]) == request.map { .report(key: "k", $0) } ?? .nothing, "\(line)")
     }
   }
 
