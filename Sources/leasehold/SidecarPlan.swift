@@ -18,7 +18,7 @@ struct SidecarPlan {
   /// Where the caches with `refs=bazel` can be read.
   let contents: [String: CacheContent]
   private let formats: [String: AccessLogFormat]
-  private let stripped: [String: String]
+  private let stripped: [String: [String]]
   /// The sidecars that have other shares of the caches' keys.
   let shares: [ShareAddress]
 
@@ -39,7 +39,7 @@ struct SidecarPlan {
       }
       policies.append(policy)
     }
-    let named = settings.tails.map(\.cache) + [settings.stripped, settings.formats].flatMap { $0.keys }
+    let named = settings.tails.map(\.cache) + settings.stripped.keys + settings.formats.keys
     for name in named where !name.isEmpty && !policies.contains(where: { $0.name == name }) {
       throw Fault(
         description: "--sidecar-tail, --sidecar-strip and --sidecar-format: no --cache is called '\(name)'",
@@ -171,7 +171,7 @@ struct SidecarPlan {
   func mapping(_ cache: String) -> HookMapping {
     HookMapping(
       cache: cache, format: formats[cache] ?? formats[""] ?? .auto,
-      strippedPrefix: Bytes(stripped[cache] ?? stripped[""] ?? "/"),
+      strippedPrefixes: (stripped[cache] ?? stripped[""] ?? ["/"]).map { Bytes($0) },
       share: policies.first { $0.name == cache }?.share)
   }
 }

@@ -15,7 +15,7 @@ package struct NodeSettings: Sendable {
     package var syslogPath: String?
     package var tails: [CachePath]
     /// URL prefixes to remove, by cache. The entry with an empty name applies to all other caches.
-    package var stripped: [String: String]
+    package var stripped: [String: [String]]
     /// `SHARE=ADDRESS` of the sidecars that have other shares.
     package var shares: [String]
     package var prefix: String
@@ -170,13 +170,13 @@ package struct NodeSettings: Sendable {
       guard parts.count == 2 else { throw SettingsError("--sidecar-tail '\(tail)' is not of the form CACHE=PATH") }
       tails.append(CachePath(cache: String(parts[0]), path: String(parts[1])))
     }
-    var stripped = ["": "/"]
+    var stripped: [String: [String]] = [:]
     for strip in values.all("sidecar-strip") {
       let parts = strip.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
       guard let path = parts.last, path.hasPrefix("/") else {
         throw SettingsError("--sidecar-strip '\(strip)': the path must start with /")
       }
-      stripped[parts.count == 2 ? String(parts[0]) : ""] = String(path)
+      stripped[parts.count == 2 ? String(parts[0]) : "", default: []].append(String(path))
     }
     return Sidecar(
       caches: caches, api: api, eventsPath: values.given("sidecar-events") ?? "\(dataDirectory)/events.sock",

@@ -233,7 +233,9 @@ private func waitUntil(_ condition: () async throws -> Bool) async throws {
     let folder = TemporaryDirectory()
     let fixture = try await EntryFixture("c:ttl=10s", "d:ttl=10s")
     let path = folder.path + "/hits.sock"
-    let mappings = [HookMapping(cache: "c", strippedPrefix: "/c/"), HookMapping(cache: "d", strippedPrefix: "/d/")]
+    let mappings = [
+      HookMapping(cache: "c", strippedPrefixes: ["/c/"]), HookMapping(cache: "d", strippedPrefixes: ["/d/"]),
+    ]
     let hook = try SyslogHook(path: path, mappings: mappings, sidecar: fixture.sidecar, logger: quietLogger)
     hook.start()
     let header = "<190>Nov 23 05:44:18 nginx: "

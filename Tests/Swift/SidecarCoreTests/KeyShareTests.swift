@@ -119,8 +119,8 @@ import TextFormats
   func routing() throws {
     let share = try #require(KeyShare(text: "1/8"))
     let router = HookRouter([
-      HookMapping(cache: "one", strippedPrefix: "/one/", share: share),
-      HookMapping(cache: "two", strippedPrefix: "/two/"),
+      HookMapping(cache: "one", strippedPrefixes: ["/one/"], share: share),
+      HookMapping(cache: "two", strippedPrefixes: ["/two/"]),
     ])
     var harvest = SyslogHarvest()
     for key in ["ab/cd", "a"] { harvest.take(Array("GET 200 5 /one/\(key)".utf8)[...], router) }

@@ -19,26 +19,37 @@ package enum LineMeaning: Hashable, Sendable {
 package struct HookMapping: Hashable, Sendable {
   package let cache: String
   package let format: AccessLogFormat
-  /// The folder that precedes the key in log lines, without its final slash. Paths outside of it do not belong to this
-  /// cache.
-  package let folder: Bytes
+  /// The folders that precede the key in log lines, without their final slashes, the longest first. Paths outside of them do
+  /// not belong to this cache.
+  private let folders: [Bytes]
   /// The part of the cache's keys that this sidecar takes care of; nil: all of them.
   package let share: KeyShare?
 
-  /// `strippedPrefix` may end with or without a slash: `/cache/` or `/cache`.
+  /// A prefix may end with or without a slash: `/cache/` or `/cache`.
   package init(
-    cache: String, format: AccessLogFormat = .auto, strippedPrefix: Bytes = "/", share: KeyShare? = nil
+    cache: String, format: AccessLogFormat = .auto, strippedPrefixes: [Bytes] = ["/"], share: KeyShare? = nil
   ) {
     self.cache = cache
     self.format = format
     self.share = share
-    var folder = strippedPrefix.array
-    while folder.last == UInt8(ascii: "/") { folder.removeLast() }
-    self.folder = Bytes(folder)
+    let folders = strippedPrefixes.map { prefix in
+      var folder = prefix.array
+      while folder.last == UInt8(ascii: "/") { folder.removeLast() }
+      return Bytes(folder)
+    }
+    self.folders = Set(folders).sorted { ($1.count, $0) < ($0.count, $1) }
   }
 
-  /// The prefix for display.
-  package var prefixText: String { String(decoding: folder.array, as: UTF8.self) + "/" }
+  /// The prefixes for display.
+  package var prefixText: String {
+    folders.map { String(decoding: $0.array, as: UTF8.self) + "/" }.joined(separator: " or ")
+  }
+
+  /// The length of the longest folder that has the request's path; 0 if there is none.
+  func folderBytes(of reading: AccessLogReading?) -> Int {
+    guard case .request(let line)? = reading else { return folders.first?.count ?? 0 }
+    return folders.first { Self.startOfKey(in: line, below: $0) != nil }?.count ?? 0
+  }
 
   package func meaning(of line: ArraySlice<UInt8>) -> LineMeaning { shared(meaning(of: format.read(line.span))) }
 
@@ -52,21 +63,21 @@ package struct HookMapping: Hashable, Sendable {
   func meaning(of reading: AccessLogReading?) -> LineMeaning {
     guard let reading else { return .unreadable }
     guard case .request(let line) = reading else { return .nothing }
-    guard let start = startOfKey(in: line) else { return .outside }
+    guard let start = folders.lazy.compactMap({ Self.startOfKey(in: line, below: $0) }).first else { return .outside }
     guard start < line.path.count, let request = Self.request(for: line) else { return .nothing }
     guard line.path.count - start <= Limits.maxCacheKeyBytes else { return .unreadable }
     return .report(key: Bytes(line.path.array[start...]), request)
   }
 
   /// Nil if the path is outside of the folder.
-  private func startOfKey(in line: AccessLogLine) -> Int? {
-    guard line.instanceBytes > 0 else { return startOfKey(in: line.path.array[...]) }
+  private static func startOfKey(in line: AccessLogLine, below folder: Bytes) -> Int? {
+    guard line.instanceBytes > 0 else { return startOfKey(in: line.path.array[...], below: folder) }
     // A blob is the same under every instance name, so the name is not part of the key.
-    if let start = startOfKey(in: line.path.array[line.instanceBytes...]) { return start }
-    return startOfKey(in: line.path.array[...]).map { max($0, line.instanceBytes + 1) }
+    if let start = startOfKey(in: line.path.array[line.instanceBytes...], below: folder) { return start }
+    return startOfKey(in: line.path.array[...], below: folder).map { max($0, line.instanceBytes + 1) }
   }
 
-  private func startOfKey(in path: ArraySlice<UInt8>) -> Int? {
+  private static func startOfKey(in path: ArraySlice<UInt8>, below folder: Bytes) -> Int? {
     guard path.starts(with: folder.array) else { return nil }
     let end = path.startIndex + folder.count
     guard end < path.endIndex, path[end] != UInt8(ascii: "/") else { return min(end + 1, path.endIndex) }

@@ -32,11 +32,12 @@ package struct HookRouter: Sendable {
   package func destination(of line: SyslogLine) -> Destination {
     if let mapping = mapping(named: line.tag) { return .cache(mapping.cache, mapping.meaning(of: line.message)) }
     let isNamed = !line.tag.isEmpty && !Self.ownNames.contains { line.tag.elementsEqual($0.utf8) }
-    let meanings = meanings(of: line.message)
+    let readings = readings(of: line.message)
+    let meanings = zip(targets, readings).map { $0.mapping.meaning(of: $1) }
     if !isNamed, meanings.count == 1 { return cache(0, meanings[0]) }
     // The longest matching prefix is the most specific one.
     let fitting = meanings.indices.filter { meanings[$0] != .outside && meanings[$0] != .unreadable }
-    let folders = fitting.map { targets[$0].mapping.folder.count }
+    let folders = fitting.map { targets[$0].mapping.folderBytes(of: readings[$0]) }
     guard let longest = folders.max(), let place = zip(fitting, folders).first(where: { $0.1 == longest })?.0 else {
       return .nobody(meanings.contains(.outside) ? .outside : .unreadable)
     }
@@ -48,14 +49,14 @@ package struct HookRouter: Sendable {
     .cache(targets[place].mapping.cache, targets[place].mapping.shared(meaning))
   }
 
-  /// The meaning of a message for each cache. It is parsed only once for consecutive caches with the same format.
-  private func meanings(of message: ArraySlice<UInt8>) -> [LineMeaning] {
+  /// A message in the format of each cache. It is parsed only once for consecutive caches with the same format.
+  private func readings(of message: ArraySlice<UInt8>) -> [AccessLogReading?] {
     var last: (format: AccessLogFormat, reading: AccessLogReading?)?
     return targets.map { target in
-      if let last, last.format == target.mapping.format { return target.mapping.meaning(of: last.reading) }
+      if let last, last.format == target.mapping.format { return last.reading }
       let reading = target.mapping.format.read(message.span)
       last = (target.mapping.format, reading)
-      return target.mapping.meaning(of: reading)
+      return reading
     }
   }
 

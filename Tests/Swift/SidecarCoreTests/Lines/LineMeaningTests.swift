@@ -11,7 +11,7 @@ import Testing
   /// Addresses lead to files in the same way as in nginx and Apache.
   @Test("Request targets are parsed as web servers parse them")
   func addresses() {
-    let mapping = HookMapping(cache: "c", strippedPrefix: "/cache/")
+    let mapping = HookMapping(cache: "c", strippedPrefixes: ["/cache/"])
     let keys: [String: Bytes] = [
       "/cache/k": "k", "/cache//9/c//k": "9/c/k", "//cache/k": "k", "/cache/./a/./k": "a/k", "/cache/a/b/../k": "a/k",
       "/x/../cache/k": "k", "/../../cache/k": "k", "/cache/a%2Fb": "a/b", "/%63ache%2f%2Fk": "k",
@@ -44,7 +44,7 @@ import Testing
   @Test("A prefix may end with a slash or without one")
   func prefixes() {
     func key(_ target: String, _ prefix: Bytes) -> LineMeaning {
-      HookMapping(cache: "c", strippedPrefix: prefix).meaning(of: combined(target))
+      HookMapping(cache: "c", strippedPrefixes: [prefix]).meaning(of: combined(target))
     }
     for prefix: Bytes in ["/a/b", "/a/b/", "/a/b//"] {
       #expect(key("/a/b/k", prefix) == .report(key: "k", .hit))
@@ -52,6 +52,16 @@ import Testing
     }
     #expect(key("/k", "/") == .report(key: "k", .hit))
     #expect(key("/cache-k", "/cache-") == .report(key: "k", .hit), "the beginning of a name")
+  }
+
+  @Test("A cache may have several prefixes, of which the longest counts")
+  func severalPrefixes() {
+    let mapping = HookMapping(cache: "c", strippedPrefixes: ["/cache/", "/ro/", "/cache/v2/"])
+    for target in ["/cache/k", "/ro/k", "/cache/v2/k"] {
+      #expect(mapping.meaning(of: combined(target)) == .report(key: "k", .hit), "\(target)")
+    }
+    #expect(mapping.meaning(of: combined("/other/k")) == .outside)
+    #expect(mapping.prefixText == "/cache/v2/ or /cache/ or /ro/")
   }
 
   @Test("Lines mean hits, registrations and evictions")

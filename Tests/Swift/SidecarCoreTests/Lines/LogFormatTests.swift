@@ -10,7 +10,7 @@ private let hash = String(repeating: "ab", count: 32)
   private func meaning(
     _ line: String, _ format: String = "auto", strip: Bytes = "/cache/"
   ) throws -> LineMeaning {
-    HookMapping(cache: "c", format: try AccessLogFormat(format), strippedPrefix: strip)
+    HookMapping(cache: "c", format: try AccessLogFormat(format), strippedPrefixes: [strip])
       .meaning(of: Array(line.utf8)[...])
   }
 

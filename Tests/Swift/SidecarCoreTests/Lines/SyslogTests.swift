@@ -37,7 +37,7 @@ import Testing
   }
 
   private func destination(_ text: String, _ mappings: [(String, Bytes)]) -> HookRouter.Destination? {
-    let router = HookRouter(mappings.map { HookMapping(cache: $0.0, strippedPrefix: $0.1) })
+    let router = HookRouter(mappings.map { HookMapping(cache: $0.0, strippedPrefixes: [$0.1]) })
     return SyslogDatagram(Array(text.utf8)[...]).map { router.destination(of: $0) }.first
   }
 
@@ -91,7 +91,7 @@ import Testing
   @Test("Lines are sorted by cache")
   func sorting() {
     let router = HookRouter([
-      HookMapping(cache: "a", strippedPrefix: "/a/"), HookMapping(cache: "b", strippedPrefix: "/b/"),
+      HookMapping(cache: "a", strippedPrefixes: ["/a/"]), HookMapping(cache: "b", strippedPrefixes: ["/b/"]),
     ])
     var harvest = SyslogHarvest()
     for text in [

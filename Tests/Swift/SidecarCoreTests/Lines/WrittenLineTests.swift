@@ -92,7 +92,7 @@ private struct Sample {
     let expected = LineMeaning.report(key: Bytes(sample.key), .read(sizeBytes: Int64(sample.size)))
     for (format, line) in sample.lines {
       for name in [format, "auto"] {
-        let mapping = HookMapping(cache: "c", format: try AccessLogFormat(name), strippedPrefix: "/cache/")
+        let mapping = HookMapping(cache: "c", format: try AccessLogFormat(name), strippedPrefixes: ["/cache/"])
         #expect(mapping.meaning(of: Array(line.utf8)[...]) == expected, "\(name): \(line)")
         let router = HookRouter([mapping])
         for prefix in Self.prefixes {
@@ -107,7 +107,7 @@ private struct Sample {
     let own = ["{_} {method} {status} {uri}", "{method}|{path}|{status}"]
     return (AccessLogFormat.names + own).map {
       guard let format = try? AccessLogFormat($0) else { preconditionFailure("\($0) is not a format") }
-      return HookMapping(cache: "c", format: format, strippedPrefix: "/cache/")
+      return HookMapping(cache: "c", format: format, strippedPrefixes: ["/cache/"])
     }
   }()
 
