@@ -56,10 +56,10 @@ class BucketCase(unittest.TestCase):
 
 
 class Buckets(BucketCase):
-    buckets = ["adopted", "many", "used", "wrong", "both", "keys"]
+    buckets = ["adopted", "many", "used", "wrong", "both", "keys", "old"]
     caches = [
         "adopted:ttl=1h,jitter=0", "many:ttl=1h,jitter=0", "used:ttl=5s,window=500ms,jitter=0", "wrong:ttl=1h,jitter=0",
-        "both:ttl=5s,window=500ms,jitter=0", "keys:ttl=1h,jitter=0"]
+        "both:ttl=5s,window=500ms,jitter=0", "keys:ttl=1h,jitter=0", "old:ttl=1h,jitter=0"]
 
     def put(self, bucket, *keys, **options):
         with self.store.client() as client:
@@ -72,7 +72,7 @@ class Buckets(BucketCase):
         self.put("adopted", f"cc/{odd}")
         shown = json.loads(self.adopt("adopted", "adopted/cc", "--dry-run").splitlines()[0])
         self.assertEqual((shown["key"], shown["size"]), ("ab/abcd", 7))
-        said = self.adopt("adopted", "s3://adopted/cc/")
+        said = self.adopt("adopted", "s3://adopted/cc/", "--ignore-atime")
         self.assertRegex(said, r"2 files registered of 2, .*1 left out, not blobs \(such as cc/.sccache_check\)")
         entries = self.node.entries("adopted")
         self.assertEqual(set(entries), {"ab/abcd", odd})
@@ -81,6 +81,13 @@ class Buckets(BucketCase):
         # The first lease is shorter by the idle time.
         table = run(leasehold(), "ls", "--api", f"unix:{self.node.api_path}", "--cache", "adopted").stdout
         self.assertRegex(table, r"(?m)^live +1 +5\dm .* 10m .* 7 B +ab/abcd$")
+
+    def test_old_objects_get_a_whole_ttl_unless_the_last_write_is_to_count(self):
+        self.put("old", "read/daily", "written/long-ago", age=86_400)
+        self.assertNotIn("go at once", self.adopt("old", "old/read"))
+        self.assertGreater(self.node.entries("old")["daily"]["remaining"], 3_000)
+        self.assertIn("up to 1 have been unused for their TTL, and go at once", self.adopt("old", "old/written", "--ignore-atime"))
+        self.assertLess(self.node.entries("old")["long-ago"].get("remaining", 0), 60)
 
     def test_an_interrupted_import_goes_on_where_it_stopped(self):
         for number in range(900):

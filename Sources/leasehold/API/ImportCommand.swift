@@ -41,7 +41,7 @@ struct ImportCommand: AsyncParsableCommand {
       "Take files of this name in although they look like the cache program's own, such as stats* or tmp/ (repeatable).",
       valueName: "glob"))
   var include: [String] = []
-  @Flag(help: "Only the time of the last write counts as use, not that of the last read.")
+  @Flag(help: "The time of the last write counts as the last use, in a bucket too. Reads do not count.")
   var ignoreAtime = false
   @Flag(help: "Say what would be registered, register nothing.")
   var dryRun = false
@@ -76,7 +76,7 @@ struct ImportCommand: AsyncParsableCommand {
   private func listing(_ store: BucketClient, _ after: [[UInt8]]) throws -> any ImportFeed {
     BucketListing(
       store, layout: try JanitorLayout(layout), programFiles: ProgramFiles(excluding: exclude, including: include),
-      after: after.first.map { Bytes($0) })
+      countsFromWrite: ignoreAtime, after: after.first.map { Bytes($0) })
   }
 
   private func source(_ root: String, _ after: [[UInt8]], _ progress: ImportProgress) throws -> any ImportFeed {
@@ -107,7 +107,7 @@ struct ImportCommand: AsyncParsableCommand {
       let batch = try await source.next(maxFiles: size, now: WallClock.milliseconds())
     {
       if let owners {
-        if batch.files > 0 { progress.add(try await send(batch, to: owners), batch) }
+        if batch.files > 0 { progress.add(try await send(batch, to: owners), batch, old: owners.oldCount(in: batch)) }
       } else {
         progress.show(batch)
       }

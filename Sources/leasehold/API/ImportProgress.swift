@@ -21,6 +21,8 @@ final class ImportProgress {
   private var registered = 0
   private var known = 0
   private var evicting = 0
+  /// New entries that have been unused for their TTL. Where a batch has known ones too, they may be fewer.
+  private var due = 0
   private var hasBar = false
 
   init(isJSON: Bool) { self.isJSON = isJSON }
@@ -28,7 +30,8 @@ final class ImportProgress {
   /// Counting needs an extra walk, so it is only done for the bar.
   var wantsTotal: Bool { isTerminal && !isJSON }
 
-  func add(_ answer: ImportAnswer, _ batch: ImportSource.Batch) {
+  func add(_ answer: ImportAnswer, _ batch: ImportSource.Batch, old: Int) {
+    due += min(old, answer.registered)
     registered += answer.registered
     known += answer.known
     evicting += answer.evicting
@@ -96,7 +99,7 @@ final class ImportProgress {
       line(
         "{\"files\":\(files),\"bytes\":\(bytes),\"registered\":\(registered),\"known\":\(known),\"evicting\":\(evicting),"
           + "\"foreign\":\(source.foreign),\"left_out\":\(source.leftOut),\"links\":\(passed.links),\"others\":\(passed.others),"
-          + "\"unreadable\":\(passed.unreadable),\"complete\":\(!isInterrupted)}")
+          + "\"due\":\(due),\"unreadable\":\(passed.unreadable),\"complete\":\(!isInterrupted)}")
       return
     }
     var parts = [
@@ -115,6 +118,7 @@ final class ImportProgress {
       parts.append("\(Figures.count(Int64(source.leftOut))) left out, not blobs (such as \(first.printable))")
     }
     var text = parts.joined(separator: ", ") + ", in \(Figures.duration(seconds: seconds))"
+    if due > 0 { text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go at once" }
     if isInterrupted { text = "interrupted: " + text + "; run it again to go on" }
     if isDryRun { Console.complain(text) } else { line(text) }
   }

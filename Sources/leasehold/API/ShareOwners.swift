@@ -42,6 +42,12 @@ struct ShareOwners {
   /// The sidecar that has this key; nil if none of them does.
   func place(of key: Bytes) -> Int? { owners.firstIndex { $0.policy.owns(key) } }
 
+  /// The number of files in a batch that have been unused for their TTL.
+  func oldCount(in batch: ImportSource.Batch) -> Int {
+    guard let policy = owners.first?.policy else { return 0 }
+    return zip(batch.lines, batch.idleMilliseconds).count { $1 >= policy.ttlMilliseconds(for: $0.key) }
+  }
+
   /// The lines of a batch for each sidecar. Lines that belong to none go to the first one: it passes them on, or says
   /// which one is missing.
   func divide(_ batch: ImportSource.Batch) -> [(client: SidecarClient, body: [UInt8])] {

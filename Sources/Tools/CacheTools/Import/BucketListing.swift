@@ -3,12 +3,13 @@ import HostSupport
 import Primitives
 import TextFormats
 
-/// Reads the objects of a bucket page by page, and turns them into batches of registrations. The time of the last write
-/// counts as the last use, since stores do not know of reads.
+/// Reads the objects of a bucket page by page, and turns them into batches of registrations. Stores do not record reads, so
+/// an old object may be in daily use. All count as used now, unless the user lets the last write count.
 package struct BucketListing: ImportFeed {
   private let client: BucketClient
   private var layout: JanitorLayout
   private let programFiles: ProgramFiles
+  private let countsFromWrite: Bool
   private var after: Bytes?
   private var continuation: String?
   private var isAtEnd = false
@@ -21,7 +22,10 @@ package struct BucketListing: ImportFeed {
   package var passedOver: CacheWalk.PassedOver { CacheWalk.PassedOver() }
 
   /// - Parameter after: the object after which to begin; nil for all. It need not exist any more.
-  package init(_ client: BucketClient, layout: JanitorLayout, programFiles: ProgramFiles, after: Bytes?) {
+  package init(
+    _ client: BucketClient, layout: JanitorLayout, programFiles: ProgramFiles, countsFromWrite: Bool, after: Bytes?
+  ) {
+    self.countsFromWrite = countsFromWrite
     self.client = client
     self.layout = layout
     self.layout.isForObjects = true
@@ -37,13 +41,15 @@ package struct BucketListing: ImportFeed {
     while batch.files < maxFiles, let object = objects.popFirst() {
       batch.position = [object.key.array]
       guard let key = key(of: object) else { continue }
+      let idle = countsFromWrite ? max(0, now - object.modifiedAtMilliseconds) : 0
       writer.object { writer in
         writer.key(key)
         writer.member("size", object.sizeBytes)
-        writer.member("idle", secondsOfMilliseconds: max(0, now - object.modifiedAtMilliseconds))
+        writer.member("idle", secondsOfMilliseconds: idle)
       }
       writer.endLine()
       batch.lines.append((key, writer.bytes.count))
+      batch.idleMilliseconds.append(idle)
       batch.files += 1
       batch.bytes += object.sizeBytes
     }

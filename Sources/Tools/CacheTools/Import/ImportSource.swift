@@ -27,6 +27,8 @@ package struct ImportSource {
     package var body: [UInt8] = []
     /// The key of each line, and where the line ends in `body`.
     package var lines: [(key: Bytes, end: Int)] = []
+    /// How long the file of each line has been unused.
+    package var idleMilliseconds: [Int64] = []
     package var files = 0
     package var bytes: Int64 = 0
     /// The last file that was read. After the batch is registered, a later walk may begin after this file.
@@ -74,6 +76,7 @@ package struct ImportSource {
       }
       writer.endLine()
       batch.lines.append((key, writer.bytes.count))
+      batch.idleMilliseconds.append(idle(file, now))
       batch.files += 1
       batch.bytes += file.sizeBytes
     }
