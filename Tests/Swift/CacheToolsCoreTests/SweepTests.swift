@@ -16,6 +16,9 @@ import Testing
     var outputs: [BucketSweep.Output] = []
     /// Keys that the store refuses to delete.
     var refused: Set<Bytes> = []
+    /// Keys about which it says nothing.
+    var secret: Set<Bytes> = []
+    var hasVersions = false
     var clockAhead: Int64 = 0
 
     mutating func evict(_ keys: Bytes..., from first: UInt64 = 1, registered: Int64 = SweepTests.used) {
@@ -42,13 +45,16 @@ import Testing
           guard let time = objects[key] else { continue }
           found[key] = StoredObject(key: key, sizeBytes: 5, modifiedAtMilliseconds: time + clockAhead)
         }
-        let (said, deletion) = sweep.looked(job.id, found: found, clockAhead: clockAhead, at: now)
+        let refused = Dictionary(uniqueKeysWithValues: secret.intersection(keys).map { ($0, "403") })
+        let look = ObjectLook(found: found, refused: refused, clockAheadMilliseconds: clockAhead)
+        let (said, deletion) = sweep.looked(job.id, look, at: now)
         outputs += said
         return deletion
       case .delete(let doomed):
         var outcomes: [Bytes: ObjectDeletion.Outcome] = [:]
         for object in doomed {
-          outcomes[object.key] = refused.contains(object.key) ? .refused("AccessDenied") : .deleted
+          outcomes[object.key] =
+            refused.contains(object.key) ? .refused("AccessDenied") : hasVersions ? .hidden : .deleted
           if !refused.contains(object.key) { objects[object.key] = nil }
         }
         outputs += sweep.deleted(job.id, outcomes, at: now)
@@ -157,6 +163,59 @@ import Testing
     #expect(prolonged == [[1], []])
     world.work(for: 60_000)
     #expect(world.answers == [.acknowledge(1)] && world.objects.isEmpty)
+  }
+
+  @Test("An object about which the store says nothing stops no other")
+  func secretObject() {
+    var world = World()
+    (world.objects, world.secret) = (["a": 0, "c": 0], ["b"])
+    world.evict("a", "b", "c")
+    world.work()
+    #expect(world.answers == [.acknowledge(1), .acknowledge(3)])
+    #expect(world.outputs.contains(.report("not deleted, will be tried again: b: 403")))
+    world.secret = []
+    world.work(for: 30_000)
+    #expect(world.answers.last == .acknowledge(2))
+  }
+
+  @Test("Deletions that fail are tried less and less often, although looks succeed")
+  func slowDown() {
+    var world = World()
+    world.objects = ["a": 0]
+    world.evict("a")
+    var tries = 0
+    while world.now < 600_000 {
+      world.now += 100
+      guard let look = world.sweep.nextJob(at: world.now), let deletion = world.perform(look) else { continue }
+      tries += 1
+      world.outputs += world.sweep.failed(deletion.id, "SlowDown", at: world.now)
+    }
+    #expect((10...20).contains(tries) && world.outputs.count == 1)
+    world.work(for: 60_000)
+    #expect(world.answers == [.acknowledge(1)])
+  }
+
+  @Test("Objects that stay as old versions do not count as freed, and the remedy is named once")
+  func versions() {
+    var world = World()
+    (world.objects, world.hasVersions) = (["a": 0, "b": 0], true)
+    world.evict("a", "b")
+    world.work()
+    #expect(world.answers.count == 2 && world.sweep.totals.hidden == 2 && world.sweep.totals.deletedBytes == 0)
+    #expect(world.outputs.count { "\($0)".contains("NoncurrentVersionExpiration") } == 1)
+  }
+
+  @Test("An object that was reported as deleted and exists is kept")
+  func wrongDeletion() {
+    var world = World()
+    world.objects = ["a": 0]
+    var event = EvictEvent(
+      sequence: 1, entry: EntryName(cache: "c", key: "a"), generation: 1, reason: .deleted, sizeBytes: 5,
+      idleMilliseconds: 0, registeredAtMilliseconds: Self.used, lastUseMilliseconds: Self.used, attempt: 1)
+    event.isDeletedByCache = true
+    world.sweep.take(event, object: "a", at: 0)
+    world.work()
+    #expect(world.answers == [.keep(1)] && world.objects.count == 1)
   }
 
   @Test("In the wrong bucket nothing is acknowledged until an object of the cache is found")

@@ -72,71 +72,86 @@ extension BucketClient {
   ) async throws(BucketFailure) -> [Bytes: ObjectDeletion.Outcome] {
     let named = objects.filter { ObjectDeletion.canName($0.key) }
     var outcomes: [Bytes: ObjectDeletion.Outcome] = [:]
-    if !named.isEmpty {
-      let request = ObjectDeletion.request(named, onlyUnchanged: address.isAmazon) {
-        Base64.padded(Bytes(MD5.digest(of: $0)))
-      }
-      let answer = try await send(request, maxTries: 1)
-      do throws(BucketFault) {
-        outcomes = try ObjectDeletion.outcomes(of: named, parsing: Array(answer.body.readableBytesView))
-      } catch {
-        throw .fault(error)
+    do throws(BucketFailure) {
+      if !named.isEmpty { outcomes = try await deleteTogether(named) }
+    } catch {
+      // Not every store has DeleteObjects.
+      guard case .refused(let refusal) = error, refusal.status == 501 || refusal.code == "NotImplemented" else {
+        throw error
       }
     }
-    for object in objects where !ObjectDeletion.canName(object.key) { outcomes[object.key] = try await delete(object) }
+    for object in objects where outcomes[object.key] == nil { outcomes[object.key] = try await delete(object) }
     return outcomes
+  }
+
+  private func deleteTogether(_ objects: [StoredObject]) async throws(BucketFailure) -> [Bytes: ObjectDeletion.Outcome]
+  {
+    let request = ObjectDeletion.request(objects, onlyUnchanged: address.isAmazon) {
+      Base64.padded(Bytes(MD5.digest(of: $0)))
+    }
+    let answer = try await send(request, maxTries: 1)
+    do throws(BucketFault) {
+      return try ObjectDeletion.outcomes(of: objects, parsing: Array(answer.body.readableBytesView))
+    } catch {
+      throw .fault(error)
+    }
   }
 
   private func delete(_ object: StoredObject) async throws(BucketFailure) -> ObjectDeletion.Outcome {
     var request = StoreRequest("DELETE", key: object.key)
     if address.isAmazon, !object.tag.isEmpty { request.headers = [.init("if-match", object.tag)] }
     do throws(BucketFailure) {
-      _ = try await find(request, maxTries: 1)
-      return .deleted
+      return try await find(request, maxTries: 1)?.header("x-amz-delete-marker") == "true" ? .hidden : .deleted
     } catch {
       if case .refused(let refusal) = error, refusal.status == 412 || refusal.status == 409 { return .changed }
+      if case .refused(let refusal) = error, !refusal.isTemporary { return .refused(refusal.description) }
       throw error
     }
   }
 
-  /// Looks at many objects. Those that are not in the result do not exist.
-  func survey(
-    _ keys: [Bytes]
-  ) async throws(BucketFailure) -> (found: [Bytes: StoredObject], clockAheadMilliseconds: Int64) {
+  /// Looks at many objects. Those that are in neither result do not exist.
+  func survey(_ keys: [Bytes]) async throws(BucketFailure) -> ObjectLook {
     var survey = ObjectSurvey(keys)
-    var offset: ClockOffset?
+    var (offset, isUsable): (ClockOffset?, Bool) = (nil, false)
+    var refused: [Bytes: String] = [:]
     while let step = survey.next() {
       switch step {
       case .list(let after):
         let (page, clockAhead) = try await listing(after: after)
         survey.take(page)
-        offset = clockAhead ?? offset
+        (offset, isUsable) = (clockAhead ?? offset, true)
       case .ask(let keys):
-        for (object, clockAhead) in try await look(at: keys) {
-          if let object { survey.take(object) }
-          offset = clockAhead ?? offset
+        for (key, answer) in await look(at: keys) {
+          switch answer {
+          case .success(let (object, clockAhead)):
+            if let object { survey.take(object) }
+            (offset, isUsable) = (clockAhead ?? offset, true)
+          case .failure(.refused(let refusal)) where !refusal.isTemporary: refused[key] = refusal.description
+          case .failure(let failure): throw failure
+          }
         }
+        // An answer to HEAD gives no reason. A listing tells whether the whole bucket is refused, and why.
+        if !isUsable { _ = try await listing(after: nil) }
+        isUsable = true
       }
     }
-    return (survey.found, offset?.aheadMilliseconds ?? 0)
+    return ObjectLook(found: survey.found, refused: refused, clockAheadMilliseconds: offset?.aheadMilliseconds ?? 0)
   }
 
+  private typealias Head = Result<(object: StoredObject?, clockAhead: ClockOffset?), BucketFailure>
+
   /// Asks for all of them at once; the client's connections limit the requests under way.
-  private func look(
-    at keys: [Bytes]
-  ) async throws(BucketFailure) -> [(object: StoredObject?, clockAhead: ClockOffset?)] {
-    typealias Answer = Result<(object: StoredObject?, clockAhead: ClockOffset?), BucketFailure>
-    let answers = await withTaskGroup(of: Answer.self) { group in
+  private func look(at keys: [Bytes]) async -> [(Bytes, Head)] {
+    await withTaskGroup(of: (Bytes, Head).self) { group in
       for key in keys {
         group.addTask {
-          do throws(BucketFailure) { return .success(try await self.look(at: key)) } catch { return .failure(error) }
+          do throws(BucketFailure) { return (key, .success(try await self.look(at: key))) } catch {
+            return (key, .failure(error))
+          }
         }
       }
-      var answers: [Answer] = []
-      for await answer in group { answers.append(answer) }
-      return answers
+      return await group.reduce(into: []) { $0.append($1) }
     }
-    return try answers.map { answer throws(BucketFailure) in try answer.get() }
   }
 }
 

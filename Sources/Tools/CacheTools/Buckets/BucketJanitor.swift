@@ -112,8 +112,8 @@ struct BucketJanitor: EvictionWorker {
 
   private mutating func take(_ result: BucketJobs.Result, _ reply: inout JanitorReply, _ now: Int64) {
     switch result {
-    case .looked(let id, let found, let ahead):
-      let (outputs, deletion) = sweep.looked(id, found: found, clockAhead: ahead, at: now)
+    case .looked(let id, let look):
+      let (outputs, deletion) = sweep.looked(id, look, at: now)
       say(outputs, &reply)
       if let deletion { jobs.start(deletion) }
     case .deleted(let id, let outcomes): say(sweep.deleted(id, outcomes, at: now), &reply)
@@ -213,7 +213,7 @@ struct BucketJanitor: EvictionWorker {
     ]
     for (count, what) in [
       (totals.absent, "absent"), (sweep.openCount, "under way"), (totals.newer, "left alone (newer)"),
-      (refused, "refused"),
+      (refused, "refused"), (totals.hidden, "deleted, but kept as old versions"),
     ] where count > 0 {
       parts.append("\(count) \(what)")
     }

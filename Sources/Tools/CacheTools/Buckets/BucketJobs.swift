@@ -5,7 +5,7 @@ import Synchronization
 /// Does the jobs of a `BucketSweep` in the background, and keeps their results until they are fetched.
 final class BucketJobs: Sendable {
   enum Result: Sendable {
-    case looked(Int, found: [Bytes: StoredObject], clockAheadMilliseconds: Int64)
+    case looked(Int, ObjectLook)
     case deleted(Int, [Bytes: ObjectDeletion.Outcome])
     /// `other` is an object below the prefix if none of the `count` was found.
     case proved(Int, found: Bytes?, count: Int, other: Bytes?)
@@ -34,12 +34,10 @@ final class BucketJobs: Sendable {
   private func result(of job: BucketSweep.Job) async -> Result {
     do throws(BucketFailure) {
       switch job.work {
-      case .look(let keys):
-        let (found, ahead) = try await client.survey(keys)
-        return .looked(job.id, found: found, clockAheadMilliseconds: ahead)
+      case .look(let keys): return .looked(job.id, try await client.survey(keys))
       case .delete(let objects): return .deleted(job.id, try await client.delete(objects))
       case .prove(let keys):
-        for key in keys where try await client.head(key) != nil {
+        if let key = try await client.survey(keys).found.keys.min() {
           return .proved(job.id, found: key, count: keys.count, other: nil)
         }
         return .proved(job.id, found: nil, count: keys.count, other: try await client.page().objects.first?.key)

@@ -26,7 +26,7 @@ package struct BucketStore: BlobStore {
     let key = key(name)
     return try perform { client in
       guard let object = try await client.head(key) else { return false }
-      return try await client.delete([object])[key] == .deleted
+      return [.deleted, .hidden].contains(try await client.delete([object])[key])
     }
   }
 

@@ -4,11 +4,10 @@ import Primitives
 /// What the store has answered.
 extension BucketSweep {
   /// The result of a look. Returns the deletion that follows from it, if any.
-  /// - Parameter clockAhead: how many milliseconds the store's clock is ahead of the sidecar's.
-  package mutating func looked(
-    _ id: Int, found: [Bytes: StoredObject], clockAhead: Int64, at now: Int64
-  ) -> (outputs: [Output], deletion: Job?) {
-    var outputs = recovered()
+  package mutating func looked(_ id: Int, _ look: ObjectLook, at now: Int64) -> (outputs: [Output], deletion: Job?) {
+    let (found, clockAhead) = (look.found, look.clockAheadMilliseconds)
+    var outputs = recovered(byDeletion: false)
+    var refusals: [(key: Bytes, reason: String)] = []
     var deletions: [UInt64] = []
     let looked = (running.removeValue(forKey: id) ?? []).filter { items[$0]?.phase == .looking }
     // One object that exists shows what the absent ones mean.
@@ -19,6 +18,11 @@ extension BucketSweep {
     }
     for sequence in looked {
       guard let item = items[sequence] else { continue }
+      if let reason = look.refused[item.object] {
+        items[sequence]?.phase = .waiting(until: now + Self.refusedMilliseconds)
+        refusals.append((item.object, reason))
+        continue
+      }
       let object = found[item.object]
       switch item.purpose {
       case .evict(let event):
@@ -42,7 +46,7 @@ extension BucketSweep {
     let objects = deletions.compactMap { sequence -> StoredObject? in
       if case .deleting(let object) = items[sequence]?.phase { object } else { nil }
     }
-    return (outputs, objects.isEmpty ? nil : start(.delete(objects), deletions))
+    return (outputs + Self.report(refusals), objects.isEmpty ? nil : start(.delete(objects), deletions))
   }
 
   /// The evicted entry's key if its object was found.
@@ -98,7 +102,7 @@ extension BucketSweep {
 
   /// The result of a deletion. What the store refuses is tried again later.
   package mutating func deleted(_ id: Int, _ outcomes: [Bytes: ObjectDeletion.Outcome], at now: Int64) -> [Output] {
-    var outputs = recovered()
+    var outputs = recovered(byDeletion: true)
     var refusals: [(key: Bytes, reason: String)] = []
     for sequence in running.removeValue(forKey: id) ?? [] {
       guard let item = items[sequence], case .deleting(let object) = item.phase, case .evict(let event) = item.purpose
@@ -108,22 +112,34 @@ extension BucketSweep {
         noteDeleted(event, object)
         outputs.append(.detail("deleted \(event.entry.key) (\(object.sizeBytes) bytes, \(event.reason.text))"))
         settle(sequence, .acknowledge(sequence), &outputs)
+      case .hidden:
+        if totals.hidden == 0 { outputs.append(.report(Self.versionsAdvice)) }
+        totals.hidden += 1
+        outputs.append(.detail("deleted \(event.entry.key) (\(event.reason.text)); its version stays"))
+        settle(sequence, .acknowledge(sequence), &outputs)
       case .changed: items[sequence]?.phase = .waiting(until: now)
       case .refused(let reason):
         items[sequence]?.phase = .waiting(until: now + Self.refusedMilliseconds)
         refusals.append((event.entry.key, reason))
       }
     }
-    if let first = refusals.first {
-      let others = refusals.count > 1 ? " (and \(refusals.count - 1) others)" : ""
-      outputs.append(.report("not deleted, will be tried again: \(first.key)\(others): \(first.reason)"))
-    }
-    return outputs
+    return outputs + Self.report(refusals)
+  }
+
+  private static let versionsAdvice =
+    "the bucket keeps versions, so a deletion frees no space: add a lifecycle rule with NoncurrentVersionExpiration and "
+    + "ExpiredObjectDeleteMarker"
+
+  private static func report(_ refusals: [(key: Bytes, reason: String)]) -> [Output] {
+    guard let first = refusals.first else { return [] }
+    let others = refusals.count > 1 ? " (and \(refusals.count - 1) others)" : ""
+    return [.report("not deleted, will be tried again: \(first.key)\(others): \(first.reason)")]
   }
 
   /// A job could not be done. Its events wait, longer each time, until the store can be used again.
   package mutating func failed(_ id: Int, _ reason: String, at now: Int64) -> [Output] {
     for sequence in running.removeValue(forKey: id) ?? [] where items[sequence] != nil {
+      if case .deleting? = items[sequence]?.phase { hasDeletionFailed = true }
       items[sequence]?.phase = .waiting(until: now)
     }
     // Other jobs may have failed for the same reason at the same time.
@@ -133,7 +149,10 @@ extension BucketSweep {
     return trouble == reason ? [] : [.report("the bucket cannot be used, evictions wait: \(reason)")]
   }
 
-  private mutating func recovered() -> [Output] {
+  /// A store that answers SlowDown to deletions may still answer looks, so these do not end that trouble.
+  private mutating func recovered(byDeletion: Bool) -> [Output] {
+    guard byDeletion || !hasDeletionFailed else { return [] }
+    hasDeletionFailed = false
     backoff.reset()
     guard trouble != nil else { return [] }
     trouble = nil
@@ -145,7 +164,7 @@ extension BucketSweep {
   package mutating func proved(
     _ id: Int, found: Bytes?, ofLiving count: Int, at now: Int64
   ) -> (outputs: [Output], isMisplaced: Bool) {
-    var outputs = recovered()
+    var outputs = recovered(byDeletion: false)
     running[id] = nil
     guard let found else {
       return (outputs, evidence.foundNothing(ofLiving: count, evictionsWait: doubtedCount > 0))

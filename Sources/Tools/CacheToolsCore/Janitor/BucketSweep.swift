@@ -38,6 +38,8 @@ package struct BucketSweep: Sendable {
     package var found = 0
     package var deleted = 0
     package var deletedBytes: Int64 = 0
+    /// Deleted objects whose bytes stay as old versions. They are not among `deleted`.
+    package var hidden = 0
     package var absent = 0
     package var newer = 0
   }
@@ -87,6 +89,7 @@ package struct BucketSweep: Sendable {
   var backoff = Self.pauses
   /// Why the store could not be used the last time.
   var trouble: String?
+  var hasDeletionFailed = false
 
   package init(emptiedAtMilliseconds: Int64? = nil, isDryRun: Bool = false) {
     evidence = RootEvidence(emptiedAtMilliseconds: emptiedAtMilliseconds)

@@ -55,3 +55,16 @@ package struct ObjectSurvey: Sendable {
   /// A key shortly before this one: without its last character.
   private static func predecessor(of key: Bytes) -> Bytes { Bytes(String(key.string.unicodeScalars.dropLast())) }
 }
+
+/// What a look at objects has found.
+package struct ObjectLook: Sendable {
+  package var found: [Bytes: StoredObject]
+  /// Objects about which the store says nothing, with its reasons.
+  package var refused: [Bytes: String]
+  /// How far the store's clock is ahead of the sidecar's.
+  package var clockAheadMilliseconds: Int64
+
+  package init(found: [Bytes: StoredObject], refused: [Bytes: String], clockAheadMilliseconds: Int64) {
+    (self.found, self.refused, self.clockAheadMilliseconds) = (found, refused, clockAheadMilliseconds)
+  }
+}

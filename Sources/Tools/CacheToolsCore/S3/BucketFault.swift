@@ -51,8 +51,11 @@ package struct StoreRefusal: Error, Hashable, Sendable, CustomStringConvertible 
     status >= 500 && status != 501 || status == 429 || Self.temporaryCodes.contains(code)
   }
 
-  /// Other credentials may be permitted: those in use may have expired, or be wrong.
-  package var concernsCredentials: Bool { status == 401 || status == 403 || Self.credentialCodes.contains(code) }
+  /// Other credentials may be permitted: those in use may have expired, or be wrong. An expired token gets 400, and
+  /// an answer to HEAD has no code.
+  package var concernsCredentials: Bool {
+    status == 401 || status == 403 || status == 400 && code.isEmpty || Self.credentialCodes.contains(code)
+  }
 
   package var description: String {
     let words = message.split { $0.isWhitespace }.joined(separator: " ").prefix(Self.maxMessageCharacters)

@@ -6,6 +6,8 @@ package struct ObjectDeletion: Hashable, Sendable {
   package enum Outcome: Hashable, Sendable {
     /// The object does not exist any longer.
     case deleted
+    /// The same, but the bucket keeps it as an old version.
+    case hidden
     /// It was written again since it was looked at.
     case changed
     case refused(String)
@@ -62,7 +64,7 @@ package struct ObjectDeletion: Hashable, Sendable {
     for item in list.children {
       guard let key = item.first("Key").map({ Bytes($0.text) }) else { continue }
       if item.name == "Deleted" {
-        outcomes[key] = .deleted
+        outcomes[key] = item.string("DeleteMarker") == "true" ? .hidden : .deleted
       } else if item.name == "Error" {
         outcomes[key] = refusal(item.string("Code") ?? "", item.string("Message") ?? "")
       }
