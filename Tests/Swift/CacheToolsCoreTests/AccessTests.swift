@@ -73,6 +73,21 @@ import Testing
     }
   }
 
+  @Test("Profiles are chosen and read as AWS' tools do")
+  func profiles() throws {
+    #expect(try access(["AWS_DEFAULT_PROFILE": "ci"]).credentials.accessKeyID == "AK2")
+    let keys = "[default]\naws_access_key_id: a\naws_secret_access_key : b=:\n"
+    func read(_ text: String) throws(BucketFault) -> BucketAccess {
+      try BucketAccess(
+        environment: [:], credentials: SharedProfiles(parsing: Array(text.utf8), path: "f"), config: SharedProfiles(),
+        endpoint: "https://bucket.vpce-1a2b.s3.eu-west-1.vpce.amazonaws.com")
+    }
+    #expect(try read(keys).credentials == BucketCredentials(accessKeyID: "a", secretAccessKey: "b=:"))
+    #expect(try read(keys).region == "eu-west-1")
+    let error = #expect(throws: BucketFault.self) { try read(keys + "role_arn = arn:aws:iam::1:role/x") }
+    #expect(error?.description.contains("gets its credentials by role_arn") == true)
+  }
+
   @Test("Missing keys are explained")
   func missing() {
     func reason(_ environment: [String: String]) -> String {

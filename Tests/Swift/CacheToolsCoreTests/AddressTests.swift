@@ -16,6 +16,8 @@ import Testing
         == ["https://b.s3.eu-west-1.amazonaws.com/", "https://b.s3.eu-west-1.amazonaws.com/a%20b/%C3%BC"])
     #expect(try urls("b.c", "https://s3.amazonaws.com")[0] == "https://s3.amazonaws.com/b.c")
     #expect(try urls("b", "HTTP://minio:9000/") == ["http://minio:9000/b", "http://minio:9000/b/a%20b/%C3%BC"])
+    #expect(
+      try urls("b", "http://minio-1.eu-west-1.elb.amazonaws.com")[0] == "http://minio-1.eu-west-1.elb.amazonaws.com/b")
     #expect(try urls("b", "https://[::1]/s3/")[0] == "https://[::1]/s3/b")
     #expect(try urls("b", "http://[::1]:9000")[0] == "http://[::1]:9000/b")
     #expect(try urls("b", "https://store:443", .virtual)[0] == "https://b.store/")

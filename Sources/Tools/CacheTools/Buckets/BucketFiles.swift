@@ -19,7 +19,7 @@ enum BucketFiles {
       config: profiles(environment, "AWS_CONFIG_FILE", "config"), endpoint: endpoint)
   }
 
-  /// A file that a variable names must exist; the usual one may be missing.
+  /// A file may be missing, as for AWS' own tools.
   private static func profiles(
     _ environment: [String: String], _ variable: String, _ name: String
   ) throws(BucketFault) -> SharedProfiles {
@@ -37,7 +37,7 @@ enum BucketFiles {
     switch WholeFile.read(path, maxBytes: maxBytes) {
     case .success(let content): return try SharedProfiles(parsing: content, path: path)
     case .failure(let failure):
-      if failure.isAbsent, !isNamed { return SharedProfiles() }
+      if failure.isAbsent { return SharedProfiles() }
       throw .settings((isNamed ? "\(variable): " : "") + "\(path): \(failure.reason)")
     }
   }

@@ -33,18 +33,20 @@ package struct BucketAccess: Hashable, Sendable {
     environment: [String: String], credentials: SharedProfiles, config: SharedProfiles, endpoint: String? = nil
   ) throws(BucketFault) {
     func variable(_ name: String) -> String? { environment[name].flatMap { $0.isEmpty ? nil : $0 } }
-    let profile = variable("AWS_PROFILE") ?? "default"
-    if variable("AWS_PROFILE") != nil, !credentials.has(profile), !config.has(profile) {
+    let chooser = ["AWS_DEFAULT_PROFILE", "AWS_PROFILE"].first { variable($0) != nil }
+    let profile = chooser.flatMap(variable) ?? "default"
+    if let chooser, !credentials.has(profile), !config.has(profile) {
       let files = [credentials.path, config.path].filter { !$0.isEmpty }.joined(separator: " or ")
       throw .settings(
-        "AWS_PROFILE: there is no profile '\(profile)' in \(files.isEmpty ? "~/.aws/credentials" : files)")
+        "\(chooser): there is no profile '\(profile)' in \(files.isEmpty ? "~/.aws/credentials" : files)")
     }
     func setting(_ name: String) -> String? { credentials.value(profile, name) ?? config.value(profile, name) }
 
     if let key = variable("AWS_ACCESS_KEY_ID"), let secret = variable("AWS_SECRET_ACCESS_KEY") {
       self.credentials = BucketCredentials(
         accessKeyID: key, secretAccessKey: secret, sessionToken: variable("AWS_SESSION_TOKEN"))
-    } else if let found = Self.keys(credentials, profile) ?? Self.keys(config, profile) {
+    } else if setting("role_arn") == nil, let found = Self.keys(credentials, profile) ?? Self.keys(config, profile) {
+      // With a role, the keys are only those that may assume it.
       self.credentials = found
     } else {
       throw .settings(Self.missing(profile, Self.foreignSources.first { setting($0) != nil }))
@@ -86,8 +88,10 @@ package struct BucketAccess: Hashable, Sendable {
   /// `eu-west-1` of `https://s3.eu-west-1.amazonaws.com`.
   private static func region(ofEndpoint endpoint: String) -> String? {
     let labels = endpoint.split { "/:".contains($0) }.dropFirst().first?.split(separator: ".") ?? []
-    guard let amazon = labels.firstIndex(of: "amazonaws"), amazon >= 2, labels[amazon - 1] != "s3" else { return nil }
-    return String(labels[amazon - 1])
+    // PrivateLink has `vpce` before the domain.
+    let own = labels.prefix { $0 != "amazonaws" }.filter { $0 != "vpce" }
+    guard labels.contains("amazonaws"), own.count >= 2, own.last != "s3" else { return nil }
+    return own.last.map(String.init)
   }
 }
 

@@ -51,7 +51,9 @@ package struct BucketAddress: Hashable, Sendable {
   package var isAmazon: Bool { Self.isAmazon(host) }
 
   private static func isAmazon(_ host: String) -> Bool {
-    host.hasSuffix(".amazonaws.com") || host.hasSuffix(".amazonaws.com.cn")
+    // Load balancers and machines of customers are in the same domain.
+    (host.hasSuffix(".amazonaws.com") || host.hasSuffix(".amazonaws.com.cn"))
+      && host.split(separator: ".").contains { $0 == "s3" || $0.hasPrefix("s3-") }
   }
 
   /// A certificate for `*.server` covers one label only, so a bucket with dots stays in the path.

@@ -28,7 +28,9 @@ package struct SharedProfiles: Hashable, Sendable {
         parent = nil
         continue
       }
-      guard let equals = content.firstIndex(of: "=") else { throw fault("neither [profile] nor name = value") }
+      guard let equals = content.firstIndex(where: { $0 == "=" || $0 == ":" }) else {
+        throw fault("neither [profile] nor name = value")
+      }
       let name = Self.trimmed(content[..<equals]).lowercased()
       guard let section else { throw fault("'\(name)' stands before the first [profile]") }
       let value = Self.value(content[content.index(after: equals)...])
