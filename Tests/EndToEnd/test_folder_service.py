@@ -50,7 +50,8 @@ class Commands(Folder):
         self.wait_known(self.write(["ab/cd"]))
         self.assertIn("ab/cd", self.typed("ls").stdout.split())
         self.assertIn("Last used", self.typed("why", "ab/cd").stdout)
-        self.assertIn(str(self.root), self.typed("doctor").stdout)
+        self.wait(lambda: (done := self.typed("doctor", check=False)).returncode == 0 and str(self.root) in done.stdout,
+                  lambda: f"an answer without a fault ({self.typed('doctor', check=False)})")
         for arguments in (["show"], ["advise"], ["dry-run"], ["hit", "ab/cd"], ["evict", "ab/cd"]):
             self.typed(*arguments)
         page = self.space.own(Background(self.space, "open", [*ALONE, *ORDINARY, leasehold(), "open"], env=self.environment))

@@ -191,7 +191,7 @@ class Borders(Folder):
         self.wait(lambda: "last" in self.known(), "the report of a later file")
         self.assertEqual([], [key for key in self.known() if key.startswith(("to-folder/", "later/"))])
         # Anybody may report any key.
-        self.register(["to-file", "to-folder/file", "swapped/file", "later/file", *last], ttl="1s")
+        self.register(["to-file", "to-folder/file", "swapped/file", "later/file"], ttl="1s")
         self.evict("last")
         self.wait_gone(last)
         self.wait(lambda: self.entry("later/file").get("state") != "live", "the end of their leases")

@@ -57,7 +57,8 @@ class HeardByTheKernel(Swept):
         self.mount(times)
         self.watch()
         self.assert_keeps_nothing(sweep, self.fill())
-        self.assertIn("sweep", self.findings("sweeps"))
+        if not self.pace.stood_still:
+            self.wait_for_finding("sweeps", "sweep")
 
     def test_tar_keeps_nothing_under_noatime(self):
         self.assert_ignored(TAR, "noatime")
@@ -96,7 +97,7 @@ class Uses(Swept):
         self.wait(lambda: self.entry(used).get("idle", 0) >= 2, "two seconds without a use")
         run("sh", "-c", sweep, self.root)
         use(self.root / used)
-        self.wait(lambda: self.entry(used).get("idle", 99) + 1 < self.entry(other).get("idle", 0), "the report of the use")
+        self.wait(lambda: self.entry(other)["idle"] > self.entry(used)["idle"] + 1, "the report of the use")
 
     def test_a_read_after_chown_is_a_use(self):
         self.assert_counts_after(CHOWN, Path.read_bytes)

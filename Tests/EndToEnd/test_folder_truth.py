@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import stat
 import time
@@ -25,7 +26,7 @@ class Healing:
         begun, unreported = time.monotonic(), self.write(names("during/", 40))
         self.server.start()
         self.wait(lambda: len(self.present(unreported)) < 40, "the first deletion")
-        self.assertGreater(time.monotonic() - begun, 3)
+        self.assertGreater(time.monotonic() - begun, self.ttl - 0.1, "the clock of file times is coarse")
         self.wait_gone(unreported)
         self.wait_known([])
 
@@ -145,9 +146,10 @@ class PlainJanitor(Folder):
         (self.root / "changed").chmod(0o600)
         # nginx gives an upload the date that its client names.
         self.write(["uploaded"], age=10 * DAY)
-        self.janitor()
-        self.wait(lambda: self.server.totals("c")["evicting"] == 0, "the janitor's answers")
-        self.assertEqual(["read", "changed", "uploaded"], self.present(keys))
+        janitor = self.janitor()
+        # What it leaves alone goes a second later, so its log tells.
+        self.wait_gone(keys)
+        self.assertEqual({"read", "changed", "uploaded"}, set(re.findall(r"left alone.*: (\w+)$", janitor.text(), re.MULTILINE)))
 
     @needs_root
     def test_a_file_on_another_mount_stays_and_the_janitor_says_why(self):

@@ -92,9 +92,11 @@ class Uses(Folder):
         self.stay(["notes", "cas/ab"], ttls=0.5)
 
     def test_with_silence_a_folder_that_nobody_uses_does_not_age(self):
-        self.watch(silence="1s")
+        self.watch(ttl="1h", silence="1s")
         unused = self.write(["unused"])
+        self.wait_known(unused)
         self.wait(lambda: self.server.call("GET", "/v1/caches/c")[1]["hearing"]["state"] == "silent", "the silence")
+        self.command("set", "--cache", "c", "ttl=3s", "--yes")
         self.stay(unused)
         self.outlive(self.write(["used"]), unused, ttls=0)
 
