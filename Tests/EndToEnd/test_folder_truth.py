@@ -9,6 +9,7 @@ import time
 import unittest
 
 from folder_site import DAY, TRASH, Folder, names, needs_root
+from harness import REPOSITORY
 from preloads import compiled
 
 COLLEAGUE = 1
@@ -195,17 +196,26 @@ class Grace:
         self.begin()
         self.go_and_return("ab/cd")
 
-    def test_a_folder_of_a_group_comes_back_under_the_units_rule_against_set_id_bits(self):
+    def assert_group_may_write(self, umask):
         self.root.chmod(0o2775)
-        self.addCleanup(os.umask, os.umask(0o022))
         self.write(["ab/cd"])
-        self.environment["LD_PRELOAD"] = str(compiled(self.space, "restrict_set_id"))
+        self.addCleanup(os.umask, os.umask(umask))
         self.begin()
         self.go_and_return("ab/cd")
-        self.assertEqual(0o2775, stat.S_IMODE(os.stat(self.root / "ab").st_mode), "the group can still write there")
+        self.assertRegex(stat.filemode(os.stat(self.root / "ab").st_mode), "^drwxrws")
+
+    def test_a_folder_of_a_group_comes_back_with_its_rights(self):
+        self.assert_group_may_write(umask=0o022)
+
+    def test_the_same_under_the_units_umask_and_its_rule_against_set_id_bits(self):
+        umask = re.search(r"^UMask=(\d+)", (REPOSITORY / "Config/systemd" / self.unit).read_text(), re.MULTILINE)
+        self.environment["LD_PRELOAD"] = str(compiled(self.space, "restrict_set_id"))
+        self.assert_group_may_write(int(umask[1], 8) if umask else 0o022)
 
 
 class GraceOfWatch(Grace, Folder):
+    unit = "leasehold-node.service"
+
     def begin(self):
         self.watch(ttl="1h", grace="1h")
 
@@ -219,6 +229,8 @@ class GraceOfWatch(Grace, Folder):
 
 
 class GraceOfJanitor(Grace, Folder):
+    unit = "leasehold-janitor@.service"
+
     def begin(self):
         self.node(ttl="1h")
         self.janitor(grace="1h")
