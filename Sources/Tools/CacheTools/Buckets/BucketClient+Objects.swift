@@ -121,12 +121,12 @@ extension BucketClient {
         survey.take(page)
         (offset, isUsable) = (clockAhead ?? offset, true)
       case .ask(let keys):
-        for (key, answer) in await look(at: keys) {
-          switch answer {
+        for head in await look(at: keys) {
+          switch head.answer {
           case .success(let (object, clockAhead)):
             if let object { survey.take(object) }
             (offset, isUsable) = (clockAhead ?? offset, true)
-          case .failure(.refused(let refusal)) where !refusal.isTemporary: refused[key] = refusal.description
+          case .failure(.refused(let refusal)) where !refusal.isTemporary: refused[head.key] = refusal.description
           case .failure(let failure): throw failure
           }
         }
@@ -138,19 +138,24 @@ extension BucketClient {
     return ObjectLook(found: survey.found, refused: refused, clockAheadMilliseconds: offset?.aheadMilliseconds ?? 0)
   }
 
-  private typealias Head = Result<(object: StoredObject?, clockAhead: ClockOffset?), BucketFailure>
+  private struct Head: Sendable {
+    var key: Bytes
+    var answer: Result<(object: StoredObject?, clockAhead: ClockOffset?), BucketFailure>
+  }
+
+  private func head(of key: Bytes) async -> Head {
+    do throws(BucketFailure) { return Head(key: key, answer: .success(try await look(at: key))) } catch {
+      return Head(key: key, answer: .failure(error))
+    }
+  }
 
   /// Asks for all of them at once; the client's connections limit the requests under way.
-  private func look(at keys: [Bytes]) async -> [(Bytes, Head)] {
-    await withTaskGroup(of: (Bytes, Head).self) { group in
-      for key in keys {
-        group.addTask {
-          do throws(BucketFailure) { return (key, .success(try await self.look(at: key))) } catch {
-            return (key, .failure(error))
-          }
-        }
-      }
-      return await group.reduce(into: []) { $0.append($1) }
+  private func look(at keys: [Bytes]) async -> [Head] {
+    await withTaskGroup(of: Head.self) { group in
+      for key in keys { group.addTask { await self.head(of: key) } }
+      var heads: [Head] = []
+      for await head in group { heads.append(head) }
+      return heads
     }
   }
 }
