@@ -98,6 +98,23 @@ class Backlog(aging_site.Site):
         self.live(used, lambda: self.server.totals("c")["evicting"] == 0, "the acknowledgements", 5)
 
 
+class LongBacklog(aging_site.Site):
+    def test_a_janitor_gets_live_entries_again_without_a_search_through_all_evicted_ones(self):
+        self.begin(has_janitor=False, ttl="1h", silence=None)
+        # One search reads 65,536 records. These keys come before all digests.
+        used = self.upload("-used", 16)
+        for first in range(0, 70_000, 10_000):
+            self.assertEqual(200, self.register(digests(first, 10_000), ttl="1s"))
+        wait_until(lambda: self.server.totals("c")["evicting"] == 70_000, "the evictions", 60)
+        janitor = self.server.subscribe("janitor-c", inflight=1)
+        self.addCleanup(janitor.close)
+        report = {"cache": "c", "root": str(self.root), "layout": "{key}", "found": 0, "absent": 0, "waiting": 0}
+        for _ in range(2):
+            janitor.send({"op": "stat", "janitor": report, "live": 16})
+            answer = json.dumps(janitor.expect("ok", op="stat"))
+            self.assertEqual(used, [key for key in used if f'"{key}"' in answer], answer)
+
+
 class FullDisk(aging_site.Site):
     def setUp(self):
         disk = Workspace()

@@ -7,7 +7,8 @@ extension SidecarContext {
   /// records that cannot be decoded, which the scan reports, and those that belong to another share.
   /// - Parameter isPatient: wait for a store that does not answer for a while.
   package func walk(
-    _ cache: SidecarCache, _ aging: Aging, isPatient: Bool = false, evicting: (Bytes, EntryRecord) -> Void = { _, _ in },
+    _ cache: SidecarCache, _ aging: Aging, isPatient: Bool = false,
+    evicting: (Bytes, EntryRecord) -> Void = { _, _ in },
     _ body: (AgedEntry) -> Void
   ) async throws(SidecarStoreError) {
     let begun = clock.monotonicMilliseconds()

@@ -15,6 +15,8 @@ package final class JanitorReports: Sendable {
   private let context: SidecarContext
   /// The latest entries whose blobs the caches have deleted themselves, according to their logs.
   private let deleted = Mutex<(entries: Set<EntryName>, order: Deque<EntryName>)>(([], []))
+  /// The last live entries that a search has found, by cache.
+  private let lastLiving = Mutex<[String: [Bytes]]>([:])
   /// By cache and root.
   private let censuses = Mutex<[String: [String: (census: FolderCensus, atMilliseconds: Int64)]]>([:])
 
@@ -69,7 +71,18 @@ package final class JanitorReports: Sendable {
       if hasWrapped { break }
       hasWrapped = true
     }
-    return keys
+    guard keys.isEmpty else {
+      lastLiving.withLock { [keys] in $0[cache] = keys }
+      return keys
+    }
+    // The search may need minutes to come round to them again, and the janitor's evictions would wait as long.
+    return try await living(among: Array((lastLiving.withLock { $0[cache] } ?? []).prefix(count)), of: cache)
+  }
+
+  private func living(among keys: [Bytes], of cache: String) async throws(SidecarStoreError) -> [Bytes] {
+    if keys.isEmpty { return [] }
+    let records = try await context.store.get(keys.map { context.layout.record(EntryName(cache: cache, key: $0)) })
+    return zip(keys, records).filter { $0.1.flatMap { try? EntryRecord(decoding: $0.value) }?.state == .live }.map(\.0)
   }
 
   // MARK: Blobs that a cache has deleted
