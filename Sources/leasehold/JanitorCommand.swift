@@ -42,8 +42,8 @@ struct JanitorCommand: ParsableCommand {
   var grace: String = Self.defaultGrace
   @Option(
     help: ArgumentHelp(
-      "Compare folder and entries this often: adopt unknown files, forget absent ones, correct sizes. Then every unused file "
-        + "in the folder is deleted, also one that was never reported.", valueName: "duration"))
+      "Compare the folder or bucket with the entries this often: adopt unknown files, forget absent ones, correct sizes. Then "
+        + "every unused file there is deleted, also one that was never reported.", valueName: "duration"))
   var adoptEvery: String?
   @Option(help: "What an entry is: a file, or a directory at depth=N or with marker=NAME.")
   var unit: String = "file"
@@ -74,8 +74,9 @@ struct JanitorCommand: ParsableCommand {
       let store = exec == nil ? "a bucket" : "a command"
       throw ValidationError("\(store) has neither a trash nor folders: leave out --grace and --keep-folders")
     }
-    if root == nil, adoptEvery != nil || unit != "file" || !exclude.isEmpty || ignoreTimes {
-      throw ValidationError("--adopt-every, --unit, --exclude and --ignore-times need --root")
+    if exec != nil, adoptEvery != nil { throw ValidationError("--adopt-every needs --root or --s3") }
+    if root == nil, unit != "file" || !exclude.isEmpty || ignoreTimes {
+      throw ValidationError("--unit, --exclude and --ignore-times need --root")
     }
     if root == nil, events.count > 1 {
       throw ValidationError(
@@ -110,6 +111,7 @@ struct JanitorCommand: ParsableCommand {
     } else if let client = try bucket.client() {
       var program = BucketProgram(cache: cache, eventSocketPath: events[0], name: name, layout: layout)
       program.emptiedAtMilliseconds = emptiedAt
+      program.adoptEveryMilliseconds = try adoptEveryMilliseconds()
       program.isDryRun = dryRun
       program.isVerbose = verbose
       try work { isStopped, report, connected throws(JanitorError) in
@@ -125,12 +127,17 @@ struct JanitorCommand: ParsableCommand {
     guard let parsed = FolderSettings.Unit(unit), parsed == .file || layout == "{key}" else {
       throw CommandFailure("--unit '\(unit)' is not valid: write \(FolderSettings.Unit.forms), and no --layout with it")
     }
-    folder.adoptEveryMilliseconds = adoptEvery.flatMap(FolderSettings.interval)
-    if let adoptEvery, folder.adoptEveryMilliseconds == nil {
-      throw CommandFailure("--adopt-every '\(adoptEvery)' is not a valid duration from 1s on (example: 6h)")
-    }
+    folder.adoptEveryMilliseconds = try adoptEveryMilliseconds()
     (folder.layout, folder.graceMilliseconds, folder.unit, folder.excluded) = (layout, milliseconds, parsed, exclude)
     (folder.keepsFolders, folder.ignoresTimes, folder.isDryRun) = (keepFolders, ignoreTimes, dryRun)
+  }
+
+  private func adoptEveryMilliseconds() throws -> Int64? {
+    guard let adoptEvery else { return nil }
+    guard let milliseconds = FolderSettings.interval(adoptEvery) else {
+      throw CommandFailure("--adopt-every '\(adoptEvery)' is not a valid duration from 1s on (example: 6h)")
+    }
+    return milliseconds
   }
 
   /// Runs a janitor, and tells systemd how it does.

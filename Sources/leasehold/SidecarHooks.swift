@@ -7,7 +7,7 @@ import SidecarCore
 import SidecarServer
 import Synchronization
 
-/// The hooks of a running sidecar: the syslog socket and the logs that are followed. They can change to another plan
+/// The hooks of a running sidecar: the syslog socket, the webhook and the logs that are followed. They can change to another plan
 /// while the sidecar runs.
 final class SidecarHooks: Sendable {
   /// A followed log.
@@ -24,6 +24,7 @@ final class SidecarHooks: Sendable {
     var tails: [Tail: Task<Void, Never>] = [:]
   }
 
+  let webhook: LogWebhook
   private let sidecar: Sidecar
   private let syslog: SyslogHook?
   private let dataDirectory: String
@@ -38,6 +39,8 @@ final class SidecarHooks: Sendable {
     self.dataDirectory = dataDirectory
     self.logger = logger
     let mappings = plan.policies.map { plan.mapping($0.name) }
+    webhook = LogWebhook(sidecar)
+    webhook.use(mappings)
     syslog = try settings.syslogPath.map { path in
       try SyslogHook(
         path: path, mappings: mappings, sidecar: sidecar, mode: mode_t(settings.access.socketMode), logger: logger)
@@ -60,6 +63,7 @@ final class SidecarHooks: Sendable {
     let former = state.withLock { $0.mappings }
     let kept = former.values.filter { !caches.contains($0.cache) }
     try syslog?.use(kept + wanted, changed: wanted.filter { former[$0.cache] != $0 })
+    webhook.use(wanted)
     let tails = tails(of: plan)
     let ended = state.withLock { state in
       state.mappings = Dictionary(uniqueKeysWithValues: (kept + wanted).map { ($0.cache, $0) })

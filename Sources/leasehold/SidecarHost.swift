@@ -94,7 +94,8 @@ struct SidecarHost {
       sidecar: sidecar, links: links, server: server, hooks: nil, folders: folders, access: settings.access,
       tasks: [hub, Task { await access.follow() }, Task { await beats.run() }])
     do {
-      running.hooks = try SidecarHooks(settings, plan, sidecar, dataDirectory: dataDirectory, logger: logger)
+      let hooks = try SidecarHooks(settings, plan, sidecar, dataDirectory: dataDirectory, logger: logger)
+      running.hooks = hooks
       running.tasks.append(Task(priority: .utility) { await sidecar.run() })
       try await EventSocket.listen(
         sidecar.hub, on: server, path: settings.eventsPath, mode: settings.access.socketMode,
@@ -102,7 +103,8 @@ struct SidecarHost {
       var checkup = CheckupAPI(sidecar, eventsPath: settings.eventsPath) { await certificates.read() }
       checkup.openURLs = openURLs
       checkup.shortQueue = shortQueue
-      let router = SidecarAPI.router(sidecar, checkup: checkup, beats: beats, links: links, local: local)
+      let router = SidecarAPI.router(
+        sidecar, checkup: checkup, beats: beats, links: links, webhook: hooks.webhook, local: local)
       try await listen(router, on: server, logger)
       await folders.take(plan)
     } catch {

@@ -9,7 +9,7 @@ import Primitives
 /// | `squid` | Squid's native format |
 /// | `haproxy` | HAProxy's `option httplog` (also `clf`) and `option httpslog` |
 /// | `bazel-remote` | the log of bazel-remote, HTTP and gRPC lines |
-/// | `json` | one object per line, with the usual field names |
+/// | `json` | one object per line, with the usual field names; MinIO's audit records |
 /// | `auto` | any of these, detected for each line |
 /// | any text with braces | a custom pattern: `{method} {status} {size} {uri}`, with `{_}` for ignored text |
 ///

@@ -16,7 +16,7 @@ enum JSONLog {
     var place = start
     guard readObject(line, &place, &fields, depth: 1) else { return nil }
     if let reading = fields.reading(in: line) { return .reading(reading) }
-    guard let field = fields.text else { return nil }
+    guard let field = fields.text else { return MinIOLog.read(line, from: start).map(Content.reading) }
     var text = LogEscapes.withoutBackslashes(line, field)
     while let last = text.last, last == UInt8(ascii: "\n") || last == UInt8(ascii: "\r") { text.removeLast() }
     return .text(text)

@@ -7,10 +7,11 @@ package enum SidecarAPI {
   ///   - links: the sidecars that have other shares of the caches' keys.
   ///   - local: the store, if it runs in this process.
   package static func router(
-    _ sidecar: Sidecar, checkup: CheckupAPI, beats: NodeBeats, links: ShareLinks, local: (any LocalStore)?
+    _ sidecar: Sidecar, checkup: CheckupAPI, beats: NodeBeats, links: ShareLinks, webhook: LogWebhook,
+    local: (any LocalStore)?
   ) -> HTTPRouter {
     var router = HTTPRouter()
-    EntriesAPI(sidecar: sidecar, links: links).addRoutes(to: &router)
+    EntriesAPI(sidecar: sidecar, links: links, webhook: webhook).addRoutes(to: &router)
     EngineAPI(confirmations: sidecar.confirmations, cancels: sidecar.cancels, clock: sidecar.context.clock).addRoutes(
       to: &router)
     StatusAPI(sidecar: sidecar).addRoutes(to: &router, checkup: checkup)

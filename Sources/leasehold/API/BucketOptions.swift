@@ -3,6 +3,7 @@ import CacheSidecar
 import CacheTools
 import CacheToolsCore
 import FoundationEssentials
+import Primitives
 
 /// The bucket of a cache, for commands that otherwise work on its directory.
 struct BucketOptions: ParsableArguments {
@@ -19,11 +20,11 @@ struct BucketOptions: ParsableArguments {
   var endpoint: String?
 
   /// Nil if the cache is in a directory.
-  func client() throws -> BucketClient? {
+  func client(userAgent: String = OwnRequests.userAgent) throws -> BucketClient? {
     guard let s3 else { return nil }
     do throws(BucketFault) {
       return try BucketClient(
-        try BucketPlace(s3), endpoint: endpoint, environment: ProcessInfo.processInfo.environment)
+        try BucketPlace(s3), endpoint: endpoint, environment: ProcessInfo.processInfo.environment, userAgent: userAgent)
     } catch {
       throw CommandFailure(error.description, code: .usage)
     }

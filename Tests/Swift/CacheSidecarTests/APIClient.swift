@@ -65,7 +65,10 @@ extension Sidecar {
   func router(checkup: CheckupAPI? = nil, links: ShareLinks = ShareLinks()) -> HTTPRouter {
     let beats = NodeBeats(
       store: context.store, layout: StoreLayout(), name: "here", address: "127.0.0.1", logger: quietLogger)
+    let webhook = LogWebhook(self)
+    webhook.use(caches.keys.map { HookMapping(cache: $0) })
     return SidecarAPI.router(
-      self, checkup: checkup ?? CheckupAPI(self, eventsPath: "events.sock"), beats: beats, links: links, local: nil)
+      self, checkup: checkup ?? CheckupAPI(self, eventsPath: "events.sock"), beats: beats, links: links,
+      webhook: webhook, local: nil)
   }
 }

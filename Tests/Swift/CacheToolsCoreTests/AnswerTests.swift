@@ -48,6 +48,30 @@ import Testing
     #expect(throws: BucketFault.self) { try ObjectPage(parsing: Array(text.utf8)) }
   }
 
+  @Test("A listing that is cut is refused, and a damaged one never gains an object")
+  func damaged() {
+    let whole = Array(
+      ("<?xml version='1.0'?><ListBucketResult a='b'><!-- c --><Contents><Key>a&amp;&#x41;<![CDATA[<]]></Key><Size>7</Size>"
+        + "<LastModified>2013-05-24T00:00:00Z</LastModified></Contents></ListBucketResult>").utf8)
+    for length in whole.indices {
+      #expect(throws: BucketFault.self) { try ObjectPage(parsing: Array(whole[..<length])) }
+    }
+    var random = SeededGenerator(seed: 43)
+    let marks = Array("<>/&#;x'![]-?9 ".utf8) + [0, 0xff]
+    for _ in 0..<20_000 {
+      var text = whole
+      for _ in 0..<Int.random(in: 1...3, using: &random) {
+        let (place, mark) = (
+          Int.random(in: text.indices, using: &random), Int.random(in: marks.indices, using: &random)
+        )
+        text.replaceSubrange(place..<place + Int.random(in: 0...1, using: &random), with: [marks[mark]])
+      }
+      if let page = try? ObjectPage(parsing: text) {
+        #expect(page.objects.count <= 1 && page.objects.allSatisfy { $0.sizeBytes >= 0 })
+      }
+    }
+  }
+
   @Test("A deletion names objects with any characters that XML can carry")
   func deletion() throws {
     let object = StoredObject(key: "a<&>\r\n", sizeBytes: 1, modifiedAtMilliseconds: 0, tag: "\"e\"")

@@ -20,7 +20,8 @@ struct FolderDiagnosis {
       return Finding(.well, cache.name, .folder, "\(folder.root): the first comparison with the entries is under way")
     }
     let unknown = folder.entries - folder.known
-    var text = "\(folder.root): \(Figures.count(folder.entries)) \(folder.hasDirectories ? "directories" : "files")"
+    let things = folder.root.hasPrefix("s3://") ? "objects" : folder.hasDirectories ? "directories" : "files"
+    var text = "\(folder.root): \(Figures.count(folder.entries)) \(things)"
     text += " (\(Figures.bytes(folder.bytes))), \(Figures.count(folder.known)) known"
     if folder.adopts, unknown > 0 { text += ", \(Figures.count(unknown)) adopted" }
     text += " when compared \(ago(compared))"

@@ -53,6 +53,12 @@ package struct HookMapping: Hashable, Sendable {
 
   package func meaning(of line: ArraySlice<UInt8>) -> LineMeaning { shared(meaning(of: format.read(line.span))) }
 
+  /// Nil for a line that is not a request for a file. Such a line does not show that the prefix is right.
+  package func meaningUnlessRemark(of line: ArraySlice<UInt8>) -> LineMeaning? {
+    let reading = format.read(line.span)
+    return reading == .remark ? nil : shared(meaning(of: reading))
+  }
+
   /// Takes out reports that belong to another share.
   func shared(_ meaning: LineMeaning) -> LineMeaning {
     guard let share, case .report(let key, _) = meaning, !share.owns(key) else { return meaning }

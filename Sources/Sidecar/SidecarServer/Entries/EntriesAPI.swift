@@ -10,6 +10,7 @@ import Wire
 struct EntriesAPI: Sendable {
   let sidecar: Sidecar
   let links: ShareLinks
+  let webhook: LogWebhook
   let answers = SharedAnswers<HTTPResponse>()
 
   static let root = "/v1/caches/"
@@ -61,6 +62,9 @@ struct EntriesAPI: Sendable {
     case "hits" where target.rest == nil:
       guard request.method == "POST" else { return Self.refuseMethod(request, responder, allow: "POST") }
       HitsAPI(sidecar: sidecar, links: links).hits(cache, request, responder)
+    case "log" where target.rest == nil:
+      guard request.method == "POST" else { return Self.refuseMethod(request, responder, allow: "POST") }
+      webhook.take(cache, request, responder)
     case "entries": entries(cache, request, target.rest, responder)
     case "pins": PinsAPI(sidecar: sidecar, links: links).handle(cache, target.rest, request, responder)
     case "dry-run" where target.rest == nil:

@@ -88,23 +88,15 @@ package struct LogTailHook: Sendable {
     guard let cache = sidecar.caches[mapping.cache] else {
       preconditionFailure("a log tail for the cache \(mapping.cache), which has no policy")
     }
-    var tally = LineTally()
-    tally.countTooLong(chunk.tooLong)
-    var batch = HookBatch()
+    var log = LogBatches(cache: mapping.cache, sidecar: sidecar)
+    log.tally.countTooLong(chunk.tooLong)
     for line in chunk.lines {
       let text = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
-      let meaning = mapping.meaning(of: text)
-      tally.count(meaning, of: text)
-      guard case .report(let key, let request) = meaning,
-        !sidecar.actions.ownReads.claims(mapping.cache, key, request), !batch.add(key, request)
-      else { continue }
-      await perform(batch, in: cache)
-      batch = HookBatch()
-      guard batch.add(key, request) else { preconditionFailure("an empty batch takes any line") }
+      log.add(mapping.meaning(of: text), of: text)
     }
-    if !batch.isEmpty { await perform(batch, in: cache) }
-    sidecar.metrics.countLines(tally, cache: mapping.cache, hook: .tail)
-    sidecar.hearing.note(tally, mapping.cache, source: path)
+    for batch in log.batches { await perform(batch, in: cache) }
+    sidecar.metrics.countLines(log.tally, cache: mapping.cache, hook: .tail)
+    sidecar.hearing.note(log.tally, mapping.cache, source: path)
   }
 
   /// Repeats the requests until the store has taken all of them, or the task is cancelled. Every request may be

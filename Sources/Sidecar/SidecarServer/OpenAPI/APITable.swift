@@ -148,6 +148,10 @@ package enum APITable {
       examples: [
         .init(target: "/v1/caches/c/hits", body: "new\n{\"key\":\"other\",\"refs\":[\"new\"]}\n", status: 200)
       ]),
+    APIOperation(
+      "POST", "/v1/caches/{cache}/log", "Lines of the cache's access log, or the records of MinIO's audit webhook.",
+      body: ("text/plain", nil), [.json(200, "Counts by meaning.", "LogLines"), noCache] + store,
+      examples: [.init(target: "/v1/caches/c/log", body: "GET 200 - /new\n", status: 200)]),
   ]
 
   private static let forecasts: [APIOperation] = [

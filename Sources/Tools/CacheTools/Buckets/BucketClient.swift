@@ -45,6 +45,7 @@ package final class BucketClient: Sendable {
   package let place: BucketPlace
   package let address: BucketAddress
   private let web: WebClient
+  private let userAgent: String
   /// Reads variables and files again, because keys that expire are replaced there.
   private let load: @Sendable () throws(BucketFault) -> BucketAccess
   private let signature: Mutex<RequestSignature>
@@ -52,8 +53,11 @@ package final class BucketClient: Sendable {
   /// - Parameters:
   ///   - environment: the variables that AWS' own tools read.
   ///   - endpoint: the URL of the store; nil for what the variables and files say.
-  package init(_ place: BucketPlace, endpoint: String?, environment: [String: String]) throws(BucketFault) {
-    self.place = place
+  ///   - userAgent: see `OwnRequests`.
+  package init(_ place: BucketPlace, endpoint: String?, environment: [String: String], userAgent: String)
+    throws(BucketFault)
+  {
+    (self.place, self.userAgent) = (place, userAgent)
     let load: @Sendable () throws(BucketFault) -> BucketAccess = { () throws(BucketFault) in
       try BucketFiles.access(environment: environment, endpoint: endpoint)
     }
@@ -117,7 +121,8 @@ package final class BucketClient: Sendable {
     let headers = signature.withLock { $0 }
       .headers(of: request, at: address, milliseconds: wallMilliseconds())
     return try await web.send(
-      request.method, request.target(at: address), headers: headers.map { ($0.name, $0.value) },
+      request.method, request.target(at: address),
+      headers: headers.map { ($0.name, $0.value) } + [("user-agent", userAgent)],
       body: ByteBuffer(bytes: request.body), isIdempotent: request.isIdempotent)
   }
 

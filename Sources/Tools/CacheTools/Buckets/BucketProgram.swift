@@ -1,5 +1,6 @@
 import HostSupport
 import Primitives
+import Synchronization
 
 /// Runs `leasehold janitor --s3`, except for parsing flags and handling signals.
 package struct BucketProgram: Sendable {
@@ -10,6 +11,8 @@ package struct BucketProgram: Sendable {
   package var layout: JanitorLayout
   /// The same as in `Janitor.Options`.
   package var emptiedAtMilliseconds: Int64?
+  /// Nil: the bucket is not compared with the entries.
+  package var adoptEveryMilliseconds: Int64?
   package var isDryRun = false
   package var isVerbose = false
   /// A dry run ends when nothing has arrived for this long.
@@ -42,6 +45,35 @@ package struct BucketProgram: Sendable {
     var connection = JanitorConnection(
       connectionOptions, janitor: BucketJanitor(options, client: client, report: report), report: report,
       connected: connected)
-    return try connection.run(isStopped: isStopped)
+    let messages = Messages()
+    let comparison = startComparison(client, messages)
+    defer { comparison?.cancel() }
+    return try connection.run {
+      for line in messages.take() { report(line) }
+      return isStopped()
+    }
+  }
+
+  /// Lines from the comparison's task for the calling thread.
+  private final class Messages: Sendable {
+    private let lines = Mutex<[String]>([])
+
+    func add(_ line: String) { lines.withLock { $0.append(line) } }
+    func take() -> [String] {
+      lines.withLock { lines in
+        defer { lines = [] }
+        return lines
+      }
+    }
+  }
+
+  private func startComparison(_ client: BucketClient, _ messages: Messages) -> Task<Void, Never>? {
+    guard let adoptEveryMilliseconds, !isDryRun else { return nil }
+    return Task {
+      var comparison = BucketComparison(
+        client, layout: layout, ledger: FolderLedger(socketPath: eventSocketPath, cache: cache)
+      ) { messages.add($0) }
+      await comparison.run(everyMilliseconds: adoptEveryMilliseconds)
+    }
   }
 }

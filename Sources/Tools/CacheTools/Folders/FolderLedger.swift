@@ -6,7 +6,7 @@ import SidecarCore
 import TextFormats
 import Wire
 
-/// The sidecar's entries of one cache, as a janitor asks about them on the event socket. Calls block their thread.
+/// The sidecar's entries of one cache, as a janitor asks about them on the event socket.
 final class FolderLedger {
   enum Failure: Error, CustomStringConvertible {
     case away(String)
@@ -37,17 +37,35 @@ final class FolderLedger {
     target = "\(FolderRequest.path)?cache=\(PercentEncoding.encoded(cache.utf8))"
   }
 
+  /// Blocks the thread.
   @discardableResult
   func ask(_ request: FolderRequest) throws(Failure) -> FolderAnswer {
     let (client, target, body) = (client, target, ByteBuffer(bytes: request.encoded()))
     let received: WebAnswer
     do {
       received = try MultiThreadedEventLoopGroup.singleton.any().makeFutureWithTask {
-        try await client.send("POST", target, headers: [("host", "leasehold")], body: body, isIdempotent: true)
+        try await Self.send(body, to: target, by: client)
       }.wait()
     } catch {
       throw .away("\(error)")
     }
+    return try read(received)
+  }
+
+  @discardableResult
+  func answer(to request: FolderRequest) async throws(Failure) -> FolderAnswer {
+    let received: WebAnswer
+    do { received = try await Self.send(ByteBuffer(bytes: request.encoded()), to: target, by: client) } catch {
+      throw .away("\(error)")
+    }
+    return try read(received)
+  }
+
+  private static func send(_ body: ByteBuffer, to target: String, by client: WebClient) async throws -> WebAnswer {
+    try await client.send("POST", target, headers: [("host", "leasehold")], body: body, isIdempotent: true)
+  }
+
+  private func read(_ received: WebAnswer) throws(Failure) -> FolderAnswer {
     guard received.status == 200 else {
       let detail = (try? JSONValue(parsing: received.body.readableBytesView))?["detail"]
       let reason = if case .text(let text)? = detail { text } else { "the sidecar answers \(received.status)" }

@@ -67,8 +67,7 @@ package struct BucketListing: ImportFeed {
   }
 
   private mutating func key(of object: StoredObject) -> Bytes? {
-    let components = object.key.array.dropFirst(client.place.prefix.utf8.count)
-      .split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false).map(Array.init)
+    let components = client.place.components(of: object.key)
     guard !layout.needsFileHeads, let key = layout.key(of: components, head: { [] }) else {
       foreign += 1
       if firstForeign == nil { firstForeign = object.key.string }

@@ -1,0 +1,73 @@
+import CacheSidecar
+import NIOCore
+import Primitives
+import SidecarCore
+import Synchronization
+import Wire
+
+/// Serves `POST /v1/caches/{cache}/log`: lines of a cache's access log, as MinIO's audit webhook or a log shipper sends
+/// them. The answer comes after the store has them, so a sender that tries again loses nothing.
+package final class LogWebhook: Sendable {
+  private struct Target {
+    var mapping: HookMapping
+    /// The hook counts for a cache's hearing from its first line on, because most caches never use it.
+    var isListening = false
+  }
+
+  private static let source = "the webhook"
+
+  private let sidecar: Sidecar
+  private let targets = Mutex<[String: Target]>([:])
+
+  package init(_ sidecar: Sidecar) { self.sidecar = sidecar }
+
+  /// Sets how the lines of these caches are read. Other caches keep their settings.
+  package func use(_ mappings: [HookMapping]) {
+    targets.withLock { targets in
+      for mapping in mappings where targets[mapping.cache]?.mapping != mapping {
+        targets[mapping.cache] = Target(mapping: mapping)
+        sidecar.hearing.unlisten(mapping.cache, source: Self.source)
+      }
+    }
+  }
+
+  func take(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
+    let body = request.body
+    responder.answer { await self.take(Array(body.readableBytesView), of: cache) }
+  }
+
+  private func take(_ body: [UInt8], of cache: SidecarCache) async -> HTTPResponse {
+    guard let mapping = targets.withLock({ $0[cache.name]?.mapping }) else {
+      return .storeProblem(.unavailable("the cache is being set up"))
+    }
+    var log = LogBatches(cache: cache.name, sidecar: sidecar)
+    for line in body.split(whereSeparator: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) {
+      // MinIO tests a webhook with an empty object.
+      guard !line.elementsEqual("{}".utf8), let meaning = mapping.meaningUnlessRemark(of: line) else { continue }
+      log.add(meaning, of: line)
+    }
+    for batch in log.batches {
+      for case .failure(let error) in await sidecar.perform(batch.requests, in: cache, hook: .tail) {
+        // The sender would repeat a refused line for ever, and hold up the hits after it.
+        if case .unavailable = error { return .storeProblem(error) }
+        sidecar.metrics.countLost(.tail, 1)
+      }
+    }
+    note(log.tally, mapping)
+    return .json(
+      "{\"reports\":\(log.tally.heard),\"outside\":\(log.tally.outside),\"unreadable\":\(log.tally.unreadable)}\n".utf8)
+  }
+
+  private func note(_ tally: LineTally, _ mapping: HookMapping) {
+    guard tally.total > 0 else { return }
+    sidecar.metrics.countLines(tally, cache: mapping.cache, hook: .tail)
+    targets.withLock { targets in
+      guard let target = targets[mapping.cache], target.mapping == mapping else { return }
+      if !target.isListening {
+        sidecar.hearing.listen(mapping.cache, source: Self.source, prefix: mapping.prefixText)
+        targets[mapping.cache]?.isListening = true
+      }
+      sidecar.hearing.note(tally, mapping.cache, source: Self.source)
+    }
+  }
+}
