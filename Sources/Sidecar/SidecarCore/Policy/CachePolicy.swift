@@ -19,6 +19,8 @@ package struct CachePolicy: Hashable, Sendable {
     case keep
     /// Like `renew`, and the references of Bazel's actions are read from the cache.
     case bazel
+    /// Like `renew`, and the references of Nix's narinfo files are read from the cache.
+    case nix
   }
 
   /// Which consumers share a subscriber's cursor.
@@ -103,7 +105,7 @@ package struct CachePolicy: Hashable, Sendable {
     windowMilliseconds = try Self.parseWindow(given["window"], ttlMilliseconds: ttlMilliseconds, cache: name)
     jitterPercent = try Self.parseJitter(given["jitter"], cache: name)
     registration = try Self.parseWord(given["register"], or: .onHit, field: "register", "on-hit or explicit", name)
-    refs = try Self.parseWord(given["refs"], or: .renew, field: "refs", "renew, keep or bazel", name)
+    refs = try Self.parseWord(given["refs"], or: .renew, field: "refs", "renew, keep, bazel or nix", name)
     rules = try PrefixRule.parse(given["rules"], cache: name)
     (size, freeSpace, freeInodes) = try Self.parseSize(given["size"], cache: name)
     emitRate = try Self.parseEmitRate(given["emit-rate"], cache: name)
