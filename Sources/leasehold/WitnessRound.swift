@@ -88,10 +88,10 @@ final class WitnessRound: Sendable {
 
   private func ask(_ id: NodeID, hasLostData: Bool) async -> Testimony? {
     for url in witnesses.withLock({ $0[id]?.member.peerURLs }) ?? [] {
-      // The URL may belong to another member by now.
-      if let testimony = await ask(url, hasLostData: hasLostData), testimony.log?.witness ?? id == id {
-        return testimony
-      }
+      guard let testimony = await ask(url, hasLostData: hasLostData) else { continue }
+      if testimony.log?.witness ?? id == id { return testimony }
+      // The URL belongs to a successor, which may be the only way to the present members.
+      include(testimony.cluster.members)
     }
     return nil
   }

@@ -90,6 +90,18 @@ class EmptiedDirectory(LossCase):
         fresh.wait_ready()
         self.assertEqual(self.get(fresh, "k"), "acknowledged")
 
+    def test_it_ends_also_if_its_flags_name_only_members_that_were_replaced(self):
+        self.cast()
+        founders = self.cluster.initial_cluster
+        for old in (self.leader, self.lagging):
+            self.cluster.remove(old.name).kill()
+            shutil.rmtree(old.data)
+            self.cluster.add(old.name, peer_port=old.peer_port).wait_ready()
+        self.victim.kill()
+        shutil.rmtree(self.victim.data)
+        self.cluster.initial_cluster, self.victim.state = founders, "new"
+        self.assert_ends(self.victim.spawn(), "has none of its entries")
+
     def test_it_waits_while_nobody_can_be_asked(self):
         self.cast()
         self.acknowledge_without_lagging()

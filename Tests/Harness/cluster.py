@@ -77,9 +77,10 @@ class Cluster:
 
         return wait_until(agreed, "agreement on a leader", seconds, 0.1)
 
-    def add(self, name, learner=False):
+    def add(self, name, learner=False, peer_port=None):
         """Adds a member through a running one and starts it."""
         member = self._make(name)
+        member.peer_port = peer_port or member.peer_port
         self._change("add", name, f"--peer-urls={member.peer_url}", *(["--learner"] if learner else []), done="already exists")
         self.initial_cluster = self._listing()
         member.state = "existing"
