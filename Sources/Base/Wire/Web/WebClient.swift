@@ -29,11 +29,13 @@ package final class WebClient: Sendable {
 
   package let server: Server
   private let tls: ClientTLSContext?
+  private let proxy: WebProxy?
   private let limits: Limits
   private let turns: WebTurns
   private let idle = Mutex<[WebConnection]>([])
 
-  package init(_ server: Server, tls: ClientTLSContext? = nil, limits: Limits = Limits()) {
+  package init(_ server: Server, tls: ClientTLSContext? = nil, proxy: WebProxy? = nil, limits: Limits = Limits()) {
+    self.proxy = proxy
     self.server = server
     self.tls = tls
     self.limits = limits
@@ -82,6 +84,10 @@ package final class WebClient: Sendable {
     var head = HTTPRequestHead(version: .http1_1, method: HTTPMethod(rawValue: method), uri: target)
     for (name, value) in headers { head.headers.add(name: name, value: value) }
     if !head.headers.contains(name: "host") { head.headers.add(name: "host", value: host) }
+    if let proxy, tls == nil {
+      head.uri = "http://\(host)\(target)"
+      if let proof = proxy.authorization { head.headers.add(name: "proxy-authorization", value: proof) }
+    }
     if body.readableBytes > 0 || method == "POST" || method == "PUT" {
       head.headers.replaceOrAdd(name: "content-length", value: String(body.readableBytes))
     }
@@ -124,11 +130,22 @@ package final class WebClient: Sendable {
     do {
       switch server {
       case .tcp(let host, let port):
-        return try await bootstrap.connect(host: host, port: port, channelInitializer: install)
+        guard let proxy, tls != nil else {
+          return try await bootstrap.connect(
+            host: proxy?.host ?? host, port: proxy?.port ?? port, channelInitializer: install)
+        }
+        let (authority, timeout) = (host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)", limits.connectTimeout)
+        let channel = try await bootstrap.connect(host: proxy.host, port: proxy.port).get()
+        let connection = channel.eventLoop.flatSubmit {
+          ProxyTunnel(to: authority, by: proxy, timeout: timeout).open(on: channel).flatMap { install(channel) }
+        }
+        connection.whenFailure { _ in channel.close(promise: nil) }
+        return try await connection.get()
       case .unix(let path): return try await bootstrap.connect(to: .unixSocket(path: path), channelInitializer: install)
       }
     } catch {
-      throw .unreachable(FailureText.of(error), errorNumber: (error as? IOError)?.errnoCode)
+      let through = proxy.map { "the proxy \($0.host):\($0.port): " } ?? ""
+      throw .unreachable(through + FailureText.of(error), errorNumber: (error as? IOError)?.errnoCode)
     }
   }
 }
