@@ -45,6 +45,11 @@ struct JanitorCommand: ParsableCommand {
       "Compare the folder or bucket with the entries this often: adopt unknown files, forget absent ones, correct sizes. Then "
         + "every unused file there is deleted, also one that was never reported.", valueName: "duration"))
   var adoptEvery: String?
+  @Option(
+    help: ArgumentHelp(
+      "With --s3: report uses from the bucket's server access logs, which the store delivers to this place. The cache's policy "
+        + "needs late=2d.", valueName: "bucket[/prefix]"))
+  var accessLog: String?
   @Option(help: "What an entry is: a file, or a directory at depth=N or with marker=NAME.")
   var unit: String = "file"
   @Option(
@@ -69,6 +74,7 @@ struct JanitorCommand: ParsableCommand {
       throw ValidationError(
         "--exec gets the keys as they are: leave out --root, --s3, --layout, --emptied and --dry-run")
     }
+    if accessLog != nil, bucket.s3 == nil { throw ValidationError("--access-log belongs to --s3") }
     if exec == nil, null { throw ValidationError("--null belongs to --exec") }
     if root == nil, grace != Self.defaultGrace || keepFolders {
       let store = exec == nil ? "a bucket" : "a command"
@@ -108,10 +114,11 @@ struct JanitorCommand: ParsableCommand {
           report: report, connected: connected)
         _ = try connection.run(isStopped: isStopped)
       }
-    } else if let client = try bucket.client() {
+    } else if let client = try bucket.client(for: accessLog == nil ? .upkeep : .loggedUpkeep) {
       var program = BucketProgram(cache: cache, eventSocketPath: events[0], name: name, layout: layout)
       program.emptiedAtMilliseconds = emptiedAt
       program.adoptEveryMilliseconds = try adoptEveryMilliseconds()
+      program.logs = try accessLog.flatMap(bucket.logs)
       program.isDryRun = dryRun
       program.isVerbose = verbose
       try work { isStopped, report, connected throws(JanitorError) in

@@ -1,4 +1,7 @@
 import ArgumentParser
+import CacheTools
+import CacheToolsCore
+import HostSupport
 import InsightCore
 import NIOHTTP1
 import SidecarCore
@@ -9,10 +12,24 @@ struct AdviseCommand: AsyncParsableCommand {
     commandName: "advise", abstract: "Say whether a cache's TTL fits its use, and what other TTLs would change.")
 
   @OptionGroup var options: CacheOptions
+  @Option(
+    help: ArgumentHelp(
+      "Judge by the old server access logs in this place, for the cache in --s3. Nothing is changed.",
+      valueName: "bucket[/prefix]"))
+  var accessLog: String?
+  @OptionGroup var bucket: BucketOptions
+
+  func validate() throws {
+    if (accessLog == nil) != (bucket.s3 == nil) { throw ValidationError("--access-log and --s3 belong together") }
+  }
 
   func run() async throws {
-    let body = try await options.client().succeed(.GET, try options.path("/advice")).body
-    let advice = try JSONValue.answer(body)
+    let advice: JSONValue
+    if let logs = try accessLog.flatMap(bucket.logs) {
+      advice = try await self.advice(from: logs)
+    } else {
+      advice = try JSONValue.answer(try await options.client().succeed(.GET, try options.path("/advice")).body)
+    }
     guard let text = advice["text"]?.plainText, case .array(let choices)? = advice["options"] else {
       throw CommandFailure("the answer is not a sidecar's advice: is --api right?")
     }
@@ -31,6 +48,31 @@ struct AdviseCommand: AsyncParsableCommand {
     }
     print()
     options.emit(table)
+  }
+
+  private func advice(from logs: BucketLogs) async throws -> JSONValue {
+    let cache = try JSONValue.answer(try await options.client().succeed(.GET, try options.path("")).body)
+    let name = try options.name()
+    let settings = try CachePolicy.settings(of: cache["policy"] ?? .null, cache: name)
+    var advisor = Advisor(policy: try CachePolicy(name: name, settings: settings.map { ($0, $1) }), live: EntryAmount())
+    let now = wallMilliseconds()
+    let oldest = now - advisor.longestPastMilliseconds
+    var past = PastUses()
+    for batch in try await logs.list(choose: { $0.filter { $0.modifiedAtMilliseconds >= oldest } }) where !past.isFull {
+      for use in try await logs.read(batch).uses {
+        past.add(use.object, at: use.atMilliseconds, sizeBytes: use.sizeBytes, isWrite: use.isWrite)
+      }
+    }
+    let advice = advisor.advice(&past)
+    var writer = JSONWriter()
+    writer.object { writer in
+      writer.member("cache", name)
+      writer.member("time", timestamp: now)
+      writer.member("since", timestamp: past.beginMilliseconds ?? now)
+      writer.member("ttl", secondsOfMilliseconds: advisor.policy.ttlMilliseconds)
+      advice.encode(live: advisor.live, into: &writer)
+    }
+    return try JSONValue(parsing: writer.bytes)
   }
 
   private static func signed(_ value: Double) -> String {

@@ -9,7 +9,7 @@ import Primitives
 struct BucketOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
-      "Instead of --root: the S3 bucket with the cache, and the prefix of its objects.", valueName: "bucket[/prefix]"))
+      "The S3 bucket with the cache, and the prefix of its objects.", valueName: "bucket[/prefix]"))
   var s3: String?
   @Option(
     help: ArgumentHelp(
@@ -20,11 +20,27 @@ struct BucketOptions: ParsableArguments {
   var endpoint: String?
 
   /// Nil if the cache is in a directory.
-  func client(userAgent: String = OwnRequests.userAgent) throws -> BucketClient? {
+  func client(for purpose: BucketClient.Purpose = .upkeep) throws -> BucketClient? {
+    try s3.map { text in try client(for: purpose) { () throws(BucketFault) in try BucketPlace(text) } }
+  }
+
+  /// The logs that `--access-log` names; nil without `--s3`.
+  func logs(at text: String) throws -> BucketLogs? {
     guard let s3 else { return nil }
+    let client = try client(for: .upkeep) { () throws(BucketFault) in
+      try BucketPlace(text, flag: "--access-log", isFolder: false)
+    }
+    do throws(BucketFault) { return try BucketLogs(client, of: try BucketPlace(s3)) } catch {
+      throw CommandFailure(error.description, code: .usage)
+    }
+  }
+
+  private func client(for purpose: BucketClient.Purpose, at place: () throws(BucketFault) -> BucketPlace) throws
+    -> BucketClient
+  {
     do throws(BucketFault) {
       return try BucketClient(
-        try BucketPlace(s3), endpoint: endpoint, environment: ProcessInfo.processInfo.environment, userAgent: userAgent)
+        try place(), endpoint: endpoint, environment: ProcessInfo.processInfo.environment, for: purpose)
     } catch {
       throw CommandFailure(error.description, code: .usage)
     }

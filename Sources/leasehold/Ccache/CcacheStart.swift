@@ -11,6 +11,8 @@ struct CcacheStart {
   private static let bucketScheme = "s3://"
   /// A helper that cannot store anything ends soon, so that the next one finds a fault mended.
   private static let unusableMilliseconds: Int64 = 10_000
+  /// Attributes of ccache's built-in storage, which an older URL may have. They do not change where a blob is.
+  private static let tuning: Set<String> = ["keep-alive", "connect-timeout", "operation-timeout", "update-mtime"]
 
   let socket: String
   /// The same as options of `leasehold ccache-storage`.
@@ -26,7 +28,7 @@ struct CcacheStart {
       guard let name = environment["CRSH_ATTR_KEY_\(index)"], let value = environment["CRSH_ATTR_VALUE_\(index)"] else {
         break
       }
-      options.append("--\(name)=\(value)")
+      if !Self.tuning.contains(name) { options.append("--\(name)=\(value)") }
     }
     self.options = options
   }

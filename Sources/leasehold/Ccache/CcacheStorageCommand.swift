@@ -75,7 +75,7 @@ struct CcacheStorageCommand: AsyncParsableCommand {
       }
       _ = Glibc.umask(mask)
     }
-    switch (root, url, try bucket.client(userAgent: "leasehold-ccache")) {
+    switch (root, url, try bucket.client(for: .build)) {
     case (let root?, nil, nil):
       do throws(BlobStoreFailure) { return try FolderStore(root: root) } catch {
         throw CommandFailure("--root: \(error)")

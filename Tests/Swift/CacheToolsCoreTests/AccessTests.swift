@@ -32,7 +32,7 @@ import Testing
   @Test("The default profile gives keys, region and Amazon's server")
   func defaultProfile() throws {
     let found = try access([:])
-    #expect(found.credentials == BucketCredentials(accessKeyID: "AK1", secretAccessKey: "s/+1="))
+    #expect(found.keys == .saved(BucketCredentials(accessKeyID: "AK1", secretAccessKey: "s/+1=")))
     #expect(found.region == "eu-central-1" && found.endpoint == "https://s3.eu-central-1.amazonaws.com")
     #expect(found.style == .auto && found.authorityFile == nil)
   }
@@ -40,7 +40,7 @@ import Testing
   @Test("A named profile gives its token, endpoint, style and authorities")
   func namedProfile() throws {
     let found = try access(["AWS_PROFILE": "ci"])
-    #expect(found.credentials == BucketCredentials(accessKeyID: "AK2", secretAccessKey: "s2", sessionToken: "t2"))
+    #expect(found.keys == .saved(BucketCredentials(accessKeyID: "AK2", secretAccessKey: "s2", sessionToken: "t2")))
     #expect(found.endpoint == "https://store.example:9000" && found.region == "auto")
     #expect(found.style == .virtual && found.authorityFile == "/etc/ca.pem")
   }
@@ -52,7 +52,7 @@ import Testing
       "AWS_REGION": "b", "AWS_ENDPOINT_URL": "http://all",
     ]
     var found = try access(environment)
-    #expect(found.credentials == BucketCredentials(accessKeyID: "AK3", secretAccessKey: "s3"))
+    #expect(found.keys == .saved(BucketCredentials(accessKeyID: "AK3", secretAccessKey: "s3")))
     #expect(found.region == "b" && found.endpoint == "http://all")
     environment["AWS_ENDPOINT_URL_S3"] = "http://s3"
     found = try access(environment)
@@ -75,14 +75,14 @@ import Testing
 
   @Test("Profiles are chosen and read as AWS' tools do")
   func profiles() throws {
-    #expect(try access(["AWS_DEFAULT_PROFILE": "ci"]).credentials.accessKeyID == "AK2")
+    #expect(try access(["AWS_DEFAULT_PROFILE": "ci"]).keys == access(["AWS_PROFILE": "ci"]).keys)
     let keys = "[default]\naws_access_key_id: a\naws_secret_access_key : b=:\n"
     func read(_ text: String) throws(BucketFault) -> BucketAccess {
       try BucketAccess(
         environment: [:], credentials: SharedProfiles(parsing: Array(text.utf8), path: "f"), config: SharedProfiles(),
         endpoint: "https://bucket.vpce-1a2b.s3.eu-west-1.vpce.amazonaws.com")
     }
-    #expect(try read(keys).credentials == BucketCredentials(accessKeyID: "a", secretAccessKey: "b=:"))
+    #expect(try read(keys).keys == .saved(BucketCredentials(accessKeyID: "a", secretAccessKey: "b=:")))
     #expect(try read(keys).region == "eu-west-1")
     let error = #expect(throws: BucketFault.self) { try read(keys + "role_arn = arn:aws:iam::1:role/x") }
     #expect(error?.description.contains("gets its credentials by role_arn") == true)

@@ -180,9 +180,13 @@ package final class RequestBatcher: Sendable {
           (planner, aging) = (context.planner(of: cache, at: now), cache.aging(at: now).withoutOpenGap)
         }
         switch entry {
-        case .success(let stored):
+        case .success(var stored):
           work.age = times[index].flatMap { time in
             stored.record.map { LeaseAge(time, $0, work.key, stored.marker, aging, at: steady) }
+          }
+          if work.request.latenessMilliseconds != nil {
+            stored.leaseDeadlineMilliseconds = times[index]?.deadlineMilliseconds ?? stored.marker?.deadlineMilliseconds
+            aging.date(&stored)
           }
           plan(work, stored, by: planner, at: steady, into: &plans)
         case .failure(let error): finish(work, .failure(error))
@@ -331,7 +335,7 @@ package final class RequestBatcher: Sendable {
       if revival.candidate.isUnread { revival.work.cache.unreadActions.ring() }
       let lease = RenewedLease(revival.candidate, done, issuedAtMilliseconds: issuedAt)
       uses.add(revival.work, reviving: revival.candidate, at: context.clock.wallMilliseconds())
-      finish(revival.work, .success(.revived), remembering: lease)
+      finish(revival.work, .success(.revived), remembering: revival.candidate.rest == nil ? lease : nil)
     }
     uses.report()
     return lost

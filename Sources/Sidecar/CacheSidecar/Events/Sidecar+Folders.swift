@@ -20,9 +20,13 @@ extension Sidecar {
         answer.entries.append(FolderAnswer.Entry(key, isLive: true, sizeBytes: record.sizeBytes))
       }
     case .report(let news):
-      try await take(news.filter { !$0.isFromKernel }, of: cache, hook: .comparison)
+      try await take(news.filter { !$0.isFromKernel && !$0.isFromLog }, of: cache, hook: .comparison)
+      try await take(news.filter(\.isFromLog), of: cache, hook: .tail)
       try await take(news.filter(\.isFromKernel), of: cache, hook: .kernel)
     case .census(let census): janitors.take(census, of: cache.name)
+    case .log(let round):
+      metrics.countLines(round.lines, cache: cache.name, hook: .tail)
+      hearing.noteReader(round.lines, round.fault, cache, source: round.source)
     }
     return answer
   }

@@ -104,6 +104,15 @@ package final class HearingKeeper: Sendable {
     states.withLock { $0[cache]?.ears[source]?.noteLog(hasEverything: hasEverything) }
   }
 
+  /// Called when a janitor has looked at a store's access log. It counts as a hook from then on.
+  func noteReader(_ lines: LineTally, _ fault: HearingFault?, _ cache: SidecarCache, source: String) {
+    let (now, late) = (context.clock.monotonicMilliseconds(), cache.policy.lateMilliseconds)
+    states.withLock {
+      $0[cache.name]?.ears[source, default: HookEar(prefix: "/")].noteReader(
+        lines, fault, lateMilliseconds: late, at: now)
+    }
+  }
+
   package func noteLoss(_ cache: String, source: String) {
     let now = context.clock.monotonicMilliseconds()
     states.withLock { $0[cache]?.ears[source]?.noteLoss(at: now) }

@@ -55,12 +55,16 @@ struct UseCollector {
       isNews: work.known.map { $0.reporter != work.hook.reporter } ?? true)
     if let change, change.before?.state != .live {
       let idle = Self.idle(work.request)
-      use.kind = .registration(refs: change.after?.refs ?? [], isAdopted: idle != nil)
+      let isAdopted = idle != nil && work.request.latenessMilliseconds == nil
+      use.kind = .registration(refs: change.after?.refs ?? [], isAdopted: isAdopted)
       use.before = nil
       use.idleMilliseconds = idle
     } else if change?.grants.isEmpty == true {
       use.kind = .sizing
       use.after?.deadline = use.before?.deadline
+    } else if let lateness = work.request.latenessMilliseconds {
+      use.latenessMilliseconds = lateness
+      use.idleMilliseconds = use.idleMilliseconds.map { max(0, $0 - lateness) }
     }
     add(use, to: work.cache)
   }

@@ -24,6 +24,8 @@ package struct FolderCensus: Hashable, Sendable {
   package var sweptAtMilliseconds: Int64?
   /// 0 for a sweep that is known only from the files' times.
   package var sweptFiles: Int64 = 0
+  /// Multipart uploads to a bucket that began long ago and have not ended.
+  package var unfinished: Int64 = 0
 
   package init(root: String) { self.root = root }
 
@@ -41,6 +43,7 @@ package struct FolderCensus: Hashable, Sendable {
     writer.member("kept_by_times", keptByTimes)
     if let sweptAtMilliseconds { writer.member("swept", timestamp: sweptAtMilliseconds) }
     writer.member("swept_files", sweptFiles)
+    if unfinished > 0 { writer.member("unfinished", unfinished) }
   }
 
   /// Nil without a root. Other members that are missing count as unknown.
@@ -57,5 +60,6 @@ package struct FolderCensus: Hashable, Sendable {
     (comparedAtMilliseconds, sweptAtMilliseconds) = (time("compared"), time("swept"))
     (entries, bytes, known, absent) = (count("entries"), count("bytes"), count("known"), count("absent"))
     (unreadable, keptByTimes, sweptFiles) = (count("unreadable"), count("kept_by_times"), count("swept_files"))
+    unfinished = count("unfinished")
   }
 }

@@ -12,13 +12,15 @@ package struct FolderNews: Hashable, Sendable {
     /// It exists with this size. An unknown one is adopted.
     case found
     case absent
+    /// A store's access log has recorded these two.
+    case loggedRead, loggedWrite
   }
 
   package var key: Bytes
   package var kind: Kind
   /// 0 if it is unknown.
   package var sizeBytes: Int64
-  /// For `found`: how long it has been unused.
+  /// For `found` and for what a log has recorded: how long it has been unused.
   package var idleMilliseconds: Int64
 
   package init(_ key: Bytes, _ kind: Kind, sizeBytes: Int64 = 0, idleMilliseconds: Int64 = 0) {
@@ -26,6 +28,7 @@ package struct FolderNews: Hashable, Sendable {
   }
 
   package var isFromKernel: Bool { kind == .opened || kind == .written || kind == .removed }
+  package var isFromLog: Bool { kind == .loggedRead || kind == .loggedWrite }
 
   package var request: EntryRequest {
     switch kind {
@@ -36,6 +39,11 @@ package struct FolderNews: Hashable, Sendable {
       var registration = EntryRegistration(sizeBytes: sizeBytes, idleMilliseconds: idleMilliseconds)
       registration.correctsSize = true
       return .register(registration)
+    case .loggedRead, .loggedWrite:
+      var use = EntryRegistration(
+        sizeBytes: sizeBytes > 0 ? sizeBytes : nil, idleMilliseconds: max(1, idleMilliseconds))
+      use.lateUse = kind == .loggedRead ? .read : .write
+      return .register(use)
     }
   }
 }
@@ -49,6 +57,7 @@ package enum FolderRequest: Hashable, Sendable {
   case living([Bytes])
   case report([FolderNews])
   case census(FolderCensus)
+  case log(LogRound)
 
   package static let path = "/v1/folder"
   /// The most keys in a request or an answer.
@@ -78,6 +87,9 @@ package enum FolderRequest: Hashable, Sendable {
       var json = JSONWriter()
       json.object { census.encode(into: &$0) }
       writer.bytes += json.bytes
+    case .log(let round):
+      writer.writeByte(4)
+      round.encode(into: &writer)
     }
     return writer.bytes
   }
@@ -93,6 +105,7 @@ package enum FolderRequest: Hashable, Sendable {
       let json = try? JSONValue(parsing: reader.readRest(), maxBytes: Limits.maxEventLineBytes)
       guard let census = json.flatMap(FolderCensus.init) else { throw .malformed(offset: 2, "not a valid census") }
       self = .census(census)
+    case 4: self = .log(try LogRound(from: &reader))
     default: throw .malformed(offset: 1, "an unknown kind of request")
     }
     try reader.finish()

@@ -58,6 +58,8 @@ package struct JanitorReport: Hashable, Sendable {
   /// Whether `root` and `layout` lead to the cache's files; nil while that is unknown.
   package var fits: Bool?
   package var disk: Disk?
+  /// Deleted objects that the bucket keeps as old versions.
+  package var hidden: Int64 = 0
 
   package init(cache: String, root: String, layout: String) {
     self.cache = cache
@@ -76,6 +78,7 @@ package struct JanitorReport: Hashable, Sendable {
     writer.member("absent", absent)
     writer.member("waiting", waiting)
     if let fits { writer.member("fits", fits) }
+    if hidden > 0 { writer.member("hidden", hidden) }
     guard let disk else { return }
     writer.member("disk", disk.id)
     writer.member("free", disk.freeBytes)
@@ -104,6 +107,7 @@ package struct JanitorReport: Hashable, Sendable {
     found = try number("found") ?? 0
     absent = try number("absent") ?? 0
     waiting = try number("waiting") ?? 0
+    hidden = try number("hidden") ?? 0
     if case .bool(let fits)? = fields["fits"] { self.fits = fits }
     guard let free = try number("free"), let total = try number("total") else { return }
     disk = Disk(id: text("disk"), freeBytes: free, totalBytes: total, trashBytes: try number("trash") ?? 0)

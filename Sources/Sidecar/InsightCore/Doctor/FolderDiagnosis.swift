@@ -9,7 +9,15 @@ struct FolderDiagnosis {
   /// It is a fault if more than this part of the files is unknown.
   private static let unknownShare: Int64 = 10
 
-  var findings: [Finding] { cache.folders.flatMap { [contents($0), sweeps($0)].compactMap(\.self) } }
+  var findings: [Finding] { cache.folders.flatMap { [contents($0), sweeps($0), uploads($0)].compactMap(\.self) } }
+
+  private func uploads(_ folder: FolderCensus) -> Finding? {
+    guard folder.unfinished > 0 else { return nil }
+    return Finding(
+      .note, cache.name, .folder,
+      "\(folder.root): multipart uploads that have not ended within a day: \(Figures.count(folder.unfinished))",
+      remedy: "their parts take space that no limit counts: add a lifecycle rule with AbortIncompleteMultipartUpload")
+  }
 
   private func ago(_ wallMilliseconds: Int64) -> String {
     Figures.duration(seconds: Double(checkup.wallMilliseconds - wallMilliseconds) / 1_000) + " ago"

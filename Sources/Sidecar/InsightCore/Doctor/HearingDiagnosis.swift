@@ -111,7 +111,13 @@ struct HearingDiagnosis {
   private func lines(_ hook: Checkup.Hook) -> Finding? {
     guard hook.kind != .folder, hook.fault == nil, hook.lines.heard + hook.lines.idle > 0 else { return nil }
     let text = "\(hook.source): \(Self.counts(hook))"
-    guard hook.lines.unreadable > 0 else { return Finding(.well, cache.name, .lines, text) }
+    guard hook.lines.unreadable > 0 else {
+      // A file may be the log of a whole server, but datagrams are sent for this cache.
+      guard hook.kind == .socket, hook.lines.outside > 0 else { return Finding(.well, cache.name, .lines, text) }
+      return Finding(
+        .note, cache.name, .lines, text,
+        remedy: "if these are uses of the cache, give their prefix as a further --sidecar-strip")
+    }
     return Finding(.note, cache.name, .lines, text, remedy: "if these are requests: \(advice(hook))")
   }
 

@@ -13,7 +13,16 @@ struct JanitorDiagnosis {
   var findings: [Finding] {
     if cache.folders.contains(where: \.isDryRun) { return [dryRun] }
     guard !cache.subscribers.isEmpty else { return [nobody] }
-    return cache.subscribers.map(finding) + disks + inodes
+    return cache.subscribers.map(finding) + disks + inodes + versions
+  }
+
+  private var versions: [Finding] {
+    cache.subscribers.compactMap(\.janitor).filter { $0.hidden > 0 }.map { janitor in
+      Finding(
+        .note, cache.name, .disk,
+        "\(janitor.root): the bucket keeps versions, so \(Figures.count(janitor.hidden)) deletions have freed no space",
+        remedy: "it needs a lifecycle rule with NoncurrentVersionExpiration and ExpiredObjectDeleteMarker")
+    }
   }
 
   private var dryRun: Finding {

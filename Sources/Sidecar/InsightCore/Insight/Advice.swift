@@ -1,5 +1,6 @@
 import Primitives
 import SidecarCore
+import TextFormats
 
 /// Says whether a cache's TTL fits its use, and what other TTLs would change.
 package struct Advice: Hashable, Sendable {
@@ -27,6 +28,24 @@ package struct Advice: Hashable, Sendable {
   package var text: String
   /// All TTLs that can be judged, the present one included, in ascending order. Empty if nothing can be said.
   package var options: [Option] = []
+
+  /// - Parameter live: what the cache holds with the present TTL.
+  package func encode(live: EntryAmount, into writer: inout JSONWriter) {
+    writer.member("text", text)
+    writer.member("verdict", verdict.rawValue)
+    writer.array("options") { writer in
+      for option in options {
+        writer.object { writer in
+          writer.member("ttl", secondsOfMilliseconds: option.ttlMilliseconds)
+          writer.member("hits", option.hits)
+          writer.member("hits_change", thousandths: Int64((option.hitsChange * 1_000).rounded()))
+          writer.member("bytes", live.bytes + option.change.bytes)
+          writer.member("bytes_change", option.change.bytes)
+          writer.member("entries_change", option.change.entries)
+        }
+      }
+    }
+  }
 }
 
 /// Gives the advice for one cache.
@@ -80,7 +99,39 @@ package struct Advisor {
     return Advice(verdict: verdict, text: text, options: options)
   }
 
+  /// The advice from old logs. Sets `live` to what the present TTL would have kept.
+  package mutating func advice(_ past: inout PastUses) -> Advice {
+    let (present, span) = (policy.ttlMilliseconds, past.spanMilliseconds)
+    let ttls = ttls.filter { $0 <= span / 2 }
+    let outcomes = past.outcomes(of: ttls)
+    guard let today = ttls.firstIndex(of: present).map({ outcomes[$0] }), today.hits >= Self.leastHits else {
+      return Advice(
+        verdict: .unknown,
+        text: "The logs have too few uses, over \(Self.text(span)). A TTL of \(Self.text(present)) can be judged with "
+          + "\(Self.leastHits) hits and \(Self.text(2 * present)) of logs.")
+    }
+    live = today.kept
+    let options = zip(ttls, outcomes).map { ttl, outcome in
+      Advice.Option(
+        ttlMilliseconds: ttl, hits: outcome.hits, hitsChange: Double(outcome.hits) / Double(today.hits) - 1,
+        change: EntryAmount(
+          entries: outcome.kept.entries - today.kept.entries, bytes: outcome.kept.bytes - today.kept.bytes))
+    }
+    let (verdict, text) = judgement(options)
+    return Advice(verdict: verdict, text: text, options: options)
+  }
+
   // MARK: Options
+
+  /// The present TTL and the choices near it, in ascending order.
+  private var ttls: [Int64] {
+    Set(Self.choices.map { $0 * 1_000 } + [policy.ttlMilliseconds]).sorted().filter {
+      $0 * Self.farthest >= policy.ttlMilliseconds && $0 <= policy.ttlMilliseconds * Self.farthest
+    }
+  }
+
+  /// Older logs do not change the advice.
+  package var longestPastMilliseconds: Int64 { 2 * (ttls.last ?? 0) + policy.ttlMilliseconds }
 
   private var lease: RetentionModel.Lease {
     RetentionModel.Lease(
@@ -93,7 +144,6 @@ package struct Advisor {
     let model = RetentionModel(book, lease: lease)
     let today = model.outcome(ttlMilliseconds: policy.ttlMilliseconds)
     let days = Double(book.observedMilliseconds) / 86_400_000
-    let ttls = Set(Self.choices.map { $0 * 1_000 } + [policy.ttlMilliseconds]).sorted()
     return ttls.filter { isJudged($0, lease, book) }.map { ttl in
       let outcome = model.outcome(ttlMilliseconds: ttl)
       return Advice.Option(
@@ -108,9 +158,6 @@ package struct Advisor {
   /// A longer TTL is judged when evicted entries have been remembered for twice the time that it adds: once until the
   /// first of them would have gone, and once to count.
   private func isJudged(_ ttl: Int64, _ lease: RetentionModel.Lease, _ book: AgeBook) -> Bool {
-    guard ttl * Self.farthest >= policy.ttlMilliseconds, ttl <= policy.ttlMilliseconds * Self.farthest else {
-      return false
-    }
     if ttl <= policy.ttlMilliseconds { return true }
     let added = Int64(lease.with(ttlMilliseconds: ttl).granted(1) - lease.granted(0))
     return added <= policy.chronicleMilliseconds

@@ -17,7 +17,7 @@ package struct DeadlineScale: Hashable, Sendable {
 
   package init(_ policy: CachePolicy) {
     let longest =
-      policy.ttlMilliseconds + policy.windowMilliseconds + policy.ttlMilliseconds / 100 * policy.jitterPercent
+      policy.longestLeaseMilliseconds(ttlMilliseconds: policy.ttlMilliseconds)
     shownMilliseconds = Self.width(covering: longest)
     shownCount = Int(longest / shownMilliseconds) + 1
   }

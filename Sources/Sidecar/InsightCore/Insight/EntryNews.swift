@@ -37,6 +37,8 @@ package struct EntryUse: Sendable {
   package var after: EntryFootprint?
   /// The time since the last use; nil if it is not known.
   package var idleMilliseconds: Int64?
+  /// How long before its report the hit was.
+  package var latenessMilliseconds: Int64 = 0
   /// The revision of the change; nil for a mere renewal.
   package var revision: Int64?
   /// The last use was reported in another way, or is not known.

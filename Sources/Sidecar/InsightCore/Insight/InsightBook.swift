@@ -56,7 +56,7 @@ package struct InsightBook: Sendable {
     var changes: [DeadlineChange] = []
     changes.reserveCapacity(uses.count)
     for use in uses {
-      var usedAt = now.steady
+      var usedAt = now.steady - use.latenessMilliseconds
       switch use.kind {
       case .touch: break
       case .sizing: usedAt -= use.idleMilliseconds ?? 0

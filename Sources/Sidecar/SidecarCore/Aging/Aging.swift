@@ -147,7 +147,9 @@ package struct Aging: Sendable {
   package func longerLife(of record: EntryRecord, _ key: Bytes) -> Life? {
     let ttl = ttlMilliseconds(of: record, key)
     let hasGaps = gaps.last?.until ?? .min > record.lastUse?.at.storeMilliseconds ?? .max
-    return hasGaps || ttl > record.ttlMilliseconds ? life(of: record, key, ttlMilliseconds: ttl) : nil
+    // `late` may have been raised since the lease began.
+    return hasGaps || ttl > record.ttlMilliseconds || policy.lateMilliseconds > 0
+      ? life(of: record, key, ttlMilliseconds: ttl) : nil
   }
 
   /// The time that a dated record has left, given that of its lease.
@@ -170,7 +172,8 @@ package struct Aging: Sendable {
       time = gap.until
     }
     if allowance < ttl / Self.leastAllowanceShare { allowance = 0 }
-    let end = use.at.storeMilliseconds + ttl + window + terms.jitterMilliseconds + unheard + allowance
+    let end =
+      use.at.storeMilliseconds + ttl + window + terms.jitterMilliseconds + terms.lateMilliseconds + unheard + allowance
     return Life(
       ttlMilliseconds: ttl, remainingMilliseconds: end - now.storeMilliseconds, keptMilliseconds: unheard + allowance)
   }

@@ -117,7 +117,7 @@ package struct Horizon: Hashable, Sendable {
   /// `bins` bins cover the time from now to the end of the longest lease that the policy grants.
   package init(policy: CachePolicy, bins count: Int) {
     let longest =
-      policy.ttlMilliseconds + policy.windowMilliseconds + policy.ttlMilliseconds / 100 * policy.jitterPercent
+      policy.longestLeaseMilliseconds(ttlMilliseconds: policy.ttlMilliseconds)
     binMilliseconds = max(1, (longest + Int64(count) - 1) / Int64(count))
     bins = Array(repeating: Bin(), count: count)
   }

@@ -189,6 +189,8 @@ package struct EntryPlanner: Sendable {
   package func plan(_ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID) -> EntryPlan {
     guard let record = stored.record else { return planAbsent(request, stored, newLease: newLease) }
     switch (record.state, request) {
+    case (_, .register(let registration)) where registration.lateUse != nil:
+      return planLateUse(registration, stored, record, newLease: newLease)
     case (.live, .register(let registration)) where registration.idleMilliseconds != nil:
       return planSize(registration, stored, record)
     case (.evicting, .register(let registration)) where registration.idleMilliseconds != nil:
@@ -252,6 +254,7 @@ package struct EntryPlanner: Sendable {
     case .evict, .touch, .renew: return .answer(.unknown)
     case .hit where policy.registration == .explicit, .read where policy.registration == .explicit:
       return .answer(.unknown)
+    case .register(let given) where given.lateUse == .read && policy.registration == .explicit: return .answer(.unknown)
     case .hit: registration = EntryRegistration()
     case .read(let size): registration = EntryRegistration(sizeBytes: size)
     case .register(let given): registration = given
@@ -293,7 +296,7 @@ package struct EntryPlanner: Sendable {
   }
 
   /// The record after a use under these terms. An adopted entry was used `idle` ago.
-  private func used(_ record: EntryRecord, _ terms: LeaseTerms, idle: Int64? = nil) -> EntryRecord {
+  func used(_ record: EntryRecord, _ terms: LeaseTerms, idle: Int64? = nil) -> EntryRecord {
     var after = record
     after.ttlMilliseconds = terms.ttlMilliseconds
     let at = StoreMoment(
@@ -304,7 +307,7 @@ package struct EntryPlanner: Sendable {
   }
 
   /// Grants the lease that a use gives. `writesRecord`: the attributes in `given` are new.
-  private func marking(
+  func marking(
     _ stored: StoredEntry, becomes given: EntryRecord, lease: LeaseID, adopting: EntryRegistration? = nil,
     writesRecord: Bool, isUnread: Bool = false, outcome: EntryOutcome
   ) -> EntryPlan {
@@ -333,7 +336,7 @@ package struct EntryPlanner: Sendable {
       lease: stored.lease, marker: stored.marker, form: stored.form)
   }
 
-  private func revival(
+  func revival(
     of stored: StoredEntry, _ record: EntryRecord, sequence: UInt64, with registration: EntryRegistration,
     lease: LeaseID, registeredAtMilliseconds: Int64, isWritten: Bool = false
   ) -> RevivalCandidate {

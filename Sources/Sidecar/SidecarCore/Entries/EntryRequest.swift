@@ -13,10 +13,21 @@ package enum EntryRequest: Hashable, Sendable {
   case touch
   /// Evict now: requested by an operator, or because the cache has deleted the blob.
   case evict
+
+  /// How long ago the use was that a late report tells of; nil for any other request.
+  package var latenessMilliseconds: Int64? {
+    if case .register(let registration) = self, registration.lateUse != nil {
+      registration.idleMilliseconds
+    } else {
+      nil
+    }
+  }
 }
 
 /// The attributes of a registration. Nil leaves an attribute unchanged, or at its default for a new entry.
 package struct EntryRegistration: Hashable, Sendable {
+  package enum LateUse: Hashable, Sendable { case read, write }
+
   package var sizeBytes: Int64?
   package var ttlMilliseconds: Int64?
   package var refs: [Bytes]?
@@ -26,6 +37,8 @@ package struct EntryRegistration: Hashable, Sendable {
   package var idleMilliseconds: Int64?
   /// The size of an adopted entry was measured just now, and replaces a known one.
   package var correctsSize = false
+  /// The entry was used `idleMilliseconds` ago. A known entry takes this as its last use, unless it has a later one.
+  package var lateUse: LateUse?
 
   package init(
     sizeBytes: Int64? = nil, ttlMilliseconds: Int64? = nil, refs: [Bytes]? = nil, labels: [String: String]? = nil,

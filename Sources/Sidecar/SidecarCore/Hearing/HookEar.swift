@@ -14,6 +14,8 @@ package enum HearingFault: Hashable, Sendable {
   case behind
   /// The kernel cannot report all uses in a folder.
   case folder(reason: String, remedy: String)
+  /// A janitor cannot report all uses from a store's access log.
+  case reader(reason: String, remedy: String)
 
   /// The problem with a log file.
   package enum LogFault: Hashable, Sendable {
@@ -32,6 +34,7 @@ package enum HearingFault: Hashable, Sendable {
     case .lostReports: "lost reports"
     case .behind: "behind"
     case .folder(let reason, _): "folder: \(reason)"
+    case .reader(_, let remedy): "reader: \(remedy)"
     }
   }
 
@@ -45,7 +48,7 @@ package enum HearingFault: Hashable, Sendable {
     case .outsidePrefix(let prefix, let example): "no request lies below \(prefix); the last was: \(example)"
     case .lostReports: "reports are lost because the store does not take them fast enough"
     case .behind: "its newest lines have not been read for more than a minute"
-    case .folder(let reason, _): reason
+    case .folder(let reason, _), .reader(let reason, _): reason
     }
   }
 
@@ -61,7 +64,7 @@ package enum HearingFault: Hashable, Sendable {
     case .unreadableLines(let example): return LineAdvice.format(of: example, owner)
     case .outsidePrefix(let prefix, let example): return LineAdvice.prefix(of: example, insteadOf: prefix, owner)
     case .lostReports, .behind: return "check the store's disk and load"
-    case .folder(_, let remedy): return remedy
+    case .folder(_, let remedy), .reader(_, let remedy): return remedy
     }
   }
 }
@@ -99,6 +102,8 @@ package struct HookEar: Hashable, Sendable {
   /// The fault of the log or the folder.
   private var sourceFault: HearingFault?
   private var lossesUntilMilliseconds = Int64.min
+  /// The janitor that reads the log must have reported again by then.
+  private var readerDueMilliseconds = Int64.max
 
   /// `hasHeard`: an earlier process has already received lines under the same settings.
   package init(prefix: String, kind: Kind = .log, hasHeard: Bool = false) {
@@ -124,6 +129,12 @@ package struct HookEar: Hashable, Sendable {
 
   package mutating func noteFolder(_ fault: HearingFault?) { sourceFault = fault }
 
+  package mutating func noteReader(_ lines: LineTally, _ fault: HearingFault?, lateMilliseconds: Int64, at now: Int64) {
+    note(lines, at: now)
+    sourceFault = fault
+    readerDueMilliseconds = now + max(lateMilliseconds, Self.maxBehindMilliseconds)
+  }
+
   package mutating func noteLog(isBehind: Bool, at now: Int64) {
     behindSinceMilliseconds = isBehind ? behindSinceMilliseconds ?? now : nil
   }
@@ -134,6 +145,11 @@ package struct HookEar: Hashable, Sendable {
 
   /// Nil while the hook works.
   package func fault(at now: Int64) -> HearingFault? {
+    if now > readerDueMilliseconds {
+      return .reader(
+        reason: "no janitor reads this log any longer",
+        remedy: "start the janitor with --access-log again; if the log is no longer needed, restart the sidecar")
+    }
     if let sourceFault { return sourceFault }
     if unreadable >= Self.minLines, unreadable > readable {
       return .unreadableLines(example: total.unreadableExample ?? "a line that is too long")

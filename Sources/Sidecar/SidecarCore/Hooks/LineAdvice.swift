@@ -11,6 +11,9 @@ package enum LineAdvice {
 
   /// `owner` is `CACHE=` or empty.
   package static func format(of example: String, _ owner: String) -> String {
+    if example.hasPrefix("s3://") {
+      return "--access-log must name a prefix with nothing but S3's access logs, as plain text"
+    }
     guard let name = formatName(of: example) else {
       return "no known format has such lines: describe them by a pattern, such as "
         + "--sidecar-format '\(owner){_} {method} {uri} {status} {size}'"

@@ -32,6 +32,7 @@ extension CachePolicy {
     }
     writer.member("when-deaf", keepsWhenDeaf ? "keep" : "evict")
     if let silenceMilliseconds { writer.member("silence", DurationText.text(milliseconds: silenceMilliseconds)) }
+    if lateMilliseconds > 0 { writer.member("late", DurationText.text(milliseconds: lateMilliseconds)) }
     writer.member("memory", DurationText.text(milliseconds: chronicleMilliseconds))
     if let share { writer.member("share", share.text) }
     writer.member("scope", scope.rawValue)

@@ -97,11 +97,11 @@ extension CachePolicy {
     return time
   }
 
-  static func parseMemory(_ text: String?, cache: String) throws(CachePolicyError) -> Int64 {
-    guard let text else { return defaultChronicleMilliseconds }
-    let time = try duration(text, field: "memory", cache: cache)
+  static func parseTime(_ text: String?, field: String, _ cache: String) throws(CachePolicyError) -> Int64? {
+    guard let text else { return nil }
+    let time = try duration(text, field: field, cache: cache)
     guard time <= maxTTLMilliseconds else {
-      throw CachePolicyError(cache: cache, field: "memory", detail: "\(text): write 0s to 3650d")
+      throw CachePolicyError(cache: cache, field: field, detail: "\(text): write 0s to 3650d")
     }
     return time
   }

@@ -44,6 +44,8 @@ package struct CachePolicy: Hashable, Sendable {
   package private(set) var windowMilliseconds: Int64
   /// The most that jitter adds to a lease, in percent of the TTL.
   package private(set) var jitterPercent: Int64
+  /// How late reports may arrive. Every lease is longer by this time.
+  package private(set) var lateMilliseconds: Int64
   package private(set) var registration: Registration
   package private(set) var refs: RefsRule
   /// The first rule whose prefix matches the key applies.
@@ -82,7 +84,7 @@ package struct CachePolicy: Hashable, Sendable {
 
   package static let knownSettings = [
     "ttl", "window", "jitter", "register", "refs", "rules", "size", "emit-rate", "unclaimed-after", "scope",
-    "subscribers", "when-deaf", "silence", "memory", "share",
+    "subscribers", "when-deaf", "silence", "memory", "share", "late",
   ]
 
   /// `settings` are in the order in which they were written. Values are text (`7d`, `0..25%`, `on-hit`, `a+b`).
@@ -116,7 +118,9 @@ package struct CachePolicy: Hashable, Sendable {
       given["when-deaf"], or: .keep, field: "when-deaf", "keep or evict", name)
     keepsWhenDeaf = whenDeaf == .keep
     silenceMilliseconds = try Self.parseSilence(given["silence"], cache: name)
-    chronicleMilliseconds = try Self.parseMemory(given["memory"], cache: name)
+    chronicleMilliseconds =
+      try Self.parseTime(given["memory"], field: "memory", name) ?? Self.defaultChronicleMilliseconds
+    lateMilliseconds = try Self.parseTime(given["late"], field: "late", name) ?? 0
     share = try Self.parseShare(given["share"], refs: given["refs"], cache: name)
   }
 
@@ -172,6 +176,7 @@ package struct CachePolicy: Hashable, Sendable {
     if !subscribers.isEmpty { pairs.append(("subscribers", subscribers.joined(separator: "+"))) }
     if !keepsWhenDeaf { pairs.append(("when-deaf", WhenDeaf.evict.rawValue)) }
     if let silenceMilliseconds { pairs.append(("silence", DurationText.text(milliseconds: silenceMilliseconds))) }
+    if lateMilliseconds > 0 { pairs.append(("late", DurationText.text(milliseconds: lateMilliseconds))) }
     pairs.append(("memory", DurationText.text(milliseconds: chronicleMilliseconds)))
     if let share { pairs.append(("share", share.text)) }
     return pairs
@@ -180,6 +185,11 @@ package struct CachePolicy: Hashable, Sendable {
   /// The shortest window of any entry without a TTL of its own.
   package var shortestWindowMilliseconds: Int64 {
     rules.compactMap(\.ttlMilliseconds).reduce(windowMilliseconds) { min($0, $1 / 2) }
+  }
+
+  /// The longest lease that an entry with this TTL gets.
+  package func longestLeaseMilliseconds(ttlMilliseconds ttl: Int64) -> Int64 {
+    ttl + windowMilliseconds + ttl / 100 * jitterPercent + lateMilliseconds
   }
 
   /// The first rule that matches this key.
@@ -199,7 +209,8 @@ package struct CachePolicy: Hashable, Sendable {
     let ttl = ttlMilliseconds ?? self.ttlMilliseconds(for: key)
     let window = min(windowMilliseconds, ttl / 2)
     return LeaseTerms(
-      ttlMilliseconds: ttl, windowMilliseconds: window, jitterMilliseconds: jitter(for: key, ttlMilliseconds: ttl))
+      ttlMilliseconds: ttl, windowMilliseconds: window, jitterMilliseconds: jitter(for: key, ttlMilliseconds: ttl),
+      lateMilliseconds: lateMilliseconds)
   }
 
   /// The lease terms of a registered entry.
@@ -224,11 +235,12 @@ package struct LeaseTerms: Hashable, Sendable {
   package var ttlMilliseconds: Int64
   package var windowMilliseconds: Int64
   package var jitterMilliseconds: Int64
+  package var lateMilliseconds: Int64 = 0
   /// How long an adopted entry has already been unused. Its first lease is shorter by this time.
   package var idleMilliseconds: Int64 = 0
 
   package var grantedMilliseconds: Int64 {
-    let whole = ttlMilliseconds + windowMilliseconds + jitterMilliseconds
+    let whole = ttlMilliseconds + windowMilliseconds + jitterMilliseconds + lateMilliseconds
     return idleMilliseconds == 0 ? whole : max(whole - idleMilliseconds, min(whole, Limits.minAdoptedLeaseMilliseconds))
   }
 }

@@ -32,24 +32,11 @@ struct AdviceAPI: Sendable {
       writer.member("time", timestamp: now.wall)
       writer.member("since", timestamp: ages.begunAt ?? now.wall)
       writer.member("ttl", secondsOfMilliseconds: policy.ttlMilliseconds)
-      writer.member("text", advice.text)
-      writer.member("verdict", advice.verdict.rawValue)
-      writer.array("options") { writer in
-        for option in advice.options { writer.object { Self.encode(option, live, into: &$0) } }
-      }
+      advice.encode(live: live, into: &writer)
       Self.encode(ages.sum, window: AgeLedger.bin(ofMilliseconds: policy.windowMilliseconds), into: &writer)
     }
     writer.endLine()
     return .json(writer.bytes)
-  }
-
-  private static func encode(_ option: Advice.Option, _ live: EntryAmount, into writer: inout JSONWriter) {
-    writer.member("ttl", secondsOfMilliseconds: option.ttlMilliseconds)
-    writer.member("hits", option.hits)
-    writer.member("hits_change", thousandths: Int64((option.hitsChange * 1_000).rounded()))
-    writer.member("bytes", live.bytes + option.change.bytes)
-    writer.member("bytes_change", option.change.bytes)
-    writer.member("entries_change", option.change.entries)
   }
 
   /// Hits within the renewal window are in the bin in which the window ends: their exact age is not measured.

@@ -25,7 +25,7 @@ enum APISchemas {
       "Policy",
       object(
         "ttl:s? window:s? jitter:s? register:s? refs:s? rules:[Rule? size:SizeMarks? emit-rate:i? unclaimed-after:s? "
-          + "scope:s? subscribers:[s? when-deaf:s? silence:s? memory:s? share:s?")
+          + "scope:s? subscribers:[s? when-deaf:s? silence:s? late:s? memory:s? share:s?")
     ),
     ("Counts", object("live:i evicting:i")),
     (
@@ -37,7 +37,7 @@ enum APISchemas {
     (
       "Janitor",
       object(
-        "subscriber:s told:n cache:s root:s layout:s found:i absent:i waiting:i fits:b? disk:s? free:i? total:i? trash:i?"
+        "subscriber:s told:n cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? disk:s? free:i? total:i? trash:i?"
       )
     ),
     ("Fault", object("source:s reason:s remedy:s")),
@@ -75,7 +75,7 @@ enum APISchemas {
     (
       "JanitorReport",
       object(
-        "cache:s root:s layout:s found:i absent:i waiting:i fits:b? disk:s? free:i? total:i? trash:i? "
+        "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? disk:s? free:i? total:i? trash:i? "
           + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?")
     ),
     (
@@ -89,7 +89,7 @@ enum APISchemas {
       "FolderFacts",
       object(
         "root:s adopts:b dry_run:b directories:b compared:s? entries:i bytes:i known:i absent:i unreadable:i kept_by_times:i "
-          + "swept:s? swept_files:i")
+          + "swept:s? swept_files:i unfinished:i?")
     ),
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),

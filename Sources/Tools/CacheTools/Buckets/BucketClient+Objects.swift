@@ -26,6 +26,40 @@ extension BucketClient {
     }
   }
 
+  /// 0 if the store does not tell: the listing needs a right of its own, and not every store has it.
+  func unfinishedUploads(begunBefore time: Int64) async throws(BucketFailure) -> Int64 {
+    do throws(BucketFailure) {
+      let answer = try await send(UnfinishedUploads.request(prefix: place.prefix))
+      return Int64(UnfinishedUploads.count(parsing: Array(answer.body.readableBytesView), begunBefore: time) ?? 0)
+    } catch {
+      guard case .refused = error else { throw error }
+      return 0
+    }
+  }
+
+  /// Asks once for an object that does not exist. Returns whether the store has answered, even with a refusal.
+  @discardableResult
+  func probe() async -> Bool {
+    do throws(BucketFailure) {
+      _ = try await send(StoreRequest("GET", key: Bytes(place.prefix + RemoteBlobs.probeName)), maxTries: 1)
+      return true
+    } catch {
+      if case .refused(let refusal) = error { return !refusal.isTemporary }
+      return false
+    }
+  }
+
+  /// A part of an object; nil if the object does not exist.
+  func get(_ key: Bytes, range: Range<Int64>) async throws(BucketFailure) -> ByteBuffer? {
+    var request = StoreRequest("GET", key: key)
+    request.headers = [.init("range", "bytes=\(range.lowerBound)-\(range.upperBound - 1)")]
+    guard let answer = try await find(request) else { return nil }
+    guard answer.body.readableBytes == range.count else {
+      throw .fault(.answer("\(key): the store sends \(answer.body.readableBytes) bytes instead of \(range.count)"))
+    }
+    return answer.body
+  }
+
   /// Nil if the object does not exist.
   package func head(_ key: Bytes) async throws(BucketFailure) -> StoredObject? { try await look(at: key).object }
 
@@ -55,7 +89,7 @@ extension BucketClient {
   }
 
   private func find(
-    _ request: StoreRequest, maxTries: Int = BucketClient.maxTries
+    _ request: StoreRequest, maxTries: Int? = nil
   ) async throws(BucketFailure) -> WebAnswer? {
     do throws(BucketFailure) {
       return try await send(request, maxTries: maxTries)

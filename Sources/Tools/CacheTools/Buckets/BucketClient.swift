@@ -33,9 +33,21 @@ package enum BucketFailure: Error, Sendable, CustomStringConvertible {
 
 /// The requests to one bucket. Those that fail for a moment are sent again, after random pauses.
 package final class BucketClient: Sendable {
-  static let maxTries = 5
+  /// The user of a client.
+  package enum Purpose: Sendable {
+    /// The janitor and the import. Their requests are not uses.
+    case upkeep
+    /// The same with a mark in the query, because not every store's access log has the user agent.
+    case loggedUpkeep
+    /// A compilation, which must not wait for a store that fails.
+    case build
+
+    var maxTries: Int { self == .build ? 1 : 5 }
+    var maxConnections: Int { self == .build ? 64 : 16 }
+    var userAgent: String { self == .build ? "leasehold-ccache" : OwnRequests.userAgent }
+  }
+
   private static let firstPauseMilliseconds: Int64 = 200
-  private static let maxConnections = 16
   /// Far above a listing of 1,000 keys with 1,024 bytes each, all of them escaped.
   private static let maxAnswerBytes = 32 << 20
 
@@ -43,97 +55,101 @@ package final class BucketClient: Sendable {
     sha256: { SHA256.digest(of: $0) }, hmac: { key, message in HMACSHA256.code(of: message, key: key) })
 
   package let place: BucketPlace
-  package let address: BucketAddress
-  private let web: WebClient
-  private let userAgent: String
-  /// Reads variables and files again, because keys that expire are replaced there.
-  private let load: @Sendable () throws(BucketFault) -> BucketAccess
-  private let signature: Mutex<RequestSignature>
+  private let purpose: Purpose
+  private let connections: StoreConnections
+  private let keys: KeyKeeper
+  /// Changes when the store names another region.
+  private let route: Mutex<(access: BucketAccess, address: BucketAddress)>
+
+  package var address: BucketAddress { route.withLock { $0.address } }
 
   /// - Parameters:
   ///   - environment: the variables that AWS' own tools read.
   ///   - endpoint: the URL of the store; nil for what the variables and files say.
-  ///   - userAgent: see `OwnRequests`.
-  package init(_ place: BucketPlace, endpoint: String?, environment: [String: String], userAgent: String)
+  package init(_ place: BucketPlace, endpoint: String?, environment: [String: String], for purpose: Purpose)
     throws(BucketFault)
   {
-    (self.place, self.userAgent) = (place, userAgent)
-    let load: @Sendable () throws(BucketFault) -> BucketAccess = { () throws(BucketFault) in
-      try BucketFiles.access(environment: environment, endpoint: endpoint)
-    }
-    let access = try load()
-    address = try BucketAddress(bucket: place.bucket, endpoint: access.endpoint, style: access.style)
+    (self.place, self.purpose) = (place, purpose)
+    let access = try BucketFiles.access(environment: environment, endpoint: endpoint)
+    let address = try BucketAddress(bucket: place.bucket, endpoint: access.endpoint, style: access.style)
     let authorities = try access.authorityFile.map { path throws(BucketFault) in try BucketFiles.authorities(path) }
-    var tls: ClientTLSContext?
-    if address.isSecure {
-      do throws(WireError) { tls = try ClientTLSContext(authorities: authorities, identity: nil) } catch {
-        throw .settings(error.description)
-      }
-    }
     var limits = WebClient.Limits()
-    limits.maxConnections = Self.maxConnections
-    limits.maxAnswerBytes = Self.maxAnswerBytes
-    web = WebClient(.tcp(host: address.host, port: address.port), tls: tls, limits: limits)
-    signature = Mutex(RequestSignature(access.credentials, region: access.region, hashes: Self.hashes))
-    self.load = load
+    limits.maxConnections = purpose.maxConnections
+    limits.maxAnswerBytes = purpose == .build ? RemoteBlobs.maxBlobBytes : Self.maxAnswerBytes
+    let connections = StoreConnections(environment: environment, authorities: authorities, limits: limits)
+    // Finds wrong settings at the start.
+    try connections.client(for: address)
+    self.connections = connections
+    keys = KeyKeeper(connections: connections) { () throws(BucketFault) in
+      try BucketFiles.access(environment: environment, endpoint: endpoint).keys
+    }
+    route = Mutex((access, address))
   }
 
   /// Sends a request until it is answered with a status below 300, or with one that repetition does not change.
-  func send(
-    _ request: StoreRequest, maxTries: Int = BucketClient.maxTries
-  ) async throws(BucketFailure) -> WebAnswer {
-    var hasReloaded = false
-    var pause = Self.firstPauseMilliseconds
-    for attempt in 1... {
+  func send(_ given: StoreRequest, maxTries: Int? = nil) async throws(BucketFailure) -> WebAnswer {
+    var request = given
+    if purpose == .loggedUpkeep, request.key != nil { request.query.append(.init(AccessRecord.ownParameter, "1")) }
+    var (hasRenewed, hasMoved, wereKeysRefused) = (false, false, false)
+    var (tries, pause, detour): (Int, Int64, BucketAddress?) = (0, Self.firstPauseMilliseconds, nil)
+    while true {
+      let (access, home) = route.withLock { $0 }
       let failure: BucketFailure
-      switch await answer(to: request) {
-      case .success(let answer): return answer
+      switch await answer(to: request, at: detour ?? home, region: access.region, wereKeysRefused: wereKeysRefused) {
+      case .success(let answer) where answer.status < 300: return answer
+      case .success(let answer):
+        let refusal = StoreRefusal(
+          status: answer.status, body: Array(answer.body.readableBytesView),
+          region: answer.header("x-amz-bucket-region"))
+        if !hasMoved, answer.status <= 400 {
+          hasMoved = move(access, to: refusal.region)
+          if !hasMoved { detour = answer.header("location").flatMap { home.redirected(to: $0, key: request.key) } }
+          hasMoved = hasMoved || detour != nil
+          if hasMoved { continue }
+        }
+        failure = .refused(refusal)
       case .failure(let reason): failure = reason
       }
-      if failure.concernsCredentials, !hasReloaded {
-        hasReloaded = true
-        try reload()
-        continue
-      }
-      guard failure.isTemporary, attempt < maxTries else { throw failure }
+      wereKeysRefused = failure.concernsCredentials && !hasRenewed
+      hasRenewed = hasRenewed || wereKeysRefused
+      if wereKeysRefused { continue }
+      tries += 1
+      guard failure.isTemporary, tries < maxTries ?? purpose.maxTries else { throw failure }
       // If the task is cancelled, the next request fails at once.
       try? await Task.sleep(for: .milliseconds(Int64.random(in: pause / 2...pause)))
       pause *= 2
     }
-    preconditionFailure("tries have an end")
   }
 
-  private func answer(to request: StoreRequest) async -> Result<WebAnswer, BucketFailure> {
-    do throws(WebFailure) {
-      let answer = try await sendOnce(request)
-      guard answer.status >= 300 else { return .success(answer) }
-      return .failure(
-        .refused(
-          StoreRefusal(
-            status: answer.status, body: Array(answer.body.readableBytesView),
-            region: answer.header("x-amz-bucket-region"))))
-    } catch {
-      return .failure(.unreachable((address.isSecure ? "https://" : "http://") + address.authority, error))
-    }
+  /// Returns whether requests go to this region from now on.
+  private func move(_ access: BucketAccess, to region: String?) -> Bool {
+    guard let moved = region.flatMap(access.moved),
+      let address = try? BucketAddress(bucket: place.bucket, endpoint: moved.endpoint, style: moved.style)
+    else { return false }
+    route.withLock { $0 = (moved, address) }
+    return true
   }
 
-  private func sendOnce(_ request: StoreRequest) async throws(WebFailure) -> WebAnswer {
-    let headers = signature.withLock { $0 }
-      .headers(of: request, at: address, milliseconds: wallMilliseconds())
-    return try await web.send(
-      request.method, request.target(at: address),
-      headers: headers.map { ($0.name, $0.value) } + [("user-agent", userAgent)],
-      body: ByteBuffer(bytes: request.body), isIdempotent: request.isIdempotent)
-  }
-
-  private func reload() throws(BucketFailure) {
+  private func answer(
+    to request: StoreRequest, at address: BucketAddress, region: String, wereKeysRefused: Bool
+  ) async -> Result<WebAnswer, BucketFailure> {
+    let (web, signature): (WebClient, RequestSignature)
     do throws(BucketFault) {
-      let access = try load()
-      signature.withLock {
-        $0 = RequestSignature(access.credentials, region: access.region, hashes: Self.hashes)
-      }
+      web = try connections.client(for: address)
+      signature = RequestSignature(
+        try await keys.keys(wereRefused: wereKeysRefused), region: region, hashes: Self.hashes)
     } catch {
-      throw .fault(error)
+      return .failure(.fault(error))
+    }
+    let headers = signature.headers(of: request, at: address, milliseconds: wallMilliseconds())
+    do throws(WebFailure) {
+      return .success(
+        try await web.send(
+          request.method, request.target(at: address),
+          headers: headers.map { ($0.name, $0.value) } + [("user-agent", purpose.userAgent)],
+          body: ByteBuffer(bytes: request.body), isIdempotent: request.isIdempotent))
+    } catch {
+      return .failure(.unreachable(address.server, error))
     }
   }
 }

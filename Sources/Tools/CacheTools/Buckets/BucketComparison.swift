@@ -13,6 +13,8 @@ struct BucketComparison {
 
   /// A failed comparison is repeated after this time.
   private static let retryMilliseconds: Int64 = 60_000
+  /// An upload that takes longer has been given up.
+  private static let uploadMilliseconds: Int64 = 86_400_000
 
   private let client: BucketClient
   private let layout: JanitorLayout
@@ -73,6 +75,7 @@ struct BucketComparison {
       continuation = page.continuation
     } while continuation != nil
     census.absent = try await forgetAbsent()
+    census.unfinished = try await client.unfinishedUploads(begunBefore: wallMilliseconds() - Self.uploadMilliseconds)
     census.comparedAtMilliseconds = wallMilliseconds()
     if census.entries > census.known || census.absent > 0 {
       report("compared \(census.entries) objects: \(census.entries - census.known) adopted, \(census.absent) absent")

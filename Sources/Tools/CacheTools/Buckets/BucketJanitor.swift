@@ -3,6 +3,7 @@ import DeliveryCore
 import HostSupport
 import Primitives
 import SidecarCore
+import Synchronization
 
 /// Handles the messages of the event stream for a cache in a bucket. `BucketSweep` decides, `BucketJobs` talks to the
 /// store, and this connects both with the sidecar.
@@ -18,6 +19,8 @@ struct BucketJanitor: EvictionWorker {
   private let options: Options
   private let place: BucketPlace
   private let jobs: BucketJobs
+  /// Nil unless the janitor follows an access log.
+  private let clearance: LogClearance?
   private let report: (String) -> Void
   private var sweep: BucketSweep
   private var conversation = JanitorConversation()
@@ -27,10 +30,11 @@ struct BucketJanitor: EvictionWorker {
   /// An object below the prefix that is not the cache's, for messages.
   private var other: Bytes?
 
-  init(_ options: Options, client: BucketClient, report: @escaping (String) -> Void) {
+  init(_ options: Options, client: BucketClient, clearance: LogClearance? = nil, report: @escaping (String) -> Void) {
     self.options = options
     place = client.place
-    jobs = BucketJobs(client)
+    jobs = BucketJobs(client, clearance: clearance)
+    self.clearance = clearance
     self.report = report
     sweep = BucketSweep(emptiedAtMilliseconds: options.emptiedAtMilliseconds, isDryRun: options.isDryRun)
   }
@@ -71,7 +75,8 @@ struct BucketJanitor: EvictionWorker {
   private mutating func take(_ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) {
     guard event.entry.cache == options.cache else { return reply.acknowledge([event.sequence]) }
     do throws(JanitorLayout.Refusal) {
-      sweep.take(event, object: try options.layout.object(of: event.entry.key, in: place), at: now)
+      sweep.take(
+        event, object: try options.layout.object(of: event.entry.key, in: place), at: now, wall: wallMilliseconds())
     } catch {
       refused += 1
       report("refused: \(event.entry.key): \(error)")
@@ -103,6 +108,7 @@ struct BucketJanitor: EvictionWorker {
     var reply = JanitorReply()
     for result in jobs.takeResults() { take(result, &reply, now) }
     guard conversation.isSubscribed else { return [] }
+    if let clearance { sweep.reportedUntilMilliseconds = clearance.readAtMilliseconds.load(ordering: .acquiring) }
     while let job = sweep.nextJob(at: now) { jobs.start(job) }
     guard !options.isDryRun else { return [] }
     for sequence in sweep.prolong(at: now) { reply.say("wip", sequence) }
@@ -153,6 +159,7 @@ struct BucketJanitor: EvictionWorker {
     var told = JanitorReport(cache: options.cache, root: place.description, layout: options.layout.description)
     told.found = Int64(sweep.totals.found)
     told.absent = Int64(sweep.totals.absent)
+    told.hidden = Int64(sweep.totals.hidden)
     told.waiting = Int64(sweep.doubtedCount)
     switch sweep.evidence.state {
     case .unknown: break

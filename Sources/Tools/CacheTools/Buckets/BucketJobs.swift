@@ -13,9 +13,10 @@ final class BucketJobs: Sendable {
   }
 
   private let client: BucketClient
+  private let clearance: LogClearance?
   private let results = Mutex<[Result]>([])
 
-  init(_ client: BucketClient) { self.client = client }
+  init(_ client: BucketClient, clearance: LogClearance?) { (self.client, self.clearance) = (client, clearance) }
 
   func start(_ job: BucketSweep.Job) {
     Task {
@@ -32,9 +33,12 @@ final class BucketJobs: Sendable {
   }
 
   private func result(of job: BucketSweep.Job) async -> Result {
-    do throws(BucketFailure) {
+    do {
       switch job.work {
-      case .look(let keys): return .looked(job.id, try await client.survey(keys))
+      case .look(let keys):
+        var look = try await client.survey(keys)
+        look.living = try await clearance?.living(among: keys) ?? []
+        return .looked(job.id, look)
       case .delete(let objects): return .deleted(job.id, try await client.delete(objects))
       case .prove(let keys):
         if let key = try await client.survey(keys).found.keys.min() {
@@ -43,7 +47,7 @@ final class BucketJobs: Sendable {
         return .proved(job.id, found: nil, count: keys.count, other: try await client.page().objects.first?.key)
       }
     } catch {
-      return .failed(job.id, reason: error.description)
+      return .failed(job.id, reason: "\(error)")
     }
   }
 }

@@ -13,6 +13,8 @@ package struct BucketProgram: Sendable {
   package var emptiedAtMilliseconds: Int64?
   /// Nil: the bucket is not compared with the entries.
   package var adoptEveryMilliseconds: Int64?
+  /// Nil: something else reports the uses.
+  package var logs: BucketLogs?
   package var isDryRun = false
   package var isVerbose = false
   /// A dry run ends when nothing has arrived for this long.
@@ -42,19 +44,23 @@ package struct BucketProgram: Sendable {
       socketPath: eventSocketPath, name: isDryRun ? "\(name)-dry-run" : name,
       dryRunQuietMilliseconds: dryRunQuietMilliseconds)
     connectionOptions.inflight = Self.inflight
-    var connection = JanitorConnection(
-      connectionOptions, janitor: BucketJanitor(options, client: client, report: report), report: report,
-      connected: connected)
     let messages = Messages()
-    let comparison = startComparison(client, messages)
-    defer { comparison?.cancel() }
+    let (comparison, follower) = (startComparison(client, messages), startFollower(client, messages))
+    defer {
+      comparison?.cancel()
+      follower?.task.cancel()
+    }
+    var connection = JanitorConnection(
+      connectionOptions,
+      janitor: BucketJanitor(options, client: client, clearance: follower?.clearance, report: report),
+      report: report, connected: connected)
     return try connection.run {
       for line in messages.take() { report(line) }
       return isStopped()
     }
   }
 
-  /// Lines from the comparison's task for the calling thread.
+  /// Lines from other tasks for the calling thread.
   private final class Messages: Sendable {
     private let lines = Mutex<[String]>([])
 
@@ -65,6 +71,19 @@ package struct BucketProgram: Sendable {
         return lines
       }
     }
+  }
+
+  private func startFollower(_ client: BucketClient, _ messages: Messages) -> (
+    task: Task<Void, Never>, clearance: LogClearance
+  )? {
+    guard let logs, !isDryRun else { return nil }
+    let ledger: @Sendable () -> FolderLedger = { FolderLedger(socketPath: eventSocketPath, cache: cache) }
+    let clearance = LogClearance(layout: layout, place: client.place, ledger: ledger)
+    let task = Task {
+      var follower = LogFollower(client, logs, ledger: ledger(), clearance: clearance) { messages.add($0) }
+      await follower.run()
+    }
+    return (task, clearance)
   }
 
   private func startComparison(_ client: BucketClient, _ messages: Messages) -> Task<Void, Never>? {

@@ -4,11 +4,14 @@ import Primitives
 /// Blobs as objects of an S3 bucket, below the cache's prefix.
 package struct BucketStore: BlobStore {
   private let client: BucketClient
-  private let outage = Outage()
+  private let watch: StoreWatch
+  package let place: String
 
-  package init(_ client: BucketClient) { self.client = client }
-
-  package var place: String { "\(client.place) at \(client.address.authority)" }
+  package init(_ client: BucketClient) {
+    self.client = client
+    place = "\(client.place) at \(client.address.authority)"
+    watch = StoreWatch(place: place) { await client.probe() }
+  }
 
   private func key(_ name: String) -> Bytes { Bytes(client.place.prefix + name) }
 
@@ -40,11 +43,6 @@ package struct BucketStore: BlobStore {
   private func perform<Value: Sendable>(
     _ body: @escaping @Sendable (BucketClient) async throws -> Value
   ) throws(BlobStoreFailure) -> Value {
-    try outage.check()
-    do { return try RemoteBlobs.wait { [client] in try await body(client) } } catch {
-      let failure = BlobStoreFailure("\(place): \(error)")
-      if case .unreachable? = error as? BucketFailure { outage.begin(failure) }
-      throw failure
-    }
+    try watch.perform({ [client] in try await body(client) }, isOutage: { ($0 as? BucketFailure)?.isTemporary == true })
   }
 }

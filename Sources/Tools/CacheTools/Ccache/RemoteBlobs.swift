@@ -1,17 +1,10 @@
 import NIOCore
-import NIOPosix
-import Synchronization
 
 /// The common parts of stores on other machines. A blob is in memory while it is on its way.
 enum RemoteBlobs {
   static let maxBlobBytes = 512 << 20
-
-  /// Runs a task, and blocks this thread until it has ended. A connection of ccache has a thread of its own.
-  static func wait<Value: Sendable>(_ body: @escaping @Sendable () async throws -> Value) throws -> Value {
-    let promise = MultiThreadedEventLoopGroup.singleton.any().makePromise(of: Value.self)
-    promise.completeWithTask(body)
-    return try promise.futureResult.wait()
-  }
+  /// The name of a blob that does not exist. A request for it shows whether a store answers.
+  static let probeName = "leasehold-probe"
 
   static func writer(
     bytes: Int64, store: @escaping (ByteBuffer) throws(BlobStoreFailure) -> Void
@@ -26,19 +19,6 @@ enum RemoteBlobs {
   static func reader(_ body: ByteBuffer) -> (any BlobReader)? {
     body.readableBytes > 0 ? MemoryReader(bytes: Int64(body.readableBytes), rest: body) : nil
   }
-}
-
-/// After a failure to reach a server, compilations do without it for a while. Otherwise each of them would wait.
-final class Outage: Sendable {
-  private static let pause = Duration.seconds(10)
-
-  private let last = Mutex<(until: ContinuousClock.Instant, failure: BlobStoreFailure)?>(nil)
-
-  func check() throws(BlobStoreFailure) {
-    if let last = last.withLock({ $0 }), last.until > .now { throw last.failure }
-  }
-
-  func begin(_ failure: BlobStoreFailure) { last.withLock { $0 = (.now + Self.pause, failure) } }
 }
 
 private struct MemoryReader: BlobReader {

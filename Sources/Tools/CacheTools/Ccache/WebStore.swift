@@ -11,7 +11,7 @@ package struct WebStore: BlobStore {
   private let client: WebClient
   private let path: String
   private let headers: [(name: String, value: String)]
-  private let outage = Outage()
+  private let watch: StoreWatch
 
   /// - Parameters:
   ///   - place: the URL without secrets, for messages.
@@ -25,7 +25,12 @@ package struct WebStore: BlobStore {
     limits.connectTimeout = .seconds(Self.connectSeconds)
     limits.answerTimeout = .seconds(Self.answerSeconds)
     limits.maxAnswerBytes = RemoteBlobs.maxBlobBytes
-    client = WebClient(server, tls: tls, limits: limits)
+    let client = WebClient(server, tls: tls, limits: limits)
+    watch = StoreWatch(place: place) {
+      let answer = try? await client.send("GET", "\(path)/\(RemoteBlobs.probeName)", headers: headers)
+      return answer.map { !Self.isOverloaded($0) } ?? false
+    }
+    self.client = client
     self.place = place
     self.path = path
     self.headers = headers
@@ -65,19 +70,19 @@ package struct WebStore: BlobStore {
   private func send(
     _ method: String, _ name: String, _ body: ByteBuffer = ByteBuffer()
   ) throws(BlobStoreFailure) -> WebAnswer {
-    try outage.check()
     let target = "\(path)/\(name)"
-    do {
-      return try RemoteBlobs.wait { [client, headers] in
-        try await client.send(method, target, headers: headers, body: body)
-      }
-    } catch {
-      let failure = BlobStoreFailure("\(place): \(FailureText.of(error))")
+    return try watch.perform { [client, headers] in
+      let answer = try await client.send(method, target, headers: headers, body: body)
+      if Self.isOverloaded(answer) { throw BlobStoreFailure("the server answers \(method) with \(answer.status)") }
+      return answer
+    } isOutage: { error in
       switch error as? WebFailure {
-      case .unreachable?, .unanswered?: outage.begin(failure)
-      default: break
+      case .unreachable?, .unanswered?, nil: true
+      default: false
       }
-      throw failure
     }
   }
+
+  /// Other errors, such as a full disk, leave the server able to answer reads.
+  private static func isOverloaded(_ answer: WebAnswer) -> Bool { [429, 502, 503, 504].contains(answer.status) }
 }

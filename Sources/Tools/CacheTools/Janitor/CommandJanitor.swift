@@ -1,4 +1,3 @@
-import CFolders
 import CacheToolsCore
 import DeliveryCore
 import Glibc
@@ -22,7 +21,7 @@ package struct CommandJanitor: EvictionWorker {
   private let isVerbose: Bool
   private let report: (String) -> Void
   private var queue = CommandQueue()
-  private var child: (id: pid_t, begunAt: Int64)?
+  private var child: (run: ShellCommand, begunAt: Int64)?
   private var conversation = JanitorConversation()
   private var lastFailure: String?
 
@@ -89,9 +88,12 @@ package struct CommandJanitor: EvictionWorker {
   package mutating func tend(at now: Int64) -> [UInt8] {
     guard conversation.isSubscribed else { return [] }
     var reply = JanitorReply()
-    if let child { collect(child.id, isLate: now - child.begunAt > Self.maxRunMilliseconds, &reply, now) }
+    if let child { collect(child.run, isLate: now - child.begunAt > Self.maxRunMilliseconds, &reply, now) }
     if child == nil, let keys = queue.begin(at: now) {
-      do { child = (try start(keys), now) } catch { fail("cannot be started: \(describe(error.code))", now) }
+      let input = keys.flatMap { $0.array + [separator] }
+      do { child = (try ShellCommand(command, input: input), now) } catch {
+        fail("cannot be started: \(describe(error.code))", now)
+      }
     }
     if conversation.isDue(conversation.prolongedAt, JanitorConversation.prolongMilliseconds, at: now) {
       conversation.prolongedAt = now
@@ -106,17 +108,13 @@ package struct CommandJanitor: EvictionWorker {
 
   // MARK: The command
 
-  private mutating func collect(_ id: pid_t, isLate: Bool, _ reply: inout JanitorReply, _ now: Int64) {
-    if isLate { kill(-id, SIGKILL) }
+  private mutating func collect(_ run: ShellCommand, isLate: Bool, _ reply: inout JanitorReply, _ now: Int64) {
+    if isLate { run.kill() }
     poll(nil, 0, Self.waitMilliseconds)
-    var status: Int32 = 0
-    let ended = waitpid(id, &status, WNOHANG)
-    guard ended != 0 else { return }
+    let state = run.state()
+    if case .running = state { return }
     child = nil
-    guard ended == id else { return fail("has ended in an unknown way: \(describe(errno))", now) }
-    guard status == 0 else {
-      let signal = status & 0x7f
-      let why = signal == 0 ? "has ended with code \(status >> 8 & 0xff)" : "was killed by signal \(signal)"
+    if case .failed(let why) = state {
       return fail(
         isLate ? "has run for more than \(DurationText.text(milliseconds: Self.maxRunMilliseconds))" : why, now)
     }
@@ -134,34 +132,5 @@ package struct CommandJanitor: EvictionWorker {
     lastFailure = line
     totals.failed += 1
     _ = queue.end(hasSucceeded: false, at: now)
-  }
-
-  /// The input is a file in memory, so the command may read it at any pace, or not at all.
-  private func start(_ keys: [Bytes]) throws(FolderStream.Failure) -> pid_t {
-    let input = leasehold_memory_file("keys")
-    guard input >= 0 else { throw FolderStream.Failure(code: errno) }
-    defer { close(input) }
-    let text = keys.flatMap { $0.array + [separator] }
-    guard pwrite(input, text, text.count, 0) == text.count else { throw FolderStream.Failure(code: errno) }
-    var (actions, attributes) = (posix_spawn_file_actions_t(), posix_spawnattr_t())
-    posix_spawn_file_actions_init(&actions)
-    posix_spawnattr_init(&attributes)
-    let arguments = ["sh", "-c", command].map { (text: String) in strdup(text) }
-    defer {
-      posix_spawn_file_actions_destroy(&actions)
-      posix_spawnattr_destroy(&attributes)
-      for argument in arguments { free(argument) }
-    }
-    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
-    var (all, none) = (sigset_t(), sigset_t())
-    sigfillset(&all)
-    sigemptyset(&none)
-    posix_spawnattr_setsigdefault(&attributes, &all)
-    posix_spawnattr_setsigmask(&attributes, &none)
-    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP))
-    var id: pid_t = 0
-    let code = posix_spawn(&id, "/bin/sh", &actions, &attributes, arguments + [nil], environ)
-    guard code == 0 else { throw FolderStream.Failure(code: code) }
-    return id
   }
 }

@@ -25,6 +25,7 @@ extension BucketSweep {
       }
       let object = found[item.object]
       switch item.purpose {
+      case .evict where look.living.contains(item.object): settle(sequence, .keep(sequence), &outputs)
       case .evict(let event):
         guard let object else {
           noteAbsent(event, at: now, &outputs)

@@ -64,6 +64,8 @@ package struct BucketSweep: Sendable {
     var phase: Phase
     /// When the sidecar last heard that this event is being worked on.
     var toldAt: Int64
+    /// The wall time of the eviction, or a later one; 0 if no use can cancel it.
+    var evictedAt: Int64 = 0
   }
 
   /// How much later than its last use an object may have been written. Reports and stores round times.
@@ -78,6 +80,8 @@ package struct BucketSweep: Sendable {
 
   package internal(set) var totals = Totals()
   package internal(set) var evidence: RootEvidence
+  /// The wall time up to which uses have been reported. A later eviction waits, because an access log may still cancel it.
+  package var reportedUntilMilliseconds = Int64.max
   let isDryRun: Bool
   var items: [UInt64: Item] = [:]
   /// The events of each job that is under way.
@@ -120,10 +124,12 @@ package struct BucketSweep: Sendable {
     running = running.mapValues { _ in [] }
   }
 
-  package mutating func take(_ event: EvictEvent, object: Bytes, at now: Int64) {
+  package mutating func take(_ event: EvictEvent, object: Bytes, at now: Int64, wall: Int64 = .max) {
     guard items[event.sequence] == nil else { return }
+    let evictedAt = min(wall, event.lastUseMilliseconds &+ event.idleMilliseconds &+ Self.clockToleranceMilliseconds)
     items[event.sequence] = Item(
-      object: object, purpose: .evict(event), phase: .waiting(until: now + Self.gatherMilliseconds), toldAt: now)
+      object: object, purpose: .evict(event), phase: .waiting(until: now + Self.gatherMilliseconds), toldAt: now,
+      evictedAt: event.reason == .deleted ? 0 : evictedAt)
   }
 
   package mutating func cancel(
@@ -155,7 +161,9 @@ package struct BucketSweep: Sendable {
   package mutating func nextJob(at now: Int64) -> Job? {
     guard now >= pausedUntil, running.count < Self.maxJobs else { return nil }
     func isReady(_ item: Item, by time: Int64) -> Bool {
-      guard case .waiting(let until) = item.phase, until <= time else { return false }
+      guard case .waiting(let until) = item.phase, until <= time, item.evictedAt <= reportedUntilMilliseconds else {
+        return false
+      }
       // Only the outcome of the deletion tells whether there is something to restore.
       if case .restore(_, let of) = item.purpose { return items[of] == nil }
       return true

@@ -63,6 +63,8 @@ package struct ObjectLook: Sendable {
   package var refused: [Bytes: String]
   /// How far the store's clock is ahead of the sidecar's.
   package var clockAheadMilliseconds: Int64
+  /// Objects whose evictions have been cancelled.
+  package var living: Set<Bytes> = []
 
   package init(found: [Bytes: StoredObject], refused: [Bytes: String], clockAheadMilliseconds: Int64) {
     (self.found, self.refused, self.clockAheadMilliseconds) = (found, refused, clockAheadMilliseconds)

@@ -19,9 +19,23 @@ package struct BucketAddress: Hashable, Sendable {
 
   /// - Parameter endpoint: a URL with a scheme, perhaps with a port and a path.
   package init(bucket: String, endpoint: String, style: Style = .auto) throws(BucketFault) {
-    func wrong(_ why: String) -> BucketFault { .settings("the endpoint '\(endpoint)' is not usable: \(why)") }
-    let scheme = endpoint.prefix { $0 != ":" }.lowercased()
-    let rest = endpoint.dropFirst(scheme.count)
+    let server = try BucketAddress(url: endpoint)
+    let isVirtual: Bool =
+      switch style {
+      case .auto: server.isAmazon && Self.isHostLabel(bucket)
+      case .path: false
+      case .virtual: true
+      }
+    (isSecure, port) = (server.isSecure, server.port)
+    host = isVirtual ? "\(bucket).\(server.host)" : server.host
+    base = server.base + (isVirtual ? "" : "/" + PercentEncoding.encoded(bucket.utf8))
+  }
+
+  /// The place that a URL names.
+  package init(url: String) throws(BucketFault) {
+    func wrong(_ why: String) -> BucketFault { .settings("the endpoint '\(url)' is not usable: \(why)") }
+    let scheme = url.prefix { $0 != ":" }.lowercased()
+    let rest = url.dropFirst(scheme.count)
     guard scheme == "http" || scheme == "https", rest.hasPrefix("://") else {
       throw wrong("it must start with http:// or https://")
     }
@@ -36,16 +50,23 @@ package struct BucketAddress: Hashable, Sendable {
     let named = tail.contains(":") ? String(authority) : "\(authority):\(isSecure ? 443 : 80)"
     guard let place = PeerURL.split(named), place.port > 0
     else { throw wrong("it must name a host, perhaps with a port") }
-    let isVirtual: Bool =
-      switch style {
-      case .auto: Self.isAmazon(place.host) && Self.isHostLabel(bucket)
-      case .path: false
-      case .virtual: true
-      }
-    host = isVirtual ? "\(bucket).\(place.host)" : place.host
-    port = place.port
-    base = path + (isVirtual ? "" : "/" + PercentEncoding.encoded(bucket.utf8))
+    (host, port, base) = (place.host, place.port, String(path))
   }
+
+  /// Where a redirect of a request for `key` says the bucket is. Nil if it leads to another object, or away from TLS.
+  package func redirected(to location: String, key: Bytes?) -> BucketAddress? {
+    var url = location.prefix { $0 != "?" }
+    if let key {
+      let own = path(of: key).dropFirst(base.count)
+      guard url.hasSuffix(own) else { return nil }
+      url = url.dropLast(own.count)
+    }
+    guard let other = try? BucketAddress(url: String(url)), other.isSecure || !isSecure else { return nil }
+    return other
+  }
+
+  /// The scheme, host and port.
+  package var server: String { (isSecure ? "https://" : "http://") + authority }
 
   /// Amazon's own servers. They delete on condition that an object is unchanged; of others that is not known.
   package var isAmazon: Bool { Self.isAmazon(host) }

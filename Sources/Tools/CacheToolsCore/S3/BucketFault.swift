@@ -38,7 +38,8 @@ package struct StoreRefusal: Error, Hashable, Sendable, CustomStringConvertible 
 
   /// - Parameter region: the header `x-amz-bucket-region`.
   package init(status: Int, body: [UInt8], region: String? = nil) {
-    let error = try? XMLElement(parsing: body)
+    // STS puts the error into an `ErrorResponse`.
+    let error = (try? XMLElement(parsing: body)).map { $0.first("Error") ?? $0 }
     let isError = error?.name == "Error"
     let text =
       isError ? error?.string("Message") : String(decoding: body.prefix(Self.maxMessageCharacters), as: UTF8.self)

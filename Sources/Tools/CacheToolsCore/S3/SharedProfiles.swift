@@ -33,7 +33,9 @@ package struct SharedProfiles: Hashable, Sendable {
       }
       let name = Self.trimmed(content[..<equals]).lowercased()
       guard let section else { throw fault("'\(name)' stands before the first [profile]") }
-      let value = Self.value(content[content.index(after: equals)...])
+      let rest = content[content.index(after: equals)...]
+      // Quotes and # in a command are the shell's.
+      let value = name == "credential_process" ? String(Self.trimmed(rest)) : Self.value(rest)
       let isBelow = line.first == " " || line.first == "\t"
       if isBelow, let parent {
         sections[section, default: [:]]["\(parent).\(name)"] = value

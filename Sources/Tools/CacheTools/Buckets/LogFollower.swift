@@ -1,0 +1,149 @@
+import CacheToolsCore
+import DeliveryCore
+import HostSupport
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// What a janitor must know of the access log before it deletes.
+final class LogClearance: Sendable {
+  /// The wall time up to which the sidecar has all uses that the log has delivered.
+  let readAtMilliseconds = Atomic<Int64>(0)
+  private let layout: JanitorLayout
+  private let place: BucketPlace
+  private let ledger: @Sendable () -> FolderLedger
+
+  init(layout: JanitorLayout, place: BucketPlace, ledger: @escaping @Sendable () -> FolderLedger) {
+    (self.layout, self.place, self.ledger) = (layout, place, ledger)
+  }
+
+  /// Nil if the object does not belong to an entry.
+  func key(of object: Bytes) -> Bytes? {
+    let components = place.components(of: object)
+    guard !layout.needsFileHeads, let key = layout.key(of: components, head: { [] }),
+      (1...Limits.maxCacheKeyBytes).contains(key.count)
+    else { return nil }
+    return key
+  }
+
+  /// The objects whose entries are live. A use in the log cancels an eviction, and the cancel may still be under way.
+  func living(among objects: [Bytes]) async throws(FolderLedger.Failure) -> Set<Bytes> {
+    let named = Dictionary(objects.compactMap { object in key(of: object).map { ($0, object) } }) { first, _ in first }
+    return Set(try await ledger().answer(to: .living(Array(named.keys))).entries.compactMap { named[$0.key] })
+  }
+}
+
+/// Follows a bucket's access logs, and reports each use to the sidecar with its own time.
+struct LogFollower {
+  /// A round that has failed is repeated after at most this time.
+  private static let retryMilliseconds: Int64 = 60_000
+
+  private let client: BucketClient
+  private let logs: BucketLogs
+  private let ledger: FolderLedger
+  private let clearance: LogClearance
+  private let report: @Sendable (String) -> Void
+  private var cursor = LogCursor()
+  /// The records that the sidecar has not counted yet.
+  private var lines = LineTally()
+
+  init(
+    _ client: BucketClient, _ logs: BucketLogs, ledger: FolderLedger, clearance: LogClearance,
+    report: @escaping @Sendable (String) -> Void
+  ) {
+    (self.client, self.logs, self.ledger, self.clearance, self.report) = (client, logs, ledger, clearance, report)
+  }
+
+  /// Runs until the task is cancelled.
+  mutating func run() async {
+    var complaint = ""
+    while true {
+      let trouble: String
+      do throws(FolderLedger.Failure) {
+        let round = await look(try await ledger.answer(to: .living([])).policy)
+        try await ledger.answer(to: .log(round))
+        lines = LineTally()
+        trouble = round.reason.isEmpty ? "" : "\(round.reason): \(round.remedy)"
+      } catch {
+        trouble = "the sidecar cannot be asked: \(error)"
+      }
+      if Task.isCancelled { return }
+      if trouble != complaint {
+        report(
+          "\(logs.client.place): " + (trouble.isEmpty ? "the log is current" : "evictions wait, because \(trouble)"))
+      }
+      complaint = trouble
+      let interval = ledger.policy.map(LogCursor.intervalMilliseconds) ?? 1_000
+      do {
+        try await Task.sleep(for: .milliseconds(trouble.isEmpty ? interval : min(interval, Self.retryMilliseconds)))
+      } catch {
+        return
+      }
+    }
+  }
+
+  private mutating func look(_ policy: CachePolicy) async -> LogRound {
+    var round = LogRound(source: logs.client.place.description, lines: lines)
+    guard policy.lateMilliseconds > 0 else {
+      round.reason = "the cache's policy has no margin for records that come late"
+      round.remedy = "run leasehold set late=2d --cache \(policy.name)"
+      return round
+    }
+    let begunAt = wallMilliseconds()
+    await client.probe()
+    do {
+      try await readNews(policy, at: begunAt)
+      if cursor.isCurrent(policy, at: begunAt) {
+        clearance.readAtMilliseconds.store(begunAt, ordering: .releasing)
+      } else {
+        round.reason =
+          "the log has no record of the bucket \(client.place.bucket) from the last \(DurationText.text(milliseconds: policy.lateMilliseconds))"
+        round.remedy =
+          "see that the bucket logs to this place, and raise late if records take longer; the first may take hours"
+      }
+    } catch {
+      (round.reason, round.remedy) = (
+        "the log cannot be read: \(error)", "check --access-log, and the janitor's rights there"
+      )
+    }
+    round.lines = lines
+    return round
+  }
+
+  private mutating func readNews(_ policy: CachePolicy, at now: Int64) async throws {
+    var listing = cursor
+    listing.begin(policy, at: now)
+    let batches = try await logs.list(after: listing.settled) { listing.unread(among: $0) }
+    cursor = listing
+    for batch in batches {
+      let harvest = try await logs.read(batch)
+      let uses = harvest.lastUses
+      for start in stride(from: 0, to: uses.count, by: FolderRequest.maxKeys) {
+        try await tell(uses[start...].prefix(FolderRequest.maxKeys), policy)
+      }
+      cursor.noteRead(batch, newestRecord: harvest.newestMilliseconds)
+      lines += harvest.lines
+    }
+  }
+
+  /// An object without a live entry is looked at first, because it may have been deleted since its record.
+  private func tell(_ all: ArraySlice<LogHarvest.Use>, _ policy: CachePolicy) async throws {
+    let uses = all.compactMap { use in
+      clearance.key(of: use.object).flatMap { policy.owns($0) ? (key: $0, use: use) : nil }
+    }
+    let living = try await clearance.living(among: uses.map(\.use.object))
+    let others = uses.map(\.use).filter { use in
+      !living.contains(use.object) && !ProgramFiles.standard.leavesOut(client.place.components(of: use.object))
+    }
+    let look = try await client.survey(others.map(\.object))
+    let now = wallMilliseconds()
+    let news = uses.compactMap { key, use -> FolderNews? in
+      let found = look.found[use.object]
+      guard found != nil || living.contains(use.object) || look.refused[use.object] != nil else { return nil }
+      return FolderNews(
+        key, use.isWrite ? .loggedWrite : .loggedRead, sizeBytes: found?.sizeBytes ?? use.sizeBytes,
+        idleMilliseconds: now - use.atMilliseconds)
+    }
+    try await ledger.answer(to: .report(news))
+  }
+}
