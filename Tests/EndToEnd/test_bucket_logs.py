@@ -44,7 +44,11 @@ class LogCase(BucketCase):
         return {key for key in self.store.keys("builds") if key.startswith(f"{cache}/")}
 
     def command(self, name, cache, *flags):
-        return run(leasehold(), name, "--api", f"unix:{self.node.api_path}", "--cache", cache, *flags, environment=self.environment())
+        return run(
+            leasehold(), name, "--api", f"unix:{self.node.api_path}", "--cache", cache, *flags, environment=self.environment())
+
+    def doctor(self, cache):
+        return self.command("doctor", cache).stdout
 
 
 class LateRecords(LogCase):
@@ -94,7 +98,7 @@ class MissingRecords(LogCase):
         self.put("stopped/k")
         self.adopt("stopped", "builds/stopped")
         janitor = self.follow("stopped")
-        wait_until(lambda: "has no record of the bucket builds" in self.command("doctor", "stopped").stdout, "a cross", log=janitor.log)
+        wait_until(lambda: "has no record of the bucket builds" in self.doctor("stopped"), "a cross", log=janitor.log)
         end = time.monotonic() + 6
         while time.monotonic() < end:
             self.assertEqual(self.stored("stopped"), {"stopped/k"})
@@ -112,11 +116,11 @@ class MissingRecords(LogCase):
         wait_until(lambda: self.beat("away") or self.is_settled("away"), "the answers", interval=0.3, log=janitor.log)
         self.assertEqual(self.stored("away"), {"away/used"})
         self.assertAlmostEqual(self.node.entry("away", "used")["idle"], 1_830, delta=60)
-        self.assertRegex(self.command("doctor", "away").stdout, r"not understood: 1 \(such as s3://logs/away/\S+ not a valid record")
+        self.assertRegex(self.doctor("away"), r"not understood: 1 \(such as s3://logs/away/\S+ not a valid record")
 
     def test_a_policy_without_a_margin_and_logs_inside_the_cache_are_named(self):
         janitor = self.follow("bare")
-        wait_until(lambda: "leasehold set late=2d --cache bare" in self.command("doctor", "bare").stdout, "a cross", log=janitor.log)
+        wait_until(lambda: "leasehold set late=2d --cache bare" in self.doctor("bare"), "a cross", log=janitor.log)
         inside = self.janitor("bare", "builds", "--access-log", "builds/logs/")
         self.assertEqual(inside.process.wait(30), 64)
         self.assertIn("overlaps with the cache", inside.text())
