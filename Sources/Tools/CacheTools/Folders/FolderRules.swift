@@ -70,8 +70,20 @@ package struct FolderRules: Sendable {
   }
 
   func path(of key: Bytes) -> [UInt8]? {
+    if layout == .plain, Self.isOrdinary(key.array) { return key.array }
     guard let components = try? layout.components(of: key) else { return nil }
     return layout == .plain ? key.array : [UInt8](names: components)
+  }
+
+  /// Whether a path is valid for certain: no name in it is empty, too long or begins with a dot. A comparison asks this for
+  /// every entry, and the full check allocates each name.
+  private static func isOrdinary(_ path: [UInt8]) -> Bool {
+    var last = slash
+    for byte in path {
+      if byte == 0 || last == slash && (byte == slash || byte == UInt8(ascii: ".")) { return false }
+      last = byte
+    }
+    return last != slash && path.count <= NAME_MAX
   }
 }
 

@@ -220,8 +220,8 @@ package struct Janitor {
     reply.say("nak", event.sequence, why: why)
   }
 
-  func say(_ line: String) {
-    if options.isVerbose || options.isDryRun { report(line) }
+  func say(_ line: @autoclosure () -> String) {
+    if options.isVerbose || options.isDryRun { report(line()) }
   }
 
   // MARK: One cancel
