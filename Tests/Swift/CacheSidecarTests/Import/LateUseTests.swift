@@ -49,7 +49,7 @@ import Testing
       }
       fixture.node.advance(milliseconds: step)
     }
-    #expect(try await fixture.evictions().count == lastUses.count)
+    for key in lastUses.keys { #expect(try await fixture.record(key)?.generation == 1, "evicted only once") }
   }
 
   @Test("A late record does not shorten what a hit has given")
