@@ -21,7 +21,7 @@ OWED, QUICK_OWED = 1_000_000, 100_000
 INFLIGHT = 65_536
 # After this time no more events are expected.
 PATIENCE_SECONDS = 120
-KEY = re.compile(rb'"key":"due/(\d+)"')
+KEY = re.compile(rb'"key":"due/[0-9a-f]{64}/(\d+)"')
 SEQUENCE = b'"seq":'
 ANSWER = b'{"t":"ok"'
 
@@ -66,11 +66,11 @@ class Subscriber:
 # ---- From the deadline to the callback -------------------------------------------------------------------------------
 
 def register_at_pace(server):
-    """Registers keys `due/NUMBER`. Returns the time before each request: their leases cannot have begun earlier."""
+    """Registers keys `due/DIGEST/NUMBER`. Returns the time before each request: their leases cannot have begun earlier."""
     sent, begin = [], time.monotonic()
     while time.monotonic() < begin + REGISTERING_SECONDS:
         first = len(sent) * KEYS_A_REQUEST
-        keys = b"\n".join(b"due/%d" % number for number in range(first, first + KEYS_A_REQUEST))
+        keys = b"\n".join(b"due/%s/%d" % (loads.digest(number), number) for number in range(first, first + KEYS_A_REQUEST))
         sent.append(time.monotonic())
         server.ask("POST", "/v1/caches/brief/hits", keys)
         time.sleep(max(0.0, begin + len(sent) * KEYS_A_REQUEST / DEADLINES_PER_SECOND - time.monotonic()))

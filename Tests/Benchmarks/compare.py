@@ -2,6 +2,7 @@
 markdown.
 
 Sections, in their order:
+  folder     `leasehold watch` beside find, tmpreaper and systemd-tmpfiles, on a million files
   requests   put, txn, range, lease grant, keepalive
   callers    put by 100, 1,000 and 10,000 callers
   leases     grants with a key, renewals
@@ -29,6 +30,7 @@ import tempfile
 import traceback
 
 import callbacks
+import folder as folder_job
 import footprint
 import goals
 import loads
@@ -44,8 +46,8 @@ QUICK_LEASES = 100_000
 SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
-# Sections without a peer, which do not need the tools that take minutes to build.
-ALONE = {"hits", "callbacks"}
+# Sections without etcd, which do not need the tools that take minutes to build.
+ALONE = {"folder", "hits", "callbacks"}
 
 
 def options():
@@ -61,7 +63,8 @@ def options():
                         help="sections, or parts of loads' names, separated by commas")
     parser.add_argument("--leases", type=int, help="live leases of the footprint; default 1,000,000. With more, such as "
                         "10,000,000, both are measured. In goals: the leases of the restart; default 10,000,000")
-    parser.add_argument("--entries", type=int, help="cache entries whose life and memory goals measures; default 10,000,000")
+    parser.add_argument("--entries", type=int, help="the files of folder; default 1,000,000. In goals: the cache entries; "
+                        "default 10,000,000")
     parser.add_argument("--dir", help="where the data directories are made; default the temporary folder")
     return parser.parse_args()
 
@@ -74,6 +77,7 @@ class Context:
         self.tls = chosen.tls
         self.is_mutual = chosen.tls == "mutual"
         self.folder = folder
+        self.entries = chosen.entries
         self.seconds = chosen.seconds or (QUICK_SECONDS if chosen.quick else ROUND_SECONDS)
         self.rounds = chosen.rounds or (1 if chosen.quick else 3)
         self.leasehold = chosen.leasehold
@@ -229,6 +233,7 @@ def cluster(context):
 
 
 SECTIONS = {
+    "folder": whole("folder", folder_job),
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),

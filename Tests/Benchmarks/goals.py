@@ -136,12 +136,13 @@ def entry_storm(context, count):
 def whole_life(context, store, count, least_per_second):
     """Runs `cache_life` and returns its figures. It finds the etcd of this run under the name `etcd`."""
     folder = tempfile.mkdtemp(dir=context.folder)
-    os.symlink(os.path.abspath(shutil.which(context.etcd)), os.path.join(folder, "etcd"))
+    if context.etcd:
+        os.symlink(os.path.abspath(shutil.which(context.etcd)), os.path.join(folder, "etcd"))
     environment = {
         **os.environ, "LEASEHOLD": context.leasehold, "TMPDIR": folder, "PATH": f"{folder}:{os.environ['PATH']}"}
     ttl_seconds = count // least_per_second + SPARE_TTL_SECONDS
     done = subprocess.run(
-        [CACHE_LIFE, "--json", "--store", store, "--entries", str(count), "--ttl", str(ttl_seconds),
+        [CACHE_LIFE, "--json", "--digests", "--store", store, "--entries", str(count), "--ttl", str(ttl_seconds),
          "--window", str(LIFE_WINDOW_SECONDS), "--late", str(LATE_SECONDS)], env=environment,
         capture_output=True, text=True, preexec_fn=servers.die_with_parent)
     tools.say(done.stderr.rstrip())

@@ -1,6 +1,7 @@
 """The measured loads. Every load runs on one server for some seconds and returns the number of requests that it made."""
 
 import concurrent.futures
+import hashlib
 import os
 
 import generators
@@ -226,14 +227,19 @@ def single_hits(seconds, where=""):
     ]
 
 
+def digest(number):
+    """A key as caches have them. It costs more than a consecutive number, because its neighbours in time are none in the index."""
+    return hashlib.sha256(b"%d" % number).hexdigest().encode()
+
+
 def path(cache, number):
-    return f"/v1/caches/{cache}/hit/objects/{number:08x}"
+    return f"/v1/caches/{cache}/hit/{digest(number).decode()}"
 
 
 def register(server, cache, count, senders=1):
     """Sends every key's first hit, which registers it. `senders`: the number of batches in progress."""
     def send(first):
-        keys = b"\n".join(b"objects/%08x" % n for n in range(first, min(first + BATCH_KEYS, count)))
+        keys = b"\n".join(digest(n) for n in range(first, min(first + BATCH_KEYS, count)))
         server.ask("POST", f"/v1/caches/{cache}/hits", keys, REGISTERING_SECONDS)
 
     with concurrent.futures.ThreadPoolExecutor(senders) as pool:
@@ -262,7 +268,7 @@ def single_renewing(server, seconds):
 
 def batches(server, cache, seconds, connections):
     def body(first):
-        return b"\n".join(b"objects/%08x" % n for n in range(first, first + BATCH_KEYS))
+        return b"\n".join(digest(n) for n in range(first, first + BATCH_KEYS))
 
     requests = [[pipelined.post(f"/v1/caches/{cache}/hits", body(number * BATCH_KEYS))]
                 for number in range(connections)]
