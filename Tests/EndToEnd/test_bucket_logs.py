@@ -7,7 +7,7 @@ import random
 import time
 from urllib.parse import quote
 
-from harness import leasehold, run, wait_until
+from harness import Etcd, Sidecar, leasehold, run, wait_until
 from test_buckets import BucketCase
 
 TTL, LATE = 4, 5
@@ -89,6 +89,15 @@ class LateRecords(LogCase):
         wait_until(
             lambda: deliver() and not any(key.startswith("unused") for key in self.node.entries("c")),
             "the end of their entries", interval=0.2, log=janitor.log)
+
+
+class LateRecordsOnEtcd(LateRecords):
+    @classmethod
+    def setUpClass(cls):
+        super().setUpClass()
+        cls.node.stop()
+        etcd = cls.space.own(Etcd(cls.space, None, tls=False).start())
+        cls.node = cls.space.own(Sidecar(cls.space, None, [etcd.endpoint], caches=cls.caches).start())
 
 
 class MissingRecords(LogCase):

@@ -116,6 +116,21 @@ class Janitors(unittest.TestCase):
         wait_until(lambda: self.node.entry("deleted", "gone") is None, "the acknowledgement", log=janitor.log)
         self.assertNotIn("--emptied", janitor.text())
 
+    def test_a_wrong_report_of_a_deletion_costs_no_file_even_over_a_restart(self):
+        root, log = self.folder("mistaken", ["reported", "requested"]), self.space / "mistaken.log"
+        log.write_text("")
+        node = Node(self.space, None, "n1", tls=False, caches=["c:ttl=1h"], extra=["--sidecar-tail", f"c={log}"]).start()
+        self.addCleanup(node.stop)
+        log.write_text("PUT 201 5 /requested\nPUT 201 5 /reported\nDELETE 204 - /reported\n")
+        wait_until(lambda: node.totals("c") == {"live": 1, "evicting": 1}, "the report")
+        node.call("DELETE", "/v1/caches/c/entries/requested")
+        node.stop()
+        janitor = Background(self.space, "janitor-mistaken", [
+            leasehold(), "janitor", "--cache", "c", "--root", root, "--events", node.start().events_path])
+        self.addCleanup(janitor.stop)
+        wait_until(lambda: node.totals("c") == {"live": 1, "evicting": 0}, "both answers", log=janitor.log)
+        self.assertEqual([path.name for path in root.glob("re*")], ["reported"])
+
     def test_ccaches_settings_outlive_its_files(self):
         """In ccache's own folder, with files of the real program."""
         root = self.space / "ccache"

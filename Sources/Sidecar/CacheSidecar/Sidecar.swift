@@ -212,7 +212,6 @@ package final class Sidecar: Sendable {
       var rest = await perform(requests.filter { $0.request != .evict }, in: cache, hook: hook)[...]
       return requests.map { $0.request == .evict ? .success(.known) : rest.removeFirst() }
     }
-    janitors.noteDeletions(requests, in: cache.name, by: hook)
     let results = await batcher.perform(requests, in: cache, by: hook)
     count(results, cache: cache, hook: hook)
     return results

@@ -301,7 +301,8 @@ package final class RequestBatcher: Sendable {
   private func evict(_ evictions: [(work: EntryWork, candidate: EvictionCandidate)]) async -> [EntryWork] {
     if evictions.isEmpty { return [] }
     let revisions: [EntryName: Int64]
-    do { revisions = try await decider.delete(evictions.map(\.work.entry)) } catch {
+    let reported = Set(evictions.lazy.filter(\.work.hook.isObserver).map(\.work.entry))
+    do { revisions = try await decider.delete(evictions.map(\.work.entry), reported: reported) } catch {
       for eviction in evictions { finish(eviction.work, .failure(error)) }
       return []
     }

@@ -1,5 +1,4 @@
 import DeliveryCore
-import DequeModule
 import Keyspace
 import Primitives
 import SidecarCore
@@ -9,12 +8,9 @@ import Synchronization
 package final class JanitorReports: Sendable {
   /// A search for live entries reads at most so many records. Millions of evicted ones may be in between.
   private static let maxSampledRecords = 65_536
-  private static let maxDeletedEntries = 65_536
 
   package let disks = Mutex(DiskBook())
   private let context: SidecarContext
-  /// The latest entries whose blobs the caches have deleted themselves, according to their logs.
-  private let deleted = Mutex<(entries: Set<EntryName>, order: Deque<EntryName>)>(([], []))
   /// The last live entries that a search has found, by cache.
   private let lastLiving = Mutex<[String: [Bytes]]>([:])
   /// By cache and root.
@@ -84,24 +80,4 @@ package final class JanitorReports: Sendable {
     let records = try await context.store.get(keys.map { context.layout.record(EntryName(cache: cache, key: $0)) })
     return zip(keys, records).filter { $0.1.flatMap { try? EntryRecord(decoding: $0.value) }?.state == .live }.map(\.0)
   }
-
-  // MARK: Blobs that a cache has deleted
-
-  /// Call this before the requests are carried out, so that the note exists when subscribers are notified of the
-  /// evictions.
-  func noteDeletions(_ requests: [(key: Bytes, request: EntryRequest)], in cache: String, by hook: HookKind) {
-    let gone = requests.lazy.filter { $0.request == .evict }.map { EntryName(cache: cache, key: $0.key) }
-    guard gone.first != nil else { return }
-    deleted.withLock { state in
-      // This asks for a deletion. The blob may be back since an earlier one was reported.
-      guard hook.isObserver else { return state.entries.subtract(gone) }
-      for entry in gone where state.entries.insert(entry).inserted {
-        state.order.append(entry)
-        if state.order.count > Self.maxDeletedEntries { state.entries.remove(state.order.removeFirst()) }
-      }
-    }
-  }
-
-  /// A janitor that finds no file for such an entry needs no explanation, and one that finds a file keeps it.
-  func isDeletedByCache(_ entry: EntryName) -> Bool { deleted.withLock { $0.entries.contains(entry) } }
 }

@@ -213,11 +213,7 @@ package actor SubscriberService {
     }
   }
 
-  private func deliver(_ told: [EvictEvent], batch: Int, to sink: any EventSink) {
-    var events = told
-    for index in events.indices where events[index].reason == .deleted {
-      events[index].isDeletedByCache = janitors.isDeletedByCache(events[index].entry)
-    }
+  private func deliver(_ events: [EvictEvent], batch: Int, to sink: any EventSink) {
     var bytes: [UInt8] = []
     bytes.reserveCapacity(events.count * 200)
     if batch > 1 {

@@ -11,8 +11,10 @@ extension EvictionDecider {
     var lost: [EntryName] = []
   }
 
+  /// - Parameter reported: the entries whose blobs the cache has reported as deleted.
   func decide(
-    _ entries: [StoredEntry], _ purpose: ReferrerWalk.Purpose, _ cache: String, _ basis: EvictionDecision.Basis?
+    _ entries: [StoredEntry], _ purpose: ReferrerWalk.Purpose, _ cache: String, _ basis: EvictionDecision.Basis?,
+    reported: Set<EntryName> = []
   ) async throws(SidecarStoreError) -> Outcome {
     let store = context.store
     var decision = EvictionDecision(
@@ -29,6 +31,9 @@ extension EvictionDecider {
       }
     }
     var verdict = decision.verdict(at: context.clock.wallMilliseconds(), newLease: context.leaseNumbers.next)
+    for place in verdict.evictions.indices where !reported.isEmpty && verdict.evictions[place].reason == .deleted {
+      verdict.evictions[place].isDeletedByCache = reported.contains(verdict.evictions[place].entry)
+    }
     let changed = try await keep(verdict, cache)
     if purpose != .age, let aging = basis?.aging {
       try await addDeadlines(to: &verdict.evictions, aging.withoutOpenGap)

@@ -160,10 +160,13 @@ final class EvictionDecider: Sendable {
 
   /// Evicts these entries now, with all entries that refer to them. Returns the revision of each eviction. An entry
   /// that is missing from the result has changed in the meantime or did not exist.
-  func delete(_ names: [EntryName]) async throws(SidecarStoreError) -> [EntryName: Int64] {
+  func delete(_ names: [EntryName], reported: Set<EntryName> = []) async throws(SidecarStoreError) -> [EntryName: Int64]
+  {
     var done: [EntryName: Int64] = [:]
     for (cache, names) in Self.byCache(names, \.self) {
-      for (entry, revision) in try await remove(names, .deleted, cache).done { done[entry] = revision }
+      for (entry, revision) in try await remove(names, .deleted, cache, reported: reported).done {
+        done[entry] = revision
+      }
     }
     return done
   }
@@ -180,13 +183,13 @@ final class EvictionDecider: Sendable {
   }
 
   private func remove(
-    _ names: [EntryName], _ reason: EvictionReason, _ name: String
+    _ names: [EntryName], _ reason: EvictionReason, _ name: String, reported: Set<EntryName> = []
   ) async throws(SidecarStoreError) -> Outcome {
     var basis: EvictionDecision.Basis?
     if let cache = context.caches[name] { basis = .init(rules: cache.rules, aging: try await context.aging(of: cache)) }
     var seen: Set<EntryName> = []
     let entries = try await context.store.readable(names.filter { seen.insert($0).inserted }, datedBy: basis?.aging)
-    return try await decide(entries, .removal(reason), name, basis)
+    return try await decide(entries, .removal(reason), name, basis, reported: reported)
   }
 
   /// Evicts these entries of one cache to reduce its size, with all entries that refer to them, except pinned ones.

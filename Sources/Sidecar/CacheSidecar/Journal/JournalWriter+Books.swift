@@ -57,7 +57,7 @@ extension JournalWriter {
           let unused = reason == .expired || reason == .size ? max(0, idle - terms.windowMilliseconds) : 0
           let eviction = RecentEvictions.Item(
             key: entry.key, sequence: sequence, generation: generation, reason: reason, sizeBytes: size,
-            idleMilliseconds: idle, at: min(now.wall, lastUse + unused))
+            idleMilliseconds: idle, at: min(now.wall, max(lastUse, 0 &- lastUse) + unused))
           book.note(
             [
               EntryEnd(

@@ -161,11 +161,14 @@ extension SubscriberState {
       if self.attachment?.allowance != .max { self.attachment?.allowance -= 1 }
       switch event.item {
       case .evict(let entry, let generation, let reason, let size, let idle, let registered, let lastUse):
+        let isReported = reason == .deleted && lastUse < 0
         events.append(
           EvictEvent(
             sequence: sequence, entry: entry, generation: generation, reason: reason, sizeBytes: size,
-            idleMilliseconds: idle, registeredAtMilliseconds: registered, lastUseMilliseconds: lastUse,
+            idleMilliseconds: idle, registeredAtMilliseconds: registered,
+            lastUseMilliseconds: isReported ? 0 &- lastUse : lastUse,
             attempt: event.deliveries))
+        events[events.count - 1].isDeletedByCache = isReported
       case .cancel(let entry, let of, let generation):
         flush()
         actions.append(

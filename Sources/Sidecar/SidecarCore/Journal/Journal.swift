@@ -7,7 +7,8 @@ import Primitives
 /// exactly this sequence number; otherwise the item is skipped.
 ///
 /// `lastUseMilliseconds` is the wall time of the last use that the sidecar knows of. A blob that was written or touched
-/// later is in use nevertheless.
+/// later is in use nevertheless. With the reason `deleted`, a negative sign means that the cache has reported the deletion, so
+/// a blob that exists must stay. Sidecars before format version 5 take that for a time long ago, and still read the chunk.
 package enum JournalItem: Hashable, Sendable {
   case evict(
     EntryName, generation: UInt64, reason: EvictionReason, sizeBytes: Int64, idleMilliseconds: Int64,

@@ -52,7 +52,8 @@ package struct JournalPlanner: Sendable {
         candidate.entry, generation: candidate.record.generation, reason: candidate.reason,
         sizeBytes: candidate.record.sizeBytes, idleMilliseconds: candidate.idleMilliseconds,
         registeredAtMilliseconds: candidate.record.registeredAtMilliseconds,
-        lastUseMilliseconds: candidate.decidedAtMilliseconds - candidate.unusedMilliseconds)
+        lastUseMilliseconds: (candidate.decidedAtMilliseconds - candidate.unusedMilliseconds)
+          * (candidate.isDeletedByCache ? -1 : 1))
     }
     var append = append(items, after: head, appendID: appendID)
     append.comparisons += guards
