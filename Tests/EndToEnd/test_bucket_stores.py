@@ -195,7 +195,8 @@ class BehindNginx:
 
     @again_after_a_stall
     def test_imported_objects_that_are_older_than_the_ttl_get_a_whole_one(self):
-        ttl = 8
+        # An import gives even an overdue entry some seconds, so the TTL must be longer than those.
+        ttl = 16
         self.begin(f"ttl={ttl}s,window=500ms,jitter=0")
         for number in range(10):
             self.store.client.put_object(**self.at(number), Body=b"content")

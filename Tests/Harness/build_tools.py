@@ -81,7 +81,8 @@ class Bazel(Tool):
 def _joined(ctx):
     parts = [ctx.actions.declare_file("%%s.part%%d" %% (ctx.label.name, number)) for number in range(%d)]
     for part in parts:
-        ctx.actions.run_shell(outputs = [part], command = "echo %%s > %%s" %% (part.basename, part.path), use_default_shell_env = True)
+        ctx.actions.run_shell(
+            outputs = [part], use_default_shell_env = True, command = "echo %%s > %%s" %% (part.basename, part.path))
     inputs, whole = parts + [ctx.file.src], ctx.actions.declare_file(ctx.label.name + ".out")
     ctx.actions.run_shell(
         inputs = inputs, outputs = [whole], use_default_shell_env = True,
