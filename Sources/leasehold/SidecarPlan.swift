@@ -15,7 +15,7 @@ struct SidecarPlan {
   let folders: [String: FolderSettings]
   /// The access logs to follow.
   let tails: [NodeSettings.CachePath]
-  /// Where the caches with `refs=bazel` can be read.
+  /// Where the caches with `refs=bazel` or `nix` can be read.
   let contents: [String: CacheContent]
   private let formats: [String: AccessLogFormat]
   private let stripped: [String: [String]]
@@ -128,10 +128,10 @@ struct SidecarPlan {
     for name in settings.contents.keys.sorted() where !policies.contains(where: { $0.name == name }) {
       throw Fault(description: "--sidecar-content: no --cache is called '\(name)'", places: ["sidecar-content"])
     }
-    if let policy = policies.first(where: { $0.refs == .bazel && settings.contents[$0.name] == nil }) {
+    if let policy = policies.first(where: { $0.refs.readsFiles && settings.contents[$0.name] == nil }) {
       throw Fault(
-        description: "cache \"\(policy.name)\": refs: bazel needs the cache's files: give --sidecar-content "
-          + "\(policy.name)=FOLDER, or the cache's URL in place of the folder",
+        description: "cache \"\(policy.name)\": refs: \(policy.refs.rawValue) needs the cache's files: "
+          + "give --sidecar-content \(policy.name)=FOLDER, or the cache's URL in place of the folder",
         places: ["cache \(policy.name) refs", "cache \(policy.name)", "cache"])
     }
     return settings.contents.mapValues { place in

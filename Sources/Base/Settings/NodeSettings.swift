@@ -23,7 +23,7 @@ package struct NodeSettings: Sendable {
     package var cancelPrefix: String
     /// Log formats by cache. The entry with an empty name applies to all other caches.
     package var formats: [String: String]
-    /// Where the caches with `refs=bazel` can be read.
+    /// Where the caches with `refs=bazel` or `nix` can be read.
     package var contents: [String: ContentPlace]
     package var access: Access
     package var beatIntervalMilliseconds: Int64

@@ -12,7 +12,7 @@ import SidecarCore
 package final class Sidecar: Sendable {
   package struct Setup: Sendable {
     package var policies: [CachePolicy]
-    /// The places where the caches can be read, for `refs=bazel`.
+    /// The places where the caches can be read, for `refs=bazel` and `nix`.
     package var contents: [String: CacheContent] = [:]
     /// A put by any client below this prefix cancels a pipeline.
     package var cancelPrefix: Bytes = "/pipelines/cancel/"
@@ -35,7 +35,7 @@ package final class Sidecar: Sendable {
   package let journal: JournalWriter
   package let hub: EventHub
   package let committer: AcknowledgementCommitter
-  /// Reads what Bazel's actions refer to.
+  /// Reads what Bazel's actions and Nix's narinfo files refer to.
   package let actions: ActionReader
   /// Tracks whether the hits of each cache are received.
   package let hearing: HearingKeeper

@@ -51,8 +51,10 @@ struct PolicyAPI: Sendable {
     } catch {
       return responder.respond(.problem(400, "the body is not valid JSON: \(error)", field: "body"))
     }
-    if settings["refs"] == CachePolicy.RefsRule.bazel.rawValue, !sidecar.actions.canRead(cache.name) {
-      let detail = "bazel needs the cache's files: configure the sidecar with --sidecar-content \(cache.name)=FOLDER"
+    if settings["refs"] != nil, policy.refs.readsFiles, !sidecar.actions.canRead(cache.name) {
+      let detail =
+        "\(policy.refs.rawValue) needs the cache's files: "
+        + "configure the sidecar with --sidecar-content \(cache.name)=FOLDER"
       return responder.respond(.problem(400, "refs: \(detail)", field: "refs"))
     }
     responder.answer {

@@ -45,7 +45,9 @@ struct ShareOwners {
   /// The number of files in a batch that have been unused for their TTL.
   func oldCount(in batch: ImportSource.Batch) -> Int {
     guard let policy = owners.first?.policy else { return 0 }
-    return zip(batch.lines, batch.idleMilliseconds).count { $1 >= policy.ttlMilliseconds(for: $0.key) }
+    return zip(batch.lines, batch.idleMilliseconds).count {
+      $1 >= policy.ttlMilliseconds(for: $0.key) && !policy.refs.mayBeNeeded($0.key)
+    }
   }
 
   /// The lines of a batch for each sidecar. Lines that belong to none go to the first one: it passes them on, or says

@@ -2,7 +2,7 @@ import CZlib
 import NIOCore
 
 /// Decompresses gRPC messages: `gzip`, which etcd accepts, and `deflate`, the other method that clients offer.
-enum CompressedMessage {
+package enum CompressedMessage {
   static func isKnown(_ encoding: String) -> Bool { encoding == "gzip" || encoding == "deflate" }
 
   /// The largest window, and either of the two heads.
@@ -11,7 +11,7 @@ enum CompressedMessage {
 
   /// Never produces more than `limit` bytes and one: a small message could otherwise fill the memory. The error messages
   /// are grpc-go's.
-  static func decompress(_ compressed: ByteBuffer, limit: Int) throws(GRPCStatus) -> ByteBuffer {
+  package static func decompress(_ compressed: ByteBuffer, limit: Int) throws(GRPCStatus) -> ByteBuffer {
     var stream = z_stream()
     var message = ByteBufferAllocator().buffer(capacity: min(limit + 1, max(stepBytes, 4 * compressed.readableBytes)))
     // zlib insists that the stream stays where it is.

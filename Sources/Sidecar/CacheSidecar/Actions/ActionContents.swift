@@ -6,7 +6,7 @@ import SidecarCore
 enum ActionReading: Sendable {
   /// The references of the action, those of other entries through which it needs more, and all blobs that it needs.
   case found(refs: [Bytes], through: [ActionPart], blobs: [Bytes])
-  /// Not an action's result, so Bazel cannot use it either.
+  /// Not what its key promises, so clients cannot use it either.
   case notAnAction(String)
   /// Clients must not get this result any more: a part is missing, or it needs more than can be kept.
   case useless(String)
@@ -21,7 +21,7 @@ struct ActionPart: Sendable {
   var refs: [Bytes]
 }
 
-/// Reads one action's result, and the trees and directories in it.
+/// Reads what one action refers to.
 struct ActionContents {
   /// The most that a result or a tree may have: some hundred thousand files.
   static let maxMessageBytes = 16 * 1024 * 1024
@@ -37,7 +37,12 @@ struct ActionContents {
     var isTree: Bool
   }
 
-  func read(_ key: Bytes) async -> ActionReading {
+  func read(_ key: Bytes, by rule: CachePolicy.RefsRule) async -> ActionReading {
+    rule == .nix ? await readNarInfo(key) : await readResult(key)
+  }
+
+  /// Reads the result of an action of Bazel, and the trees and directories in it.
+  private func readResult(_ key: Bytes) async -> ActionReading {
     guard let action = BazelKey(key) else { return .notAnAction("the key is not an action's") }
     let references: BazelReferences
     do throws(CacheContent.Failure) {
@@ -74,7 +79,7 @@ struct ActionContents {
     return .found(refs: own.refs, through: parts, blobs: blobs)
   }
 
-  private func reading(of failure: CacheContent.Failure, _ key: Bytes, believed: Bool) -> ActionReading {
+  func reading(of failure: CacheContent.Failure, _ key: Bytes, believed: Bool) -> ActionReading {
     switch failure {
     case .absent where believed: .useless("\(key) is not in the cache")
     case .absent: .failed("none of them is there")

@@ -5,7 +5,7 @@ import Primitives
 import SidecarCore
 import Synchronization
 
-/// Reads from the caches what Bazel's actions refer to (`refs=bazel`), outside of the path of hits. The store has the
+/// Reads from the caches what actions refer to (`RefsRule.readsFiles`), outside of the path of hits. The store has the
 /// list of the actions that are still to be read (`StoreLayout.unreadAction`), so nothing is forgotten in a crash, and
 /// any sidecar that can read the cache continues.
 package final class ActionReader: Sendable {
@@ -72,10 +72,11 @@ package final class ActionReader: Sendable {
 
   package func backlog(of cache: String) -> Backlog { states.withLock { $0[cache]?.backlog ?? Backlog() } }
 
-  package func checkup(of cache: String) -> Checkup.Actions {
-    let state = states.withLock { $0[cache] ?? Progress() }
+  package func checkup(of cache: SidecarCache) -> Checkup.Actions {
+    let state = states.withLock { $0[cache.name] ?? Progress() }
     return Checkup.Actions(
-      place: state.content?.description, unread: Int64(state.backlog.unread), problem: state.backlog.problem)
+      rule: cache.policy.refs, place: state.content?.description, unread: Int64(state.backlog.unread),
+      problem: state.backlog.problem)
   }
 
   // MARK: Rounds
@@ -110,13 +111,13 @@ package final class ActionReader: Sendable {
   /// Reads all unread actions of a cache once.
   package func round(_ cache: SidecarCache) async -> Round {
     do throws(SidecarStoreError) {
-      guard cache.policy.refs == .bazel else {
+      guard cache.policy.refs.readsFiles else {
         try await forget(cache)
         return .done
       }
       return try await read(cache)
     } catch {
-      note("the store does not answer: \(error)", cache.name)
+      note("the store does not answer: \(error)", cache)
       return .failed
     }
   }
@@ -124,10 +125,10 @@ package final class ActionReader: Sendable {
   private func read(_ cache: SidecarCache) async throws(SidecarStoreError) -> Round {
     states.withLock { $0[cache.name, default: Progress()].isForgotten = false }
     let prefix = context.layout.unreadActions(of: cache.name)
-    var pages = StorePages(.prefix(prefix), of: context.store, limit: Self.pageActions, keysOnly: true)
+    var pages = StorePages(.prefix(prefix), of: context.store, limit: Self.pageActions)
     var (isListed, unread, round) = (false, 0, Round.done)
     while let records = try await pages.next() {
-      if records.first?.key == prefix { isListed = true }
+      if let first = records.first, first.key == prefix { isListed = first.value == cache.policy.refs.listedMark }
       let actions = records.filter { $0.key != prefix }
       let left = try await read(actions, of: cache)
       unread += left.failed
@@ -141,8 +142,15 @@ package final class ActionReader: Sendable {
       if round == .done { round = .again }
     }
     states.withLock { $0[cache.name, default: Progress()].backlog.unread = unread }
-    if round != .failed { note(nil, cache.name) }
+    if round != .failed { note(nil, cache) }
     return round
+  }
+
+  /// Under another policy, actions are registered without being listed.
+  private func forget(_ cache: SidecarCache) async throws(SidecarStoreError) {
+    if states.withLock({ $0[cache.name]?.isForgotten ?? false }) { return }
+    try await unlist(cache)
+    states.withLock { $0[cache.name, default: Progress()].isForgotten = true }
   }
 
   // MARK: One page
@@ -204,7 +212,7 @@ package final class ActionReader: Sendable {
         await evict(key, in: cache, reason)
         left.isRepeated = true
       case .failed(let reason):
-        note(reason, cache.name)
+        note(reason, cache)
         left.failed += 1
       }
       context.metrics.countAction(cache.name, reading.label)
@@ -266,8 +274,9 @@ package final class ActionReader: Sendable {
 
   /// Clients run the action again when its result is gone.
   private func evict(_ key: Bytes, in cache: SidecarCache, _ reason: String) async {
+    let subject = cache.policy.refs == .nix ? "a narinfo" : "an action's result"
     logger.info(
-      "an action's result is evicted, because what it needs cannot be kept",
+      "\(subject) is evicted, because what it needs cannot be kept",
       metadata: ["cache": "\(cache.name)", "key": "\(key)", "reason": "\(reason)"])
     // If this fails, the action is still unread, and the next round comes back to it.
     _ = await batcher.perform([(key, .evict)], in: cache, by: .batch)
@@ -279,7 +288,8 @@ package final class ActionReader: Sendable {
     guard let content = states.withLock({ $0[cache.name]?.content }) else {
       return keys.map { _ in .failed("this sidecar does not know where to read it: give --sidecar-content") }
     }
-    return await Self.concurrently(keys) { await self.reading(of: $0, cache.name, content) }
+    let rule = cache.policy.refs
+    return await Self.concurrently(keys) { await self.reading(of: $0, cache.name, content, rule) }
   }
 
   private static func concurrently<Item: Sendable, Value: Sendable>(
@@ -296,10 +306,12 @@ package final class ActionReader: Sendable {
     }
   }
 
-  private func reading(of key: Bytes, _ cache: String, _ content: CacheContent) async -> ActionReading {
+  private func reading(of key: Bytes, _ cache: String, _ content: CacheContent, _ rule: CachePolicy.RefsRule) async
+    -> ActionReading
+  {
     let hasActions = states.withLock { $0[cache]?.hasActions ?? false }
     let source = ContentSource(content: content, cache: cache, ownReads: ownReads)
-    let reading = await ActionContents(source: source, fits: hasActions).read(key)
+    let reading = await ActionContents(source: source, fits: hasActions).read(key, by: rule)
     guard case .found(_, _, let blobs) = reading else { return reading }
     states.withLock { $0[cache]?.hasActions = true }
     return await absentBlob(of: blobs, source).map { .useless(Self.reason(absent: $0)) } ?? reading
@@ -325,7 +337,8 @@ package final class ActionReader: Sendable {
   }
 
   /// Logs a problem when it begins and when it ends.
-  private func note(_ problem: String?, _ cache: String) {
+  private func note(_ problem: String?, _ source: SidecarCache) {
+    let (cache, files) = (source.name, source.policy.refs.actionsText)
     let (former, place) = states.withLock { states in
       defer { states[cache, default: Progress()].backlog.problem = problem }
       return (states[cache]?.backlog.problem, states[cache]?.content)
@@ -333,43 +346,11 @@ package final class ActionReader: Sendable {
     guard former != problem else { return }
     if let problem {
       logger.warning(
-        "the results of Bazel's actions cannot be read; until they are, no blob of the cache expires",
+        "the \(files) cannot be read; until they are, no blob of the cache expires",
         metadata: ["cache": "\(cache)", "place": "\(place?.description ?? "unknown")", "reason": "\(problem)"])
     } else {
-      logger.info("the results of Bazel's actions can be read again", metadata: ["cache": "\(cache)"])
+      logger.info("the \(files) can be read again", metadata: ["cache": "\(cache)"])
     }
-  }
-}
-
-// MARK: - Actions from before `refs=bazel`
-
-extension ActionReader {
-  /// Lists the actions that were registered under another policy, and then the fact that all are listed.
-  private func list(_ cache: SidecarCache) async throws(SidecarStoreError) {
-    let planner = try await context.planner(of: cache)
-    var pages = StorePages(.prefix(context.layout.records(of: cache.name)), of: context.store)
-    while let records = try await pages.next() {
-      let changes = records.compactMap { stored -> EntryChange? in
-        guard let entry = context.layout.entry(of: stored.key), BazelKey(entry.key) != nil,
-          let record = try? EntryRecord(decoding: stored.value)
-        else { return nil }
-        return planner.planUnread(entry, record, recordRevision: stored.modRevision)
-      }
-      // A conflict means that the action was written meanwhile, and is listed or gone.
-      if !changes.isEmpty { _ = try await context.store.commit(changes) }
-    }
-    let key = context.layout.unreadActions(of: cache.name)
-    _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, Bytes()))])])
-  }
-
-  /// Under another policy, actions are registered without being listed.
-  private func forget(_ cache: SidecarCache) async throws(SidecarStoreError) {
-    if states.withLock({ $0[cache.name]?.isForgotten ?? false }) { return }
-    let key = context.layout.unreadActions(of: cache.name)
-    if try await context.store.get([key])[0] != nil {
-      _ = try await context.store.commit([Transition(operations: [.delete(DeleteRequest(.single(key)))])])
-    }
-    states.withLock { $0[cache.name, default: Progress()].isForgotten = true }
   }
 }
 

@@ -2,8 +2,8 @@ import Keyspace
 import Primitives
 import Synchronization
 
-/// Tells the evictor whether it is known what all actions of a cache refer to (`refs=bazel`). Any sidecar may be reading
-/// them.
+/// Tells the evictor whether it is known what all actions of a cache refer to (`refs=bazel`, `nix`). Any sidecar may be
+/// reading them.
 final class UnreadActions: Sendable {
   private static let maxListed: Int64 = 1_000
   /// How long an eviction waits for actions that are being read.
@@ -37,7 +37,7 @@ final class UnreadActions: Sendable {
 
   /// Whether it is known which entries of this cache others refer to.
   func knowsNeeds(of cache: SidecarCache) async throws(SidecarStoreError) -> Bool {
-    cache.policy.refs == .bazel ? try await areRead(in: cache.name) : true
+    cache.policy.refs.readsFiles ? try await areRead(in: cache.name) : true
   }
 
   private func list(_ cache: String) async throws(SidecarStoreError) -> RangeResult {

@@ -368,7 +368,7 @@ package final class RequestBatcher: Sendable {
   /// first acknowledgement (`AcknowledgementCommitter`).
   func touchRefs(of work: EntryWork) {
     let wave = work.wave ?? RefsWave(work.key)
-    for ref in wave.admit(work.refs) {
+    for ref in wave.admit(work.refs + work.cache.policy.refs.companions(of: work.key)) {
       let metrics = context.metrics
       submit([
         EntryWork(

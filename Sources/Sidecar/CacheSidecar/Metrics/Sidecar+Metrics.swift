@@ -113,14 +113,17 @@ extension Sidecar {
     family("leasehold_disk_total_bytes", "gauge", "Size of the disk with the cache.") { $0.disk?.totalBytes }
   }
 
-  /// Adds the metrics of caches with `refs=bazel`.
+  /// Adds the metrics of caches with `refs=bazel` or `nix`.
   private func addActions(_ values: SidecarMetrics.Values, to text: inout MetricsText) {
     text.family(
-      "leasehold_actions_unread", "gauge", "Results of Bazel's actions that could not be read at the last attempt.")
-    for cache in caches.values.sorted(by: { $0.name < $1.name }) where cache.policy.refs == .bazel {
+      "leasehold_actions_unread", "gauge",
+      "Results of Bazel's actions, or narinfo files, that could not be read at the last attempt.")
+    for cache in caches.values.sorted(by: { $0.name < $1.name }) where cache.policy.refs.readsFiles {
       text.sample([("cache", cache.name)], Int64(actions.backlog(of: cache.name).unread))
     }
-    text.family("leasehold_actions_read_total", "counter", "Results of Bazel's actions that were read, by outcome.")
+    text.family(
+      "leasehold_actions_read_total", "counter",
+      "Results of Bazel's actions, or narinfo files, that were read, by outcome.")
     for (cache, outcomes) in values.actions.sorted(by: { $0.key < $1.key }) {
       for (outcome, count) in outcomes.sorted(by: { $0.key < $1.key }) {
         text.sample([("cache", cache), ("outcome", outcome)], Int64(count))

@@ -57,7 +57,9 @@ extension Checkup.Cache {
     missingMilliseconds = value["ages"]?.milliseconds("missing") ?? 0
     folders = value.elements("folders").compactMap(FolderCensus.init)
     actions = value["actions"].map { value in
-      Checkup.Actions(place: value.text("place"), unread: value.whole("unread"), problem: value.text("reason"))
+      Checkup.Actions(
+        rule: value.text("refs").flatMap(CachePolicy.RefsRule.init(rawValue:)) ?? .bazel, place: value.text("place"),
+        unread: value.whole("unread"), problem: value.text("reason"))
     }
   }
 }

@@ -68,6 +68,7 @@ extension Checkup.Cache {
     writer.array("folders") { writer in for folder in folders { writer.object { folder.encode(into: &$0) } } }
     guard let actions else { return }
     writer.object("actions") { writer in
+      writer.member("refs", actions.rule.rawValue)
       if let place = actions.place { writer.member("place", place) }
       writer.member("unread", actions.unread)
       if let problem = actions.problem { writer.member("reason", problem) }

@@ -84,7 +84,7 @@ package struct Checkup: Hashable, Sendable {
     package var survey: AgeSurvey?
     /// For how long reports were missing since the use of the survey's oldest entry.
     package var missingMilliseconds: Int64 = 0
-    /// Nil unless the cache has `refs=bazel`.
+    /// Nil unless the cache has `refs=bazel` or `nix`.
     package var actions: Actions?
     /// What janitors have found in the cache's folders.
     package var folders: [FolderCensus] = []
@@ -97,14 +97,16 @@ package struct Checkup: Hashable, Sendable {
     }
   }
 
-  /// Whether the results of Bazel's actions can be read.
+  /// Whether the results of Bazel's actions, or the narinfo files of Nix, can be read.
   package struct Actions: Hashable, Sendable {
+    package var rule: CachePolicy.RefsRule
     /// The folder or URL; nil if none is set.
     package var place: String?
     package var unread: Int64
     package var problem: String?
 
-    package init(place: String?, unread: Int64 = 0, problem: String? = nil) {
+    package init(rule: CachePolicy.RefsRule = .bazel, place: String?, unread: Int64 = 0, problem: String? = nil) {
+      self.rule = rule
       self.place = place
       self.unread = unread
       self.problem = problem

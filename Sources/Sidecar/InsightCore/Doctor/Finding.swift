@@ -74,16 +74,19 @@ package struct Diagnosis: Hashable, Sendable {
   }
 
   private static func actions(_ actions: Checkup.Actions, of cache: String) -> Finding {
+    let (files, needs) =
+      actions.rule == .nix
+      ? ("its narinfo files", "Nix's narinfo files name") : ("the results of its actions", "Bazel's actions need")
     guard let place = actions.place else {
       return Finding(
-        .fault, cache, .actions, "refs=bazel: it is unknown where the results of its actions are",
+        .fault, cache, .actions, "refs=\(actions.rule.rawValue): it is unknown where \(files) are",
         remedy: "give --sidecar-content \(cache)=FOLDER, or its URL; until then no blob of the cache expires")
     }
     guard let problem = actions.problem else {
-      return Finding(.well, cache, .actions, "what Bazel's actions need is read from \(place)")
+      return Finding(.well, cache, .actions, "what \(needs) is read from \(place)")
     }
     return Finding(
-      .fault, cache, .actions, "results of Bazel's actions cannot be read from \(place): \(problem)",
+      .fault, cache, .actions, "\(actions.rule.actionsText) cannot be read from \(place): \(problem)",
       remedy: "see that --sidecar-content leads to its files, and that the sidecar may read them; a URL of the cache's "
         + "server does as well as a folder. Until then no blob of the cache expires")
   }

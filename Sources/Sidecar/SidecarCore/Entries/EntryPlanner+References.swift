@@ -1,8 +1,8 @@
 import Keyspace
 import Primitives
 
-/// What entries refer to. With `refs=bazel`, the references of an action are read from the cache after its registration.
-/// Until then, the key `StoreLayout.unreadAction` says that they are unknown.
+/// What entries refer to. With `refs=bazel` or `nix`, the references of an action are read from the cache after its
+/// registration. Until then, the key `StoreLayout.unreadAction` says that they are unknown.
 extension EntryPlanner {
   /// The keys that record at each referenced entry that `entry` refers to it. They are written before the record of
   /// `entry`.
@@ -18,15 +18,15 @@ extension EntryPlanner {
   func mustRead(
     _ entry: EntryName, _ after: EntryRecord, _ registration: EntryRegistration, isWritten: Bool
   ) -> Bool {
-    policy.refs == .bazel && registration.refs == nil && (isWritten || after.refs.isEmpty) && BazelKey(entry.key) != nil
+    registration.refs == nil && (isWritten || after.refs.isEmpty) && policy.refs.isAction(entry.key)
   }
 
-  /// How long a new entry counts as unused. Blobs of Bazel that are adopted get a whole lease: clients may use them
-  /// without asking for them, and what refers to them is read later.
+  /// How long a new entry counts as unused. An adopted entry that an action may need gets a whole lease: clients may
+  /// use it without asking for it, and what refers to it is read later.
   func idleMilliseconds(of entry: EntryName, _ registration: EntryRegistration) -> Int64 {
     guard let idle = registration.idleMilliseconds else { return 0 }
     // A value above 0 marks the lease as that of an adopted entry.
-    return policy.refs == .bazel && BazelKey(entry.key) == nil ? min(idle, 1) : idle
+    return policy.refs.mayBeNeeded(entry.key) ? min(idle, 1) : idle
   }
 
   /// The references of an action have been read. Its lease stays as it is. The change fails if the action was written
@@ -64,7 +64,7 @@ extension EntryPlanner {
       ], operations: [])
   }
 
-  /// An action that was registered before `refs` was `bazel`, and has not been read; nil for any other entry.
+  /// An action that was registered under another rule for `refs`, and has not been read; nil for any other entry.
   package func planUnread(_ entry: EntryName, _ record: EntryRecord, recordRevision: Int64) -> EntryChange? {
     guard record.state == .live, mustRead(entry, record, EntryRegistration(), isWritten: false) else { return nil }
     return EntryChange(

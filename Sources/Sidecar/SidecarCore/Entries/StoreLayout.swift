@@ -11,8 +11,8 @@ import Primitives
 /// | `j/SEQ16` | a journal chunk: `JournalChunk`, named by its first sequence number in 16 hex digits | none |
 /// | `h` | the journal's head: `JournalHead` | none |
 /// | `u/CACHE/LENGTH4 KEY/REFERRER` | empty: the entry REFERRER refers to KEY, or once did | none |
-/// | `a/CACHE/KEY` | empty: what the action KEY refers to has yet to be read from the cache (`refs=bazel`) | none |
-/// | `a/CACHE/` | empty: all other actions of the cache have been read | none |
+/// | `a/CACHE/KEY` | empty: what the action KEY refers to has yet to be read from the cache (`refs=bazel`, `nix`) | none |
+/// | `a/CACHE/` | all other actions of the cache have been read: empty for `refs=bazel`, or `nix` | none |
 /// | `p/CACHE/v` | empty: its mod revision is the version of the cache's rules | none |
 /// | `p/CACHE/policy` | settings changed by the API | none |
 /// | `p/CACHE/k/KEY`, `p/CACHE/p/PREFIX` | empty: a pin | none |

@@ -8,7 +8,7 @@ import Primitives
 ///
 /// 1. Its key belongs to another share. It ends without an eviction.
 /// 2. It has time left since its last use, because reports were missing or its TTL was raised (`Aging`).
-/// 3. It is a blob that an unread action of Bazel may need.
+/// 3. An unread action may need it (`refs=bazel`, `nix`).
 /// 4. It is pinned.
 /// 5. An entry that stays refers to it (`ReferrerWalk`).
 ///
@@ -100,11 +100,14 @@ package struct EvictionDecision: Sendable {
       keptPlaces.insert(place)
     }
     open = keptPlaces.isEmpty ? entries : entries.indices.filter { !keptPlaces.contains($0) }.map { entries[$0] }
-    let mayBeNeeded = purpose == .age && basis?.aging.policy.refs == .bazel && open.contains(where: Self.isBlob)
-    need = open.isEmpty ? nil : mayBeNeeded ? .actionsAreRead : .hasReferences
+    let asksActions =
+      purpose == .age && basis?.aging.policy.refs.readsFiles == true && open.contains(where: mayBeNeeded)
+    need = open.isEmpty ? nil : asksActions ? .actionsAreRead : .hasReferences
   }
 
-  private static func isBlob(_ stored: StoredEntry) -> Bool { BazelKey(stored.entry.key) == nil }
+  private func mayBeNeeded(_ stored: StoredEntry) -> Bool {
+    basis?.aging.policy.refs.mayBeNeeded(stored.entry.key) ?? false
+  }
 
   private var holdMilliseconds: Int64 { max(basis?.aging.policy.windowMilliseconds ?? 0, Self.minHoldMilliseconds) }
 
@@ -112,7 +115,7 @@ package struct EvictionDecision: Sendable {
 
   package mutating func take(actionsAreRead: Bool) {
     areActionsRead = actionsAreRead
-    if !actionsAreRead { (needed, open) = (open.filter(Self.isBlob), open.filter { !Self.isBlob($0) }) }
+    if !actionsAreRead { (needed, open) = (open.filter(mayBeNeeded), open.filter { !mayBeNeeded($0) }) }
     need = open.isEmpty ? nil : .hasReferences
   }
 
@@ -142,7 +145,7 @@ package struct EvictionDecision: Sendable {
   private func timeLeft(ofReferrer stored: StoredEntry) -> Int64? {
     guard purpose == .age, let basis, let record = stored.record, stored.marker?.isHold ?? true else { return nil }
     return basis.aging.nextLease(of: record, stored.entry.key)?.remainingMilliseconds
-      ?? (!areActionsRead && Self.isBlob(stored) ? holdMilliseconds : nil)
+      ?? (!areActionsRead && mayBeNeeded(stored) ? holdMilliseconds : nil)
   }
 
   // MARK: The verdict

@@ -14,7 +14,7 @@ package struct CacheRules: Hashable, Sendable {
 
   /// Pinned entries do not age.
   package func isPinned(_ key: Bytes) -> Bool {
-    pins.contains(key) || policy.rule(for: key)?.isPinned == true
+    pins.contains(key) || policy.pins(key)
   }
 }
 

@@ -127,7 +127,7 @@ package struct CheckupAPI: Sendable {
     result.highBytes = policy.ownSize?.highBytes
     (result.liveBytes, result.unsizedEntries) = (totals.liveBytes, totals.unsizedEntries)
     result.hasEmitRate = policy.emitRate != nil
-    if policy.refs == .bazel { result.actions = sidecar.actions.checkup(of: cache.name) }
+    if policy.refs.readsFiles { result.actions = sidecar.actions.checkup(of: cache) }
     return result
   }
 

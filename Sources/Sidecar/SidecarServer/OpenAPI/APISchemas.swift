@@ -94,7 +94,7 @@ enum APISchemas {
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
     ("TTLEffect", object("shortened:Amount due:Amount")),
-    ("ActionFacts", object("place:s? unread:i reason:s?")),
+    ("ActionFacts", object("refs:s? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s begins:s? ends:s? reason:s?")),
     ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s?")),
     (

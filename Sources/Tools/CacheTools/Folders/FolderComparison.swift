@@ -160,7 +160,7 @@ final class FolderComparison {
     let isYoung = entry.times.changed > begunAtMilliseconds - (adopts ? 0 : Self.reportMilliseconds)
     count(
       entry, isKnown: isYoung,
-      isDue: idle >= policy.ttlMilliseconds(for: key) && policy.rule(for: key)?.isPinned != true)
+      isDue: idle >= policy.ttlMilliseconds(for: key) && !policy.pins(key))
     if adopts { news.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)) }
   }
 
