@@ -3,9 +3,11 @@ import CacheSidecar
 import CacheTools
 import CacheToolsCore
 import HostSupport
+import PKI
 import Primitives
 import Settings
 import SidecarCore
+import TextFormats
 
 /// The caches of a configuration: how their entries age, and how log lines about them are read. A running sidecar can
 /// change to another plan.
@@ -134,11 +136,27 @@ struct SidecarPlan {
           + "give --sidecar-content \(policy.name)=FOLDER, or the cache's URL in place of the folder",
         places: ["cache \(policy.name) refs", "cache \(policy.name)", "cache"])
     }
-    return settings.contents.mapValues { place in
-      switch place {
-      case .folder(let path): CacheContent(folder: path)
-      case .server(let host, let port, let path): CacheContent(host: host, port: port, path: path)
+    var contents: [String: CacheContent] = [:]
+    for (name, place) in settings.contents {
+      do { contents[name] = try content(at: place) } catch {
+        throw Fault(description: "--sidecar-content of \(name): cacert: \(error)", places: ["sidecar-content"])
       }
+    }
+    return contents
+  }
+
+  /// Reads the CA bundle, if the place names one.
+  private static func content(at place: NodeSettings.Sidecar.ContentPlace) throws -> CacheContent {
+    /// A percent sign that begins no escape stands for itself.
+    func decoded(_ text: String) -> [UInt8] { PercentEncoding.decoded(Array(text.utf8)[...]) ?? Array(text.utf8) }
+    switch place {
+    case .folder(let path): return CacheContent(folder: path)
+    case .server(let host, let port, let path, let given):
+      let access = CacheContent.Access(
+        isSecure: given.isSecure,
+        authorities: try given.authoritiesFile.map { try Certificate.load($0).flatMap(\.pem) },
+        credentials: given.credentials.map { Bytes(decoded($0.contains(":") ? $0 : $0 + ":")) })
+      return try CacheContent(host: host, port: port, path: path, access: access)
     }
   }
 

@@ -195,7 +195,8 @@ extension SettingDefinition {
         + "squid, haproxy, bazel-remote, json, or a pattern such as '{method} {status} {size} {uri}' (default auto)."),
     .init(
       "sidecar-content", .repeated,
-      "Where the files of a cache with refs=bazel can be read: CACHE=FOLDER or CACHE=http://HOST:PORT/PATH/ (repeatable)."
+      "Where the files of a cache with refs=bazel or refs=nix can be read: CACHE=FOLDER, CACHE=http://HOST:PORT/PATH/ or "
+        + "CACHE=https://USER:PASSWORD@HOST:PORT/PATH/?cacert=FILE, where credentials and CA bundle are optional (repeatable)."
     ),
     .init("sidecar-cert-file", .text, "Certificate of the sidecar's API on TCP (PEM, chain)."),
     .init("sidecar-key-file", .text, "Key of that certificate (PEM)."),

@@ -88,7 +88,8 @@ package struct SettingsReader {
     var rest = arguments[...]
     while let argument = rest.popFirst() {
       guard argument.hasPrefix("-"), argument.count > 1 else {
-        throw SettingsError("unexpected argument '\(argument)': settings are given as --name value")
+        let shown = SettingsError.withoutCredentials(argument)
+        throw SettingsError("unexpected argument '\(shown)': settings are given as --name value")
       }
       let body = argument.drop { $0 == "-" }
       let parts = body.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)

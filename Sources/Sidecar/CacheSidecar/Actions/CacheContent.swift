@@ -21,30 +21,53 @@ package struct CacheContent: Sendable, Equatable, CustomStringConvertible {
     case unusable(String)
   }
 
+  /// What a server demands of those who read from it.
+  package struct Access: Sendable, Equatable {
+    var isSecure: Bool
+    /// PEM; nil for the system's authorities.
+    var authorities: [UInt8]?
+    /// The value of the header `authorization`. No message may show it.
+    var authorization: String?
+
+    /// `credentials` are `USER:PASSWORD`.
+    package init(isSecure: Bool = false, authorities: [UInt8]? = nil, credentials: Bytes? = nil) {
+      self.isSecure = isSecure
+      self.authorities = authorities
+      authorization = credentials.map { "Basic \(Base64.padded($0))" }
+    }
+  }
+
   let place: Place
+  let access: Access
   /// Nil for a folder.
   let client: WebClient?
 
   package init(folder: String) {
     place = .folder(folder)
+    access = Access()
     client = nil
   }
 
-  package init(host: String, port: Int, path: String) {
+  package init(host: String, port: Int, path: String, access: Access) throws(WireError) {
+    self.access = access
     let folder = (path.hasPrefix("/") ? "" : "/") + path + (path.hasSuffix("/") ? "" : "/")
     place = .server(host: host, port: port, path: folder)
     var limits = WebClient.Limits()
     limits.answerTimeout = .seconds(30)
     limits.maxAnswerBytes = ActionContents.maxMessageBytes
-    client = WebClient(.tcp(host: host, port: port), limits: limits)
+    let tls = access.isSecure ? try ClientTLSContext(authorities: access.authorities, identity: nil) : nil
+    client = WebClient(.tcp(host: host, port: port), tls: tls, limits: limits)
   }
 
-  package static func == (left: CacheContent, right: CacheContent) -> Bool { left.place == right.place }
+  package static func == (left: CacheContent, right: CacheContent) -> Bool {
+    left.place == right.place && left.access == right.access
+  }
 
   package var description: String {
     switch place {
     case .folder(let path): path
-    case .server(let host, let port, let path): "http://\(host.contains(":") ? "[\(host)]" : host):\(port)\(path)"
+    case .server(let host, let port, let path):
+      "\(access.isSecure ? "https" : "http")://\(host.contains(":") ? "[\(host)]" : host):\(port)\(path)"
     }
   }
 }
@@ -83,9 +106,11 @@ struct ContentSource: Sendable {
   private func download(_ target: String, _ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
     guard let client = content.client else { throw .unusable("the place is not a server") }
     ownReads.expect(EntryName(cache: cache, key: key))
+    var headers = [(name: "range", value: "bytes=0-")]
+    if let authorization = content.access.authorization { headers.append(("authorization", authorization)) }
     let answer: WebAnswer
     do throws(WebFailure) {
-      answer = try await client.send("GET", target, headers: [(name: "range", value: "bytes=0-")])
+      answer = try await client.send("GET", target, headers: headers)
     } catch {
       if case .tooLong = error { throw .tooLong }
       throw .unusable(error.description)
@@ -95,6 +120,9 @@ struct ContentSource: Sendable {
     // A file without bytes has no range.
     case 416: return ByteBuffer()
     case 404, 410: throw .absent
+    case 401 where content.access.authorization == nil:
+      throw .unusable("the server answers with status 401: write USER:PASSWORD@ before the URL's host")
+    case 401: throw .unusable("the server answers with status 401: correct the user and password in the URL")
     default: throw .unusable("the server answers with status \(answer.status)")
     }
   }
