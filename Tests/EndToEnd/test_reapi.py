@@ -64,6 +64,30 @@ class RemoteCaches(unittest.TestCase):
             self.assertEqual(self.reported(f"cas/{digest(blob).hash}")["size"], len(blob))
         self.assertIsNone(self.node.entry("bazel", f"cas/{digest(b'other').hash}"))
 
+    def put(self, *blobs):
+        """Stores blobs past Leasehold, as a worker does."""
+        self.server.blobs.update({digest(blob).hash: blob for blob in blobs})
+
+    def test_a_downloaded_blob_is_in_use(self):
+        streamed, batched, packed, away = b"streamed" * 400_000, b"batched" * 400_000, b"packed" * 1_000, b"never there"
+        self.put(streamed, batched, packed)
+        with self.assertRaises(grpc.RpcError):
+            self.client.read(digest(away))
+        self.assertEqual(self.client.read(digest(streamed)), streamed)
+        self.assertEqual(self.client.fetch(digest(away), digest(batched)), [b"", batched])
+        self.assertEqual(self.client.fetch(digest(away), digest(packed), instance="gzip"), [b"", packed])
+        for blob in (streamed, batched, packed):
+            self.assertEqual(self.reported(f"cas/{digest(blob).hash}")["size"], len(blob))
+        self.assertIsNone(self.node.entry("bazel", f"cas/{digest(away).hash}"))
+
+    def test_chunks_and_their_blobs_are_in_use(self):
+        split, spliced = [b"split 1\n", b"split 2\n"], [b"spliced 1\n", b"spliced 2\n"]
+        self.put(b"".join(split), *spliced)
+        self.assertEqual(self.client.split(digest(b"".join(split))), [digest(chunk) for chunk in split])
+        self.client.splice(digest(b"".join(spliced)), map(digest, spliced))
+        for blob in (*split, b"".join(split), *spliced, b"".join(spliced)):
+            self.assertEqual(self.reported(f"cas/{digest(blob).hash}")["size"], len(blob))
+
     def action(self, name):
         """An action with a file, a directory with two files, and an output to stdout. Returns its digest and result."""
         inner = [f"{name} {part}".encode() for part in ("root", "child")]
@@ -71,7 +95,7 @@ class RemoteCaches(unittest.TestCase):
             root=messages.Directory(files=[messages.FileNode(name="a", digest=digest(inner[0]))]),
             children=[messages.Directory(files=[messages.FileNode(name="b", digest=digest(inner[1]))])]).SerializeToString()
         blobs = [f"{name} file".encode(), tree, f"{name} stdout".encode()]
-        self.client.store(*blobs, *inner)
+        self.put(*blobs, *inner)
         result = messages.ActionResult(
             output_files=[messages.OutputFile(path="f", digest=digest(blobs[0]))],
             output_directories=[messages.OutputDirectory(path="d", tree_digest=digest(tree))],
@@ -92,6 +116,35 @@ class RemoteCaches(unittest.TestCase):
         self.assertEqual(set(refs), {f"cas/{file}" for file in inner})
         self.assertEqual(self.client.result(name), result)
         self.assertEqual(len([read for read in self.server.reads if outputs[1] in read]), 1, "each tree is read once")
+
+    def test_an_executed_action_refers_to_its_outputs(self):
+        for kind in ("executed", "awaited"):
+            name, result, outputs, inner = self.action(kind)
+            self.server.outcomes[name.hash] = result
+            if kind == "awaited":
+                self.server.breaks_off.add(name.hash)
+            self.assertEqual(self.client.execute(name, instance="farm"), result)
+            self.assertEqual(set(self.reported(f"farm/ac/{name.hash}")["refs"]), {f"cas/{output}" for output in outputs})
+            for blob in (*outputs, *inner):
+                self.reported(f"cas/{blob}")
+
+    def test_a_directory_is_read_as_the_client_would(self):
+        """With its digest function and its headers. A token of Leasehold's own replaces the client's."""
+        blake3, token = 9, self.space / "upstream.token"
+        token.write_text("a-token-of-leasehold-0123456789\n")
+        relay = Relay(
+            self.space, "reapi-token", f"grpc://127.0.0.1:{self.server.port}", self.node.api_path, "--upstream-token-file", token)
+        other = CacheClient(f"127.0.0.1:{relay.port}")
+        self.addCleanup(other.stop)
+        for client, expected in [(self.client, "Basic Y2k6c2VjcmV0"), (other, f"Bearer {token.read_text().strip()}")]:
+            name, result, _, inner = self.action(expected)
+            self.server.actions["main", name.hash] = result
+            own = [("x-api-key", "k"), ("trace-bin", b"\xfe\0")]
+            client.result(name, instance="main", function=blake3, headers=[("authorization", "Basic Y2k6c2VjcmV0"), *own])
+            self.reported(f"cas/{inner[0]}")
+            tree = result.output_directories[0].tree_digest
+            headers = self.server.read_headers[f"main/blobs/blake3/{tree.hash}/{tree.size_bytes}"]
+            self.assertCountEqual([one for one in headers if one[0] != "user-agent"], [("authorization", expected), *own])
 
     def test_instances_share_blobs_but_not_actions(self):
         name, result, outputs, _ = self.action("shared")
@@ -199,9 +252,10 @@ class RemoteCaches(unittest.TestCase):
         client.write(blob)
         wait_until(lambda: relay.metric("waiting") == 1, "the report in waiting", log=relay.log)
         self.assertEqual(client.read(digest(blob)), blob)
+        wait_until(lambda: relay.metric("waiting") == 2, "the download's report in waiting", log=relay.log)
         api.symlink_to(self.node.api_path)
         self.assertEqual(self.reported(f"cas/{digest(blob).hash}", cache="later")["size"], len(blob))
-        wait_until(lambda: (relay.metric("waiting"), relay.metric("reported_total")) == (0, 1), "the count of it")
+        wait_until(lambda: (relay.metric("waiting"), relay.metric("reported_total")) == (0, 2), "the count of it")
         self.assertEqual(relay.metric("lost_total"), 0)
 
     def test_a_stop_loses_no_report(self):

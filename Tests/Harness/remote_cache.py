@@ -26,6 +26,7 @@ OPTIONS = [
     ("grpc.max_send_message_length", -1)]
 CAS = "/build.bazel.remote.execution.v2.ContentAddressableStorage/"
 ACTIONS = "/build.bazel.remote.execution.v2.ActionCache/"
+EXECUTION = "/build.bazel.remote.execution.v2.Execution/"
 STREAM = "/google.bytestream.ByteStream/"
 PIECE = 1 << 20
 
@@ -39,6 +40,9 @@ class RemoteCache(grpc.GenericRpcHandler):
 
     def __init__(self, port=0):
         self.blobs, self.actions, self.reads = {}, {}, []
+        self.read_headers = {}                  # by the name of the resource
+        self.outcomes = {}                      # what the execution of an action gives, by its hash
+        self.breaks_off = set()                 # hashes of actions whose call `Execute` ends before the result
         self.may_read = threading.Event()       # set it to let `/any/Slow` read its request
         self.cancelled = threading.Event()      # set when a client has left `/any/Wait`
         self.taken = 0                          # bytes that `/any/Slow` has read
@@ -49,6 +53,13 @@ class RemoteCache(grpc.GenericRpcHandler):
         self._methods = {
             f"{CAS}FindMissingBlobs": self._unary(self._find, messages.FindMissingBlobsRequest),
             f"{CAS}BatchUpdateBlobs": self._unary(self._store, messages.BatchUpdateBlobsRequest),
+            f"{CAS}BatchReadBlobs": self._unary(self._fetch, messages.BatchReadBlobsRequest),
+            f"{CAS}SplitBlob": self._unary(self._split, messages.SplitBlobRequest),
+            f"{CAS}SpliceBlob": self._unary(self._splice, messages.SpliceBlobRequest),
+            f"{EXECUTION}Execute": grpc.unary_stream_rpc_method_handler(
+                self._execute, messages.ExecuteRequest.FromString, messages.Operation.SerializeToString),
+            f"{EXECUTION}WaitExecution": grpc.unary_stream_rpc_method_handler(
+                self._await, messages.WaitExecutionRequest.FromString, messages.Operation.SerializeToString),
             f"{ACTIONS}GetActionResult": self._unary(self._result, messages.GetActionResultRequest),
             f"{ACTIONS}UpdateActionResult": self._unary(self._update, messages.UpdateActionResultRequest),
             f"{STREAM}Read": grpc.unary_stream_rpc_method_handler(
@@ -85,6 +96,36 @@ class RemoteCache(grpc.GenericRpcHandler):
             answer.responses.add(digest=upload.digest, status=messages.Status(code=0 if is_right else 3))
         return answer
 
+    def _fetch(self, request, context):
+        """Compresses its answer for the instance `gzip`."""
+        if request.instance_name == "gzip":
+            context.set_compression(grpc.Compression.Gzip)
+        answer = messages.BatchReadBlobsResponse()
+        for name in request.digests:
+            status = messages.Status(code=0 if name.hash in self.blobs else 5)
+            answer.responses.add(digest=name, data=self.blobs.get(name.hash, b""), status=status)
+        return answer
+
+    def _split(self, request, context):
+        chunks = self.blobs[request.blob_digest.hash].splitlines(keepends=True)
+        self.blobs.update({digest(chunk).hash: chunk for chunk in chunks})
+        return messages.SplitBlobResponse(chunk_digests=map(digest, chunks))
+
+    def _splice(self, request, context):
+        self.blobs[request.blob_digest.hash] = b"".join(self.blobs[chunk.hash] for chunk in request.chunk_digests)
+        return messages.SpliceBlobResponse(blob_digest=request.blob_digest)
+
+    def _execute(self, request, context):
+        name = request.action_digest.hash
+        yield messages.Operation(name=name)
+        if name in self.breaks_off:
+            context.abort(grpc.StatusCode.UNAVAILABLE, "the scheduler restarts")
+        yield from self._await(messages.WaitExecutionRequest(name=name), context)
+
+    def _await(self, request, context):
+        response = messages.ExecuteResponse(result=self.outcomes[request.name])
+        yield messages.Operation(name=request.name, done=True, response=messages.Any(value=response.SerializeToString()))
+
     def _result(self, request, context):
         result = self.actions.get((request.instance_name, request.action_digest.hash))
         if result is None:
@@ -97,7 +138,10 @@ class RemoteCache(grpc.GenericRpcHandler):
 
     def _read(self, request, context):
         self.reads.append(request.resource_name)
-        data = self.blobs[request.resource_name.split("/")[-2]]
+        self.read_headers[request.resource_name] = [tuple(header) for header in context.invocation_metadata()]
+        data = self.blobs.get(request.resource_name.split("/")[-2])
+        if data is None:
+            context.abort(grpc.StatusCode.NOT_FOUND, "no such blob")
         for start in range(0, len(data), PIECE):
             yield messages.ReadResponse(data=data[start:start + PIECE])
 
@@ -141,9 +185,9 @@ class CacheClient:
     def stop(self):
         self.channel.close()
 
-    def _call(self, path, request, answer):
+    def _call(self, path, request, answer, headers=None):
         method = self.channel.unary_unary(path, lambda message: message.SerializeToString(), answer.FromString)
-        return method(request, timeout=self.seconds)
+        return method(request, timeout=self.seconds, metadata=headers)
 
     def missing(self, *digests, instance=""):
         request = messages.FindMissingBlobsRequest(instance_name=instance, blob_digests=digests)
@@ -159,9 +203,35 @@ class CacheClient:
         request = messages.UpdateActionResultRequest(instance_name=instance, action_digest=action, action_result=result)
         return self._call(f"{ACTIONS}UpdateActionResult", request, messages.ActionResult)
 
-    def result(self, action, instance=""):
-        request = messages.GetActionResultRequest(instance_name=instance, action_digest=action)
-        return self._call(f"{ACTIONS}GetActionResult", request, messages.ActionResult)
+    def result(self, action, instance="", function=0, headers=None):
+        request = messages.GetActionResultRequest(instance_name=instance, action_digest=action, digest_function=function)
+        return self._call(f"{ACTIONS}GetActionResult", request, messages.ActionResult, headers)
+
+    def fetch(self, *digests, instance=""):
+        request = messages.BatchReadBlobsRequest(instance_name=instance, digests=digests)
+        return [blob.data for blob in self._call(f"{CAS}BatchReadBlobs", request, messages.BatchReadBlobsResponse).responses]
+
+    def split(self, name):
+        request = messages.SplitBlobRequest(blob_digest=name)
+        return list(self._call(f"{CAS}SplitBlob", request, messages.SplitBlobResponse).chunk_digests)
+
+    def splice(self, name, chunks):
+        request = messages.SpliceBlobRequest(blob_digest=name, chunk_digests=chunks)
+        return self._call(f"{CAS}SpliceBlob", request, messages.SpliceBlobResponse).blob_digest
+
+    def execute(self, action, instance=""):
+        """Returns the result. If the call breaks off, it waits for the result in another one, as Bazel does."""
+        def states(method, request):
+            call = self.channel.unary_stream(f"{EXECUTION}{method}", type(request).SerializeToString, messages.Operation.FromString)
+            return call(request, timeout=self.seconds)
+
+        stream = states("Execute", messages.ExecuteRequest(instance_name=instance, action_digest=action))
+        name = next(stream).name
+        try:
+            *_, last = stream
+        except grpc.RpcError:
+            *_, last = states("WaitExecution", messages.WaitExecutionRequest(name=name))
+        return messages.ExecuteResponse.FromString(last.response.value).result
 
     def write(self, data, instance=""):
         name = digest(data)

@@ -19,9 +19,16 @@ final class CallReader: Sendable {
     var lostCount = 0
   }
 
+  /// A listing that is to be read, with the headers of the call that has led to it.
+  private struct WantedListing {
+    var listing: RemoteCacheReader.Listing
+    var headers: WitnessedCall.Headers
+  }
+
   private struct Knowledge {
+    var executions = KnownExecutions()
     var reader = RemoteCacheReader()
-    var listings: [RemoteCacheReader.Listing] = []
+    var listings: [WantedListing] = []
     var unreadListingCount = 0
   }
 
@@ -83,10 +90,13 @@ final class CallReader: Sendable {
     reporter.lose(taken.lostCount)
     for call in taken.calls {
       do throws(DecodingFailure) {
-        let news = try RemoteCacheNews(
+        var news = try RemoteCacheNews(
           call.call, request: Array(call.request.readableBytesView), answer: Array(call.answer.readableBytesView))
+        knowledge.withLock { $0.executions.complete(&news) }
         let result = resultsAreBlobs ? news.action.flatMap(Self.resultBlob) : nil
-        try note { reader, now throws(DecodingFailure) in try reader.read(news, resultBlob: result, at: now) }
+        try note(call.headers) { reader, now throws(DecodingFailure) in
+          try reader.read(news, resultBlob: result, at: now)
+        }
       } catch {
         reporter.lose(1)
         logger.warning("a call is not understood", metadata: ["call": "\(call.call.rawValue)", "reason": "\(error)"])
@@ -95,13 +105,14 @@ final class CallReader: Sendable {
   }
 
   private func note(
+    _ headers: WitnessedCall.Headers,
     _ read: (inout RemoteCacheReader, Int64) throws(DecodingFailure) -> RemoteCacheReader.Findings
   ) throws(DecodingFailure) {
     let now = SidecarClock.system.monotonicMilliseconds()
     let findings = try knowledge.withLock { knowledge throws(DecodingFailure) in
       let findings = try read(&knowledge.reader, now)
       let room = max(0, Self.maxListings - knowledge.listings.count)
-      knowledge.listings += findings.listings.prefix(room)
+      knowledge.listings += findings.listings.prefix(room).map { WantedListing(listing: $0, headers: headers) }
       knowledge.unreadListingCount += max(0, findings.listings.count - room)
       return findings
     }
@@ -111,7 +122,8 @@ final class CallReader: Sendable {
 
   /// The blob with the action's result. Only for servers that name blobs by SHA-256.
   private static func resultBlob(_ action: RemoteCacheNews.Action) -> BazelDigest? {
-    guard action.digest.hash.count == 2 * SHA256.digestBytes, !action.result.isEmpty else { return nil }
+    guard action.function.mayBeSHA256, action.digest?.hash.count == 2 * SHA256.digestBytes, !action.result.isEmpty
+    else { return nil }
     let digits = Array("0123456789abcdef".utf8)
     let hash = SHA256.digest(of: action.result).flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
     return BazelDigest(hash: Bytes(hash), sizeBytes: Int64(action.result.count))
@@ -120,10 +132,11 @@ final class CallReader: Sendable {
   // MARK: Listings
 
   private func readListings() async {
-    while !Task.isCancelled, let listing = knowledge.withLock({ $0.listings.popLast() }) {
+    while !Task.isCancelled, let wanted = knowledge.withLock({ $0.listings.popLast() }) {
+      let listing = wanted.listing
       do {
-        let bytes = try await listings.read(listing)
-        try note { reader, now throws(DecodingFailure) in try reader.read(bytes, of: listing, at: now) }
+        let bytes = try await listings.read(listing, headers: wanted.headers)
+        try note(wanted.headers) { reader, now throws(DecodingFailure) in try reader.read(bytes, of: listing, at: now) }
       } catch {
         let isFirst = knowledge.withLock { knowledge in
           knowledge.reader.forget(listing)

@@ -37,12 +37,13 @@ final class ListingReader: Sendable {
     line = NIOLoopBoundBox.makeEmptyBox(valueType: GRPCClientConnection.self, eventLoop: eventLoop)
   }
 
-  func read(_ listing: RemoteCacheReader.Listing) async throws -> [UInt8] {
+  /// `headers` are those of the client whose call has named the listing.
+  func read(_ listing: RemoteCacheReader.Listing, headers: WitnessedCall.Headers) async throws -> [UInt8] {
     guard listing.digest.sizeBytes <= Self.maxListingBytes else {
       throw Failure(description: "it has \(listing.digest.sizeBytes) bytes; at most \(Self.maxListingBytes) are read")
     }
     let promise = eventLoop.makePromise(of: [UInt8].self)
-    eventLoop.execute { self.begin(ListingCall(listing, promise)) }
+    eventLoop.execute { self.begin(ListingCall(listing, self.server.headers(like: headers), promise)) }
     return try await promise.futureResult.get()
   }
 
@@ -68,8 +69,7 @@ final class ListingReader: Sendable {
 
   private func start(_ listing: ListingCall, on connection: GRPCClientConnection) {
     listing.hasBegun = true
-    let metadata = server.token.map { [("authorization", "Bearer \($0)")] } ?? []
-    let call = connection.start(Self.readPath, metadata: metadata, receiver: listing)
+    let call = connection.start(Self.readPath, metadata: listing.headers, receiver: listing)
     call.send(ByteBuffer(bytes: listing.request))
     call.finishSending()
     let timer = eventLoop.assumeIsolatedUnsafeUnchecked().scheduleTask(in: Self.timeout) {
@@ -83,6 +83,7 @@ final class ListingReader: Sendable {
 /// One blob that is being read. Lives on the connection's event loop.
 private final class ListingCall: GRPCCallReceiver, @unchecked Sendable {
   let request: [UInt8]
+  let headers: WitnessedCall.Headers
   var hasBegun = false
   var timer: Scheduled<Void>?
   private let sizeBytes: Int
@@ -90,8 +91,9 @@ private final class ListingCall: GRPCCallReceiver, @unchecked Sendable {
   private var promise: EventLoopPromise<[UInt8]>?
   private var problem: String?
 
-  init(_ listing: RemoteCacheReader.Listing, _ promise: EventLoopPromise<[UInt8]>) {
-    request = BlobResource.readRequest(listing.digest, instance: listing.instance)
+  init(_ listing: RemoteCacheReader.Listing, _ headers: WitnessedCall.Headers, _ promise: EventLoopPromise<[UInt8]>) {
+    self.headers = headers
+    request = BlobResource.readRequest(listing.digest, instance: listing.instance, function: listing.function)
     sizeBytes = Int(listing.digest.sizeBytes)
     self.promise = promise
   }

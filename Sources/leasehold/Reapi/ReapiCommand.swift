@@ -105,8 +105,8 @@ struct ReapiCommand: AsyncParsableCommand {
       responder.respond(
         HTTPResponse(status: 200, contentType: MetricsText.contentType, body: ByteBuffer(string: reporter.metrics())))
     }
-    let relay = server.relay(logger: logger) { path, encoding in
-      CallWitness(path: path, encoding: encoding) { reporter.take($0) }
+    let relay = server.relay(logger: logger) { path, headers in
+      CallWitness(path: path, headers: headers) { reporter.take($0) }
     }
     return WireServices(relay: relay, http: http, limits: limits)
   }

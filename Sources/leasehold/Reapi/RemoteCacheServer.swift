@@ -22,8 +22,8 @@ struct ReapiUpstreamOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      File whose first line is the bearer token with which directories among the outputs are read. Clients' calls keep \
-      their own.
+      File whose first line is the bearer token with which directories among the outputs are read (default: the \
+      credentials of the client that got the result). Clients' calls keep their own.
       """, valueName: "file"))
   var upstreamTokenFile: String?
 
@@ -80,6 +80,12 @@ struct RemoteCacheServer: Sendable {
   var tls: UpstreamTLS?
   /// For our own calls.
   var token: String?
+
+  /// The headers of our own call on behalf of a client: the client's, with our token if there is one.
+  func headers(like client: WitnessedCall.Headers) -> WitnessedCall.Headers {
+    guard let token else { return client }
+    return client.filter { $0.name != "authorization" } + [("authorization", "Bearer \(token)")]
+  }
 
   func relay(logger: Logger, listen: @escaping GRPCRelay.Listen) -> GRPCRelay {
     var settings: (@Sendable () -> TLSDialSettings)?

@@ -3,8 +3,8 @@ import NIOCore
 /// The server to which a listener passes all its gRPC calls. They go on as they come, with headers, bytes and trailers;
 /// messages of any size pass in pieces, as fast as the slower side takes them.
 package struct GRPCRelay: Sendable {
-  /// Returns a listener for a call that is worth one. `encoding` is the value of the call's `grpc-encoding`.
-  package typealias Listen = @Sendable (_ path: String, _ encoding: String?) -> (any RelayListener)?
+  /// Returns a listener for a call that is worth one.
+  package typealias Listen = @Sendable (_ path: String, _ headers: RelayedHeaders) -> (any RelayListener)?
 
   let target: GRPCDialer.Target
   /// Asked for each connection; nil without TLS.
@@ -25,6 +25,24 @@ package struct GRPCRelay: Sendable {
     self.authority = authority
     self.dialer = dialer
     self.listen = listen
+  }
+}
+
+/// The headers with which a client has begun a call.
+package struct RelayedHeaders {
+  let block: HeaderBlock
+
+  /// The value of `grpc-encoding`.
+  package var encoding: String? { block["grpc-encoding"] }
+
+  /// Binary values are in Base64, as they were sent.
+  package var all: [(name: String, value: String)] {
+    var all: [(name: String, value: String)] = []
+    block.visit { name, value in
+      all.append((String(decoding: name, as: UTF8.self), String(decoding: value, as: UTF8.self)))
+      return true
+    }
+    return all
   }
 }
 

@@ -17,7 +17,7 @@ final class RelayRoute {
     self.eventLoop = eventLoop
   }
 
-  func listener(_ path: String, encoding: String?) -> (any RelayListener)? { relay.listen(path, encoding) }
+  func listener(_ path: String, _ headers: RelayedHeaders) -> (any RelayListener)? { relay.listen(path, headers) }
 
   /// The connection for the next call.
   func nextLine() -> RelayLine {

@@ -19,7 +19,7 @@ final class RelayedCall: HTTP2Stream {
   func start(_ headers: IncomingHeaders, _ metadata: HeaderBlock, over route: RelayRoute) {
     if headers.isTooLarge { return fail(GRPCStatus(.resourceExhausted, "the request's metadata is too large")) }
     if case .some(.none) = headers.timeout { return fail(GRPCStatus(.internal, "malformed grpc-timeout")) }
-    listener = route.listener(String(decoding: headers.path, as: UTF8.self), encoding: metadata["grpc-encoding"])
+    listener = route.listener(String(decoding: headers.path, as: UTF8.self), RelayedHeaders(block: metadata))
     let line = route.nextLine()
     let upstream = RelayUpstream(line.connection, for: self)
     self.upstream = upstream

@@ -23,11 +23,13 @@ package struct RemoteCacheReader: Sendable {
     package var kind: Kind
     package var digest: BazelDigest
     package var instance: Bytes
+    package var function: DigestFunction
 
-    package init(kind: Kind, digest: BazelDigest, instance: Bytes) {
+    package init(kind: Kind, digest: BazelDigest, instance: Bytes, function: DigestFunction = DigestFunction()) {
       self.kind = kind
       self.digest = digest
       self.instance = instance
+      self.function = function
     }
   }
 
@@ -55,7 +57,8 @@ package struct RemoteCacheReader: Sendable {
       let references = try BazelReferences.of(actionResult: action.result)
       let key = resultBlob.map(Self.key) ?? Self.key(of: action)
       let size = resultBlob?.sizeBytes ?? Int64(action.result.count)
-      add(references, of: key, sizeBytes: size, action.instance, to: &findings, at: now)
+      if let key { Self.register(key, sizeBytes: size, with: references, in: &findings) }
+      add(references, action.instance, action.function, to: &findings, at: now)
     }
     return findings
   }
@@ -70,32 +73,38 @@ package struct RemoteCacheReader: Sendable {
       case .tree: try BazelReferences.of(tree: bytes)
       case .directory: try BazelReferences.of(directory: bytes)
       }
-    add(
-      references, of: Self.key(listing.digest), sizeBytes: listing.digest.sizeBytes, listing.instance, to: &findings,
-      at: now)
+    Self.register(Self.key(listing.digest), sizeBytes: listing.digest.sizeBytes, with: references, in: &findings)
+    add(references, listing.instance, listing.function, to: &findings, at: now)
     return findings
   }
 
-  /// Registers the entry with its references. Their entries also count as used by themselves, because some may not be
-  /// known.
+  /// What a message refers to also counts as used by itself, because some of it may not be known.
   private mutating func add(
-    _ references: BazelReferences, of key: Bytes, sizeBytes: Int64, _ instance: Bytes, to findings: inout Findings,
+    _ references: BazelReferences, _ instance: Bytes, _ function: DigestFunction, to findings: inout Findings,
     at now: Int64
   ) {
     let listings =
-      references.trees.map { Listing(kind: .tree, digest: $0, instance: instance) }
-      + references.directories.map { Listing(kind: .directory, digest: $0, instance: instance) }
+      references.trees.map { Listing(kind: .tree, digest: $0, instance: instance, function: function) }
+      + references.directories.map { Listing(kind: .directory, digest: $0, instance: instance, function: function) }
     for listing in listings where !knownListings.contains(listing.digest, at: now) {
       knownListings.insert(listing.digest, at: now)
       findings.listings.append(listing)
     }
-    let blobs = references.trees + references.directories + references.files
-    let carried = CarriedReferences(blobs.map(Self.key), of: key)
+    findings.uses += Self.blobs(references).map { Self.use($0, .hit) }
+  }
+
+  private static func register(
+    _ key: Bytes, sizeBytes: Int64, with references: BazelReferences, in findings: inout Findings
+  ) {
+    let carried = CarriedReferences(blobs(references).map(Self.key), of: key)
     for carrier in carried.carriers {
       findings.uses.append(BlobUse(key: carrier.key, sizeBytes: nil, refs: carrier.refs, report: .registration))
     }
     findings.uses.append(BlobUse(key: key, sizeBytes: sizeBytes, refs: carried.refs, report: .registration))
-    findings.uses += blobs.map { Self.use($0, .hit) }
+  }
+
+  private static func blobs(_ references: BazelReferences) -> [BazelDigest] {
+    references.trees + references.directories + references.files
   }
 
   /// A listing could not be read: it is named again at the next use.
@@ -109,7 +118,8 @@ package struct RemoteCacheReader: Sendable {
 
   private static func key(_ digest: BazelDigest) -> Bytes { Bytes("cas/") + digest.hash }
 
-  private static func key(of action: RemoteCacheNews.Action) -> Bytes {
-    (action.instance.isEmpty ? Bytes() : action.instance + Bytes("/")) + Bytes("ac/") + action.digest.hash
+  private static func key(of action: RemoteCacheNews.Action) -> Bytes? {
+    let folder = action.instance.isEmpty ? Bytes() : action.instance + Bytes("/")
+    return action.digest.map { folder + Bytes("ac/") + $0.hash }
   }
 }
