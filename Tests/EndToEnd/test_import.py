@@ -101,6 +101,21 @@ class Import(unittest.TestCase):
                          {f"cas/{digest}": 5, f"ac/{digest}": 6})
         self.assertIn("layout", self.adopt("bazel", root, "--layout", "{kee}", code=1))
 
+    def test_other_folders_of_bazel_and_bazel_remote(self):
+        digest = "0123456789abcdef" * 4
+        root = self.folder("variants", {f"blake3/cas/01/{digest}": 5, f"raw/01/{digest}": 6})
+
+        def tried(layout):
+            done = run(
+                leasehold(), "import", "--api", f"unix:{self.node.api_path}", "--cache", "bazel", "--root", root, "--dry-run",
+                "--layout", layout)
+            return {json.loads(line)["key"] for line in done.stdout.splitlines()}, done.stderr
+
+        keys, said = tried("bazel-disk")
+        self.assertEqual(keys, {f"blake3/cas/{digest}"})
+        self.assertIn("--disable_http_ac_validation keeps results in raw/: give --layout bazel-disk:raw", said)
+        self.assertEqual(tried("bazel-disk:raw")[0], {f"blake3/cas/{digest}", f"ac/{digest}"})
+
     def test_nginx_as_a_caching_proxy(self):
         """Its files are named by digests of their keys, and contain the keys; its log is configured to write the same keys."""
         origin = Nginx(self.space, "off;#")

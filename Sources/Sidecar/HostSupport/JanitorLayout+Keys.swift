@@ -17,8 +17,8 @@ extension JanitorLayout {
     let candidate: [UInt8]?
     switch kind {
     case .template(let parts): candidate = Self.key(of: Array(components.joined(separator: [Self.slash])), parts)
-    case .bazelDisk: candidate = Self.bazelKey(of: components, contents: "cas")
-    case .bazelRemote: candidate = Self.bazelKey(of: components, contents: "cas.v2")
+    case .bazel(let contents, let results):
+      candidate = Self.bazelKey(of: components, contents: contents, results: results)
     case .buildgrid: candidate = components.count == 4 ? Array("cas/".utf8) + components[2] + components[3] : nil
     case .nginx: candidate = Self.nginxKey(in: head())
     }
@@ -26,6 +26,12 @@ extension JanitorLayout {
     guard let candidate, (1...Limits.maxCacheKeyBytes).contains(candidate.count) else { return nil }
     let key = Bytes(candidate)
     return (try? self.components(of: key)) == components ? key : nil
+  }
+
+  /// What to do about a file that has no key in this layout; nil if nothing is known.
+  package func advice(forPath path: String) -> String? {
+    guard case .bazel(_, "ac") = kind, path.split(separator: "/").dropLast(2).last == "raw" else { return nil }
+    return "bazel-remote with --disable_http_ac_validation keeps results in raw/: give --layout \(description):raw"
   }
 
   private static let slash = UInt8(ascii: "/")
@@ -50,11 +56,13 @@ extension JanitorLayout {
   }
 
   /// `cas/ab/abcd` is the file of `cas/abcd`.
-  private static func bazelKey(of components: [[UInt8]], contents: String) -> [UInt8]? {
-    guard components.count == 3 else { return nil }
-    let isContent = components[0] == Array(contents.utf8)
-    guard isContent || components[0] == Array("ac".utf8) else { return nil }
-    return Array((isContent ? "cas" : "ac").utf8) + [slash] + components[2]
+  private static func bazelKey(of components: [[UInt8]], contents: String, results: String) -> [UInt8]? {
+    let start = startOfBazel(in: components)
+    guard components.count == start + 3 else { return nil }
+    let isContent = components[start] == Array(contents.utf8)
+    guard isContent || components[start] == Array(results.utf8) else { return nil }
+    let names = components.prefix(start) + [Array((isContent ? "cas" : "ac").utf8), components[start + 2]]
+    return Array(names.joined(separator: [slash]))
   }
 
   /// nginx writes a binary header, followed by `KEY: …` on a line of its own.

@@ -8,8 +8,9 @@ import SidecarCore
 /// |---|---|
 /// | `{key}` | `cas/abcd` |
 /// | a template such as `v1/{key:0:2}/{key}` (`{key:START:LENGTH}` in bytes) | `v1/ca/cas/abcd` |
-/// | `bazel-disk` (`bazel build --disk_cache`) | `cas/ab/abcd` |
+/// | `bazel-disk` (`bazel build --disk_cache`) | `cas/ab/abcd`; `blake3/cas/abcd` is `blake3/cas/ab/abcd` |
 /// | `bazel-remote` (objects of bazel-remote's S3 backend) | `cas.v2/ab/abcd`; `ac/abcd` is `ac/ab/abcd` |
+/// | `bazel-remote:raw`, `bazel-disk:raw` (with its `--disable_http_ac_validation`) | the same, but `ac/abcd` is `raw/ab/abcd` |
 /// | `buildgrid` (its `disk-storage`) | `cas/objects/ab/cd` |
 /// | `nginx` (`proxy_cache` with `levels=1:2`), `nginx:LEVELS` | `L/MM/…`: the MD5 of the key with levels from its end |
 package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
@@ -24,8 +25,8 @@ package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
 
   enum Kind: Hashable, Sendable {
     case template([Part])
-    case bazelDisk
-    case bazelRemote
+    /// The folders of `cas/…` and of `ac/…`.
+    case bazel(contents: String, results: String)
     case buildgrid
     case nginx(levels: [Int])
   }
@@ -40,6 +41,16 @@ package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
   /// The longest file name on Linux file systems.
   private static let maxComponentBytes = 255
 
+  /// bazel-remote compresses contents, which their folder's name shows.
+  private static let namedKinds: [String: Kind] = [
+    "bazel-disk": .bazel(contents: "cas", results: "ac"), "bazel-disk:raw": .bazel(contents: "cas", results: "raw"),
+    "bazel-remote": .bazel(contents: "cas.v2", results: "ac"),
+    "bazel-remote:raw": .bazel(contents: "cas.v2", results: "raw"), "buildgrid": .buildgrid,
+    "nginx": .nginx(levels: [1, 2]),
+  ]
+  /// Bazel's disk cache has a folder of its own for each of the newer digest functions.
+  private static let digestFolders = ["blake3", "gitsha1", "sha256tree"].map { Array($0.utf8) }
+
   let kind: Kind
   /// Names objects in a bucket, which are not bound by the rules of file systems.
   package var isForObjects = false
@@ -50,7 +61,7 @@ package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
   package var keepsFolders: Bool { kind == .buildgrid }
 
   package static let plain = JanitorLayout(kind: .template([.key]), description: "{key}")
-  package static let diskCache = JanitorLayout(kind: .bazelDisk, description: "bazel-disk")
+  package static let diskCache = JanitorLayout(kind: .bazel(contents: "cas", results: "ac"), description: "bazel-disk")
 
   private init(kind: Kind, description: String) {
     self.kind = kind
@@ -59,14 +70,8 @@ package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
 
   package init(_ text: String) throws(JanitorError) {
     description = text
-    if text == "bazel-disk" {
-      kind = .bazelDisk
-    } else if text == "bazel-remote" {
-      kind = .bazelRemote
-    } else if text == "buildgrid" {
-      kind = .buildgrid
-    } else if text == "nginx" {
-      kind = .nginx(levels: [1, 2])
+    if let named = Self.namedKinds[text] {
+      kind = named
     } else if text.hasPrefix("nginx:") {
       let levels = text.dropFirst(6).split(separator: ":", omittingEmptySubsequences: false).map { Int($0) ?? 0 }
       guard (1...3).contains(levels.count), levels.allSatisfy({ (1...2).contains($0) }) else {
@@ -107,8 +112,8 @@ package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
     let components: [[UInt8]]
     switch kind {
     case .template(let parts): components = Self.split(try Self.fill(parts, with: key.array))
-    case .bazelDisk: components = Self.bazelDisk(Self.split(key.array))
-    case .bazelRemote: components = Self.bazelRemote(Self.split(key.array))
+    case .bazel(let contents, let results):
+      components = Self.bazel(Self.split(key.array), contents: contents, results: results)
     case .buildgrid: components = try Self.buildgrid(Self.split(key.array))
     case .nginx(let levels): components = Self.nginx(key, levels)
     }
@@ -150,16 +155,23 @@ package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
   }
 
   /// `cas/HASH` is `cas/HA/HASH` on disk. A key that already has the folder stays as it is.
-  private static func bazelDisk(_ components: [[UInt8]]) -> [[UInt8]] {
-    guard components.count == 2, components[1].count > 2 else { return components }
-    return [components[0], Array(components[1].prefix(2)), components[1]]
+  private static func bazel(_ components: [[UInt8]], contents: String, results: String) -> [[UInt8]] {
+    let start = startOfBazel(in: components)
+    var components = components
+    if components.count == start + 2, components[start + 1].count > 2 {
+      components.insert(Array(components[start + 1].prefix(2)), at: start + 1)
+    }
+    if components[start] == Array("cas".utf8) {
+      components[start] = Array(contents.utf8)
+    } else if components[start] == Array("ac".utf8) {
+      components[start] = Array(results.utf8)
+    }
+    return components
   }
 
-  /// Contents are compressed, which their folder's name shows.
-  private static func bazelRemote(_ components: [[UInt8]]) -> [[UInt8]] {
-    var components = bazelDisk(components)
-    if components.first == Array("cas".utf8) { components[0] = Array("cas.v2".utf8) }
-    return components
+  /// The place of the folder `cas` or `ac` in a key or a path: after that of a digest function, if there is one.
+  static func startOfBazel(in components: [[UInt8]]) -> Int {
+    components.count > 2 && digestFolders.contains(components[0]) ? 1 : 0
   }
 
   /// `cas/HASH` is `cas/objects/HA/SH` on disk. The results of actions are among these blobs. Entries that only carry

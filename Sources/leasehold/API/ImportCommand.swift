@@ -68,6 +68,9 @@ struct ImportCommand: AsyncParsableCommand {
     var feed = try store.map { try listing($0, after) } ?? source(root ?? "", after, progress)
     try await register(&feed, owners, position, progress)
     progress.finish(feed, isInterrupted: stopRequested.load(ordering: .relaxed), isDryRun: dryRun)
+    if let path = feed.firstForeign, let advice = try JanitorLayout(layout).advice(forPath: path) {
+      progress.complain(advice)
+    }
     if stopRequested.load(ordering: .relaxed) { throw ExitCode(130) }
     if feed.passedOver.unreadable > 0 { throw ExitCode(CommandFailure.Code.failed.rawValue) }
     try position?.remove()
