@@ -102,13 +102,19 @@ enum BazelRemoteLog {
     return true
   }
 
+  /// Reads the part after `REMAP`: `AC HASH ASKED : INSTANCE => STORED`. With `--enable_ac_key_instance_mangling`, only this
+  /// line names the result that an HTTP client uses. Like a redirect, it does not show that the result exists.
+  static func readRemapping(_ line: Span<UInt8>, _ start: Int) -> AccessLogReading {
+    var (place, last) = (start, start..<start)
+    while place < line.count, case let word = line.word(&place), !word.isEmpty { last = word }
+    return isHash(line, last) ? blob(line, last, "/ac/", .head, status: 307) : .remark
+  }
+
   // MARK: Remarks
 
-  /// Whether the line is about bazel-remote's own work and not a client's request: `S3 UPLOAD …`, `REMAP AC HASH …`.
+  /// Whether the line is about bazel-remote's own work and not a client's request, such as `S3 UPLOAD …`.
   /// `place` is the end of `word`.
   static func isRemark(_ line: Span<UInt8>, _ word: Range<Int>, _ place: Int) -> Bool {
-    guard line[word.lowerBound].isUpperCaseLetter else { return false }
-    if line.isText("REMAP", word) { return line.hasText(" AC HASH ", at: place) }
     if line.isText("SKIP", word) { return line.hasText(" UPLOAD ", at: place) }
     guard line.isText("S3", word) || line.isText("AZBLOB", word) else { return false }
     return [" UPLOAD ", " DOWNLOAD ", " CONTAINS "].contains { line.hasText($0, at: place) }

@@ -30,7 +30,12 @@ enum WordLog {
           return reading
         }
       }
-      if kind == nil || kind == .bazelRemote, BazelRemoteLog.isRemark(line, word, place) { return .remark }
+      if kind == nil || kind == .bazelRemote, line[word.lowerBound].isUpperCaseLetter {
+        if line.isText("REMAP", word), line.hasText(" AC HASH ", at: place) {
+          return BazelRemoteLog.readRemapping(line, place)
+        }
+        if BazelRemoteLog.isRemark(line, word, place) { return .remark }
+      }
       before = last
       last = word
     }

@@ -178,7 +178,8 @@ private let hash = String(repeating: "ab", count: 32)
       ("GRPC BYTESTREAM SKIPPED WRITE FAILED: uploads/u/blobs/\(hash)/77 EOF", .nothing),
       ("GRPC GETTREEREQUEST \(hash) OK", hit(blob)), ("GRPC GETTREEREQUEST BLOB \(hash) ADDED OK", hit(blob)),
       ("GRPC GETCAPABILITIES", .nothing), ("S3 UPLOAD bucket \(hash) OK", .nothing),
-      ("REMAP AC HASH \(hash) : team-a => \(hash)", .nothing), ("HTTP GET 200 http://h/cas/\(hash)", .nothing),
+      ("REMAP AC HASH 00\(hash) : team a => \(hash)", .report(key: Bytes("\(result)"), .renew)),
+      ("HTTP GET 200 http://h/cas/\(hash)", .nothing),
     ]
     let prefixes = [
       "", "2026/12/21 00:53:50 ", "Dec 21 00:53:50 ci-1 bazel-remote[77]: ", "bazel-remote-1  | ",
