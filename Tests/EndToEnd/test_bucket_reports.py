@@ -3,13 +3,12 @@
 
 import json
 import os
-import shutil
-import subprocess
 import time
 import unittest
 
+import conda_forge
 from harness import Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
-from pypi import cache, installed
+from pypi import installed
 from test_buckets import SOAK, BucketCase
 from test_compiler_caches import SCCACHE
 
@@ -99,15 +98,6 @@ class Comparison(BucketCase):
         self.assertEqual({"used"}, self.store.keys("unreported"))
 
 
-def minio():
-    folder = cache() / "minio"
-    if not (folder / "bin/minio").exists():
-        if not shutil.which("micromamba"):
-            raise unittest.SkipTest("MinIO comes from conda-forge: install micromamba")
-        subprocess.run(["micromamba", "create", "-qy", "-p", folder, "-c", "conda-forge", "minio-server"], check=True)
-    return folder / "bin/minio"
-
-
 @unittest.skipUnless(SOAK, "needs --soak")
 class MinIO(unittest.TestCase):
     """The set-up of docs/buckets.md. The audit webhook is the only report of use."""
@@ -115,7 +105,7 @@ class MinIO(unittest.TestCase):
     KEY, SECRET = "builder", "builder-secret"
 
     def start(self, policy):
-        program = minio()
+        program = conda_forge.installed("minio-server") / "bin/minio"
         self.space = Workspace()
         self.addCleanup(self.space.close)
         api, self.url = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"

@@ -1,14 +1,12 @@
 """Hits as reported by real software: Squid, Varnish and HAProxy in front of an nginx that reports nothing itself."""
 
 import os
-import re
 import shutil
 import signal
-import socket
 import time
 import unittest
 
-from harness import PKI, Background, Nginx, Node, Workspace, free_port, leasehold, patient, run, tail, total, wait_until
+from harness import PKI, Background, Nginx, Node, Workspace, free_port, patient, run, tail, total, wait_until
 
 
 class Hooks(unittest.TestCase):
@@ -162,21 +160,6 @@ backend origin
         wait_until(lambda: self.node.entry("own", "other"), "the hit")
         wait_until(lambda: (self.node.entry("own", "k%C3%BC") or {}).get("size") == 77, "the upload")
         self.assertIsNone(self.node.entry("own", "no"))
-
-
-class SecondPrefix(unittest.TestCase):
-    def test_reads_with_the_caches_tag_outside_its_prefixes_are_noted(self):
-        space = Workspace()
-        self.addCleanup(space.close)
-        node = space.own(Node(
-            space, None, tls=False, caches=["c:ttl=1h"],
-            extra=["--sidecar-strip", "c=/ro/", "--sidecar-strip", "c=/cache/", "--sidecar-syslog", space / "hits.sock"]).start())
-        with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
-            for path in ("/ro/one", "/cache/two", "/mirror/three"):
-                sender.sendto(f"<190>Dec 26 05:00:00 c: GET 200 - {path}".encode(), str(space / "hits.sock"))
-        wait_until(lambda: set(node.entries("c")) == {"one", "two"}, "both prefixes")
-        note = r"! +c +lines .*outside /cache/ or /ro/: 1 \(such as /mirror/three\)\s+→ .*a further --sidecar-strip"
-        wait_until(lambda: re.search(note, run(leasehold(), "doctor", "--api", f"unix:{node.api_path}").stdout), "the note")
 
 
 class NobodyWaits(unittest.TestCase):

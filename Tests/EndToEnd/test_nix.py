@@ -127,17 +127,15 @@ class RealNix(BinaryCaches):
     def setUp(self):
         installed = run(REPOSITORY / "Config/install-packages", "nix", timeout=600)
         self.assertTrue(shutil.which("nix"), installed.stderr)
-        self.calls = 0
         super().setUp()
 
     def nix(self, *arguments):
-        """Each call is that of a new machine: it remembers nothing about the cache. Returns the output."""
-        self.calls += 1
-        home = self.space / f"home{self.calls}"
+        """All calls are those of one machine, which remembers a narinfo for a second. Returns the output."""
+        home = self.space / "home"
         done = run("nix", *arguments, timeout=120, environment={
             "HOME": str(home), "XDG_CACHE_HOME": str(home), "XDG_CONFIG_HOME": str(home), "NIX_CONF_DIR": str(home),
             "no_proxy": "127.0.0.1", "NIX_CONFIG": "experimental-features = nix-command\nsubstituters =\nbuild-users-group =\n"
-            f"store = {self.space / 'store'}"})
+            f"narinfo-cache-positive-ttl = 1\nstore = {self.space / 'store'}"})
         self.assertEqual(done.returncode, 0, done.stderr)
         return done.stdout.strip()
 
