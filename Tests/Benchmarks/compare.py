@@ -265,6 +265,8 @@ WIRES = {None: ", cleartext", "mutual": ", mutual TLS", "server": ", TLS without
 
 def setting(context):
     """How many members are measured, and how they are reached."""
+    if context.names == ["folder"]:
+        return "One process"
     if context.names == ["goals"]:
         return "One member or three, in cleartext or by mutual TLS, as the rows say"
     return ("Three members" if context.names == ["cluster"] else "One member") + WIRES[context.tls]
