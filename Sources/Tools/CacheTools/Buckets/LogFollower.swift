@@ -5,38 +5,12 @@ import Primitives
 import SidecarCore
 import Synchronization
 
-/// What a janitor must know of the access log before it deletes.
-final class LogClearance: Sendable {
-  /// The wall time up to which the sidecar has all uses that the log has delivered.
-  let readAtMilliseconds = Atomic<Int64>(0)
-  private let layout: JanitorLayout
-  private let place: BucketPlace
-  private let ledger: @Sendable () -> FolderLedger
-
-  init(layout: JanitorLayout, place: BucketPlace, ledger: @escaping @Sendable () -> FolderLedger) {
-    (self.layout, self.place, self.ledger) = (layout, place, ledger)
-  }
-
-  /// Nil if the object does not belong to an entry.
-  func key(of object: Bytes) -> Bytes? {
-    let components = place.components(of: object)
-    guard !layout.needsFileHeads, let key = layout.key(of: components, head: { [] }),
-      (1...Limits.maxCacheKeyBytes).contains(key.count)
-    else { return nil }
-    return key
-  }
-
-  /// The objects whose entries are live. A use in the log cancels an eviction, and the cancel may still be under way.
-  func living(among objects: [Bytes]) async throws(FolderLedger.Failure) -> Set<Bytes> {
-    let named = Dictionary(objects.compactMap { object in key(of: object).map { ($0, object) } }) { first, _ in first }
-    return Set(try await ledger().answer(to: .living(Array(named.keys))).entries.compactMap { named[$0.key] })
-  }
-}
-
 /// Follows a bucket's access logs, and reports each use to the sidecar with its own time.
 struct LogFollower {
   /// A round that has failed is repeated after at most this time.
   private static let retryMilliseconds: Int64 = 60_000
+  /// The pause between rounds until the sidecar has answered with the policy.
+  private static let firstContactMilliseconds: Int64 = 1_000
 
   private let client: BucketClient
   private let logs: BucketLogs
@@ -73,7 +47,7 @@ struct LogFollower {
           "\(logs.client.place): " + (trouble.isEmpty ? "the log is current" : "evictions wait, because \(trouble)"))
       }
       complaint = trouble
-      let interval = ledger.policy.map(LogCursor.intervalMilliseconds) ?? 1_000
+      let interval = ledger.policy.map(LogCursor.intervalMilliseconds) ?? Self.firstContactMilliseconds
       do {
         try await Task.sleep(for: .milliseconds(trouble.isEmpty ? interval : min(interval, Self.retryMilliseconds)))
       } catch {

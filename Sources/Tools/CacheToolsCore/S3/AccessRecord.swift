@@ -7,7 +7,7 @@ import TextFormats
 package struct AccessRecord: Hashable, Sendable {
   package enum Meaning: Hashable, Sendable {
     case read, write
-    /// Not a use of an object. A deletion is none either: the object may have been written again since.
+    /// Not a use of an object. Deletions are ignored, too: the object may have been written again since.
     case nothing
     /// An operation on an object that is not known here. It counts as a read.
     case unknown(operation: String)
@@ -25,6 +25,8 @@ package struct AccessRecord: Hashable, Sendable {
   package static let ownParameter = "x-leasehold-janitor"
 
   private typealias Text = ArraySlice<UInt8>
+  /// The digits of the largest size. A longer field is not a number, and is not copied.
+  private static let maxNumberBytes = 20
   private static let space = UInt8(ascii: " ")
   private static let quote = UInt8(ascii: "\"")
 
@@ -35,7 +37,7 @@ package struct AccessRecord: Hashable, Sendable {
       let (name, request, rest) = Self.keyAndRequest(fields[8])
     else { return nil }
     let outcome = rest.split(separator: Self.space, maxSplits: 4).map {
-      $0.count > 20 ? "" : String(decoding: $0, as: UTF8.self)
+      $0.count > Self.maxNumberBytes ? "" : String(decoding: $0, as: UTF8.self)
     }
     guard outcome.count >= 4, let status = outcome[0] == "-" ? 0 : Int(outcome[0]) else { return nil }
     (bucket, atMilliseconds) = (Bytes(fields[1]), time + 1_000)
@@ -47,7 +49,9 @@ package struct AccessRecord: Hashable, Sendable {
     meaning = Self.meaning(of: String(decoding: fields[7], as: UTF8.self))
     key = Self.key(name, request: request)
     // Ceph has one operation for an object and for a part of it.
-    if meaning == .write, fields[7].last == UInt8(ascii: "j"), request.firstRange(of: "partNumber=".utf8) != nil {
+    if meaning == .write, fields[7].reversed().starts(with: "_obj".utf8.reversed()),
+      request.firstRange(of: "partNumber=".utf8) != nil
+    {
       meaning = .nothing
     }
     sizeBytes = min(max(0, Int64(outcome[3]) ?? 0), Limits.maxEntrySizeBytes)

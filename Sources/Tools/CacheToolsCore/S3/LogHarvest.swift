@@ -17,6 +17,7 @@ package struct LogHarvest: Sendable {
 
   /// Far above a record with the longest key and request.
   private static let maxLineBytes = 1 << 16
+  private static let maxShownOperationCharacters = 64
 
   private let bucket: Bytes
   private let prefix: Bytes
@@ -47,7 +48,7 @@ package struct LogHarvest: Sendable {
       uses.append(
         Use(object: record.key, atMilliseconds: time, sizeBytes: record.sizeBytes, isWrite: record.meaning == .write))
       if case .unknown(let operation) = record.meaning {
-        complain("the unknown operation \(operation.prefix(64)) counts as a use")
+        complain("the unknown operation \(operation.prefix(Self.maxShownOperationCharacters)) counts as a use")
       } else {
         lines.count(.report(key: record.key, .hit), of: text)
       }

@@ -70,46 +70,7 @@ package struct ObjectPage: Hashable, Sendable {
   }
 }
 
-/// Times in HTTP headers: `Fri, 24 May 2013 00:00:00 GMT`.
-package enum HTTPDate {
-  private static let months = ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"]
-
-  package static func milliseconds(_ text: String) -> Int64? {
-    let parts = text.split(separator: " ")
-    guard parts.count == 6, parts[5] == "GMT", let month = month(String(parts[2])) else { return nil }
-    return TimestampText.milliseconds("\(parts[3])-\(month)-\(parts[1])T\(parts[4])Z")
-  }
-
-  /// `05` for `May`.
-  static func month(_ name: String) -> String? { months.firstIndex(of: name).map { ($0 < 9 ? "0" : "") + "\($0 + 1)" } }
-}
-
 /// The text of a listing with `encoding-type=url`, in which `+` is a space. Nil if an escape is broken.
 private func decoded(_ text: [UInt8]) -> [UInt8]? {
   PercentEncoding.decoded(text.map { $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }[...])
-}
-
-/// The first page of `ListMultipartUploads`.
-package enum UnfinishedUploads {
-  package static func request(prefix: String) -> StoreRequest {
-    var request = StoreRequest("GET")
-    request.query = [.init("uploads", ""), .init("encoding-type", "url"), .init("prefix", prefix)]
-    return request
-  }
-
-  /// Nil if the answer is not such a page.
-  package static func count(parsing body: [UInt8], begunBefore time: Int64) -> Int? {
-    guard let list = try? XMLElement(parsing: body), list.name == "ListMultipartUploadsResult" else { return nil }
-    return list.children.count { $0.string("Initiated").flatMap { TimestampText.milliseconds($0) } ?? .max < time }
-  }
-}
-
-/// Reads `2030-01-31T12:00:00Z`, also with an offset such as `+01:00` in place of the `Z`.
-func zonedMilliseconds(_ text: String) -> Int64? {
-  let zone = Array(text.utf8.suffix(6))
-  guard zone.count == 6, "+-".utf8.contains(zone[0]) else { return TimestampText.milliseconds(text) }
-  guard let local = TimestampText.milliseconds(text.dropLast(6) + "Z"),
-    let offset = TimestampText.milliseconds("1970-01-01T\(text.suffix(5)):00Z")
-  else { return nil }
-  return zone[0] == UInt8(ascii: "+") ? local - offset : local + offset
 }
