@@ -228,7 +228,7 @@ def single_hits(seconds, where=""):
 
 
 def digest(number):
-    """A key as caches have them. It costs more than a consecutive number, because its neighbours in time are none in the index."""
+    """A key as caches have them. It costs more than a consecutive number, because each lands in another place of the index."""
     return hashlib.sha256(b"%d" % number).hexdigest().encode()
 
 

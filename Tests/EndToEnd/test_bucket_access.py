@@ -31,6 +31,10 @@ def scope(headers):
     return re.search(r"Credential=([^/]+)/\d+/([^/]+)/", headers["Authorization"]).groups()
 
 
+def signed_at(headers):
+    return calendar.timegm(time.strptime(headers["x-amz-date"], "%Y%m%dT%H%M%SZ"))
+
+
 class Access(BucketCase):
     buckets = ["builds"]
     caches = ["c:ttl=1h"]
@@ -50,12 +54,19 @@ class Access(BucketCase):
         janitor = self.janitor(
             "c", "builds", "--endpoint", store.url, "--adopt-every", "1s", environment=self.environment(**variables))
         wait_until(lambda: len({scope(r[2])[0] for r in store.requests}) >= 3, "the third keys", 60, log=janitor.log)
+
+        def was_in_time():
+            """New keys have signed a request before the end of the former ones. A stall may spoil some renewals."""
+            uses = [(int(scope(headers)[0]), signed_at(headers)) for _, _, headers in store.requests]
+            return any(end > former > signed for (former, _), (end, signed) in zip(uses, uses[1:]))
+
+        wait_until(was_in_time, "a renewal before the end of the keys", 60, log=janitor.log)
         janitor.stop()
         for _, _, headers in store.requests:
             self.assertEqual(headers["x-amz-security-token"], "t")
         # The store has refused nothing, so only the keys' own end has caused their renewal.
         first = min(int(scope(headers)[0]) for _, _, headers in store.requests)
-        signed = calendar.timegm(time.strptime(store.requests[-1][2]["x-amz-date"], "%Y%m%dT%H%M%SZ"))
+        signed = signed_at(store.requests[-1][2])
         self.assertGreater(int(scope(store.requests[-1][2])[0]), max(first, signed - LIFE_SECONDS))
 
     def test_a_process_gives_keys_again_and_again(self):

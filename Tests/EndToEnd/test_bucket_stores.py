@@ -34,8 +34,7 @@ class Refusals(BucketCase):
             self.assertEqual(202, self.node.call("DELETE", f"/v1/caches/{name}/entries/{key}")[0])
 
     def start(self, name, refusal, **variables):
-        self.front = RefusingStore(self.store, refusal)
-        self.addCleanup(self.front.stop)
+        self.front = RefusingStore(self.space, self.store, refusal)
         janitor = Background(self.space, f"janitor-{name}", [
             leasehold(), "janitor", "--cache", name, "--s3", name, "--endpoint", self.front.url, "--events",
             self.node.events_path], env=self.environment(**variables))
@@ -263,6 +262,18 @@ class SeaweedFS(BehindNginx, unittest.TestCase):
 @unittest.skipUnless(SOAK, "installs MinIO and takes minutes: --soak")
 class MinIO(BehindNginx, unittest.TestCase):
     kind = real_stores.MinIO
+
+    def test_deletions_in_a_bucket_with_versions_are_not_called_freed(self):
+        self.begin("ttl=1h")
+        self.store.client.put_bucket_versioning(Bucket=self.bucket, VersioningConfiguration={"Status": "Enabled"})
+        self.start_janitor()
+        self.settle()
+        self.assertEqual({}, self.objects())
+        self.assertEqual(1, len(self.store.client.list_object_versions(Bucket=self.bucket)["Versions"]))
+        doctor = [leasehold(), "doctor", "--api", f"unix:{self.node.api_path}"]
+        wait_until(lambda: "NoncurrentVersionExpiration" in run(*doctor).stdout, "the rule's name", log=self.janitor.log)
+        self.janitor.stop()
+        self.assertIn("freed 0 bytes in 0 objects, 1 deleted, but kept as old versions", self.janitor.text())
 
     def test_a_janitor_whose_clock_the_store_refuses_names_the_clock(self):
         self.begin("ttl=1h")
