@@ -7,6 +7,7 @@ The TTL is a few seconds, so that entries are registered, renewed, evicted and r
 The consumer "steady" is always connected; "rough" rejects some items, disconnects and is killed in the middle of its work.
 """
 
+import functools
 import http.client
 import json
 import math
@@ -31,6 +32,8 @@ LATE_SECONDS = 10.0 * PATIENCE
 RECOVERY_SECONDS = 5.0 * PATIENCE
 DRAINED_SECONDS = 60.0
 SUBSCRIBED_SECONDS = 20.0
+# The time between two readings of a cursor. A sidecar commits the events that it skips after a second.
+CURSOR_SECONDS = 2.0
 # Options of a consumer that only acknowledges.
 CALM = ("--nak", "0", "--leave", "0", "--pause", "0")
 ANSWERS = {204: LIVE, 200: LIVE, 201: NEW, 410: GONE, 202: DELETED, 404: REFUSED}
@@ -207,18 +210,26 @@ class CacheUsers:
             wait_until(self._is_empty, "the end of all evictions", DRAINED_SECONDS, 0.2)
         except AssertionError as problem:
             raise AssertionError(f"{problem}; there are {self.left}") from None
-        # Restart both consumers once more, to read their cursors.
         for consumer in (self.steady, self.rough):
-            consumer.kill()
-            lines = len(consumer.lines())
-            consumer.start(*CALM)
-            self._wait_for_hello(consumer, lines)
+            wait_until(functools.partial(self._is_at_head, consumer), f"the cursor of {consumer.name} at the journal's head",
+                       DRAINED_SECONDS, CURSOR_SECONDS)
+
+    def _is_at_head(self, consumer):
+        """Restarts a consumer to read its cursor. The cursor may still lag: it is committed after the removal of the entries,
+        and passes cancelled evictions even later. But it must include what the sidecar has confirmed."""
+        consumer.kill()
+        lines = consumer.lines()
+        consumer.start(*CALM)
+        hello = self._wait_for_hello(consumer, len(lines))
+        if any(line["kind"] == "ok" and line["seq"] == hello["acked"] + 1 for line in lines):
+            self.failures.append(f"{consumer.name}: its cursor is at {hello['acked']}, although the next event was confirmed")
+        return hello["acked"] == hello["head"]
 
     @staticmethod
     def _wait_for_hello(consumer, since=0):
         """`since`: the number of older lines in the consumer's journal."""
-        wait_until(lambda: any(line["kind"] == "hello" for line in consumer.lines()[since:]),
-                   f"the subscription of {consumer.name}", SUBSCRIBED_SECONDS, 0.1)
+        return wait_until(lambda: next((line for line in consumer.lines()[since:] if line["kind"] == "hello"), None),
+                          f"the subscription of {consumer.name}", SUBSCRIBED_SECONDS, 0.1)
 
     def _is_empty(self):
         connection = UnixHTTP(self.api(), CALL_SECONDS)
@@ -238,9 +249,6 @@ class CacheUsers:
         recovered = [(start, end + RECOVERY_SECONDS) for start, end in troubles]
         yield from Promises(
             self.uses, self.told, self.ttl, self.window, LATE_SECONDS, recovered).violations()
-        for subscriber in self.told:
-            if subscriber.last_word is None or subscriber.last_word[0] != subscriber.last_word[1]:
-                yield f"{subscriber.name}: in the end head and cursor are {subscriber.last_word}"
 
     def races_won(self):
         """(by hits, by expiries): racing keys that a hit found alive, and delivered evictions of racing keys that no hit

@@ -129,7 +129,6 @@ class Subscriber:
         self.newest = 0
         self.known = set()      # sequence numbers received
         self.epoch = None
-        self.last_word = None   # (head, acked)
         for line in lines:
             getattr(self, f"_{line['kind']}", lambda line: None)(line)
 
@@ -140,10 +139,6 @@ class Subscriber:
         if self.epoch not in (None, line["epoch"]):
             self._say(f"the journal's epoch went from {self.epoch} to {line['epoch']}")
         self.epoch = line["epoch"]
-        self._hb(line)
-
-    def _hb(self, line):
-        self.last_word = line["head"], line["acked"]
 
     def _gap(self, line):
         self._say(f"a gap was told up to {line['first']}, though this name had a cursor")
