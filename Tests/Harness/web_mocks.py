@@ -12,8 +12,8 @@ EMPTY_LISTING = "<ListBucketResult><IsTruncated>false</IsTruncated></ListBucketR
 class Mock:
     """`answer` takes a request, with its `body`, and returns status, headers and body; or None if it has answered itself."""
 
-    def __init__(self, space, answer, identity=None):
-        """`identity`: the certificate and the key for TLS."""
+    def __init__(self, space, answer, identity=None, listener=None):
+        """`identity`: the certificate and the key for TLS. `listener`: a socket to serve instead of a free port."""
         self.requests = requests = []
 
         class Handler(http.server.BaseHTTPRequestHandler):
@@ -39,6 +39,9 @@ class Mock:
                 pass
 
         self.server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        if listener:
+            self.server.socket.close()
+            self.server.socket, self.server.server_address = listener, listener.getsockname()
         if identity:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(*identity)
