@@ -1,4 +1,5 @@
-"""ccache with Leasehold's storage helper, and ccache and sccache with Config/nginx-cache.conf: current releases from PyPI."""
+"""ccache with Leasehold's storage helper, and ccache and sccache with Config/nginx-cache.conf: current releases from PyPI.
+`--soak`: also ccache 4.13, from conda-forge."""
 
 import os
 import re
@@ -8,6 +9,7 @@ import tempfile
 import unittest
 from pathlib import Path
 
+import conda_forge
 from harness import Background, Nginx, Node, Workspace, free_port, leasehold, listens, run, total, wait_until
 from object_store import ObjectStore
 from pypi import installed
@@ -60,17 +62,19 @@ class Compilers(unittest.TestCase):
         return {name: int(value) for name, value in (line.split("\t") for line in done.stdout.splitlines())}
 
 
-class StorageHelper(Compilers):
-    caches = [
-        "ccache:ttl=1h", "counted:ttl=1h,window=1ms,jitter=0,register=explicit", "short:ttl=3s,window=500ms,jitter=0",
-        "bucket:ttl=1h"]
-
+class HelperCase(Compilers):
     def storage(self, root, api=None, **attributes):
         """The setting for ccache. Ends the helper after the test."""
         attributes = {"api": f"unix:{api or self.node.api_path}", **attributes}
         text = " ".join([f"leasehold:{root} {HELPER_TIMES}", *(f"@{name}={value}" for name, value in attributes.items())])
         self.addCleanup(run, self.ccache, "--stop-storage-helpers", environment=self.environment("end", text))
         return text
+
+
+class StorageHelper(HelperCase):
+    caches = [
+        "ccache:ttl=1h", "counted:ttl=1h,window=1ms,jitter=0,register=explicit", "short:ttl=3s,window=500ms,jitter=0",
+        "bucket:ttl=1h"]
 
     def hits(self):
         return total(self.node.sidecar_metrics(), "leasehold_hits_total", cache="counted", hook="batch")
@@ -151,6 +155,38 @@ class StorageHelper(Compilers):
         found = [self.compile(machine, storage, **store.environment) for machine in ("bucket-1", "bucket-2")]
         self.assertEqual(found, [0, 1], (self.space / "bucket-1.log").read_text()[-2_000:])
         wait_until(lambda: {f"ccache/{key}" for key in self.node.entries("bucket")} == store.keys("builds"), "the reports")
+
+
+class HelperMessages(HelperCase):
+    """Where a user finds why the helper's reports or files fail."""
+
+    caches = ["ccache:ttl=1h"]
+    reason = "no sidecar answers at unix:"
+
+    def logs_without_a_sidecar(self, name):
+        """The helper's own log once it tells of failed reports, and the log of a compilation after that."""
+        log = self.space / f"{name}-helper.log"
+        storage = self.storage(self.space / f"{name}-blobs", api=self.space / "absent.sock", log=log)
+        self.compile(f"{name}-first", storage)
+        wait_until(lambda: log.exists() and "takes no reports" in log.read_text(), "the helper's warning")
+        self.assertEqual(self.compile(name, storage), 1)
+        return log.read_text(), (self.space / f"{name}.log").read_text()
+
+    def test_ccache_logs_the_folder_the_counts_and_why_reports_fail(self):
+        _, logged = self.logs_without_a_sidecar("new")
+        for words in (f"store: {self.space}/new-blobs", "2 stored", "0 delivered, 2 waiting", self.reason):
+            self.assertIn(words, logged)
+
+    @unittest.skipUnless("SOAK" in os.environ, "installs ccache 4.13: --soak")
+    def test_ccache_4_13_logs_why_files_fail_and_only_the_helpers_log_says_why_reports_do(self):
+        self.ccache = conda_forge.installed("ccache=4.13") / "bin/ccache"
+        own, logged = self.logs_without_a_sidecar("old")
+        self.assertIn(f"store={self.space}/old-blobs", own)
+        self.assertIn(self.reason, own)
+        self.assertIn("Connected to existing remote storage helper", logged)
+        self.assertNotIn(self.reason, logged)
+        self.compile("wrong", self.storage(self.space / "one.c/blobs"))
+        self.assertIn("one.c/blobs cannot be made: Not a directory", (self.space / "wrong.log").read_text())
 
 
 class StockNginx(Nginx):
