@@ -2,6 +2,7 @@
 
 boto3 is the client of the real stores. What it uses stays, the rest goes, and a size limit holds."""
 
+import datetime
 import io
 import re
 import shlex
@@ -109,6 +110,22 @@ class Proxy(Nginx):
   }}"""
 
 
+class AgedUploads(RefusingStore):
+    """Passes on a store's answers, but unfinished uploads with `old` in their keys have begun 25 hours earlier. No clock can be
+    moved instead: Go programs ignore libfaketime, and a store refuses a janitor whose clock is a day ahead."""
+
+    def __init__(self, space, store):
+        super().__init__(space, store, lambda _: None)
+
+    def relay(self, request):
+        def earlier(found):
+            begun = datetime.datetime.fromisoformat(found[2]) - datetime.timedelta(hours=25)
+            return found[1] + begun.isoformat()
+
+        status, headers, body = super().relay(request)
+        return status, headers, re.sub(r"(<Upload><Key>[^<]*old.*?<Initiated>)([-\dT:]{19})", earlier, body)
+
+
 class BehindNginx:
     """The tests of each real store. `self.s3` passes nginx, and `self.store.client` does not."""
 
@@ -128,7 +145,8 @@ class BehindNginx:
         log_format, flags = documented_proxy()
         log = self.space / "access.log"
         proxy = Proxy(self.space, self.store, log, log_format if has_query else log_format.replace("$request_uri", "$uri"))
-        self.s3 = real_stores.s3_client(f"http://127.0.0.1:{proxy.port}")
+        self.proxy_url = f"http://127.0.0.1:{proxy.port}"
+        self.s3 = real_stores.s3_client(self.proxy_url)
         self.addCleanup(self.s3.close)
         self.node = self.space.own(Node(self.space, None, tls=False, caches=[f"ccache:{policy}"], extra=[
             "--sidecar-tail", f"ccache={log}", *shlex.split(flags.replace("builds", self.bucket))]).start())
@@ -212,6 +230,35 @@ class BehindNginx:
         kept = {key: written[key] for key in "012"}
         keep_using(lambda: [self.read(key) for key in kept], self.objects, kept, ttl, since, self.janitor.log)
 
+    def comparison(self):
+        """What `doctor` says once the janitor has compared the bucket with the entries."""
+        def said():
+            text = run(leasehold(), "doctor", "--api", f"unix:{self.node.api_path}").stdout
+            return "when compared" in text and text
+
+        return wait_until(said, "the comparison", 60, log=self.janitor.log)
+
+    def test_the_janitors_looks_are_hits_only_if_they_pass_the_proxy(self):
+        def idle():
+            return self.node.entry("ccache", "unused")["idle"]
+
+        self.begin("ttl=1h,window=100ms")
+        self.s3.put_object(**self.at("unused"), Body=b"x")
+        wait_until(lambda: self.node.entry("ccache", "unused") and idle() >= 3, "an idle entry", log=self.node.log)
+        since = time.monotonic()
+        # The flag counts before the variable, which the janitor may have inherited from the builds.
+        self.start_janitor("--adopt-every", "1h", AWS_ENDPOINT_URL=self.proxy_url)
+        self.comparison()
+        self.settle()
+        self.assertLess(time.monotonic() - since, idle())
+        self.assertNotIn("HEAD", (self.space / "access.log").read_text())
+        self.janitor.stop()
+
+        since, self.place = time.monotonic(), self.place[:2]
+        self.start_janitor("--adopt-every", "1h", AWS_ENDPOINT_URL=self.proxy_url)
+        wait_until(lambda: idle() <= time.monotonic() - since, "a hit by the janitor's look", log=self.janitor.log)
+        self.assertRegex((self.space / "access.log").read_text(), rf"(?m)^HEAD 200 \S+ /{self.bucket}/ccache/unused$")
+
     def check_aborts_and_tags(self, has_query):
         self.begin("ttl=1h,window=100ms", has_query)
         self.start_janitor()
@@ -258,6 +305,14 @@ class BehindNginx:
 class SeaweedFS(BehindNginx, unittest.TestCase):
     kind = real_stores.SeaweedFS
 
+    def test_doctor_counts_no_unfinished_upload_because_the_store_does_not_tell_its_age(self):
+        self.begin("ttl=1h")
+        self.s3.create_multipart_upload(**self.at("old"))
+        (upload,) = self.store.client.list_multipart_uploads(Bucket=self.bucket, Prefix="ccache/")["Uploads"]
+        self.assertNotIn("Initiated", upload)
+        self.start_janitor("--adopt-every", "1h")
+        self.assertNotIn("multipart uploads", self.comparison())
+
 
 @unittest.skipUnless(SOAK, "installs MinIO and takes minutes: --soak")
 class MinIO(BehindNginx, unittest.TestCase):
@@ -274,6 +329,44 @@ class MinIO(BehindNginx, unittest.TestCase):
         wait_until(lambda: "NoncurrentVersionExpiration" in run(*doctor).stdout, "the rule's name", log=self.janitor.log)
         self.janitor.stop()
         self.assertIn("freed 0 bytes in 0 objects, 1 deleted, but kept as old versions", self.janitor.text())
+
+    def doctor_with_uploads(self, prefix, own=(), foreign=()):
+        """Leaves these uploads unfinished, in the cache's bucket and in another one. They get a MinIO of their own."""
+        space = Workspace()
+        self.addCleanup(space.close)
+        self.store, self.store_space = real_stores.MinIO(space), space
+        self.begin("ttl=1h")
+        client = self.store.client
+        client.create_bucket(Bucket="foreign")
+        for bucket, keys in ((self.bucket, own), ("foreign", foreign)):
+            for key in keys:
+                upload = client.create_multipart_upload(Bucket=bucket, Key=key)["UploadId"]
+                client.upload_part(Bucket=bucket, Key=key, UploadId=upload, PartNumber=1, Body=b"half")
+        self.place = ["--s3", f"{self.bucket}/{prefix}", "--endpoint", AgedUploads(self.space, self.store).url]
+        self.start_janitor("--adopt-every", "1h")
+        return self.comparison()
+
+    def test_doctor_counts_the_unfinished_uploads_of_a_whole_bucket_that_are_older_than_a_day(self):
+        said = self.doctor_with_uploads("", own=["old1", "deep/old2", "young"])
+        self.assertRegex(said, r"multipart uploads that have not ended within a day: 2\b")
+
+    # Without a prefix, MinIO lists the uploads of all buckets, and the janitor counts them all.
+    @unittest.expectedFailure
+    def test_doctor_does_not_count_the_unfinished_uploads_of_another_bucket(self):
+        self.assertNotIn("multipart uploads", self.doctor_with_uploads("", foreign=["old"]))
+
+    def test_unfinished_uploads_below_a_prefix_are_hidden_from_doctor_and_removed_by_the_store(self):
+        def uploads(prefix):
+            return self.store.client.list_multipart_uploads(Bucket=self.bucket, Prefix=prefix).get("Uploads", [])
+
+        self.assertNotIn("multipart uploads", self.doctor_with_uploads("ccache", own=["ccache/old"]))
+        self.assertEqual((1, 0), (len(uploads("ccache/old")), len(uploads("ccache/"))), "MinIO takes a prefix for a whole key")
+        self.janitor.stop()
+        self.store.stop()
+        # By default these are a day and six hours.
+        self.store = real_stores.MinIO(
+            self.store_space, MINIO_API_STALE_UPLOADS_EXPIRY="1s", MINIO_API_STALE_UPLOADS_CLEANUP_INTERVAL="1s")
+        wait_until(lambda: not uploads("ccache/old"), "the upload's removal", 60, log=self.store.log)
 
     def test_a_janitor_whose_clock_the_store_refuses_names_the_clock(self):
         self.begin("ttl=1h")

@@ -51,11 +51,11 @@ class RealStore(Background):
 
 
 class MinIO(RealStore):
-    def __init__(self, space):
+    def __init__(self, space, **variables):
         self.port = free_port()
         super().__init__(space, "minio", [
             conda_forge.installed("minio-server") / "bin/minio", "server", "--address", f"127.0.0.1:{self.port}", space / "minio"],
-            {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET})
+            {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_ROOT_USER": KEY, "MINIO_ROOT_PASSWORD": SECRET, **variables})
 
 
 class SeaweedFS(RealStore):
