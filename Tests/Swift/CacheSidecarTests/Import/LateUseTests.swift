@@ -52,6 +52,17 @@ import Testing
     for key in lastUses.keys { #expect(try await fixture.record(key)?.generation == 1, "evicted only once") }
   }
 
+  /// The bound is that of the guarantees: TTL, jitter, window and margin of heard time, and at most one TTL for gaps.
+  @Test("With the shipped policy, weekends and restarts, what is used stays and the rest goes in time")
+  func shippedYear() async throws {
+    let year = try LateYear(seed: 1)
+    try await year.run()
+    #expect(year.keys == LateYear.dailyKeys)
+    // Otherwise the year has proved little.
+    let counts = year.model.counts
+    #expect(["deleted", "restart", "outage", "silent hours"].allSatisfy { counts[$0] != nil }, "\(counts)")
+  }
+
   @Test("A late record does not shorten what a hit has given")
   func afterHit() async throws {
     let fixture = try await EntryFixture("c:ttl=7d,late=2d,jitter=0")
