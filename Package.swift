@@ -115,7 +115,8 @@ let package = Package(
     pure("Sidecar/AccessLogs", ["Primitives", "TextFormats"]),
     pure("Sidecar/SidecarCore", ["AccessLogs", "Keyspace", "Primitives", "TextFormats", collections]),
     pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "TextFormats"]),
-    pure("Sidecar/InsightCore", ["DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
+    pure(
+      "Sidecar/InsightCore", ["AccessLogs", "DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
     shell("Sidecar/HostSupport", ["PKI", "Primitives", "SidecarCore", logging]),
     shell(
       "Sidecar/CacheSidecar",

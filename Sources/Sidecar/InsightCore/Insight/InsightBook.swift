@@ -114,8 +114,10 @@ package struct InsightBook: Sendable {
     for end in ends.suffix(RecentEvictions.capacity) { record.evictions.append(end.eviction) }
     var changes: [DeadlineChange] = []
     changes.reserveCapacity(ends.count)
+    var evicted = EntryAmount()
     for end in ends {
       let eviction = end.eviction
+      evicted += EntryAmount(entries: 1, bytes: eviction.sizeBytes)
       let (hash, size) = (KeyMark.stableHash(eviction.key), CompactSize(eviction.sizeBytes))
       changes.append(
         DeadlineChange(
@@ -129,6 +131,7 @@ package struct InsightBook: Sendable {
             idleSeconds: UInt64(max(0, eviction.idleMilliseconds) / 1_000))))
       noteGone(end, hash, size, at: now)
     }
+    record.days.note(evicted: evicted, at: now.wall)
     deadlines.note(changes, at: now.steady)
   }
 
@@ -163,6 +166,7 @@ package struct InsightBook: Sendable {
       let hash = KeyMark.stableHash(revival.key)
       _ = record.gone.take(hash)
       record.evictions.cancel(revival.sequence)
+      record.days.takeBack(EntryAmount(entries: 1, bytes: revival.after.size.bytes))
       pages?.append(ChronicleRecord(hash, at: now.wallSeconds, .revived(generation: revival.generation)))
     }
     let changes = revivals.map { revival in
@@ -184,6 +188,11 @@ package struct InsightBook: Sendable {
     deadlines.note(judged, at: now.steady)
   }
 
+  package mutating func note(_ lookups: Lookups, at now: Moment) {
+    record.days.note(lookups, at: now.wall)
+    newsCount &+= 1
+  }
+
   /// Lets time pass. `coalescedHits` counts the hits within the window since the start of the process.
   package mutating func advance(to now: Moment, coalescedHits total: UInt64 = 0) {
     record.ages.advance(to: now.wall)
@@ -195,5 +204,6 @@ package struct InsightBook: Sendable {
       newsCount &+= 1
     }
     deadlines.note([], at: now.steady)
+    if deadlines.countedAt != nil { record.days.note(live: deadlines.tally.total.shown, at: now.wall) }
   }
 }

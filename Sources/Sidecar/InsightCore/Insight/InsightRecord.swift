@@ -6,6 +6,7 @@ import SidecarCore
 package struct InsightRecord: Hashable, Sendable {
   package var ages: AgeBook
   package var evictions = RecentEvictions()
+  package var days = DayBook()
   /// The journal's epoch, and the last of its numbers that is included here.
   package var epoch: UInt32 = 0
   package var sequence: UInt64 = 0
@@ -18,8 +19,8 @@ package struct InsightRecord: Hashable, Sendable {
   /// More than a full table of evicted entries, thirteen weeks and a hundred keys of the greatest length need.
   package static let maxBytes = 2 * 1024 * 1024
   private static let magic: UInt32 = 0x4e49_484c
-  /// Version 1 had no `AgeEvent.inherited`.
-  private static let formatVersion: UInt32 = 2
+  /// Version 1 had no `AgeEvent.inherited`, and version 2 no days.
+  private static let formatVersion: UInt32 = 3
 
   package func encoded() -> [UInt8] {
     var body = ByteWriter(reserving: 4_096)
@@ -33,6 +34,7 @@ package struct InsightRecord: Hashable, Sendable {
     for item in evictions.items { item.encode(into: &body) }
     body.writeVarint(chronicleNumber)
     gone.encode(into: &body)
+    days.encode(into: &body)
     var writer = ByteWriter(reserving: body.count + 12)
     writer.writeFixed(Self.magic)
     writer.writeFixed(Self.formatVersion)
@@ -60,6 +62,7 @@ package struct InsightRecord: Hashable, Sendable {
     for _ in 0..<(try reader.readCount()) { evictions.append(try RecentEvictions.Item(decoding: &reader)) }
     chronicleNumber = try reader.readVarint()
     gone = try GoneTable(decoding: &reader)
+    if version >= 3 { days = try DayBook(decoding: &reader) }
     try reader.finish()
   }
 }

@@ -82,6 +82,9 @@ struct EntriesAPI: Sendable {
     case "advice" where target.rest == nil:
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
       AdviceAPI(sidecar: sidecar, answers: answers).advice(cache, responder)
+    case "history" where target.rest == nil:
+      guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
+      HistoryAPI(sidecar: sidecar, answers: answers).history(cache, responder)
     case "why":
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
       withOwnKey(cache, request, target.rest, responder) { WhyAPI(sidecar: sidecar).why(cache, $0, $1) }

@@ -1,5 +1,6 @@
 import CacheSidecar
 import DequeModule
+import InsightCore
 import Primitives
 import SidecarCore
 import Synchronization
@@ -32,9 +33,11 @@ final class HookFeeder: Sendable {
   var backlog: Int { state.withLock { $0.lineCount } }
 
   func offer(_ lines: [(cache: String, key: Bytes, request: EntryRequest)]) {
+    var lookups: [String: Lookups] = [:]
     let (dropped, mustStart) = state.withLock { state in
       var dropped: [String: UInt64] = [:]
       for line in lines where !sidecar.actions.ownReads.claims(line.cache, line.key, line.request) {
+        if Lookups.isHit(line.request) { lookups[line.cache, default: Lookups()].hits += 1 }
         guard state.lineCount < Limits.maxHookBacklogLines else {
           dropped[line.cache, default: 0] += 1
           continue
@@ -45,6 +48,7 @@ final class HookFeeder: Sendable {
       defer { state.isRunning = state.isRunning || !state.steps.isEmpty }
       return (dropped, !state.isRunning && !state.steps.isEmpty)
     }
+    for (cache, counts) in lookups { sidecar.note(counts, of: cache) }
     for (cache, count) in dropped { noteLoss(cache, count) }
     if mustStart { Task { await run() } }
   }

@@ -1,4 +1,5 @@
 import CacheSidecar
+import InsightCore
 import Primitives
 import SidecarCore
 
@@ -6,16 +7,18 @@ import SidecarCore
 struct LogBatches {
   private(set) var batches: [HookBatch] = []
   var tally = LineTally()
-  private let cache: String
+  private(set) var lookups = Lookups()
+  private let mapping: HookMapping
   private let sidecar: Sidecar
 
-  init(cache: String, sidecar: Sidecar) { (self.cache, self.sidecar) = (cache, sidecar) }
+  init(_ mapping: HookMapping, sidecar: Sidecar) { (self.mapping, self.sidecar) = (mapping, sidecar) }
 
   mutating func add(_ meaning: LineMeaning, of line: ArraySlice<UInt8>) {
     tally.count(meaning, of: line)
-    guard case .report(let key, let request) = meaning, !sidecar.actions.ownReads.claims(cache, key, request) else {
-      return
-    }
+    if Lookups.isMiss(line, meaning, mapping) { lookups.misses += 1 }
+    guard case .report(let key, let request) = meaning, !sidecar.actions.ownReads.claims(mapping.cache, key, request)
+    else { return }
+    if Lookups.isHit(request) { lookups.hits += 1 }
     if !batches.isEmpty, batches[batches.count - 1].add(key, request) { return }
     var batch = HookBatch()
     guard batch.add(key, request) else { preconditionFailure("an empty batch takes any line") }

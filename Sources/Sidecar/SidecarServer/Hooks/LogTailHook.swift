@@ -88,7 +88,7 @@ package struct LogTailHook: Sendable {
     guard let cache = sidecar.caches[mapping.cache] else {
       preconditionFailure("a log tail for the cache \(mapping.cache), which has no policy")
     }
-    var log = LogBatches(cache: mapping.cache, sidecar: sidecar)
+    var log = LogBatches(mapping, sidecar: sidecar)
     log.tally.countTooLong(chunk.tooLong)
     for line in chunk.lines {
       let text = line.last == UInt8(ascii: "\r") ? line.dropLast() : line
@@ -97,6 +97,7 @@ package struct LogTailHook: Sendable {
     for batch in log.batches { await perform(batch, in: cache) }
     sidecar.metrics.countLines(log.tally, cache: mapping.cache, hook: .tail)
     sidecar.hearing.note(log.tally, mapping.cache, source: path)
+    sidecar.note(log.lookups, of: mapping.cache)
   }
 
   /// Repeats the requests until the store has taken all of them, or the task is cancelled. Every request may be

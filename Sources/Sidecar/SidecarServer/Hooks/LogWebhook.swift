@@ -40,7 +40,7 @@ package final class LogWebhook: Sendable {
     guard let mapping = targets.withLock({ $0[cache.name]?.mapping }) else {
       return .storeProblem(.unavailable("the cache is being set up"))
     }
-    var log = LogBatches(cache: cache.name, sidecar: sidecar)
+    var log = LogBatches(mapping, sidecar: sidecar)
     for line in body.split(whereSeparator: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) {
       // MinIO tests a webhook with an empty object.
       guard !line.elementsEqual("{}".utf8), let meaning = mapping.meaningUnlessRemark(of: line) else { continue }
@@ -54,6 +54,7 @@ package final class LogWebhook: Sendable {
       }
     }
     note(log.tally, mapping)
+    sidecar.note(log.lookups, of: cache.name)
     return .json(
       "{\"reports\":\(log.tally.heard),\"outside\":\(log.tally.outside),\"unreadable\":\(log.tally.unreadable)}\n".utf8)
   }

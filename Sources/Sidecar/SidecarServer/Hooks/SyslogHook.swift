@@ -1,4 +1,5 @@
 import CacheSidecar
+import InsightCore
 import Logging
 import NIOPosix
 import Primitives
@@ -31,7 +32,7 @@ package final class SyslogHook: Sendable {
 
   private let path: String
   private let descriptor: Int32
-  private let router: Mutex<HookRouter>
+  private let routes: Mutex<(router: HookRouter, mappings: [HookMapping])>
   private let sidecar: Sidecar
   private let feeder: HookFeeder
   private let logger: Logger
@@ -50,7 +51,7 @@ package final class SyslogHook: Sendable {
     self.path = path
     self.sidecar = sidecar
     self.logger = logger
-    router = Mutex(HookRouter(mappings))
+    routes = Mutex((router: HookRouter(mappings), mappings: mappings))
     feeder = HookFeeder(sidecar: sidecar, hook: .syslog, source: path)
     descriptor = try Self.bound(to: path, mode: mode)
     for mapping in mappings { listen(mapping) }
@@ -70,7 +71,7 @@ package final class SyslogHook: Sendable {
   package func use(_ mappings: [HookMapping], changed: [HookMapping]) throws(Failure) {
     try Self.check(mappings, path, sidecar)
     for mapping in changed { listen(mapping) }
-    router.withLock { $0 = HookRouter(mappings) }
+    routes.withLock { $0 = (router: HookRouter(mappings), mappings: mappings) }
   }
 
   deinit { close(descriptor) }
@@ -98,6 +99,7 @@ package final class SyslogHook: Sendable {
     var reminders = Reminders()
     while !isStopped.load(ordering: .acquiring) {
       var harvest = SyslogHarvest()
+      var misses: [String: Lookups] = [:]
       var flags: Int32 = 0
       for _ in 0..<Self.maxDatagramsPerRound {
         // The first call waits, up to the socket's time-out. The others take what has already arrived.
@@ -110,9 +112,13 @@ package final class SyslogHook: Sendable {
         if count > buffer.count {
           harvest.countTooLong()
         } else {
-          router.withLock { harvest.take(buffer[..<count], $0) }
+          routes.withLock { routes in
+            harvest.take(buffer[..<count], routes.router)
+            Lookups.countMisses(in: buffer[..<count], routes.router, routes.mappings, into: &misses)
+          }
         }
       }
+      for (cache, counts) in misses { sidecar.note(counts, of: cache) }
       for (cache, tally) in harvest.tallies {
         sidecar.metrics.countLines(tally, cache: cache, hook: .syslog)
         sidecar.hearing.note(tally, cache, source: path)

@@ -4,7 +4,7 @@ import Primitives
 import TextFormats
 import Wire
 
-/// Serves `GET /v1/deliveries`: what each subscriber owes, and the last evictions of all caches.
+/// Serves `GET /v1/deliveries`: what each subscriber owes, and the last evictions of all caches or of one.
 struct DeliveriesAPI: Sendable {
   let sidecar: Sidecar
   let answers = SharedAnswers<HTTPResponse>()
@@ -12,18 +12,24 @@ struct DeliveriesAPI: Sendable {
   private static let validity = Duration.seconds(2)
 
   func addRoutes(to router: inout HTTPRouter) {
-    router.on("GET", "/v1/deliveries") { _, responder in
-      responder.answer { await answers.response("deliveries", validFor: Self.validity) { await answer() } }
+    router.on("GET", "/v1/deliveries") { request, responder in
+      let only = request.parameter("cache")
+      if let only, sidecar.caches[only] == nil {
+        return responder.respond(.problem(404, "no cache is called \"\(only)\"", field: "cache"))
+      }
+      responder.answer {
+        await answers.response("deliveries \(only ?? "")", validFor: Self.validity) { await answer(only) }
+      }
     }
   }
 
-  private func answer() async -> HTTPResponse {
-    do throws(SidecarStoreError) { return .json(encoded(try await sidecar.hub.debts())) } catch {
+  private func answer(_ only: String?) async -> HTTPResponse {
+    do throws(SidecarStoreError) { return .json(encoded(try await sidecar.hub.debts(), only)) } catch {
       return .storeProblem(error)
     }
   }
 
-  private func encoded(_ debts: [SubscriberDebt]) -> [UInt8] {
+  private func encoded(_ debts: [SubscriberDebt], _ only: String?) -> [UInt8] {
     let now = sidecar.context.clock.wallMilliseconds()
     var writer = JSONWriter(reserving: 16_384)
     writer.object { writer in
@@ -33,16 +39,16 @@ struct DeliveriesAPI: Sendable {
         for debt in debts { writer.object { Self.encode(debt, at: now, into: &$0) } }
       }
       writer.array("evictions") { writer in
-        for (cache, item) in recentEvictions() { writer.object { Self.encode(item, of: cache, into: &$0) } }
+        for (cache, item) in recentEvictions(only) { writer.object { Self.encode(item, of: cache, into: &$0) } }
       }
     }
     writer.endLine()
     return writer.bytes
   }
 
-  /// The newest of all caches, the latest first.
-  private func recentEvictions() -> [(cache: String, item: RecentEvictions.Item)] {
-    let all = sidecar.caches.values.flatMap { cache in
+  /// The newest of all caches, or `only` of this one, the latest first.
+  private func recentEvictions(_ only: String?) -> [(cache: String, item: RecentEvictions.Item)] {
+    let all = sidecar.caches.values.filter { only == nil || $0.name == only }.flatMap { cache in
       cache.insight.update { book, _ in book.record.evictions.items }.map { (cache: cache.name, item: $0) }
     }
     return Array(

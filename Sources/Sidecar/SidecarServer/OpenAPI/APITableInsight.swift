@@ -16,6 +16,11 @@ extension APITable {
       [.json(200, "The advice and its figures.", "Advice"), noCache],
       examples: [.init(target: "/v1/caches/c/advice", body: "", status: 200)]),
     APIOperation(
+      "GET", "/v1/caches/{cache}/history",
+      "Size, freed space, and the hits and misses in the access log, for each of the last 91 days.",
+      [.json(200, "The days on which the sidecar ran, in UTC, the oldest first.", "History"), noCache],
+      examples: [.init(target: "/v1/caches/c/history", body: "", status: 200)]),
+    APIOperation(
       "GET", "/v1/caches/{cache}/why/{key}", "The story of one entry, also for some time after it has gone.",
       query: [("key64", "The key in base64.")],
       [
@@ -29,8 +34,12 @@ extension APITable {
       ]),
     APIOperation(
       "GET", "/v1/deliveries", "What each subscriber has not acknowledged, and the last hundred evictions.",
-      [.json(200, "The subscribers and evictions.", "Deliveries"), silent],
-      examples: [.init(target: "/v1/deliveries", body: "", status: 200)]),
+      query: [("cache", "Only the evictions of this cache.")],
+      [.json(200, "The subscribers and evictions.", "Deliveries"), noCache, silent],
+      examples: [
+        .init(target: "/v1/deliveries", body: "", status: 200),
+        .init(target: "/v1/deliveries?cache=c", body: "", status: 200),
+      ]),
     APIOperation(
       "GET", "/v1/store", "Members, size, leases and alarms of a store in this process; otherwise whether it answers.",
       [.json(200, "The state of the store.", "Store")],
@@ -54,6 +63,8 @@ extension APISchemas {
     ("Option", object("ttl:n hits:i hits_change:n bytes:i bytes_change:i entries_change:i")),
     ("Ages", object("to:i? hits:i hit_bytes:i evictions:i evicted_bytes:i regrets:i regret_bytes:i")),
     ("Advice", object("cache:s time:s since:s ttl:n text:s verdict:s options:[Option ages:[Ages")),
+    ("Day", object("from:s live:Amount freed:Amount hits:i misses:i")),
+    ("History", object("cache:s time:s ttl:n days:[Day")),
     ("Report", object("time:s by:s?")),
     ("Departure", object("time:s why:s idle:n? seq:i")),
     ("Acknowledged", object("subscriber:s time:s")),
