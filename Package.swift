@@ -129,7 +129,7 @@ let package = Package(
       [
         "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace", "PKI", "Primitives", "ServerMetrics",
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
-      ], exclude: ["Page/page.html"]),
+      ], exclude: ["Page/Web"]),
     shell(
       "Sidecar/EmbeddedStore",
       [

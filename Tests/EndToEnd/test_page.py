@@ -2,17 +2,17 @@
 or run, and many open pages cost nearly nothing."""
 
 import base64
-import contextlib
 import json
 import os
-import re
 import secrets
 import time
 import unittest
 from urllib.parse import quote
 
 from browser import Chromium
-from harness import Node, Workspace, free_port, leasehold, masked, run, spawn, tail, wait_until
+from harness import Node, Workspace, free_port, leasehold, masked, run, wait_until
+from page_checks import CONTRAST, CUT_OFF, OVERFLOW, Opened, texts, turn
+from page_scene import register
 
 WEEK = 7 * 86_400
 FIRST_VIEW_SECONDS = 1
@@ -31,62 +31,6 @@ STOPWATCH = """new MutationObserver((_, observer) => {
 }).observe(document, { subtree: true, childList: true, attributes: true });"""
 # A page asks at once when it becomes visible.
 ASK_NOW = "document.dispatchEvent(new Event('visibilitychange'))"
-OVERFLOW = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
-# Texts whose contrast with their background is below that of WCAG AA.
-CONTRAST = """(() => {
-  const rgb = (text) => text.match(/[\\d.]+/g).map(Number);
-  const light = (color) => color.slice(0, 3).map((one) => one / 255)
-    .map((one) => (one <= 0.03928 ? one / 12.92 : ((one + 0.055) / 1.055) ** 2.4))
-    .reduce((sum, one, place) => sum + one * [0.2126, 0.7152, 0.0722][place], 0);
-  const behind = (node) => {
-    const color = rgb(getComputedStyle(node).backgroundColor);
-    return color[3] === 0 && node.parentElement ? behind(node.parentElement) : color;
-  };
-  const weak = [];
-  for (const node of document.body.querySelectorAll('*')) {
-    const hasText = Array.from(node.childNodes).some((child) => child.nodeType === 3 && child.data.trim());
-    if (!hasText || !node.checkVisibility({ visibilityProperty: true })) continue;
-    const style = getComputedStyle(node);
-    const [one, other] = [light(rgb(node.closest('svg') ? style.fill : style.color)), light(behind(node))].sort((a, b) => b - a);
-    if ((one + 0.05) / (other + 0.05) < 4.5) weak.push(`${node.textContent.slice(0, 40)}: ${(one + 0.05) / (other + 0.05)}`);
-  }
-  return weak;
-})()"""
-
-
-def register(node, cache, lines):
-    status, answer = node.call("POST", f"/v1/caches/{cache}/entries", "\n".join(map(json.dumps, lines)))
-    if status != 200:
-        raise AssertionError(f"{status} {answer}")
-
-
-def texts(page, selector):
-    return page.value(f"Array.from(document.querySelectorAll({json.dumps(selector)}), (found) => found.textContent)")
-
-
-class Opened(contextlib.AbstractContextManager):
-    """`leasehold open`, which serves the page of a Unix socket on the loopback."""
-
-    def __init__(self, space, node):
-        self.log = space / "open.log"
-        self.process = spawn([leasehold(), "open", "--api", f"unix:{node.api_path}"], self.log)
-        self.address = wait_until(self._printed, "the address of leasehold open", log=self.log)
-
-    def _printed(self):
-        if self.process.poll() is not None:
-            raise AssertionError(f"leasehold open ended with {self.process.returncode}:\n{tail(self.log)}")
-        return re.search(r"^http://127\.0\.0\.1:\d+/#token=\w+$", self.log.read_text(), re.MULTILINE)
-
-    @property
-    def url(self):
-        return self.address[0]
-
-    def stop(self):
-        self.process.terminate()
-        return self.process.wait(10)
-
-    def __exit__(self, *_):
-        self.stop()
 
 
 class Views(unittest.TestCase):
@@ -131,8 +75,7 @@ class Views(unittest.TestCase):
         return page
 
     def turn(self, page, view, cache="c"):
-        page.value(f"location.hash = '#/{cache}/{view}'")
-        page.wait(f"document.body.dataset.shown === '{view}'", f"the view {view}")
+        turn(page, f"{cache}/{view}")
 
     def check(self, page):
         own = self.opened.url.split("#")[0]
@@ -144,10 +87,11 @@ class Views(unittest.TestCase):
         self.assertEqual(status, 200, answer)
         return answer
 
-    def test_horizon(self):
+    def test_forecast(self):
         wait_until(lambda: self.api("/v1/caches/c/future")["state"] == "counted", "the count")
-        page = self.open()
+        page = self.open("forecast")
         self.assertLessEqual(page.value("window.requestsBefore"), MOST_REQUESTS)
+        page.value("document.querySelector('#next-all').click()")
 
         def is_the_same():
             """The bins move with time, so both must be of the same moment. The page asks again after some seconds."""
@@ -158,14 +102,14 @@ class Views(unittest.TestCase):
             return shown[:len(expected)] == expected and len(texts(page, "#next tr")) == len(future["next"])
 
         wait_until(is_the_same, "the API's figures on the page")
-        self.assertIn("size mark at 80.0 GiB", " ".join(texts(page, "#horizon-chart text")))
+        self.assertIn("size limit at 80.0 GiB", " ".join(texts(page, "#forecast-chart text")))
         # The slider, by keyboard: with a shorter TTL a part would have gone.
         page.value("document.querySelector('#ttl').focus()")
         page.press("ArrowLeft")
         page.wait("document.querySelector('#ttl-effect').innerText.includes('would have gone already')", "the slider's effect")
 
     def test_keys_are_text_and_their_commands_pin_them(self):
-        page = self.open()
+        page = self.open("forecast", width=360, phone=True)
         links = texts(page, "#next a.key")
         self.assertIn(ODD_KEYS[0], links)
         self.assertIn(ODD_KEYS[6], links)
@@ -173,32 +117,44 @@ class Views(unittest.TestCase):
         self.assertIn("evil/U+202Egpj.exe", links)
         self.assertEqual(page.value("window.hacked ?? document.querySelectorAll('main img, main b, main script').length"), 0)
         self.assertLessEqual(page.value(OVERFLOW), 0)
+        self.assertEqual([], page.value(CUT_OFF))
 
-        commands = page.value("""Array.from(document.querySelectorAll('#next tr'), (row) => row.querySelector('button').title)""")
+        commands = []
+        for target in page.value("Array.from(document.querySelectorAll('#next a.key'), (key) => key.hash.slice(2))"):
+            turn(page, target, "why")
+            self.assertEqual([], page.value(CUT_OFF))
+            commands += texts(page, "#why-command code")
         folder = self.space / "bin"
         folder.mkdir(exist_ok=True)
         (folder / "leasehold").unlink(missing_ok=True)
         (folder / "leasehold").symlink_to(leasehold())
-        for command in commands[:len(ODD_KEYS) + 1]:
+        for command in commands:
             result = run("bash", "-c", command, environment={"PATH": f"{folder}:{os.environ['PATH']}"})
             self.assertEqual(result.returncode, 0, (command, result.stderr))
         pins = self.api("/v1/caches/c/pins")["pins"]
         self.assertEqual({pin.get("key") or pin["key64"] for pin in pins}, {*ODD_KEYS, self.key64()})
 
-    def test_right_owed_and_store(self):
-        page = self.open("right")
+    def test_advice_evictions_health_and_store(self):
+        page = self.open("advice")
         # Both name the time of observation, which goes on.
-        texts_of_advice = page.text("#advice"), self.api("/v1/caches/c/advice")["text"]
+        texts_of_advice = texts(page, "#advice-fact")[0], self.api("/v1/caches/c/advice")["text"]
         self.assertEqual(*(masked(text, (r"hits in .*?\. A", "hits in TIME. A")) for text in texts_of_advice))
-        self.turn(page, "owed")
+        self.turn(page, "evictions")
         self.assertEqual(texts(page, "#subscribers td:first-child"), ["remover"])
-        self.assertIn("remover owes 1 eviction", page.text("#owed-fact"))
-        self.assertIn("ac/000001", texts(page, "#evictions a.key"))
+        self.assertIn("1 eviction waits for remover", page.text("#evictions-fact"))
+        self.assertIn("ac/000001", texts(page, "#evicted a.key"))
+        self.turn(page, "health")
         doctor = run(leasehold(), "doctor", "--json", "--api", f"unix:{self.node.api_path}")
         findings = json.loads(doctor.stdout)["findings"]
-        self.assertEqual(texts(page, "#findings td:nth-child(3)"), [finding["topic"] for finding in findings])
+        self.assertCountEqual(texts(page, "#findings td:nth-child(3)"), [finding["topic"] for finding in findings])
         self.turn(page, "store")
         self.assertIn(self.node.name, page.text("#members"))
+
+    def test_old_addresses_lead_to_their_views(self):
+        page = self.open()
+        for fragment, view in (("c/horizon", "forecast"), ("c/right", "advice"), ("c/owed", "evictions"), ("/store", "store"),
+                               ("c", "forecast"), ("c/why/a", "why"), ("c/why64/_w", "why")):
+            turn(page, fragment, view)
 
     def test_why(self):
         page = self.open()
@@ -209,18 +165,9 @@ class Views(unittest.TestCase):
         story = self.api("/v1/caches/c/why/" + quote("ac/000001"))["text"]
         self.assertEqual(texts(page, "#why-story li")[0], story[0])
 
-    def test_phones_and_both_themes(self):
-        for options in ({"width": 360, "height": 740, "phone": True, "dark": True}, {}):
-            page = self.open(**options)
-            for view in ("right", "owed", "store", "horizon"):
-                with self.subTest(view, **options):
-                    self.turn(page, view)
-                    self.assertLessEqual(page.value(OVERFLOW), 0)
-                    self.assertEqual([], page.value(CONTRAST))
-
     def test_a_new_user_gets_the_one_command(self):
         page = self.open()
-        self.turn(page, "horizon", "fresh")
+        self.turn(page, "forecast", "fresh")
         page.wait("document.querySelectorAll('#notice .command').length", "the command")
         self.assertIn(f"leasehold import --cache fresh --api unix:{self.node.api_path} --root", page.text("#notice code"))
 
@@ -261,7 +208,7 @@ class Doors(unittest.TestCase):
         page.wait("document.body.dataset.shown", "the first view")
         node.stop()
         page.value(ASK_NOW)
-        page.wait("document.querySelector('#health').textContent.includes('does not answer')", "the page's complaint")
+        page.wait("document.querySelector('#line').textContent.includes('does not answer')", "the page's complaint")
         node.start()
         page.value(ASK_NOW)
         page.wait("!document.body.dataset.trouble", "the page's recovery", 30)

@@ -18,16 +18,6 @@ import Wire
     }.get()
   }
 
-  @Test("The program contains the page as it is in page.html")
-  func embedding() throws {
-    let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
-      .deletingLastPathComponent()
-      .deletingLastPathComponent()
-    let page = try String(
-      contentsOf: root.appending(path: "Sources/Sidecar/SidecarServer/Page/page.html"), encoding: .utf8)
-    #expect(page == StatusPage.html, "Config/embed-page writes the page into the program again")
-  }
-
   @Test("A browser may run only the page itself, and loads it once")
   func headers() async throws {
     let page = try await ask()

@@ -1,0 +1,108 @@
+// Asks for what the open view shows, again and again.
+
+import { showAdvice } from './advice.js';
+import { api, known, Problem, takeToken } from './api.js';
+import { showCaches } from './caches.js';
+import { $, element, nameTables, say } from './elements.js';
+import { showEvictions } from './evictions.js';
+import { CLOCK, moment } from './figures.js';
+import { listenToSlider, showForecast } from './forecast.js';
+import { lookAtHealth, nameTab, showHealth } from './health.js';
+import { showHistory } from './history.js';
+import { endNotice, notices, showProblem } from './notices.js';
+import { link, readRoute, route, whyLink } from './route.js';
+import { showStore } from './store.js';
+import { showWhy } from './why.js';
+
+const PERIOD_MS = 5000;           // Between two looks at what changes all the time.
+
+/** Each asks the API, and returns a function that shows the answer. */
+const views = {
+  caches: showCaches, forecast: showForecast, history: showHistory, advice: showAdvice, evictions: showEvictions,
+  health: showHealth, store: showStore, why: showWhy,
+};
+
+async function learnCaches() {
+  const { caches } = await api.getRarely('v1/caches');
+  known.caches = new Map(caches.map((cache) => [cache.cache, cache]));
+  // The largest cache comes first to those who have not chosen.
+  route.cache ??= [...caches].sort((one, other) => other.entries.live - one.entries.live)[0].cache;
+  route.view ??= caches.length > 1 ? 'caches' : 'forecast';
+  const select = $('cache');
+  const names = [...known.caches.keys()];
+  if (String(Array.from(select.options, (option) => option.value)) !== String(names)) {
+    select.replaceChildren(...names.map((name) => element('option', {}, name)));
+  }
+  select.value = route.cache;
+  select.hidden = false;
+  for (const item of document.querySelectorAll('nav a')) {
+    item.href = link(route.cache, item.dataset.view);
+    if (item.dataset.view === route.view) item.setAttribute('aria-current', 'page');
+    else item.removeAttribute('aria-current');
+  }
+}
+
+let turn = 0;
+let timer;
+/** What is on the screen. Charts are drawn again for another width. */
+const drawn = { show: () => {}, hash: null, width: 0 };
+
+/** Asks for what the open view shows, and again after a while. Nothing is asked while the page is hidden. */
+async function refresh() {
+  clearTimeout(timer);
+  if (document.hidden) return;
+  const mine = ++turn;
+  try {
+    await learnCaches();
+    const health = lookAtHealth();
+    // The view does not wait for it. A failure is handled below.
+    health.catch(() => {});
+    const show = await views[route.view]();
+    if (mine !== turn) return;
+    notices.isWanted = false;
+    $('main').classList.remove('stale');
+    delete document.body.dataset.trouble;
+    for (const view of Object.keys(views)) $(view).hidden = view !== route.view;
+    show();
+    Object.assign(drawn, { show, hash: location.hash, width: $('main').clientWidth });
+    if (!notices.isWanted) endNotice();
+    nameTab({ name: route.view === 'caches' ? 'Leasehold' : `${route.cache} – Leasehold` });
+    document.body.dataset.shown = route.view;
+    $('fresh').dataset.at = moment(Date.now() / 1000, CLOCK, { second: '2-digit' });
+    say('fresh', $('fresh').dataset.at);
+    await health;
+  } catch (problem) {
+    if (mine !== turn) return;
+    if (!(problem instanceof Problem)) throw problem;
+    showProblem(problem, refresh);
+  } finally {
+    if (mine === turn) timer = setTimeout(refresh, PERIOD_MS);
+  }
+}
+
+addEventListener('hashchange', () => {
+  readRoute();
+  refresh();
+});
+document.addEventListener('visibilitychange', refresh);
+new ResizeObserver(() => {
+  if ($('main').clientWidth === drawn.width || drawn.hash !== location.hash) return;
+  drawn.width = $('main').clientWidth;
+  drawn.show();
+}).observe($('main'));
+$('skip').addEventListener('click', (event) => {
+  event.preventDefault();
+  $('main').focus();
+});
+$('cache').addEventListener('change', () => {
+  location.hash = link($('cache').value, ['why', 'caches'].includes(route.view) ? 'forecast' : route.view);
+});
+$('search').addEventListener('submit', (event) => {
+  event.preventDefault();
+  if ($('key').value && route.cache) location.hash = whyLink({ key: $('key').value }, route.cache);
+});
+listenToSlider();
+nameTables();
+takeToken();
+readRoute();
+refresh();
