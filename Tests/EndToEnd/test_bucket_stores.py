@@ -346,14 +346,10 @@ class MinIO(BehindNginx, unittest.TestCase):
         self.start_janitor("--adopt-every", "1h")
         return self.comparison()
 
-    def test_doctor_counts_the_unfinished_uploads_of_a_whole_bucket_that_are_older_than_a_day(self):
-        said = self.doctor_with_uploads("", own=["old1", "deep/old2", "young"])
-        self.assertRegex(said, r"multipart uploads that have not ended within a day: 2\b")
-
-    # Without a prefix, MinIO lists the uploads of all buckets, and the janitor counts them all.
-    @unittest.expectedFailure
-    def test_doctor_does_not_count_the_unfinished_uploads_of_another_bucket(self):
-        self.assertNotIn("multipart uploads", self.doctor_with_uploads("", foreign=["old"]))
+    def test_doctor_counts_no_unfinished_upload_because_the_store_lists_those_of_all_buckets(self):
+        self.assertNotIn("multipart uploads", self.doctor_with_uploads("", own=["old1"], foreign=["old2"]))
+        listed = self.store.client.list_multipart_uploads(Bucket=self.bucket)["Uploads"]
+        self.assertEqual(sorted(upload["Key"] for upload in listed), ["old1", "old2"])
 
     def test_unfinished_uploads_below_a_prefix_are_hidden_from_doctor_and_removed_by_the_store(self):
         def uploads(prefix):

@@ -21,5 +21,6 @@ class RefusingStore(Mock):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.store.port, timeout=patient(60))) as store:
             store.request(request.command, request.path, request.body, dict(request.headers))
             answer = store.getresponse()
-            kept = {name: answer.headers[name] for name in ("Content-Length", "ETag", "Last-Modified") if name in answer.headers}
+            names = ("Content-Length", "ETag", "Last-Modified", "Server")
+            kept = {name: answer.headers[name] for name in names if name in answer.headers}
             return answer.status, kept, answer.read().decode()

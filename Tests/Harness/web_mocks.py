@@ -27,8 +27,8 @@ class Mock:
                     self.close_connection = True
                     return
                 status, headers, body = result
-                self.send_response(status)
-                for name, value in {"Content-Length": len(body.encode()), **headers}.items():
+                self.send_response_only(status)
+                for name, value in {"Date": self.date_time_string(), "Content-Length": len(body.encode()), **headers}.items():
                     self.send_header(name, value)
                 self.end_headers()
                 self.wfile.write(b"" if self.command == "HEAD" else body.encode())

@@ -30,6 +30,8 @@ extension BucketClient {
   func unfinishedUploads(begunBefore time: Int64) async throws(BucketFailure) -> Int64 {
     do throws(BucketFailure) {
       let answer = try await send(UnfinishedUploads.request(prefix: place.prefix))
+      // MinIO lists the uploads of all its buckets, and removes them itself after a day.
+      if answer.header("server")?.hasPrefix("MinIO") == true { return 0 }
       return Int64(UnfinishedUploads.count(parsing: Array(answer.body.readableBytesView), begunBefore: time) ?? 0)
     } catch {
       guard case .refused = error else { throw error }
