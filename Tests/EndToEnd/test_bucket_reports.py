@@ -43,6 +43,7 @@ class Webhook(unittest.TestCase):
         self.assertEqual({"reports": 4, "outside": 1, "unreadable": 1}, answer)
         found = {key: (entry["state"], entry["size"]) for key, entry in self.node.entries("c").items()}
         self.assertEqual({"a": ("live", 9), "b": ("live", 5)}, found)
+        self.assertNotIn("/the webhook", doctor(self.node), "its name is not a path")
 
     def test_a_wrong_prefix_stops_the_aging_although_the_store_reports_other_operations(self):
         self.start("/c/")

@@ -14,7 +14,7 @@ package final class LogWebhook: Sendable {
     var isListening = false
   }
 
-  private static let source = "the webhook"
+  static let source = "the webhook"
 
   private let sidecar: Sidecar
   private let targets = Mutex<[String: Target]>([:])
