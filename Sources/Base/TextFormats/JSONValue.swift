@@ -1,7 +1,7 @@
 import Primitives
 
 /// A JSON text in memory (RFC 8259), for lines of the event stream and other small inputs.
-package indirect enum JSONValue: Hashable, Sendable {
+package enum JSONValue: Hashable, Sendable {
   case null
   case bool(Bool)
   /// A number without fraction or exponent that fits into 64 bits.
@@ -52,6 +52,9 @@ extension JSONValue {
 }
 
 private struct JSONReader {
+  /// Up to this number, comparing the names of an object is cheaper than hashing them.
+  private static let fewMembers = 12
+
   let bytes: [UInt8]
   let maxDepth: Int
   var position = 0
@@ -64,6 +67,10 @@ private struct JSONReader {
   func failure(_ reason: String) -> JSONFailure { JSONFailure(offset: position, reason: reason) }
 
   var next: UInt8? { position < bytes.count ? bytes[position] : nil }
+
+  func ascii(_ range: Range<Int>) -> String {
+    bytes.withUnsafeBufferPointer { String(decoding: UnsafeBufferPointer(rebasing: $0[range]), as: UTF8.self) }
+  }
 
   mutating func skipSpace() {
     while let byte = next, byte == 0x20 || byte == 0x09 || byte == 0x0a || byte == 0x0d { position += 1 }
@@ -114,11 +121,14 @@ private struct JSONReader {
     var names: Set<String> = []
     skipSpace()
     if take(UInt8(ascii: "}")) { return .object([]) }
+    members.reserveCapacity(Self.fewMembers)
     while true {
       skipSpace()
       guard next == UInt8(ascii: "\"") else { throw failure("a member's name is missing") }
       let name = try readText()
-      guard names.insert(name).inserted else { throw failure("the name \"\(name)\" twice in one object") }
+      if members.count == Self.fewMembers { names = Set(members.lazy.map(\.name)) }
+      let isNew = members.count < Self.fewMembers ? !members.contains { $0.name == name } : names.insert(name).inserted
+      guard isNew else { throw failure("the name \"\(name)\" twice in one object") }
       skipSpace()
       guard take(UInt8(ascii: ":")) else { throw failure("a colon is missing") }
       skipSpace()
@@ -167,7 +177,7 @@ private struct JSONReader {
       if !take(UInt8(ascii: "+")) { _ = take(UInt8(ascii: "-")) }
       guard skipDigits() > 0 else { throw failure("a digit is missing") }
     }
-    let text = String(decoding: bytes[start..<position], as: UTF8.self)
+    let text = ascii(start..<position)
     if isInteger, let value = Int64(text) { return .integer(value) }
     guard let value = Double(text), value.isFinite else { throw failure("a number out of range") }
     return .number(value)
@@ -176,7 +186,13 @@ private struct JSONReader {
   /// Reads a string, from its opening quote to just after its closing quote.
   mutating func readText() throws(JSONFailure) -> String {
     position += 1
-    var text: [UInt8] = []
+    // Nearly all strings are ASCII without escapes, and need no copy.
+    let start = position
+    while let byte = next, (0x20..<0x80).contains(byte), byte != UInt8(ascii: "\""), byte != UInt8(ascii: "\\") {
+      position += 1
+    }
+    if take(UInt8(ascii: "\"")) { return ascii(start..<position - 1) }
+    var text = Array(bytes[start..<position])
     while true {
       guard let byte = next else { throw failure("a string without end") }
       switch byte {
