@@ -29,6 +29,7 @@ extension RequestBatcher {
       if works.count == Self.maxBatch {
         full.append(works)
         works = []
+        works.reserveCapacity(min(Self.maxBatch, requests.count - index))
       }
       switch request {
       case .hit: hit(index, key, sizeBytes: nil)

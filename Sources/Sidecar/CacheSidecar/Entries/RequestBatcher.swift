@@ -158,16 +158,22 @@ package final class RequestBatcher: Sendable {
     var lookups: [EntryWork] = []
     // With shared leases, a renewal writes the record as well.
     let needsRecords = context.storesUse && !context.store.limits.leasesKeepUse
-    for work in batch {
-      guard let known = work.known, !known.hasRefs, !needsRecords else {
-        lookups.append(work)
-        continue
+    if batch.indices.allSatisfy({ batch[$0].known == nil }) {
+      // Many new keys, probably. Requests are large, so growing arrays of them are expensive.
+      lookups = batch
+      plans.additions.reserveCapacity(batch.count)
+    } else {
+      for work in batch {
+        guard let known = work.known, !known.hasRefs, !needsRecords else {
+          lookups.append(work)
+          continue
+        }
+        plans.renewals.append(Renewal(work: work, renewal: EntryRenewal(known)))
       }
-      plans.renewals.append(Renewal(work: work, renewal: EntryRenewal(known)))
     }
     if lookups.isEmpty { return plans }
     do {
-      let entries = try await context.store.readEntries(lookups.map(\.entry), haveEnded: false)
+      let entries = try await context.store.readEntries(lookups.indices.map { lookups[$0].entry }, haveEnded: false)
       let times = context.store.knownTimeLeft(entries)
       let (now, steady) = (try await context.now(), context.clock.monotonicMilliseconds())
       // Nearly always, all are of one cache.
@@ -268,7 +274,9 @@ package final class RequestBatcher: Sendable {
     if changes.isEmpty { return [] }
     let issuedAt = context.clock.monotonicMilliseconds()
     let outcomes: [TransitionOutcome]
-    do { outcomes = try await context.store.commit(changes.map(\.change), needRoom: needRoom) } catch {
+    do {
+      outcomes = try await context.store.commit(changes.indices.map { changes[$0].change }, needRoom: needRoom)
+    } catch {
       for change in changes { finish(change.work, .failure(error)) }
       return []
     }
