@@ -7,8 +7,6 @@ import StateMachine
 /// Passes on the single records whose lease is over, as this member has applied them. Each stays on its lease until it
 /// is written or deleted, so none is missed.
 extension NodeStore {
-  /// The polling interval, in case a wake-up is missed.
-  private static let pollMilliseconds: Int64 = 1_000
   /// The pause when nothing that is due can be evicted. These are records below other prefixes, which a sidecar of their
   /// own takes, or records that have just changed.
   private static let uselessPauseMilliseconds: Int64 = 50
@@ -25,9 +23,10 @@ extension NodeStore {
     try await withThrowingTaskGroup { group in
       group.addTask { try await self.convertEntries() }
       group.addTask {
+        // In case a wake-up is missed.
         while true {
           wake.yield()
-          try await self.clock.pause(Self.pollMilliseconds)
+          try await self.clock.pauseUntilTick()
         }
       }
       group.addTask {

@@ -18,7 +18,11 @@ package struct SidecarClock: Sendable {
   package var pause: Wait = Self.realWait
   /// For IDs and the jitter of pauses. The simulator replaces it along with the time.
   package var random: @Sendable () -> UInt64 = { .random(in: .min ... .max) }
+  /// Only the system's clock has one.
+  private var ticker: Ticker?
 
+  /// The interval of the tasks that poll.
+  package static let tickMilliseconds: Int64 = 1_000
   private static let realWait: Wait = { try await Task.sleep(for: .milliseconds($0)) }
 
   package init(
@@ -28,8 +32,22 @@ package struct SidecarClock: Sendable {
     self.wallMilliseconds = wallMilliseconds
   }
 
-  package static let system = SidecarClock(
-    monotonicMilliseconds: { read(CLOCK_BOOTTIME) }, wallMilliseconds: { read(CLOCK_REALTIME) })
+  package static let system = {
+    var clock = SidecarClock(
+      monotonicMilliseconds: { read(CLOCK_BOOTTIME) }, wallMilliseconds: { read(CLOCK_REALTIME) })
+    clock.ticker = Ticker(intervalMilliseconds: tickMilliseconds)
+    return clock
+  }()
+
+  /// Like `sleep`, for at most `tickMilliseconds`.
+  package func sleepUntilTick() async throws {
+    if let ticker { try await ticker.wait() } else { try await sleep(Self.tickMilliseconds) }
+  }
+
+  /// Like `pause`, for at most `tickMilliseconds`.
+  package func pauseUntilTick() async throws {
+    if let ticker { try await ticker.wait() } else { try await pause(Self.tickMilliseconds) }
+  }
 
   private static func read(_ clock: clockid_t) -> Int64 {
     var time = timespec()

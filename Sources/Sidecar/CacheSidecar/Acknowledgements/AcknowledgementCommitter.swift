@@ -86,6 +86,8 @@ package final class AcknowledgementCommitter: Sendable {
     }
   }
 
+  var isRunning: Bool { !queue.withLock { $0.hasEnded } }
+
   func enqueue(_ request: Request) {
     let isTaken = queue.withLock { queue in
       if !queue.hasEnded { queue.requests.append(request) }

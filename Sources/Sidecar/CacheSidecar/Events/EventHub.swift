@@ -6,14 +6,13 @@ import Primitives
 import Synchronization
 
 /// Manages the subscribers of this sidecar. It follows the directory of all subscribers, serves those that connect
-/// here, runs their timers, and trims the journal.
+/// here, and trims the journal.
 ///
 /// A subscriber is served by the sidecar to which it connected last. That sidecar writes itself into the subscriber's
 /// record, and the previous one sees this and closes its connection.
 package final class EventHub: Sendable {
   /// The maximum number of subscribers. Each has a record and a state in memory.
   package static let maxSubscribers = 1_000
-  private static let tickMilliseconds: Int64 = 100
   private static let sweepMilliseconds: Int64 = 5_000
 
   let context: SidecarContext
@@ -41,7 +40,6 @@ package final class EventHub: Sendable {
     await withDiscardingTaskGroup { group in
       group.addTask { await self.committer.run() }
       group.addTask { await self.followDirectory() }
-      group.addTask { await self.keepTime() }
       group.addTask { await self.sweep() }
     }
     services.withLock { $0 = [:] }
@@ -100,8 +98,6 @@ package final class EventHub: Sendable {
   package func newConnection() -> UInt64 { connections.add(1, ordering: .relaxed).newValue }
 
   // MARK: subscribers by name
-
-  private var allServices: [SubscriberService] { services.withLock { $0.sorted { $0.key < $1.key }.map(\.value) } }
 
   func serviceIfKnown(_ name: String) -> SubscriberService? {
     services.withLock { services in
@@ -240,13 +236,6 @@ package final class EventHub: Sendable {
         }
       }
       throw SidecarStoreError.unavailable("the watch on subscribers has ended")
-    }
-  }
-
-  private func keepTime() async {
-    while true {
-      for service in allServices { await service.tick() }
-      do { try await context.clock.pause(Self.tickMilliseconds) } catch { return }
     }
   }
 

@@ -59,8 +59,9 @@ package final class StreamOutlet: EventSink {
     let transport: any EventTransport
     var written = 0
     var progressAt = NIODeadline.now()
-    var heartbeatAt = NIODeadline.now()
-    var checks: RepeatedTask?
+    var heartbeats: RepeatedTask?
+    /// A check is scheduled only while the peer has bytes to take.
+    var isCheckScheduled = false
 
     init(_ transport: any EventTransport) { self.transport = transport }
   }
@@ -70,7 +71,6 @@ package final class StreamOutlet: EventSink {
   private let core: NIOLoopBound<Core>
   private let timing: Timing
   private let onWritable: @Sendable () -> Void
-  private let onHeartbeat: @Sendable () -> Void
 
   /// Must be called on the event loop.
   package init(
@@ -80,11 +80,12 @@ package final class StreamOutlet: EventSink {
     self.eventLoop = eventLoop
     self.timing = timing
     self.onWritable = onWritable
-    self.onHeartbeat = onHeartbeat
     core = NIOLoopBound(Core(transport), eventLoop: eventLoop)
-    core.value.checks = eventLoop.scheduleRepeatedTask(initialDelay: Self.checkInterval, delay: Self.checkInterval) {
+    let interval = TimeAmount.milliseconds(timing.heartbeatMilliseconds)
+    core.value.heartbeats = eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) {
       [weak self] task in
-      if let self { self.check() } else { task.cancel() }
+      guard let self else { return task.cancel() }
+      if core.value.transport.pendingBytes == 0 { onHeartbeat() }
     }
   }
 
@@ -124,8 +125,8 @@ package final class StreamOutlet: EventSink {
 
   /// Called on the event loop when the connection has closed.
   package func transportClosed() {
-    core.value.checks?.cancel()
-    core.value.checks = nil
+    core.value.heartbeats?.cancel()
+    core.value.heartbeats = nil
     counters.withLock { $0.isClosed = true }
   }
 
@@ -144,6 +145,7 @@ package final class StreamOutlet: EventSink {
     core.written += bytes.count
     core.transport.write(ByteBuffer(bytes: bytes))
     measure()
+    scheduleCheck()
   }
 
   /// Updates the number of bytes that the peer has taken. Called on the event loop whenever it may have changed.
@@ -159,16 +161,22 @@ package final class StreamOutlet: EventSink {
     if becameWritable { onWritable() }
   }
 
-  private func check() {
-    measure()
+  private func scheduleCheck() {
     let core = core.value
-    let now = NIODeadline.now()
-    if core.transport.pendingBytes > 0 {
-      if now - core.progressAt >= .milliseconds(timing.stallMilliseconds) { core.transport.close() }
-    } else if now - core.heartbeatAt >= .milliseconds(timing.heartbeatMilliseconds) {
-      core.heartbeatAt = now
-      onHeartbeat()
+    guard !core.isCheckScheduled, core.transport.pendingBytes > 0, !isClosed else { return }
+    core.isCheckScheduled = true
+    eventLoop.scheduleTask(in: Self.checkInterval) { [weak self] in self?.check() }
+  }
+
+  private func check() {
+    let core = core.value
+    core.isCheckScheduled = false
+    guard !isClosed else { return }
+    measure()
+    if core.transport.pendingBytes > 0, .now() - core.progressAt >= .milliseconds(timing.stallMilliseconds) {
+      core.transport.close()
     }
+    scheduleCheck()
   }
 }
 

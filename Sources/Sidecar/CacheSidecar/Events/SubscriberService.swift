@@ -9,6 +9,8 @@ import Synchronization
 package actor SubscriberService {
   package typealias Answer = @Sendable (EventMessage) -> Void
 
+  private static let tickMilliseconds: Int64 = 100
+
   package nonisolated let name: String
   private let journal: JournalWriter
   private let janitors: JanitorReports
@@ -24,6 +26,7 @@ package actor SubscriberService {
   /// Events that an action has caused. They are processed before any others.
   private var pending: [SubscriberEvent] = []
   private var isProcessing = false
+  private var hasTimer = false
   private let onForget: @Sendable (String) -> Void
   /// Another service has taken over, so this one serves no connections any more.
   private var isRetired = false
@@ -140,8 +143,19 @@ package actor SubscriberService {
 
   private func advanced() { process(.advanced(journal.bounds)) }
 
-  package func tick() {
-    if state.needsClock { process(.clock) }
+  /// An idle subscriber has no timer.
+  private func startTimerIfNeeded() {
+    guard state.needsClock, !hasTimer, !isRetired else { return }
+    hasTimer = true
+    Task { [weak self, pause = committer.context.clock.pause] in
+      try await pause(Self.tickMilliseconds)
+      await self?.tick()
+    }
+  }
+
+  private func tick() {
+    hasTimer = false
+    if !isRetired, committer.isRunning { process(.clock) }
   }
 
   package func heartbeat(_ connection: UInt64) {
@@ -167,6 +181,7 @@ package actor SubscriberService {
     }
     pending.removeAll(keepingCapacity: true)
     isProcessing = false
+    startTimerIfNeeded()
   }
 
   private func flush(_ touched: inout Set<UInt64>) {

@@ -7,7 +7,6 @@ import SidecarCore
 /// measure, because the sidecar may not see the cache's directory. This therefore runs on every sidecar, not only on
 /// the evictor.
 final class FreeSpaceKeeper: Sendable {
-  private static let intervalMilliseconds: Int64 = 1_000
   /// The pause after each round, as a multiple of the time that it took.
   private static let walkShare: Int64 = 4
   private static let evictionPage = 500
@@ -38,7 +37,7 @@ final class FreeSpaceKeeper: Sendable {
   func run() async throws {
     var unmeasuredSince: [String: Int64] = [:]
     while true {
-      try await context.clock.pause(Self.intervalMilliseconds)
+      try await context.clock.pauseUntilTick()
       let floors = context.caches.all.compactMapValues { $0.policy.freeSpace ?? $0.policy.freeInodes }
       if floors.isEmpty { continue }
       remind(floors, &unmeasuredSince)

@@ -14,7 +14,6 @@ final class SizeKeeper: Sendable {
   private let reminders: FailureLog
   private let looks = Mutex<[String: Look]>([:])
 
-  private static let intervalMilliseconds: Int64 = 1_000
   private static let minRecountMilliseconds: Int64 = 10_000
   /// The pause after a recount, as a multiple of the time that it took.
   private static let recountShare: Int64 = 20
@@ -43,7 +42,7 @@ final class SizeKeeper: Sendable {
     // The next evictor sets the alarms on its own sidecar.
     defer { for name in context.caches.keys { _ = context.metrics.setSizeAlarm(name, false) } }
     while true {
-      try await context.clock.pause(Self.intervalMilliseconds)
+      try await context.clock.pauseUntilTick()
       try await look()
     }
   }

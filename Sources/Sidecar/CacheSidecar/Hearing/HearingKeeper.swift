@@ -46,7 +46,6 @@ package final class HearingKeeper: Sendable {
     }
   }
 
-  private static let tickMilliseconds: Int64 = 1_000
   private static let repeatMilliseconds: Int64 = 3_600_000
   /// The maximum age of the records on which a decision or the displayed state is based.
   private static let readingMilliseconds: Int64 = 1_000
@@ -249,7 +248,7 @@ package final class HearingKeeper: Sendable {
   func run() async {
     while true {
       await look()
-      do { try await context.clock.sleep(Self.tickMilliseconds) } catch { return }
+      do { try await context.clock.sleepUntilTick() } catch { return }
     }
   }
 

@@ -25,7 +25,6 @@ package final class QuietKeeper: Sendable {
     var loggedAt: Int64?
   }
 
-  private static let tickMilliseconds: Int64 = 1_000
   private static let minRepeatMilliseconds: Int64 = 3_600_000
   /// The longest pause between the first loss and the next walk. Often many entries go at that moment.
   private static let maxLossPauseMilliseconds: Int64 = 10_000
@@ -52,7 +51,7 @@ package final class QuietKeeper: Sendable {
   /// Runs until cancelled.
   func run() async {
     while true {
-      do { try await context.clock.sleep(Self.tickMilliseconds) } catch { return }
+      do { try await context.clock.sleepUntilTick() } catch { return }
       await look()
     }
   }

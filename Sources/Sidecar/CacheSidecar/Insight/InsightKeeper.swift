@@ -23,7 +23,6 @@ package final class InsightKeeper: Sendable {
   /// At least this many entries are counted in a millisecond. The last count may have found far fewer than there are now.
   private static let countedPerMillisecond: Int64 = 1_000
   private static let lookMilliseconds: Int64 = 60_000
-  private static let tickMilliseconds: Int64 = 1_000
   private static let ticksPerMinute = 60
   private static let ticksPerSave = 300
   private static let ticksPerHour = 3_600
@@ -154,7 +153,7 @@ package final class InsightKeeper: Sendable {
   private func keepFiles() async {
     var ticks = 0
     while true {
-      do { try await context.clock.pause(Self.tickMilliseconds) } catch { break }
+      do { try await context.clock.pauseUntilTick() } catch { break }
       ticks += 1
       files.flush()
       if ticks % Self.ticksPerMinute == 0 {

@@ -10,7 +10,7 @@ import Synchronization
 /// session's lease, and writes it again at each beat. `BeatWatch` defines when a node is late or down.
 package final class NodeBeats: Sendable {
   package static let standardInterval: Int64 = 30_000
-  private static let tickMilliseconds: Int64 = 1_000
+  private static let tickMilliseconds = SidecarClock.tickMilliseconds
   /// The time for which nodes that are down are still shown.
   private static let memoryMilliseconds: Int64 = 86_400_000
   private static let retryDelay: Int64 = 500
@@ -203,7 +203,7 @@ package final class NodeBeats: Sendable {
   /// all nodes are read.
   private func judge() async {
     let patience = interval / 3 + 2 * Self.tickMilliseconds
-    while (try? await clock.sleep(Self.tickMilliseconds)) != nil {
+    while (try? await clock.sleepUntilTick()) != nil {
       let now = now
       let mustLook = state.withLock { state -> Bool in
         guard let heardAt = state.heardAt else { return false }

@@ -5,8 +5,9 @@ import SidecarCore
 extension SubscriberState {
   /// Requests the next read or delivery if the connection has room. Repeated deliveries come before new events.
   mutating func pump(at now: Int64, into actions: inout [SubscriberAction]) {
+    if let moment = readAgainAt, now >= moment { readAgainAt = nil }
     guard let attachment, !attachment.isPaused, !attachment.isCongested, attachment.allowance > 0 else { return }
-    guard !isReading, verifying.isEmpty, now >= readAgainAt else { return }
+    guard !isReading, verifying.isEmpty, readAgainAt == nil else { return }
     parkExhausted()
     if ready.isEmpty {
       readNew(attachment, into: &actions)

@@ -112,7 +112,7 @@ package struct SubscriberState: Sendable {
   /// Start of the current or last read.
   var readStart: UInt64 = 0
   /// No read before this moment, after a failed one.
-  var readAgainAt: Int64 = .min
+  var readAgainAt: Int64?
   var attachment: Attachment?
   var pendingAnswers: [UInt64: PendingAnswer] = [:]
   /// Cursor progress that is not part of any settlement yet, and since when.
@@ -145,7 +145,9 @@ package struct SubscriberState: Sendable {
   package var unacknowledgedCount: Int { tracked.count }
   package var acknowledgeWaitMilliseconds: Int64 { attachment?.ackWaitMilliseconds ?? lastAckWaitMilliseconds }
   /// Whether `.clock` has any effect.
-  package var needsClock: Bool { !tracked.isEmpty || unpersistedSince != nil || attachment != nil }
+  package var needsClock: Bool {
+    !tracked.isEmpty || unpersistedSince != nil || isParkedUnpersisted || readAgainAt != nil
+  }
 
   package var statistics: SubscriberStatistics {
     SubscriberStatistics(

@@ -74,7 +74,7 @@ struct SubscriberBench {
 
   mutating func wait(_ milliseconds: Int64) {
     now += milliseconds
-    step(.clock)
+    if state.needsClock { step(.clock) }
   }
 
   mutating func take() -> [String] {
