@@ -61,10 +61,11 @@ final class FolderComparison {
   /// Whether the file of a live entry was found, which proves root and layout.
   private var isProven: Bool
 
-  init(_ folder: KeptFolder, age: Age) {
+  init(_ folder: KeptFolder, age: Age, expectedEntries: Int) {
     (self.folder, self.age) = (folder, age)
     recording = FileTimes.Recording(ofFolder: folder.directory.root)
     isProven = folder.isCertain
+    known.reserveCapacity(expectedEntries)
   }
 
   var isDone: Bool { if case .done = phase { true } else { false } }

@@ -40,6 +40,7 @@ package final class FolderKeeper {
 
   private static let roundMilliseconds: Int64 = 200
   private static let sliceMilliseconds: Int64 = 20
+  private static let urgentSliceMilliseconds: Int64 = 200
   private static let retryMilliseconds: Int64 = 1_000
   private static let refusalMilliseconds: Int64 = 30_000
   private static let censusMilliseconds: Int64 = 5_000
@@ -184,13 +185,16 @@ package final class FolderKeeper {
       let lacksWatches = folder.lacksWatches && now >= compared.endedAt + max(rest, Self.watchRetryMilliseconds)
       guard now >= until || lacksWatches || isStale && now >= compared.endedAt + rest else { return }
       folder.beginWatch(quietMilliseconds: quietMilliseconds)
-      let comparison = FolderComparison(folder, age: result == nil ? options.firstAge : .byArrival)
+      let comparison = FolderComparison(
+        folder, age: result == nil ? options.firstAge : .byArrival, expectedEntries: Int(result?.entries ?? 0))
       state = .comparing(comparison, isUrgent: options.adopts && isStale)
       (isStale, compared.begunAt) = (false, now)
     }
-    guard case .comparing(let comparison, _) = state else { return }
-    let end = monotonicMilliseconds() + Self.sliceMilliseconds
+    guard case .comparing(let comparison, let isUrgent) = state else { return }
+    let end = monotonicMilliseconds() + (isUrgent ? Self.urgentSliceMilliseconds : Self.sliceMilliseconds)
     repeat { try comparison.step(ledger, into: &news) } while !comparison.isDone && monotonicMilliseconds() < end
+    // Keys that come in order are cheaper to store, and fill the pages of the store's index.
+    news.sort { $0.key < $1.key }
     try sendNews()
     if comparison.isDone { conclude(comparison) }
   }
