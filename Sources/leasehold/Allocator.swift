@@ -13,6 +13,10 @@ enum Allocator {
   /// so each batch had to get its large arrays from the system again. mimalloc's own variable overrides it.
   static func keepFreedMemory() { mi_option_set_default(purgeDelay, purgeDelayMilliseconds) }
 
+  /// Gives freed memory back at once, for a process that waits nearly all the time. After any delay, mimalloc does so only
+  /// when the same thread allocates again.
+  static func returnFreedMemory() { mi_option_set_default(purgeDelay, 0) }
+
   /// This call keeps the linker from omitting the library.
   static var description: String {
     let version = Int(mi_version())

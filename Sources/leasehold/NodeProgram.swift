@@ -28,6 +28,9 @@ struct NodeProgram {
   /// Set by `leasehold watch`.
   var owner: (any FolderProgram.Owner)?
 
+  /// `leasehold watch` shares a workstation's memory, so it stores its changes in smaller commits than a server does.
+  private static let watchCommitAfterLogBytes = 16 << 20
+
   private var settings: NodeSettings { process.configuration.settings }
   private var logger: Logger { process.log.logger }
 
@@ -45,7 +48,6 @@ struct NodeProgram {
     let host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger)
     try checkPorts()
     let group = MultiThreadedEventLoopGroup.singleton
-    for eventLoop in group.makeIterator() { eventLoop.execute { ShortTurns.take() } }
     let access = try PeerAccess(settings, group: group, logger: logger)
     let reloads = await ReloadRequests.listen()
     var peers: PeerTransport?
@@ -112,6 +114,7 @@ struct NodeProgram {
   /// Opens the data, which may take long, and starts the raft thread.
   private func openNode(_ access: PeerAccess, connect: PeerConnector) async throws -> Node {
     var configuration = Self.configuration(of: settings)
+    if owner != nil { configuration.commitAfterLogBytes = Self.watchCommitAfterLogBytes }
     if configuration.joinsExisting, !DataDirectory.isEstablished(at: settings.dataDirectory) {
       process.reporter.note(.starting("asking the cluster's members for this member's identity"))
       configuration.joiningAs = try await access.joiningIdentity()

@@ -23,38 +23,6 @@ static inline int leasehold_write_back(int descriptor, long offset, long count) 
   return (int)syscall(SYS_sync_file_range, descriptor, offset, count, 1 | 2 | 4);
 }
 
-struct leasehold_schedule {
-  unsigned int size, policy;
-  unsigned long long flags;
-  int nice;
-  unsigned int priority;
-  unsigned long long runtime, deadline, period;
-};
-
-/// Changes how long the calling thread runs before others get their turn, if it has an ordinary policy (not `chrt --fifo`).
-/// Threads that it starts do not inherit that. Kernels before 6.12 ignore the time. 0, or -1 and errno.
-static inline int leasehold_set_turn(unsigned long long nanoseconds) {
-  struct leasehold_schedule attributes;
-  if (syscall(SYS_sched_getattr, 0, &attributes, sizeof attributes, 0) != 0) return -1;
-  if (attributes.policy != 0 && attributes.policy != 3) return 0;
-  attributes.size = sizeof attributes;
-  attributes.flags = 1;  // SCHED_FLAG_RESET_ON_FORK
-  attributes.runtime = nanoseconds;
-  attributes.deadline = attributes.period = 0;
-  return (int)syscall(SYS_sched_setattr, 0, &attributes, 0);
-}
-
-/// Changes a thread's policy, and keeps its niceness, its turns and SCHED_FLAG_RESET_ON_FORK. sched_setscheduler takes
-/// that flag as a part of the policy, and systemd's RestrictRealtime refuses such a value. 0, or -1 and errno.
-static inline int leasehold_set_policy(int thread, int policy) {
-  struct leasehold_schedule attributes;
-  if (syscall(SYS_sched_getattr, thread, &attributes, sizeof attributes, 0) != 0) return -1;
-  attributes.size = sizeof attributes;
-  attributes.policy = policy;
-  attributes.flags &= 1;
-  return (int)syscall(SYS_sched_setattr, thread, &attributes, 0);
-}
-
 /// Reads what a copy of a file cannot have: its inode's number and the time of its creation, which is 0 on file systems
 /// that do not record it. 0, or -1 and errno.
 static inline int leasehold_file_birth(const char *path, unsigned long long *inode, unsigned long long *nanoseconds) {

@@ -129,10 +129,7 @@ package final class Node: NodeHandle {
     // Only the new thread uses the loop from here on.
     nonisolated(unsafe) let moved = loop
     thread.withLock {
-      $0 = DedicatedThread(name: "raft") {
-        ShortTurns.take()
-        moved.run()
-      }
+      $0 = DedicatedThread(name: "raft") { moved.run() }
     }
   }
 

@@ -1,5 +1,3 @@
-import CLinux
-
 #if canImport(Glibc)
   import Glibc
 #elseif canImport(Musl)
@@ -16,14 +14,13 @@ package enum WakePolicy: Int32, Sendable {
   case waits = 3
 
   /// If the process was started with another policy, keep that one.
-  private static let isOurs = sched_getscheduler(0) & ~resetOnFork == interrupts.rawValue
-  /// SCHED_RESET_ON_FORK: a part of the policy of threads with `ShortTurns`, which only a privileged process may remove.
-  package static let resetOnFork: Int32 = 0x4000_0000
+  private static let isOurs = sched_getscheduler(0) == interrupts.rawValue
 
   /// Applies the policy to all threads of this process. Threads that cannot be changed, and all threads on systems
   /// without /proc, keep their policy: that is slower but harmless.
   package func adopt() {
     guard Self.isOurs, let threads = try? POSIXDisk().list("/proc/self/task") else { return }
-    for thread in threads.compactMap({ pid_t($0) }) { _ = leasehold_set_policy(thread, rawValue) }
+    var parameters = sched_param()
+    for thread in threads.compactMap({ pid_t($0) }) { _ = sched_setscheduler(thread, rawValue, &parameters) }
   }
 }

@@ -78,10 +78,7 @@ package final class WriteAheadLog: Sendable {
     // From here on the queue's state determines who may use the writer.
     nonisolated(unsafe) let writer = core.writer
     self.writer = writer
-    logThread = DedicatedThread(name: "wal") {
-      ShortTurns.take()
-      Self.run(queue, writer)
-    }
+    logThread = DedicatedThread(name: "wal") { Self.run(queue, writer) }
   }
 
   /// May be called on any thread; never blocks on the disk. After `close` the request is dropped and its completion

@@ -8,7 +8,7 @@ import StateMachine
 
 extension MemberCore {
   /// Applies the committed entries of the output in order and collects the answers. Appends their events to `events`.
-  /// Returns whether anything except the lease clock has changed.
+  /// Returns whether anything except the lease clock and the deadlines of leases has changed.
   package mutating func apply(to machine: inout StateMachine, events: inout [KeyspaceEvent]) -> Bool {
     var hasChanged = false
     var results: [CommandResult] = []
@@ -75,7 +75,7 @@ extension MemberCore {
     _ hasChanged: inout Bool
   ) {
     switch command {
-    case .tick: return
+    case .tick, .leaseRenew: return
     case .authored(_, let inner): return note(inner, results, at: place, machine, &hasChanged)
     case .auth(let change): note(change, results[place])
     case .alarm(.activate, let alarm) where alarm == Alarm(memberID: memberID, kind: .noSpace):

@@ -15,18 +15,12 @@ struct ChangeWriter {
   private var encoder = VersionEncoder()
   private var blockChanges = BlockChanges()
   private let former: MetaRecord?
-  private let giveWay: () -> Void
-  private var recordsSinceRest = 0
-
-  private static let recordsPerRest = 256
 
   /// - Parameter former: the record of the last commit; nil for the first one.
-  /// - Parameter giveWay: called every few hundred records.
-  init(transaction: Transaction, former: MetaRecord?, blocks: BlockMap, giveWay: @escaping () -> Void) {
+  init(transaction: Transaction, former: MetaRecord?, blocks: BlockMap) {
     self.transaction = transaction
     self.blocks = blocks
     self.former = former
-    self.giveWay = giveWay
     totals = former?.totals ?? StoredTotals()
   }
 
@@ -36,13 +30,6 @@ struct ChangeWriter {
     try remove(changes.keyspace.removals)
     try apply(changes.leases)
     return try putMeta(changes.head)
-  }
-
-  private mutating func countRecord() {
-    recordsSinceRest += 1
-    guard recordsSinceRest >= Self.recordsPerRest else { return }
-    recordsSinceRest = 0
-    giveWay()
   }
 
   // MARK: Versions
@@ -82,7 +69,6 @@ struct ChangeWriter {
   }
 
   private mutating func append(_ version: StoredVersion, at ordinal: UInt64, _ cursor: Cursor) throws(LMDBFailure) {
-    countRecord()
     let checksum = try encoder.encode(version, at: ordinal) { (record) throws(LMDBFailure) in
       try cursor.put(ordinal, record, MDB_APPEND)
       return UInt32(littleEndian: record.loadUnaligned(as: UInt32.self))
@@ -95,7 +81,6 @@ struct ChangeWriter {
 
   /// Writes the reference to a version with a long key.
   private mutating func put(_ record: ReferenceRecord, _ long: Cursor) throws(LMDBFailure) {
-    countRecord()
     try record.withBytes { (bytes) throws(LMDBFailure) in try long.put(record.ordinal, bytes, MDB_NOOVERWRITE) }
     totals.long.add(record.longHash)
   }
@@ -104,7 +89,6 @@ struct ChangeWriter {
     let keys = try transaction.openCursor(.keys)
     defer { keys.close() }
     try references.forEach { (key, record) throws(LMDBFailure) in
-      countRecord()
       try keys.put(key, record, MDB_APPENDDUP)
     }
   }
@@ -122,13 +106,11 @@ struct ChangeWriter {
           totals.keys.remove(record.hash(key: key))
         }
       } else {
-        countRecord()
         totals.long.remove(record.longHash)
         guard try transaction.delete(.long, record.ordinal) else { throw Self.missingReference(to: record.ordinal) }
       }
     }
     try references.forEach { (key, record) throws(LMDBFailure) in
-      countRecord()
       guard try transaction.delete(.keys, key, record) else {
         throw Self.missingReference(to: ReferenceRecord(record)!.ordinal)
       }
@@ -138,7 +120,6 @@ struct ChangeWriter {
 
   /// Returns the version's reference. Reads the lease from the version itself: the reference's record ends with it.
   private mutating func removeVersion(_ removal: KeyspaceChanges.Removal) throws(LMDBFailure) -> ReferenceRecord {
-    countRecord()
     let ordinal = removal.reference.ordinal
     guard let stored = try transaction.get(.versions, ordinal), let head = VersionRecord.head(of: stored),
       head.main == removal.reference.main, head.isTombstone == removal.reference.isTombstone,
@@ -222,7 +203,6 @@ struct ChangeWriter {
   }
 
   private mutating func put(_ change: LeaseChange, _ cursor: Cursor) throws(LMDBFailure) {
-    countRecord()
     let key = LeaseRecord.key(change.id)
     let record = LeaseRecord(
       ttlMilliseconds: change.ttlMilliseconds, deadlineMilliseconds: change.deadlineMilliseconds)
@@ -236,7 +216,6 @@ struct ChangeWriter {
 
   /// A lease that was granted and ended within one cut was never stored.
   private mutating func removeLease(_ id: LeaseID) throws(LMDBFailure) {
-    countRecord()
     let key = LeaseRecord.key(id)
     guard let old = try transaction.get(.leases, key) else { return }
     try forget(old, of: id)

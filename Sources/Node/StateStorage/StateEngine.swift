@@ -75,17 +75,10 @@ package final class StateEngine: Sendable {
   /// Makes all changes durable or none. If the disk is full, nothing changes: throws `StorageError.io` with
   /// `isOutOfSpace`, and the same changes may be committed again. Any other failure stops the process.
   package func commit(_ changes: StateChanges) throws(StorageError) -> EngineCommit {
-    try commit(changes, giveWay: {})
-  }
-
-  /// - Parameter giveWay: called every few hundred records. It may sleep.
-  package func commit(
-    _ changes: StateChanges, giveWay: @escaping () -> Void
-  ) throws(StorageError) -> EngineCommit {
     try living.withLock { (living) throws(StorageError) in
       guard var now = living else { preconditionFailure("commit after close") }
       let before = sizes
-      try Self.write(changes, to: &now, giveWay: giveWay)
+      try Self.write(changes, to: &now)
       let commit = publish(now)
       let after = sizes
       now.memory.note(changedBytes: after.replacedBytes + max(0, after.inUseBytes - before.inUseBytes))
@@ -94,15 +87,12 @@ package final class StateEngine: Sendable {
     }
   }
 
-  static func write(
-    _ changes: StateChanges, to living: inout Living, giveWay: @escaping () -> Void = {}
-  ) throws(StorageError) {
+  static func write(_ changes: StateChanges, to living: inout Living) throws(StorageError) {
     let environment = living.environment
     do throws(LMDBFailure) {
       try FaultGuard.inside(environment.faultMessage) { () throws(LMDBFailure) in
         let transaction = try environment.begin(writing: true)
-        var writer = ChangeWriter(
-          transaction: transaction, former: living.record, blocks: living.blocks, giveWay: giveWay)
+        var writer = ChangeWriter(transaction: transaction, former: living.record, blocks: living.blocks)
         let record: MetaRecord
         do throws(LMDBFailure) { record = try writer.write(changes) } catch {
           transaction.abort()

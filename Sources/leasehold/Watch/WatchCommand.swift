@@ -68,7 +68,7 @@ struct WatchCommand: AsyncParsableCommand {
     }
     let file = try prepare(watch, for: root)
     let console = WatchConsole(root: root, watch, isDryRun: dryRun, needsAnswer: !yes, showsAPI: dataDir != nil)
-    Allocator.keepFreedMemory()
+    Allocator.returnFreedMemory()
     try await ServiceProcess<NodeSettings>.run("watch", ["--config-file", file]) { process in
       try await NodeProgram(process: process, owner: console).run()
     }

@@ -48,34 +48,6 @@ private func requireEverywhere(_ policy: WakePolicy) throws {
     }
   }
 
-  @Test("Threads with short turns keep them when the policy changes, and do not pass them on")
-  func shortTurns() async {
-    await #expect(processExitsWith: .success) {
-      try begin(under: .interrupts)
-      let (start, end) = (Latch(), Latch())
-      let other = DedicatedThread(name: "other") {
-        ShortTurns.take()
-        let child = DedicatedThread(name: "child") {
-          start.come()
-          end.wait()
-        }
-        end.wait()
-        child.join()
-      }
-      start.wait()
-      let prompt = try threads().filter { sched_getscheduler($0) == WakePolicy.resetOnFork }
-      // None where the system does not support it.
-      precondition(prompt.count <= 1)
-      WakePolicy.waits.adopt()
-      let areKept = prompt.allSatisfy {
-        sched_getscheduler($0) == WakePolicy.waits.rawValue | WakePolicy.resetOnFork
-      }
-      precondition(areKept)
-      end.come()
-      other.join()
-    }
-  }
-
   @Test("A policy that the process has inherited is kept")
   func inherited() async {
     await #expect(processExitsWith: .success) {

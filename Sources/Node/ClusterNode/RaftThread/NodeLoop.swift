@@ -257,7 +257,7 @@ final class NodeLoop {
     }
     clearEvents(watchesMayKeepThem: mayKeepEvents)
     onDueKeys?()
-    writer.note(hasChanged ? .changes : .clockOnly, recentBytes: recentBytes)
+    writer.note(hasChanged || recentBytes > CommitSchedule.fewBytes ? .changes : .clockOnly, recentBytes: recentBytes)
     let end = MonotonicTime.now
     if let stepStart {
       let thread = ThreadTime.nanoseconds

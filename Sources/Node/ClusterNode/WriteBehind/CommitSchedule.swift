@@ -6,7 +6,7 @@ package struct CommitSchedule {
   /// Kinds of changes that have been applied but not committed, least urgent first.
   package enum Pending: Int, Comparable {
     case nothing
-    /// Only the lease clock has advanced. The log has it too.
+    /// The lease clock has advanced, and at most a few leases were renewed. The log has that too.
     case clockOnly
     case changes
     /// Memory or log have grown beyond the limits of write-behind.
@@ -15,6 +15,8 @@ package struct CommitSchedule {
     package static func < (left: Pending, right: Pending) -> Bool { left.rawValue < right.rawValue }
   }
 
+  /// Changes of this size are a few pages of the state file.
+  package static let fewBytes = 16 * 1_024
   package static let restMilliseconds: Int64 = 100
   /// The pause is this factor times the last commit's duration, but at most `maxRestMilliseconds`, so that one slow
   /// commit does not delay the next one for long.

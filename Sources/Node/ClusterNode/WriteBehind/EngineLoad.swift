@@ -31,7 +31,7 @@ final class EngineLoad: Sendable {
   /// Whether callers wait for the log, which shares the disk with a commit. When everything is full, they wait for the
   /// commit itself.
   var sharesDisk: Bool { serving.load(ordering: .relaxed) && !isFull }
-  /// The time for which a commit should rest after some work, as a share of that work, to leave the processor to callers.
+  /// The time for which a commit should rest after a write, as a share of that write, to leave the disk to callers.
   /// It falls from 1 to 0 while the second half of the room for uncommitted changes fills up.
   var restShare: Double {
     guard serving.load(ordering: .relaxed) else { return 0 }

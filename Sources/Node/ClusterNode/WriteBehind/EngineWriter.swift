@@ -24,6 +24,7 @@ final class EngineWriter: Sendable {
   /// Changes that are being written to the disk.
   private struct Cut {
     var changes: StateChanges
+    var bytes: Int
     var appendedLogBytes: Int64
   }
 
@@ -140,11 +141,11 @@ final class EngineWriter: Sendable {
     let start = MonotonicTime.now
     let cut = progress.unfinished?.cut ?? takeCut()
     do throws(StorageError) {
-      // The log shares the disk, so the commit's pages reach it in small steps while callers wait for the log.
-      let sync = StepwiseSync(while: { [load] in load.sharesDisk }, restShare: { [load] in load.restShare })
-      let commit = try sync.during { () throws(StorageError) in
-        try engine.commit(cut.changes, giveWay: CommitRests(load).giveWay)
-      }
+      // The log shares the disk, so the commit's pages reach it in small steps while callers wait for the log. The
+      // steps cover the whole file, which is too much work for a few pages.
+      let isLarge = cut.bytes > CommitSchedule.fewBytes
+      let sync = StepwiseSync(while: { [load] in isLarge && load.sharesDisk }, restShare: { [load] in load.restShare })
+      let commit = try sync.during { () throws(StorageError) in try engine.commit(cut.changes) }
       rebase(onto: commit, coveredLogBytes: cut.appendedLogBytes)
       progress.unfinished = nil
       progress.committed = LogBase(index: commit.appliedIndex, term: commit.appliedTerm)
@@ -181,7 +182,7 @@ final class EngineWriter: Sendable {
       return (contents.machine.cut(), bytes)
     }
     load.noteCut(bytes: bytes)
-    return Cut(changes: changes, appendedLogBytes: appendedLogBytes)
+    return Cut(changes: changes, bytes: bytes, appendedLogBytes: appendedLogBytes)
   }
 
   /// Unneeded memory leaves the lock with the result and is freed here, so that no reader or writer waits for that.

@@ -5,8 +5,6 @@ import StateStorage
 /// The storage engine as its thread uses it (see `StateEngine`). Tests replace it by one that fails on demand.
 package protocol StateStore: AnyObject, Sendable {
   func commit(_ changes: StateChanges) throws(StorageError) -> EngineCommit
-  /// Does the same, and calls `giveWay` every few hundred records.
-  func commit(_ changes: StateChanges, giveWay: @escaping () -> Void) throws(StorageError) -> EngineCommit
   func defragment() throws(StorageError) -> EngineCommit
   /// Creates a received state beside the current one (see `StateEngine`). Afterwards it is either installed or
   /// discarded.
@@ -21,10 +19,6 @@ package protocol StateStore: AnyObject, Sendable {
 }
 
 extension StateStore {
-  package func commit(_ changes: StateChanges, giveWay: @escaping () -> Void) throws(StorageError) -> EngineCommit {
-    try commit(changes)
-  }
-
   package func releaseMemory() -> Bool { false }
 }
 
