@@ -12,6 +12,7 @@ Sections, in their order:
   hits       the sidecar's hook
   callbacks  the sidecar's evictions, as a subscriber gets them
   cluster    what requests has, on three members of each; some minutes more, so only where --only names it
+  scale      time and memory of one and of ten million cache entries; ten minutes, so only where --only names it
   goals      the goals of the product's performance, and whether they are reached; half an hour, so only where --only
              names it
 
@@ -35,6 +36,7 @@ import footprint
 import goals
 import loads
 import sampling
+import scale
 import servers
 import tables
 import tools
@@ -47,7 +49,7 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"folder", "hits", "callbacks"}
+ALONE = {"folder", "scale", "hits", "callbacks"}
 
 
 def options():
@@ -63,8 +65,8 @@ def options():
                         help="sections, or parts of loads' names, separated by commas")
     parser.add_argument("--leases", type=int, help="live leases of the footprint; default 1,000,000. With more, such as "
                         "10,000,000, both are measured. In goals: the leases of the restart; default 10,000,000")
-    parser.add_argument("--entries", type=int, help="the files of folder; default 1,000,000. In goals: the cache entries; "
-                        "default 10,000,000")
+    parser.add_argument("--entries", type=int, help="the files of folder; default 1,000,000. In goals and scale: the "
+                        "cache entries; default 10,000,000")
     parser.add_argument("--dir", help="where the data directories are made; default the temporary folder")
     return parser.parse_args()
 
@@ -237,6 +239,7 @@ SECTIONS = {
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
+    "scale": when_named("scale", whole("scale", scale)),
     "goals": when_named("goals", whole("goals", goals))}
 
 # The targets for the figures of each section.
@@ -265,7 +268,7 @@ WIRES = {None: ", cleartext", "mutual": ", mutual TLS", "server": ", TLS without
 
 def setting(context):
     """How many members are measured, and how they are reached."""
-    if context.names == ["folder"]:
+    if context.names in (["folder"], ["scale"]):
         return "One process"
     if context.names == ["goals"]:
         return "One member or three, in cleartext or by mutual TLS, as the rows say"

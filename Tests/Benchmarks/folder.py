@@ -249,7 +249,7 @@ def run(context):
     rows.append((
         goals.Goal(f"memory when idle with {IDLE_FILES:,} files", goals.Limit("≤", 30, " MiB")),
         goals.Found(idle_bytes(context) / MIB)))
-    life = goals.whole_life(context, "embedded", count, goals.LEAST_REGISTERED_PER_SECOND // 2)["cpu_us"]
+    life = goals.whole_life(context, "embedded", count, goals.LEAST_REGISTERED_PER_SECOND)["cpu_us"]
     rows.append((
         goals.Goal("CPU for registering an entry; for its end", goals.Limit("≤", 10, " µs"), goals.Limit("≤", 15, " µs")),
         goals.Found(life["register"]["sidecar"], life["expire, acknowledge"]["sidecar"])))

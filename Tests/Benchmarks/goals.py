@@ -29,7 +29,7 @@ import tools
 STORM = 1_000_000
 CACHE_LIFE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../EndToEnd/cache_life")
 # All entries of a whole life must be registered before the first one expires. Their TTL allows for this pace.
-LEAST_REGISTERED_PER_SECOND, ETCD_LEAST_REGISTERED_PER_SECOND = 80_000, 10_000
+LEAST_REGISTERED_PER_SECOND, ETCD_LEAST_REGISTERED_PER_SECOND = 40_000, 10_000
 SPARE_TTL_SECONDS = 15
 LIFE_WINDOW_SECONDS = 2
 # All entries are due at nearly the same time, so the last one waits for the others.
