@@ -4,7 +4,7 @@ import Settings
 /// `leasehold check-config`: finds out whether a service could start with a configuration, without starting it.
 struct CheckConfigCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "check-config", abstract: "Say whether a config file is well, or what is wrong in which line.",
+    commandName: "check-config", abstract: "Check a config file, and name the line of each error.",
     usage: """
       leasehold check-config FILE
       leasehold check-config node FLAGS…

@@ -9,16 +9,36 @@ struct Leasehold: AsyncParsableCommand {
     commandName: "leasehold",
     abstract: "Leases for build caches: a sidecar that evicts unused entries, on an etcd-style node of its own.",
     version: "leasehold \(Version.own) (etcd API \(Version.etcdServer))",
+    // These are hidden.
     subcommands: [
-      WatchCommand.self, DoctorCommand.self, OpenCommand.self, TopCommand.self, ListCommand.self, ShowCommand.self,
-      WhyCommand.self,
-      AdviseCommand.self, DryRunCommand.self, CopyCommand.self,
-      HitCommand.self, EvictCommand.self, PinCommand.self, UnpinCommand.self, SetCommand.self, ImportCommand.self,
-      NodeCommand.self, SidecarCommand.self, JanitorCommand.self, ReapiCommand.self, CheckConfigCommand.self,
-      ElectCommand.self, LockCommand.self, ServiceCommand.self,
-      PKICommand.self, SnapshotCommand.self, VerifyCommand.self, CcacheStorageCommand.self, CompletionsCommand.self,
       GuardCommand.self, GuardedCommand.self, FreePortCommand.self, InterfaceCommand.self, ManualCommand.self,
-    ])
+    ], groupedSubcommands: groups)
+
+  private static let groups = [
+    CommandGroup(
+      name: "Everyday",
+      subcommands: [
+        WatchCommand.self, DoctorCommand.self, OpenCommand.self, ListCommand.self, ShowCommand.self, WhyCommand.self,
+        SetCommand.self,
+      ]),
+    CommandGroup(
+      name: "Cache",
+      subcommands: [
+        TopCommand.self, AdviseCommand.self, DryRunCommand.self, HitCommand.self, EvictCommand.self, PinCommand.self,
+        UnpinCommand.self, ImportCommand.self, CopyCommand.self,
+      ]),
+    CommandGroup(
+      name: "Server",
+      subcommands: [
+        NodeCommand.self, SidecarCommand.self, JanitorCommand.self, ReapiCommand.self, CcacheStorageCommand.self,
+      ]),
+    CommandGroup(
+      name: "Administration",
+      subcommands: [
+        CheckConfigCommand.self, SnapshotCommand.self, VerifyCommand.self, PKICommand.self, CompletionsCommand.self,
+      ]),
+    CommandGroup(name: "Coordination", subcommands: [ElectCommand.self, LockCommand.self, ServiceCommand.self]),
+  ]
 
   /// libdispatch wants a higher priority for its thread of timers (nice -4) than users may give. Where that is refused,
   /// the thread works as well, but libdispatch writes an error to the system's log at each start. Nothing else in this
@@ -42,7 +62,10 @@ struct Leasehold: AsyncParsableCommand {
       if let start = CcacheStart(arguments: arguments, environment: environment) {
         return try await start.run()
       }
-      var command = try parseAsRoot(Array(arguments.dropFirst()))
+      var words = Array(arguments.dropFirst())
+      // These commands list their settings themselves.
+      if words == ["help", "node"] || words == ["help", "sidecar"] { words = [words[1], "--help"] }
+      var command = try parseAsRoot(words)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {

@@ -21,10 +21,16 @@ struct NodeCommand: AsyncParsableCommand {
 
 extension SettingDefinition {
   static func helpText(of command: String, _ definitions: [SettingDefinition]) -> String {
-    var text = "USAGE: leasehold \(command) [--name value | --name=value] …\n\n"
-    for definition in definitions where definition.standing == .works {
-      let standard = definition.standard.map { " (default \($0))" } ?? ""
-      text += "  --\(definition.name)\n        \(definition.help)\(standard)\n"
+    var text = "USAGE: leasehold \(command) [--name value | --name=value] …\n"
+    var groups = command == "node" ? nodeGroups : sidecarGroups
+    // Most readers have come for the settings of caches.
+    groups = groups.filter { $0.title == "Sidecar" } + groups.filter { $0.title != "Sidecar" }
+    for (title, settings) in groups where settings.contains(where: { $0.standing == .works }) {
+      text += "\n\(title.uppercased()):\n"
+      for definition in settings where definition.standing == .works {
+        let standard = definition.standard.map { " (default \($0))" } ?? ""
+        text += "  --\(definition.name)\n        \(definition.help)\(standard)\n"
+      }
     }
     let example = definitions.first { $0.name == "endpoints" } ?? definitions[0]
     text += "\nEach is read from \(example.environmentName)-like variables too; --config-file replaces both.\n"

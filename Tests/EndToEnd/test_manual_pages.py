@@ -31,6 +31,13 @@ class ManualPages(unittest.TestCase):
         self.assertGreater(len(listed), 15)
         self.assertEqual({"leasehold.1", *(f"leasehold-{name}.1" for name in listed)}, {page.name for page in self.pages})
 
+    def test_help_begins_with_the_everyday_commands_and_the_settings_of_caches(self):
+        self.assertRegex(run(leasehold(), "--help").stdout, r"(?s)^(?:(?!SUBCOMMANDS).)*EVERYDAY SUBCOMMANDS:\n  watch ")
+        for command in ("node", "sidecar"):
+            text = run(leasehold(), "help", command).stdout
+            self.assertEqual(text, run(leasehold(), command, "--help").stdout)
+            self.assertLess(text.index("\n  --cache\n"), text.index("\n  --name\n"))
+
     def test_the_tools_of_man_accept_every_page(self):
         for page in self.pages:
             with self.subTest(page.name):

@@ -9,7 +9,7 @@ import Wire
 struct DoctorCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor",
-    abstract: "Tell whether it works: hooks, janitors, disks, the store, certificates and clocks, with what to do.",
+    abstract: "Check hooks, janitors, disks, the store, certificates and clocks, and say what to do.",
     discussion: "Ends with 0 when nothing is wrong, and with 1 when there is a cross.")
 
   @OptionGroup var connection: APIOptions

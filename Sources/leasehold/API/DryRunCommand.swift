@@ -5,7 +5,7 @@ import TextFormats
 
 struct DryRunCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "dry-run", abstract: "Show what would be evicted by a time without further use of the cache.")
+    commandName: "dry-run", abstract: "List the entries that will expire by a given time if there are no more hits.")
 
   @OptionGroup var options: CacheOptions
   @Option(help: "From now on (+1d, +12h), or a time such as 2026-11-24T06:00:00Z.")
