@@ -186,6 +186,10 @@ def torn_tail(chaos, random):
 
 # ---- Lost directories ------------------------------------------------------------------------------------------------
 
+def _await_end_or_answer(cluster, member):
+    wait_until(lambda: not member.is_running or cluster.serves(member), f"an end or answer of {member}", ENDED_SECONDS)
+
+
 def _losing(chaos, random, victim, put_back):
     """Starts the victim with a directory that lacks acknowledged writes. Often only the victim and the leader have
     them, and the leader dies too: the victim must not help the others to elect one of them. A victim that ends is
@@ -208,8 +212,13 @@ def _losing(chaos, random, victim, put_back):
     if is_cornered:
         time.sleep(random.uniform(2, 6) * cluster.election_seconds)
         leader.start()
-    wait_until(
-        lambda: not victim.is_running or cluster.serves(victim), f"an end or answer of {victim}", ENDED_SECONDS)
+    _await_end_or_answer(cluster, victim)
+    if is_cornered and not victim.is_running and b"cannot join the cluster" in victim.log.read_bytes()[before:]:
+        # A member that was added later ends like etcd's if it finds no peer. A service manager would start it again.
+        for member in (leader, *lagging):
+            chaos.wait_until_served(member)
+        victim.start()
+        _await_end_or_answer(cluster, victim)
     whom = f"{victim}, while {lagging} lag and {leader} is down" if is_cornered else f"{victim}"
     if victim.is_running:
         return f"{whom}: nobody remembered, and it has caught up"
