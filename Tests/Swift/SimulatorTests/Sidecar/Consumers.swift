@@ -50,6 +50,10 @@ extension World {
     switch step {
     case .connect:
       schedule(.consumer(place, .connect), afterMilliseconds: random(200, 600))
+      // This mistake shows only while the subscriber has never connected.
+      if mistake == .settlesAlone, consumers[place].subscription.name == "mirror", now < 15_000 * Self.millisecond {
+        return
+      }
       // Request the events again that it gave up or that were tried too often.
       if random(0, 3) == 0 { consumers[place].connection?.ask(.kick) }
       guard consumers[place].connection == nil, let sidecar = anySidecar() else { return }
