@@ -13,6 +13,8 @@ struct JournalSweeper {
   private let committer: AcknowledgementCommitter
   /// All items below this position are settled.
   private var position: UInt64 = 0
+  /// The directory at the last sweep.
+  private var known = SubscriberDirectory()
 
   init(_ committer: AcknowledgementCommitter) { self.committer = committer }
 
@@ -20,6 +22,8 @@ struct JournalSweeper {
 
   mutating func sweep() async throws(SidecarStoreError) {
     let directory = committer.roster.directory
+    if directory.hasLostName(since: known) { try await settleAhead() }
+    known = directory
     let isForNobody = directory.records.isEmpty && directory.policyNames.values.allSatisfy(\.isEmpty)
     guard let floor = directory.minimumFloor ?? (isForNobody ? journal.head : nil) else { return }
     position = max(position, journal.first)
@@ -48,6 +52,21 @@ struct JournalSweeper {
       position = last + 1
     }
     if position > journal.first { try await journal.trim(below: position) }
+  }
+
+  /// Removes acknowledged evictions in the whole journal. Otherwise they would stay for as long as a subscriber of another
+  /// cache holds up the trimming.
+  private func settleAhead() async throws(SidecarStoreError) {
+    var next = max(position, journal.first)
+    let head = journal.head
+    while next <= head {
+      let page = try await journal.items(from: next, limit: Self.pageItems)
+      guard let last = page.last?.sequence else { return }
+      let directory = committer.roster.directory
+      let evictions = page.compactMap { sequence, item in item.eviction(sequence: sequence) }
+      _ = try await settle(evictions.filter { directory.isAcknowledgedByAll($0.sequence, cache: $0.entry.cache) })
+      next = last + 1
+    }
   }
 
   /// Removes the evictions that are acknowledged. Returns the first sequence number that must stay.

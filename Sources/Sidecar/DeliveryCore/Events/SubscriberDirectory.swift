@@ -86,6 +86,12 @@ package struct SubscriberDirectory: Hashable, Sendable {
     return floor.flatMap { start <= $0 ? start...$0 : nil }
   }
 
+  /// Whether a subscriber has been forgotten, also one that came after `earlier`, or a name has left a policy.
+  package func hasLostName(since earlier: SubscriberDirectory) -> Bool {
+    revisions.contains { name, revision in records[name] == nil && earlier.revisions[name] != revision }
+      || earlier.policyNames.contains { !$0.value.isSubset(of: policyNames[$0.key] ?? []) }
+  }
+
   /// No subscriber needs the journal up to and including this number; nil without subscribers. A policy's name that has
   /// never subscribed keeps the whole journal.
   package var minimumFloor: UInt64? {
