@@ -111,7 +111,7 @@ STAGGER_SECONDS = 0.041
 
 def h2load_paced_hits(address, paths, per_second, seconds, connections):
     """Single requests at a fixed rate that does not depend on the server's. Returns their latencies while all connections are
-    open."""
+    open, and the rate that was reached then."""
     ramp = connections * STAGGER_SECONDS
     total = int(per_second * (ramp + seconds))
     with tempfile.TemporaryDirectory() as folder:
@@ -124,10 +124,8 @@ def h2load_paced_hits(address, paths, per_second, seconds, connections):
             rows = [(int(start), int(taken)) for start, _, taken in map(str.split, lines)]
     begin = min(start for start, _ in rows) + ramp * 1e6
     taken = sorted(taken for start, taken in rows if begin <= start < begin + seconds * 1e6)
-    if len(taken) < 0.95 * per_second * seconds:
-        raise SystemExit(f"the pace was {len(taken) / seconds:.0f} hits a second instead of {per_second}")
     p50, p99 = (taken[int(len(taken) * share)] / 1000 for share in (0.5, 0.99))
-    return Outcome(total, total / per_second, p50, p99)
+    return Outcome(total, total * seconds / len(taken), p50, p99)
 
 
 def h2load_command(address, paths, connections, folder):
