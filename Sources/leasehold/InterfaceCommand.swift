@@ -1,6 +1,7 @@
 import AccessLogs
 import ArgumentParser
 import CacheSidecar
+import CacheToolsCore
 import DeliveryCore
 import Gateway
 import HostSupport
@@ -23,7 +24,12 @@ struct InterfaceCommand: ParsableCommand {
     printSettings(of: "sidecar", SettingDefinition.sidecarCommand) { !$0.hasPrefix("ETCD_") }
     // The variables that `ClusterOptions` reads.
     for definition in SettingDefinition.clusterAccess { printVariable(of: "elect, lock and service", definition) }
-    for setting in CachePolicy.knownSettings { say("yaml", "sidecar.caches.NAME.\(setting)") }
+    for setting in CachePolicy.knownSettings + FolderSettings.names { say("yaml", "sidecar.caches.NAME.\(setting)") }
+    for (title, settings) in CacheSetting.groups {
+      for each in settings {
+        print("cache-settings", title, each.name, each.kind, each.standard, each.help, separator: "\t")
+      }
+    }
     for name in AccessLogFormat.names { say("flags", "--sidecar-format \(name)") }
     for code in CommandFailure.Code.allCases { say("flags", "exit code \(code.rawValue)") }
     for version in Gateway.versions { say("http", "node POST \(version)/…") }

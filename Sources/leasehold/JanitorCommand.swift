@@ -33,7 +33,7 @@ struct JanitorCommand: ParsableCommand {
   @Flag(help: "With --exec: each key ends with a NUL byte instead of a line break.")
   var null = false
   @Option(help: "The sidecar's event socket. If several nodes share the cache: that of each (repeatable).")
-  var events: [String]
+  var events = [LocalSidecar.eventSocket]
   @Option(help: "The subscriber's name (default: janitor-CACHE; with --s3 or --exec janitor-CACHE-s3 or -exec).")
   var name: String?
   @Option(help: "Where a key's file is: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote, buildgrid.")
@@ -93,6 +93,7 @@ struct JanitorCommand: ParsableCommand {
   func run() throws {
     let cache = try CacheOptions.name(cache)
     let layout = try JanitorLayout(layout)
+    try Self.check(cache, at: events)
     let emptiedAt = emptied ? WallClock.milliseconds() : nil
     signal(SIGPIPE, SIG_IGN)
     for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
@@ -101,12 +102,12 @@ struct JanitorCommand: ParsableCommand {
       try configure(&program.folder)
       program.emptiedAtMilliseconds = emptiedAt
       program.isVerbose = verbose
-      try work { isStopped, report, connected throws(JanitorError) in
+      try work(on: cache) { isStopped, report, connected throws(JanitorError) in
         try JanitorGroup(program, eventSocketPaths: events)
           .run(isStopped: isStopped, report: report, connected: connected)
       }
     } else if let exec {
-      try work { isStopped, report, connected throws(JanitorError) in
+      try work(on: cache) { isStopped, report, connected throws(JanitorError) in
         var connection = JanitorConnection(
           CommandJanitor.connection(socketPath: events[0], name: name ?? "janitor-\(cache)-exec"),
           janitor: CommandJanitor(
@@ -121,7 +122,7 @@ struct JanitorCommand: ParsableCommand {
       program.logs = try accessLog.flatMap(bucket.logs)
       program.isDryRun = dryRun
       program.isVerbose = verbose
-      try work { isStopped, report, connected throws(JanitorError) in
+      try work(on: cache) { isStopped, report, connected throws(JanitorError) in
         _ = try program.run(client, isStopped: isStopped, report: report, connected: connected)
       }
     }
@@ -147,8 +148,16 @@ struct JanitorCommand: ParsableCommand {
     return milliseconds
   }
 
+  /// Refuses a cache that a sidecar does not have. A sidecar that is down cannot tell.
+  private static func check(_ cache: String, at sockets: [String]) throws(CommandFailure) {
+    if let reason = sockets.lazy.compactMap({ UnknownCache.reason(cache, eventSocketPath: $0) }).first {
+      throw CommandFailure(reason, code: .unknown)
+    }
+  }
+
   /// Runs a janitor, and tells systemd how it does.
   private func work(
+    on cache: String,
     _ run: (
       _ isStopped: () -> Bool, _ report: @escaping (String) -> Void, _ connected: @escaping () -> Void
     ) throws(JanitorError) -> Void
@@ -164,7 +173,12 @@ struct JanitorCommand: ParsableCommand {
         { line in
           Self.report(line)
           status?.note(line)
-        }, { status?.connected() })
+        },
+        { [events] in
+          // The sidecar may have been down at the start. Its subscribers outlive a removed cache, so this only warns.
+          do throws(CommandFailure) { try Self.check(cache, at: events) } catch { Self.report(error.description) }
+          status?.connected()
+        })
     } catch {
       status?.fail(error)
       if case .notPermitted(let reason) = error { throw CommandFailure(reason, code: .notPermitted) }

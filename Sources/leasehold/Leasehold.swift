@@ -25,7 +25,7 @@ struct Leasehold: AsyncParsableCommand {
       name: "Cache",
       subcommands: [
         TopCommand.self, AdviseCommand.self, DryRunCommand.self, HitCommand.self, EvictCommand.self, PinCommand.self,
-        UnpinCommand.self, ImportCommand.self, CopyCommand.self,
+        UnpinCommand.self, ImportCommand.self, CopyCommand.self, ForgetCommand.self,
       ]),
     CommandGroup(
       name: "Server",

@@ -5,18 +5,16 @@ import Settings
 
 extension NodePage {
   init(_ settings: NodeSettings) {
-    self.init(name: settings.name, version: Version.own, sidecar: settings.sidecar.flatMap { Sidecar($0) })
+    self.init(name: settings.name, version: Version.own, sidecar: settings.sidecar.map { Sidecar($0) })
   }
 }
 
 extension NodePage.Sidecar {
-  /// Nil if the sidecar has no API.
-  init?(_ settings: NodeSettings.Sidecar) {
+  init(_ settings: NodeSettings.Sidecar) {
     let isSecure = settings.access.certificateFile != nil
     var arguments: [String]
     var door: NodePage.Door?
     switch settings.api {
-    case nil: return nil
     case .unix(let path): arguments = ["--api", "unix:" + Self.absolute(path)]
     case .tcp(let host, let port):
       door = NodePage.Door(isSecure: isSecure, host: host, port: port)

@@ -27,6 +27,7 @@ struct NodeProgram {
   let process: ServiceProcess<NodeSettings>
   /// Set by `leasehold watch`.
   var owner: (any FolderProgram.Owner)?
+  let metricsRelay = SidecarMetricsRelay()
 
   /// `leasehold watch` shares a workstation's memory, so it stores its changes in smaller commits than a server does.
   private static let watchCommitAfterLogBytes = 16 << 20
@@ -134,7 +135,7 @@ struct NodeProgram {
     _ host: SidecarHost?, _ node: Node, on eventLoop: any EventLoop
   ) async throws -> SidecarHost.Running? {
     guard var host else { return nil }
-    host.owner = owner
+    (host.owner, host.metricsRelay) = (owner, metricsRelay)
     let store = NodeStore(node: node, layout: host.layout, eventLoop: eventLoop)
     // Only one process can use a member's data, so after a restart it is the same candidate.
     return try await host.start(
@@ -249,6 +250,7 @@ struct NodeProgram {
       services.http = HTTPRouter()
     }
     try await listen(settings.listenClientURLs, services, on: server, tls: tls)
+    if settings.hosted != nil { metricsRelay.addRoute(to: &http) }
     for url in settings.listenMetricsURLs {
       let router = NodePage(settings).added(to: http, isSecure: url.isSecure)
       try await listen(url, WireServices(http: router, limits: limits), on: server, tls: tls)

@@ -24,6 +24,8 @@ struct SidecarHost {
   private let access: SidecarAccess
   /// Set by `leasehold watch`.
   var owner: (any FolderProgram.Owner)?
+  /// Set by a node.
+  var metricsRelay: SidecarMetricsRelay?
 
   /// All parts that were started, to be stopped together.
   struct Running {
@@ -103,9 +105,11 @@ struct SidecarHost {
       var checkup = CheckupAPI(sidecar, eventsPath: settings.eventsPath) { await certificates.read() }
       checkup.openURLs = openURLs
       checkup.shortQueue = shortQueue
+      checkup.refusedReload = { reporter.refusedReload }
       let router = SidecarAPI.router(
         sidecar, checkup: checkup, beats: beats, links: links, webhook: hooks.webhook, local: local)
       try await listen(router, on: server, logger)
+      metricsRelay?.serve(router)
       await folders.take(plan)
     } catch {
       await running.stop()
@@ -133,9 +137,8 @@ struct SidecarHost {
   private func beats(on store: any SidecarStore, name: String, _ logger: Logger) -> NodeBeats {
     let address =
       switch settings.api {
-      case .tcp(let host, let port)?: "\(host):\(port)"
-      case .unix(let path)?: "unix:\(path)"
-      case nil: ""
+      case .tcp(let host, let port): "\(host):\(port)"
+      case .unix(let path): "unix:\(path)"
       }
     return NodeBeats(
       store: store, layout: layout, name: name, address: address,
@@ -146,7 +149,7 @@ struct SidecarHost {
   // MARK: API
 
   private func listen(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async throws {
-    guard let api = settings.api else { return }
+    let api = settings.api
     let limits = SidecarAccess.limits
     switch api {
     case .tcp(let host, let port):
@@ -154,9 +157,14 @@ struct SidecarHost {
         http: StatusPage.added(to: access.gate.guarding(router)), limits: limits, access: access.pages(on: host))
       try await server.listen(host: host, port: port, services: services, tls: access.tls)
     case .unix(let path):
-      try await server.listenUnix(
-        path: path, mode: settings.access.socketMode,
-        services: WireServices(http: StatusPage.added(to: router), limits: limits))
+      do {
+        try await server.listenUnix(
+          path: path, mode: settings.access.socketMode,
+          services: WireServices(http: StatusPage.added(to: router), limits: limits))
+      } catch  where !settings.isAPIGiven {
+        // A set-up that has not asked for an API must start without one.
+        return logger.warning("the sidecar has no API: give --sidecar-api", metadata: ["reason": "\(error)"])
+      }
     }
     logger.info("sidecar listening", metadata: ["api": "\(api)", "events": "\(settings.eventsPath)"])
   }

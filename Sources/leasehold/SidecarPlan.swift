@@ -119,7 +119,7 @@ struct SidecarPlan {
       }
       if let other = roots.first(where: { $0.key != cache && roots[cache]?.hasPrefix($0.value) == true }) {
         throw Fault(
-          cache: cache, field: "root", "\(folder.root) lies in the root of \(other.key): choose separate folders")
+          cache: cache, field: "root", "\(folder.root) is inside the root of \(other.key): choose separate folders")
       }
     }
   }

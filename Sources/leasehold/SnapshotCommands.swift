@@ -9,7 +9,7 @@ import TextFormats
 /// `leasehold snapshot`: writes and reads the files of `etcdctl snapshot save`, from a node or from etcd.
 struct SnapshotCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "snapshot", abstract: "Save a snapshot file, look at one, or make a data directory out of it.",
+    commandName: "snapshot", abstract: "Save, check or restore a snapshot file.",
     discussion: "The files are those of `etcdctl snapshot save`, from a node or from an etcd. etcd's tools take both.",
     subcommands: [SnapshotSaveCommand.self, Status.self, Restore.self])
 
@@ -35,7 +35,7 @@ struct SnapshotCommand: ParsableCommand {
       abstract: "Make a new member's data directory out of a snapshot file.",
       discussion: """
         The member starts a new cluster with the keys, leases, users and roles of the old one, which may have been etcd's.
-        Leases have the time left that they had; those of an etcd begin anew where it has not written that down.
+        Leases have the time left that they had; those of an etcd start again unless it has stored that time.
         Do so for each of its first members, with the same file and --initial-cluster. Start them with the same --name
         and --initial-… flags.
         """)

@@ -1,5 +1,6 @@
 enum Version {
-  static let own = "0.1.0"
+  /// The release that this program is, or will be. docs/formats.md lists the releases.
+  static let own = "0.3.0"
   /// The version that the etcd API reports. Clients parse it.
   static let etcdServer = "3.5.21"
 }

@@ -64,7 +64,7 @@ class Consuming(unittest.TestCase):
         server = self.listen("one")
         connection, lines = self.accept((server, self.consumer.start())[0])
         refused = time.monotonic()
-        self.say(connection, t="err", code="unavailable", msg="the store does not answer; ask again")
+        self.say(connection, t="err", code="unavailable", msg="the store does not answer; try again")
         self.assertEqual(lines.readline(), "", "it closes the connection")
         connection, _ = self.accept(server)
         self.assertLess(time.monotonic() - refused, SILENCE_SECONDS, "it does not wait for a heartbeat")
@@ -72,7 +72,7 @@ class Consuming(unittest.TestCase):
         wait_until(lambda: self.heard("hello"), "the hello")
         told = [line for line in self.consumer.lines() if line["kind"] == "refused"]
         self.assertEqual([(line["code"], line["msg"]) for line in told],
-                         [("unavailable", "the store does not answer; ask again")])
+                         [("unavailable", "the store does not answer; try again")])
 
     def test_a_subscriber_that_another_one_replaces_says_so(self):
         server = self.listen("one")

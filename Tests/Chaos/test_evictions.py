@@ -65,13 +65,13 @@ class Evictions(unittest.TestCase):
         self.assert_said("late: it came 1.300 s", story=[evict(7.9, 1), *answered(7.91, 1), *STORY[4:]])
 
     def test_late_and_what_the_subscriber_heard_meanwhile(self):
-        refused = {"kind": "refused", "code": "unavailable", "msg": "the store does not answer; ask again"}
+        refused = {"kind": "refused", "code": "unavailable", "msg": "the store does not answer; try again"}
         story = [hello(0, 0, 0), {"at": 6.6, "kind": "closed"}, {"at": 6.7, **refused}, {"at": 6.7, "kind": "closed"},
                  {"at": 6.8, **refused}, {"at": 6.8, "kind": "closed"}, hello(7.7, 1, 0), evict(7.9, 1),
                  *answered(7.91, 1), *STORY[4:]]
         self.assert_said(
             "late: it came 1.300 s after TTL and window", "was connected for 0.200 s",
-            "refused 2 times (unavailable: the store does not answer; ask again)", "heard nothing for up to 0.900 s",
+            "refused 2 times (unavailable: the store does not answer; try again)", "heard nothing for up to 0.900 s",
             story=story)
         # A subscriber that was connected all the time and received nothing: the sidecar is late.
         self.assert_said("was connected for 1.300 s, never refused, and heard nothing for up to 1.300 s",

@@ -168,7 +168,7 @@ class HelperMessages(HelperCase):
         log = self.space / f"{name}-helper.log"
         storage = self.storage(self.space / f"{name}-blobs", api=self.space / "absent.sock", log=log)
         self.compile(f"{name}-first", storage)
-        wait_until(lambda: log.exists() and "takes no reports" in log.read_text(), "the helper's warning")
+        wait_until(lambda: log.exists() and "accepts no reports" in log.read_text(), "the helper's warning")
         self.assertEqual(self.compile(name, storage), 1)
         return log.read_text(), (self.space / f"{name}.log").read_text()
 

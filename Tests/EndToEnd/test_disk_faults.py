@@ -14,7 +14,7 @@ import unittest
 from pathlib import Path
 
 from etcd_client import EtcdClient, rpc
-from harness import Node, Workspace, run, tail, wait_until
+from harness import Node, Workspace, leasehold, run, tail, wait_until
 from oracle_run import OracleRun
 from preloads import compiled
 
@@ -109,6 +109,23 @@ class FailingDisk(unittest.TestCase):
         self.assertTrue(oracle_run.node.is_alive)
         oracle_run.node.kill()
         self.recovers(oracle_run)
+
+    def test_the_doctor_has_a_cross_while_the_state_cannot_be_stored(self):
+        def finding():
+            done = run(leasehold(), "doctor", "--api", f"unix:{node.api_path}")
+            return next((line for line in done.stdout.splitlines() if line.split()[1:2] == ["store"]), "")
+
+        armed = self.space / "armed"
+        node = Node(self.space, None, tls=False, caches=["c"])
+        node.environment = {
+            "LD_PRELOAD": str(compiled(self.space, "failing_disk")), "FAIL_CALL": "write", "FAIL_ERRNO": "ENOSPC",
+            "FAIL_PATH": "/member/state/", "FAIL_AFTER": "1", "FAIL_ARM": str(armed), "FAIL_FROM": "8192"}
+        self.space.own(node.start())
+        self.addCleanup(node.kill)
+        self.assertIn("✓", finding())
+        armed.touch()
+        node.call("POST", "/v1/caches/c/hit/new")
+        wait_until(lambda: re.search("✗.*the state cannot be stored", finding()), "a cross", log=node.log)
 
     def test_full_file_system(self):
         """A real file system: 200 MB of memory, where mounting is permitted."""

@@ -64,7 +64,7 @@ class Doctor(unittest.TestCase):
     def test_a_cache_from_its_first_minute_on(self):
         done = self.patient_doctor()
         self.assertEqual(1, done.returncode, done.stdout + done.stderr)
-        self.assertRegex(done.stdout, r"✗ +c +hearing +nothing has ever been heard of this cache")
+        self.assertRegex(done.stdout, r"✗ +c +hearing +no use of this cache has ever been reported")
         self.assertRegex(done.stdout, rf"→ fetch something .*{self.log}")
         self.assertRegex(done.stdout, r"✗ +c +janitor +no janitor deletes what is evicted")
         self.assertIn(f"leasehold janitor --cache c --root FOLDER --events {self.node.events_path}", done.stdout)

@@ -231,7 +231,7 @@ class Reload(unittest.TestCase):
             self.assertEqual(
                 set(changed.split(", ")),
                 {"cache a", "cache b", "cache new", "log-level", "quota-backend-bytes", "sidecar-strip"})
-            waiting = re.search(r"settings=(.*) changed settings count from the next start", said)[1]
+            waiting = re.search(r"settings=(.*) changed settings apply after a restart", said)[1]
             self.assertEqual(set(waiting.split(", ")), {"name", "max-txn-ops", "cache gone"})
             self.assertEqual(ready["STATUS"], "leads 1 member; serves a, b, new")
             self.assertEqual((self.policy("a")["ttl"], self.policy("new")["ttl"]), ("2h", "4h"))

@@ -36,7 +36,7 @@ class Quota(aging_site.Site):
         unused, used = self.upload("unused", 20), self.upload("used", 20)
         self.assertEqual(0, self.command("pin", "--cache", "c", "used*").returncode)
         count = self.fill()
-        self.wait_for_finding("quota", "fault: no new entries are taken", "quota-backend-bytes")
+        self.wait_for_finding("quota", "fault: new entries are refused", "quota-backend-bytes")
         self.assertIn("NOSPACE", self.server.etcdctl("alarm", "list").stdout)
         self.assertIn("database space exceeded", self.server.etcdctl("put", "k", "v").stderr)
         renewals = total(self.server.sidecar_metrics(), "leasehold_renewals_total")

@@ -1,24 +1,45 @@
-/// A number of bytes as users write it: `4096`, `512KiB`, `80GiB`, `1TB`.
+/// A number of bytes as users write it, in any letter case: `4096`, `512KiB`, `100GB`, `1.5TB`. `100G` and `100Gi` are
+/// 100 GiB, as for `du` and Kubernetes.
 package enum ByteSizeText {
-  /// Nil when the text is not a valid size or exceeds 64 bits.
+  /// Nil when the text is not a valid size or exceeds 64 bits. A part of a byte is dropped.
   package static func bytes(_ text: some StringProtocol) -> Int64? {
-    let digits = text.prefix { $0.isASCII && $0.isNumber }
-    guard let amount = Int64(digits), let unit = units[String(text.dropFirst(digits.count))] else { return nil }
-    let (product, overflow) = amount.multipliedReportingOverflow(by: unit)
-    return overflow ? nil : product
+    var rest = Substring(text)
+    guard let amount = TypedAmount(from: &rest), rest.isEmpty, let unit = units[amount.unit.lowercased()],
+      let bytes = amount.times(unit), bytes.isExact || unit > 1
+    else { return nil }
+    return bytes.value
   }
 
-  /// The shortest exact text: `85899345920` is `80GiB`.
+  /// For programs: a whole number, with the largest binary unit that is exact. `85899345920` is `80GiB`.
   package static func text(bytes: Int64) -> String {
-    for (name, unit) in [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)] as [(String, Int64)]
-    where bytes >= unit && bytes % unit == 0 {
-      return "\(bytes / unit)\(name)"
-    }
-    return String(bytes)
+    binary.first { bytes >= $0.unit && bytes % $0.unit == 0 }.map { "\(bytes / $0.unit)\($0.name)" } ?? String(bytes)
   }
 
-  private static let units: [String: Int64] = [
-    "": 1, "B": 1, "kB": 1_000, "KB": 1_000, "MB": 1_000_000, "GB": 1_000_000_000, "TB": 1_000_000_000_000,
-    "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40,
+  /// For people: the shortest exact text with up to three decimals. `87500000000` is `87.5GB`.
+  package static func shortText(bytes: Int64) -> String {
+    var shortest = "\(bytes)B"
+    for (name, unit) in binary + decimal where bytes >= unit && bytes % unit * 1_000 % unit == 0 {
+      var decimals = String(1_000 + bytes % unit * 1_000 / unit).dropFirst()
+      while decimals.last == "0" { decimals.removeLast() }
+      let text = "\(bytes / unit)\(decimals.isEmpty ? "" : ".")\(decimals)\(name)"
+      if text.count < shortest.count { shortest = text }
+    }
+    return shortest
+  }
+
+  private typealias Unit = (name: String, unit: Int64)
+
+  private static let binary: [Unit] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)]
+  private static let decimal: [Unit] = [
+    ("TB", 1_000_000_000_000), ("GB", 1_000_000_000), ("MB", 1_000_000), ("kB", 1_000),
   ]
+
+  private static let units: [String: Int64] = {
+    var units: [String: Int64] = ["": 1, "b": 1]
+    for (name, unit) in decimal { units[name.lowercased()] = unit }
+    for (name, unit) in binary {
+      for length in 1...name.count { units[name.prefix(length).lowercased()] = unit }
+    }
+    return units
+  }()
 }

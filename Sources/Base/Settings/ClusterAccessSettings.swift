@@ -36,7 +36,8 @@ package struct ClusterAccessSettings: Sendable, Equatable {
     certificateFile = values.given("cert")
     keyFile = values.given("key")
     guard (certificateFile == nil) == (keyFile == nil) else {
-      throw SettingsError("--cert and --key go together: \(certificateFile == nil ? "--cert" : "--key") is missing")
+      throw SettingsError(
+        "--cert and --key must be given together: \(certificateFile == nil ? "--cert" : "--key") is missing")
     }
     let isSecure = endpoints.contains { $0.hasPrefix("https://") }
     guard isSecure || (authoritiesFile == nil && certificateFile == nil) else {

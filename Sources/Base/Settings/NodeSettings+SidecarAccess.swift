@@ -23,7 +23,7 @@ extension NodeSettings.Sidecar {
       browsers = try NodeSettings.Browsers(values, prefix: "sidecar-", standard: [])
       socketMode = try Self.mode(values.text("sidecar-socket-mode"))
       guard (certificateFile == nil) == (keyFile == nil) else {
-        throw SettingsError("--sidecar-cert-file and --sidecar-key-file go together")
+        throw SettingsError("--sidecar-cert-file and --sidecar-key-file must be given together")
       }
       if certificateFile == nil, trustedCAFile != nil {
         throw SettingsError("--sidecar-trusted-ca-file needs TLS: give --sidecar-cert-file and --sidecar-key-file")

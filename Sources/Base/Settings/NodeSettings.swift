@@ -10,7 +10,9 @@ package struct NodeSettings: Sendable {
 
     /// Policies in flag form, one per cache.
     package var caches: [String]
-    package var api: API?
+    package var api: API
+    /// False if `api` is the default.
+    package var isAPIGiven: Bool
     package var eventsPath: String
     package var syslogPath: String?
     package var tails: [CachePath]
@@ -179,7 +181,8 @@ package struct NodeSettings: Sendable {
       stripped[parts.count == 2 ? String(parts[0]) : "", default: []].append(String(path))
     }
     return Sidecar(
-      caches: caches, api: api, eventsPath: values.given("sidecar-events") ?? "\(dataDirectory)/events.sock",
+      caches: caches, api: api ?? .unix(path: "\(dataDirectory)/api.sock"), isAPIGiven: api != nil,
+      eventsPath: values.given("sidecar-events") ?? "\(dataDirectory)/events.sock",
       syslogPath: values.given("sidecar-syslog"), tails: tails, stripped: stripped, shares: values.all("sidecar-share"),
       prefix: values.text("sidecar-prefix"), cancelPrefix: values.text("sidecar-cancel-prefix"),
       formats: try Sidecar.formats(values), contents: try Sidecar.contents(values),

@@ -29,7 +29,7 @@ extension SettingDefinition {
     .init(
       "initial-advertise-peer-urls", .urls, standard: "http://localhost:2380",
       "This member's peer URLs, as the other members reach them."),
-    .init("listen-metrics-urls", .urls, "URLs that serve metrics, health checks and a page of the node; no clients."),
+    .init("listen-metrics-urls", .urls, "URLs for /metrics, /sidecar/metrics, health checks and a page; no clients."),
     .init(
       "metrics", .text, standard: "basic", "'extensive' adds histograms of how long gRPC calls take (basic, extensive)."
     ),
@@ -178,7 +178,9 @@ extension SettingDefinition {
 
   static let sidecar: [SettingDefinition] = [
     .init("cache", .repeated, "A build cache and its policy: NAME:ttl=7d,size=100GB,root=FOLDER,… (repeatable)."),
-    .init("sidecar-api", .text, "Address of the sidecar's HTTP API: host:port or unix:/path."),
+    .init(
+      "sidecar-api", .text,
+      "Address of the sidecar's HTTP API: host:port or unix:/path (default: unix:DATA-DIR/api.sock)."),
     .init("sidecar-events", .text, "Unix socket of the eviction stream (default: DATA-DIR/events.sock)."),
     .init("sidecar-syslog", .text, "Unix datagram socket that receives access-log lines in syslog format."),
     .init("sidecar-tail", .repeated, "Access log to follow for hits: CACHE=PATH (repeatable)."),

@@ -65,7 +65,7 @@ package final class YAMLReader {
       name = anchor
     case .alias(let anchor):
       guard let known = anchors[anchor] else {
-        throw YAMLError(reason: "*\(anchor) stands for nothing: there is no &\(anchor) before it", line: line)
+        throw YAMLError(reason: "*\(anchor) is undefined: there is no &\(anchor) before it", line: line)
       }
       return known
     case .end, .endOfText: return nil

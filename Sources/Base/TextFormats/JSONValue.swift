@@ -103,13 +103,13 @@ private struct JSONReader {
     case UInt8(ascii: "f"): return try readWord("false", .bool(false))
     case UInt8(ascii: "n"): return try readWord("null", .null)
     case UInt8(ascii: "-"), (UInt8(ascii: "0")...UInt8(ascii: "9"))?: return try readNumber()
-    default: throw failure("no JSON value")
+    default: throw failure("not a valid JSON value")
     }
   }
 
   mutating func readWord(_ word: StaticString, _ value: JSONValue) throws(JSONFailure) -> JSONValue {
     let matches = word.withUTF8Buffer { bytes[position...].starts(with: $0) }
-    guard matches else { throw failure("no JSON value") }
+    guard matches else { throw failure("not a valid JSON value") }
     position += word.utf8CodeUnitCount
     return value
   }

@@ -90,7 +90,7 @@ extension Node {
       "etcd_debugging_mvcc_pending_events_total", "Applied events not yet sent to watches."
     ) { Double(counters.pending) }
     registry.computedCounter(
-      "etcd_debugging_mvcc_events_total", "Events told to watches, counted once for each watch."
+      "etcd_debugging_mvcc_events_total", "Events sent to watches, counted once for each watch."
     ) { Double(counters.told) }
   }
 }

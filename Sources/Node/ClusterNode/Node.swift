@@ -214,6 +214,7 @@ package final class Node: NodeHandle {
   }
 
   package var spaceQuota: SpaceQuota? { quota }
+  package var isStateBlocked: Bool { writer.load.isBlocked }
   package var isDiskFull: Bool { writer.load.sizes.isShortOfReserve }
   package var backgroundUnits: Int { published.snapshot.backgroundUnits }
   package var isServingCallers: Bool { published.snapshot.isServingCallers }

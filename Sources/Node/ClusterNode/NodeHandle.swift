@@ -120,6 +120,9 @@ package protocol NodeHandle: Sendable {
   /// The state can grow only into what is left of its reserve.
   var isDiskFull: Bool { get }
 
+  /// The last commit of the state has failed for lack of space. Only the log takes writes.
+  var isStateBlocked: Bool { get }
+
   /// Whether all other members are connected and can read commands and states with lasting keys.
   var canLetKeysLast: Bool { get }
 
@@ -144,6 +147,7 @@ extension NodeHandle {
 
   package var spaceQuota: SpaceQuota? { nil }
   package var isDiskFull: Bool { false }
+  package var isStateBlocked: Bool { false }
   package var takesPart: Bool { true }
   package var backgroundUnits: Int { Limits.maxJournalChunkItems }
   package var isServingCallers: Bool { false }

@@ -86,7 +86,7 @@ package struct LeaseDecoder: Sendable {
       }
       let deadline = LeaseClock(milliseconds: try reader.readSigned())
       guard table.restore(id, ttlMilliseconds: Int64(ttl), deadline: deadline, at: clock) else {
-        throw .malformed(offset: offset, "a lease with ID 0 or that of another one")
+        throw .malformed(offset: offset, "invalid lease: its ID is 0 or a duplicate")
       }
       didRestore(id, Int64(ttl), deadline)
       previous = id

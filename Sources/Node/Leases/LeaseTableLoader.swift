@@ -16,7 +16,7 @@ package struct LeaseTableLoader: Sendable {
   ) throws(DecodingFailure) {
     if let previous, id <= previous { throw .malformed(offset: 0, "lease IDs that do not rise") }
     guard id != 0, ttlMilliseconds > 0, table.records.count < Slot.limit else {
-      throw .malformed(offset: 0, "a lease with ID 0 or a TTL out of range")
+      throw .malformed(offset: 0, "invalid lease: its ID is 0, or its TTL is out of range")
     }
     previous = id
     table.records.append(

@@ -46,7 +46,7 @@ package struct StateAssembly: Sendable {
   ) throws(DecodingFailure) {
     guard ttlMilliseconds > 0,
       machine.leases.restore(id, ttlMilliseconds: ttlMilliseconds, deadline: deadline, at: machine.clock)
-    else { throw .malformed(offset: 0, "a lease with ID 0, that of another one, or a TTL out of range") }
+    else { throw .malformed(offset: 0, "invalid lease: its ID is 0 or a duplicate, or its TTL is out of range") }
     if let slot = machine.leases.slot(of: id) { machine.recordLease(id, at: slot) }
   }
 

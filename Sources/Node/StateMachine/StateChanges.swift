@@ -86,7 +86,7 @@ extension StateMachine {
 
   /// See `Keyspace.cut`. Cheap, because it shares storage. Requires `recordChanges`.
   package mutating func cut() -> StateChanges {
-    precondition(recordsChanges, "a cut of a state that does not note its changes")
+    precondition(recordsChanges, "cut() requires recordChanges()")
     let keyspace = keyspace.cut()
     let head = StateHead(
       appliedIndex: appliedIndex, appliedTerm: appliedTerm, clock: clock, revision: keyspace.revision,

@@ -7,7 +7,7 @@ import StateMachine
 /// Keeps the sidecar working at the node's quota. Only what a caller adds is refused there. Renewals, evictions and
 /// acknowledgements go on, and the old versions that they leave are compacted before they fill the node.
 extension NodeStore {
-  package var figures: StoreFigures { StoreFigures(space: space) }
+  package var figures: StoreFigures { StoreFigures(space: space, isStateBlocked: node.isStateBlocked) }
 
   private var space: StoreSpace? {
     guard let quota = node.spaceQuota, let limit = quota.limitBytes else { return nil }

@@ -192,7 +192,7 @@ extension ClusterStore {
         operations: [.put(PutRequest(layout.clock, StoreClockRecord().encoded()))])
       _ = try await asking { () async throws(EtcdFailure) in try await backend.transact(creation.request) }
     }
-    throw .unavailable("the store clock comes and goes")
+    throw .unavailable("the key of the store clock keeps changing")
   }
 }
 

@@ -29,7 +29,7 @@ struct APIOptions: ParsableArguments {
   var tokenFile: String?
 
   func validate() throws {
-    if (cert == nil) != (key == nil) { throw ValidationError("--cert and --key go together") }
+    if (cert == nil) != (key == nil) { throw ValidationError("--cert and --key must be given together") }
   }
 
   /// Whether the user has said where the sidecar is.

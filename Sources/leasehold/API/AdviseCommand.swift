@@ -23,7 +23,8 @@ struct AdviseCommand: AsyncParsableCommand {
     if (accessLog == nil) != (bucket.s3 == nil) { throw ValidationError("--access-log and --s3 belong together") }
   }
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let advice: JSONValue
     if let logs = try accessLog.flatMap(bucket.logs) {
       advice = try await self.advice(from: logs)

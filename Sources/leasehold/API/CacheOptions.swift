@@ -7,7 +7,7 @@ import Wire
 struct CacheOptions: ParsableArguments {
   @OptionGroup var connection: APIOptions
 
-  @Option(help: "The cache's name (default: $LEASEHOLD_CACHE, or that of your `leasehold watch`).")
+  @Option(help: "The cache's name (default: $LEASEHOLD_CACHE, that of your `leasehold watch`, or the only one).")
   var cache: String?
   @Flag(help: "Print JSON, one object a line.")
   var json = false
@@ -17,6 +17,21 @@ struct CacheOptions: ParsableArguments {
       guard let watch = connection.isGiven ? nil : try LocalWatch.find(cache: nil) else { throw error }
       return watch.cache
     }
+  }
+
+  /// Takes the sidecar's only cache if the user has named none.
+  mutating func chooseCache() async throws {
+    if (try? name()) != nil { return }
+    let answer = try JSONValue.answer(try await client().succeed(.GET, "/v1/caches").body)
+    guard case .array(let caches)? = answer["caches"] else {
+      throw CommandFailure("the answer is not a list of caches: check --api")
+    }
+    let names = caches.compactMap { $0["cache"]?.plainText }
+    guard names.count == 1 else {
+      throw CommandFailure(
+        "name a cache with --cache or LEASEHOLD_CACHE: \(names.joined(separator: ", "))", code: .usage)
+    }
+    cache = names[0]
   }
 
   func client(limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {

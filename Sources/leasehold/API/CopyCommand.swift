@@ -6,7 +6,8 @@ import TextFormats
 
 struct CopyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "copy", abstract: "Copy what a sidecar knows of a cache to those that take over a part of its keys.",
+    commandName: "copy",
+    abstract: "Copy a cache's entries, pins and overrides to the nodes that take over some of its keys.",
     discussion: """
       Pins and settings changed through the API come first. Then each live entry goes to the sidecar that has its key, with \
       the time for which it has been unused. What is known there stays as it is, and nothing changes at the source: run it \
@@ -23,7 +24,8 @@ struct CopyCommand: AsyncParsableCommand {
   /// What is copied concerns only the sidecar that receives it.
   private static let headers = [(name: "leasehold-share", value: "only")]
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let source = try options.client()
     let target = try await ShareOwners(to.map { text in try options.connection.client(at: text) }, of: options)
     let cache = try JSONValue.answer(try await source.succeed(.GET, try options.path("")).body)

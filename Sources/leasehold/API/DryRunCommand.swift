@@ -20,7 +20,8 @@ struct DryRunCommand: AsyncParsableCommand {
   /// The most lines that the API returns.
   private static let maxLines = 100_000
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let lines = limit == 0 ? Self.maxLines : limit
     let path = try options.path("/dry-run?at=\(at.percentEncodedPath)&limit=\(lines)")
     let body = try await options.client().succeed(.GET, path).body

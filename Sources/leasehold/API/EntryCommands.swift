@@ -14,7 +14,8 @@ struct HitCommand: AsyncParsableCommand {
 
   private static let keysPerRequest = 10_000
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let client = try options.client()
     if keys == ["-"] { return try await report(client) }
     for key in keys {
@@ -82,7 +83,8 @@ struct ShowCommand: AsyncParsableCommand {
   @Argument(help: "An entry's key; without one the cache itself is shown.")
   var key: String?
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let path = try options.path(key.map { "/entries/\($0.percentEncodedPath)" } ?? "")
     let value = try JSONValue.answer(try await options.client().succeed(.GET, path).body)
     if options.json { return print(value.jsonText) }
@@ -113,6 +115,10 @@ struct ShowCommand: AsyncParsableCommand {
       if let seconds = member.value.seconds { return Figures.duration(seconds: seconds) }
     case "size":
       if let bytes = member.value.whole { return "\(Figures.count(bytes)) B" }
+    case "high", "low", "hard", "free":
+      if case .text(let text) = member.value, let bytes = ByteSizeText.bytes(text) {
+        return ByteSizeText.shortText(bytes: bytes)
+      }
     default: break
     }
     return member.value.plainText
@@ -126,7 +132,8 @@ struct EvictCommand: AsyncParsableCommand {
   @OptionGroup var options: CacheOptions
   @Argument var keys: [String]
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let client = try options.client()
     for key in keys {
       _ = try await client.succeed(.DELETE, try options.path("/entries/\(key.percentEncodedPath)"))
@@ -158,9 +165,10 @@ struct ListCommand: AsyncParsableCommand {
     if limit < 0 { throw ValidationError("--limit must be 0 or more") }
   }
 
-  func run() async throws {
+  mutating func run() async throws {
     let client = try options.client()
     if subscribers { return try await listSubscribers(client) }
+    try await options.chooseCache()
     var after = ""
     var remaining = limit == 0 ? Int.max : limit
     var isFirst = true

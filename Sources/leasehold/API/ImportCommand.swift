@@ -38,7 +38,7 @@ struct ImportCommand: AsyncParsableCommand {
   var exclude: [String] = []
   @Option(
     help: ArgumentHelp(
-      "Take files of this name in although they look like the cache program's own, such as stats* or tmp/ (repeatable).",
+      "Include files of this name although they look like the cache program's own, such as stats* or tmp/ (repeatable).",
       valueName: "glob"))
   var include: [String] = []
   @Flag(help: "The time of the last write counts as the last use, in a bucket too. Reads do not count.")
@@ -53,10 +53,11 @@ struct ImportCommand: AsyncParsableCommand {
     if rate < 0 { throw ValidationError("--rate must be 0 or more") }
   }
 
-  func run() async throws {
+  mutating func run() async throws {
     for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
     let store = try bucket.client()
     if let root, let reason = CacheDirectory.refusal(of: root) { throw CommandFailure("\(root): \(reason)") }
+    if !dryRun { try await options.chooseCache() }
     // Reports a wrong cache or address before the walk begins.
     let owners = dryRun ? nil : try await ShareOwners(options.clients(), of: options)
     let place = store.map { "\($0.place)" } ?? absolute(root ?? "")

@@ -119,7 +119,7 @@ final class ImportProgress {
     }
     var text = parts.joined(separator: ", ") + ", in \(Figures.duration(seconds: seconds))"
     if due > 0 { text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go at once" }
-    if isInterrupted { text = "interrupted: " + text + "; run it again to go on" }
+    if isInterrupted { text = "interrupted: " + text + "; run it again to continue" }
     if isDryRun { Console.complain(text) } else { line(text) }
   }
 }

@@ -1,14 +1,33 @@
+import FoundationEssentials
 import Glibc
 
 /// The sidecar that commands ask when none is named.
 enum LocalSidecar {
   static let port: UInt16 = 7379
   static let address = "127.0.0.1:\(port)"
-  /// The API of the installed package.
+  /// The sockets of the installed package.
   static let socket = "/run/leasehold/api.sock"
+  static let eventSocket = "/run/leasehold/events.sock"
 
-  /// The socket, if there is one and nothing listens on the port.
-  static func find() -> String { hasSocket && !isListening ? "unix:\(socket)" : address }
+  /// The first that is there: the port, the package's socket, a service that was started in this folder without
+  /// `--data-dir`, and a package whose service has stopped.
+  static func find() -> String {
+    if isListening { return address }
+    if hasSocket { return "unix:\(socket)" }
+    let folders = (try? FileManager.default.contentsOfDirectory(atPath: ".")) ?? []
+    let near = folders.filter { $0.hasSuffix(".etcd") || $0 == "sidecar" }.map { "\($0)/api.sock" }.filter(accepts)
+    if near.count == 1 { return "unix:\(near[0])" }
+    return access("/etc/leasehold/leasehold.yaml", F_OK) == 0 ? "unix:\(socket)" : address
+  }
+
+  /// Whether a program listens on this Unix socket.
+  static func accepts(path: String) -> Bool {
+    var address = sockaddr_un()
+    address.sun_family = sa_family_t(AF_UNIX)
+    guard path.utf8.count < MemoryLayout.size(ofValue: address.sun_path) else { return false }
+    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path.utf8) }
+    return accepts(address, family: AF_UNIX)
+  }
 
   /// Also true for users who may not look into its folder, so that they learn that permission is missing.
   private static var hasSocket: Bool { access(socket, F_OK) == 0 || errno == EACCES }
@@ -22,7 +41,7 @@ enum LocalSidecar {
   }
 
   /// Whether a connection to this `sockaddr` can be made.
-  static func accepts<Address>(_ address: Address, family: Int32) -> Bool {
+  private static func accepts<Address>(_ address: Address, family: Int32) -> Bool {
     let descriptor = Glibc.socket(family, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { return false }
     defer { close(descriptor) }

@@ -5,14 +5,15 @@ import TextFormats
 
 struct PinCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "pin", abstract: "Keep entries from ageing. Without a key: list what is pinned.")
+    commandName: "pin", abstract: "Keep entries from expiring. Without a key: list what is pinned.")
 
   @OptionGroup var options: CacheOptions
   @OptionGroup var place: PinPlace
   @Argument(help: "A key, or the beginning of keys and a *, for those to come too: 'release/*'.")
   var key: String?
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let client = try options.client()
     guard let key else { return try await list(client) }
     _ = try await client.succeed(.PUT, try options.path(place.path(key)))
@@ -35,14 +36,16 @@ struct PinCommand: AsyncParsableCommand {
 }
 
 struct UnpinCommand: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(commandName: "unpin", abstract: "Let what was pinned age again.")
+  static let configuration = CommandConfiguration(
+    commandName: "unpin", abstract: "Remove a pin, so that its entries expire again.")
 
   @OptionGroup var options: CacheOptions
   @OptionGroup var place: PinPlace
   @Argument(help: "A key, or the beginning of keys and a *, as it was pinned.")
   var key: String
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     _ = try await options.client().succeed(.DELETE, try options.path(place.path(key)))
     options.say("unpinned", key: key)
   }

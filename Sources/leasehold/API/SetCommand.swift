@@ -11,7 +11,7 @@ struct SetCommand: AsyncParsableCommand {
     commandName: "set", abstract: "Change the policy of a cache, and apply its TTL to the entries that exist.",
     discussion: """
       If entries get a shorter TTL, it shows how many become due and asks first. The settings override the configuration on \
-      all sidecars, also after a restart. --cache may be left out if there is only one cache.
+      all sidecars, also after a restart.
       """)
 
   @OptionGroup var options: CacheOptions
@@ -30,13 +30,12 @@ struct SetCommand: AsyncParsableCommand {
     }
   }
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     // A large cache takes minutes.
     var limits = WebClient.Limits()
     limits.answerTimeout = .hours(1)
     let clients = try options.clients(limits: limits)
-    var options = options
-    options.cache = try await cacheName(clients[0])
     let cache = try JSONValue.answer(try await clients[0].succeed(.GET, try options.path("")).body)
     let body = try overrides(of: cache)
     var (shortened, due) = (EntryAmount(), EntryAmount())
@@ -54,16 +53,6 @@ struct SetCommand: AsyncParsableCommand {
     for client in clients { answer = try await client.succeed(.PUT, try options.path("?apply=now"), body: body).body }
     if options.json { return print(answer, terminator: "") }
     print("\(try options.name()): \(settings.joined(separator: " ")) applies to all entries")
-  }
-
-  private func cacheName(_ client: SidecarClient) async throws -> String {
-    do { return try options.name() } catch {
-      let answer = try JSONValue.answer(try await client.succeed(.GET, "/v1/caches").body)
-      guard case .array(let caches)? = answer["caches"], caches.count == 1, let name = caches[0]["cache"] else {
-        throw error
-      }
-      return name.plainText
-    }
   }
 
   /// The body of the PUT, which replaces all overrides. A value that the configuration has already stays the configuration's.

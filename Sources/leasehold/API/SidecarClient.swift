@@ -72,11 +72,11 @@ struct SidecarClient: Sendable {
     let problem = try? JSONDecoder().decode(Problem.self, from: Data(answer.body.utf8))
     let detail = problem?.detail ?? answer.body.prefix(500).trimmed
     switch answer.status {
-    case 401: throw CommandFailure("the sidecar wants a bearer token: \(detail)", code: .notPermitted)
+    case 401: throw CommandFailure("the sidecar requires a bearer token: \(detail)", code: .notPermitted)
     case 403: throw CommandFailure("not permitted: \(detail)", code: .notPermitted)
     case 404: throw CommandFailure(detail, code: .unknown)
     case 410: throw CommandFailure(detail, code: .evicting)
-    case 421: throw CommandFailure(detail)
+    case 409, 421: throw CommandFailure(detail)
     case 503: throw CommandFailure(detail, code: .unavailable)
     default: throw CommandFailure("the sidecar answers \(answer.status): \(detail)")
     }
@@ -104,9 +104,11 @@ struct SidecarClient: Sendable {
       if code == EACCES { return CommandFailure(deniedAt: path) }
       reason = FailureText.reason(code)
     }
-    return CommandFailure(
-      "no sidecar answers at \(shown) (cannot connect: \(reason)): is one running with this --sidecar-api, and is --api "
-        + "(LEASEHOLD_API) right?", code: .unavailable)
+    let remedy =
+      shown == "unix:\(LocalSidecar.socket)"
+      ? "see `systemctl status leasehold-node`, or name another one with --api"
+      : "is one running with this --sidecar-api, and is --api (LEASEHOLD_API) right?"
+    return CommandFailure("no sidecar answers at \(shown) (cannot connect: \(reason)): \(remedy)", code: .unavailable)
   }
 }
 

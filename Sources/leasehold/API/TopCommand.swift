@@ -7,7 +7,7 @@ import TextFormats
 struct TopCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "top",
-    abstract: "Watch the caches and the nodes: entries, hits, renewals, evictions, subscribers, beats.")
+    abstract: "Watch the caches and the nodes: entries, hits, renewals, evictions, subscribers, heartbeats.")
 
   @OptionGroup var connection: APIOptions
   @Option(help: "Seconds between two looks.")

@@ -6,13 +6,14 @@ import TextFormats
 struct WhyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "why",
-    abstract: "Tell the story of one entry: who registered it, when it was last used, and why it went.",
+    abstract: "Show when an entry was registered and last used, and why it was evicted.",
     discussion: "Ends with 3 if nothing is known of the key.")
 
   @OptionGroup var options: CacheOptions
   @Argument var key: String
 
-  func run() async throws {
+  mutating func run() async throws {
+    try await options.chooseCache()
     let path = try options.path("/why/\(key.percentEncodedPath)")
     let story = try JSONValue.answer(try await options.client().succeed(.GET, path).body)
     guard case .array(let sentences)? = story["text"], let state = story["state"]?.plainText else {

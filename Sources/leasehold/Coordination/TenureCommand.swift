@@ -14,7 +14,7 @@ struct TenureArguments: ParsableArguments {
   var renewal: String?
   @Option(
     help:
-      "How long before the lease's end the command is told to end (SIGTERM); it is killed before that end (default: a sixth of the TTL)."
+      "Send SIGTERM this long before the lease expires. SIGKILL follows before expiry (default: a sixth of the TTL)."
   )
   var margin: String?
 

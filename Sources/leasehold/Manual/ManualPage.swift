@@ -67,10 +67,20 @@ struct ManualPage {
   private func add(_ command: CommandTree, to page: inout Roff) {
     if !command.operands.isEmpty { page.heading("ARGUMENTS") }
     for operand in command.operands { operand.add(to: &page) }
+    if command.options.contains(where: { $0.fileKey != nil }) { addCacheSettings(to: &page) }
     page.heading("OPTIONS")
     for section in command.sections {
       if !section.title.isEmpty { page.subheading(section.title) }
       for option in section.options { option.add(to: &page) }
+    }
+  }
+
+  private func addCacheSettings(to page: inout Roff) {
+    page.heading("SETTINGS OF CACHES")
+    page.paragraphs(CacheSetting.forms)
+    for (title, settings) in CacheSetting.groups {
+      page.subheading(title)
+      for setting in settings { page.item(Roff.bold(setting.name), Roff.marked(setting.text)) }
     }
   }
 

@@ -123,7 +123,9 @@ struct ReapiListenerOptions: ParsableArguments {
   var trustedCaFile: String?
 
   func validate() throws {
-    if (certFile == nil) != (keyFile == nil) { throw ValidationError("--cert-file and --key-file go together") }
+    if (certFile == nil) != (keyFile == nil) {
+      throw ValidationError("--cert-file and --key-file must be given together")
+    }
     if trustedCaFile != nil, certFile == nil {
       throw ValidationError("--trusted-ca-file needs --cert-file and --key-file")
     }

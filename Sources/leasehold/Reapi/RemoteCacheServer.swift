@@ -29,7 +29,7 @@ struct ReapiUpstreamOptions: ParsableArguments {
 
   func validate() throws {
     if (upstreamCert == nil) != (upstreamKey == nil) {
-      throw ValidationError("--upstream-cert and --upstream-key go together")
+      throw ValidationError("--upstream-cert and --upstream-key must be given together")
     }
   }
 

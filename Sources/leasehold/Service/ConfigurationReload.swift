@@ -76,7 +76,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
       return logger.info(
         hasFile
           ? "the configuration was read again and has not changed"
-          : "there is no config file to read again; flags and variables count from the next start")
+          : "there is no config file to read again; flags and variables apply after a restart")
     }
     if !change.taken.isEmpty {
       logger.info(
@@ -84,7 +84,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
     }
     if !change.waiting.isEmpty {
       logger.warning(
-        "changed settings count from the next start",
+        "changed settings apply after a restart",
         metadata: ["settings": "\(change.waiting.joined(separator: ", "))"])
     }
   }

@@ -20,6 +20,7 @@ final class ServiceReporter: Sendable {
   private struct Subject: Sendable {
     var activity: @Sendable () -> ServiceActivity
     var parts: [VitalPart] = []
+    var refusedReload: String?
   }
 
   private static let startLookMilliseconds: Int64 = 500
@@ -74,7 +75,13 @@ final class ServiceReporter: Sendable {
   func reloading() { orders.post(.reloading) }
 
   /// - Parameter fault: why nothing was changed; nil if the configuration is in use.
-  func reloaded(fault: String? = nil) { orders.post(.reloaded(fault: fault)) }
+  func reloaded(fault: String? = nil) {
+    subject.withLock { $0.refusedReload = fault }
+    orders.post(.reloaded(fault: fault))
+  }
+
+  /// The fault of the last reload.
+  var refusedReload: String? { subject.withLock { $0.refusedReload } }
 
   /// Reports that the service stops. Further calls have no effect.
   func stop() {

@@ -22,13 +22,7 @@ struct LocalWatch {
   var agreementFile: String { "\(dataDirectory)/agreed" }
   var root: String? { try? WholeFile.text(rootFile, maxBytes: Int(PATH_MAX)) }
 
-  var isRunning: Bool {
-    var address = sockaddr_un()
-    address.sun_family = sa_family_t(AF_UNIX)
-    guard apiPath.utf8.count < MemoryLayout.size(ofValue: address.sun_path) else { return false }
-    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: apiPath.utf8) }
-    return LocalSidecar.accepts(address, family: AF_UNIX)
-  }
+  var isRunning: Bool { LocalSidecar.accepts(path: apiPath) }
 
   /// The running watch of this cache. Without a name: the only one, or the one of the working directory.
   static func find(cache: String?) throws(CommandFailure) -> LocalWatch? {

@@ -107,7 +107,7 @@ import Testing
   func wrongFiles() {
     for (text, reason) in [
       ("Access key ID,Secret access key\nA,b", "f, line 1: neither [profile] nor name = value"),
-      ("aws_access_key_id = a", "f, line 1: 'aws_access_key_id' stands before the first [profile]"),
+      ("aws_access_key_id = a", "f, line 1: 'aws_access_key_id' comes before the first [profile]"),
       ("\n[default", "f, line 2: a [ without ]"),
     ] {
       do throws(BucketFault) {

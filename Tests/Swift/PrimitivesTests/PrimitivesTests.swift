@@ -169,8 +169,37 @@ import Testing
   }
 
   @Test(
+    "Durations are read as people type them",
+    arguments: [("1w", "7d"), ("1.5h", "1h30m"), ("30 days", "30d"), ("2 weeks 1 day", "15d"), ("90min", "1h30m")])
+  func typedDurations(typed: String, printed: String) {
+    #expect(DurationText.milliseconds(typed).map(DurationText.text) == printed)
+  }
+
+  @Test(
+    "Sizes are read as people type them, and printed in the same way",
+    arguments: [
+      ("100GB", 100_000_000_000, "100GB"), ("1.5TB", 1_500_000_000_000, "1.5TB"), ("100 gb", 100_000_000_000, "100GB"),
+      ("100G", 100 << 30, "100GiB"), ("100Gi", 100 << 30, "100GiB"), ("1.5GiB", 3 << 29, "1.5GiB"),
+      ("87500000000", 87_500_000_000, "87.5GB"), ("0.1KiB", 102, "102B"), ("4096", 4_096, "4KiB"),
+    ] as [(String, Int64, String)])
+  func typedSizes(typed: String, bytes: Int64, printed: String) {
+    #expect(ByteSizeText.bytes(typed) == bytes)
+    #expect(ByteSizeText.shortText(bytes: bytes) == printed)
+    #expect(ByteSizeText.bytes(printed) == bytes && ByteSizeText.bytes(ByteSizeText.text(bytes: bytes)) == bytes)
+  }
+
+  @Test(
+    "Text that is not a size is refused", arguments: ["", "GB", "-1GB", "1.5", "1,5GB", "1GB2", "1XB", "9999999TiB"])
+  func badSizes(text: String) {
+    #expect(ByteSizeText.bytes(text) == nil)
+  }
+
+  @Test(
     "Text that is not a duration is refused",
-    arguments: ["", "7", "d", "-1s", "1w", "1.5h", "1 h", "99999999999999999999s", "9223372036854775807d", "٣s"])
+    arguments: [
+      "", "7", "d", "-1s", "1M", "1.5ms", "1.h", ".5h", "1.2.3h", " 1h", "99999999999999999999s",
+      "9223372036854775807d", "٣s",
+    ])
   func badDurations(text: String) {
     #expect(DurationText.milliseconds(text) == nil)
   }

@@ -40,8 +40,8 @@ struct YAMLReaderTests {
   @Test(
     "An error names its line",
     arguments: [
-      ("a: 1\nb: [", 3, "did not find expected node content"), ("a: 1\nb: *x\n", 2, "*x stands for nothing"),
-      ("a: &x [*x]\n", 1, "*x stands for nothing"), ("a: 1\n---\nb: 2\n", 3, "a second document begins"),
+      ("a: 1\nb: [", 3, "did not find expected node content"), ("a: 1\nb: *x\n", 2, "*x is undefined"),
+      ("a: &x [*x]\n", 1, "*x is undefined"), ("a: 1\n---\nb: 2\n", 3, "a second document begins"),
       ("a: 1\nb: 2\na: 3\n", 1, "given twice: a"), ("a: 1\n\nb: \u{1}\n", 3, "control characters are not allowed"),
       ("a:\n\t- b\n", 2, "found character that cannot start any token"),
     ])

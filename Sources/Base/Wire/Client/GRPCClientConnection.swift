@@ -97,7 +97,7 @@ package final class GRPCClientConnection: ChannelInboundHandler {
   /// Begins a stream with these headers. It is told of its end in every case.
   func begin(_ call: GRPCClientStream, _ headers: inout OutgoingHeaders) {
     guard let session, !isClosed, !isDraining else {
-      return call.close(NGHTTP2_REFUSED_STREAM.rawValue, reason: "the connection takes no calls")
+      return call.close(NGHTTP2_REFUSED_STREAM.rawValue, reason: "the connection accepts no calls")
     }
     var provider = GRPCClientCallbacks.dataProvider(of: call)
     let id = headers.withFields { fields, count in

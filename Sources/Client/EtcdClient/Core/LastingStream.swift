@@ -70,7 +70,7 @@ final class LastingStream: GRPCCallReceiver, LinkUser {
   /// failed. Another member is then tried, if there is one, long before the keepalive detects the failure.
   func reopen(unansweredFor wait: Duration) {
     if case .open(_, let connection, _) = state, core.eventLoop.now - connection.lastRead >= TimeAmount(wait) {
-      core.leave(connection, "a renewal is not answered, and nothing else is heard")
+      core.leave(connection, "a renewal is not answered, and the connection is silent")
     }
     // If the client has left the member, the stream is reopening already and this does nothing.
     reopen()

@@ -276,7 +276,7 @@ package final class ActionReader: Sendable {
   private func evict(_ key: Bytes, in cache: SidecarCache, _ reason: String) async {
     let subject = cache.policy.refs == .nix ? "a narinfo" : "an action's result"
     logger.info(
-      "\(subject) is evicted, because what it needs cannot be kept",
+      "\(subject) is evicted, because the entries that it refers to cannot be retained",
       metadata: ["cache": "\(cache.name)", "key": "\(key)", "reason": "\(reason)"])
     // If this fails, the action is still unread, and the next round comes back to it.
     _ = await batcher.perform([(key, .evict)], in: cache, by: .batch)

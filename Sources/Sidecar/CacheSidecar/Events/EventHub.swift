@@ -67,7 +67,7 @@ package final class EventHub: Sendable {
   private func asking<Value>(_ body: () async throws(SidecarStoreError) -> Value) async throws(OpFailure) -> Value {
     do { return try await body() } catch {
       failures.note("the store cannot be asked for subscribers", metadata: ["error": "\(error)"])
-      throw OpFailure(.unavailable, "the store does not answer; ask again")
+      throw OpFailure(.unavailable, "the store does not answer; try again")
     }
   }
 
@@ -154,7 +154,7 @@ package final class EventHub: Sendable {
     switch result {
     case .failure(let error):
       failures.note("a subscriber is not taken over", metadata: ["subscriber": "\(name)", "error": "\(error)"])
-      throw OpFailure(.unavailable, "the store did not take the subscription; ask again")
+      throw OpFailure(.unavailable, "the store did not accept the subscription; try again")
     case .success(nil):
       await dropService(name)
       throw OpFailure(.nosub, "\(name) has been forgotten meanwhile; subscribe again")
@@ -184,7 +184,7 @@ package final class EventHub: Sendable {
     }
     if case .failure(let error) = result {
       failures.note("a subscription is not recorded", metadata: ["error": "\(error)"])
-      throw OpFailure(.unavailable, "the store did not take the subscription; ask again")
+      throw OpFailure(.unavailable, "the store did not accept the subscription; try again")
     }
   }
 

@@ -81,7 +81,7 @@ package actor SubscriberService {
       answer(.ok(.sampled(state.statistics, live: live)))
     } catch {
       failures.note("entries cannot be read for a janitor", metadata: ["subscriber": "\(name)", "error": "\(error)"])
-      answer(.refused(.unavailable, "the store does not answer; ask again"))
+      answer(.refused(.unavailable, "the store does not answer; try again"))
     }
   }
 
@@ -338,7 +338,7 @@ package actor SubscriberService {
     case .failure(let error):
       isBeingForgotten = false
       failures.note("a subscriber is not forgotten", metadata: ["subscriber": "\(name)", "error": "\(error)"])
-      answer?(.refused(.unavailable, "the store did not take it; ask again"))
+      answer?(.refused(.unavailable, "the store did not accept the change; try again"))
     }
   }
 }

@@ -90,7 +90,7 @@ final class InsightFiles: Sendable {
 
   private func refuse(_ path: String, _ cache: String, _ reason: String) {
     logger.warning(
-      "what was learned of a cache before the start cannot be read: its figures begin anew",
+      "a cache's saved statistics cannot be read: they start again from zero",
       metadata: ["cache": "\(cache)", "file": "\(path)", "reason": "\(reason)"])
   }
 

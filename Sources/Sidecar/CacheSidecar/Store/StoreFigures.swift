@@ -5,8 +5,11 @@ package struct StoreFigures: Sendable {
   package var gauges: [StoreGauge]
   /// How much of its quota the store uses; nil if that is unknown, or if there is no limit.
   package var space: StoreSpace?
+  /// See `NodeHandle.isStateBlocked`.
+  package var isStateBlocked: Bool
 
-  package init(gauges: [StoreGauge] = [], space: StoreSpace? = nil) {
+  package init(gauges: [StoreGauge] = [], space: StoreSpace? = nil, isStateBlocked: Bool = false) {
+    self.isStateBlocked = isStateBlocked
     self.gauges = gauges
     self.space = space
   }

@@ -85,7 +85,7 @@ private struct JSONOpParser {
       }
       return .only(sequences)
     case (nil, nil, .some): return .only([try sequence("seq")])
-    default: throw OpFailure(.badjson, "ack wants one of to, seqs (an array) and seq")
+    default: throw OpFailure(.badjson, "ack needs one of to, seqs (an array) and seq")
     }
   }
 
@@ -195,7 +195,7 @@ private struct ShortOpParser {
     if isGone { arguments.removeLast() }
     guard let first = arguments.first else { throw failure("sequence numbers are missing") }
     if first == "to" {
-      guard arguments.count == 2, let last = arguments.last else { throw failure("to wants one sequence number") }
+      guard arguments.count == 2, let last = arguments.last else { throw failure("to needs one sequence number") }
       return .acknowledge(.through(try sequence(last)), blobIsGone: isGone)
     }
     var sequences: [UInt64] = []
@@ -241,7 +241,7 @@ package struct SubscriptionBuilder {
     case "batch": subscription.batch = try number(field, value, 0...Subscription.batchRange.upperBound)
     case "ackwait":
       guard let wait = DurationText.milliseconds(value), Subscription.ackWaitMillisecondsRange.contains(wait) else {
-        throw OpFailure(code, "ackwait: no duration from 100ms to 7d")
+        throw OpFailure(code, "ackwait: not a valid duration from 100ms to 7d")
       }
       subscription.ackWaitMilliseconds = wait
     case "from":

@@ -148,7 +148,7 @@ extension SubscriberState {
       isParkedUnpersisted = true
     }
     guard let request = settlement.request, pendingAnswers.removeValue(forKey: request) != nil else { return }
-    actions.append(.answer(request: request, .refused(.unavailable, "the store did not take it; ask again")))
+    actions.append(.answer(request: request, .refused(.unavailable, "the store did not accept the change; try again")))
   }
 
   // MARK: nak, wip, keep, term, kick, unsub
@@ -229,7 +229,7 @@ extension SubscriberState {
     case .unknown: answer = notWaiting(sequence)
     case .failed:
       if isTracked(sequence) { setPhase(.delivered(deadline: now + acknowledgeWaitMilliseconds), of: sequence) }
-      answer = .refused(.unavailable, "the store did not take it; ask again")
+      answer = .refused(.unavailable, "the store did not accept the change; try again")
     }
     if case .kept = outcome, parked.contains(sequence) {
       parked.remove(sequence)

@@ -23,7 +23,7 @@ enum CertificateDiagnosis {
         remedy: "put it right: what was loaded before stays in force only until the process ends")
     }
     let left = certificate.endsMilliseconds - now
-    let remedy = "put a new one into its place, which is taken up without a restart (leasehold pki issue makes one)"
+    let remedy = "replace the file; the new one is loaded without a restart (leasehold pki issue makes one)"
     guard left > 0 else { return Finding(.fault, .certificate, "\(name) has expired", remedy: remedy) }
     guard left < soonMilliseconds else { return nil }
     let isLate = left < (certificate.endsMilliseconds - certificate.beginsMilliseconds) / renewalShare

@@ -28,6 +28,8 @@ extension Checkup {
     for cache in value.elements("caches") { caches.append(try Cache(cache)) }
     certificates = value.elements("certificates").map(Certificate.init)
     strayLines = LineTally(value["stray_lines"])
+    refusedReload = value.text("refused_reload")
+    self.store.isDiskFull = store["disk_full"] == .bool(true)
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
   }
 }

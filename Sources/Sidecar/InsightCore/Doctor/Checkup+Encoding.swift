@@ -15,6 +15,7 @@ extension Checkup {
       writer.member("took", secondsOfMilliseconds: store.answerMilliseconds)
       if let problem = store.problem { writer.member("reason", problem) }
       if !store.openURLs.isEmpty { writer.member("open_urls", store.openURLs.joined(separator: ",")) }
+      if store.isDiskFull { writer.member("disk_full", true) }
       guard let space = store.space else { return }
       writer.object("space") { writer in
         writer.member("used", space.usedBytes)
@@ -28,6 +29,7 @@ extension Checkup {
       for certificate in certificates { writer.object { certificate.encode(into: &$0) } }
     }
     writer.object("stray_lines") { strayLines.encode(into: &$0) }
+    if let refusedReload { writer.member("refused_reload", refusedReload) }
     if let shortQueue { writer.member("short_queue", shortQueue) }
   }
 }

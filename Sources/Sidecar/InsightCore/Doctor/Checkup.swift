@@ -139,6 +139,8 @@ package struct Checkup: Hashable, Sendable {
     package var space: StoreSpace?
     /// A node's client URLs on TCP that ask for neither a certificate nor a password.
     package var openURLs: [String] = []
+    /// A node cannot write its state file, because the disk is full.
+    package var isDiskFull = false
 
     package init(answerMilliseconds: Int64, problem: String?) {
       self.answerMilliseconds = answerMilliseconds
@@ -160,6 +162,8 @@ package struct Checkup: Hashable, Sendable {
   package var strayLines = LineTally()
   /// How many datagrams may wait in the syslog socket, if they are fewer than `enoughDatagrams`.
   package var shortQueue: Int?
+  /// Why the last reload of the configuration was refused.
+  package var refusedReload: String?
 
   package static let enoughDatagrams = 128
 

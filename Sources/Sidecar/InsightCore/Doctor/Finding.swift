@@ -9,8 +9,9 @@ package struct Finding: Hashable, Sendable {
     case fault
   }
 
-  package enum Topic: String, Hashable, Sendable {
+  package enum Topic: String, Hashable, Sendable, CaseIterable {
     case hearing, lines, actions, janitor, disk, folder, sweeps, aging, size, store, quota, port, certificate, clock
+    case config
   }
 
   package var mark: Mark
@@ -64,6 +65,7 @@ package struct Diagnosis: Hashable, Sendable {
     if checkup.caches.contains(where: { $0.hooks.contains { $0.kind == .socket } }) {
       findings += HearingDiagnosis.strays(checkup.strayLines) + HearingDiagnosis.queue(checkup)
     }
+    if let fault = checkup.refusedReload { findings.append(Self.refusedReload(fault)) }
     findings.append(Self.store(checkup.store))
     if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }
     findings += checkup.store.openURLs.map(Self.openPort)
@@ -91,11 +93,22 @@ package struct Diagnosis: Hashable, Sendable {
         + "server does as well as a folder. Until then no blob of the cache expires")
   }
 
+  private static func refusedReload(_ fault: String) -> Finding {
+    Finding(
+      .fault, .config, "the last reload was refused: \(fault)",
+      remedy: "correct the file and reload again: with this file, the next start fails")
+  }
+
   private static func store(_ store: Checkup.Store) -> Finding {
     if let problem = store.problem {
       return Finding(
         .fault, .store, "the store does not answer: \(problem)",
         remedy: "nothing is evicted until it does: see that most members of the cluster run and reach each other")
+    }
+    if store.isDiskFull {
+      return Finding(
+        .fault, .store, "the state cannot be stored, because the disk of the data directory is full",
+        remedy: "free some space there soon: the node stops when its log is full too")
     }
     return Finding(.well, .store, "it has a leader and answers in \(store.answerMilliseconds) ms")
   }
@@ -116,10 +129,10 @@ package struct Diagnosis: Hashable, Sendable {
       text += "; \(Figures.count(space.refusedCount)) new entries were refused since the start"
     }
     if space.hasAlarm {
-      return Finding(.fault, .quota, "no new entries are taken: \(text)", remedy: "\(raise). After that, \(adopt)")
+      return Finding(.fault, .quota, "new entries are refused: \(text)", remedy: "\(raise). After that, \(adopt)")
     }
     if space.usedBytes >= space.warningBytes {
-      return Finding(.note, .quota, text, remedy: "\(raise): at the quota, no new entries are taken")
+      return Finding(.note, .quota, text, remedy: "\(raise): at the quota, new entries are refused")
     }
     return space.refusedCount > 0 ? Finding(.note, .quota, text, remedy: "raise quota-backend-bytes; \(adopt)") : nil
   }
@@ -150,7 +163,7 @@ package struct Diagnosis: Hashable, Sendable {
         Finding(
           .note, .clock,
           "the sidecar's clock was moved \(words(checkup.clockShiftMilliseconds)) while it ran, or its machine slept",
-          remedy: "leases do not go by it; certificates and times that people read do"))
+          remedy: "leases do not depend on it; certificates and displayed times do"))
     }
     return findings.isEmpty ? [Finding(.well, .clock, "right")] : findings
   }

@@ -35,7 +35,7 @@ struct HearingDiagnosis {
     return deaf
       + cache.goneSidecars.map {
         Finding(
-          .note, cache.name, .hearing, "the sidecar \($0) has ended, and what it would have heard is missing",
+          .note, cache.name, .hearing, "the sidecar \($0) has stopped, so the uses that are reported to it are missing",
           remedy: "start it again; if it was removed, entries age again after a day at the latest")
       }
   }
@@ -81,7 +81,7 @@ struct HearingDiagnosis {
 
   private var nothingYet: Finding {
     if let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
-    let text = "nothing has ever been heard of this cache"
+    let text = "no use of this cache has ever been reported"
     // A few unreadable lines alone do not make a hook faulty, but here they are the only clue.
     if let hook = cache.hooks.first(where: { $0.lines.unreadable + $0.lines.outside > 0 }) {
       return Finding(

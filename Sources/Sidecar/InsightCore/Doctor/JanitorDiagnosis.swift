@@ -94,8 +94,8 @@ struct JanitorDiagnosis {
     }
     return Finding(
       .fault, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
-      remedy:
-        "start it again (a janitor: \(command)); evictions wait for it until it is back or has unsubscribed for good")
+      remedy: "evictions wait for it: start it again (a janitor: \(command)), or remove it with "
+        + "`leasehold forget \(subscriber.name)`")
   }
 
   private var disks: [Finding] {
@@ -106,10 +106,12 @@ struct JanitorDiagnosis {
       var text = "\(janitor.root): \(Figures.bytes(free)) of \(Figures.bytes(disk.totalBytes)) free (\(percent) %)"
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
       if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
-        text += ", less than size=free=\(floor.text)"
+        text += ", less than size=free=\(floor.shortText)"
         return Finding(
           .note, cache.name, .disk, text,
-          remedy: "the least recently used entries go until it is kept; others may fill the disk, too")
+          remedy:
+            "the least recently used entries are evicted until that much is free; check whether other files fill the disk"
+        )
       }
       guard percent < Self.fullPercent else { return Finding(.well, cache.name, .disk, text) }
       return Finding(

@@ -4,7 +4,7 @@ import Primitives
 /// left. Entries used within `minAge` are evicted only above `hard`, until at most `hard` is left.
 ///
 /// Written as `high=80GiB;low=70GiB;hard=90GiB;min-age=6h`. By default, `low` is an eighth less than `high`, `hard` is
-/// an eighth more, and there is no minimum age. A size alone is `high`.
+/// an eighth more, and there is no minimum age. A size alone is `high`. Without `high`, it follows from `hard`.
 package struct SizeMarks: Hashable, Sendable {
   package var highBytes: Int64
   package var lowBytes: Int64
@@ -12,7 +12,7 @@ package struct SizeMarks: Hashable, Sendable {
   package var minAgeMilliseconds: Int64
 
   fileprivate init?(_ parts: SizeParts, cache: String) throws(CachePolicyError) {
-    guard let high = parts.bytes["high"] else {
+    guard let high = parts.bytes["high"] ?? parts.bytes["hard"].map({ $0 - $0 / 9 }) else {
       if parts.free != nil || parts.freeInodes != nil, parts.bytes.isEmpty { return nil }
       throw CachePolicyError(
         cache: cache, field: "size.high",
@@ -75,6 +75,11 @@ package struct FreeSpaceFloor: Hashable, Sendable {
     }
   }
 
+  /// The text for people.
+  package var shortText: String {
+    if case .bytes(let bytes) = amount { ByteSizeText.shortText(bytes: bytes) } else { text }
+  }
+
   package init?(text: String) {
     if text.hasSuffix("%") {
       guard let percent = Int64(text.dropLast()), (1...99).contains(percent) else { return nil }
@@ -104,7 +109,7 @@ private struct SizeParts {
         guard let value = ByteSizeText.bytes(sides[1]), value > 0 else {
           throw CachePolicyError(
             cache: cache, field: "size.\(sides[0])",
-            detail: "\"\(sides[1])\" is not a valid size (examples: 512MiB, 80GiB, or a number of bytes)")
+            detail: "\"\(sides[1])\" is not a valid size (examples: 512MiB, 100GB, 1.5TB, or a number of bytes)")
         }
         bytes[sides[0]] = value
       case "free" where sides.count == 2:

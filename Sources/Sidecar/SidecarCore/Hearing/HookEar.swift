@@ -46,7 +46,7 @@ package enum HearingFault: Hashable, Sendable {
     case .log(.failed(let reason)): reason
     case .unreadableLines(let example): "most lines are not of the format that is expected, such as: \(example)"
     case .outsidePrefix(let prefix, let example): "no request lies below \(prefix); the last was: \(example)"
-    case .lostReports: "reports are lost because the store does not take them fast enough"
+    case .lostReports: "reports are lost because the store does not accept them fast enough"
     case .behind: "its newest lines have not been read for more than a minute"
     case .folder(let reason, _), .reader(let reason, _): reason
     }

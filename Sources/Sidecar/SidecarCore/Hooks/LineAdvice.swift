@@ -28,9 +28,9 @@ package enum LineAdvice {
 
   package static func prefix(of example: String, insteadOf prefix: String, _ owner: String) -> String {
     guard let likely = likelyPrefix(of: example, insteadOf: prefix) else {
-      return "give what stands before the key in a request's path with --sidecar-strip \(owner)/PREFIX/"
+      return "give the URL prefix before the key with --sidecar-strip \(owner)/PREFIX/"
     }
-    return "start the sidecar with --sidecar-strip \(owner)\(likely), if that stands before the key"
+    return "start the sidecar with --sidecar-strip \(owner)\(likely), if that is the URL prefix"
   }
 
   /// The prefix that a line suggests: `/ccache/` for a request for `/ccache/ab/cd`, or `/build/cache/` if the

@@ -68,7 +68,25 @@ extension CachePolicy {
     guard wanted.share == share else {
       throw CachePolicyError(cache: name, field: "share", detail: "set it in the configuration of each sidecar")
     }
-    return settings.filter { $0.key != "memory" && $0.key != "share" }
+    var overrides = settings.filter { $0.key != "memory" && $0.key != "share" }
+    for (name, plain) in wanted.settings {
+      if let text = overrides[name], !Self.isPlain(text, of: name) { overrides[name] = plain }
+    }
+    return overrides
+  }
+
+  /// Whether every release reads this value. Overrides are stored, and a sidecar that cannot read one would go by its
+  /// own TTL, which may be shorter.
+  private static func isPlain(_ text: String, of name: String) -> Bool {
+    guard ["ttl", "window", "unclaimed-after", "silence", "rules", "size"].contains(name) else { return true }
+    if name == "size", !text.contains("high="), text.contains("hard=") || text.first?.isNumber == true { return false }
+    let units: Set<Substring> = [
+      "ms", "s", "m", "h", "d", "B", "kB", "KB", "MB", "GB", "TB", "KiB", "MiB", "GiB", "TiB",
+    ]
+    return text.split { "=;|".contains($0) }.allSatisfy { word in
+      let isAmount = DurationText.milliseconds(word) != nil || ByteSizeText.bytes(word) != nil
+      return !isAmount || word.split(whereSeparator: \.isNumber).allSatisfy(units.contains)
+    }
   }
 
   private static func text(

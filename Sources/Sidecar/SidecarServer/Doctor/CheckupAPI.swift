@@ -21,6 +21,8 @@ package struct CheckupAPI: Sendable {
   package var openURLs: @Sendable () -> [String] = { [] }
   /// See `Checkup.shortQueue`.
   package var shortQueue: Int?
+  /// See `Checkup.refusedReload`.
+  package var refusedReload: @Sendable () -> String? = { nil }
   private let oldest: OldestEvictions
   private let begunAtMilliseconds: Int64
   private let begunWallMilliseconds: Int64
@@ -54,7 +56,8 @@ package struct CheckupAPI: Sendable {
   package func checkup(surveys: Bool = true) async -> Checkup {
     let clock = sidecar.context.clock
     var store = await lookAtStore()
-    store.space = sidecar.context.store.figures.space
+    let figures = sidecar.context.store.figures
+    (store.space, store.isDiskFull) = (figures.space, figures.isStateBlocked)
     store.openURLs = openURLs()
     let subscribers = await sidecar.hub.statistics()
     var caches: [Checkup.Cache] = []
@@ -73,6 +76,7 @@ package struct CheckupAPI: Sendable {
       events: eventsPath, store: store)
     checkup.caches = caches
     checkup.shortQueue = shortQueue
+    checkup.refusedReload = refusedReload()
     checkup.certificates = certificates
     checkup.strayLines =
       sidecar.metrics.snapshot.lines[SidecarMetrics.LineLabels(cache: "", hook: .syslog)] ?? LineTally()

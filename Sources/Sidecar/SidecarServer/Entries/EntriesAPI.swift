@@ -289,7 +289,7 @@ extension HTTPResponse {
     case .spaceExceeded:
       return .problem(
         507,
-        "the store is over its space quota, and takes no new entries until others have gone: raise --quota-backend-bytes"
+        "the store is over its space quota, and refuses new entries until others are evicted: raise --quota-backend-bytes"
       )
     }
   }

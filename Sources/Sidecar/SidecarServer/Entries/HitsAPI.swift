@@ -105,7 +105,7 @@ struct HitsAPI: Sendable {
       if line.isEmpty { continue }
       guard requests.count < Limits.maxBatchHitLines else {
         throw BatchProblem(
-          status: 413, line: number, detail: "at most \(Limits.maxBatchHitLines) lines go in one request")
+          status: 413, line: number, detail: "at most \(Limits.maxBatchHitLines) lines are allowed in one request")
       }
       requests.append(try request(line, number))
     }
@@ -136,7 +136,7 @@ struct HitsAPI: Sendable {
   ) throws(BatchProblem) -> (key: Bytes, attributes: EntryRegistration) {
     let value: JSONValue
     do { value = try JSONValue(parsing: line, maxBytes: Limits.maxHTTPBodyBytes) } catch {
-      throw BatchProblem(line: number, detail: "no JSON: \(error.description)")
+      throw BatchProblem(line: number, detail: "not valid JSON: \(error.description)")
     }
     let key: Bytes
     do throws(KeyEncoding.Problem) {

@@ -58,10 +58,10 @@ package enum EventHTTP {
     let waitText = request.parameter("wait")
     guard limitText != nil || waitText != nil else { return nil }
     guard let limit = Int(limitText ?? "100"), limitRange.contains(limit) else {
-      throw OpFailure(.badjson, "limit: no number from \(limitRange.lowerBound) to \(limitRange.upperBound)")
+      throw OpFailure(.badjson, "limit: not a valid number from \(limitRange.lowerBound) to \(limitRange.upperBound)")
     }
     guard let wait = DurationText.milliseconds(waitText ?? "0s"), wait <= maxWaitMilliseconds else {
-      throw OpFailure(.badjson, "wait: no duration up to 5m")
+      throw OpFailure(.badjson, "wait: not a valid duration up to 5m")
     }
     return (limit, wait)
   }
@@ -164,7 +164,7 @@ package enum EventHTTP {
         switch op {
         case .acknowledge, .nak, .working, .keep, .terminate, .kick, .stat, .report: return .success(op)
         case .subscribe, .pause, .resume, .unsubscribe:
-          return .failure(OpFailure(.unknownOp, "only ack, nak, wip, keep, term, kick and stat are taken here"))
+          return .failure(OpFailure(.unknownOp, "only ack, nak, wip, keep, term, kick and stat are accepted here"))
         }
       } catch {
         return .failure(error)

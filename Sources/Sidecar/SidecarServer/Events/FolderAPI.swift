@@ -14,7 +14,9 @@ package struct FolderAPI: Sendable {
     router.on("POST", FolderRequest.path) { [sidecar] request, responder in
       let name = request.parameter("cache") ?? ""
       guard let cache = sidecar.caches[name] else {
-        return responder.respond(.problem(404, "no cache is called \"\(name)\"", field: "cache"))
+        let names = sidecar.caches.keys.sorted().joined(separator: ", ")
+        return responder.respond(
+          .problem(404, "no cache is called \"\(name)\"; configured: \(names)", field: "cache"))
       }
       responder.answer { [body = request.body] in
         let asked: FolderRequest

@@ -1,9 +1,10 @@
 import CacheSidecar
 import DeliveryCore
+import NIOCore
 import TextFormats
 import Wire
 
-/// Serves `GET /v1/subscribers`: the readers of the event stream, and their positions.
+/// Serves `/v1/subscribers`: the readers of the event stream and their positions, and their removal.
 package enum SubscribersAPI {
   package static func register(_ hub: EventHub, on router: inout HTTPRouter) {
     router.on("GET", "/v1/subscribers") { _, responder in
@@ -19,6 +20,31 @@ package enum SubscribersAPI {
         return .json(writer.bytes)
       }
     }
+    let prefix = "/v1/subscribers/"
+    router.onPrefix("DELETE", prefix) { request, responder in
+      let name = PercentEncoding.decoded(Array(request.path.utf8.dropFirst(prefix.utf8.count))[...]) ?? []
+      responder.answer { await forget(String(decoding: name, as: UTF8.self), hub) }
+    }
+  }
+
+  /// Refuses where evictions would go on waiting for the name.
+  private static func forget(_ name: String, _ hub: EventHub) async -> HTTPResponse {
+    if let cache = hub.directory.policyNames.filter({ $0.value.contains(name) }).keys.min() {
+      return .problem(
+        409, "the cache \(cache) needs \(name): remove it from its `subscribers`, or remove its `root`", field: "name")
+    }
+    let service: SubscriberService
+    do throws(OpFailure) { service = try await hub.serviceOfConsumer(name) } catch {
+      return .problem(error.code == .unavailable ? 503 : 404, error.message, field: "name")
+    }
+    if await service.statistics.isConnected {
+      return .problem(409, "\(name) is connected, and would subscribe again: stop it first", field: "name")
+    }
+    let answer: EventMessage = await withCheckedContinuation { continuation in
+      Task { await service.perform(.unsubscribe(forget: true), connection: nil) { continuation.resume(returning: $0) } }
+    }
+    guard case .ok = answer else { return .problem(503, "the store did not accept the change; try again") }
+    return HTTPResponse(status: 204, contentType: "application/json", body: ByteBuffer())
   }
 
   private static func encode(_ subscriber: SubscriberStatistics, into writer: inout JSONWriter) {

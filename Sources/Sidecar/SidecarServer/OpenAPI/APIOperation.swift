@@ -54,6 +54,7 @@ package struct APIOperation: Sendable {
     "cache": "Name of a configured cache.",
     "key": "The entry's key: the rest of the path, percent-encoded UTF-8. Any other bytes go as ?key64=.",
     "pin": "A key, or a prefix followed by *.",
+    "name": "Name of a subscriber.",
     "id": "An ID that the caller chooses, percent-encoded.",
   ]
 

@@ -1,3 +1,5 @@
+import InsightCore
+import SidecarCore
 import TextFormats
 
 /// The types of bodies, as JSON Schema. An object may have more members than are named here.
@@ -7,11 +9,11 @@ enum APISchemas {
     (
       "Entry",
       object(
-        "key:s? key64:s? state:s gen:i deadline:s? remaining:n? age:n? pinned:b? held:b? idle:n? seq:i? why:s? acknowledged:b? "
-          + "size:i registered:s ttl:s refs:[s labels:m")
+        "key:s? key64:s? state:live|evicting gen:i deadline:s? remaining:n? age:n? pinned:b? held:b? idle:n? seq:i? "
+          + "why:\(reasons)? acknowledged:b? size:i registered:s ttl:s refs:[s labels:m")
     ),
     ("Page", object("entries:[Entry next:s? next64:s?")),
-    ("Outcome", object("outcome:s")),
+    ("Outcome", object("outcome:registered|renewed|coalesced|updated|known|revived|evicting|evicted")),
     ("Registration", object("size:i? ttl:s? refs:[s? labels:m? idle:n?")),
     ("Hit", object("key:s? key64:s? size:i? ttl:s? refs:[s? labels:m? idle:n?")),
     ("Registrations", object("entries:i registered:i known:i evicting:i")),
@@ -20,12 +22,13 @@ enum APISchemas {
     ("Pin", object("key:s? key64:s? prefix:s? prefix64:s?")),
     ("Pins", object("pins:[Pin")),
     ("Rule", object("prefix:s ttl:s? pin:b?")),
-    ("SizeMarks", object("high:s? low:s? hard:s? free:s? min-age:s?")),
+    ("SizeMarks", object("high:s? low:s? hard:s? free:s? free-inodes:s? min-age:s?")),
     (
       "Policy",
       object(
-        "ttl:s? window:s? jitter:s? register:s? refs:s? rules:[Rule? size:SizeMarks? emit-rate:i? unclaimed-after:s? "
-          + "scope:s? subscribers:[s? when-deaf:s? silence:s? late:s? memory:s? share:s?")
+        "ttl:s? window:s? jitter:s? register:on-hit|explicit? refs:renew|keep|bazel|nix? rules:[Rule? size:SizeMarks? "
+          + "emit-rate:i? unclaimed-after:s? scope:group|node? subscribers:[s? when-deaf:keep|evict? silence:s? late:s? "
+          + "memory:s? share:s?")
     ),
     ("Counts", object("live:i evicting:i")),
     (
@@ -42,27 +45,29 @@ enum APISchemas {
     ),
     ("Fault", object("source:s reason:s remedy:s")),
     ("Quiet", object("since:s entries:i bytes:i first_loss:s empty:s setting:s")),
-    ("Hearing", object("state:s faults:[Fault quiet:Quiet?")),
+    ("Hearing", object("state:\(hearings) faults:[Fault quiet:Quiet?")),
     ("Caches", object("caches:[Cache")),
     (
       "DryRunLine",
       object(
         "cache:s? at:s? entries:i? bytes:i? evicting:Amount? shown:i? key:s? key64:s? size:i? deadline:s? remaining:n? "
-          + "why:s? state:s?")
+          + "why:\(reasons)? state:live|evicting?")
     ),
     ("Bucket", object("from:n? to:n? entries:i bytes:i")),
     ("Horizon", object("cache:s buckets:[Bucket beyond:Bucket pinned:Bucket")),
     ("Remark", object("by:s? note:s?")),
     ("Cancelled", object("id:s seq:i")),
     ("Opening", object("timeout:s")),
-    ("Confirmation", object("id:s state:s timeout:s opened:s remaining:n? ended:s? by:s? note:s?")),
+    (
+      "Confirmation",
+      object("id:s state:open|approved|rejected|timed-out timeout:s opened:s remaining:n? ended:s? by:s? note:s?")
+    ),
     ("Confirmations", object("confirmations:[Confirmation next:s?")),
-    ("Message", object("t:s seq:i?")),
     ("Subscriber", object("name:s connected:b paused:b head:i acked:i unacked:i parked:i redelivered:i")),
     ("Subscribers", object("subscribers:[Subscriber")),
     ("Journal", object("epoch:s first:i head:i")),
     ("Status", object("journal:Journal evictor:b backlog:i caches:[Cache")),
-    ("Node", object("name:s address:s state:s in_state:n last_beat:n beat:n metadata:m")),
+    ("Node", object("name:s address:s state:up|late|down in_state:n last_beat:n beat:n metadata:m")),
     ("Cluster", object("stale:b nodes:[Node")),
     (
       "Lines",
@@ -70,7 +75,7 @@ enum APISchemas {
         "reports:i nothing:i elsewhere:i? outside:i unreadable:i latest_key:s? outside_example:s? unreadable_example:s?"
       )
     ),
-    ("Hook", object("kind:s source:s prefix:s lines:Lines heard:n? fault:Fault?")),
+    ("Hook", object("kind:log|socket|folder source:s prefix:s lines:Lines heard:n? fault:Fault?")),
     ("Consumer", object("name:s connected:b elsewhere:b parked:i janitor:JanitorReport?")),
     (
       "JanitorReport",
@@ -81,8 +86,8 @@ enum APISchemas {
     (
       "CacheFacts",
       object(
-        "cache:s state:s deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b live:i hooks:[Hook told:n? heard:n? "
-          + "subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
+        "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b live:i hooks:[Hook "
+          + "told:n? heard:n? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
           + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts")
     ),
     (
@@ -94,24 +99,34 @@ enum APISchemas {
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
     ("TTLEffect", object("shortened:Amount due:Amount")),
-    ("ActionFacts", object("refs:s? place:s? unread:i reason:s?")),
+    ("ActionFacts", object("refs:bazel|nix? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s begins:s? ends:s? reason:s?")),
-    ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s?")),
+    ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s? disk_full:b?")),
     (
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
-          + "stray_lines:Lines short_queue:i?")
+          + "stray_lines:Lines short_queue:i? refused_reload:s?")
     ),
-    ("Finding", object("mark:s cache:s? topic:s text:s remedy:s?")),
+    (
+      "Finding",
+      object("mark:well|note|fault cache:s? topic:\(words(Finding.Topic.allCases.map(\.rawValue))) text:s remedy:s?")
+    ),
     ("Findings", object("well:b findings:[Finding")),
-    ("Health", object("health:s reason:s")),
+    ("Health", object("health:true|false reason:s")),
     ("Document", object("openapi:s")),
     ("Text", #"{"type":"string"}"#),
   ]
 
+  static let reasons = words(EvictionReason.allCases.map(\.label))
+  private static let hearings = words(CacheHearing.State.allCases.map(\.rawValue))
+
+  /// The type of a text that is one of these words.
+  static func words(_ words: [String]) -> String { words.joined(separator: "|") + "|" }
+
   /// Parses members of the form `name:type`, with `?` after those that may be absent. Types are s (text), i (whole
-  /// number), n (number), b (flag), m (object of texts), `[t` (array of t) and the names of schemas.
+  /// number), n (number), b (flag), m (object of texts), `[t` (array of t), `a|b` (one of these words) and
+  /// the names of schemas.
   static func object(_ members: String) -> String {
     var properties: [String] = []
     var required: [String] = []
@@ -133,12 +148,14 @@ enum APISchemas {
     case "b": #"{"type":"boolean"}"#
     case "m": #"{"type":"object","additionalProperties":{"type":"string"}}"#
     case _ where type.hasPrefix("["): #"{"type":"array","items":"# + schema(type.dropFirst()) + "}"
+    case _ where type.contains("|"):
+      #"{"type":"string","enum":["# + type.split(separator: "|").map { "\"\($0)\"" }.joined(separator: ",") + "]}"
     default: ##"{"$ref":"#/components/schemas/\##(type)"}"##
     }
   }
 
   static let all: JSONValue = .object(
-    (types + insight).map { type in
+    (types + insight + messages).map { type in
       do {
         return JSONMember(type.name, try JSONValue(parsing: type.schema.utf8))
       } catch {

@@ -77,6 +77,14 @@ extension APITable {
       "GET", "/v1/subscribers", "All subscribers and their positions.",
       [.json(200, "The subscribers.", "Subscribers")],
       examples: [.init(target: "/v1/subscribers", body: "", status: 200)]),
+    APIOperation(
+      "DELETE", "/v1/subscribers/{name}", "Forgets a subscriber. Evictions no longer wait for it.",
+      [
+        .empty(204, "Forgotten."), .problem(404, "No such subscriber."),
+        .problem(409, "It is connected, or a cache's policy names it."),
+        .problem(503, "The store does not answer; try again."),
+      ],
+      examples: [.init(target: "/v1/subscribers/nobody", body: "", status: 404)]),
   ]
 
   static let service: [APIOperation] = [
@@ -93,7 +101,7 @@ extension APITable {
       [.json(200, "The facts; `leasehold doctor` judges them.", "Checkup")],
       examples: [.init(target: "/v1/doctor", body: "", status: 200)]),
     APIOperation(
-      "GET", "/v1/findings", "What `leasehold doctor` says about this sidecar, made anew every 5 seconds at most.",
+      "GET", "/v1/findings", "What `leasehold doctor` says about this sidecar, refreshed every 5 seconds at most.",
       [.json(200, "The findings.", "Findings")],
       examples: [.init(target: "/v1/findings", body: "", status: 200)]),
     APIOperation(

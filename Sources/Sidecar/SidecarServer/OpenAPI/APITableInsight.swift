@@ -1,3 +1,5 @@
+import SidecarCore
+
 extension APITable {
   private static let noCache = APIOperation.Answer.problem(404, "No such cache, or no such item in it.")
   private static let bad = APIOperation.Answer.problem(400, "The request is not valid; `field` names the wrong part.")
@@ -57,23 +59,26 @@ extension APISchemas {
     (
       "Future",
       object(
-        "cache:s time:s state:s counted:s? ttl:n live:Amount evicting:Amount pinned:Amount width:n bins:[Bucket later:Amount "
-          + "prefixes:[Prefix other:Prefix size:SizeBytes? disks:[Disk next:[NextEntry")
+        "cache:s time:s state:counting|counted counted:s? ttl:n live:Amount evicting:Amount pinned:Amount width:n "
+          + "bins:[Bucket later:Amount prefixes:[Prefix other:Prefix size:SizeBytes? disks:[Disk next:[NextEntry")
     ),
     ("Option", object("ttl:n hits:i hits_change:n bytes:i bytes_change:i entries_change:i")),
     ("Ages", object("to:i? hits:i hit_bytes:i evictions:i evicted_bytes:i regrets:i regret_bytes:i")),
-    ("Advice", object("cache:s time:s since:s ttl:n text:s verdict:s options:[Option ages:[Ages")),
+    (
+      "Advice",
+      object("cache:s time:s since:s ttl:n text:s verdict:longer|shorter|right|size|unknown options:[Option ages:[Ages")
+    ),
     ("Day", object("from:s live:Amount freed:Amount hits:i misses:i")),
     ("History", object("cache:s time:s ttl:n days:[Day")),
-    ("Report", object("time:s by:s?")),
-    ("Departure", object("time:s why:s idle:n? seq:i")),
+    ("Report", object("time:s by:\(words(Reporter.allCases.map(\.name)))?")),
+    ("Departure", object("time:s why:\(reasons) idle:n? seq:i")),
     ("Acknowledged", object("subscriber:s time:s")),
     ("Memory", object("since:s")),
     (
       "Story",
       object(
-        "cache:s key:s? key64:s? state:s text:[s gen:i? size:i? registered:Report? hit:Report? went:Departure? "
-          + "acknowledged:[Acknowledged referrers:[s again:Report? memory:Memory")
+        "cache:s key:s? key64:s? state:live|evicting|gone|unknown text:[s gen:i? size:i? registered:Report? hit:Report? "
+          + "went:Departure? acknowledged:[Acknowledged referrers:[s again:Report? memory:Memory")
     ),
     ("Owed", object("seq:i cache:s key:s? key64:s? time:s? age:n? tries:i? why:s?")),
     (
@@ -81,11 +86,11 @@ extension APISchemas {
       object(
         "name:s connected:b paused:b lag:i unacked:i parked:i redelivered:i oldest:Owed? parked_events:[Owed")
     ),
-    ("Eviction", object("seq:i cache:s key:s? key64:s? time:s why:s size:i idle:n gen:i cancelled:b?")),
+    ("Eviction", object("seq:i cache:s key:s? key64:s? time:s why:\(reasons) size:i idle:n gen:i cancelled:b?")),
     ("Deliveries", object("time:s head:i subscribers:[Debtor evictions:[Eviction")),
     ("Member", object("id:s name:s leader:b learner:b self:b lag:i? heard:n?")),
     ("LeaseBin", object("from:n to:n leases:i")),
-    ("Alarm", object("kind:s member:s")),
+    ("Alarm", object("kind:NOSPACE|CORRUPT member:s")),
     (
       "Store",
       object(

@@ -32,10 +32,17 @@ enum OpenAPIDocument {
             "description",
             .text("A build cache's entries age; hits renew them; evictions go to subscribers that acknowledge them.")),
         ])),
+      JSONMember("servers", .array([server])),
       JSONMember("paths", .object(paths)),
       JSONMember("components", .object([JSONMember("schemas", APISchemas.all)])),
     ])
   }
+
+  private static let server = JSONValue.object([
+    JSONMember("url", .text("/")),
+    JSONMember(
+      "description", .text("The address of --sidecar-api; in the package, the socket /run/leasehold/api.sock.")),
+  ])
 
   private static func described(_ operation: APIOperation) -> JSONValue {
     var members = [

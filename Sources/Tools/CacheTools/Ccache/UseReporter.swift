@@ -114,7 +114,7 @@ package final class UseReporter: Sendable {
       logger.error("the sidecar refuses reports", metadata: ["reason": "\(reason)"])
     }
     if let problem, before == nil {
-      logger.warning("the sidecar takes no reports; they wait", metadata: ["reason": "\(problem)"])
+      logger.warning("the sidecar accepts no reports; they are queued", metadata: ["reason": "\(problem)"])
     }
     if problem == nil, before != nil { logger.info("the sidecar takes reports again") }
     if problem == nil { logLosses() }

@@ -54,7 +54,7 @@ package struct WebStore: BlobStore {
   package func write(_ name: String, bytes: Int64) throws(BlobStoreFailure) -> any BlobWriter {
     try RemoteBlobs.writer(bytes: bytes) { body throws(BlobStoreFailure) in
       guard try isFound(try send("PUT", name, body), "PUT", name) else {
-        throw BlobStoreFailure("\(place)/\(name): the server takes no PUT there")
+        throw BlobStoreFailure("\(place)/\(name): the server does not accept PUT there")
       }
     }
   }

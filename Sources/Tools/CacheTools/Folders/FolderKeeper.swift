@@ -114,7 +114,7 @@ package final class FolderKeeper {
       if isRound { collectChanges(at: now) }
       try sendNews()
       try compare(at: now)
-    } catch .refused(let reason) {
+    } catch .refused(let reason), .unknownCache(let reason) {
       if options.adopts { complain("folder and entries cannot be compared: \(reason)") }
       notBefore = now + Self.refusalMilliseconds
     } catch {

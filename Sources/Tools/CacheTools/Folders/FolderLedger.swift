@@ -10,12 +10,13 @@ import Wire
 final class FolderLedger {
   enum Failure: Error, CustomStringConvertible {
     case away(String)
-    /// The sidecar is of an earlier version, or does not have the cache.
+    /// The sidecar is of an earlier version.
     case refused(String)
+    case unknownCache(String)
 
     var description: String {
       switch self {
-      case .away(let reason), .refused(let reason): reason
+      case .away(let reason), .refused(let reason), .unknownCache(let reason): reason
       }
     }
   }
@@ -30,9 +31,9 @@ final class FolderLedger {
   private let client: WebClient
   private let target: String
 
-  init(socketPath: String, cache: String) {
+  init(socketPath: String, cache: String, answerTimeout: TimeAmount = FolderLedger.answerTimeout) {
     var limits = WebClient.Limits()
-    limits.answerTimeout = Self.answerTimeout
+    limits.answerTimeout = answerTimeout
     client = WebClient(.unix(path: socketPath), limits: limits)
     target = "\(FolderRequest.path)?cache=\(PercentEncoding.encoded(cache.utf8))"
   }
@@ -67,8 +68,10 @@ final class FolderLedger {
 
   private func read(_ received: WebAnswer) throws(Failure) -> FolderAnswer {
     guard received.status == 200 else {
-      let detail = (try? JSONValue(parsing: received.body.readableBytesView))?["detail"]
-      let reason = if case .text(let text)? = detail { text } else { "the sidecar answers \(received.status)" }
+      let problem = try? JSONValue(parsing: received.body.readableBytesView)
+      let reason =
+        if case .text(let text)? = problem?["detail"] { text } else { "the sidecar answers \(received.status)" }
+      if problem?["field"] == .text("cache") { throw .unknownCache(reason) }
       throw received.status >= 500 ? .away(reason) : .refused(reason)
     }
     do {

@@ -57,7 +57,8 @@ package final class CacheDirectory {
       trash = openat(root, Self.trashName, Self.directoryFlags)
     }
     guard isReadOnly || trash >= 0 else {
-      let reason = describe(errno)
+      let hint = errno == EROFS ? "; under systemd, add ReadWritePaths=\(path) to the unit" : ""
+      let reason = describe(errno) + hint
       close(root)
       throw .directory("\(path)/\(Self.trashName)", reason)
     }

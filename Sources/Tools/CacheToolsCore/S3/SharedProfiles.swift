@@ -32,7 +32,7 @@ package struct SharedProfiles: Hashable, Sendable {
         throw fault("neither [profile] nor name = value")
       }
       let name = Self.trimmed(content[..<equals]).lowercased()
-      guard let section else { throw fault("'\(name)' stands before the first [profile]") }
+      guard let section else { throw fault("'\(name)' comes before the first [profile]") }
       let rest = content[content.index(after: equals)...]
       // Quotes and # in a command are the shell's.
       let value = name == "credential_process" ? String(Self.trimmed(rest)) : Self.value(rest)

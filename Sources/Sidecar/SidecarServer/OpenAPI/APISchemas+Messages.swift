@@ -1,0 +1,40 @@
+import DeliveryCore
+
+/// The messages of the event stream, which are the same on the socket and over HTTP.
+extension APISchemas {
+  static let messages: [(name: String, schema: String)] =
+    [("Message", message)] + kinds.map { ($0.name, object("t:\(words([$0.word])) \($0.members)")) } + [
+      ("EvictItem", object(eviction)), ("StaleEvent", object("seq:i gen:i?")), ("Key", object("key:s? key64:s?")),
+    ]
+
+  private static let eviction =
+    "seq:i cache:s key:s? key64:s? gen:i why:\(reasons) size:i idle:i registered:s used:s try:i gone:b?"
+
+  private static let kinds: [(name: String, word: String, members: String)] = [
+    ("HelloMessage", "hello", "v:i node:s epoch:s first:i head:i acked:i caps:[s"),
+    ("EvictMessage", "evict", eviction),
+    ("EvictBatchMessage", "evict", "items:[EvictItem"),
+    ("CancelMessage", "cancel", "seq:i of:i cache:s key:s? key64:s? gen:i"),
+    ("PipelineCancelMessage", "pipeline-cancel", "seq:i id:s by:s note:s"),
+    ("ConfirmTimeoutMessage", "confirm-timeout", "seq:i id:s after:s"),
+    ("ConfirmResolvedMessage", "confirm-resolved", "seq:i id:s decision:approved|rejected by:s note:s"),
+    ("ServiceMessage", "service", "seq:i name:s id:s event:up|down"),
+    ("HeartbeatMessage", "hb", "head:i acked:i"),
+    ("GapMessage", "gap", "first:i"),
+    (
+      "OkMessage", "ok",
+      "op:ack|nak|wip|keep|term|kick|pause|resume|stat|unsub acked:i? seq:i? after:s? events:i? name:s? head:i? lag:i? "
+        + "unacked:i? parked:i? redelivered:i? paused:b? floor:i? live:[Key?"
+    ),
+    (
+      "ErrorMessage", "err",
+      "code:\(words(EventErrorCode.allCases.map(\.rawValue))) msg:s seq:i? gen:i? items:[StaleEvent?"
+    ),
+  ]
+
+  /// What all messages have, and the choice among their kinds.
+  private static var message: String {
+    let choices = kinds.map { ##"{"$ref":"#/components/schemas/\##($0.name)"}"## }.joined(separator: ",")
+    return object("t:s seq:i?").dropLast() + #","oneOf":[\#(choices)]}"#
+  }
+}
