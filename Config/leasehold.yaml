@@ -1,11 +1,12 @@
 # Settings of leasehold-node.service. After a change: sudo systemctl reload leasehold-node
 # All of them are in `man leasehold-node`; /usr/share/doc/leasehold/examples/node.yaml is a node with TLS.
+# yaml-language-server: $schema=/usr/share/leasehold/leasehold.schema.json
 name: n0
 data-dir: /var/lib/leasehold
 # etcd's API, for the group leasehold. With http://127.0.0.1:2379, every user of this machine could change the leases.
 listen-client-urls: unix:///run/leasehold/etcd.sock
 advertise-client-urls: unix:///run/leasehold/etcd.sock
-#listen-metrics-urls: http://127.0.0.1:2381     # /metrics and /health alone, for Prometheus
+#listen-metrics-urls: http://127.0.0.1:2381     # /metrics, /sidecar/metrics and /health, for Prometheus
 auto-compaction-retention: 1h       # old versions of keys count towards the quota until they are compacted
 
 sidecar:

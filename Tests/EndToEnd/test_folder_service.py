@@ -41,7 +41,8 @@ class Commands(Folder):
         wait_until(lambda: "hello" in listener.text(), "the subscription", log=listener.log)
         self.typed("evict", "ab/cd")
         wait_until(lambda: re.search(r'"t":"evict","seq":1,.*"key":"ab/cd"', listener.text()), "the callback", log=listener.log)
-        self.run_as_user("sh", "-ec", f"{change_folder}\n{forget}")
+        run("pkill", "--parent", listener.process.pid)
+        wait_until(lambda: self.run_as_user("sh", "-ec", forget, check=False).returncode == 0, "the end of the subscriber")
         wait_until(lambda: "ab/cd" not in self.typed("ls").stdout, "the end of the entry", log=watch.log)
         self.assertEqual([], self.present(["ab/cd"]))
 

@@ -1,4 +1,4 @@
-"""The interfaces on which programs rely since a release still exist: docs/promises.md describes how names change."""
+"""The interfaces on which programs rely since a release still exist: Sources/CONTRIBUTING.md describes how names change."""
 
 import sys
 import unittest
@@ -46,10 +46,9 @@ class Manual(unittest.TestCase):
     def test_its_tables_are_those_of_this_program(self):
         self.assertEqual([], pages.differences(), "Tests/Interface/run --pages writes them again")
 
-    def test_it_explains_every_setting_of_a_policy_and_every_command(self):
-        policies, commands = ((pages.FOLDER / name).read_text() for name in ("policies.md", "commands.md"))
-        self.assertEqual([], [name for name in pages.policy_settings() if f"\n| `{name}` |" not in policies])
-        self.assertEqual([], [name for name in pages.commands() if f"leasehold {name}" not in commands])
+    def test_it_explains_every_setting_of_a_cache(self):
+        text = "".join((pages.FOLDER / name).read_text() for name in ("policies.md", "folders.md"))
+        self.assertEqual([], [name for name in pages.policy_settings() if f"\n| `{name}` |" not in text])
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""The subscriber that docs/events.md prints, run word for word."""
+"""The subscriber that docs/guides/own-server.md prints, run word for word."""
 
 import contextlib
 import re
@@ -21,7 +21,7 @@ class OwnSubscriber(unittest.TestCase):
         store = sqlite3.connect(space / "blobs.db", timeout=60, isolation_level=None)
         self.addCleanup(store.close)
         store.executescript("CREATE TABLE blobs (key); INSERT INTO blobs VALUES ('used'), ('unused')")
-        (script,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/events.md").read_text(), re.DOTALL)
+        (script,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/guides/own-server.md").read_text(), re.DOTALL)
         self.assertLessEqual(len(script.splitlines()), 15)
         subscriber = space.own(Background(
             space, "subscriber", [sys.executable, "-c", script, node.events_path, "c", space / "blobs.db"]))

@@ -1,4 +1,4 @@
-"""Follows the README and docs/deploying.md to a running cache, like a user who has read nothing else."""
+"""Follows the README to a running cache, like a user who has read nothing else."""
 
 import os
 import re
@@ -29,27 +29,28 @@ def live(printed):
     return [line.split() for line in printed.splitlines() if line.startswith("live ")]
 
 
+def newcomer_shell(space, user, options=()):
+    """A machine like this one, and a shell in a copy of the repository after a build."""
+    program = Path(leasehold()).resolve()
+    machine = Machine(space, options=[f"--bind-ro={REPOSITORY}:/original", f"--bind-ro={program}:/program", *options])
+    machine.check("""
+        mkdir -p /srv/leasehold && cp -r /original/{Config,Examples} /srv/leasehold
+        useradd --no-log-init --create-home --home-dir /srv/ada --shell /bin/bash ada
+        echo 'ada ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ada
+        chown -R ada: /srv/leasehold
+    """)
+    become = [] if user == "root" else ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=/srv/ada"]
+    # The package is not compressed, to save time.
+    return machine, space.own(Terminal(space, machine.inside(
+        *become, "env", "--chdir=/srv/leasehold", f"PS1={PROMPT}", "LEASEHOLD=/program", "DPKG_DEB_COMPRESSOR_TYPE=none",
+        "sh", "-c", "exec bash --norc -i 2>&1")))
+
+
 @unittest.skipUnless(os.geteuid() == 0, "only root can make a fresh machine out of this one")
 class Newcomer(unittest.TestCase):
     def setUp(self):
         self.space = Workspace()
         self.addCleanup(self.space.close)
-
-    def shell(self, user):
-        """A shell in a copy of the repository after a build, on a machine like this one."""
-        program = Path(leasehold()).resolve()
-        machine = Machine(self.space, options=[f"--bind-ro={REPOSITORY}:/original", f"--bind-ro={program}:/program"])
-        machine.check("""
-            mkdir -p /srv/leasehold && cp -r /original/{Config,Examples} /srv/leasehold
-            useradd --no-log-init --create-home --home-dir /srv/ada --shell /bin/bash ada
-            echo 'ada ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ada
-            chown -R ada: /srv/leasehold
-        """)
-        become = [] if user == "root" else ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=/srv/ada"]
-        # The package is not compressed, to save time.
-        return self.space.own(Terminal(self.space, machine.inside(
-            *become, "env", "--chdir=/srv/leasehold", f"PS1={PROMPT}", "LEASEHOLD=/program", "DPKG_DEB_COMPRESSOR_TYPE=none",
-            "sh", "-c", "exec bash --norc -i 2>&1")))
 
     def paste(self, shell, commands):
         printed = shell.paste(commands, MOST_SECONDS)
@@ -58,7 +59,7 @@ class Newcomer(unittest.TestCase):
 
     def attach(self, user):
         (commands,), shown = blocks("README.md", "Attach it to nginx and ccache")
-        shell = self.shell(user)
+        shell = newcomer_shell(self.space, user)[1]
         printed = self.paste(shell, commands)
         heading = shown[0].split()[:6]
         self.assertTrue(any(line.split() == heading for line in printed.splitlines()), f"no {heading} in:\n{printed}")
@@ -82,19 +83,6 @@ class Newcomer(unittest.TestCase):
 
     def test_the_commands_work_when_pasted_into_an_ordinary_shell(self):
         self.attach("ada")
-
-    def test_a_node_is_deployed_as_the_manual_says(self):
-        shell = self.shell("ada")
-        self.paste(shell, "Config/package")
-        for commands in blocks("docs/deploying.md")[0]:
-            self.paste(shell, commands)
-        shell.paste("curl -s -T /etc/hostname http://127.0.0.1:8080/cache/ab/cd")
-        ls = "sudo leasehold ls --api unix:/run/leasehold/api.sock --cache ccache"
-        wait_until(lambda: [entry[-1] for entry in live(shell.paste(ls))] == ["ab/cd"], "the registration of a file")
-        # Clients of the node need a certificate now.
-        url = 'https://127.0.0.1:2379/health --cacert /etc/leasehold/pki/ca.crt'
-        self.assertIn('"health":"true"', shell.paste(
-            f"sudo curl -s {url} --cert /etc/leasehold/pki/node.crt --key /etc/leasehold/pki/node.key"))
 
 
 if __name__ == "__main__":

@@ -1,5 +1,6 @@
 """A machine with a real systemd and a network of its own, in a container. What is written there does not stay."""
 
+import shutil
 import unittest
 from pathlib import Path
 
@@ -42,6 +43,10 @@ class Machine:
         """A command line that runs the command as root of the machine."""
         return ["nsenter", "--target", self._first_process(), "--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd",
                 *_ENVIRONMENT, *command]
+
+    def copy(self, file, path):
+        """Copies a file of this machine into the other."""
+        shutil.copy(file, f"/proc/{self._first_process()}/root{path}")
 
     def run(self, script, seconds=60):
         """Runs a bash script as root."""

@@ -25,21 +25,26 @@ class Terminal:
         self._log = space / "terminal.log"
         self._until_prompt("the shell's first prompt", 30)
 
-    def paste(self, text, seconds=60):
+    def paste(self, text, seconds=60, until=PROMPT):
         """Pastes the whole text at once, like text from a web page, and presses Enter. Returns the output until the shell is
-        ready again."""
+        ready again, or until a command prints `until`."""
         os.write(self._terminal, b"\x1b[200~" + text.encode() + b"\x1b[201~\n")
-        return self._until_prompt(f"the end of: {text.strip().splitlines()[-1]}", seconds, _BEGINNING)
+        return self._until_prompt(f"the end of: {text.strip().splitlines()[-1]}", seconds, _BEGINNING, until)
 
-    def _until_prompt(self, what, seconds, after=b""):
+    def press(self, keys, seconds=60):
+        """Types into a running command, and returns the output until the shell is ready again."""
+        os.write(self._terminal, keys.encode())
+        return self._until_prompt(f"the end after the keys {keys!r}", seconds)
+
+    def _until_prompt(self, what, seconds, after=b"", prompt=PROMPT):
         """The output between `after` and the prompt."""
         seconds = patient(seconds)
         end, output = time.monotonic() + seconds, b""
         while True:
             _, _, rest = output.partition(after) if after else (b"", b"", output)
             text = _CONTROL.sub("", rest.decode(errors="replace"))
-            if PROMPT in text:
-                return text.rsplit(PROMPT, 1)[0]
+            if prompt in text:
+                return text.rsplit(prompt, 1)[0]
             if not select.select([self._terminal], [], [], max(0, end - time.monotonic()))[0]:
                 raise AssertionError(f"{what} did not come within {seconds:g} s; it printed:\n{text[-2000:]}")
             try:

@@ -10,6 +10,7 @@ import json
 import re
 import socket
 
+import config_schema
 import program
 import promises
 import released_servers
@@ -24,9 +25,12 @@ COMMON = 8
 
 
 def written():
-    """The pages with the tables of this program: {path: text}."""
-    tables = _tables()
-    found = {}
+    """The pages with the tables of this program, and the schemas for programs: {path: text}."""
+    said = program.tables()
+    tables, document = _tables(said)
+    found = {
+        REPOSITORY / "Config" / name: _json(value, depth) + "\n"
+        for name, value, depth in (("openapi.json", document, 3), ("leasehold.schema.json", config_schema.schema(said), 4))}
     for path in sorted(FOLDER.glob("*.md")):
         text = path.read_text()
         unknown = {name for _, name, _ in TABLE.findall(text)} - tables.keys()
@@ -36,8 +40,16 @@ def written():
     return found
 
 
-def _tables():
-    said = program.tables()
+def _json(value, depth, indent=""):
+    """JSON with a line for each member down to this depth, so that a change is one line in a diff."""
+    if depth == 0 or not isinstance(value, dict) or not any(isinstance(inner, dict) for inner in value.values()):
+        return json.dumps(value, ensure_ascii=False)
+    lines = [f"{indent}  {json.dumps(name)}: {_json(inner, depth - 1, indent + '  ')}" for name, inner in value.items()]
+    return "{\n" + ",\n".join(lines) + f"\n{indent}}}"
+
+
+def _tables(said):
+    """The tables by name, and the OpenAPI document."""
     servers = released_servers.Servers()
     with contextlib.ExitStack() as stack:
         stack.callback(servers.stop)
@@ -52,6 +64,9 @@ def _tables():
             raise AssertionError(f"etcdctl get: {done.stderr}")
         node_metrics, sidecar_metrics = servers.expositions(sidecar)
     return {
+        "commands": _table(["command", "does"], [[f"`leasehold {name}`", text] for name, text in commands().items()]),
+        "cache-settings": _cache_settings(said, "A cache"),
+        "folder-settings": _cache_settings(said, "A cache with a folder"),
         "node-settings": _settings(said, "node", but=SHOWN_AS_REASONS),
         "sidecar-settings": _settings(said, "sidecar", only=["Process", "Access to the cluster"]),
         "ignored-settings": _reasons(said, "Accepted without effect"),
@@ -61,7 +76,7 @@ def _tables():
         "requests": _code(line.removeprefix("ask ") for line in said["events"]),
         "messages": _code(said["messages"]),
         "node-metrics": _metrics(node_metrics),
-        "sidecar-metrics": _metrics(sidecar_metrics)}
+        "sidecar-metrics": _metrics(sidecar_metrics)}, document
 
 
 def _use(sidecar, lines, requests, space):
@@ -134,6 +149,13 @@ def _settings(said, command, only=None, but=()):
     return "\n\n".join(parts)
 
 
+def _cache_settings(said, title):
+    rows = [
+        [f"`{name}`", default, text + ("" if "|" not in kind else " One of " + ", ".join(map(_cell, kind.split("|"))) + ".")]
+        for group, name, kind, default, text in (line.split("\t") for line in said["cache-settings"]) if group == title]
+    return _table(["setting", "default", "meaning"], rows)
+
+
 def _reasons(said, title):
     settings = {}
     for name, text in _described(said, "node")[title]:
@@ -178,12 +200,16 @@ def _shape(content):
     return f"[{released_servers.schema_name(content['schema'])}](#shapes)"
 
 
+def _values(schema):
+    return " or ".join(f'"{word}"' for word in schema.get("enum", [])) or released_servers.type_name(schema)
+
+
 def _shapes(document):
     rows = []
     for name, schema in document["components"]["schemas"].items():
         members = schema.get("properties", {})
         fields = [
-            f"`{field}`{'' if field in schema['required'] else '?'} {released_servers.type_name(inner)}"
+            f"`{field}`{'' if field in schema['required'] else '?'} {_values(inner)}"
             for field, inner in members.items()]
         rows.append([name, ", ".join(fields) or released_servers.type_name(schema)])
     return _table(["shape", "members"], rows)
@@ -207,18 +233,18 @@ def differences():
     for path, text in written().items():
         if text != path.read_text():
             lines = set(text.splitlines()) ^ set(path.read_text().splitlines())
-            found.append(f"docs/{path.name}: {len(lines)} lines differ, such as: {min(lines)}")
+            found.append(f"{path.relative_to(REPOSITORY)}: {len(lines)} lines differ, such as: {min(lines)}")
     return found
 
 
 def policy_settings():
-    """The settings of a cache's policy."""
+    """The settings that a cache takes."""
     prefix = "sidecar.caches.NAME."
     return [line.removeprefix(prefix) for line in program.tables()["yaml"] if line.startswith(prefix)]
 
 
 def commands():
-    """Every command that users type, such as `pki issue`."""
+    """Every command that users type, such as `pki issue`, with what it does."""
     root = json.loads(program.ask("--experimental-dump-help"))["command"]
 
     def leaves(command, above):
@@ -227,6 +253,6 @@ def commands():
             if each["commandName"] != "help":
                 yield from leaves(each, [*above, each["commandName"]])
         if not inner:
-            yield " ".join(above)
+            yield " ".join(above), command["abstract"]
 
-    return list(leaves(root, []))
+    return dict(leaves(root, []))

@@ -4,7 +4,7 @@ from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parent
 GAP = "  "
-HELP = "docs/promises.md says how things change"
+HELP = "Sources/CONTRIBUTING.md says how things change"
 
 
 def releases():

@@ -21,7 +21,7 @@ PACKAGED_RELEASE = "5c15c3d8"
 def commands(page, title, commit=None):
     """The first block of commands in a section of a page."""
     text = output("git", "-C", REPOSITORY, "show", f"{commit}:{page}") if commit else (REPOSITORY / page).read_text()
-    section = text.split(f"\n## {title}\n")[1].split("\n## ")[0]
+    section = text.split(f"# {title}\n")[1].split("\n## ")[0]
     return re.search(r"^```(?:bash)?\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[1]
 
 
@@ -46,9 +46,9 @@ class FreshDebian(unittest.TestCase):
         self.machine.check("set -e; sudo() { \"$@\"; }\n" + commands(page, title, commit), INSTALL_SECONDS)
 
     def install_cache(self, package="/packages/leasehold_new.deb", manual=None):
-        """The package with nginx, as docs/deploying.md says, or said in the commit `manual`."""
+        """The package with nginx, as the manual says, or said in the commit `manual`."""
         self.install(package, "nginx")
-        self.follow("docs/deploying.md", "A cache with nginx", manual)
+        self.follow("docs/deploying.md" if manual else "docs/guides/nginx.md", "A cache with nginx", manual)
 
     def doctor(self):
         return self.machine.run(f"leasehold doctor {API}").stdout

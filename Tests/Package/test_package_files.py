@@ -13,7 +13,8 @@ FILES = {
     "/usr/share/bash-completion/completions/leasehold", "/usr/share/zsh/vendor-completions/_leasehold",
     "/usr/share/fish/vendor_completions.d/leasehold.fish", "/usr/share/doc/leasehold/copyright",
     "/usr/share/doc/leasehold/examples/node.yaml", "/lib/systemd/system/leasehold-node.service",
-    "/lib/systemd/system/leasehold-sidecar.service", "/lib/systemd/system/leasehold-janitor@.service", *SETTINGS}
+    "/lib/systemd/system/leasehold-sidecar.service", "/lib/systemd/system/leasehold-janitor@.service", *SETTINGS,
+    *(f"/usr/share/leasehold/{name}" for name in ("alerts.yaml", "grafana.json", "leasehold.schema.json", "openapi.json"))}
 # Foundation's language data alone has 40 MB. It comes along when a file of ours or of a dependency imports Foundation instead of
 # FoundationEssentials.
 MOST_MEGABYTES = 48

@@ -70,7 +70,7 @@ struct ManualTests {
 
   @Test("Types that the architecture page names are in the code")
   func types() throws {
-    let page = try Self.page("docs/architecture.md")
+    let page = try Self.page("Sources/README.md")
     let sources = SourceTree.swift
     for match in page.text.matches(of: /`([A-Z][A-Za-z0-9]+)`/) {
       let name = match.output.1

@@ -1,6 +1,6 @@
 import Testing
 
-/// The walls between the products, as docs/architecture.md draws them. The build refuses an import that the manifest
+/// The walls between the products, as Sources/README.md draws them. The build refuses an import that the manifest
 /// does not list, and a circle. These tests say what the manifest may list.
 @Suite("Walls")
 struct WallTests {

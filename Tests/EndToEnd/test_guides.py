@@ -1,0 +1,272 @@
+"""Follows each page in docs/guides word for word, as an ordinary user of the package under a real systemd."""
+
+import json
+import os
+import re
+import shlex
+import time
+import unittest
+
+import yaml
+
+from harness import REPOSITORY, Background, Workspace, wait_until
+from object_store import rclone
+from test_bucket_logs import record
+from test_readme import live, newcomer_shell
+
+SETTINGS = "/etc/leasehold/leasehold.yaml"
+CACHES = "/var/cache/leasehold"
+DISK_MEGABYTES = 20
+
+
+def merged(old, new):
+    """What an editor makes of a file and the keys that a page shows."""
+    if not isinstance(old, dict) or not isinstance(new, dict):
+        return new
+    return old | {key: merged(old.get(key), value) for key, value in new.items()}
+
+
+@unittest.skipUnless(os.geteuid() == 0, "only root can make a fresh machine out of this one")
+class Guides(unittest.TestCase):
+    """The tests share one machine. Each begins with the shipped settings, and with neither leases nor files."""
+
+    @classmethod
+    def setUpClass(cls):
+        cls.space = Workspace()
+        cls.addClassCleanup(cls.space.close)
+        cls.machine, cls.shell = newcomer_shell(cls.space, "ada")
+        cls.machine.check(f"mkdir -p {CACHES} && mount -t tmpfs -o size={DISK_MEGABYTES}M,mode=755 none {CACHES}")
+        cls.paste("Config/package")
+        cls.paste(re.search(r"```bash\n(.*?)```", (REPOSITORY / "docs/deploying.md").read_text(), re.DOTALL)[1])
+
+    def setUp(self):
+        self.blocks = []
+        self.machine.check(f"""
+            set -e
+            systemctl stop leasehold-node
+            systemctl reset-failed
+            rm -rf /var/lib/leasehold/* {CACHES}/ccache/*
+            cp /usr/share/leasehold/leasehold.yaml {SETTINGS}
+            systemctl start leasehold-node
+        """)
+
+    @classmethod
+    def paste(cls, commands):
+        """The output of commands that must all succeed."""
+        printed = cls.shell.paste(f"( set -e\n{commands}\n); echo ended with $?", 90)
+        if "ended with 0" not in printed:
+            raise AssertionError(f"{commands}\n{printed}")
+        return printed
+
+    def open(self, page, title=""):
+        text = (REPOSITORY / "docs" / page).read_text()
+        text = text.split(f"\n## {title}\n")[1].split("\n## ")[0] if title else text
+        self.blocks = re.findall(r"^```(bash|yaml|python)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+        self.addCleanup(lambda: self.assertEqual([], self.blocks, "the test has not followed these steps"))
+
+    def take(self, kind):
+        self.assertEqual(kind, self.blocks[0][0])
+        return self.blocks.pop(0)[1]
+
+    def follow(self, count=1):
+        """Takes the next steps, and returns the output of the last."""
+        for _ in range(count):
+            printed = self.edit(self.take("yaml")) if self.blocks[0][0] == "yaml" else self.paste(self.take("bash"))
+        return printed
+
+    def edit(self, block):
+        """The block's first line names the file."""
+        path = block.splitlines()[0].removeprefix("# ")
+        content = merged(yaml.safe_load(self.machine.check(f"cat {path}")), yaml.safe_load(block))
+        self.write(path, yaml.safe_dump(content))
+
+    def write(self, path, text):
+        self.machine.check(f"printf %s {shlex.quote(text)} >{path}")
+
+    def look(self, shows):
+        """Repeats a step that changes nothing until it prints what a reader would see a moment later."""
+        commands = self.take("bash")
+        wait_until(lambda: re.search(shows, self.shell.paste(commands)), lambda: f"{shows} in {self.shell.paste(commands)}")
+
+    def ask(self, arguments):
+        done = self.machine.run(f"leasehold {arguments}")
+        return done.stdout + done.stderr
+
+    def wait_for(self, arguments, shows):
+        wait_until(lambda: shows in self.ask(arguments), lambda: f"{shows} in {self.ask(arguments)}")
+
+    def keys(self, cache):
+        return {entry[-1] for entry in live(self.ask(f"ls --cache {cache}"))}
+
+    def files(self, cache):
+        return set(self.machine.check(f"find {CACHES}/{cache} -name '.*' -prune -o -type f -printf '%P\\n'").split())
+
+    def store(self, cache, *names, kilobytes=1):
+        for name in names:
+            self.machine.check(f"head -c {kilobytes}K /dev/zero >{CACHES}/{cache}/{name}")
+            wait_until(lambda: name in self.keys(cache), f"the entry of {name}")
+
+    def test_each_guide_has_a_test(self):
+        for page in (REPOSITORY / "docs/guides").iterdir():
+            self.assertTrue(hasattr(self, f"test_{page.stem.replace('-', '_')}"), page.name)
+
+    def test_folder(self):
+        self.open("guides/folder.md")
+        self.shell.paste(self.take("bash"), until="watching /srv/ada/build-cache")
+        self.shell.press("\x03")
+        self.follow(3)
+        self.wait_for("show --cache builds", " 100GB")
+        self.store("builds", "object")
+        self.look(r"✓ +builds +janitor")
+        self.ask("evict object --cache builds")
+        wait_until(lambda: not self.files("builds"), "the deletion")
+
+    def test_nginx(self):
+        self.open("guides/nginx.md")
+        self.follow()
+        self.look(r"live .* ab/cd")
+        self.ask("evict ab/cd")
+        wait_until(lambda: not self.files("ccache"), "the deletion")
+
+    def test_bucket(self):
+        data = "/srv/objects"
+        self.machine.check(f"mkdir -p {data}/{{builds/ccache,logs/builds}}; touch -d -1hour {data}/builds/ccache/{{used,unused}}")
+        self.write(f"{data}/logs/builds/{time.strftime('%Y-%m-%d-%H-%M-%S-0', time.gmtime())}",
+                   record("builds", "GET", "ccache/used", time.time()))
+        self.machine.copy(rclone(), "/srv/rclone")
+        store = self.space.own(Background(self.space, "store", self.machine.inside(
+            "/srv/rclone", "serve", "s3", "--addr", "127.0.0.1:9000", "--auth-key", "builder,secret", data)))
+        wait_until(lambda: self.machine.run("curl -s 127.0.0.1:9000").returncode == 0, "the store", log=store.log)
+        self.shell.paste("export AWS_ACCESS_KEY_ID=builder AWS_SECRET_ACCESS_KEY=secret AWS_ENDPOINT_URL=http://127.0.0.1:9000")
+        self.addCleanup(self.machine.run, "systemctl disable --now leasehold-bucket")
+        self.open("guides/bucket.md")
+        self.follow(2)
+        self.wait_for("show --cache objects", "policy late")
+        self.follow()
+        wait_until(lambda: self.keys("objects") == {"used", "unused"}, lambda: f"the adoption ({self.ask('doctor')})")
+        self.wait_for("doctor --cache objects", "used was used")
+        self.ask("evict unused --cache objects")
+        wait_until(lambda: self.machine.check(f"ls {data}/builds/ccache").split() == ["used"], "the deletion")
+
+    def test_own_server(self):
+        def query(statement):
+            return self.machine.check(f"""cd /srv/leasehold; python3 -c 'import sqlite3, sys
+print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.argv[1]).fetchall())' "{statement}" """)
+
+        query("CREATE TABLE blobs AS SELECT 'ab/cd' AS key UNION SELECT 'other'")
+        self.open("guides/own-server.md")
+        self.follow(2)
+        self.wait_for("show --cache blobs", "policy silence")
+        self.follow()
+        self.assertEqual({"ab/cd"}, self.keys("blobs"))
+        self.write("/srv/leasehold/subscriber.py", self.take("python"))
+        self.shell.paste(self.take("bash"), until="evicting")
+        self.wait_for("why ab/cd --cache blobs", "mine acknowledged")
+        self.assertEqual("[('other',)]\n", query("SELECT key FROM blobs"))
+        self.shell.press("\x03")
+        self.wait_for("doctor", "leasehold forget mine")
+        self.follow()
+        self.assertNotIn("mine", self.ask("ls --subscribers"))
+
+    def test_dry_run(self):
+        self.machine.check(f"""
+            install -d -o leasehold -g leasehold -m 2770 {CACHES}/trial
+            touch {CACHES}/trial/new && touch -d -30days {CACHES}/trial/old""")
+        self.open("guides/dry-run.md")
+        self.follow(2)
+        wait_until(lambda: "new" in self.keys("trial"), "the adoption")
+        self.look(r"(?s)^(?!.*\bnew\b).*\bold\b")
+        self.wait_for("ls --cache trial", "evicting")
+        self.assertEqual({"new", "old"}, self.files("trial"))
+        self.machine.check(f"sed -i /dry-run/d {SETTINGS} && systemctl reload leasehold-node")
+        wait_until(lambda: self.files("trial") == {"new"}, lambda: f"the deletion ({self.ask('doctor')})")
+
+    def test_change_ttl(self):
+        self.store("ccache", "object")
+        self.open("guides/change-ttl.md")
+        self.follow(3)
+        self.wait_for("show --json", '"ttl":"3d"')
+        self.assertIn("1 entries", self.shell.paste(self.take("bash"), until="[y/N]"))
+        self.assertIn("applies to all entries", self.shell.press("y\n"))
+        self.assertLess(json.loads(self.ask("show object --json"))["remaining"], 4 * 86_400)
+        self.assertEqual({}, json.loads(self.ask("show --json"))["overrides"], "the file still decides")
+
+    def test_disk_full(self):
+        names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]
+        self.store("ccache", *names, kilobytes=1_024)
+        self.open("guides/disk-full.md")
+        self.follow()
+        wait_until(lambda: int(self.machine.check(f"df --output=pcent {CACHES}").split()[1][:-1]) <= 80, "free space", 60)
+        self.look(r"ccache +disk .* free")
+        kept = self.files("ccache")
+        self.assertIn(names[-1], kept)
+        self.assertNotIn(names[0], kept)
+        self.assertGreater(len(kept), len(names) // 2)
+        self.ask("set size=")
+        self.assertEqual({"free": "5%", "min-age": "0s"}, json.loads(self.ask("show --json"))["policy"]["size"])
+
+    def test_backup(self):
+        self.store("ccache", "before")
+        self.ask("pin before")
+        self.open("guides/backup.md")
+        self.follow()
+        self.store("ccache", "after")
+        self.ask("unpin before")
+        self.follow()
+        wait_until(lambda: self.keys("ccache") == {"before", "after"}, lambda: f"both entries ({self.ask('ls')})")
+        self.assertEqual("before\n", self.ask("pin"))
+
+    def test_monitoring(self):
+        def answer(path):
+            return self.machine.run(f"curl -s '127.0.0.1:9090/api/v1/{path}'").stdout
+
+        self.addCleanup(self.machine.run, "systemctl stop prometheus")
+        self.open("guides/monitoring.md")
+        self.edit("# /etc/prometheus/prometheus.yml\nglobal: {scrape_interval: 1s}")
+        self.follow(3)
+        for metric in ("leasehold_cache_entries", "etcd_server_has_leader"):
+            wait_until(lambda: metric in answer(f"query?query={metric}"), lambda: f"{metric} ({answer('targets')})", 60)
+        self.assertIn("LeaseholdCacheDeaf", answer("rules"))
+        self.assertIn("404", self.machine.check("curl -si -X DELETE 127.0.0.1:2381/v1/caches/ccache/entries/a").split()[1])
+
+    def test_the_steps_for_tls_keep_the_caches(self):
+        self.edit(f"# {SETTINGS}\nsidecar: {{caches: {{gradle: {{ttl: 3d}}}}}}")
+        self.open("deploying.md", "Let other machines use the node")
+        self.follow(4)
+        self.assertIn('"ttl":"3d"', self.ask("show --cache gradle --json"))
+        self.assertIn('"rules":[]', self.ask("show --cache ccache --json"))
+        health = "curl -s https://127.0.0.1:2379/health --cacert /etc/leasehold/pki/ca.crt"
+        self.assertNotEqual(0, self.machine.run(health).returncode)
+        self.assertIn('"health":"true"', self.machine.check(
+            f"{health} --cert /etc/leasehold/pki/node.crt --key /etc/leasehold/pki/node.key"))
+        self.paste("sudo leasehold snapshot save /var/backups/tls.db --endpoints unix:///run/leasehold/etcd.sock")
+
+    def test_a_typo_fails_the_reload_and_the_doctor_names_it_and_a_stopped_service(self):
+        self.machine.check(f"sed -i 's/ttl: 7d/tll: 3d/' {SETTINGS}")
+        self.assertNotEqual(0, self.machine.run("systemctl reload leasehold-node").returncode)
+        self.wait_for("doctor", "the last reload was refused")
+        self.assertRegex(self.ask("doctor"), r"✗ +config .*leasehold.yaml:\d+.*tll")
+        self.machine.check(f"sed -i 's/tll: 3d/ttl: 1w/' {SETTINGS} && systemctl reload leasehold-node")
+        wait_until(lambda: "reload" not in self.ask("doctor"), "the end of the fault")
+        self.machine.check("systemctl stop leasehold-node")
+        self.assertIn("systemctl status leasehold-node", self.ask("doctor"))
+
+    def test_a_janitor_is_refused_for_an_unknown_cache_and_told_of_a_folder_that_its_unit_protects(self):
+        def start(cache):
+            self.addCleanup(self.machine.run, f"systemctl stop leasehold-janitor@{cache}")
+            self.assertNotEqual(0, self.machine.run(f"systemctl start leasehold-janitor@{cache}").returncode)
+            return lambda: self.machine.check(f"journalctl -u leasehold-janitor@{cache}")
+
+        log = start("cache")
+        wait_until(lambda: 'no cache is called "cache"; configured: ccache' in log(), log)
+        self.assertNotIn("janitor-cache", self.ask("ls --subscribers"))
+        self.edit(f"# {SETTINGS}\nsidecar: {{caches: {{blobs: {{}}}}}}")
+        self.machine.check("""
+            systemctl restart leasehold-node
+            install -d -o www-data /srv/blobs && echo ROOT=/srv/blobs >/etc/leasehold/janitor-blobs.env""")
+        log = start("blobs")
+        wait_until(lambda: "ReadWritePaths=/srv/blobs" in log(), log)
+
+
+if __name__ == "__main__":
+    unittest.main()
