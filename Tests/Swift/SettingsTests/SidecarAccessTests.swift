@@ -41,7 +41,7 @@ import Testing
   @Test("Incomplete TLS settings are an error")
   func incompleteTLS() {
     let api = ["--sidecar-api", "127.0.0.1:7379"]
-    #expect(refusal(api + ["--sidecar-cert-file", "c"]).contains("go together"))
+    #expect(refusal(api + ["--sidecar-cert-file", "c"]).contains("must be given together"))
     #expect(refusal(api + ["--sidecar-trusted-ca-file", "ca"]).contains("needs TLS"))
     #expect(refusal(api + certificate + ["--sidecar-crl-file", "l"]).contains("--sidecar-trusted-ca-file"))
     #expect(refusal(["--sidecar-api", "unix:/s"] + certificate).contains("--sidecar-socket-mode"))

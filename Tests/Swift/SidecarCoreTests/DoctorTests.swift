@@ -71,7 +71,7 @@ import TextFormats
     }
     let quiet = found(nil, "")
     #expect(quiet.map(\.mark) == [.fault])
-    #expect(quiet[0].text.contains("nothing has ever been heard"))
+    #expect(quiet[0].text.contains("has ever been reported"))
     #expect(quiet[0].remedy?.contains("fetch something") == true)
     let outside = found(.outside, "GET 200 - /ccache/ab/cd")
     #expect(outside[0].text.contains("outside /cache/: 1 (such as /ccache/ab/cd)"))

@@ -98,7 +98,7 @@ import TextFormats
     #expect(problem("c:size=high=2GiB;hard=1GiB").contains("size.hard: must be at least high"))
     #expect(
       problem("c:size=high=big").contains(
-        "size.high: \"big\" is not a valid size (examples: 512MiB, 80GiB, or a number of bytes)"))
+        "size.high: \"big\" is not a valid size (examples: 512MiB, 100GB, 1.5TB, or a number of bytes)"))
     #expect(problem("c:size=top=1").contains("known are high, low, hard and min-age"))
     #expect(problem("c:rules=a/").contains("says nothing; give it ttl or pin"))
     #expect(problem("c:rules=a/;ttl=1ms").contains("rules.ttl: 1ms must be at least 1s"))
