@@ -22,7 +22,8 @@ class Weekends(aging_site.Site):
         uploaded = time.time()
         unused, used = self.upload("unused", 20), self.upload("used", 20)
         reported = time.time()
-        works = {"days": 14 + LATE_DAYS, "works": lambda day: day % 7 < 5}
+        # From Monday 9:00 to Friday 18:00. `why` names only gaps of two seconds or more, and this one has three.
+        works = {"days": 14 + LATE_DAYS, "works": lambda day: day % 7 < 4 + 9 / 24}
         self.assertGreater(self.live(used, lambda: self.present(unused) != unused, "the first deletion", **works), 8)
         self.assertLess(self.live(used, lambda: not self.present(unused), "the last deletion", **works), 14 + LATE_DAYS)
         story = self.why("unused0")

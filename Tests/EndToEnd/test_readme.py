@@ -74,7 +74,7 @@ class Newcomer(unittest.TestCase):
         key = live(shell.paste(ls))[0][-1]
         files = "sudo find /var/cache/leasehold/ccache -type f -printf '%P\\n'"
         self.assertIn(key, shell.paste(files).split())
-        shell.paste(f"{ls.replace(' ls ', ' evict ')} {key}")
+        shell.paste(f"sudo leasehold evict {key}")
         wait_until(lambda: key not in shell.paste(files).split(), "the deletion of an evicted entry's file")
         self.assertEqual(1, len(live(shell.paste(ls))))
 

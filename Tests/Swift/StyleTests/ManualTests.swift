@@ -111,6 +111,13 @@ struct ManualTests {
     }
   }
 
+  @Test("Only the table of formats names commits")
+  func commits() {
+    for page in Self.pages where page.path.hasPrefix("docs/") && page.path != "docs/formats.md" {
+      #expect(!page.text.contains(/`(?=[a-f]*[0-9])[0-9a-f]{7,8}`/), "\(page.path)")
+    }
+  }
+
   @Test("Every script has the rights and the first line of a script")
   func scripts() {
     for file in SourceTree.texts where file.text.hasPrefix("#!") {
