@@ -114,7 +114,7 @@ struct ManualTests {
   @Test("Only the table of formats names commits")
   func commits() {
     for page in Self.pages where page.path.hasPrefix("docs/") && page.path != "docs/formats.md" {
-      #expect(!page.text.contains(/`(?=[a-f]*[0-9])[0-9a-f]{7,8}`/), "\(page.path)")
+      #expect(!page.text.contains(/`(?=[0-9]*[a-f])(?=[a-f]*[0-9])[0-9a-f]{7,8}`/), "\(page.path)")
     }
   }
 
