@@ -23,6 +23,15 @@ class NoSettings(unittest.TestCase):
             done = run(*here, *command)
             self.assertEqual(0, done.returncode, (command, done.stderr))
 
+    def test_a_node_starts_although_its_default_api_cannot_be_opened(self):
+        space = Workspace()
+        self.addCleanup(space.close)
+        node = space.own(Node(space, None, tls=False, extra=["--cache", "c"]).start())
+        node.stop()
+        (node.data / "api.sock").mkdir()
+        node.start()
+        self.assertIn("the sidecar has no API: give --sidecar-api", node.log.read_text())
+
     def test_help_begins_with_the_settings_of_caches(self):
         for command in ("node", "sidecar"):
             text = run(leasehold(), "help", command).stdout
@@ -60,6 +69,10 @@ class TwoCaches(unittest.TestCase):
         plain = {"ttl": "90m", "size": "high=100GB;min-age=1h30m", "rules": "a/;ttl=48h"}
         self.assertEqual(plain, stored(plain))
 
+    def test_setting_the_configured_ttl_in_other_words_makes_no_override(self):
+        self.assertEqual(0, self.command("set", "ttl=1w", "--cache", "c").returncode)
+        self.assertEqual({}, self.node.call("GET", "/v1/caches/c")[1]["overrides"])
+
     def test_evictions_no_longer_wait_for_a_forgotten_subscriber(self):
         """Also while the other cache waits for a subscriber that has never come."""
         self.command("hit", "ab", "--cache", "c")
@@ -82,6 +95,14 @@ class TwoCaches(unittest.TestCase):
             done = run(leasehold(), "janitor", "--cache", "e", "--events", self.node.events_path, *store)
             self.assertEqual((3, 'Error: no cache is called "e"; configured: c, d\n'), (done.returncode, done.stderr))
         self.assertEqual([], self.node.call("GET", "/v1/subscribers")[1]["subscribers"])
+
+    def test_a_janitor_that_starts_before_its_sidecar_warns_of_an_unknown_cache(self):
+        self.node.stop()
+        janitor = self.space.own(Background(self.space, "janitor", [
+            leasehold(), "janitor", "--cache", "e", "--events", self.node.events_path, "--exec", "true"]))
+        wait_until(lambda: "no connection" in janitor.text(), "the first attempt", log=janitor.log)
+        self.node.start()
+        wait_until(lambda: 'no cache is called "e"' in janitor.text(), "the warning", log=janitor.log)
 
 
 if __name__ == "__main__":

@@ -64,7 +64,9 @@ struct SetCommand: AsyncParsableCommand {
     for setting in settings {
       let name = String(setting.prefix { $0 != "=" })
       let value = String(setting.dropFirst(name.count + 1))
-      if overrides[name] == nil, cache["policy"]?[name]?.plainText == value { continue }
+      // The API prints `1w` as `7d`.
+      let printed = DurationText.milliseconds(value).map(DurationText.text) ?? value
+      if overrides[name] == nil, cache["policy"]?[name]?.plainText == printed { continue }
       overrides[name] = value.isEmpty && CachePolicy.knownSettings.contains(name) ? nil : value
     }
     let fields = overrides.map { "\(JSONValue.text($0.key).jsonText):\(JSONValue.text($0.value).jsonText)" }
