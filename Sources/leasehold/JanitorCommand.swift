@@ -175,7 +175,7 @@ struct JanitorCommand: ParsableCommand {
           status?.note(line)
         },
         { [events] in
-          // The sidecar may have been down at the start. Its subscribers outlive a removed cache, so this only warns.
+          // The sidecar may have been down at the start. This only warns, because a reload may still add the cache.
           do throws(CommandFailure) { try Self.check(cache, at: events) } catch { Self.report(error.description) }
           status?.connected()
         })

@@ -107,6 +107,8 @@ def h2load_hits(address, paths, seconds, connections):
 
 # Connections are opened one after another, and each keeps its own rhythm, so that they never send all at once.
 STAGGER_SECONDS = 0.041
+# The part of the wanted rate that counts as reached.
+LEAST_PACE = 0.95
 
 
 def h2load_paced_hits(address, paths, per_second, seconds, connections):
@@ -124,6 +126,8 @@ def h2load_paced_hits(address, paths, per_second, seconds, connections):
             rows = [(int(start), int(taken)) for start, _, taken in map(str.split, lines)]
     begin = min(start for start, _ in rows) + ramp * 1e6
     taken = sorted(taken for start, taken in rows if begin <= start < begin + seconds * 1e6)
+    if len(taken) < LEAST_PACE * per_second * seconds:
+        print(f"The pace was missed: {len(taken) / seconds:,.0f} hits a second instead of {per_second:,}.\n", flush=True)
     p50, p99 = (taken[int(len(taken) * share)] / 1000 for share in (0.5, 0.99))
     return Outcome(total, total * seconds / len(taken), p50, p99)
 
