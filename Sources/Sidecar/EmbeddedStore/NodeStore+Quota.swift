@@ -16,13 +16,6 @@ extension NodeStore {
       refusedCount: refusedCount.load(ordering: .relaxed))
   }
 
-  /// More than a node writes in a second.
-  private static let ampleBytes: Int64 = 256 << 20
-
-  var isFarFromQuota: Bool {
-    !node.isDiskFull && space.map { $0.warningBytes - $0.usedBytes >= Self.ampleBytes } != false
-  }
-
   private var spaceAlarms: [Alarm] { node.read { $0.alarms }.filter { $0.kind == .noSpace } }
 
   /// Proposes commands for which the quota does not count.
@@ -61,7 +54,7 @@ extension NodeStore {
     throw .spaceExceeded
   }
 
-  /// Compacts the keyspace if `QuotaCompaction` says so. `maintain` calls it at least once a second.
+  /// Compacts the keyspace if `QuotaCompaction` says so. `maintain` calls it several times a second.
   package func compactIfNeeded() async throws(SidecarStoreError) {
     let (space, isDiskFull) = (space, node.isDiskFull)
     let (revision, compacted, isCompacting) = node.read {

@@ -37,6 +37,8 @@ package struct QuotaCompaction: Sendable {
     defer { (settledRevision, settledBytes) = (revision, leftBytes) }
     read = read.flatMap { $0.looksLeft > 1 ? ($0.revision, $0.looksLeft - 1) : nil }
     guard leftBytes > room, target > compacted, !isCompacting else { return nil }
+    // A read has held the target back, so the old versions since then are still there.
+    if target < settledRevision { return target }
     // Changes after the target have left old versions, too.
     leftBytes = max(leftBytes - settledBytes, target == revision ? 0 : 1)
     return target
