@@ -283,7 +283,7 @@ class LaterFormats(Released):
     def test_a_members_files(self):
         for change, version in (
                 (released.raise_directory, '"leasehold 3"'), (released.raise_log, 2), (released.raise_commands, 4),
-                (released.raise_store, 5), (released.raise_engine, "2 of LMDB")):
+                (released.raise_store, 6), (released.raise_engine, "2 of LMDB")):
             with self.subTest(change.__name__), contextlib.closing(Workspace()) as space:
                 self.release.unpack("member", space.path)
                 path = change(space / "data")

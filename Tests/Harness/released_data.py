@@ -160,7 +160,7 @@ def raise_store(data):
             low, high = struct.unpack_from("<HH", pages, place - 8)
             start, end = place + 5, place + 5 + (high << 16 | low)
             if pages[end - 4:end] == crc32c(pages[start:end - 4]):
-                pages[start + 4:start + 8] = struct.pack("<I", 5)
+                pages[start + 4:start + 8] = struct.pack("<I", 6)
                 pages[end - 4:end] = crc32c(pages[start:end - 4])
             place = pages.find(b"stateLHST", end)
     rewrite(path, change)

@@ -12,39 +12,45 @@ struct ChangeWriter {
   private let transaction: Transaction
   private(set) var totals: StoredTotals
   private(set) var blocks: BlockMap
+  private(set) var runs: RunMap
+  private let runLength: Int
   private var encoder = VersionEncoder()
   private var blockChanges = BlockChanges()
   private let former: MetaRecord?
 
   /// - Parameter former: the record of the last commit; nil for the first one.
-  init(transaction: Transaction, former: MetaRecord?, blocks: BlockMap) {
+  init(transaction: Transaction, former: MetaRecord?, blocks: BlockMap, runs: RunMap, runLength: Int) {
     self.transaction = transaction
     self.blocks = blocks
+    self.runs = runs
+    self.runLength = runLength
     self.former = former
     totals = former?.totals ?? StoredTotals()
   }
 
   mutating func write(_ changes: StateChanges) throws(LMDBFailure) -> MetaRecord {
+    runs.beginRun(at: changes.keyspace.firstOrdinal, ifLastHas: runLength)
     try put(try appendVersions(of: changes.keyspace))
     try applyBlockChanges()
     try remove(changes.keyspace.removals)
+    runs.removeEmpty()
     try apply(changes.leases)
     return try putMeta(changes.head)
   }
 
   // MARK: Versions
 
-  /// Writes the new versions. Their references are in the list that it returns, except for those with long keys, which
+  /// Writes the new versions. Their references are in the lists that it returns, except for those with long keys, which
   /// are written too.
-  private mutating func appendVersions(of changes: KeyspaceChanges) throws(LMDBFailure) -> ReferenceList {
+  private mutating func appendVersions(of changes: KeyspaceChanges) throws(LMDBFailure) -> RunChanges {
     let versions = try transaction.openCursor(.versions)
     defer { versions.close() }
     let long = try transaction.openCursor(.long)
     defer { long.close() }
     // Compactions leave gaps between ordinals.
     let ordinals = changes.nextOrdinal - changes.firstOrdinal
-    var references = ReferenceList(
-      reserving: min(Int(clamping: ordinals), changes.newBytes / VersionRecord.bookkeepingBytes))
+    var references = RunChanges(
+      reserving: min(Int(clamping: ordinals), changes.newBytes / VersionRecord.bookkeepingBytes), runs)
     var failure: LMDBFailure?
     changes.forEachVersion { ordinal, version in
       guard failure == nil else { return }
@@ -54,7 +60,7 @@ struct ChangeWriter {
           main: version.revision.main, ordinal: ordinal, isTombstone: version.kind != .put, lease: version.lease)
         if ReferenceRecord.isShort(version.key.count) {
           version.key.array.withRawBytes { key in
-            references.append(record, key: key)
+            references.append(record, key: key, run: runs.count(1, at: ordinal, keyCount: key.count))
             totals.keys.add(record.hash(key: key))
           }
         } else {
@@ -85,24 +91,24 @@ struct ChangeWriter {
     totals.long.add(record.longHash)
   }
 
-  private mutating func put(_ references: ReferenceList) throws(LMDBFailure) {
-    let keys = try transaction.openCursor(.keys)
-    defer { keys.close() }
-    try references.forEach { (key, record) throws(LMDBFailure) in
-      try keys.put(key, record, MDB_APPENDDUP)
+  private func put(_ references: RunChanges) throws(LMDBFailure) {
+    for (database, list) in try references.lists(in: transaction) {
+      let cursor = try transaction.openCursor(database)
+      defer { cursor.close() }
+      try list.forEach { (key, record) throws(LMDBFailure) in try cursor.put(key, record, MDB_APPENDDUP) }
     }
   }
 
-  /// Removes records from `versions` and `long` in the order of ordinals, then from `keys` in the order of keys.
+  /// Removes records from `versions` and `long` in the order of ordinals, then from each run in the order of keys.
   private mutating func remove(_ removals: [KeyspaceChanges.Removal]) throws(LMDBFailure) {
     guard !removals.isEmpty else { return }
-    var references = ReferenceList(reserving: removals.count)
+    var references = RunChanges(reserving: removals.count, runs)
     for rank in Rank.sorted(removals, by: { $0.reference.ordinal }) {
       let removal = removals[rank.place]
       let record = try removeVersion(removal)
       if ReferenceRecord.isShort(removal.key.count) {
         removal.key.array.withRawBytes { key in
-          references.append(record, key: key)
+          references.append(record, key: key, run: runs.count(-1, at: record.ordinal, keyCount: key.count))
           totals.keys.remove(record.hash(key: key))
         }
       } else {
@@ -110,9 +116,11 @@ struct ChangeWriter {
         guard try transaction.delete(.long, record.ordinal) else { throw Self.missingReference(to: record.ordinal) }
       }
     }
-    try references.forEach { (key, record) throws(LMDBFailure) in
-      guard try transaction.delete(.keys, key, record) else {
-        throw Self.missingReference(to: ReferenceRecord(record)!.ordinal)
+    for (database, list) in try references.lists(in: transaction) {
+      try list.forEach { (key, record) throws(LMDBFailure) in
+        guard try transaction.delete(database, key, record) else {
+          throw Self.missingReference(to: ReferenceRecord(record)!.ordinal)
+        }
       }
     }
     try applyBlockChanges()
@@ -139,6 +147,27 @@ struct ChangeWriter {
 
   private static func missingReference(to ordinal: UInt64) -> LMDBFailure {
     LMDBFailure(code: MDB_CORRUPTED, operation: "remove the reference to version \(ordinal)")
+  }
+
+  /// References to be added or removed, with their keys as stored.
+  private struct RunChanges {
+    private var first: ReferenceList
+    private var later: ReferenceList
+
+    init(reserving count: Int, _ runs: RunMap) {
+      first = ReferenceList(reserving: runs.hasSeveral ? 0 : count)
+      later = ReferenceList(reserving: runs.hasSeveral ? count : 0)
+    }
+
+    /// - Parameter run: its first ordinal.
+    mutating func append(_ record: ReferenceRecord, key: UnsafeRawBufferPointer, run: UInt64) {
+      if run == 0 { first.append(record, key: key) } else { later.append(record, key: key, prefix: run) }
+    }
+
+    func lists(in transaction: Transaction) throws(LMDBFailure) -> [(MDB_dbi, ReferenceList)] {
+      let keys = transaction.handle(of: .keys)
+      return later.isEmpty ? [(keys, first)] : [(keys, first), (try transaction.openRuns(), later)]
+    }
   }
 
   // MARK: Blocks
@@ -232,14 +261,10 @@ struct ChangeWriter {
   // MARK: Head
 
   private mutating func putMeta(_ head: StateHead) throws(LMDBFailure) -> MetaRecord {
-    if let former, let authChecksum = former.authChecksum, former.head.auth == head.auth {
-      let record = MetaRecord(
-        transaction: transaction.id, totals: totals, head: head, authChecksum: authChecksum)
-      try Self.put(record, transaction)
-      return record
-    }
-    let record = MetaRecord(transaction: transaction.id, totals: totals, head: head)
-    try Self.putAuth(of: record, transaction)
+    let authChecksum = former?.head.auth == head.auth ? former?.authChecksum : nil
+    var record = MetaRecord(transaction: transaction.id, totals: totals, head: head, authChecksum: authChecksum)
+    record.hasSeveralRuns = runs.hasSeveral
+    if authChecksum == nil { try Self.putAuth(of: record, transaction) }
     try Self.put(record, transaction)
     return record
   }

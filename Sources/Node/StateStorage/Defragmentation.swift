@@ -5,6 +5,7 @@ import Primitives
 
 /// Copies everything, in the order of each database, into a new environment, which gives full pages, no free pages and
 /// the smallest file. (LMDB's own compacting copy keeps half-empty pages.) Reads and verifies every record on the way.
+/// All runs of keys become one.
 ///
 /// The state after a crash:
 ///
@@ -101,12 +102,11 @@ struct Defragmentation {
   }
 
   private mutating func copy(_ database: Database) throws(LMDBFailure) {
-    let from = try source.openCursor(database)
+    var from = try DatabaseReader(database, in: source)
     defer { from.close() }
     var to = try writing.openCursor(database)
     var lastKey: [UInt8] = []
-    var entry = try from.move(MDB_FIRST)
-    while let (key, record) = entry {
+    while let (key, record) = try from.next() {
       try note(key, record, of: database)
       let isNewKey = !(database == .keys && lastKey.withRawBytes { isEqual($0, key) })
       if isNewKey, database == .keys {
@@ -120,7 +120,6 @@ struct Defragmentation {
         try commitPending(beginningAnother: true)
         to = try writing.openCursor(database)
       }
-      entry = try from.move(MDB_NEXT)
     }
     to.close()
   }

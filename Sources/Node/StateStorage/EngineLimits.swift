@@ -10,6 +10,8 @@ enum EngineLimits {
   static let archiveLanes = 4
   /// The longest key that LMDB accepts (a constant of its build; every build has at least this one).
   static let maxKeyBytes = 511
+  /// References after which a run is full (see `RunMap`): about 150 MB of pages with digests as keys.
+  static let runLength = 1 << 20
   /// Approximate bytes that a walk over versions reads before it releases its lane.
   static let walkBytes = 1 << 20
   /// Approximate bytes that defragmentation writes in one transaction.

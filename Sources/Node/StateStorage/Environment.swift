@@ -84,7 +84,8 @@ final class Environment: @unchecked Sendable {
       var created: OpaquePointer?
       var code = mdb_env_create(&created)
       guard code == MDB_SUCCESS, let handle = created else { throw failure(code, "open", path) }
-      mdb_env_set_maxdbs(handle, UInt32(Database.allCases.count))
+      // One more for `runs`.
+      mdb_env_set_maxdbs(handle, UInt32(Database.allCases.count + 1))
       mdb_env_set_maxreaders(handle, EngineLimits.maxReaders)
       mdb_env_set_mapsize(handle, mapBytes)
       code = mdb_env_open(handle, path, flags | UInt32(MDB_NOSUBDIR | MDB_NOTLS), 0o600)
@@ -126,15 +127,7 @@ final class Environment: @unchecked Sendable {
       let transaction = try begin(writing: creating)
       do throws(LMDBFailure) {
         for database in Database.allCases {
-          var handle: MDB_dbi = 0
-          let flags = creating ? UInt32(MDB_CREATE) | database.flags : 0
-          try check(mdb_dbi_open(transaction.handle, database.name, flags, &handle), "open a database")
-          var found: UInt32 = 0
-          try check(mdb_dbi_flags(transaction.handle, handle, &found), "inspect a database")
-          guard found == database.flags else {
-            throw LMDBFailure(code: MDB_INCOMPATIBLE, operation: "open database \(database.name)")
-          }
-          databases.append(handle)
+          databases.append(try transaction.openDatabase(database.name, flags: database.flags, creating: creating))
         }
       } catch {
         transaction.abort()
@@ -262,7 +255,7 @@ final class Environment: @unchecked Sendable {
   /// The error for the operator, whatever the failure.
   func storageError(_ failure: LMDBFailure) -> StorageError {
     if isOutOfSpace(failure) { return outOfSpace(failure) }
-    if failure.isDamage { return .corruptState(file: path, reason: failure.reason) }
+    if failure.isDamage { return .corruptState(file: path, reason: failure.description) }
     return .io(DiskFailure(operation: failure.operation, path: path, code: failure.code > 0 ? failure.code : EIO))
   }
 

@@ -41,6 +41,16 @@ struct Transaction {
 
   func handle(of database: Database) -> MDB_dbi { databases[database.rawValue] }
 
+  /// Fails if the database has other flags than these.
+  func openDatabase(_ name: String, flags: UInt32, creating: Bool) throws(LMDBFailure) -> MDB_dbi {
+    var database: MDB_dbi = 0
+    try check(mdb_dbi_open(handle, name, creating ? UInt32(MDB_CREATE) | flags : 0, &database), "open a database")
+    var found: UInt32 = 0
+    try check(mdb_dbi_flags(handle, database, &found), "inspect a database")
+    guard found == flags else { throw LMDBFailure(code: MDB_INCOMPATIBLE, operation: "open database \(name)") }
+    return database
+  }
+
   /// The record, directly in the map: valid until the transaction writes or ends.
   func get(_ database: Database, _ key: UnsafeRawBufferPointer) throws(LMDBFailure) -> UnsafeRawBufferPointer? {
     var key = MDB_val(key)
@@ -64,15 +74,15 @@ struct Transaction {
   /// Deletes the key's record; for a key with several records, the one that equals `record`. Returns whether it
   /// existed.
   func delete(
-    _ database: Database, _ key: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer? = nil
+    _ database: MDB_dbi, _ key: UnsafeRawBufferPointer, _ record: UnsafeRawBufferPointer? = nil
   ) throws(LMDBFailure) -> Bool {
     var key = MDB_val(key)
     let code: Int32
     if let record {
       var record = MDB_val(record)
-      code = mdb_del(handle, handle(of: database), &key, &record)
+      code = mdb_del(handle, database, &key, &record)
     } else {
-      code = mdb_del(handle, handle(of: database), &key, nil)
+      code = mdb_del(handle, database, &key, nil)
     }
     if code == MDB_NOTFOUND { return false }
     try check(code, "delete a record")
@@ -80,7 +90,7 @@ struct Transaction {
   }
 
   func delete(_ database: Database, _ key: UInt64) throws(LMDBFailure) -> Bool {
-    try withWord(key) { (key) throws(LMDBFailure) in try delete(database, key) }
+    try withWord(key) { (key) throws(LMDBFailure) in try delete(handle(of: database), key) }
   }
 
   func statistics(of database: Database) throws(LMDBFailure) -> MDB_stat {
@@ -89,8 +99,10 @@ struct Transaction {
     return statistics
   }
 
-  func openCursor(_ database: Database) throws(LMDBFailure) -> Cursor {
-    try Cursor(transaction: handle, database: handle(of: database))
+  func openCursor(_ database: Database) throws(LMDBFailure) -> Cursor { try openCursor(handle(of: database)) }
+
+  func openCursor(_ database: MDB_dbi) throws(LMDBFailure) -> Cursor {
+    try Cursor(transaction: handle, database: database)
   }
 
   /// LMDB's number of the transaction being written, or of the last one that a reader sees.
@@ -171,6 +183,13 @@ func word(_ key: UnsafeRawBufferPointer) -> UInt64? {
 @inline(__always)
 func isEqual(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
   left.count == right.count && (left.isEmpty || memcmp(left.baseAddress!, right.baseAddress!, left.count) == 0)
+}
+
+/// Negative, zero or positive, like `Bytes.compare`. This is LMDB's order of keys.
+@inline(__always)
+func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
+  let order = memcmp(left.baseAddress!, right.baseAddress!, min(left.count, right.count))
+  return order == 0 ? left.count - right.count : Int(order)
 }
 
 extension [UInt8] {

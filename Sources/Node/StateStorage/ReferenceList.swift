@@ -1,9 +1,3 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
-
 /// References to versions with copies of their keys, to be visited in the order of keys.
 ///
 /// The copies lie side by side. The keys themselves are scattered over the memory, and reading them in another order than
@@ -27,8 +21,13 @@ package struct ReferenceList {
   /// - Parameter count: the expected number of references.
   package init(reserving count: Int = 0) { memory.reserveCapacity(count * Self.usualBytes) }
 
-  package mutating func append(_ record: ReferenceRecord, key: UnsafeRawBufferPointer) {
-    withUnsafeBytes(of: (record.words, key.count)) { memory.append(contentsOf: $0) }
+  var isEmpty: Bool { count == 0 }
+
+  /// - Parameter prefix: stands before the key, big-endian.
+  package mutating func append(_ record: ReferenceRecord, key: UnsafeRawBufferPointer, prefix: UInt64? = nil) {
+    let keyCount = key.count + (prefix == nil ? 0 : RunMap.prefixBytes)
+    withUnsafeBytes(of: (record.words, keyCount)) { memory.append(contentsOf: $0) }
+    if let prefix { withUnsafeBytes(of: prefix.bigEndian) { memory.append(contentsOf: $0) } }
     memory.append(contentsOf: key)
     count += 1
   }
@@ -121,12 +120,6 @@ package struct ReferenceList {
       }
       return longest == common ? nil : common
     }
-  }
-
-  /// Negative, zero or positive, like `Bytes.compare`.
-  private static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
-    let order = memcmp(left.baseAddress!, right.baseAddress!, min(left.count, right.count))
-    return order == 0 ? left.count - right.count : Int(order)
   }
 
   /// - Parameter limit: at most the length of `left`.

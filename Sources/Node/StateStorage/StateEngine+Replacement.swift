@@ -48,8 +48,8 @@ extension StateEngine {
       var living = Living(
         environment: try Environment.create(
           path: files.path(of: name), shownPath: files.path, mapBytes: options.mapBytes))
-      var machine = try Self.read(path, into: &living)
-      try Self.store(&machine, in: &living)
+      var machine = try read(path, into: &living)
+      try store(&machine, in: &living)
       if !options.unsafeNoSync { try Self.sync(living.environment) }
       guard let head = living.record?.head else { preconditionFailure("a commit without a head") }
       return (PreparedState(living: living, name: name, head: head), machine)
@@ -73,22 +73,22 @@ extension StateEngine {
   /// Removes a prepared state that is no longer wanted.
   package func discard(_ prepared: PreparedState) throws(StorageError) { try files.remove(prepared.name) }
 
-  private static func read(_ path: String, into living: inout Living) throws(StorageError) -> StateMachine {
+  private func read(_ path: String, into living: inout Living) throws(StorageError) -> StateMachine {
     var reader = StateSnapshotReader(recordingChanges: true)
-    let file = try onDisk { () throws(DiskFailure) in try FileReader(path) }
+    let file = try Self.onDisk { () throws(DiskFailure) in try FileReader(path) }
     while true {
-      let piece = try onDisk { () throws(DiskFailure) in try file.read(pieceBytes) }
+      let piece = try Self.onDisk { () throws(DiskFailure) in try file.read(Self.pieceBytes) }
       if piece.isEmpty { break }
-      try sound(path) { () throws(DecodingFailure) in try reader.feed(piece[...]) }
+      try Self.sound(path) { () throws(DecodingFailure) in try reader.feed(piece[...]) }
       if reader.machine.uncommittedBytes >= Limits.commitAfterBytes { try store(&reader.machine, in: &living) }
     }
     let complete = reader
-    return try sound(path) { () throws(DecodingFailure) in try complete.finish() }
+    return try Self.sound(path) { () throws(DecodingFailure) in try complete.finish() }
   }
 
-  private static func store(_ machine: inout StateMachine, in living: inout Living) throws(StorageError) {
-    try write(machine.cut(), to: &living)
-    let (commit, _) = outcome(of: living)
+  private func store(_ machine: inout StateMachine, in living: inout Living) throws(StorageError) {
+    try Self.write(machine.cut(), to: &living, options)
+    let (commit, _) = Self.outcome(of: living)
     _ = machine.rebase(onto: commit.archive, below: commit.belowOrdinal, archivedBytes: commit.archivedBytes)
   }
 

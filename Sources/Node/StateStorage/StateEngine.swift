@@ -16,6 +16,7 @@ package final class StateEngine: Sendable {
     /// The record of the last commit; nil before the first one.
     var record: MetaRecord?
     var blocks = BlockMap()
+    var runs = RunMap()
     var memory = KeptMemory()
   }
 
@@ -58,7 +59,7 @@ package final class StateEngine: Sendable {
       environment: try Environment.create(path: files.nextPath, shownPath: files.path, mapBytes: options.mapBytes))
     if var genesis {
       genesis.recordChanges()
-      try write(genesis.cut(), to: &fresh)
+      try write(genesis.cut(), to: &fresh, options)
     }
     try files.install(fresh.environment, from: StateFormat.nextFileName)
   }
@@ -66,7 +67,7 @@ package final class StateEngine: Sendable {
   private init(files: StateFiles, options: EngineOptions, environment: Environment, loaded: LoadedState) {
     self.files = files
     self.options = options
-    living = Mutex(Living(environment: environment, record: loaded.record, blocks: loaded.blocks))
+    living = Mutex(Living(environment: environment, record: loaded.record, blocks: loaded.blocks, runs: loaded.runs))
     var sizes = loaded.sizes
     sizes.isShortOfReserve = options.keepsReserve && !environment.reserveRoom()
     lastSizes = Mutex(sizes)
@@ -78,7 +79,7 @@ package final class StateEngine: Sendable {
     try living.withLock { (living) throws(StorageError) in
       guard var now = living else { preconditionFailure("commit after close") }
       let before = sizes
-      try Self.write(changes, to: &now)
+      try Self.write(changes, to: &now, options)
       let commit = publish(now)
       let after = sizes
       now.memory.note(changedBytes: after.replacedBytes + max(0, after.inUseBytes - before.inUseBytes))
@@ -87,12 +88,14 @@ package final class StateEngine: Sendable {
     }
   }
 
-  static func write(_ changes: StateChanges, to living: inout Living) throws(StorageError) {
+  static func write(_ changes: StateChanges, to living: inout Living, _ options: EngineOptions) throws(StorageError) {
     let environment = living.environment
     do throws(LMDBFailure) {
       try FaultGuard.inside(environment.faultMessage) { () throws(LMDBFailure) in
         let transaction = try environment.begin(writing: true)
-        var writer = ChangeWriter(transaction: transaction, former: living.record, blocks: living.blocks)
+        var writer = ChangeWriter(
+          transaction: transaction, former: living.record, blocks: living.blocks, runs: living.runs,
+          runLength: options.runLength)
         let record: MetaRecord
         do throws(LMDBFailure) { record = try writer.write(changes) } catch {
           transaction.abort()
@@ -101,6 +104,7 @@ package final class StateEngine: Sendable {
         try transaction.commit()
         living.record = record
         living.blocks = writer.blocks
+        living.runs = writer.runs
       }
     } catch {
       // Never repeat a failed sync: the second one may report success although data is missing on the disk. (If a disk
@@ -120,7 +124,7 @@ package final class StateEngine: Sendable {
     try living.withLock { (living) throws(StorageError) in
       guard var now = living else { preconditionFailure("defragment after close") }
       let copy = try Defragmentation.run(from: now.environment, now.record, files: files, mapBytes: options.mapBytes)
-      now = Living(environment: copy.environment, record: copy.record, blocks: now.blocks)
+      now = Living(environment: copy.environment, record: copy.record, blocks: now.blocks, runs: now.runs.merged)
       living = now
       return publish(now)
     }

@@ -2,7 +2,7 @@ import CLMDB
 import Primitives
 import StateMachine
 
-// The state on disk, format 4: one LMDB environment, the file `data.mdb` with `data.mdb-lock` beside it.
+// The state on disk, format 5: one LMDB environment, the file `data.mdb` with `data.mdb-lock` beside it.
 //
 //   database   key                                  record
 //   meta       "state"                              MetaRecord: the head of the state, counts and sums of all that follows
@@ -11,6 +11,8 @@ import StateMachine
 //   versions   ordinal, u64 of the machine          VersionRecord with its checksum; ordinals rise as versions are made
 //   blocks     ordinal / 256, u64 of the machine    BlockRecord: count and sum of the versions in there
 //   keys       key of 1...511 bytes, in order       ReferenceRecord of each kept version, several to a key, in order
+//   runs       first ordinal of a run, u64,         the same for all runs after the first (see `RunMap`). Absent until a
+//              big-endian · key of 1...503 bytes    commit needs it, and empty in formats before 5. One sum covers both
 //   long       ordinal, u64 of the machine          ReferenceRecord of a version whose key is longer (or empty); the
 //                                                   key is read from the version
 //   leases     lease ID, u64 of the machine         LeaseRecord
@@ -31,13 +33,15 @@ import StateMachine
 // The log in front of the engine holds every entry since the old state, so either is a place to start from.
 //
 // What damage is found where. LMDB has no checksums. Opening reads the head pages (`FileHead`), `meta`, and all of `keys`,
-// `long`, `leases` and `blocks`, and compares them with the sums in `meta`; a version is compared with its checksum, which
-// covers its ordinal, at each read; a walk over versions, which a damaged page could make skip some, compares each block
-// with its count and sum. `StateVerification` (offline) and defragmentation read everything.
+// `runs`, `long`, `leases` and `blocks`, and compares them with the sums in `meta`; a version is compared with its checksum,
+// which covers its ordinal, at each read; a walk over versions, which a damaged page could make skip some, compares each
+// block with its count and sum. `StateVerification` (offline) and defragmentation read everything.
 
 enum StateFormat {
-  static let version: UInt32 = 4
-  /// The format without lasting keys. It is written while there are none.
+  static let version: UInt32 = 5
+  /// The format with a single run of keys. It is written while there is only one.
+  static let versionWithOneRun: UInt32 = 4
+  /// That format without lasting keys. It is written while there are none.
   static let versionWithoutLastingKeys: UInt32 = 3
   /// The format before users and roles were added.
   static let versionBeforeAuth: UInt32 = 2
@@ -53,7 +57,7 @@ enum StateFormat {
   static let authKey: [UInt8] = Array("auth".utf8)
 }
 
-/// The databases of the format, with their LMDB flags.
+/// The databases that every state has, with their LMDB flags.
 enum Database: Int, CaseIterable {
   case meta, versions, keys, long, leases, blocks
 
@@ -128,13 +132,21 @@ package struct MetaRecord: Hashable, Sendable {
   package var head: StateHead
   /// The checksum of the record of users and roles; nil in the format without one.
   package var authChecksum: UInt32?
+  /// Whether the database `runs` has references. The format's number says so.
+  package var hasSeveralRuns = false
 
   private static let magic: [UInt8] = Array("LHST".utf8)
+
+  /// The earliest format that can hold the state, so that earlier programs read it for as long as possible.
+  private var version: UInt32 {
+    if hasSeveralRuns { return StateFormat.version }
+    return head.lastingPrefixes.isEmpty ? StateFormat.versionWithoutLastingKeys : StateFormat.versionWithOneRun
+  }
 
   package func encoded() -> [UInt8] {
     var writer = ByteWriter(reserving: 192 + head.alarms.count * 9)
     writer.bytes += Self.magic
-    writer.writeFixed(head.lastingPrefixes.isEmpty ? StateFormat.versionWithoutLastingKeys : StateFormat.version)
+    writer.writeFixed(version)
     writer.writeFixed(transaction)
     writer.writeFixed(UInt64(totals.archivedBytes))
     for tally in [totals.versions, totals.keys, totals.long, totals.leases, totals.blocks] {
@@ -154,7 +166,7 @@ package struct MetaRecord: Hashable, Sendable {
     writer.write(head.cluster)
     writer.write(head.hash)
     writer.writeFixed(authChecksum ?? Self.checksum(of: head.auth))
-    if !head.lastingPrefixes.isEmpty { writer.write(prefixes: head.lastingPrefixes) }
+    if version >= StateFormat.versionWithOneRun { writer.write(prefixes: head.lastingPrefixes) }
     writer.writeFixed(CRC32C.checksum(writer.bytes))
     return writer.bytes
   }
@@ -211,7 +223,8 @@ package struct MetaRecord: Hashable, Sendable {
     totals.blocks = try Self.readTally(&reader)
     head = try Self.readHead(&reader)
     if version != StateFormat.versionBeforeAuth { authChecksum = try reader.readFixed() }
-    if version == StateFormat.version { head.lastingPrefixes = try reader.readPrefixes() }
+    if version >= StateFormat.versionWithOneRun { head.lastingPrefixes = try reader.readPrefixes() }
+    hasSeveralRuns = version == StateFormat.version
     try reader.finish()
   }
 

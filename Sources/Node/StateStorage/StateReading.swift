@@ -1,5 +1,4 @@
 import CLMDB
-import CPrefetch
 import Keyspace
 import LogStorage
 import Primitives
@@ -10,6 +9,7 @@ struct LoadedState {
   /// nil when nothing has been committed to the environment.
   var record: MetaRecord?
   var blocks = BlockMap()
+  var runs = RunMap()
   var sizes: EngineSizes
 }
 
@@ -50,8 +50,8 @@ struct StateReading {
       progress?.begin(.readingState, total: Int64(clamping: count))
       let blocks = try reading.readBlocks(totals)
       let archive = try reading.attempt { () throws(LMDBFailure) in try Archive(of: environment, blocks) }
-      let machine = try reading.buildMachine(record, archive)
-      return LoadedState(machine: machine, record: record, blocks: blocks, sizes: sizes)
+      let (machine, runs) = try reading.buildMachine(record, archive)
+      return LoadedState(machine: machine, record: record, blocks: blocks, runs: runs, sizes: sizes)
     }
   }
 
@@ -110,24 +110,25 @@ struct StateReading {
 
   // MARK: Content
 
-  private func buildMachine(_ record: MetaRecord, _ archive: Archive) throws(StorageError) -> StateMachine {
+  private func buildMachine(_ record: MetaRecord, _ archive: Archive) throws(StorageError) -> (StateMachine, RunMap) {
     var loader = StateLoader(head: record.head)
     guard let half = loader.leases.take() else { preconditionFailure("a loader without leases") }
     let leases = beginLeases(half, record)
-    let reading = Result { () throws(StorageError) in
-      try readKeys(record.totals.keys, into: &loader, leases)
+    let reading = Result { () throws(StorageError) -> RunMap in
+      let runs = try readKeys(record.totals.keys, into: &loader, leases)
       try readLong(record.totals.long, into: &loader)
       leases.attach(loader.completeKeys())
       leases.complete()
       loader.buildKeyIndex()
+      return runs
     }
     // Also after a failure, because the other thread uses the environment.
     loader.leases = try leases.finish()
-    try reading.get()
+    let runs = try reading.get()
     let versions = record.totals.versions.count
     guard try entryCount(of: .versions) == versions, record.totals.keys.count &+ record.totals.long.count == versions
     else { throw damage("versions and references to them differ in number") }
-    do { return try loader.finish(archive: archive, archivedBytes: record.totals.archivedBytes) } catch {
+    do { return (try loader.finish(archive: archive, archivedBytes: record.totals.archivedBytes), runs) } catch {
       throw damage("\(error)")
     }
   }
@@ -180,7 +181,7 @@ struct StateReading {
 
   private func readKeys(
     _ expected: StoredTotals.Tally, into loader: inout StateLoader, _ leases: LeaseLoading
-  ) throws(StorageError) {
+  ) throws(StorageError) -> RunMap {
     try compare(.keys, expected) { (entry, tally) throws(ReadingFailure) in
       guard let record = ReferenceRecord(entry.record) else { throw .malformed }
       tally.add(record.hash(key: entry.key))
@@ -220,32 +221,21 @@ struct StateReading {
 
   /// Visits every record of a database and compares the count and sum from `body` with those of the commits. The count
   /// also ends the loop if damaged pages form a cycle.
+  /// - Returns: the runs in which the records are.
+  @discardableResult
   private func compare(
     _ database: Database, _ expected: StoredTotals.Tally,
     _ body: (Cursor.Entry, inout StoredTotals.Tally) throws(ReadingFailure) -> Void
-  ) throws(StorageError) {
-    let cursor = try attempt { () throws(LMDBFailure) in try transaction.openCursor(database) }
-    defer { cursor.close() }
+  ) throws(StorageError) -> RunMap {
+    var reader = try attempt { () throws(LMDBFailure) in try DatabaseReader(database, in: transaction) }
+    defer { reader.close() }
     var tally = StoredTotals.Tally()
-    var page: UInt = 0
-    var entry = try attempt { () throws(LMDBFailure) in try cursor.move(MDB_FIRST) }
-    while let now = entry, tally.count <= expected.count {
-      prefetchPage(of: now.key, after: &page)
-      do throws(ReadingFailure) { try body(now, &tally) } catch { throw reason(error, in: database) }
+    while tally.count <= expected.count, let entry = try attempt({ () throws(LMDBFailure) in try reader.next() }) {
+      do throws(ReadingFailure) { try body(entry, &tally) } catch { throw reason(error, in: database) }
       if tally.count % Self.progressStep == 0 { progress?.add(Int64(Self.progressStep)) }
-      entry = try attempt { () throws(LMDBFailure) in try cursor.move(MDB_NEXT) }
     }
     guard tally == expected else { throw damage("the \(database.name) differ from their sum") }
-  }
-
-  /// Has the processor fetch the record's page if the record before was in another one. In a page, records are in the order
-  /// in which they were written. The processor does not foresee the next one, and would wait for each.
-  @inline(__always)
-  private func prefetchPage(of key: UnsafeRawBufferPointer, after page: inout UInt) {
-    let pageBytes: UInt = 4_096
-    let next = UInt(bitPattern: key.baseAddress) / pageBytes
-    if next != page { leasehold_prefetch(UnsafeRawPointer(bitPattern: next * pageBytes), Int(pageBytes)) }
-    page = next
+    return reader.runs
   }
 
   private func reason(_ failure: ReadingFailure, in database: Database) -> StorageError {

@@ -99,7 +99,7 @@ package struct StateVerification {
     var last = (ordinal: UInt64?.none, main: Int64(0))
     var block = (number: UInt64.max, tally: StoredTotals.Tally())
     var blockCount: UInt64 = 0
-    try visit(.versions) { (entry) throws(StorageError) in
+    try visit(.versions, record.totals.versions) { (entry) throws(StorageError) in
       guard let ordinal = word(entry.key), last.ordinal.map({ $0 < ordinal }) ?? true else {
         throw damage("version numbers out of order")
       }
@@ -138,7 +138,7 @@ package struct StateVerification {
 
   private mutating func checkLeases() throws(StorageError) {
     var tally = StoredTotals.Tally()
-    try visit(.leases) { (entry) throws(StorageError) in
+    try visit(.leases, record.totals.leases) { (entry) throws(StorageError) in
       guard let id = word(entry.key), let lease = LeaseRecord(entry.record), lease.ttlMilliseconds > 0 else {
         throw damage("a lease that makes no sense")
       }
@@ -167,7 +167,7 @@ package struct StateVerification {
       }
     }
     var longKeys: [[UInt8]: ReferenceRecord] = [:]
-    try visit(database) { (entry) throws(StorageError) in
+    try visit(database, expected) { (entry) throws(StorageError) in
       guard let reference = ReferenceRecord(entry.record) else { throw damage("a reference that makes no sense") }
       let key = try checkVersion(of: reference, key: database == .keys ? entry.key : nil)
       if database == .keys {
@@ -213,26 +213,21 @@ package struct StateVerification {
     do { return try transaction.get(database, key) } catch { throw environment.storageError(error) }
   }
 
-  /// The record count that LMDB keeps ends the loop if damaged pages form a cycle.
+  /// The expected count ends the loop if damaged pages form a cycle.
   private func visit(
-    _ database: Database, _ body: (Cursor.Entry) throws(StorageError) -> Void
+    _ database: Database, _ expected: StoredTotals.Tally, _ body: (Cursor.Entry) throws(StorageError) -> Void
   ) throws(StorageError) {
-    let cursor: Cursor
-    var remaining: Int
-    var entry: Cursor.Entry?
-    do throws(LMDBFailure) {
-      remaining = Int(try transaction.statistics(of: database).ms_entries)
-      cursor = try transaction.openCursor(database)
-    } catch {
-      throw environment.storageError(error)
-    }
-    defer { cursor.close() }
-    do { entry = try cursor.move(MDB_FIRST) } catch { throw environment.storageError(error) }
-    while let now = entry {
+    var reader: DatabaseReader
+    do { reader = try DatabaseReader(database, in: transaction) } catch { throw environment.storageError(error) }
+    defer { reader.close() }
+    var remaining = expected.count
+    while true {
+      let entry: Cursor.Entry?
+      do { entry = try reader.next() } catch { throw environment.storageError(error) }
+      guard let entry else { return }
+      guard remaining > 0 else { throw damage("more \(database.name) than it counts") }
       remaining -= 1
-      guard remaining >= 0 else { throw damage("more \(database.name) than it counts") }
-      try body(now)
-      do { entry = try cursor.move(MDB_NEXT) } catch { throw environment.storageError(error) }
+      try body(entry)
     }
   }
 

@@ -19,7 +19,10 @@ struct EngineWorld {
   var directory: String { "\(place.path)/state" }
   var file: String { "\(directory)/data.mdb" }
 
+  /// With an even seed, the store has many short runs of keys.
   init(seed: UInt64 = 1, options: EngineOptions = EngineOptions(unsafeNoSync: true)) throws {
+    var options = options
+    if seed.isMultiple(of: 2) { options.runLength = 8 }
     self.options = options
     random = SeededGenerator(seed: seed)
     (engine, machine) = try StateEngine.open(directory: "\(place.path)/state", options: options)
@@ -90,12 +93,16 @@ struct EngineWorld {
 
   mutating func pick(_ range: Range<Int>) -> Int { Int.random(in: range, using: &random) }
 
-  /// Few keys, so that they are written repeatedly; some are longer than the engine's keys may be.
+  /// Few keys, so that they are written repeatedly; some are longer than the engine's keys may be, with or without
+  /// the prefix of a run.
   mutating func key() -> Bytes {
     let number = pick(0..<60)
     switch number % 8 {
     case 0: return Bytes([UInt8](repeating: UInt8(number), count: 511 + number % 3))
     case 1: return Bytes([UInt8(number)])
+    case 2:
+      let name = Array("key/\(number)".utf8)
+      return Bytes(name + [UInt8](repeating: 0, count: 502 + number % 3 - name.count))
     default: return Bytes("key/\(number)")
     }
   }

@@ -187,6 +187,15 @@ import Testing
     #expect(decoded == record)
   }
 
+  @Test("A head with several runs of keys decodes to its value", arguments: [[], ["/a/"]] as [[Bytes]])
+  func severalRuns(lastingPrefixes: [Bytes]) throws {
+    var record = Self.head
+    record.head.lastingPrefixes = lastingPrefixes
+    record.hasSeveralRuns = true
+    #expect(record.encoded()[4] == 5)
+    #expect(try MetaRecord(decoding: record.encoded()) == record)
+  }
+
   private static let totals: StoredTotals = {
     var totals = StoredTotals()
     totals.versions = .init(count: 1, sum: 2)
