@@ -10,8 +10,8 @@ class IndexNode: @unchecked Sendable {
   static let sparseCount = 20
   static let mergedCount = 64
 
-  /// Size of a leaf without its slots' memory: the head of every object, `isLeaf` and the slots.
-  static var leafBytes: Int { 24 + MemoryLayout<KeySlots<KeyHistory>>.size }
+  /// Size of a node without its slots' memory: the head of every object, `isLeaf` and the slots.
+  static var objectBytes: Int { 24 + MemoryLayout<KeySlots<KeyHistory>>.size }
 
   fileprivate init(isLeaf: Bool) { self.isLeaf = isLeaf }
 

@@ -1,9 +1,11 @@
 import CPrefetch
 import Primitives
 
-// A change of a key waits for memory several times: for the leaf, then for its heads, for the key's entry, and for the key
-// and its history. The next key is in another leaf, so a batch of changes would wait as often for each key. Here each of
-// these steps is done for all keys before the next one, and the processor loads their memory at the same time.
+// A change of a key waits for memory several times: for a node, then for its heads, for the key's entry, and for what that
+// refers to. The next key is in another leaf, so a batch of changes would wait as often for each key. Here each of these
+// steps is done for all keys before the next one, and the processor loads their memory at the same time.
+//
+// That is done for the leaves and the branches right above them. Higher branches are few, and stay in the processor's cache.
 
 extension Keyspace {
   /// Loads the memory that puts of these keys will need into the processor's cache. The keyspace does not change.
@@ -34,46 +36,81 @@ extension KeyIndex {
 
   /// The place in which a key probably is. Only heads are compared.
   private struct Guess {
-    var leaf: Unmanaged<IndexNode>
+    var node: Unmanaged<IndexNode>
     var index = 0
   }
+
+  private typealias Keys = UnsafeBufferPointer<UnsafeRawBufferPointer>
 
   /// A wrong guess costs only time.
   fileprivate func prefetch(_ keys: UnsafeBufferPointer<UnsafeRawBufferPointer>) {
     let height = height
     withUnsafeTemporaryAllocation(of: Guess.self, capacity: keys.count) { guesses in
       for number in keys.indices {
-        let leaf = likelyLeaf(for: keys[number], height: height)
-        guesses.initializeElement(at: number, to: Guess(leaf: leaf))
-        leasehold_prefetch(leaf.toOpaque(), IndexNode.leafBytes)
+        let node = likelyNode(for: keys[number], depth: max(0, height - 1))
+        guesses.initializeElement(at: number, to: Guess(node: node))
+        leasehold_prefetch(node.toOpaque(), IndexNode.objectBytes)
       }
-      for number in keys.indices { guesses[number].leaf._withUnsafeGuaranteedRef { $0.leaf.slots.prefetchHeads() } }
-      for number in keys.indices {
-        guesses[number].index = guesses[number].leaf._withUnsafeGuaranteedRef {
-          $0.leaf.slots.prefetchEntry(of: keys[number])
-        }
-      }
-      for number in keys.indices {
-        let index = guesses[number].index
-        guesses[number].leaf._withUnsafeGuaranteedRef { node in
-          guard index < node.leaf.slots.count else { return }
-          prefetchArray(at: node.leaf.slots.keyAddress(at: index))
-          prefetchArray(at: node.leaf.slots.item(at: index).pointee.olderAddress)
-        }
-      }
+      if height > 0 { Self.descend(fromBranches: guesses, keys) }
+      Self.prefetch(inLeaves: guesses, keys)
     }
   }
 
-  private func likelyLeaf(for key: UnsafeRawBufferPointer, height: Int) -> Unmanaged<IndexNode> {
+  private func likelyNode(for key: UnsafeRawBufferPointer, depth: Int) -> Unmanaged<IndexNode> {
     var node = Unmanaged.passUnretained(root)
-    // To ask a leaf whether it is one would mean to wait for it.
-    for _ in 0..<height {
+    // To ask a node whether it is a leaf would mean to wait for it.
+    for _ in 0..<depth {
       node = node._withUnsafeGuaranteedRef { node in
         .passUnretained(node.branch.slots[node.branch.slots.likelyIndex(notAbove: key)])
       }
     }
     return node
   }
+
+  /// Replaces each branch by its child. A search also reads a branch's first key, for the prefix that all share.
+  private static func descend(fromBranches guesses: UnsafeMutableBufferPointer<Guess>, _ keys: Keys) {
+    for number in keys.indices {
+      guesses[number].node._withUnsafeGuaranteedRef { node in
+        node.branch.slots.prefetchHeads()
+        node.branch.slots.prefetchEntry(at: 0)
+      }
+    }
+    for number in keys.indices {
+      guesses[number].index = guesses[number].node._withUnsafeGuaranteedRef { node in
+        let index = node.branch.slots.likelyIndex(notAbove: keys[number])
+        node.branch.slots.prefetchEntry(at: index)
+        prefetchArray(at: node.branch.slots.keyAddress(at: 0))
+        return index
+      }
+    }
+    for number in keys.indices {
+      let index = guesses[number].index
+      guesses[number].node = guesses[number].node._withUnsafeGuaranteedRef { .passUnretained($0.branch.slots[index]) }
+      leasehold_prefetch(guesses[number].node.toOpaque(), IndexNode.objectBytes)
+    }
+  }
+
+  private static func prefetch(inLeaves guesses: UnsafeMutableBufferPointer<Guess>, _ keys: Keys) {
+    for number in keys.indices { guesses[number].node._withUnsafeGuaranteedRef { $0.leaf.slots.prefetchHeads() } }
+    for number in keys.indices {
+      guesses[number].index = guesses[number].node._withUnsafeGuaranteedRef { node in
+        let index = node.leaf.slots.likelyIndex(of: keys[number])
+        node.leaf.slots.prefetchEntry(at: index)
+        return index
+      }
+    }
+    for number in keys.indices {
+      let index = guesses[number].index
+      guesses[number].node._withUnsafeGuaranteedRef { node in
+        guard index < node.leaf.slots.count else { return }
+        prefetchArray(at: node.leaf.slots.keyAddress(at: index), bytes: min(keys[number].count, maxPrefetchedKeyBytes))
+        prefetchArray(at: node.leaf.slots.item(at: index).pointee.olderAddress)
+      }
+    }
+  }
+
+  /// Enough for a digest behind the prefix of a cache.
+  private static var maxPrefetchedKeyBytes: Int { 128 }
 
   /// The number of branches above each leaf.
   private var height: Int {
@@ -87,8 +124,8 @@ extension KeyIndex {
   }
 }
 
-/// Loads the head of an array, which contains the number of references to it, and the first elements.
-private func prefetchArray(at elements: UnsafeRawPointer?) {
-  let (headBytes, loadedBytes) = (32, 64)
-  if let elements { leasehold_prefetch(elements - headBytes, loadedBytes) }
+/// Loads the head of an array, which contains the number of references to it, and its first elements.
+private func prefetchArray(at elements: UnsafeRawPointer?, bytes: Int = 32) {
+  let headBytes = 32
+  if let elements { leasehold_prefetch(elements - headBytes, headBytes + bytes) }
 }

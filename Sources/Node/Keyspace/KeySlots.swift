@@ -145,12 +145,10 @@ extension KeySlots {
 extension KeySlots {
   func prefetchHeads() { leasehold_prefetch(heads, count * MemoryLayout<UInt64>.stride) }
 
-  /// Returns the index that the key has if it is here, and if no other key has the same head.
-  func prefetchEntry(of key: UnsafeRawBufferPointer) -> Int {
-    let index = headCount(below: Self.head(of: key, behind: sharedCount))
-    leasehold_prefetch(entries + index, MemoryLayout<Entry>.size)
-    return index
-  }
+  func prefetchEntry(at index: Int) { leasehold_prefetch(entries + index, MemoryLayout<Entry>.size) }
+
+  /// The index that the key has if it is here, and if no other key has the same head.
+  func likelyIndex(of key: UnsafeRawBufferPointer) -> Int { headCount(below: Self.head(of: key, behind: sharedCount)) }
 
   /// The memory of a key. A copy of the key would wait for it, to count the reference.
   @inline(__always)
