@@ -133,7 +133,7 @@ def entry_storm(context, count):
 
 # ---- Lives of cache entries ------------------------------------------------------------------------------------------
 
-def whole_life(context, store, count, least_per_second):
+def whole_life(context, store, count, least_per_second, *flags):
     """Runs `cache_life` and returns its figures. It finds the etcd of this run under the name `etcd`."""
     folder = tempfile.mkdtemp(dir=context.folder)
     if context.etcd:
@@ -143,7 +143,7 @@ def whole_life(context, store, count, least_per_second):
     ttl_seconds = count // least_per_second + SPARE_TTL_SECONDS
     done = subprocess.run(
         [CACHE_LIFE, "--json", "--digests", "--store", store, "--entries", str(count), "--ttl", str(ttl_seconds),
-         "--window", str(LIFE_WINDOW_SECONDS), "--late", str(LATE_SECONDS)], env=environment,
+         "--window", str(LIFE_WINDOW_SECONDS), "--late", str(LATE_SECONDS), *flags], env=environment,
         capture_output=True, text=True, preexec_fn=servers.die_with_parent)
     tools.say(done.stderr.rstrip())
     if done.returncode != 0:

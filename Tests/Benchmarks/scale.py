@@ -9,11 +9,13 @@ MIB = 1 << 20
 
 def figures(context, count):
     """By their names and units. The time does not include the wait for the TTL."""
-    life = goals.whole_life(context, "embedded", count, goals.LEAST_REGISTERED_PER_SECOND)
+    life = goals.whole_life(context, "embedded", count, goals.LEAST_REGISTERED_PER_SECOND, "--compact")
+    seconds, cpu = life["seconds"], {name: phase["sidecar"] * count / 1e6 for name, phase in life["cpu_us"].items()}
     return {
-        ("time to register, renew and evict", "s"):
-            life["seconds"]["register"] + life["seconds"]["hit"] + count / life["evicted_per_second"],
-        ("CPU time for that", "s"): sum(phase["sidecar"] for phase in life["cpu_us"].values()) * count / 1e6,
+        ("time to register, renew and evict", "s"): seconds["register"] + seconds["hit"] + count / life["evicted_per_second"],
+        ("CPU time for that", "s"): sum(cpu.values()) - cpu["compact"],
+        ("time to compact their history", "s"): seconds["compact"],
+        ("CPU time for the compaction", "s"): cpu["compact"],
         ("peak of anonymous memory", "MiB"): life["peak_bytes"] / MIB}
 
 
