@@ -12,7 +12,8 @@ Sections, in their order:
   hits       the sidecar's hook
   callbacks  the sidecar's evictions, as a subscriber gets them
   cluster    what requests has, on three members of each; some minutes more, so only where --only names it
-  scale      time and memory of one and of ten million cache entries; ten minutes, so only where --only names it
+  scale      time and memory of one and of ten million cache entries; a quarter of an hour, so only where
+             --only names it
   goals      the goals of the product's performance, and whether they are reached; half an hour, so only where --only
              names it
 
