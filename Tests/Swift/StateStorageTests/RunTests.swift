@@ -31,17 +31,23 @@ import Testing
     return heads.max { $0.reversed().lexicographicallyPrecedes($1.reversed()) }?.first
   }
 
-  @Test("The pages that a commit writes do not grow with the store")
-  func scatteredKeys() throws {
-    var world = try Self.world(runLength: 2_000)
+  /// The bytes of the pages that each of many equal commits with scattered keys replaces.
+  private static func replacedBytes(runLength: Int) throws -> [Int64] {
+    var world = try world(runLength: runLength)
     var written: [Int64] = []
     for _ in 0..<40 {
       world.apply((0..<1_000).map { _ in .put(Bytes((0..<64).map { _ in UInt8(world.pick(0..<256)) })) })
       try world.commit()
       written.append(world.engine.sizes.replacedBytes)
     }
-    // In a single run, the last commits replace twelve times as much as the first.
-    #expect(written.suffix(4).max()! <= 2 * written.prefix(4).max()!)
+    return written
+  }
+
+  @Test("The pages that a commit writes do not grow with the store, as they do in a single run")
+  func scatteredKeys() throws {
+    let (several, single) = (try Self.replacedBytes(runLength: 2_000), try Self.replacedBytes(runLength: .max))
+    #expect(several.suffix(4).max()! <= 2 * several.prefix(4).max()!)
+    #expect(single.suffix(4).max()! > 2 * single.prefix(4).max()!)
   }
 
   @Test("A start merges the versions of a key from all runs")
