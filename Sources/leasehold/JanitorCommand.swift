@@ -94,7 +94,7 @@ struct JanitorCommand: ParsableCommand {
     let cache = try CacheOptions.name(cache)
     let layout = try JanitorLayout(layout)
     try Self.check(cache, at: events)
-    let emptiedAt = emptied ? WallClock.milliseconds() : nil
+    let emptiedAt = emptied ? wallMilliseconds() : nil
     signal(SIGPIPE, SIG_IGN)
     for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
     if let root {

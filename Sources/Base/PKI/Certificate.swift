@@ -1,10 +1,5 @@
 import CLibcrypto
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// An X.509 certificate. Immutable, so that threads may share it.
 package final class Certificate: @unchecked Sendable {
@@ -114,10 +109,6 @@ package final class Certificate: @unchecked Sendable {
   package var notAfter: Int64 { Self.seconds(X509_get0_notAfter(pointer)) }
 
   package var isAuthority: Bool { X509_check_ca(pointer) == 1 }
-
-  package var isSelfIssued: Bool {
-    X509_NAME_cmp(X509_get_subject_name(pointer), X509_get_issuer_name(pointer)) == 0
-  }
 
   /// Upper-case hexadecimal, as printed by `openssl x509 -serial`.
   package var serial: String { Self.serial(of: pointer) }

@@ -1,10 +1,5 @@
 import CLibcrypto
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// Builds and signs one certificate (RFC 5280, §4).
 struct CertificateBuilder {

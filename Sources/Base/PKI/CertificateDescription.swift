@@ -1,10 +1,5 @@
 import CLibcrypto
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// The content of a certificate, for `leasehold pki inspect`.
 package struct CertificateDescription: Hashable, Sendable {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// Identifies the state of a file without reading it. Follows symbolic links, so that a changed link anywhere in the
 /// path counts as a change. Kubernetes, for example, replaces a whole folder by changing a link.

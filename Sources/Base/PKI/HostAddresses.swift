@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// Names and addresses of hosts, each in one spelling, so that they can be compared as text.
 package enum HostAddresses {

@@ -1,10 +1,5 @@
 import CLibcrypto
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// A certificate revocation list (RFC 5280, §5). Immutable once made.
 package final class RevocationList: @unchecked Sendable {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// The name under which a peer is reached. Its certificate must state this name.
 package enum PeerName: Hashable, Sendable, CustomStringConvertible {

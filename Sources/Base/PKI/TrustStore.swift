@@ -1,11 +1,6 @@
 import CLibcrypto
+import Glibc
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// The side of a connection to which a certificate belongs.
 package enum PeerRole: String, Hashable, Sendable {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// A key or a value: uninterpreted bytes, ordered as etcd orders them (unsigned, lexicographic, a prefix first).
 /// A struct of its own instead of `[UInt8]`: the order is defined once, and the representation can change without

@@ -67,8 +67,6 @@ package final class MetricHistogram: Sendable {
 
   package var snapshot: Histogram { contents.withLock { $0 } }
 
-  package var observations: Int { snapshot.total }
-
   /// `count` bounds that begin with `start`; each is `factor` times the one before.
   package static func exponentialBounds(from start: Double, factor: Double, count: Int) -> [Double] {
     var bounds = [start]

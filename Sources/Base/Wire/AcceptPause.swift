@@ -1,11 +1,6 @@
+import Glibc
 import Logging
 import NIOCore
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Pauses accepting on a listening channel when the system refuses another connection because descriptors or memory
 /// have run out. New clients wait in the kernel's queue. Without the pause the event loop would retry at once and keep

@@ -1,12 +1,7 @@
+import Glibc
 import NIOCore
 import NIOPosix
 import NIOSSL
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Explains a failed connection in plain words; the libraries' own texts name functions and types.
 package enum FailureText {

@@ -1,10 +1,5 @@
+import Glibc
 import NIOCore
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 extension SocketAddress {
   /// The address of a Unix socket, up to the system's limit. NIO's own initializer refuses the longest paths.
@@ -36,11 +31,7 @@ extension UnixSocketFile {
 
     func close() {
       guard let folder else { return }
-      #if canImport(Glibc)
-        _ = Glibc.close(folder)
-      #elseif canImport(Musl)
-        _ = Musl.close(folder)
-      #endif
+      _ = Glibc.close(folder)
     }
   }
 }

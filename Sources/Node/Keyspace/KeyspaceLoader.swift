@@ -1,10 +1,5 @@
+import Glibc
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Builds a keyspace from references to versions that are all in an archive. Keys come in rising order, each with its
 /// references in the order in which they were made. Rejects input that no keyspace history could produce.

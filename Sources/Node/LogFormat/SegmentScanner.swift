@@ -1,10 +1,5 @@
+import Glibc
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// How a segment ends. Offsets are bytes from the start of the file.
 package enum SegmentVerdict: Hashable, Sendable {

@@ -1,10 +1,5 @@
 import CLinux
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 // `member/ORIGIN` tells the directory that a member has written from a copy of it. The file contains the number and the
 // creation time of its own inode, which no copy has. Each start writes a new one, so that a copy is also recognized

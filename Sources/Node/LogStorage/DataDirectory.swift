@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// The member to which a data directory belongs.
 package struct MemberIdentity: Hashable, Sendable {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// The file system operations that the log needs. A protocol, so that tests can run the same log on a disk that loses
 /// unsynced data. The log calls it twice per batch: dynamic dispatch costs nothing compared with an fdatasync.

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// A small step of background work on the disk. After it, the work rests for as long as the step has taken, so that the
 /// log finds an idle disk half of the time.

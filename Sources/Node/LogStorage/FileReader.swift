@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// Reads a file in pieces, sequentially or at an offset: for files that need not fit into memory.
 package final class FileReader {

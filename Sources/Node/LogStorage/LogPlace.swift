@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// A log outside of its data directory (`--wal-dir`). `member/wal` is then a link to that directory, so that offline
 /// tools and later starts without the setting find it in the usual place.

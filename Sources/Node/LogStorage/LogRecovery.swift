@@ -1,11 +1,6 @@
+import Glibc
 import LogFormat
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Reads the log after a crash: the records after the base. Cuts a torn batch, removes unfinished files, and rejects a
 /// log in which durable data is damaged or that does not reach back to the base.

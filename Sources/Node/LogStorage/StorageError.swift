@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// The reasons why a data directory cannot be used. Each description is one line for the operator.
 package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {

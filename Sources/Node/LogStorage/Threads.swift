@@ -1,10 +1,5 @@
 import CLinux
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// State under a mutex with a condition to wait on.
 package final class Monitor<State>: @unchecked Sendable {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// How a woken thread treats the thread that is running on its processor. This matters only while all processors are
 /// busy.

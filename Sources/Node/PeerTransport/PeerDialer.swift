@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import NIOCore
 import NIOPosix
@@ -136,9 +137,3 @@ private final class DialledHandshake: PeerConversation {
 
   func ended(_ end: PeerConnectionEnd) { next.ended(end) }
 }
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif

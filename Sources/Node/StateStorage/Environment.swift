@@ -1,13 +1,8 @@
 import CLMDB
+import Glibc
 import LogStorage
 import Primitives
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// An open LMDB environment. It is closed when the engine and every archive have released it.
 ///

@@ -1,11 +1,6 @@
+import Glibc
 import LogStorage
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Reports unreadable pages of the memory map. If the disk cannot serve a read, or the file was truncated, the kernel
 /// sends SIGBUS; a damaged page can lead LMDB to an unmapped address (SIGSEGV). In both cases the process cannot

@@ -1,11 +1,6 @@
 import CLMDB
+import Glibc
 import LogStorage
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// The memory that LMDB keeps of past commits, and how much of it is still needed.
 ///

@@ -1,10 +1,5 @@
 import CLMDB
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 // Thin wrappers of the LMDB calls that the engine uses. They neither keep transactions or cursors alive nor end them:
 // the caller that begins one must end it.

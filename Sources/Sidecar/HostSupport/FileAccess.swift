@@ -1,11 +1,6 @@
+import Glibc
 import SidecarCore
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Finds out why this process was denied access to a file.
 package enum FileAccess {

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// Makes a janitor run only as the owner of the cache's directory. It can then delete what the cache could have
 /// deleted, and no more.

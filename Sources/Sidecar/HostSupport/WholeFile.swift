@@ -1,10 +1,5 @@
+import Glibc
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Reads and replaces small files as a whole. A replaced file has either the old or the new content, even if the
 /// process or the machine crashes.

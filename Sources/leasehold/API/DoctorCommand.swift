@@ -1,4 +1,5 @@
 import ArgumentParser
+import HostSupport
 import InsightCore
 import NIOCore
 import NIOHTTP1
@@ -26,9 +27,9 @@ struct DoctorCommand: AsyncParsableCommand {
     limits.connectTimeout = Self.connectTimeout
     limits.answerTimeout = Self.answerTimeout
     let client = try connection.client(for: cache, limits: limits)
-    let begun = WallClock.milliseconds()
+    let begun = wallMilliseconds()
     let answer = try await client.send(.GET, "/v1/doctor")
-    let ended = WallClock.milliseconds()
+    let ended = wallMilliseconds()
     if answer.status == 404 {
       throw CommandFailure("this sidecar is of an earlier version that cannot be examined: start it with this version")
     }

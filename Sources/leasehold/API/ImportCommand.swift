@@ -108,7 +108,7 @@ struct ImportCommand: AsyncParsableCommand {
     let size = rate == 0 ? Self.filesPerRequest : max(1, min(rate, Self.filesPerRequest))
     var sent = 0
     while !stopRequested.load(ordering: .relaxed),
-      let batch = try await source.next(maxFiles: size, now: WallClock.milliseconds())
+      let batch = try await source.next(maxFiles: size, now: wallMilliseconds())
     {
       if let owners {
         if batch.files > 0 { progress.add(try await send(batch, to: owners), batch, old: owners.oldCount(in: batch)) }

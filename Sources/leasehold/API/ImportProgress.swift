@@ -123,12 +123,3 @@ final class ImportProgress {
     if isDryRun { Console.complain(text) } else { line(text) }
   }
 }
-
-enum WallClock {
-  /// Milliseconds since 1970.
-  static func milliseconds() -> Int64 {
-    var time = timespec()
-    clock_gettime(CLOCK_REALTIME, &time)
-    return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
-  }
-}

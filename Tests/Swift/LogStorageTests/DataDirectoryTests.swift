@@ -1,12 +1,7 @@
+import Glibc
 import LogStorage
 import TestSupport
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 private let identity = MemberIdentity(clusterID: 0xcafe, memberID: 0xbeef, name: "node one")
 

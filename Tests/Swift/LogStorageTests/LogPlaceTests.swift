@@ -1,12 +1,7 @@
+import Glibc
 import LogStorage
 import TestSupport
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// A log in a separate directory (`--wal-dir`): it is found later without the setting, and another member's log is
 /// never used.

@@ -1,11 +1,6 @@
+import Glibc
 import LogStorage
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 private func threads() throws -> [pid_t] {
   let threads = try POSIXDisk().list("/proc/self/task").compactMap { pid_t($0) }

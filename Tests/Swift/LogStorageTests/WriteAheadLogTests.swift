@@ -1,15 +1,10 @@
+import Glibc
 import LogFormat
 import LogStorage
 import Primitives
 import Synchronization
 import TestSupport
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 private let options = LogOptions(segmentBytes: 64 * 1024)
 

@@ -1,3 +1,4 @@
+import Glibc
 import Keyspace
 import LogStorage
 import Primitives
@@ -5,12 +6,6 @@ import StateMachine
 import StateStorage
 import TestSupport
 import Testing
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// LMDB has no checksums of its own. Whichever bit of the file is flipped, the result is an error at the start, a stop
 /// with a clear message when the damaged data is read, or nothing: never a wrong answer.

@@ -31,7 +31,7 @@ struct PurityTests {
   func imports() {
     for file in Self.files {
       var allowed = Self.allowedImports[file.target] ?? []
-      if Self.memoryFiles.contains(file.path) { allowed.formUnion(["Glibc", "Musl"]) }
+      if Self.memoryFiles.contains(file.path) { allowed.insert("Glibc") }
       for line in SwiftText(file.text).lines where line.has("import ") {
         guard let match = line.firstMatch(of: /^\s*(?:@\w+ )?(?:package |private |public )?import (?:\w+ )?([\w.]+)/)
         else { continue }

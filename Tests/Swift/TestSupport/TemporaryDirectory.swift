@@ -1,10 +1,5 @@
+import Glibc
 import LogStorage
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// A directory that is removed after the test. It is created in $TMPDIR, whose owner cleans up after a crashed test.
 package final class TemporaryDirectory: Sendable {

@@ -10,7 +10,6 @@ import CLibcrypto
 /// of 10 takes tens of milliseconds. scrypt needs up to 32 MiB of memory.
 package struct PasswordHash: Sendable {
   package static let costs = 4...31
-  package static let defaultCost = 10
 
   private static let version: UInt8 = 1
   private static let headBytes = 4

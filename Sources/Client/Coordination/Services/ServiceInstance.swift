@@ -1,10 +1,5 @@
 import EtcdClient
-
-#if canImport(FoundationEssentials)
-  import FoundationEssentials
-#else
-  import Foundation
-#endif
+import FoundationEssentials
 
 /// One registered instance of a service: a key `PREFIX/ID` under the instance's lease, with JSON as its value:
 /// `{"address":"10.0.0.7:8080","metadata":{"weight":"2"}}`. Any other value is used as the address itself, except for

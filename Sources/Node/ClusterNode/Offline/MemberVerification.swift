@@ -1,11 +1,6 @@
+import Glibc
 import LogStorage
 import StateStorage
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// The result of reading everything that a stopped member has on its disk. `run` changes nothing but the lock file.
 package struct MemberVerification: Sendable {

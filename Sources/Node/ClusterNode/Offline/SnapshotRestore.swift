@@ -1,14 +1,9 @@
+import Glibc
 import Keyspace
 import LogStorage
 import Primitives
 import StateMachine
 import StateStorage
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Makes a new member's data directory from a snapshot file, for a new cluster with the old one's keys and leases. Run
 /// it for each initial member with the same file, token and list of members: they all start from the same state.

@@ -1,12 +1,7 @@
+import Glibc
 import HostSupport
 import NIOPosix
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Reads a cache's folder, whose files have the paths of their URLs, or those of Bazel's `--disk_cache`. The times of the
 /// last access stay as they are if the system permits that.

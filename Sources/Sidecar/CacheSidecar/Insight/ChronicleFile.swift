@@ -1,11 +1,6 @@
+import Glibc
 import HostSupport
 import InsightCore
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// The file with a cache's chronicle, a ring of blocks (`ChronicleBlock`). It grows up to its full size and stays there.
 /// Nothing is synced: a crash of the machine may cost the last half minute, a crash of the process the last second.

@@ -1,12 +1,7 @@
+import Glibc
 import HostSupport
 import Primitives
 import SidecarCore
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// The position up to which a log file has been read.
 struct LogPosition: Hashable, Sendable {

@@ -1,11 +1,6 @@
+import Glibc
 import SidecarCore
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Reads a growing log from a saved position on, through rotation by rename or by copytruncate. It is synchronous and
 /// does not depend on a sidecar: `LogTailHook` drives it.

@@ -1,16 +1,11 @@
 import CacheSidecar
+import Glibc
 import InsightCore
 import Logging
 import NIOPosix
 import Primitives
 import SidecarCore
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Takes access-log lines as syslog datagrams on a Unix socket. For nginx:
 ///

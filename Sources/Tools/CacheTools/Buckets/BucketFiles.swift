@@ -1,11 +1,6 @@
 import CacheToolsCore
+import Glibc
 import HostSupport
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Reads AWS' shared files.
 enum BucketFiles {

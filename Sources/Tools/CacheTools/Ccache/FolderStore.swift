@@ -1,10 +1,5 @@
+import Glibc
 import HostSupport
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Blobs as files of a folder, `ab/cdef…`. Several helpers, machines and servers may use the folder at the same time. A
 /// file gets its name when it is complete, so nobody sees a half one.

@@ -1,12 +1,7 @@
 import CacheToolsCore
+import Glibc
 import HostSupport
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// One connection of ccache. It is served by blocking calls on a thread of its own: a request then costs no change of
 /// threads, and a slow disk delays only the compilation that needs it.

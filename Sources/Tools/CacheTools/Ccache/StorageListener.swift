@@ -1,12 +1,7 @@
+import Glibc
 import HostSupport
 import Synchronization
 import Wire
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// The Unix socket on which ccache finds its storage helper, and the threads that serve it. Each thread accepts a
 /// connection and serves it to its end. There is always one that waits for the next connection.

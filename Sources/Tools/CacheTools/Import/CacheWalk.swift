@@ -1,11 +1,6 @@
 import CacheToolsCore
+import Glibc
 import HostSupport
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Lists all regular files below a cache's directory, each once, sorted by the bytes of their names, so that an
 /// interrupted walk can be continued. Every folder is opened from its parent without following a link. Other file

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 /// Distinguishes the blobs in a cache's folder from the cache program's own files, by shell patterns:
 ///

@@ -1,8 +1,4 @@
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 extension CacheDirectory {
   /// Creates the folders on the way to a file that are missing, with the rights of the cache's directory. Follows no

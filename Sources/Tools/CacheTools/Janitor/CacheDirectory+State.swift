@@ -1,11 +1,6 @@
 import CacheToolsCore
 import DeliveryCore
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
+import Glibc
 
 extension CacheDirectory {
   /// False if another directory has taken the path (a disk was mounted, the cache was set up again), or if the trash

@@ -1,12 +1,7 @@
 import CFolders
 import CacheToolsCore
+import Glibc
 import HostSupport
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// A cache's directory, with the operations that the janitor may use. Every path is opened from the directory down, one
 /// component at a time, without following a symbolic link, so that nothing outside can be reached.

@@ -1,11 +1,6 @@
+import Glibc
 import PKI
 import Primitives
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Removes folders that have become empty because their files were moved into the trash. This happens after the grace
 /// period, when no file can be put back any more. Folders above them that become empty are removed too.

@@ -1,14 +1,9 @@
 import DeliveryCore
+import Glibc
 import HostSupport
 import Primitives
 import TextFormats
 import Wire
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Keeps a janitor connected to the event socket: it subscribes, passes on events and answers, and reconnects with a
 /// back-off. It also empties the trash and prints what was freed. It blocks its thread.

@@ -1,12 +1,7 @@
+import Glibc
 import HostSupport
 import NIOPosix
 import Synchronization
-
-#if canImport(Glibc)
-  import Glibc
-#elseif canImport(Musl)
-  import Musl
-#endif
 
 /// Janitors of one directory in one process, one for each event socket. The nodes that share a cache decide about its
 /// files independently of each other.
