@@ -149,8 +149,9 @@ let package = Package(
         "Wire", logging, nioCore, nioPosix,
       ]),
 
-    .executableTarget(
-      name: "leasehold",
+    .executableTarget(name: "leasehold", dependencies: ["Commands"]),
+    .target(
+      name: "Commands",
       dependencies: [
         "AccessLogs", "CLinux", "CMimalloc", "CacheSidecar", "CacheTools", "CacheToolsCore", "ClusterNode",
         "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "Gateway", "HostSupport",

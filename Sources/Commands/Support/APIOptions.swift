@@ -79,29 +79,3 @@ struct APIOptions: ParsableArguments {
     }
   }
 }
-
-/// An error that ends a command, with a line on standard error and an exit code.
-struct CommandFailure: Error, CustomStringConvertible {
-  /// The codes are those of sysexits.h, if it has a suitable one.
-  enum Code: Int32, CaseIterable {
-    case failed = 1
-    /// No such entry or cache.
-    case unknown = 3
-    /// The entry is being evicted and cannot be kept.
-    case evicting = 4
-    case usage = 64
-    /// There is no answer, or the store is unavailable.
-    case unavailable = 69
-    case notPermitted = 77
-    /// The leadership or the lock was lost, or not won in time.
-    case lost = 75
-  }
-
-  let description: String
-  let code: Code
-
-  init(_ description: String, code: Code = .failed) {
-    self.description = description
-    self.code = code
-  }
-}

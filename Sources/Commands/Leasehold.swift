@@ -3,11 +3,13 @@ import CLinux
 import FoundationEssentials
 import Glibc
 
-@main
+/// Runs the command that the arguments of the process name.
+package func runCommandLine() async { await Leasehold.main() }
+
 struct Leasehold: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "leasehold",
-    abstract: "Leases for build caches: a sidecar that evicts unused entries, on an etcd-style node of its own.",
+    abstract: "Deletes what your build cache no longer uses.",
     version: "leasehold \(Version.own) (etcd API \(Version.etcdServer))",
     // These are hidden.
     subcommands: [
