@@ -300,6 +300,6 @@ package final class Node: NodeHandle {
   package var canLetKeysLast: Bool { peers.allSupport(PeerVersion.lastingKeys) }
 
   package func openWatchSession(on eventLoop: any EventLoop, sink: any WatchSink) -> any WatchSession {
-    NodeWatchSession(eventLoop: eventLoop, applied: applied, sink: sink)
+    applied.openWatchSession(on: eventLoop, sink: sink)
   }
 }

@@ -5,15 +5,15 @@ import Primitives
 /// Publishes applied changes to the watches. `AppliedState`'s lock guards it. A publication only leaves one reference
 /// for each event loop while it holds that lock, however many watches there are. The hub of each loop then matches the
 /// events against its watches.
-struct WatchTable {
-  let counters: WatchCounters
+package struct WatchTable {
+  package let counters: WatchCounters
   private var hubs: [ObjectIdentifier: WatchHub] = [:]
   private var compactRevision: Int64 = 0
   /// Ranges whose watches want previous values, with the number of these watches.
   private var rangesWithPrevious: [KeyRange: Int] = [:]
   /// Keys whose events must contain the previous value. It is changed and used under the lock, so all events that are
   /// applied after a watch begins contain the value. Earlier events come from history.
-  private(set) var keysWithPrevious = KeySelection.none
+  package private(set) var keysWithPrevious = KeySelection.none
   /// With more ranges than this, the events of all keys contain the previous value.
   private static let maxRangesWithPrevious = 8
 
@@ -41,7 +41,7 @@ struct WatchTable {
 
   /// Publishes the events of one applied batch: complete revisions, in order, up to the keyspace's `revision`. If the
   /// batch contains a compaction, the watches that want progress reports learn of it after the events.
-  mutating func publish(_ events: [KeyspaceEvent], revision: Int64, compactRevision: Int64) {
+  package mutating func publish(_ events: [KeyspaceEvent], revision: Int64, compactRevision: Int64) {
     let isCompaction = compactRevision > self.compactRevision
     self.compactRevision = compactRevision
     guard !hubs.isEmpty, !events.isEmpty || isCompaction else { return }
@@ -53,7 +53,7 @@ struct WatchTable {
 
   /// Call it when a later state (a snapshot from another member) has replaced this one. Changes after `revision` were
   /// not published, so the watches read them from history, or end if they are compacted.
-  mutating func skipped(after revision: Int64) {
+  package mutating func skipped(after revision: Int64) {
     for hub in hubs.values where hub.inbox.postGap(from: revision + 1) { hub.wake() }
   }
 }

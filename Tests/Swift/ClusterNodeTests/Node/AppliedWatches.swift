@@ -1,25 +1,24 @@
+import ClusterNode
 import Keyspace
 import NIOCore
 import Primitives
 import StateMachine
 
 /// The applied state with its watches, without log and threads: events are published as soon as commands are applied.
-/// Tests and benchmarks of watches use it to decide when an event loop runs.
-package final class AppliedWatches {
+/// Tests of watches use it to decide when an event loop runs.
+final class AppliedWatches {
   private let applied = AppliedState(StateMachine())
 
-  package init() {}
+  var counters: WatchCounters { applied.withLock { $0.watches.counters } }
+  var revision: Int64 { applied.withLock { $0.machine.keyspace.revision } }
 
-  package var counters: WatchCounters { applied.withLock { $0.watches.counters } }
-  package var revision: Int64 { applied.withLock { $0.machine.keyspace.revision } }
-
-  package func openWatchSession(on eventLoop: any EventLoop, sink: any WatchSink) -> any WatchSession {
-    NodeWatchSession(eventLoop: eventLoop, applied: applied, sink: sink)
+  func openWatchSession(on eventLoop: any EventLoop, sink: any WatchSink) -> any WatchSession {
+    applied.openWatchSession(on: eventLoop, sink: sink)
   }
 
   /// Applies commands as one batch, publishes its events and returns the revision.
   @discardableResult
-  package func apply(_ commands: [Command]) -> Int64 {
+  func apply(_ commands: [Command]) -> Int64 {
     applied.withLock { contents in
       let events = Self.apply(commands, to: &contents)
       contents.watches.publish(
@@ -30,7 +29,7 @@ package final class AppliedWatches {
   }
 
   /// Applies commands without publishing their events, like the installation of a snapshot from another member.
-  package func applyUnpublished(_ commands: [Command]) {
+  func applyUnpublished(_ commands: [Command]) {
     applied.withLock { contents in
       let revision = contents.machine.keyspace.revision
       _ = Self.apply(commands, to: &contents)
