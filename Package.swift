@@ -73,6 +73,7 @@ let package = Package(
     // What everything may use
     pure("Base/Primitives", ["CChecksum", "CPrefetch"]),
     pure("Base/TextFormats", ["Primitives"]),
+    shell("Base/SystemCalls", ["CFolders", "Primitives"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
     shell("Base/Wire", ["CNghttp2", "CZlib", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
     // swift-metrics has a module Metrics, and a program may use both packages.
@@ -114,10 +115,10 @@ let package = Package(
     // The sidecar. Only its two drivers know the node or the client
     pure("Sidecar/AccessLogs", ["Primitives", "TextFormats"]),
     pure("Sidecar/SidecarCore", ["AccessLogs", "Keyspace", "Primitives", "TextFormats", collections]),
-    pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "TextFormats"]),
+    pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "TextFormats", collections]),
     pure(
       "Sidecar/InsightCore", ["AccessLogs", "DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
-    shell("Sidecar/HostSupport", ["PKI", "Primitives", "SidecarCore", logging]),
+    shell("Sidecar/HostSupport", ["PKI", "Primitives", "SidecarCore", "SystemCalls", logging]),
     shell(
       "Sidecar/CacheSidecar",
       [
@@ -140,22 +141,33 @@ let package = Package(
       "Sidecar/EtcdStore",
       ["CacheSidecar", "EtcdClient", "EtcdCoding", "HostSupport", "Keyspace", "Primitives", "SidecarCore", logging]),
 
-    // Janitors, import and reporters of use: other processes, which know only the sidecar's protocols
-    pure("Tools/CacheToolsCore", ["DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
+    // Cleaning a folder. Only the janitors know the sidecar, and only by its protocols
+    pure("Cleaning/FolderCore", ["Primitives", collections]),
+    shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls"]),
     shell(
-      "Tools/CacheTools",
+      "Cleaning/Janitors",
       [
-        "CFolders", "CacheToolsCore", "DeliveryCore", "HostSupport", "PKI", "Primitives", "SidecarCore", "TextFormats",
-        "Wire", logging, nioCore, nioPosix,
+        "DeliveryCore", "FolderCore", "FolderIO", "HostSupport", "Primitives", "SidecarCore", "TextFormats", "Wire",
+        nioCore, nioPosix,
+      ]),
+
+    // S3, ccache and remote execution
+    pure("Adapters/AdapterCore", ["DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
+    shell(
+      "Adapters/Adapters",
+      [
+        "AdapterCore", "CFolders", "DeliveryCore", "FolderCore", "FolderIO", "HostSupport", "Janitors", "PKI",
+        "Primitives", "SidecarCore", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
 
     .executableTarget(name: "leasehold", dependencies: ["Commands"]),
     .target(
       name: "Commands",
       dependencies: [
-        "AccessLogs", "CLinux", "CMimalloc", "CacheSidecar", "CacheTools", "CacheToolsCore", "ClusterNode",
-        "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "Gateway", "HostSupport",
-        "InsightCore", "LogStorage", "PKI", "PeerProtocol", "PeerTransport", "Primitives", "Raft", "ServerMetrics",
+        "AccessLogs", "AdapterCore", "Adapters", "CLinux", "CMimalloc", "CacheSidecar", "ClusterNode",
+        "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "FolderCore", "FolderIO", "Gateway",
+        "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol", "PeerTransport", "Primitives",
+        "Raft", "ServerMetrics",
         "Settings", "SidecarCore", "SidecarServer", "StateMachine", "TextFormats", "Wire", arguments, logging, nioCore,
         nioHTTP1, nioPosix,
       ]),
@@ -176,12 +188,14 @@ let package = Package(
     tests(
       "CacheSidecarTests",
       [
-        "CacheSidecar", "CacheTools", "CacheToolsCore", "ClusterNode", "DeliveryCore", "EmbeddedStore", "EtcdStore",
-        "HostSupport", "InsightCore", "Keyspace", "LogStorage", "NodeTestSupport", "Primitives", "SidecarCore",
+        "AdapterCore", "Adapters", "CacheSidecar", "ClusterNode", "DeliveryCore", "EmbeddedStore", "EtcdStore",
+        "FolderCore", "FolderIO", "HostSupport", "InsightCore", "Janitors", "Keyspace", "LogStorage", "NodeTestSupport",
+        "Primitives", "SidecarCore",
         "SidecarServer", "StateMachine", "TestSupport", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
     tests(
-      "CacheToolsCoreTests", ["CacheToolsCore", "DeliveryCore", "PKI", "Primitives", "SidecarCore", "TestSupport"]),
+      "AdapterCoreTests",
+      ["AdapterCore", "DeliveryCore", "FolderCore", "PKI", "Primitives", "SidecarCore", "TestSupport"]),
     tests(
       "ClusterNodeTests",
       [
@@ -201,6 +215,8 @@ let package = Package(
     computingTests(
       "EtcdFileTests", ["BoltFormat", "EtcdFile", "Keyspace", "Primitives", "StateMachine", "TestSupport"],
       exclude: ["etcd-3.4.23.db"]),
+    tests("FolderCoreTests", ["FolderCore", "Primitives"]),
+    tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls"]),
     computingTests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
     computingTests("LeasesTests", ["Leases", "Primitives"]),
     computingTests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),
@@ -248,6 +264,17 @@ if Context.environment["LEASEHOLD_MICROBENCHMARKS"] != nil {
       dependencies: ["AllocationCounter", "Primitives", "Keyspace", "Leases", "LogFormat", "StateMachine"],
       path: "Tests/MicroBenchmarks", exclude: ["run", "allocations.txt"]),
   ]
+}
+
+// `Tests/run --quick` names a few test targets. SwiftPM links all tests into one program, so the others have to leave.
+if let names = Context.environment["LEASEHOLD_ONLY"] {
+  var (needed, open): (Set<String>, [String]) = ([], names.split(separator: " ").map(String.init))
+  while let name = open.popLast() {
+    guard needed.insert(name).inserted, let target = package.targets.first(where: { $0.name == name }) else { continue }
+    for case .byNameItem(let dependency, _) in target.dependencies { open.append(dependency) }
+  }
+  package.targets.removeAll { !needed.contains($0.name) }
+  package.products = []
 }
 
 // Swift checks at run time that no two accesses to one variable overlap; in our hot paths, whose state lives in classes

@@ -57,6 +57,7 @@ class FirstStart(UsedForWeeks):
         self.read(self.old[0])
         self.watch(ttl="7d")
         self.assertRegex(self.server.text(), r"19 files .* go at once")
+        self.assertIn("19 of them have old times, but were created or copied here", self.server.text())
         self.wait_gone(self.old[1:])
         self.wait_known([self.old[0], *self.new])
         self.assertEqual([self.old[0], *self.new], self.present(self.old + self.new))
@@ -128,13 +129,14 @@ class Refusals(Folder):
                 self.assert_refused(Path(path), "--dry-run")
 
     def test_a_home_its_documents_and_a_checkout_are_refused_also_with_a_yes(self):
-        self.write(["letter", "Documents/letter"], age=10 * DAY, root=self.home)
+        self.write(["letter", "Documents/letter", "Dokumente/tax/letter", ".config/user-dirs.dirs"], age=10 * DAY, root=self.home)
+        (self.home / ".config/user-dirs.dirs").write_text('XDG_DOCUMENTS_DIR="$HOME/Dokumente"\n')
         self.write([".git/HEAD", "main.c"], age=10 * DAY)
         self.write(["worktree/.git", "worktree/main.c"], age=10 * DAY, root=self.space.path)
         (self.space / "link").symlink_to(self.home)
         before = state_of(self.home) | state_of(self.root)
         for root in (self.home, self.home / "Documents", self.home / "Documents/..", self.space / "link", self.root,
-                     self.space / "worktree"):
+                     self.space / "worktree", self.home / "Dokumente/tax"):
             with self.subTest(root):
                 self.assert_refused(root, "--yes")
         self.assertEqual(before, state_of(self.home) | state_of(self.root))
@@ -210,21 +212,6 @@ class Borders(Folder):
         self.wait_gone(self.write(["own"]))
         self.wait_known([])
         self.assertEqual(foreign, self.present(foreign))
-
-    def test_excluded_files_checkouts_and_settings_stay(self):
-        def kept(part):
-            return self.write([
-                f"{part}/a.keep", f"{part}/ccache.conf", f"{part}/gc.properties", f"release/{part}", f"lost+found/{part}",
-                f"{part}/checkout/.git/HEAD", f"{part}/checkout/main.c"])
-
-        early = kept("early")
-        unused = self.write(["early/blob"])
-        self.watch("--exclude", "*.keep", "--exclude", "release/")
-        late = kept("late")
-        for key in early:
-            self.read(key)
-        self.wait_gone(unused + self.write(["late/blob"]))
-        self.stay(early + late, ttls=0.5)
 
     def test_files_of_any_name_are_kept_and_deleted_and_a_pipe_is_not_opened(self):
         odd = ["a b", " ", "-rf", "line\nbreak", "tab\t", "100%", "%2e%2e", "ü/日本", os.fsdecode(b"\xff\xfe"), "*", 'quote"\\',

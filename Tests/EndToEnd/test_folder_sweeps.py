@@ -69,6 +69,12 @@ class HeardByTheKernel(Swept):
     def test_a_scanner_keeps_nothing_under_relatime(self):
         self.assert_ignored(SCAN, "relatime")
 
+    def test_rsync_keeps_nothing_and_watch_doctor_and_why_say_so(self):
+        self.assert_ignored('rsync -a "$0/" "$0.copy"; rm -rf "$0.copy"', "noatime")
+        if not self.pace.stood_still:
+            for text in (self.server.text(), self.findings("sweeps"), self.command("why", "a/1")):
+                self.assertIn("sweeps=use", text)
+
     def test_chown_keeps_nothing(self):
         self.assert_ignored(CHOWN, "noatime")
 
@@ -88,6 +94,13 @@ class Uses(Swept):
         self.watch()
         keys = self.fill()
         self.assert_keeps_all(random.Random(1).sample(keys, len(keys)), 'du -s "$0"', self.read)
+
+    def test_a_build_that_reads_a_glob_keeps_its_files_and_doctor_says_so(self):
+        self.mount("noatime")
+        self.watch()
+        unused, keys = self.write(["unused"]), self.write([f"{number}.o" for number in range(40)])
+        self.outlive(keys, unused, lambda key: key == keys[0] and run("sh", "-c", 'cat "$0"/*.o', self.root))
+        self.wait_for_finding("folder", "note", "may be a build", "sweeps=ignore")
 
     def assert_counts_after(self, sweep, use):
         """One file has one use, at once after a sweep."""
@@ -109,6 +122,25 @@ class Uses(Swept):
         self.mount("noatime")
         self.watch(sweeps="use")
         self.assert_keeps_all(self.fill(), TAR, lambda key: None)
+
+
+class HardLinks(Swept):
+    def assert_package_stays(self):
+        """One package is installed by links again and again, and each installation is removed at once."""
+        used, unused = (self.write([f"{name}/{number}" for number in range(150)]) for name in ("used", "unused"))
+        script = 'cp -al "$0/used" "$0.env"; rm -r "$0.env"'
+        self.outlive(used, unused, lambda key: key == used[0] and run("sh", "-c", script, self.root))
+
+    def test_a_package_that_is_installed_by_links_stays(self):
+        self.watch()
+        self.assert_package_stays()
+        self.assertNotIn("ignore-times", self.findings("sweeps"))
+
+    def test_a_separate_janitor_keeps_it_too(self):
+        self.node()
+        self.hit(self.write(["reported"])[0])
+        self.janitor("--adopt-every", "1s")
+        self.assert_package_stays()
 
 
 class SeenInTheTimes(Swept):
@@ -141,11 +173,6 @@ class SeenInTheTimes(Swept):
         janitor.stop()
         self.janitor("--ignore-times")
         self.wait(self.sweeping(lambda: self.read_in_disorder(keys), lambda: not self.present(keys)), "the deletion of all")
-
-    def test_a_watch_can_ignore_the_times_but_not_a_write(self):
-        self.watch(kernel="off", ignore_times="true")
-        keys = self.fill()
-        self.assert_keeps_nothing(lambda: self.read_in_disorder(keys), keys, lambda key: os.truncate(self.root / key, 1))
 
 
 if __name__ == "__main__":

@@ -136,22 +136,6 @@ class PlainJanitor(Folder):
         self.outlive(keys[:5], keys[5:], ttls=1.3)
         self.assertTrue(self.entry(keys[0]).get("gen", 0) > 1 or self.pace.stood_still, "a veto has begun a new life")
 
-    def test_the_last_look_sees_each_time_and_a_date_ahead_keeps_nothing_for_ever(self):
-        self.node(ttl="1h")
-        keys = self.write(["unused", "read", "changed", "uploaded"]) + self.write(["ahead"], age=-DAY)
-        self.register(keys, ttl="1s")
-        self.wait(lambda: self.server.totals("c")["evicting"] == len(keys), "the end of all leases")
-        # Times of events are whole seconds.
-        self.wait(lambda: all(self.entry(key)["idle"] >= 4 for key in keys), "a time clearly after the last use")
-        self.run_as_user("touch", "-a", self.root / "read")
-        (self.root / "changed").chmod(0o600)
-        # nginx gives an upload the date that its client names.
-        self.write(["uploaded"], age=10 * DAY)
-        janitor = self.janitor()
-        # What it leaves alone goes a second later, so its log tells.
-        self.wait_gone(keys)
-        self.assertEqual({"read", "changed", "uploaded"}, set(re.findall(r"left alone.*: (\w+)$", janitor.text(), re.MULTILINE)))
-
     @needs_root
     def test_a_file_on_another_mount_stays_and_the_janitor_says_why(self):
         self.mount(at=self.root / "cas")

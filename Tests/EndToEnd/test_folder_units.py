@@ -5,7 +5,7 @@ import sys
 import unittest
 
 from folder_site import ORDINARY, TRASH, Folder, names, needs_root
-from harness import Background, wait_until
+from harness import Background, leasehold, run, wait_until
 
 # Each of them holds the file or the folder that it is given, and then says so.
 HOLDERS = {
@@ -20,7 +20,7 @@ class Units(Folder):
     def test_a_use_of_any_file_keeps_its_directory_and_others_go_whole(self):
         loose = self.write(["loose"])
         self.write(["early/a", "early/deep/b"])
-        self.watch("--unit", "depth=1")
+        self.watch("--unit", "depth=1", delete_checkouts="true")
         self.write(["late/a", "late/.git/HEAD", "late/deep/b"])
         idle = self.write(["used/idle", "used/other/idle"])
         self.outlive(self.write(["used/deep/er/file"]), ["early", "late"])
@@ -47,10 +47,13 @@ class Units(Folder):
 
     def test_only_directories_with_the_marker_go_also_inside_of_checkouts(self):
         sources = self.write(["one/.git/HEAD", "one/src/main.rs", "group/two/Cargo.toml", "plain/target/file"])
-        self.write(["one/target/CACHEDIR.TAG", "one/target/debug/app"])
+        self.write(["one/target/debug/app"])
+        self.tag("one/target")
         self.watch("--unit", "marker=CACHEDIR.TAG")
         # The marker is not the first file.
-        self.write(["group/two/target/debug/app", "group/two/target/CACHEDIR.TAG", "used/target/CACHEDIR.TAG"])
+        self.write(["group/two/target/debug/app"])
+        self.tag("group/two/target", "used/target")
+        self.assertIn(".venv", self.server.text())
 
         def use(key):
             self.read(sources[1])
@@ -90,7 +93,7 @@ class Units(Folder):
         self.stay(kept, ttls=1)
 
 
-class Busy(Folder):
+class Held(Folder):
     def hold(self, way, prefix=ORDINARY):
         (key,) = self.write([f"{way}/deep/file"])
         script = f"import ctypes, fcntl, os, signal, sys; path = sys.argv[1]; {HOLDERS[way]}; print('ready'); signal.pause()"
@@ -105,6 +108,8 @@ class Busy(Folder):
             holder.stop()
         self.wait_gone(list(holders))
 
+
+class Busy(Held):
     def test_a_directory_stays_while_a_process_holds_it(self):
         holders = {way: self.hold(way) for way in HOLDERS}
         self.watch("--unit", "depth=1", ttl="1s")
@@ -129,6 +134,46 @@ class Busy(Folder):
         holders = {way: self.hold(way, prefix=colleague) for way in ("open", "cwd")}
         self.watch("--unit", "depth=1", ttl="1s", prefix=())
         self.assert_held(holders)
+
+
+@needs_root
+class BusyOnOtherDisks(Held):
+    def assert_all_held(self):
+        holders = {way: self.hold(way, prefix=() if way in ("locked", "range") else ORDINARY) for way in HOLDERS}
+        self.watch("--unit", "depth=1", ttl="1s")
+        self.assert_held(holders)
+
+    def test_on_btrfs(self):
+        self.disk("btrfs")
+        self.assert_all_held()
+
+    def test_on_an_overlay_over_two_file_systems_whose_lower_directories_go_too(self):
+        self.write(["lower/deep/file"], root=self.space / "layer")
+        self.overlay(self.space / "layer")
+        self.assert_all_held()
+        self.wait_gone(["lower"])
+
+
+@needs_root
+class BusyInOtherContainers(Held):
+    def assert_seen_from(self, ways, *prefix):
+        if run(*prefix, "true").returncode != 0:
+            self.skipTest("no permission to make namespaces")
+        holders = {way: self.hold(way, prefix=()) for way in ways}
+        self.addCleanup(self.watch("--unit", "depth=1", ttl="1s", prefix=prefix).kill)
+        self.assertIn("--pid=host", run(leasehold(), "doctor", "--api", f"unix:{self.server.api_path}").stdout)
+        self.assert_held(holders)
+
+    def test_locked_open_and_mapped_files_are_seen_from_another_pid_namespace(self):
+        self.assert_seen_from(["locked", "range", "open", "mapped"], "unshare", "--pid", "--kill-child", "--mount-proc")
+
+    def test_locks_on_files_of_others_are_seen_without_the_table_of_locks(self):
+        for way in ("locked", "range"):
+            self.folder(self.root / way / "deep")
+            (self.root / way / "deep/file").touch()
+            (self.root / way / "deep/file").chmod(0o666)
+        script = 'mount -t proc -o subset=pid proc /proc; exec "$@"'
+        self.assert_seen_from(["locked", "range"], "unshare", "--mount", "sh", "-ec", script, "sh", *ORDINARY)
 
 
 if __name__ == "__main__":

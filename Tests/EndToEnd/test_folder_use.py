@@ -3,11 +3,13 @@
 import os
 import shutil
 import signal
+import time
 import unittest
 from pathlib import Path
 
 from folder_site import ORDINARY, Folder, names, needs_root
 from harness import Background, leasehold, run, wait_until
+from preloads import compiled
 
 
 class Uses(Folder):
@@ -41,6 +43,17 @@ class Uses(Folder):
         self.outlive(keys[:5], keys[5:], use)
         self.wait_gone(keys)
         self.wait(lambda: not (self.root / "a").exists(), "the removal of the empty folder")
+
+    def test_its_own_steps_are_not_listings_on_a_kernel_that_reports_them(self):
+        self.environment["LD_PRELOAD"] = str(compiled(self.space, "reported_passing"))
+        keys = self.write(["a/first", "a/second"])
+        self.watch(ttl="1h", window="0s")
+        self.wait(lambda: self.entry(keys[1]).get("idle", 0) >= 2, "two seconds without a use")
+        # After this listing, reads in listed folders are held back. Only the watch itself goes through `a`.
+        os.listdir(self.root)
+        self.command("why", keys[0])
+        self.read(keys[1])
+        self.assertNotIn("a backup is reading", self.server.call("GET", f"/v1/caches/c/why/{keys[1]}")[1]["text"][-1])
 
     def test_a_file_stays_while_it_is_open(self):
         self.watch(ttl="1h")
@@ -99,6 +112,14 @@ class Uses(Folder):
         self.command("set", "--cache", "c", "ttl=3s", "--yes")
         self.stay(unused)
         self.outlive(self.write(["used"]), unused, ttls=0)
+
+    def test_the_pause_has_an_end_so_that_an_abandoned_folder_empties(self):
+        self.assertIn("silence=1d, max-silence=30d", self.watch(ttl="7d").text())
+        self.server.stop()
+        self.watch(silence="1s", max_silence="3s")
+        begun = time.monotonic()
+        self.wait_gone(self.write(["unused"]))
+        self.assertGreater(time.monotonic() - begun, self.ttl + 3)
 
 
 class Limits(Folder):
@@ -206,7 +227,7 @@ class Deafness(Folder):
         wait_until(lambda: os.path.ismount(self.root), "the mount", log=server.log)
         unused = self.write(["unused"])
         self.watch()
-        self.wait_for_finding("hearing", "fault", "FUSE", "kernel=")
+        self.wait_for_finding("hearing", "fault", "FUSE", "kernel=", "Linux 6.5")
         self.stay(unused, ttls=2)
         self.server.stop()
         self.watch(kernel="on")

@@ -12,6 +12,7 @@ import unittest
 
 import released_data as released
 from cluster import Cluster
+from folder_site import TRASH, Watch
 from gateway_client import GatewayClient, decoded, encoded
 from harness import Node, Workspace, leasehold, run, wait_until
 from test_bad_input import complaint
@@ -165,6 +166,7 @@ class Member(Released):
         entries = {entry["key"]: entry for entry in self.release.expected(f"{cache}-entries.json")["entries"]}
         self.assertEqual(set(found), set(entries))
         for key, entry in entries.items():
+            entry.pop("age", None)
             if entry["state"] == "live":
                 self.assert_remaining(found[key]["remaining"], entry.pop("remaining"))
                 # The same values as dates and as elapsed time, which change.
@@ -255,6 +257,62 @@ class SnapshotOfSecondRelease(Snapshot):
 
 class ThreeMembersOfSecondRelease(ThreeMembers):
     release = released.SECOND
+
+
+class MemberOfThirdRelease(MemberOfSecondRelease):
+    release = released.THIRD
+
+
+class SnapshotOfThirdRelease(Snapshot):
+    release = released.THIRD
+
+
+class ThreeMembersOfThirdRelease(ThreeMembers):
+    release = released.THIRD
+
+
+class WatchOfThirdRelease(Released):
+    release = released.THIRD
+
+    def setUp(self):
+        super().setUp()
+        self.assertEqual(0, run("tar", "-xf", self.release.folder / "watch.tar.xz", "-C", self.space.path).returncode)
+        for path in [*self.space.path.glob("state/*/root"), *self.space.path.glob("state/*/leasehold.yaml")]:
+            path.write_text(path.read_text().replace("ROOT", str(self.space.path)))
+
+    def watch(self, name, *flags):
+        data = self.space / "state" / name
+        # Unpacking has given the files new change times, which would count as use.
+        arguments = [self.space / name, "--data-dir", data, "--set", "ignore-times=true", *flags]
+        return self.space.own(Watch(self.space / f"{name}.log", arguments, data, None, prefix=())).start()
+
+    def assert_whole(self, watch, name):
+        stored = self.release.expected(f"watch-{name}-policy.json")
+        wait_until(lambda: watch.call("GET", f"/v1/caches/{name}")[1]["exact"], f"the count of {name}")
+        self.assert_known(watch.call("GET", f"/v1/caches/{name}")[1],
+                          {part: stored[part] for part in ("policy", "overrides", "pins", "entries", "bytes")})
+        found, entries = watch.entries(name), self.release.expected(f"watch-{name}-entries.json")["entries"]
+        self.assertEqual({entry["key"] for entry in entries}, set(found))
+        for entry in entries:
+            self.assert_remaining(found[entry["key"]]["remaining"], entry.pop("remaining"))
+            del entry["deadline"], entry["idle"], entry["age"]
+            self.assert_known(found[entry["key"]], entry)
+            self.assertTrue((self.space / name / entry["key"]).exists())
+
+    def test_files_with_a_pin_an_override_and_a_past(self):
+        watch = self.watch("files", "--ttl", "30d", "--max-size", "1GB", "--set", "memory=3650d")
+        self.assertEqual(self.release.expected("watch-why.txt"), watch.call("GET", "/v1/caches/files/why/aa/10")[1]["text"])
+        watch.stop()
+        watch = self.watch("files", "--ttl", "30d", "--max-size", "1GB", "--grace", "0s")
+        self.assert_whole(watch, "files")
+        self.assertIn("leasehold set ttl=20d", watch.text())
+        wait_until(lambda: not any((self.space / "files" / TRASH).iterdir()), "an empty trash")
+
+    def test_directories(self):
+        self.assert_whole(self.watch("builds", "--ttl", "14d", "--unit", "depth=1"), "builds")
+
+    def test_a_flag_that_has_changed_since_the_release_wins(self):
+        self.assertEqual("40d", self.watch("files", "--ttl", "40d").call("GET", "/v1/caches/files")[1]["policy"]["ttl"])
 
 
 class OneAtATime:

@@ -174,6 +174,31 @@ class Folder(unittest.TestCase):
             self.skipTest(f"no permission to mount: {done.stderr.strip()}")
         self.addCleanup(run, "umount", "--lazy", at)
 
+    def disk(self, kind, options="relatime", at=None):
+        """Gives the folder a real file system of 320 MiB."""
+        image, at = self.space / self.unique("image"), at or self.root
+        with open(image, "wb") as file:
+            file.truncate(320 << 20)
+        self.as_root(f"mkfs.{kind}", "-q", image)
+        self.mount(f"loop,{options}", at, source=[image])
+        os.chown(at, NOBODY, NOBODY)
+        return at
+
+    def overlay(self, lower):
+        """Makes the folder an overlay whose layers are on two file systems."""
+        self.mount(at=self.space / "top")
+        upper, scratch = self.folder(self.space / "top/upper"), self.folder(self.space / "top/scratch")
+        self.mount(f"lowerdir={lower},upperdir={upper},workdir={scratch},xino=off,redirect_dir=off", source=["-t", "overlay", "o"])
+
+    def as_root(self, *arguments):
+        done = run(*arguments)
+        self.assertEqual(0, done.returncode, f"{arguments}:\n{done.stderr}")
+
+    def disk_usage(self):
+        """What `du` counts for the files, with the trash."""
+        lines = run("find", self.root, "-type", "f", "-printf", r"%i %b\n").stdout.splitlines()
+        return sum(512 * int(line.split()[1]) for line in set(lines))
+
     def write(self, keys, size=5, age=0, root=None, user=NOBODY):
         """Writes these files, with access and modification times of `age` seconds ago. Returns the keys."""
         with as_user(user):
@@ -192,6 +217,10 @@ class Folder(unittest.TestCase):
             path.parent.mkdir(parents=True, exist_ok=True)
             path.write_bytes(bytes(size))
             return True
+
+    def tag(self, *folders):
+        for folder in folders:
+            (self.root / self.write([f"{folder}/CACHEDIR.TAG"])[0]).write_text("Signature: 8a477f597d28d172789f06886806bc55\n")
 
     def read(self, key):
         (self.root / key).read_bytes()
@@ -244,10 +273,11 @@ class Folder(unittest.TestCase):
         options = {"env": self.environment, "cwd": self.space.path} | options
         return self.space.own(Background(self.space, self.unique("process"), [*ORDINARY, *arguments], **options))
 
-    def run_as_user(self, *arguments, prefix=(), environment=None, check=True):
+    def run_as_user(self, *arguments, prefix=(), environment=None, check=True, cwd=None):
         done = subprocess.run(
             [str(word) for word in [*prefix, *ORDINARY, *arguments]], env=self.environment | (environment or {}), text=True,
-            errors="backslashreplace", cwd=self.space.path, stdin=subprocess.DEVNULL, capture_output=True, timeout=patient(60))
+            errors="backslashreplace", cwd=cwd or self.space.path, stdin=subprocess.DEVNULL, capture_output=True,
+            timeout=patient(60))
         if check:
             self.assertEqual(0, done.returncode, f"{arguments}:\n{done.stdout}{done.stderr}")
         return done

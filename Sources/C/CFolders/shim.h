@@ -38,3 +38,13 @@ static inline unsigned int leasehold_file_system(int descriptor) {
 
 /// A file in memory that is closed by exec. Its descriptor, or -1 and errno.
 static inline int leasehold_memory_file(const char *name) { return (int)syscall(SYS_memfd_create, name, 1); }
+
+static inline long leasehold_list(int folder, void *buffer, long bytes) { return syscall(SYS_getdents64, folder, buffer, bytes); }
+
+static inline int leasehold_sync_disk(int descriptor) { return (int)syscall(SYS_syncfs, descriptor); }
+
+/// The ID of the project whose quota a folder counts towards, or 0: the fourth word of FS_IOC_FSGETXATTR's answer.
+static inline unsigned int leasehold_project(int folder) {
+  unsigned int attributes[7];
+  return syscall(SYS_ioctl, folder, 0x801c581fUL, attributes) == 0 ? attributes[3] : 0;
+}

@@ -1,6 +1,5 @@
+import Adapters
 import ArgumentParser
-import CacheTools
-import CacheToolsCore
 import HostSupport
 import InsightCore
 import NIOHTTP1

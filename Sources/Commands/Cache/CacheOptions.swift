@@ -12,6 +12,8 @@ struct CacheOptions: ParsableArguments {
   @Flag(help: "Print JSON, one object a line.")
   var json = false
 
+  private static let maxPage = 1_000
+
   func name() throws -> String {
     do { return try Self.name(cache) } catch {
       guard let watch = connection.isGiven ? nil : try LocalWatch.find(cache: nil) else { throw error }
@@ -20,7 +22,10 @@ struct CacheOptions: ParsableArguments {
   }
 
   /// Takes the sidecar's only cache if the user has named none.
-  mutating func chooseCache() async throws {
+  mutating func chooseCache(for path: String? = nil) async throws {
+    if path != nil, !connection.isGiven, (try? Self.name(cache)) == nil {
+      cache = try LocalWatch.find(cache: nil, path: path)?.cache
+    }
     if (try? name()) != nil { return }
     let answer = try JSONValue.answer(try await client().succeed(.GET, "/v1/caches").body)
     guard case .array(let caches)? = answer["caches"] else {
@@ -56,6 +61,25 @@ struct CacheOptions: ParsableArguments {
   /// The path of the cache's resource; `rest` must be percent-encoded.
   func path(_ rest: String) throws -> String {
     "/v1/caches/\(PercentEncoding.encoded(try name().utf8))" + rest
+  }
+
+  /// Reads the entries that match the query, page by page.
+  func pages(_ client: SidecarClient, query: String, limit: Int = .max, _ body: ([JSONValue]) -> Void) async throws {
+    var (after, remaining) = ("", limit)
+    while remaining > 0 {
+      let page = try JSONValue.answer(
+        try await client.succeed(.GET, path("/entries?limit=\(min(remaining, Self.maxPage))" + query + after)).body)
+      guard case .array(let entries)? = page["entries"] else {
+        throw CommandFailure("the answer is not a page of entries: check --api")
+      }
+      body(entries)
+      remaining -= entries.count
+      switch (page["next"], page["next64"]) {
+      case (.text(let next)?, _): after = "&after=\(next.percentEncodedPath)"
+      case (nil, .text(let next)?): after = "&after64=\(next.percentEncodedPath)"
+      default: return
+      }
+    }
   }
 
   /// Prints the outcome of a command for one key, as a word or as JSON.

@@ -9,22 +9,24 @@ struct HitCommand: AsyncParsableCommand {
     commandName: "hit", abstract: "Report that entries were used: their leases are renewed.")
 
   @OptionGroup var options: CacheOptions
-  @Argument(help: "Keys; - reads them from standard input, one a line.")
+  @Argument(help: "Keys or paths; - reads them from standard input, one a line.")
   var keys: [String]
 
   private static let keysPerRequest = 10_000
 
   mutating func run() async throws {
-    try await options.chooseCache()
-    let client = try options.client()
-    if keys == ["-"] { return try await report(client) }
-    for key in keys {
-      let answer = try await client.succeed(.POST, try options.path("/hit/\(key.percentEncodedPath)"))
-      options.say(answer.status == 201 ? "registered" : "live", key: key)
+    let names = try await EntryNames(&options, for: keys.first)
+    if keys == ["-"] { return try await report(names) }
+    for argument in keys {
+      for key in try await names.keys(argument) {
+        options.say(
+          try await names.succeed(.POST, "hit", key).status == 201 ? "registered" : "live", key: key.text ?? "\(key)")
+      }
     }
   }
 
-  private func report(_ client: SidecarClient) async throws {
+  private func report(_ names: EntryNames) async throws {
+    let client = names.client
     var sums: [String: Int64] = ["hits": 0, "renewed": 0, "coalesced": 0, "registered": 0]
     var refused: [(what: String, keys: [JSONValue])] = [("unknown", []), ("evicting", [])]
     var body: [UInt8] = []
@@ -41,7 +43,7 @@ struct HitCommand: AsyncParsableCommand {
     }
     var lines = InputLines()
     while let line = try lines.next() {
-      body += Self.listed(line)
+      body += Self.listed(try names.listedKey(line))
       count += 1
       if count == Self.keysPerRequest { try await send() }
     }
@@ -84,7 +86,8 @@ struct ShowCommand: AsyncParsableCommand {
   var key: String?
 
   mutating func run() async throws {
-    try await options.chooseCache()
+    let names = try await EntryNames(&options, for: key)
+    if case .key(let meant)? = try key.map({ try names.target($0) }) { key = meant }
     let path = try options.path(key.map { "/entries/\($0.percentEncodedPath)" } ?? "")
     let value = try JSONValue.answer(try await options.client().succeed(.GET, path).body)
     if options.json { return print(value.jsonText) }
@@ -130,14 +133,16 @@ struct EvictCommand: AsyncParsableCommand {
     commandName: "evict", abstract: "Evict entries now, and notify every subscriber.")
 
   @OptionGroup var options: CacheOptions
-  @Argument var keys: [String]
+  @Argument(help: "Keys or paths. A folder means the entries in it that have no pin.")
+  var keys: [String]
 
   mutating func run() async throws {
-    try await options.chooseCache()
-    let client = try options.client()
-    for key in keys {
-      _ = try await client.succeed(.DELETE, try options.path("/entries/\(key.percentEncodedPath)"))
-      options.say("evicting", key: key)
+    let names = try await EntryNames(&options, for: keys.first)
+    for argument in keys {
+      for key in try await names.keys(argument, forEviction: true) {
+        _ = try await names.succeed(.DELETE, "entries", key)
+        options.say("evicting", key: key.text ?? "\(key)")
+      }
     }
   }
 }
@@ -159,8 +164,6 @@ struct ListCommand: AsyncParsableCommand {
   @Flag(help: "List subscribers instead of entries.")
   var subscribers = false
 
-  private static let maxPage = 1_000
-
   func validate() throws {
     if limit < 0 { throw ValidationError("--limit must be 0 or more") }
   }
@@ -169,27 +172,12 @@ struct ListCommand: AsyncParsableCommand {
     let client = try options.client()
     if subscribers { return try await listSubscribers(client) }
     try await options.chooseCache()
-    var after = ""
-    var remaining = limit == 0 ? Int.max : limit
+    var query = label.map { "&label=\($0.percentEncodedPath)" }.joined()
+    if !prefix.isEmpty { query += "&prefix=\(prefix.percentEncodedPath)" }
+    if let state { query += "&state=\(state.percentEncodedPath)" }
     var isFirst = true
-    while true {
-      var path = try options.path("/entries?limit=\(min(remaining, Self.maxPage))")
-      if !prefix.isEmpty { path += "&prefix=\(prefix.percentEncodedPath)" }
-      for label in label { path += "&label=\(label.percentEncodedPath)" }
-      if let state { path += "&state=\(state.percentEncodedPath)" }
-      let page = try JSONValue.answer(try await client.succeed(.GET, path + after).body)
-      guard case .array(let entries)? = page["entries"] else {
-        throw CommandFailure("the answer is not a page of entries: check --api")
-      }
-      show(entries, hasHead: isFirst)
-      isFirst = false
-      remaining -= entries.count
-      switch (page["next"], page["next64"]) {
-      case (.text(let next)?, _): after = "&after=\(next.percentEncodedPath)"
-      case (nil, .text(let next)?): after = "&after64=\(next.percentEncodedPath)"
-      default: return
-      }
-      if remaining <= 0 { return }
+    try await options.pages(client, query: query, limit: limit == 0 ? .max : limit) {
+      show($0, hasHead: exchange(&isFirst, with: false))
     }
   }
 

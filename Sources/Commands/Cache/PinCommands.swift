@@ -9,15 +9,22 @@ struct PinCommand: AsyncParsableCommand {
 
   @OptionGroup var options: CacheOptions
   @OptionGroup var place: PinPlace
-  @Argument(help: "A key, or the beginning of keys and a *, for those to come too: 'release/*'.")
+  @Argument(help: "A key, a file or folder, or the beginning of keys and a *, for those to come too: 'release/*'.")
   var key: String?
+  @Argument(help: "Further ones.")
+  var more: [String] = []
 
   mutating func run() async throws {
-    try await options.chooseCache()
-    let client = try options.client()
-    guard let key else { return try await list(client) }
-    _ = try await client.succeed(.PUT, try options.path(place.path(key)))
-    options.say("pinned", key: key)
+    let names = try await EntryNames(&options, for: key)
+    guard let key else { return try await list(names.client) }
+    for argument in [key] + more {
+      let (text, isPrefix) = try place.pin(argument, names)
+      _ = try await names.client.succeed(.PUT, options.path(place.path(text, isPrefix: isPrefix)))
+      options.say("pinned", key: text + (isPrefix ? "*" : ""))
+      guard names.hasFolder, !options.json else { continue }
+      let count = try await names.keys(withPrefix: text).count { isPrefix || $0 == Bytes(text) }
+      Console.say("\(text)\(isPrefix ? "*" : "") covers \(count) \(count == 1 ? "entry" : "entries") now")
+    }
   }
 
   private func list(_ client: SidecarClient) async throws {
@@ -45,8 +52,13 @@ struct UnpinCommand: AsyncParsableCommand {
   var key: String
 
   mutating func run() async throws {
-    try await options.chooseCache()
-    _ = try await options.client().succeed(.DELETE, try options.path(place.path(key)))
+    let names = try await EntryNames(&options, for: key)
+    // A pin may have been stored as it was typed, through the API or by an earlier release.
+    let typed = place.exact ? place.path(key, isPrefix: false) : "/pins/\(key.percentEncodedPath)"
+    if try await names.client.send(.DELETE, options.path(typed)).status != 204 {
+      let (text, isPrefix) = try place.pin(key, names)
+      _ = try await names.client.succeed(.DELETE, options.path(place.path(text, isPrefix: isPrefix)))
+    }
     options.say("unpinned", key: key)
   }
 }
@@ -55,7 +67,15 @@ struct PinPlace: ParsableArguments {
   @Flag(help: "A * at the end is part of the key.")
   var exact = false
 
-  func path(_ key: String) -> String {
-    exact && key.hasSuffix("*") ? "/pins?key64=\(Base64.text(of: Bytes(key)))" : "/pins/\(key.percentEncodedPath)"
+  func pin(_ argument: String, _ names: EntryNames) throws -> (text: String, isPrefix: Bool) {
+    switch try names.target(argument, allowsStar: !exact) {
+    case .key(let key), .part(let key): (key, false)
+    case .prefix(let prefix): (prefix, true)
+    }
+  }
+
+  func path(_ text: String, isPrefix: Bool) -> String {
+    if !isPrefix, text.hasSuffix("*") { return "/pins?key64=\(Base64.text(of: Bytes(text)))" }
+    return "/pins/" + (isPrefix ? text + "*" : text).percentEncodedPath
   }
 }

@@ -10,16 +10,25 @@ struct WhyCommand: AsyncParsableCommand {
     discussion: "Ends with 3 if nothing is known of the key.")
 
   @OptionGroup var options: CacheOptions
-  @Argument var key: String
+  @Argument(help: "A key or a path. A folder means the entries in it.")
+  var key: String
+
+  private static let maxEntries = 10
 
   mutating func run() async throws {
-    try await options.chooseCache()
-    let path = try options.path("/why/\(key.percentEncodedPath)")
-    let story = try JSONValue.answer(try await options.client().succeed(.GET, path).body)
-    guard case .array(let sentences)? = story["text"], let state = story["state"]?.plainText else {
-      throw CommandFailure("the answer is not the story of an entry: is --api right?")
+    let names = try await EntryNames(&options, for: key)
+    let keys = try await names.keys(key, explains: true)
+    for key in keys.prefix(Self.maxEntries) {
+      let story = try JSONValue.answer(try await names.succeed(.GET, "why", key).body)
+      guard case .array(let sentences)? = story["text"], let state = story["state"]?.plainText else {
+        throw CommandFailure("the answer is not the story of an entry: is --api right?")
+      }
+      if keys.count > 1, !options.json { Console.say("\(key):") }
+      if options.json { print(story.jsonText) } else { for sentence in sentences { print(sentence.plainText) } }
+      if state == EntryStory.State.unknown.rawValue { throw ExitCode(CommandFailure.Code.unknown.rawValue) }
     }
-    if options.json { print(story.jsonText) } else { for sentence in sentences { print(sentence.plainText) } }
-    if state == EntryStory.State.unknown.rawValue { throw ExitCode(CommandFailure.Code.unknown.rawValue) }
+    if keys.count > Self.maxEntries {
+      Console.complain("… and \(keys.count - Self.maxEntries) more entries; name one of them")
+    }
   }
 }

@@ -1,5 +1,5 @@
+import Adapters
 import CacheSidecar
-import CacheTools
 import Glibc
 import Logging
 import TextFormats

@@ -1,5 +1,5 @@
+import Adapters
 import CacheSidecar
-import CacheTools
 import Logging
 import Wire
 

@@ -1,7 +1,7 @@
+import AdapterCore
+import Adapters
 import ArgumentParser
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
 import FoundationEssentials
 import Primitives
 

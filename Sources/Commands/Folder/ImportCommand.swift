@@ -1,8 +1,11 @@
+import Adapters
 import ArgumentParser
 import CacheSidecar
-import CacheTools
+import FolderCore
+import FolderIO
 import Glibc
 import HostSupport
+import Janitors
 import NIOHTTP1
 import Primitives
 import Synchronization
@@ -56,48 +59,44 @@ struct ImportCommand: AsyncParsableCommand {
   mutating func run() async throws {
     for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
     let store = try bucket.client()
-    if let root, let reason = CacheDirectory.refusal(of: root) { throw CommandFailure("\(root): \(reason)") }
+    if let root, let reason = RootGuard.foreignIndex(in: root) { throw CommandFailure("\(root): \(reason)") }
     if !dryRun { try await options.chooseCache() }
     // Reports a wrong cache or address before the walk begins.
     let owners = dryRun ? nil : try await ShareOwners(options.clients(), of: options)
-    let place = store.map { "\($0.place)" } ?? absolute(root ?? "")
+    let place = store.map { "\($0.place)" } ?? resolvedPath(root ?? "")
     let name = try options.name()
     let position = state.map { ImportPosition(path: $0, subject: "\(name) \(layout) \(place)") }
     let after = try position?.load() ?? []
     let progress = ImportProgress(isJSON: options.json)
-    if !after.isEmpty { progress.note("resuming after \(Self.shown(after))") }
-    var feed = try store.map { try listing($0, after) } ?? source(root ?? "", after, progress)
+    if !after.isEmpty { progress.note("resuming after \(FolderPath(names: after).pathText)") }
+    var feed = try feed(store, after: FolderPath(names: after), progress)
     try await register(&feed, owners, position, progress)
-    progress.finish(feed, isInterrupted: stopRequested.load(ordering: .relaxed), isDryRun: dryRun)
-    if let path = feed.firstForeign, let advice = try JanitorLayout(layout).advice(forPath: path) {
+    progress.finish(feed.skipped, isInterrupted: stopRequested.load(ordering: .relaxed), isDryRun: dryRun)
+    if let path = feed.skipped.foreign.first, let advice = try JanitorLayout(layout).advice(forPath: path) {
       progress.complain(advice)
     }
     if stopRequested.load(ordering: .relaxed) { throw ExitCode(130) }
-    if feed.passedOver.unreadable > 0 { throw ExitCode(CommandFailure.Code.failed.rawValue) }
+    if feed.skipped.unreadable > 0 { throw ExitCode(CommandFailure.Code.failed.rawValue) }
     try position?.remove()
   }
 
-  private func listing(_ store: BucketClient, _ after: [[UInt8]]) throws -> any ImportFeed {
-    BucketListing(
-      store, layout: try JanitorLayout(layout), programFiles: ProgramFiles(excluding: exclude, including: include),
-      countsFromWrite: ignoreAtime, after: after.first.map { Bytes($0) })
-  }
-
-  private func source(_ root: String, _ after: [[UInt8]], _ progress: ImportProgress) throws -> any ImportFeed {
-    var options = ImportSource.Options()
-    options.layout = try JanitorLayout(layout)
-    options.programFiles = ProgramFiles(excluding: exclude, including: include)
-    let walk = try CacheWalk(path: root, after: after) { progress.complain($0) }
-    if ignoreAtime {
-      options.lastUse = .write
-    } else if walk.recording == .never {
-      options.lastUse = .unknown
+  private func feed(_ store: BucketClient?, after: FolderPath, _ progress: ImportProgress) throws -> any ImportFeed {
+    var settings = FolderSettings(root: root ?? "")
+    (settings.layout, settings.excluded, settings.included, settings.ignoresTimes) = (
+      layout, exclude, include, ignoreAtime
+    )
+    if store == nil { settings.anchorExcludedPaths() }
+    var rules = FolderRules(settings)
+    rules.includeWins = true
+    if let store { return try BucketListing(store, rules, after: after.isEmpty ? nil : Bytes(after)) }
+    let root = try FolderRoot(path: settings.root)
+    if !ignoreAtime, root.mount.recording == .never {
       progress.complain(
-        "\(root) is mounted with noatime, so reads leave no trace: all files count as used now (--ignore-atime: when written)"
+        "\(root.path) is mounted with noatime, so reads leave no trace: all files count as used now (--ignore-atime: when written)"
       )
     }
-    if progress.wantsTotal { progress.total = try Self.count(root, after) }
-    return ImportSource(walk: walk, options: options)
+    if progress.wantsTotal { progress.total = Self.count(root, rules, after: after) }
+    return try ImportSource(root, rules, after: after, report: progress.complain)
   }
 
   private func register(
@@ -124,7 +123,7 @@ struct ImportCommand: AsyncParsableCommand {
     }
   }
 
-  private func send(_ batch: ImportSource.Batch, to owners: ShareOwners) async throws -> ImportAnswer {
+  private func send(_ batch: ImportBatch, to owners: ShareOwners) async throws -> ImportAnswer {
     var sum = ImportAnswer()
     for (client, body) in owners.divide(batch) {
       let answer: ImportAnswer = try await client.persist(.POST, try options.path("/entries"), body: body) {
@@ -138,21 +137,15 @@ struct ImportCommand: AsyncParsableCommand {
   }
 
   /// The number of files in the walk.
-  private static func count(_ root: String, _ after: [[UInt8]]) throws -> Int {
-    let walk = try CacheWalk(path: root, after: after) { _ in }
-    var count = 0
-    while !stopRequested.load(ordering: .relaxed), walk.next() != nil { count += 1 }
-    return count
-  }
-
-  private static func shown(_ components: [[UInt8]]) -> String {
-    components.map { String(decoding: $0, as: UTF8.self) }.joined(separator: "/")
-  }
-
-  private func absolute(_ path: String) -> String {
-    guard let resolved = realpath(path, nil) else { return path }
-    defer { free(resolved) }
-    return String(cString: resolved)
+  private static func count(_ root: FolderRoot, _ rules: FolderRules, after: FolderPath) -> Int {
+    let count = Atomic(0)
+    FolderWalk.inParallel(root, rules) { walk in
+      walk.sortedAfter = after.isEmpty ? nil : after
+      count.add(
+        walk.lazy.prefix { _ in !stopRequested.load(ordering: .relaxed) }.count { $0.protection == nil },
+        ordering: .relaxed)
+    }
+    return count.load(ordering: .relaxed)
   }
 }
 

@@ -1,6 +1,6 @@
 import CacheSidecar
-import CacheTools
 import Glibc
+import Janitors
 import Primitives
 import SidecarCore
 
@@ -30,7 +30,7 @@ final class ImportProgress {
   /// Counting needs an extra walk, so it is only done for the bar.
   var wantsTotal: Bool { isTerminal && !isJSON }
 
-  func add(_ answer: ImportAnswer, _ batch: ImportSource.Batch, old: Int) {
+  func add(_ answer: ImportAnswer, _ batch: ImportBatch, old: Int) {
     due += min(old, answer.registered)
     registered += answer.registered
     known += answer.known
@@ -39,13 +39,13 @@ final class ImportProgress {
   }
 
   /// Prints the registrations that a dry run would send.
-  func show(_ batch: ImportSource.Batch) {
+  func show(_ batch: ImportBatch) {
     print(String(decoding: batch.body, as: UTF8.self), terminator: "")
     files += batch.files
     bytes += batch.bytes
   }
 
-  private func count(_ batch: ImportSource.Batch) {
+  private func count(_ batch: ImportBatch) {
     files += batch.files
     bytes += batch.bytes
     let now = ContinuousClock.now
@@ -93,12 +93,11 @@ final class ImportProgress {
     hasBar = false
   }
 
-  func finish(_ source: any ImportFeed, isInterrupted: Bool, isDryRun: Bool) {
-    let passed = source.passedOver
+  func finish(_ passed: SkippedFiles, isInterrupted: Bool, isDryRun: Bool) {
     if isJSON, !isDryRun {
       line(
         "{\"files\":\(files),\"bytes\":\(bytes),\"registered\":\(registered),\"known\":\(known),\"evicting\":\(evicting),"
-          + "\"foreign\":\(source.foreign),\"left_out\":\(source.leftOut),\"links\":\(passed.links),\"others\":\(passed.others),"
+          + "\"foreign\":\(passed.foreign.count),\"left_out\":\(passed.leftOut.count),\"links\":\(passed.links),\"others\":\(passed.others),"
           + "\"due\":\(due),\"unreadable\":\(passed.unreadable),\"complete\":\(!isInterrupted)}")
       return
     }
@@ -111,11 +110,11 @@ final class ImportProgress {
       (known, "known already"), (evicting, "being evicted"), (passed.links, "links passed over"),
       (passed.others, "no files or on other file systems"), (passed.unreadable, "unreadable"),
     ] where count > 0 { parts.append("\(Figures.count(Int64(count))) \(what)") }
-    if source.foreign > 0, let first = source.firstForeign {
-      parts.append("\(Figures.count(Int64(source.foreign))) not of this layout (such as \(first.printable))")
+    if let first = passed.foreign.first {
+      parts.append("\(Figures.count(Int64(passed.foreign.count))) not of this layout (such as \(first.printable))")
     }
-    if source.leftOut > 0, let first = source.firstLeftOut {
-      parts.append("\(Figures.count(Int64(source.leftOut))) left out, not blobs (such as \(first.printable))")
+    if let first = passed.leftOut.first {
+      parts.append("\(Figures.count(Int64(passed.leftOut.count))) left out, not blobs (such as \(first.printable))")
     }
     var text = parts.joined(separator: ", ") + ", in \(Figures.duration(seconds: seconds))"
     if due > 0 { text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go at once" }

@@ -1,9 +1,11 @@
+import Adapters
 import ArgumentParser
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
+import FolderCore
+import FolderIO
 import Glibc
 import HostSupport
+import Janitors
 import Primitives
 import Synchronization
 
@@ -39,7 +41,7 @@ struct JanitorCommand: ParsableCommand {
   @Option(help: "Where a key's file is: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote, buildgrid.")
   var layout: String = "{key}"
   @Option(help: "How long a file stays in the trash, to be brought back by a cancel.")
-  var grace: String = Self.defaultGrace
+  var grace: String = FolderSettings.defaultGrace
   @Option(
     help: ArgumentHelp(
       "Compare the folder or bucket with the entries this often: adopt unknown files, forget absent ones, correct sizes. Then "
@@ -53,8 +55,14 @@ struct JanitorCommand: ParsableCommand {
   @Option(help: "What an entry is: a file, or a directory at depth=N or with marker=NAME.")
   var unit: String = "file"
   @Option(
-    help: ArgumentHelp("Never delete files of this name, or below folders of it (repeatable).", valueName: "glob"))
+    help: ArgumentHelp("Never delete this path, or files and folders of this name (repeatable).", valueName: "glob"))
   var exclude: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "Adopt files of this name although they look like the cache program's own (repeatable).", valueName: "glob"))
+  var include: [String] = []
+  @Flag(help: "With --unit: a directory may go with the source checkouts in it.")
+  var deleteCheckouts = false
   @Flag(help: "A newer access or change time does not count as use; a newer modification time does.")
   var ignoreTimes = false
   @Flag(help: "Keep folders that become empty, for a server that does not create folders.")
@@ -66,8 +74,6 @@ struct JanitorCommand: ParsableCommand {
   @Flag(help: "Log each file.")
   var verbose = false
 
-  private static let defaultGrace = "2m"
-
   func validate() throws {
     if exec == nil { try bucket.validate(root: root) }
     if exec != nil, root != nil || bucket.s3 != nil || dryRun || emptied || layout != "{key}" {
@@ -76,13 +82,13 @@ struct JanitorCommand: ParsableCommand {
     }
     if accessLog != nil, bucket.s3 == nil { throw ValidationError("--access-log belongs to --s3") }
     if exec == nil, null { throw ValidationError("--null belongs to --exec") }
-    if root == nil, grace != Self.defaultGrace || keepFolders {
+    if root == nil, grace != FolderSettings.defaultGrace || keepFolders {
       let store = exec == nil ? "a bucket" : "a command"
       throw ValidationError("\(store) has neither a trash nor folders: leave out --grace and --keep-folders")
     }
     if exec != nil, adoptEvery != nil { throw ValidationError("--adopt-every needs --root or --s3") }
-    if root == nil, unit != "file" || !exclude.isEmpty || ignoreTimes {
-      throw ValidationError("--unit, --exclude and --ignore-times need --root")
+    if root == nil, unit != "file" || !(exclude + include).isEmpty || ignoreTimes || deleteCheckouts {
+      throw ValidationError("--unit, --exclude, --include, --delete-checkouts and --ignore-times need --root")
     }
     if root == nil, events.count > 1 {
       throw ValidationError(
@@ -91,94 +97,25 @@ struct JanitorCommand: ParsableCommand {
   }
 
   func run() throws {
-    let cache = try CacheOptions.name(cache)
-    let layout = try JanitorLayout(layout)
-    try Self.check(cache, at: events)
-    let emptiedAt = emptied ? wallMilliseconds() : nil
+    let program = try program()
+    try Self.check(program.cache, at: events)
     signal(SIGPIPE, SIG_IGN)
     for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
-    if let root {
-      var program = JanitorProgram(cache: cache, root: root, eventSocketPath: events[0], name: name)
-      try configure(&program.folder)
-      program.emptiedAtMilliseconds = emptiedAt
-      program.isVerbose = verbose
-      try work(on: cache) { isStopped, report, connected throws(JanitorError) in
-        try JanitorGroup(program, eventSocketPaths: events)
-          .run(isStopped: isStopped, report: report, connected: connected)
-      }
-    } else if let exec {
-      try work(on: cache) { isStopped, report, connected throws(JanitorError) in
-        var connection = JanitorConnection(
-          CommandJanitor.connection(socketPath: events[0], name: name ?? "janitor-\(cache)-exec"),
-          janitor: CommandJanitor(
-            cache: cache, command: exec, endsKeysWithNUL: null, isVerbose: verbose, report: report),
-          report: report, connected: connected)
-        _ = try connection.run(isStopped: isStopped)
-      }
-    } else if let client = try bucket.client(for: accessLog == nil ? .upkeep : .loggedUpkeep) {
-      var program = BucketProgram(cache: cache, eventSocketPath: events[0], name: name, layout: layout)
-      program.emptiedAtMilliseconds = emptiedAt
-      program.adoptEveryMilliseconds = try adoptEveryMilliseconds()
-      program.logs = try accessLog.flatMap(bucket.logs)
-      program.isDryRun = dryRun
-      program.isVerbose = verbose
-      try work(on: cache) { isStopped, report, connected throws(JanitorError) in
-        _ = try program.run(client, isStopped: isStopped, report: report, connected: connected)
-      }
-    }
-  }
-
-  private func configure(_ folder: inout FolderSettings) throws {
-    guard let milliseconds = DurationText.milliseconds(grace) else {
-      throw CommandFailure("--grace '\(grace)' is not a valid duration (examples: 30s, 2m, 1h)")
-    }
-    guard let parsed = FolderSettings.Unit(unit), parsed == .file || layout == "{key}" else {
-      throw CommandFailure("--unit '\(unit)' is not valid: write \(FolderSettings.Unit.forms), and no --layout with it")
-    }
-    folder.adoptEveryMilliseconds = try adoptEveryMilliseconds()
-    (folder.layout, folder.graceMilliseconds, folder.unit, folder.excluded) = (layout, milliseconds, parsed, exclude)
-    (folder.keepsFolders, folder.ignoresTimes, folder.isDryRun) = (keepFolders, ignoreTimes, dryRun)
-  }
-
-  private func adoptEveryMilliseconds() throws -> Int64? {
-    guard let adoptEvery else { return nil }
-    guard let milliseconds = FolderSettings.interval(adoptEvery) else {
-      throw CommandFailure("--adopt-every '\(adoptEvery)' is not a valid duration from 1s on (example: 6h)")
-    }
-    return milliseconds
-  }
-
-  /// Refuses a cache that a sidecar does not have. A sidecar that is down cannot tell.
-  private static func check(_ cache: String, at sockets: [String]) throws(CommandFailure) {
-    if let reason = sockets.lazy.compactMap({ UnknownCache.reason(cache, eventSocketPath: $0) }).first {
-      throw CommandFailure(reason, code: .unknown)
-    }
-  }
-
-  /// Runs a janitor, and tells systemd how it does.
-  private func work(
-    on cache: String,
-    _ run: (
-      _ isStopped: () -> Bool, _ report: @escaping (String) -> Void, _ connected: @escaping () -> Void
-    ) throws(JanitorError) -> Void
-  ) throws {
+    let (client, logs) = (
+      try bucket.client(for: accessLog == nil ? .upkeep : .loggedUpkeep), try accessLog.flatMap(bucket.logs)
+    )
     let status = JanitorStatus()
+    let control = control(of: program.cache, status)
     do throws(JanitorError) {
-      try run(
-        {
-          let isStopped = stopRequested.load(ordering: .relaxed)
-          if isStopped { status?.stop() } else { status?.look() }
-          return isStopped
-        },
-        { line in
-          Self.report(line)
-          status?.note(line)
-        },
-        { [events] in
-          // The sidecar may have been down at the start. This only warns, because a reload may still add the cache.
-          do throws(CommandFailure) { try Self.check(cache, at: events) } catch { Self.report(error.description) }
-          status?.connected()
-        })
+      if let exec {
+        let janitor = CommandJanitor(
+          cache: program.cache, command: exec, endsKeysWithNUL: null, isVerbose: verbose, report: control.report)
+        try program.run(janitor, control)
+      } else if let client {
+        try program.run(client, logs: logs, control)
+      } else {
+        try JanitorGroup(program, eventSocketPaths: events).run(control)
+      }
     } catch {
       status?.fail(error)
       if case .notPermitted(let reason) = error { throw CommandFailure(reason, code: .notPermitted) }
@@ -186,9 +123,44 @@ struct JanitorCommand: ParsableCommand {
     }
   }
 
-  /// Prints a line so that it appears at once, even in a file or a pipe.
-  private static func report(_ line: String) {
-    print(line)
-    fflush(nil)
+  private func program() throws -> JanitorProgram {
+    var program = JanitorProgram(cache: try CacheOptions.name(cache), root: root ?? "", eventSocketPath: events[0])
+    (program.name, program.isVerbose, program.emptiedAtMilliseconds) = (
+      name, verbose, emptied ? wallMilliseconds() : nil
+    )
+    var folder = program.folder
+    (folder.layout, folder.excluded, folder.included) = (try JanitorLayout(layout).description, exclude, include)
+    (folder.keepsFolders, folder.ignoresTimes, folder.isDryRun) = (keepFolders, ignoreTimes, dryRun)
+    (folder.deletesCheckouts, folder.adopts) = (deleteCheckouts, adoptEvery != nil)
+    do { try folder.take([("grace", grace), ("unit", unit)] + (adoptEvery.map { [("adopt-every", $0)] } ?? [])) } catch
+    {
+      throw CommandFailure("--\(error.field): \(error.detail)")
+    }
+    folder.anchorExcludedPaths()
+    program.folder = folder
+    return program
+  }
+
+  /// Refuses a cache that a sidecar does not have. A sidecar that is down cannot tell.
+  private static func check(_ cache: String, at sockets: [String]) throws(CommandFailure) {
+    if let reason = sockets.lazy.compactMap({ IndexClient.refusal(of: cache, at: $0) }).first {
+      throw CommandFailure(reason, code: .unknown)
+    }
+  }
+
+  /// Also tells systemd how the janitor does.
+  private func control(of cache: String, _ status: JanitorStatus?) -> JanitorProgram.Control {
+    JanitorProgram.Control {
+      let isStopped = stopRequested.load(ordering: .relaxed)
+      if isStopped { status?.stop() } else { status?.look() }
+      return isStopped
+    } report: { line in
+      Console.say(line)
+      status?.note(line)
+    } connected: { [events] in
+      // The sidecar may have been down at the start. This only warns, because a reload may still add the cache.
+      do throws(CommandFailure) { try Self.check(cache, at: events) } catch { Console.say(error.description) }
+      status?.connected()
+    }
   }
 }

@@ -1,5 +1,5 @@
 import CacheSidecar
-import CacheTools
+import Janitors
 import NIOHTTP1
 import Primitives
 import SidecarCore
@@ -43,7 +43,7 @@ struct ShareOwners {
   func place(of key: Bytes) -> Int? { owners.firstIndex { $0.policy.owns(key) } }
 
   /// The number of files in a batch that have been unused for their TTL.
-  func oldCount(in batch: ImportSource.Batch) -> Int {
+  func oldCount(in batch: ImportBatch) -> Int {
     guard let policy = owners.first?.policy else { return 0 }
     return zip(batch.lines, batch.idleMilliseconds).count {
       $1 >= policy.ttlMilliseconds(for: $0.key) && !policy.refs.mayBeNeeded($0.key)
@@ -52,7 +52,7 @@ struct ShareOwners {
 
   /// The lines of a batch for each sidecar. Lines that belong to none go to the first one: it passes them on, or says
   /// which one is missing.
-  func divide(_ batch: ImportSource.Batch) -> [(client: SidecarClient, body: [UInt8])] {
+  func divide(_ batch: ImportBatch) -> [(client: SidecarClient, body: [UInt8])] {
     if owners.count == 1 { return [(owners[0].client, batch.body)] }
     var bodies = [[UInt8]](repeating: [], count: owners.count)
     var start = 0

@@ -1,14 +1,14 @@
 import ArgumentParser
-import CacheTools
-import CacheToolsCore
+import CacheSidecar
+import FolderCore
+import FolderIO
 import Glibc
 import HostSupport
 import Primitives
 import Settings
 import SidecarCore
-import TextFormats
 
-/// `leasehold watch`: a node with one cache that has a root. The command writes that node's config file, and runs it.
+/// `leasehold watch`: a node with one cache that has a root.
 struct WatchCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "watch", abstract: "Keep a folder clean: what is used stays, and what is unused goes.",
@@ -20,7 +20,7 @@ struct WatchCommand: AsyncParsableCommand {
   @Argument(help: ArgumentHelp("The cache's folder.", valueName: "dir"))
   var folder: String
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
-  var ttl = "7d"
+  var ttl = TTL()
   @Option(help: ArgumentHelp("Above this size, such as 100GB, delete the least recently used.", valueName: "size"))
   var maxSize: String?
   @Option(help: ArgumentHelp("The same while less of the disk is free: 10% or 50GB.", valueName: "size"))
@@ -30,13 +30,14 @@ struct WatchCommand: AsyncParsableCommand {
   @Option(help: "What an entry is: a file, or a directory at depth=N or with marker=NAME.")
   var unit = "file"
   @Option(
-    help: ArgumentHelp("Never delete files of this name, or below folders of it (repeatable).", valueName: "glob"))
+    help: ArgumentHelp("Never delete this path, or files and folders of this name (repeatable).", valueName: "glob"))
   var exclude: [String] = []
   @Option(
     help: ArgumentHelp(
-      "How long a deleted entry stays in the trash, where a hit brings it back.", valueName: "duration"))
-  var grace = "2m"
-  @Option(help: ArgumentHelp("Any other setting of a cache, such as silence=1d (repeatable).", valueName: "name=value"))
+      "How long a deleted entry stays in the trash, where `leasehold hit` restores it.", valueName: "duration"))
+  var grace = FolderSettings.defaultGrace
+  @Option(
+    help: ArgumentHelp("Any other setting of a cache, such as silence=off (repeatable).", valueName: "name=value"))
   var set: [String] = []
   @Option(help: "The cache's name (default: the folder's).")
   var cache: String?
@@ -47,6 +48,20 @@ struct WatchCommand: AsyncParsableCommand {
   @Flag(help: "Watch, and change nothing in the folder. `leasehold dry-run` and the page show what would go.")
   var dryRun = false
 
+  /// Only a TTL that the user has typed replaces an override.
+  struct TTL: ExpressibleByArgument {
+    var given: String?
+    var defaultValueDescription: String { DurationText.text(milliseconds: CachePolicy.defaultTTLMilliseconds) }
+
+    init() {}
+    init(argument: String) { given = argument }
+  }
+
+  /// A holiday does not empty the cache, but an abandoned folder empties in the end.
+  private static let defaultPause: [CachePolicy.Setting] = [("silence", "1d"), ("max-silence", "30d")]
+  /// A workstation has less memory to spare than a server, so changes are stored in smaller commits.
+  private static let commitAfterLogBytes = 16 << 20
+
   func validate() throws {
     if let wrong = set.first(where: { !$0.contains("=") }) {
       throw ValidationError("--set '\(wrong)' is not a valid setting (example: silence=1d)")
@@ -54,35 +69,37 @@ struct WatchCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let root = try checkedRoot()
+    let root = resolvedPath(try FolderRoot(path: folder).path)
     let name = cache ?? Self.name(of: root)
     guard let data = dataDir.map(FileAccess.absolute) ?? LocalWatch.usualPlace.map({ "\($0)/\(name)" }) else {
       throw CommandFailure("this user has no home for Leasehold's data: name a folder with --data-dir", code: .usage)
     }
     let watch = LocalWatch(cache: name, dataDirectory: data)
-    if let reason = FolderGuard.refusal(of: FolderSettings(root: root), dataDirectory: data) {
+    let (setup, given) = try setup(of: name, root: root)
+    if let reason = RootGuard.refusal(of: root, dataDirectory: data) ?? setup.folder.flatMap(RootGuard.refusal) {
       throw CommandFailure("\(root): \(reason)")
     }
     if !dryRun, faccessat(AT_FDCWD, root, W_OK, AT_EACCESS) != 0 {
       throw CommandFailure("\(root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
     }
-    let file = try prepare(watch, for: root)
+    try prepare(watch, for: root)
     let console = WatchConsole(root: root, watch, isDryRun: dryRun, needsAnswer: !yes, showsAPI: dataDir != nil)
     Allocator.returnFreedMemory()
-    try await ServiceProcess<NodeSettings>.run("watch", ["--config-file", file]) { process in
-      try await NodeProgram(process: process, owner: console).run()
+    let flags = WatchFlags(watch: watch, given: given.filter { CachePolicy.knownSettings.contains($0.key) })
+    let session = WatchSession(owner: console) { sidecar in
+      for line in try await flags.apply(to: sidecar) + sidecar.caches.values.map(\.rules.summary) { Console.say(line) }
+    }
+    var node = RawSettings()
+    node.values = [
+      "name": ["watch"], "data-dir": [data], "listen-client-urls": ["unix://\(data)/etcd.sock"], "log-level": ["warn"],
+      "auto-compaction-retention": ["1h"], "sidecar-api": [watch.address], "cache": [name],
+    ]
+    try await ServiceProcess<NodeSettings>.run(Configuration(node, caches: [setup]), from: nil) { process in
+      try await NodeProgram(process: process, watch: session, commitAfterLogBytes: Self.commitAfterLogBytes).run()
     }
     if console.isWithoutYes {
       throw CommandFailure("nothing was deleted; answer y, give --yes to delete without the question, or try --dry-run")
     }
-  }
-
-  private func checkedRoot() throws -> String {
-    guard let root = FolderGuard.resolved(folder) else { throw CommandFailure("\(folder): \(describe(errno))") }
-    let descriptor = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw CommandFailure("\(folder): \(describe(errno))") }
-    close(descriptor)
-    return root
   }
 
   /// The folder's name, with what a cache's name may have.
@@ -92,9 +109,8 @@ struct WatchCommand: AsyncParsableCommand {
     return name.isEmpty ? "cache" : String(name.prefix(CachePolicy.maxNameBytes))
   }
 
-  /// Makes the data directory, and returns the config file in it.
-  private func prepare(_ watch: LocalWatch, for root: String) throws -> String {
-    let (file, text) = ("\(watch.dataDirectory)/leasehold.yaml", try configuration(of: watch, root: root))
+  /// Makes the data directory.
+  private func prepare(_ watch: LocalWatch, for root: String) throws {
     if let other = watch.root, other != root {
       throw CommandFailure(
         "\(watch.dataDirectory) has the data of \(other): give this folder another name with --cache, or remove that data"
@@ -104,46 +120,33 @@ struct WatchCommand: AsyncParsableCommand {
     if let reason = WholeFile.makeFolder(watch.dataDirectory) {
       throw CommandFailure("\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir")
     }
-    // A start on a full disk must get by without a write.
-    for (path, content) in [(watch.rootFile, root), (file, text)]
-    where (try? WholeFile.text(path, maxBytes: Limits.maxConfigFileBytes)) != content {
-      if let reason = WholeFile.replace(path, with: Array(content.utf8)) { throw CommandFailure(reason) }
+    if watch.root == nil, let reason = WholeFile.replace(watch.rootFile, with: Array(root.utf8)) {
+      throw CommandFailure(reason)
     }
-    return file
   }
 
-  /// The text of the config file. Faults are found here, where they can be told without that file's lines.
-  private func configuration(of watch: LocalWatch, root: String) throws -> String {
+  /// The cache's settings, and those among them that the user has given.
+  private func setup(of name: String, root: String) throws -> (CacheSetup, given: [CachePolicy.Setting]) {
     let size = [("high", maxSize), ("free", minFree), ("free-inodes", minFreeInodes)]
       .compactMap { name, value in value.map { "\(name)=\($0)" } }
-    var settings: [CachePolicy.Setting] = [("root", root), ("ttl", ttl), ("unit", unit), ("grace", grace)]
-    if !size.isEmpty { settings.append(("size", size.joined(separator: ";"))) }
-    if dryRun { settings.append(("dry-run", "true")) }
+    var given: [CachePolicy.Setting] = [("unit", unit), ("grace", grace)]
+    if let ttl = ttl.given { given.append(("ttl", ttl)) }
+    if !size.isEmpty { given.append(("size", size.joined(separator: ";"))) }
     for setting in set {
       let (name, value) = (String(setting.prefix { $0 != "=" }), String(setting.drop { $0 != "=" }.dropFirst()))
       guard name != "root", name != "dry-run" else { throw CommandFailure("--set cannot change \(name)", code: .usage) }
-      settings.removeAll { $0.key == name && name != "size" }
-      settings.append((name, value))
+      given.removeAll { $0.key == name && !["size", "exclude", "include"].contains(name) }
+      given.append((name, value))
     }
-    let flag =
-      "\(watch.cache):" + settings.map { "\($0.key)=\($0.key == "root" ? "/" : $0.value)" }.joined(separator: ",")
-    if let fault = SidecarPlan.faults(ofPolicy: flag).first { throw CommandFailure(fault.description, code: .usage) }
-    func quoted(_ text: String) -> String { JSONValue.text(text).jsonText }
-    var lines = settings.map { "    \(quoted($0.key)): \(quoted($0.value))" }
-    if !exclude.isEmpty { lines.append("    exclude: [\(exclude.map(quoted).joined(separator: ", "))]") }
-    return """
-      # `leasehold watch` writes this file at each start.
-      name: watch
-      data-dir: \(quoted(watch.dataDirectory))
-      listen-client-urls: \(quoted("unix://\(watch.dataDirectory)/etcd.sock"))
-      auto-compaction-retention: 1h
-      log-level: warn
-      sidecar:
-        api: \(quoted(watch.address))
-      caches:
-        \(quoted(watch.cache)):
-      \(lines.joined(separator: "\n"))
-
-      """
+    let pause = Self.defaultPause.filter { standard in !given.contains { $0.key == standard.key || $0.key == "silence" }
+    }
+    var base = FolderSettings(root: root)
+    (base.excluded, base.isDryRun) = (exclude, dryRun)
+    for text in exclude where text.contains("/") && base.pathBelowRoot(text) == nil && realPath(text) != nil {
+      Console.say("\(text) is outside of the folder, so --exclude takes it as a pattern below \(root).")
+    }
+    do { return (try CacheSetup(name, given.filter { $0 != ("silence", "off") } + pause, base: base), given) } catch {
+      throw CommandFailure(error.description, code: .usage)
+    }
   }
 }

@@ -1,14 +1,12 @@
-import CacheTools
 import Glibc
 import HostSupport
-import Primitives
-import SidecarCore
+import Janitors
 import Synchronization
 
 /// What `leasehold watch` tells and asks. The folder is watched while the question is open.
-final class WatchConsole: FolderProgram.Owner {
+final class WatchConsole: JanitorProgram.Owner {
   private enum State {
-    case surveying
+    case scanning
     /// With what has been typed so far.
     case asking([UInt8])
     case agreed
@@ -22,7 +20,7 @@ final class WatchConsole: FolderProgram.Owner {
   private let isDryRun: Bool
   private let needsAnswer: Bool
   private let showsAPI: Bool
-  private let state = Mutex(State.surveying)
+  private let state = Mutex(State.scanning)
 
   /// `showsAPI`: other commands do not find this watch by themselves.
   init(root: String, _ watch: LocalWatch, isDryRun: Bool, needsAnswer: Bool, showsAPI: Bool) {
@@ -35,53 +33,28 @@ final class WatchConsole: FolderProgram.Owner {
     state.withLock { state in
       switch state {
       case .asking, .declined: true
-      case .surveying, .agreed: false
+      case .scanning, .agreed: false
       }
     }
   }
 
-  func say(_ line: String) {
-    print(line.printable)
-    Console.flush()
-  }
-
-  func show(_ survey: FolderProgram.Survey) {
-    let unit = survey.hasDirectories ? "directories" : "files"
-    say("\(root): \(Figures.count(survey.entries)) \(unit) (\(Figures.bytes(survey.bytes)))")
+  func show(_ preview: FolderPreview, isFirst: Bool) {
     // A separate janitor may have kept the folder so far, or the data may be lost. Only a person is asked then.
-    let isFirst = survey.isFirst || isatty(STDIN_FILENO) == 1 && access(watch.agreementFile, F_OK) != 0
-    let asks = isFirst && survey.deletesAtOnce && needsAnswer && !isDryRun
-    if isFirst { explain(survey, unit) }
+    let isFirst = isFirst || isatty(STDIN_FILENO) == 1 && access(watch.agreementFile, F_OK) != 0
+    let asks = isFirst && preview.deletesAtOnce && needsAnswer && !isDryRun
+    for line in [preview.summary] + (isFirst ? preview.lines : []) { Console.say(line) }
     state.withLock { $0 = asks ? .asking([]) : .agreed }
-    if asks { say("Delete them, and keep the folder clean from now on? [y/N]") } else { begin() }
-  }
-
-  private func explain(_ survey: FolderProgram.Survey, _ unit: String) {
-    if survey.lacksAccessTimes {
-      say("It is mounted with noatime, so earlier reads have left no trace: all count as used now.")
-    }
-    if survey.dueEntries > 0 {
-      say(
-        "\(Figures.count(survey.dueEntries)) \(unit) (\(Figures.bytes(survey.dueBytes))) would go at once, because they have "
-          + "been unused for \(DurationText.text(milliseconds: survey.ttlMilliseconds)).")
-    }
-    if survey.excessBytes > 0 {
-      say("The least recently used \(Figures.bytes(survey.excessBytes)) would go at once, to keep the size limit.")
-    }
-    if survey.isShortOfInodes {
-      say("The least recently used \(unit) would go at once, because too few inodes are free.")
-    }
-    if !survey.deletesAtOnce { say("Nothing would go at once.") }
+    if asks { Console.say("Delete them, and keep the folder clean from now on? [y/N]") } else { begin() }
   }
 
   private func begin() {
     if !isDryRun, access(watch.agreementFile, F_OK) != 0, let reason = WholeFile.replace(watch.agreementFile, with: [])
     {
-      say("the next start may ask again: \(reason)")
+      Console.say("the next start may ask again: \(reason)")
     }
     let flags = showsAPI ? " --api \(watch.address) --cache \(watch.cache)" : ""
     let mode = isDryRun ? " as a dry run, which deletes nothing" : ""
-    say(
+    Console.say(
       "watching \(root)\(mode); see `leasehold ls\(flags)`, `doctor` and `open`. Data and sockets: \(watch.dataDirectory)"
     )
   }

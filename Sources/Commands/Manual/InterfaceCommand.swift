@@ -1,10 +1,11 @@
 import AccessLogs
 import ArgumentParser
 import CacheSidecar
-import CacheToolsCore
 import DeliveryCore
+import FolderCore
 import Gateway
 import HostSupport
+import Primitives
 import Settings
 import SidecarCore
 import SidecarServer
@@ -25,7 +26,7 @@ struct InterfaceCommand: ParsableCommand {
     // The variables that `ClusterOptions` reads.
     for definition in SettingDefinition.clusterAccess { printVariable(of: "elect, lock and service", definition) }
     for setting in CachePolicy.knownSettings + FolderSettings.names { say("yaml", "sidecar.caches.NAME.\(setting)") }
-    for (title, settings) in CacheSetting.groups {
+    for (title, settings) in CacheSetup.groups {
       for each in settings {
         print("cache-settings", title, each.name, each.kind, each.standard, each.help, separator: "\t")
       }

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The manual page of a command, or of the whole program.
 struct ManualPage {
   let command: CommandTree
@@ -77,8 +79,8 @@ struct ManualPage {
 
   private func addCacheSettings(to page: inout Roff) {
     page.heading("SETTINGS OF CACHES")
-    page.paragraphs(CacheSetting.forms)
-    for (title, settings) in CacheSetting.groups {
+    page.paragraphs(CacheSetup.forms)
+    for (title, settings) in CacheSetup.groups {
       page.subheading(title)
       for setting in settings { page.item(Roff.bold(setting.name), Roff.marked(setting.text)) }
     }

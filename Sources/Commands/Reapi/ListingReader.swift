@@ -1,4 +1,4 @@
-import CacheToolsCore
+import AdapterCore
 import Logging
 import NIOCore
 import NIOPosix

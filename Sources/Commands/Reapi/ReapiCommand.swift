@@ -1,6 +1,6 @@
+import Adapters
 import ArgumentParser
 import CacheSidecar
-import CacheTools
 import Glibc
 import Logging
 import NIOCore

@@ -32,11 +32,11 @@ struct Configuration<Settings: ServiceSettings>: Sendable {
   let plan: SidecarPlan?
 
   /// Throws a one-line error that names the line of the config file.
-  init(_ raw: RawSettings) throws(SettingsError) {
+  init(_ raw: RawSettings, caches: [CacheSetup]? = nil) throws(SettingsError) {
     self.raw = raw
     settings = try Settings(raw)
     do throws(SidecarPlan.Fault) {
-      plan = try settings.hosted.map { sidecar throws(SidecarPlan.Fault) in try SidecarPlan(sidecar) }
+      plan = try settings.hosted.map { sidecar throws(SidecarPlan.Fault) in try SidecarPlan(sidecar, caches: caches) }
       try plan?.checkRoots(dataDirectory: settings.dataDirectory)
     } catch {
       throw SettingsError(raw.places.located(error.description, error.places))

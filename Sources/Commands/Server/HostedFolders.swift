@@ -1,10 +1,20 @@
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
+import FolderCore
+import FolderIO
+import HostSupport
+import Janitors
 import Logging
 import NIOPosix
+import Primitives
 import SidecarCore
 import Synchronization
+
+/// The part that `leasehold watch` has in the start of its node.
+struct WatchSession {
+  let owner: any JanitorProgram.Owner
+  /// Called when the stored rules are known, before anything is evicted.
+  let begin: @Sendable (Sidecar) async throws -> Void
+}
 
 /// The janitors of the caches that have a root, each on a thread of this process. They can change to another plan while the
 /// sidecar runs.
@@ -19,14 +29,19 @@ final class HostedFolders: Sendable {
 
   private let sidecar: Sidecar
   private let eventsPath: String
-  private let owner: (any FolderProgram.Owner)?
+  private let dataDirectory: String
+  private let owner: (any JanitorProgram.Owner)?
   private let logger: Logger
   /// By cache.
   private let running = Mutex<[String: Running]>([:])
 
   /// Nothing expires in the plan's folders until `take` has started their janitors, and these have watched every folder.
-  init(_ plan: SidecarPlan, _ sidecar: Sidecar, eventsPath: String, owner: (any FolderProgram.Owner)?, logger: Logger) {
-    (self.sidecar, self.eventsPath, self.owner, self.logger) = (sidecar, eventsPath, owner, logger)
+  init(
+    _ plan: SidecarPlan, _ sidecar: Sidecar, eventsPath: String, dataDirectory: String, watch: WatchSession?,
+    logger: Logger
+  ) {
+    (self.sidecar, self.eventsPath, self.owner, self.logger) = (sidecar, eventsPath, watch?.owner, logger)
+    self.dataDirectory = dataDirectory
     for (cache, settings) in plan.folders { listen(cache, settings) }
   }
 
@@ -39,6 +54,7 @@ final class HostedFolders: Sendable {
         await end(former)
         sidecar.hearing.unlisten(cache, source: former.settings.root)
         sidecar.actions.ownReads.setWatched(cache, false)
+        sidecar.caches[cache]?.folder = nil
       }
       let next = plan.folders[cache].map { start(cache, $0) }
       running.withLock { $0[cache] = next }
@@ -56,46 +72,67 @@ final class HostedFolders: Sendable {
   }
 
   private func listen(_ cache: String, _ settings: FolderSettings) {
+    if let known = sidecar.caches[cache], known.folder == nil {
+      known.folder = FolderLink(lengthLimitBytes: lengthLimit(of: known, settings)) { [unowned known] in
+        known.rules
+      } liveBytes: {
+        [unowned known, unowned sidecar] in
+        sidecar.totals(of: known).totals.liveBytes
+      }
+    }
     guard settings.kernel != .off else { return }
     sidecar.hearing.listen(cache, source: settings.root, prefix: "/", kind: .folder)
     sidecar.hearing.noteLog(cache, source: settings.root, isBehind: true)
     sidecar.actions.ownReads.setWatched(cache, true)
   }
 
+  /// The size limit that a folder had when a release that counts blocks first found it in use. Counting blocks could evict
+  /// most of such a cache at once. The file is empty for a folder that began with blocks, or has had another limit since.
+  private func lengthLimit(of cache: SidecarCache, _ settings: FolderSettings) -> Int64? {
+    let (file, limit) = ("\(dataDirectory)/length-limit-\(cache.name)", cache.policy.ownSize?.highBytes)
+    let stored = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes)
+    let kept = stored.map { Int64($0) == limit } ?? RootGuard.hasBeenKept(settings.root) ? limit : nil
+    if case let text = kept.map(String.init) ?? "", text != stored,
+      let reason = WholeFile.replace(file, with: Array(text.utf8))
+    {
+      logger.warning("the size limit may count lengths after the next start", metadata: ["reason": "\(reason)"])
+    }
+    return kept
+  }
+
   private func start(_ cache: String, _ settings: FolderSettings) -> Running {
     listen(cache, settings)
     let one = Running(settings)
-    let program = FolderProgram(cache: cache, settings: settings, eventSocketPath: eventsPath, owner: owner)
+    var program = JanitorProgram(cache: cache, root: settings.root, eventSocketPath: eventsPath)
+    program.folder = settings
     one.thread.start()
-    one.thread.submit { [self] state in
-      guard case .active = state else { return }
-      program.run(isStopped: { one.isStopped.load(ordering: .relaxed) }) { line in
-        if let owner = self.owner { return owner.say(line) }
-        self.logger.info("\(line)", metadata: ["cache": "\(cache)"])
-      } hear: {
-        self.note($0, cache, settings)
+    one.thread.submit { [self, program] state in
+      guard case .active = state, let link = sidecar.caches[cache]?.folder else { return }
+      let control = JanitorProgram.Control(isStopped: { one.isStopped.load(ordering: .relaxed) }) { line in
+        self.owner == nil ? self.logger.info("\(line)", metadata: ["cache": "\(cache)"]) : Console.say(line)
       }
+      program.run(in: (link, { self.note($0, cache, settings) }), owner: owner, control)
     }
     return one
   }
 
-  private func note(_ hearing: FolderKeeper.Hearing, _ cache: String, _ settings: FolderSettings) {
+  private func note(_ tracking: FolderMonitor.Tracking, _ cache: String, _ settings: FolderSettings) {
     let source = settings.root
-    switch hearing {
-    case .listens(let fault) where settings.kernel == .off:
+    switch tracking {
+    case .state(let fault) where settings.kernel == .off:
       // Without the kernel's reports, the folder is a hook only for as long as it has a fault to show.
       guard let fault else { return sidecar.hearing.unlisten(cache, source: source) }
       sidecar.hearing.listen(cache, source: source, prefix: "/", kind: .folder)
       sidecar.hearing.noteFolder(cache, source: source, fault)
-    case .listens(let fault):
+    case .state(let fault):
       sidecar.hearing.noteFolder(cache, source: source, fault)
       sidecar.hearing.noteLog(cache, source: source, isBehind: false)
-    case .heard(let count, let latest):
+    case .uses(let count, let latest):
       let tally = LineTally(
         reports: UInt64(count), idle: 0, outside: 0, unreadable: 0, latestKey: "\(latest)", outsideExample: nil,
         unreadableExample: nil)
       sidecar.hearing.note(tally, cache, source: source)
-    case .lost:
+    case .overflow:
       sidecar.metrics.countGaps(.kernel, 1)
       sidecar.hearing.noteLoss(cache, source: source)
     }

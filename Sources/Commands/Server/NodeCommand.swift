@@ -1,4 +1,5 @@
 import ArgumentParser
+import Primitives
 import Settings
 
 /// `leasehold node`. The settings follow etcd's syntax and precedence (Go's flags, environment, config file). The
@@ -22,10 +23,10 @@ struct NodeCommand: AsyncParsableCommand {
 extension SettingDefinition {
   static func helpText(of command: String, _ definitions: [SettingDefinition]) -> String {
     var text = "USAGE: leasehold \(command) [--name value | --name=value] …\n"
-    for (title, settings) in CacheSetting.groups {
+    for (title, settings) in CacheSetup.groups {
       text += "\n\(title.uppercased()):\n" + settings.map { "  \($0.name)\n        \($0.text)\n" }.joined()
     }
-    text += "\n\(CacheSetting.forms)\n"
+    text += "\n\(CacheSetup.forms)\n"
     var groups = command == "node" ? nodeGroups : sidecarGroups
     // Most readers have come for the settings of caches.
     groups = groups.filter { $0.title == "Sidecar" } + groups.filter { $0.title != "Sidecar" }

@@ -1,5 +1,4 @@
 import CacheSidecar
-import CacheTools
 import ClusterNode
 import EmbeddedStore
 import Gateway
@@ -26,11 +25,9 @@ struct NodeProgram {
 
   let process: ServiceProcess<NodeSettings>
   /// Set by `leasehold watch`.
-  var owner: (any FolderProgram.Owner)?
+  var watch: WatchSession?
+  var commitAfterLogBytes: Int?
   let metricsRelay = SidecarMetricsRelay()
-
-  /// `leasehold watch` shares a workstation's memory, so it stores its changes in smaller commits than a server does.
-  private static let watchCommitAfterLogBytes = 16 << 20
 
   private var settings: NodeSettings { process.configuration.settings }
   private var logger: Logger { process.log.logger }
@@ -115,7 +112,7 @@ struct NodeProgram {
   /// Opens the data, which may take long, and starts the raft thread.
   private func openNode(_ access: PeerAccess, connect: PeerConnector) async throws -> Node {
     var configuration = Self.configuration(of: settings)
-    if owner != nil { configuration.commitAfterLogBytes = Self.watchCommitAfterLogBytes }
+    if let commitAfterLogBytes { configuration.commitAfterLogBytes = commitAfterLogBytes }
     if configuration.joinsExisting, !DataDirectory.isEstablished(at: settings.dataDirectory) {
       process.reporter.note(.starting("asking the cluster's members for this member's identity"))
       configuration.joiningAs = try await access.joiningIdentity()
@@ -135,7 +132,7 @@ struct NodeProgram {
     _ host: SidecarHost?, _ node: Node, on eventLoop: any EventLoop
   ) async throws -> SidecarHost.Running? {
     guard var host else { return nil }
-    (host.owner, host.metricsRelay) = (owner, metricsRelay)
+    (host.watch, host.metricsRelay) = (watch, metricsRelay)
     let store = NodeStore(node: node, layout: host.layout, eventLoop: eventLoop)
     // Only one process can use a member's data, so after a restart it is the same candidate.
     return try await host.start(

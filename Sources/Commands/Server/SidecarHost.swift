@@ -1,5 +1,4 @@
 import CacheSidecar
-import CacheTools
 import Glibc
 import InsightCore
 import Logging
@@ -23,7 +22,7 @@ struct SidecarHost {
   let plan: SidecarPlan
   private let access: SidecarAccess
   /// Set by `leasehold watch`.
-  var owner: (any FolderProgram.Owner)?
+  var watch: WatchSession?
   /// Set by a node.
   var metricsRelay: SidecarMetricsRelay?
 
@@ -85,10 +84,13 @@ struct SidecarHost {
     setup.dataFolder = dataDirectory
     reporter.note(.starting("reading the caches"))
     let sidecar = try await Sidecar.open(setup, on: store, logger: logger) { try await Self.wait($0, logger, reporter) }
+    try await watch?.begin(sidecar)
+    for (name, cache) in sidecar.caches { logger.info("\(cache.rules.summary)", metadata: ["cache": "\(name)"]) }
     let links = ShareLinks(try ShareConnection.links(plan.shares, settings.access))
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: logger)
     let access = access
-    let folders = HostedFolders(plan, sidecar, eventsPath: settings.eventsPath, owner: owner, logger: logger)
+    let folders = HostedFolders(
+      plan, sidecar, eventsPath: settings.eventsPath, dataDirectory: dataDirectory, watch: watch, logger: logger)
     let beats = beats(on: store, name: name, logger)
     // Evictions and their delivery give way to callers, who wait for an answer.
     let hub = Task(priority: .utility) { await sidecar.hub.run() }

@@ -1,7 +1,7 @@
 import AccessLogs
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
+import FolderCore
+import FolderIO
 import HostSupport
 import PKI
 import Primitives
@@ -30,12 +30,14 @@ struct SidecarPlan {
     var places: [String]
   }
 
-  init(_ settings: NodeSettings.Sidecar) throws(Fault) {
+  /// `given` replaces the caches of the settings.
+  init(_ settings: NodeSettings.Sidecar, caches given: [CacheSetup]? = nil) throws(Fault) {
     var policies: [CachePolicy] = []
     var folders: [String: FolderSettings] = [:]
-    for flag in settings.caches {
-      let (policy, folder) = try Self.cache(flag)
-      folders[policy.name] = folder
+    let caches = if let given { given } else { try settings.caches.map(CacheSetup.init(flag:)) }
+    for cache in caches {
+      let policy = cache.policy
+      folders[policy.name] = cache.folder
       if policies.contains(where: { $0.name == policy.name }) {
         throw Fault(description: "--cache '\(policy.name)' is given twice", places: ["cache \(policy.name)"])
       }
@@ -71,50 +73,13 @@ struct SidecarPlan {
     stripped = settings.stripped
   }
 
-  /// Divides the settings of a `--cache` between its policy and its folder.
-  private static func cache(_ flag: String) throws(Fault) -> (policy: CachePolicy, folder: FolderSettings?) {
-    var (name, settings): (String, [CachePolicy.Setting])
-    do throws(CachePolicyError) { (name, settings) = try CachePolicy.settings(ofFlag: flag) } catch {
-      throw Fault(error)
-    }
-    let folder = try folder(of: name, among: settings)
-    settings.removeAll { FolderSettings.names.contains($0.key) }
-    do throws(CachePolicyError) {
-      let policy = try CachePolicy(name: name, settings: settings)
-      // Otherwise another subscriber could end an eviction before the janitor has first connected.
-      let janitor = FolderProgram.subscriber(of: name)
-      guard let folder, !folder.isDryRun, !policy.subscribers.contains(janitor) else { return (policy, folder) }
-      return (try policy.overlaid(by: ["subscribers": (policy.subscribers + [janitor]).joined(separator: "+")]), folder)
-    } catch {
-      throw Fault(error)
-    }
-  }
-
-  private static func folder(of cache: String, among settings: [CachePolicy.Setting]) throws(Fault) -> FolderSettings? {
-    do throws(FolderSettings.Problem) {
-      guard var folder = try FolderSettings(among: settings) else { return nil }
-      folder.root = FileAccess.absolute(folder.root)
-      let layout: JanitorLayout
-      do { layout = try JanitorLayout(folder.layout) } catch {
-        throw FolderSettings.Problem("layout", error.description)
-      }
-      if layout.needsFileHeads, folder.kernel != .off {
-        throw FolderSettings.Problem(
-          "layout", "nginx keeps its files open, so uses must come from its log: set kernel=off")
-      }
-      return folder
-    } catch {
-      throw Fault(cache: cache, field: error.field, error.detail)
-    }
-  }
-
   /// Refuses roots that nobody can mean, and those that overlap: one cache would delete what the other keeps.
   func checkRoots(dataDirectory: String) throws(Fault) {
-    let roots = folders.mapValues { (FolderGuard.resolved($0.root) ?? $0.root) + "/" }
+    let roots = folders.mapValues { resolvedPath($0.root) + "/" }
     for (cache, folder) in folders.sorted(by: { $0.key < $1.key }) {
       // A client of the cache can upload a file called .git. That stops the janitor, but must not stop the node.
-      let isNew = !FolderGuard.hasBeenKept(folder.root)
-      if let reason = FolderGuard.refusal(of: folder, dataDirectory: dataDirectory, judgesContents: isNew) {
+      let refusal = RootGuard.hasBeenKept(folder.root) ? nil : RootGuard.refusal(of: folder)
+      if let reason = RootGuard.refusal(of: folder.root, dataDirectory: dataDirectory) ?? refusal {
         throw Fault(cache: cache, field: "root", "\(folder.root): \(reason)")
       }
       if let other = roots.first(where: { $0.key != cache && roots[cache]?.hasPrefix($0.value) == true }) {
@@ -163,23 +128,18 @@ struct SidecarPlan {
   /// All faults in the policy of a `--cache`.
   static func faults(ofPolicy flag: String) -> [Fault] {
     var faults: [Fault] = []
-    do throws(CachePolicyError) {
-      var (name, settings) = try CachePolicy.settings(ofFlag: flag)
-      do throws(Fault) { _ = try folder(of: name, among: settings) } catch { faults.append(error) }
-      settings.removeAll { FolderSettings.names.contains($0.key) }
-      while true {
-        do throws(CachePolicyError) {
-          _ = try CachePolicy(name: name, settings: settings)
-          return faults
-        } catch {
-          faults.append(Fault(error))
-          let count = settings.count
-          settings.removeAll { $0.key == error.setting }
-          if settings.count == count { return faults }
-        }
+    var (name, settings): (String, [CachePolicy.Setting])
+    do { (name, settings) = try CachePolicy.settings(ofFlag: flag) } catch { return [Fault(error)] }
+    while true {
+      do {
+        _ = try CacheSetup(name, settings)
+        return faults
+      } catch {
+        faults.append(error)
+        let count = settings.count
+        settings.removeAll { error.places.first == "cache \(name) \($0.key)" }
+        if settings.count == count { return faults }
       }
-    } catch {
-      return [Fault(error)]
     }
   }
 
@@ -200,13 +160,13 @@ extension CachePolicyError {
 }
 
 extension SidecarPlan.Fault {
-  fileprivate init(cache: String, field: String, _ detail: String) {
+  init(cache: String, field: String, _ detail: String) {
     self.init(
       description: "cache \"\(cache)\": \(field): \(detail)",
       places: ["cache \(cache) \(field)", "cache \(cache)", "cache"])
   }
 
-  fileprivate init(_ error: CachePolicyError) {
+  init(_ error: CachePolicyError) {
     self.init(
       description: error.description,
       places: ["cache \(error.cache) \(error.setting)", "cache \(error.cache)", "cache"])

@@ -4,7 +4,8 @@ import Settings
 /// What `leasehold node` and `leasehold sidecar` have in common: a configuration that can be read again, a log, and
 /// reports to systemd.
 struct ServiceProcess<Settings: ServiceSettings>: Sendable {
-  let arguments: [String]
+  /// Nil if the configuration was made of values, and cannot be read again.
+  let arguments: [String]?
   let configuration: Configuration<Settings>
   let log: ServiceLog
   let reporter: ServiceReporter
@@ -17,9 +18,15 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
     if raw.wantsVersion { return print(Leasehold.configuration.version) }
     if raw.wantsHelp { return print(SettingDefinition.helpText(of: command, Settings.definitions)) }
     if let first = raw.faults.first { throw first }
-    let configuration = try Configuration<Settings>(raw)
+    try await run(Configuration<Settings>(raw), from: arguments, body)
+  }
+
+  static func run(
+    _ configuration: Configuration<Settings>, from arguments: [String]?,
+    _ body: (ServiceProcess<Settings>) async throws -> Void
+  ) async throws {
     let log = try ServiceLog(configuration.settings.logLevel, configuration.settings.logging)
-    for warning in raw.warnings { log.logger.warning("\(warning)") }
+    for warning in configuration.raw.warnings { log.logger.warning("\(warning)") }
     signal(SIGPIPE, SIG_IGN)
     try await ServiceReporter.report(logger: log.logger) { reporter in
       try await body(
@@ -32,6 +39,7 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
   func reload(
     on requests: ReloadRequests, _ use: @escaping @Sendable (Configuration<Settings>) async throws -> Void
   ) -> Task<Void, Never> {
+    guard let arguments else { return Task { for await _ in requests.all {} } }
     let reload = ConfigurationReload(arguments: arguments, start: configuration, log: log, reporter: reporter, use: use)
     return Task { await reload.run(requests) }
   }

@@ -2,6 +2,12 @@ import Glibc
 
 /// Standard output and standard error of a command.
 enum Console {
+  /// Prints a line so that it appears at once, even in a file or a pipe.
+  static func say(_ line: String) {
+    print(line.printable)
+    flush()
+  }
+
   /// Writes a line to standard error, after everything that was printed before.
   static func complain(_ line: String) {
     flush()

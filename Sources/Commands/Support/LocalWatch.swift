@@ -1,3 +1,4 @@
+import FolderCore
 import FoundationEssentials
 import Glibc
 import HostSupport
@@ -24,16 +25,17 @@ struct LocalWatch {
 
   var isRunning: Bool { LocalSidecar.accepts(path: apiPath) }
 
-  /// The running watch of this cache. Without a name: the only one, or the one of the working directory.
-  static func find(cache: String?) throws(CommandFailure) -> LocalWatch? {
+  /// The running watch of this cache. Without a name: the only one, or the one of this path, or of the working directory.
+  static func find(cache: String?, path: String? = nil) throws(CommandFailure) -> LocalWatch? {
     guard let place = usualPlace, let names = try? FileManager.default.contentsOfDirectory(atPath: place) else {
       return nil
     }
     let running = names.sorted().filter { cache == nil || $0 == cache }
       .map { LocalWatch(cache: $0, dataDirectory: "\(place)/\($0)") }.filter(\.isRunning)
     guard running.count > 1 else { return running.first }
-    let here = FileAccess.absolute("")
-    if let own = running.first(where: { $0.root.map { here.hasPrefix($0 + "/") } ?? false }) { return own }
+    for here in [resolvedPath(path ?? "."), resolvedPath(".")] {
+      if let own = running.first(where: { $0.root.flatMap(here.path(below:)) != nil }) { return own }
+    }
     let caches = running.map(\.cache).joined(separator: ", ")
     throw CommandFailure(
       "several folders are watched: choose one with --cache or LEASEHOLD_CACHE (\(caches))", code: .usage)

@@ -1,5 +1,5 @@
+import Adapters
 import CacheSidecar
-import CacheTools
 import FoundationEssentials
 import Glibc
 import NIOCore

@@ -204,8 +204,6 @@ package enum JanitorError: Error, Hashable, Sendable, CustomStringConvertible {
   case layout(String, String)
   case directory(String, String)
   case user(String)
-  /// The janitor must not work in this directory.
-  case unsuitable(String, String)
   case socket(String, String)
   /// The user may not open the event socket.
   case notPermitted(String)
@@ -216,7 +214,6 @@ package enum JanitorError: Error, Hashable, Sendable, CustomStringConvertible {
     case .layout(let text, let reason): "layout '\(text)': \(reason)"
     case .directory(let path, let reason): "\(path): \(reason)"
     case .user(let reason): reason
-    case .unsuitable(let path, let reason): "\(path): \(reason)"
     case .socket(let path, let reason): "\(path): \(reason)"
     case .notPermitted(let reason), .subscription(let reason): reason
     }

@@ -1,4 +1,4 @@
-import Glibc
+@_exported import SystemCalls
 
 /// The sidecar's two clocks, in milliseconds. Neither decides deadlines. These follow the store's lease clock or, if
 /// the store has none, the store clock, which is derived from monotonic clocks.
@@ -34,7 +34,7 @@ package struct SidecarClock: Sendable {
 
   package static let system = {
     var clock = SidecarClock(
-      monotonicMilliseconds: { read(CLOCK_BOOTTIME) }, wallMilliseconds: { read(CLOCK_REALTIME) })
+      monotonicMilliseconds: SystemCalls.monotonicMilliseconds, wallMilliseconds: SystemCalls.wallMilliseconds)
     clock.ticker = Ticker(intervalMilliseconds: tickMilliseconds)
     return clock
   }()
@@ -47,11 +47,5 @@ package struct SidecarClock: Sendable {
   /// Like `pause`, for at most `tickMilliseconds`.
   package func pauseUntilTick() async throws {
     if let ticker { try await ticker.wait() } else { try await pause(Self.tickMilliseconds) }
-  }
-
-  private static func read(_ clock: clockid_t) -> Int64 {
-    var time = timespec()
-    guard clock_gettime(clock, &time) == 0 else { preconditionFailure("the system has no clock \(clock)") }
-    return Int64(time.tv_sec) * 1_000 + Int64(time.tv_nsec) / 1_000_000
   }
 }

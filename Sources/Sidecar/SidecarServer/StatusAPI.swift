@@ -96,7 +96,7 @@ struct StatusAPI: Sendable {
     }
     // Until the first scan is complete, the totals only have the changes since the start. Entries without a size count
     // as 0 bytes.
-    writer.member("exact", isExact && totals.hasSizes)
+    writer.member("exact", isExact && (totals.hasSizes || cache.folder != nil))
     writer.member("without_size", totals.unsizedEntries)
     writer.member("window_keys", cache.knownCount)
     writer.object("hearing") { writer in
@@ -111,6 +111,9 @@ struct StatusAPI: Sendable {
         }
       }
       if let quiet = sidecar.quiet.warning(of: cache.name) { writer.object("quiet") { quiet.encode(into: &$0) } }
+    }
+    if let folder = sidecar.janitors.folders(of: cache.name).first(where: { !$0.settings.isEmpty }) {
+      writer.member("folder", texts: folder.settings.merging(["root": folder.root]) { $1 })
     }
     encodeJanitors(of: cache, into: &writer)
   }

@@ -1,8 +1,9 @@
 import CacheSidecar
-import CacheTools
 import DeliveryCore
+import FolderIO
 import Foundation
 import HostSupport
+import Janitors
 import Primitives
 import SidecarCore
 import TestSupport
@@ -195,8 +196,8 @@ import Testing
     for root in [cache.path, cache.path + "/" + String(file.prefix { $0 != "/" })] {
       var program = JanitorProgram(cache: "c", root: root, eventSocketPath: "/none")
       program.folder.isDryRun = true
-      #expect(throws: JanitorError.self) { try program.run(isStopped: { true }, report: { _ in }) }
-      #expect(CacheDirectory.refusal(of: root)?.contains("only listen to its log") == true)
+      #expect(throws: JanitorError.self) { try program.run(.init(isStopped: { true }, report: { _ in })) }
+      #expect(RootGuard.foreignIndex(in: root)?.contains("only listen to its log") == true)
     }
     #expect(!cache.has(".leasehold-trash"), "it would not start any more")
   }

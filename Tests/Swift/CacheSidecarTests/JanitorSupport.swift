@@ -1,9 +1,10 @@
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
 import DeliveryCore
+import FolderCore
+import FolderIO
 import Foundation
 import HostSupport
+import Janitors
 import Primitives
 import SidecarCore
 import Synchronization
@@ -25,6 +26,10 @@ struct JanitorCache {
       [.modificationDate: Date(timeIntervalSince1970: Double(modified) / 1_000)], ofItemAtPath: url.path)
   }
 
+  func diskBytes(_ name: String) throws -> Int64 {
+    Int64(try FolderRoot(path: path).status(Array(name.utf8)).st_blocks) * 512
+  }
+
   func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: path + "/" + name) }
   /// The files in the trash, without the records of folders.
   var trashed: [String] { trash.filter { !$0.hasPrefix("folder-") } }
@@ -32,13 +37,13 @@ struct JanitorCache {
 
   func janitor(
     layout: String = "{key}", grace: Int64 = 60_000, dryRun: Bool = false,
-    _ adjust: (inout Janitor.Options) -> Void = { _ in }
+    _ adjust: (inout JanitorProgram) -> Void = { _ in }
   ) throws -> Janitor {
-    var options = Janitor.Options(cache: "c", FolderSettings(root: path))
+    var options = JanitorProgram(cache: "c", root: path, eventSocketPath: "")
     (options.folder.layout, options.folder.graceMilliseconds, options.folder.isDryRun) = (layout, grace, dryRun)
     adjust(&options)
     let reports = reports
-    var janitor = try Janitor(options, directory: CacheDirectory(path: path, isReadOnly: dryRun)) { reports.add($0) }
+    var janitor = try Janitor(options, options.openFolder()) { reports.add($0) }
     _ = janitor.take([.hello(.init(node: "n", epoch: 0xab, first: 1, head: 9, acknowledged: 0))])
     return janitor
   }

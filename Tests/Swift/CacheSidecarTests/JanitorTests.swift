@@ -1,9 +1,9 @@
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
 import DeliveryCore
+import FolderCore
 import Foundation
 import HostSupport
+import Janitors
 import Primitives
 import SidecarCore
 import Synchronization
@@ -28,7 +28,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let cache = JanitorCache()
     try cache.write("cas/ab/abcd")
     var janitor = try cache.janitor()
-    let before = wallNow()
+    let (before, bytes) = (wallNow(), try cache.diskBytes("cas/ab/abcd"))
     #expect(janitor.answers(evict("cas/ab/abcd", 7)) == "{\"op\":\"ack\",\"seqs\":[7]}\n")
     #expect(!cache.has("cas/ab/abcd"))
     #expect(cache.trashed == ["ab-7"])
@@ -36,8 +36,8 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     #expect(cache.trashed == ["ab-7"])
     janitor.emptyTrash(now: wallNow() + 61_000)
     #expect(cache.trashed == [])
-    #expect(janitor.totals.freedBytes == 5)
-    #expect(janitor.summary.hasPrefix("freed 5 bytes in 1 files"))
+    #expect(janitor.totals.freedBytes == bytes)
+    #expect(janitor.summary.hasPrefix("freed \(bytes) bytes in 1 files"))
   }
 
   @Test("A missing file among existing ones is acknowledged")
@@ -155,8 +155,8 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let cache = JanitorCache()
     try cache.write("root/a/b")
     try cache.write("secret")
-    let options = Janitor.Options(cache: "c", FolderSettings(root: cache.path + "/root"))
-    var janitor = try Janitor(options, directory: CacheDirectory(path: cache.path + "/root")) { _ in }
+    let options = JanitorProgram(cache: "c", root: cache.path + "/root", eventSocketPath: "")
+    var janitor = try Janitor(options, options.openFolder()) { _ in }
     let answer = janitor.answers(evict(Bytes(key), 3))
     #expect(answer.hasPrefix("{\"op\":\"term\",\"seq\":3,\"why\":\"the key "))
     #expect(cache.has("secret"))
@@ -272,13 +272,14 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let directory = TemporaryDirectory()
     let test = try await EventTestServer.start(backend, in: directory)
     for number in 1...300 { try cache.write("k\(number)") }
+    let bytes = try cache.diskBytes("k1")
     try await test.evict((1...200).map { "k\($0)" }, registeredAt: wallNow())
     var program = JanitorProgram(cache: "c", root: cache.path, eventSocketPath: test.socket)
     program.folder.graceMilliseconds = 100
     let box = StopBox()
     let reports = cache.reports
     let thread = Thread { [program] in
-      box.finish(Result { try program.run(isStopped: { box.isStopped }, report: { reports.add($0) }) })
+      box.finish(Result { try program.run(.init(isStopped: { box.isStopped }, report: { reports.add($0) })) })
     }
     thread.start()
     try await eventually("200 are freed") { try await backend.due().isEmpty && cache.trashed.isEmpty }
@@ -292,7 +293,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     try await eventually("it ends") { box.result != nil }
     await again.stop()
     #expect(try box.result?.get().freed == 300)
-    #expect(cache.reports.all.contains("freed 1500 bytes in 300 files"))
+    #expect(cache.reports.all.contains("freed \(300 * bytes) bytes in 300 files"))
   }
 
   @Test("A dry run lists the pending evictions and ends")
@@ -307,7 +308,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     let box = StopBox()
     let reports = cache.reports
     let thread = Thread { [program] in
-      box.finish(Result { try program.run(isStopped: { false }, report: { reports.add($0) }) })
+      box.finish(Result { try program.run(.init(isStopped: { false }, report: { reports.add($0) })) })
     }
     thread.start()
     try await eventually("it ends") { box.result != nil }
@@ -322,7 +323,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     func failure(_ root: String, _ socket: String) -> String {
       var program = JanitorProgram(cache: "c", root: root, eventSocketPath: socket)
       program.folder.isDryRun = true
-      do { _ = try program.run(isStopped: { false }, report: { _ in }) } catch { return error.description }
+      do { _ = try program.run(.init(isStopped: { false }, report: { _ in })) } catch { return error.description }
       return "nothing"
     }
     let directory = TemporaryDirectory()

@@ -29,9 +29,9 @@ struct WallTests {
   @Test(
     "A product knows only those below it",
     arguments: [
-      ("Base", ["Node", "Client", "Sidecar", "Tools"]), ("Node", ["Sidecar", "Tools"]),
-      ("Client", ["Sidecar", "Tools"]),
-      ("Sidecar", ["Tools"]),
+      ("Base", ["Node", "Client", "Sidecar", "Cleaning", "Adapters"]), ("Node", ["Sidecar", "Cleaning", "Adapters"]),
+      ("Client", ["Sidecar", "Cleaning", "Adapters"]), ("Sidecar", ["Cleaning", "Adapters"]),
+      ("Cleaning", ["Adapters"]),
     ])
   func products(_ product: String, _ unknown: [String]) {
     #expect(!Self.targets(of: product).isEmpty)
@@ -45,18 +45,42 @@ struct WallTests {
     // The sidecar's keys and transactions are values of `Keyspace`.
     let node = Self.targets(of: "Node").subtracting(["Keyspace"])
     let client: Set = ["EtcdClient", "Coordination"]
-    for target in Self.targets(of: "Sidecar").union(Self.targets(of: "Tools")) {
+    for target in ["Sidecar", "Cleaning", "Adapters"].flatMap(Self.targets) {
       let reached = Self.reached(from: target)
       #expect(reached.isDisjoint(with: node) == (target != "EmbeddedStore"), "\(target)")
       #expect(reached.isDisjoint(with: client) == (target != "EtcdStore"), "\(target)")
     }
   }
 
-  @Test("The tools know the sidecar's protocols, and not the sidecar")
+  @Test("Janitors and adapters know the sidecar's protocols, and not the sidecar")
   func tools() {
-    for target in Self.targets(of: "Tools") {
+    for target in ["Cleaning", "Adapters"].flatMap(Self.targets) {
       #expect(Self.reached(from: target).isDisjoint(with: ["CacheSidecar", "InsightCore"]), "\(target)")
     }
+  }
+
+  @Test("Walking, deciding and deleting need neither a node, nor a sidecar, nor a socket")
+  func folders() {
+    #expect(Self.reached(from: "FolderCore") == ["Primitives"])
+    #expect(Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SystemCalls"])
+  }
+
+  @Test(
+    "A cache's folder is listed in one place, and changed in two",
+    arguments: [
+      (["leasehold_list(", "readdir("], ["FolderListing"]),
+      (["unlinkat(", "renameat(", "rmdir("], ["EmptiedFolders", "Trash"]), ([".move("], ["CacheFolder"]),
+    ])
+  func systemCalls(_ calls: [String], _ files: [String]) {
+    let callers = SourceTree.swift.filter { $0.product == "Cleaning" && $0.text.has(anyOf: calls) }
+    #expect(callers.map(\.path) == files.map { "Sources/Cleaning/FolderIO/\($0).swift" })
+  }
+
+  @Test("The program only starts the library of commands, which has a folder for each subject")
+  func commands() {
+    #expect(Self.sources["leasehold"]?.count == 1 && Self.imports["leasehold"] == ["Commands"])
+    let loose = Self.sources["Commands"]?.map(\.path).filter { $0.split(separator: "/").count == 3 }
+    #expect(loose == ["Sources/Commands/Leasehold.swift"])
   }
 
   @Test("No target of the sidecar has more than 10,000 lines")

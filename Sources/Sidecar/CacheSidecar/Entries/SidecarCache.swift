@@ -17,6 +17,7 @@ package final class SidecarCache: Sendable {
   /// Rung when an action waits to be read.
   let unreadActions = Bell()
   private let configuredPolicy: Mutex<CachePolicy>
+  private let folderLink = Mutex<FolderLink?>(nil)
   private let heard = Mutex(HeardTime())
   private let currentRules: Mutex<CacheRules>
   private let policyCount = Atomic<Int>(0)
@@ -90,6 +91,13 @@ package final class SidecarCache: Sendable {
     share.map { UInt64($0.number) << 32 | UInt64($0.count) } ?? 0
   }
 
+  /// Nil unless this process keeps the cache's folder.
+  package var folder: FolderLink? {
+    get { folderLink.withLock { $0 } }
+    set { folderLink.withLock { $0 = newValue } }
+  }
+
+  var usage: DiskUsage { folder?.usage.withLock { $0 } ?? DiskUsage() }
   package var rules: CacheRules { currentRules.withLock { $0 } }
   package var policy: CachePolicy { currentRules.withLock { $0.policy } }
   /// Counts the policies that have been in force. A lease is remembered only if this number is still the one from

@@ -68,7 +68,9 @@ final class FreeSpaceKeeper: Sendable {
     var selection = FreeSpaceSelection(shortage, rules: context.caches.mapValues(\.rules))
     let now = try await context.now()
     for cache in names.compactMap({ context.caches[$0] }) {
-      try await context.walk(cache, cache.aging(at: now)) { selection.add($0, of: cache.name) }
+      let usage = cache.usage
+      guard usage.isMeasured else { return false }
+      try await context.walk(cache, cache.aging(at: now)) { selection.add($0, of: cache.name, usage: usage) }
     }
     let plan = selection.plan()
     for name in names {

@@ -50,13 +50,13 @@ final class SizeKeeper: Sendable {
   /// Runs one round.
   func look() async throws(SidecarStoreError) {
     for (name, cache) in context.caches {
-      guard var marks = cache.policy.ownSize else { continue }
+      guard var marks = cache.policy.ownSize, cache.usage.isMeasured else { continue }
       // Without hit reports, it is not known which entries are used least. Evict only what the hard mark requires.
       if try await hearing.state(of: cache) == .deaf { marks = marks.onlyHard }
       // The same applies while it is not known which blobs are needed.
       if try await !decider.actions.knowsNeeds(of: cache) { marks = marks.onlyHard }
-      remind(name)
-      let known = context.caches.totals.withLock { $0.totals[name]?.liveBytes ?? 0 }
+      if cache.folder == nil { remind(name) }
+      let known = cache.folder?.usedBytes ?? context.caches.totals.withLock { $0.totals[name]?.liveBytes ?? 0 }
       let begun = context.clock.monotonicMilliseconds()
       if let last = looks.withLock({ $0[name] }) {
         let took = last.tookMilliseconds
@@ -87,9 +87,10 @@ final class SizeKeeper: Sendable {
   private func look(
     at cache: SidecarCache, _ marks: SizeMarks, expectedBytes: Int64
   ) async throws(SidecarStoreError) -> Int64 {
-    var selection = SizeSelection(expectedBytes: expectedBytes, marks: marks, rules: cache.rules)
+    var selection = SizeSelection(expectedBytes: expectedBytes, marks: marks, rules: cache.rules, usage: cache.usage)
     try await context.walk(cache, context.aging(of: cache)) { selection.add($0) }
-    let bytes = selection.liveBytes
+    let (bytes, extra) = (selection.liveBytes, selection.extraBytes)
+    cache.folder?.usage.withLock { $0.extraBytes = extra }
     let plan = selection.plan(bytes: bytes)
     if context.metrics.setSizeAlarm(cache.name, plan.isAlarming) {
       if plan.isAlarming {
@@ -112,7 +113,9 @@ final class SizeKeeper: Sendable {
         pageBytes &+= next.sizeBytes
         victims.removeFirst()
       }
-      left &-= try await decider.shrink(page, cache)
+      // The result is a sum of lengths, and the limit of a folder counts blocks.
+      let evicted = try await decider.shrink(page, cache)
+      left &-= cache.folder == nil ? evicted : pageBytes
     }
     return bytes
   }

@@ -98,6 +98,7 @@ package struct DiskBook: Sendable {
     var needed: [String: Int64] = [:]
     // If the janitor does not find the cache's files, evictions free nothing, and its directory may be on another disk.
     for report in measurements.map(\.report) where report.fits == true {
+      if resource == .bytes, report.disk?.isStalled == true { continue }
       guard let floor = floors[report.cache]?.bytes(ofDisk: newest.total), available < floor else { continue }
       var missing = min(floor + floor / Self.slackShare, newest.total) - available
       if resource == .inodes { missing = (missing - 1) / max(1, report.disk?.inodes?.perEntry ?? 1) + 1 }

@@ -2,7 +2,22 @@ import TextFormats
 
 /// What a janitor has found in its folder. The counts are those of its last comparison of folder and entries.
 package struct FolderCensus: Hashable, Sendable {
+  /// Something that `doctor` shows in the janitor's words, such as files that stay and the reason.
+  package struct Notice: Hashable, Sendable {
+    /// `well`, `note` or `fault`.
+    package let mark: String
+    package let text: String
+    package let remedy: String
+
+    package init(_ mark: String, _ text: String, remedy: String) {
+      (self.mark, self.text, self.remedy) = (mark, text, remedy)
+    }
+  }
+
   package var root: String
+  /// The folder's `unit`, `layout` and `sweeps`. Empty for a bucket, and from a janitor of an earlier release.
+  package var settings: [String: String] = [:]
+  package var notices: [Notice] = []
   /// Whether the comparison changes entries. Otherwise it only counts.
   package var adopts = false
   package var isDryRun = false
@@ -18,7 +33,7 @@ package struct FolderCensus: Hashable, Sendable {
   package var absent: Int64 = 0
   /// Folders and files that could not be read, or whose path is too long for a key.
   package var unreadable: Int64 = 0
-  /// How many entries were kept lately by access and change times alone; 0 unless that was most of them.
+  /// How many entries were kept lately by their access or change times alone; 0 unless that was most of them.
   package var keptByTimes: Int64 = 0
   /// Wall time of the last sweep, which did not count as use.
   package var sweptAtMilliseconds: Int64?
@@ -44,6 +59,16 @@ package struct FolderCensus: Hashable, Sendable {
     if let sweptAtMilliseconds { writer.member("swept", timestamp: sweptAtMilliseconds) }
     writer.member("swept_files", sweptFiles)
     if unfinished > 0 { writer.member("unfinished", unfinished) }
+    writer.member("settings", texts: settings)
+    writer.array("notices") { writer in
+      for notice in notices {
+        writer.object { writer in
+          writer.member("mark", notice.mark)
+          writer.member("text", notice.text)
+          writer.member("remedy", notice.remedy)
+        }
+      }
+    }
   }
 
   /// Nil without a root. Other members that are missing count as unknown.
@@ -61,5 +86,9 @@ package struct FolderCensus: Hashable, Sendable {
     (entries, bytes, known, absent) = (count("entries"), count("bytes"), count("known"), count("absent"))
     (unreadable, keptByTimes, sweptFiles) = (count("unreadable"), count("kept_by_times"), count("swept_files"))
     unfinished = count("unfinished")
+    func text(_ value: JSONValue?) -> String { if case .text(let text)? = value { text } else { "" } }
+    if case .object(let members)? = value["settings"] { for one in members { settings[one.name] = text(one.value) } }
+    guard case .array(let all)? = value["notices"] else { return }
+    notices = all.map { Notice(text($0["mark"]), text($0["text"]), remedy: text($0["remedy"])) }
   }
 }

@@ -18,11 +18,16 @@ package struct JanitorReport: Hashable, Sendable {
     package var totalBytes: Int64
     /// Size of deleted files that are unlinked when their grace period ends.
     package var trashBytes: Int64
+    /// The size of unlinked files that the disk does not show as free.
+    package var unreleasedBytes: Int64 = 0
+    /// Deletions free nothing, so more evictions would not help.
+    package var isStalled = false
     /// Nil on file systems without a fixed number of them.
     package var inodes: Inodes?
 
     func room(for resource: DiskResource) -> (free: Int64, total: Int64, trash: Int64)? {
-      resource == .bytes ? (freeBytes, totalBytes, trashBytes) : inodes.map { ($0.free, $0.total, $0.trash) }
+      resource == .bytes
+        ? (freeBytes, totalBytes, trashBytes &+ unreleasedBytes) : inodes.map { ($0.free, $0.total, $0.trash) }
     }
 
     package init(id: String, freeBytes: Int64, totalBytes: Int64, trashBytes: Int64) {
@@ -84,6 +89,8 @@ package struct JanitorReport: Hashable, Sendable {
     writer.member("free", disk.freeBytes)
     writer.member("total", disk.totalBytes)
     writer.member("trash", disk.trashBytes)
+    if disk.unreleasedBytes > 0 { writer.member("unreleased", disk.unreleasedBytes) }
+    if disk.isStalled { writer.member("stalled", true) }
     guard let inodes = disk.inodes else { return }
     writer.member("free_inodes", inodes.free)
     writer.member("total_inodes", inodes.total)
@@ -111,6 +118,8 @@ package struct JanitorReport: Hashable, Sendable {
     if case .bool(let fits)? = fields["fits"] { self.fits = fits }
     guard let free = try number("free"), let total = try number("total") else { return }
     disk = Disk(id: text("disk"), freeBytes: free, totalBytes: total, trashBytes: try number("trash") ?? 0)
+    disk?.unreleasedBytes = try number("unreleased") ?? 0
+    disk?.isStalled = fields["stalled"] == .bool(true)
     guard let free = try number("free_inodes"), let total = try number("total_inodes") else { return }
     disk?.inodes = Inodes(
       free: free, total: total, trash: try number("trash_inodes") ?? 0, perEntry: try number("entry_inodes") ?? 1)

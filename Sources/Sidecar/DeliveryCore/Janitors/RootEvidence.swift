@@ -52,6 +52,12 @@ package struct RootEvidence: Hashable, Sendable {
     if case .fits(let seen) = state { isCertain || now - seen < Self.validMilliseconds } else { false }
   }
 
+  /// Whether unknown files may be adopted, and entries without a file forgotten. With a wrong root or layout, that would
+  /// delete other people's files.
+  package func permitsAdoption(liveEntries: Int) -> Bool {
+    if case .fits = state { true } else { emptiedAtMilliseconds != nil || liveEntries < Self.fewEntries }
+  }
+
   /// Records that an entry's file was found. Returns true if the directory was in doubt before.
   @discardableResult
   package mutating func foundFile(at now: Int64) -> Bool {

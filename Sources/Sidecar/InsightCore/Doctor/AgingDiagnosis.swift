@@ -100,7 +100,7 @@ struct AgingDiagnosis {
     guard cache.hasSizes, let survey = cache.survey else { return nil }
     let evictable = cache.liveBytes &- survey.pinned.bytes
     let isOutOfReach = disks.contains {
-      $0.freeBytes &+ $0.trashBytes &+ evictable < floor.bytes(ofDisk: $0.totalBytes)
+      $0.freeBytes &+ $0.trashBytes &+ $0.unreleasedBytes &+ evictable < floor.bytes(ofDisk: $0.totalBytes)
     }
     guard isOutOfReach, cache.owed == 0 else { return nil }
     return Finding(

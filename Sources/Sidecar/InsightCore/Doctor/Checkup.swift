@@ -89,7 +89,10 @@ package struct Checkup: Hashable, Sendable {
     /// What janitors have found in the cache's folders.
     package var folders: [FolderCensus] = []
 
-    var hasSizes: Bool { CacheTotals.hasSizes(unsized: unsizedEntries, of: liveEntries) }
+    /// A janitor that adopts has measured every file, so a size of 0 is that of an empty one.
+    var hasSizes: Bool {
+      folders.contains(where: \.adopts) || CacheTotals.hasSizes(unsized: unsizedEntries, of: liveEntries)
+    }
 
     package init(name: String, ttlMilliseconds: Int64) {
       self.name = name

@@ -9,7 +9,14 @@ struct FolderDiagnosis {
   /// It is a fault if more than this part of the files is unknown.
   private static let unknownShare: Int64 = 10
 
-  var findings: [Finding] { cache.folders.flatMap { [contents($0), sweeps($0), uploads($0)].compactMap(\.self) } }
+  var findings: [Finding] {
+    cache.folders.flatMap { [contents($0)] + $0.notices.map(finding) + [sweeps($0), uploads($0)].compactMap(\.self) }
+  }
+
+  private func finding(_ notice: FolderCensus.Notice) -> Finding {
+    let remedy = notice.remedy.isEmpty ? nil : notice.remedy
+    return Finding(Finding.Mark(rawValue: notice.mark) ?? .note, cache.name, .folder, notice.text, remedy: remedy)
+  }
 
   private func uploads(_ folder: FolderCensus) -> Finding? {
     guard folder.unfinished > 0 else { return nil }
@@ -36,7 +43,7 @@ struct FolderDiagnosis {
     if folder.absent > 0 {
       text += "; \(Figures.count(folder.absent)) entries without a file" + (folder.adopts ? " were forgotten" : "")
     }
-    if folder.unreadable > 0 {
+    if folder.unreadable > 0, folder.notices.isEmpty {
       return Finding(
         .fault, cache.name, .folder,
         "\(text); \(Figures.count(folder.unreadable)) folders or files cannot be read, or have too long a path",
@@ -60,10 +67,12 @@ struct FolderDiagnosis {
     }
     return folder.sweptAtMilliseconds.map { time in
       let files = folder.sweptFiles > 0 ? "\(Figures.count(folder.sweptFiles)) files" : "the files"
+      let text = "\(folder.root): a sweep, such as a backup, touched \(files) \(ago(time)); it did not count as use"
+      guard folder.settings["sweeps"] == "auto" else { return Finding(.well, cache.name, .sweeps, text) }
       return Finding(
-        .well, cache.name, .sweeps,
-        "\(folder.root): a sweep, such as a backup, touched \(files) \(ago(time)); it did not count as use (sweeps=ignore)"
-      )
+        .note, cache.name, .sweeps, text,
+        remedy:
+          "if that was a build, set sweeps=use, or its files will go; if it was a backup, nothing needs to be done")
     }
   }
 }

@@ -104,6 +104,15 @@ struct JanitorDiagnosis {
       let free = disk.freeBytes &+ disk.trashBytes
       let percent = Int64(Double(free) / Double(disk.totalBytes) * 100)
       var text = "\(janitor.root): \(Figures.bytes(free)) of \(Figures.bytes(disk.totalBytes)) free (\(percent) %)"
+      if disk.trashBytes > 0 { text += ", including \(Figures.bytes(disk.trashBytes)) in the trash" }
+      if disk.isStalled {
+        return Finding(
+          .fault, cache.name, .disk,
+          "\(text); deleting \(Figures.bytes(disk.unreleasedBytes)) has freed next to nothing",
+          remedy:
+            "snapshots, hard links, reflinks or open files hold the blocks: remove them; eviction for free space pauses"
+        )
+      }
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
       if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
         text += ", less than size=free=\(floor.shortText)"

@@ -42,10 +42,12 @@ package struct FreeSpaceSelection: Sendable {
     }
   }
 
-  package mutating func add(_ entry: AgedEntry, of cache: String) {
-    guard let candidates = caches[cache], !candidates.rules.isPinned(entry.key) else { return }
-    var choice = SizeSelection.Choice(entry)
-    if resource == .inodes { choice.sizeBytes = 1 }
+  package mutating func add(_ entry: AgedEntry, of cache: String, usage: DiskUsage = DiskUsage()) {
+    guard let candidates = caches[cache], !candidates.rules.isPinned(entry.key), !usage.isStuck(entry.key) else {
+      return
+    }
+    let bytes = resource == .inodes ? 1 : usage.bytes(of: entry.key, sizeBytes: entry.record.sizeBytes)
+    let choice = SizeSelection.Choice(entry, sizeBytes: bytes)
     let minAge = resource.floor(of: candidates.rules.policy)?.minAgeMilliseconds ?? 0
     if choice.idleMilliseconds >= minAge {
       caches[cache]?.old.add(choice)

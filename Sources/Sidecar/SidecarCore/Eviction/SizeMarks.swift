@@ -32,6 +32,12 @@ package struct SizeMarks: Hashable, Sendable {
 }
 
 extension SizeMarks {
+  /// The part of these bytes that the marks apply to. If the entries that cannot be freed are too large by themselves, even
+  /// an empty rest would not help, and so only the rest counts.
+  package func counted(of bytes: Int64, stuckBytes: Int64) -> Int64 {
+    stuckBytes > lowBytes ? bytes &- stuckBytes : bytes
+  }
+
   /// Marks with which nothing is evicted below `hard`.
   package var onlyHard: SizeMarks {
     var marks = self

@@ -10,9 +10,9 @@ package struct SizeSelection: Sendable {
     package var idleMilliseconds: Int64
 
     /// An entry that is held counts as used when the entry that holds it was.
-    init(_ entry: AgedEntry) {
+    init(_ entry: AgedEntry, sizeBytes: Int64) {
       key = entry.key
-      sizeBytes = entry.record.sizeBytes
+      self.sizeBytes = sizeBytes
       remainingMilliseconds = entry.remainingMilliseconds
       let holderIdle = max(0, entry.record.ttlMilliseconds - entry.remainingMilliseconds)
       idleMilliseconds = entry.isHeld ? min(entry.idleMilliseconds, holderIdle) : entry.idleMilliseconds
@@ -23,21 +23,32 @@ package struct SizeSelection: Sendable {
   private let rules: CacheRules
   private var old: IdlestEntries
   private var young: IdlestEntries
+  private let usage: DiskUsage
+  /// Entries that exceed the limit by themselves. They go first, so that the others can stay.
+  private var oversized: [Choice] = []
+  private var stuckBytes: Int64 = 0
   package private(set) var liveBytes: Int64 = 0
+  /// See `DiskUsage.extraBytes`.
+  package private(set) var extraBytes: Int64 = 0
 
   /// `expectedBytes` is the approximate size of the cache. The exact size is known when all entries have been added.
-  package init(expectedBytes: Int64, marks: SizeMarks, rules: CacheRules) {
-    self.marks = marks
-    self.rules = rules
+  package init(expectedBytes: Int64, marks: SizeMarks, rules: CacheRules, usage: DiskUsage = DiskUsage()) {
+    (self.marks, self.rules, self.usage) = (marks, rules, usage)
     old = IdlestEntries(neededBytes: expectedBytes &- marks.lowBytes)
     young = IdlestEntries(neededBytes: expectedBytes &- marks.hardBytes)
   }
 
   package mutating func add(_ entry: AgedEntry) {
-    liveBytes &+= entry.record.sizeBytes
-    guard entry.record.sizeBytes > 0, !rules.isPinned(entry.key) else { return }
-    let choice = Choice(entry)
-    if choice.idleMilliseconds >= marks.minAgeMilliseconds {
+    let bytes = usage.bytes(of: entry.key, sizeBytes: entry.record.sizeBytes, under: rules.policy.ownSize)
+    liveBytes &+= bytes
+    extraBytes &+= bytes &- entry.record.sizeBytes
+    guard bytes > 0, !rules.isPinned(entry.key) else { return }
+    guard !usage.isStuck(entry.key) else { return stuckBytes &+= bytes }
+    let choice = Choice(entry, sizeBytes: bytes)
+    let isOld = choice.idleMilliseconds >= marks.minAgeMilliseconds
+    if bytes > (isOld ? marks.highBytes : marks.hardBytes) {
+      oversized.append(choice)
+    } else if isOld {
       old.add(choice)
     } else {
       young.add(choice)
@@ -55,8 +66,9 @@ package struct SizeSelection: Sendable {
   /// The entries to evict if the cache holds `bytes`. There are none unless that is above the high mark.
   package mutating func plan(bytes: Int64) -> Plan {
     var plan = Plan()
-    guard bytes > marks.highBytes else { return plan }
-    var left = bytes
+    plan.victims = oversized
+    var left = oversized.reduce(marks.counted(of: bytes, stuckBytes: stuckBytes)) { $0 &- $1.sizeBytes }
+    guard left > marks.highBytes else { return plan }
     for choice in old.take() where left > marks.lowBytes {
       plan.victims.append(choice)
       left &-= choice.sizeBytes

@@ -66,7 +66,7 @@ package struct CacheHearing: Hashable, Sendable {
 
   package func state(_ policy: CachePolicy, at now: Int64) -> State {
     if records.values.contains(where: { isDeaf($0, policy, at: now) }) { return .deaf }
-    return silentSinceMilliseconds(policy, at: now) == nil ? .hears : .silent
+    return silence(policy, at: now)?.until == now ? .silent : .hears
   }
 
   /// Completes the stored history with what only the records say: the gap that is open, and the absences of sidecars that
@@ -75,7 +75,8 @@ package struct CacheHearing: Hashable, Sendable {
   ///   and give all entries their whole TTL from then on.
   package func heardTime(_ stored: HearingHistory?, _ policy: CachePolicy, at now: Int64) -> HeardTime {
     var history = stored ?? HearingHistory()
-    var open = silentSinceMilliseconds(policy, at: now).map { [$0] } ?? []
+    var open: [Int64] = []
+    if let pause = silence(policy, at: now) { pause.until == now ? open.append(pause.from) : history.add(gap: pause) }
     for record in records.values where policy.keepsWhenDeaf {
       let since = record.isDeaf ? record.unheardUntilMilliseconds : record.aliveAtMilliseconds
       if isDeaf(record, policy, at: now) {
@@ -134,12 +135,13 @@ package struct CacheHearing: Hashable, Sendable {
     min(policy.ttlMilliseconds, Self.maxAbsenceMilliseconds)
   }
 
-  /// The moment at which the policy's `silence` had passed without a report; nil unless the cache is silent.
-  func silentSinceMilliseconds(_ policy: CachePolicy, at now: Int64) -> Int64? {
+  /// The time since the last report for which `silence` has stopped the aging. It ends now unless `max-silence` has ended it.
+  func silence(_ policy: CachePolicy, at now: Int64) -> HearingHistory.Span? {
     guard let silence = policy.silenceMilliseconds, let last = quietSinceMilliseconds, now - last > silence else {
       return nil
     }
-    return last + silence
+    return .init(
+      from: last + silence, until: policy.maxSilenceMilliseconds.map { min(now, last + silence + $0) } ?? now)
   }
 
   /// Time of the last report at any sidecar, or of the first record if there has been no report; nil without any

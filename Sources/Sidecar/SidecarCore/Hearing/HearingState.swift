@@ -108,14 +108,15 @@ package struct HearingState: Hashable, Sendable {
   /// whether a silence has ended.
   package mutating func update(hasReports: Bool, _ hearing: CacheHearing, _ policy: CachePolicy, at now: Int64) -> Bool
   {
-    let present = hearing.silentSinceMilliseconds(policy, at: now)
+    let present = hearing.silence(policy, at: now)?.from
     let since = present ?? silentSince
     if hasReports { record.reportedAtMilliseconds = max(record.reportedAtMilliseconds, now) }
     silentSince = hasReports ? nil : present
     guard let since, silentSince == nil else { return false }
     // Another sidecar may have had the report that has ended it.
     let reported = hearing.quietSinceMilliseconds ?? since
-    unsaved.add(gap: Span(from: since, until: reported > since ? min(reported, now) : now))
+    let end = policy.maxSilenceMilliseconds.map { min(now, since + $0) } ?? now
+    unsaved.add(gap: Span(from: since, until: reported > since ? min(reported, end) : end))
     if !record.isDeaf { record.unheardUntilMilliseconds = now }
     return true
   }

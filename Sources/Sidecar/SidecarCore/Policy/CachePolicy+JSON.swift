@@ -32,6 +32,7 @@ extension CachePolicy {
     }
     writer.member("when-deaf", keepsWhenDeaf ? "keep" : "evict")
     if let silenceMilliseconds { writer.member("silence", DurationText.text(milliseconds: silenceMilliseconds)) }
+    if let most = maxSilenceMilliseconds { writer.member("max-silence", DurationText.text(milliseconds: most)) }
     if lateMilliseconds > 0 { writer.member("late", DurationText.text(milliseconds: lateMilliseconds)) }
     writer.member("memory", DurationText.text(milliseconds: chronicleMilliseconds))
     if let share { writer.member("share", share.text) }
@@ -56,19 +57,18 @@ extension CachePolicy {
     return settings
   }
 
-  /// The settings that override this policy on all sidecars. `memory` and `share` are not among them: they belong to
+  /// The settings that override this policy on all sidecars. `memory`, `max-silence` and `share` belong to
   /// each sidecar, and older sidecars, which do not know them, would ignore all the others with them.
   package func overrides(in settings: [String: String]) throws(CachePolicyError) -> [String: String] {
     try Self.check(refs: settings["refs"], with: share, cache: name)
     let wanted = try overlaid(by: settings)
-    guard wanted.chronicleMilliseconds == chronicleMilliseconds else {
-      throw CachePolicyError(
-        cache: name, field: "memory", detail: "set it in the configuration of each sidecar")
+    var overrides = settings
+    for own in ["memory", "max-silence", "share"] where overrides.removeValue(forKey: own) != nil {
+      if wanted.settings.first(where: { $0.key == own })?.value != self.settings.first(where: { $0.key == own })?.value
+      {
+        throw CachePolicyError(cache: name, field: own, detail: "set it in the configuration of each sidecar")
+      }
     }
-    guard wanted.share == share else {
-      throw CachePolicyError(cache: name, field: "share", detail: "set it in the configuration of each sidecar")
-    }
-    var overrides = settings.filter { $0.key != "memory" && $0.key != "share" }
     for (name, plain) in wanted.settings {
       if let text = overrides[name], !Self.isPlain(text, of: name) { overrides[name] = plain }
     }

@@ -88,15 +88,6 @@ extension CachePolicy {
     return rate
   }
 
-  static func parseUnclaimed(_ text: String?, cache: String) throws(CachePolicyError) -> Int64? {
-    guard let text else { return nil }
-    let time = try duration(text, field: "unclaimed-after", cache: cache)
-    guard (minTTLMilliseconds...maxTTLMilliseconds).contains(time) else {
-      throw CachePolicyError(cache: cache, field: "unclaimed-after", detail: "\(text): write 1s to 3650d")
-    }
-    return time
-  }
-
   static func parseTime(_ text: String?, field: String, _ cache: String) throws(CachePolicyError) -> Int64? {
     guard let text else { return nil }
     let time = try duration(text, field: field, cache: cache)
@@ -106,11 +97,11 @@ extension CachePolicy {
     return time
   }
 
-  static func parseSilence(_ text: String?, cache: String) throws(CachePolicyError) -> Int64? {
+  static func parsePeriod(_ text: String?, field: String, _ cache: String) throws(CachePolicyError) -> Int64? {
     guard let text else { return nil }
-    let time = try duration(text, field: "silence", cache: cache)
+    let time = try duration(text, field: field, cache: cache)
     guard (minTTLMilliseconds...maxTTLMilliseconds).contains(time) else {
-      throw CachePolicyError(cache: cache, field: "silence", detail: "\(text): write 1s to 3650d")
+      throw CachePolicyError(cache: cache, field: field, detail: "\(text): write 1s to 3650d")
     }
     return time
   }

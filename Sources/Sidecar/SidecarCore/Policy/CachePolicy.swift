@@ -63,6 +63,8 @@ package struct CachePolicy: Hashable, Sendable {
   package private(set) var keepsWhenDeaf: Bool
   /// After this long without a report, the cache stops aging; nil: it never stops.
   package private(set) var silenceMilliseconds: Int64?
+  /// The longest time for which silence stops the aging; nil: no limit.
+  package private(set) var maxSilenceMilliseconds: Int64?
   /// How long the story of an entry is remembered after its end. 0: not at all.
   package private(set) var chronicleMilliseconds: Int64
   /// The part of the keys that this node takes care of; nil: all of them.
@@ -81,11 +83,6 @@ package struct CachePolicy: Hashable, Sendable {
   package static let defaultChronicleMilliseconds: Int64 = 30 * 86_400_000
   package static let maxNameBytes = 64
   package static let maxEmitRate: Int64 = 1_000_000
-
-  package static let knownSettings = [
-    "ttl", "window", "jitter", "register", "refs", "rules", "size", "emit-rate", "unclaimed-after", "scope",
-    "subscribers", "when-deaf", "silence", "memory", "share", "late",
-  ]
 
   /// `settings` are in the order in which they were written. Values are text (`7d`, `0..25%`, `on-hit`, `a+b`).
   package init(name: String, settings: [Setting] = []) throws(CachePolicyError) {
@@ -111,13 +108,14 @@ package struct CachePolicy: Hashable, Sendable {
     rules = try PrefixRule.parse(given["rules"], cache: name)
     (size, freeSpace, freeInodes) = try Self.parseSize(given["size"], cache: name)
     emitRate = try Self.parseEmitRate(given["emit-rate"], cache: name)
-    unclaimedAfterMilliseconds = try Self.parseUnclaimed(given["unclaimed-after"], cache: name)
+    unclaimedAfterMilliseconds = try Self.parsePeriod(given["unclaimed-after"], field: "unclaimed-after", name)
     scope = try Self.parseWord(given["scope"], or: .group, field: "scope", "group or node", name)
     subscribers = try Self.parseSubscribers(given["subscribers"], cache: name)
     let whenDeaf: WhenDeaf = try Self.parseWord(
       given["when-deaf"], or: .keep, field: "when-deaf", "keep or evict", name)
     keepsWhenDeaf = whenDeaf == .keep
-    silenceMilliseconds = try Self.parseSilence(given["silence"], cache: name)
+    silenceMilliseconds = try Self.parsePeriod(given["silence"], field: "silence", name)
+    maxSilenceMilliseconds = try Self.parsePeriod(given["max-silence"], field: "max-silence", name)
     chronicleMilliseconds =
       try Self.parseTime(given["memory"], field: "memory", name) ?? Self.defaultChronicleMilliseconds
     lateMilliseconds = try Self.parseTime(given["late"], field: "late", name) ?? 0
@@ -176,6 +174,7 @@ package struct CachePolicy: Hashable, Sendable {
     if !subscribers.isEmpty { pairs.append(("subscribers", subscribers.joined(separator: "+"))) }
     if !keepsWhenDeaf { pairs.append(("when-deaf", WhenDeaf.evict.rawValue)) }
     if let silenceMilliseconds { pairs.append(("silence", DurationText.text(milliseconds: silenceMilliseconds))) }
+    if let most = maxSilenceMilliseconds { pairs.append(("max-silence", DurationText.text(milliseconds: most))) }
     if lateMilliseconds > 0 { pairs.append(("late", DurationText.text(milliseconds: lateMilliseconds))) }
     pairs.append(("memory", DurationText.text(milliseconds: chronicleMilliseconds)))
     if let share { pairs.append(("share", share.text)) }

@@ -12,6 +12,22 @@ package struct CacheRules: Hashable, Sendable {
 
   package init(policy: CachePolicy) { self.policy = policy }
 
+  /// The TTL, the limits and the overrides in force, for people.
+  package var summary: String {
+    var parts = ["TTL \(DurationText.text(milliseconds: policy.ttlMilliseconds))"]
+    parts.append(policy.size.map { "size limit \(ByteSizeText.shortText(bytes: $0.highBytes))" } ?? "no size limit")
+    if let floor = policy.freeSpace { parts.append("minimum free space \(floor.shortText)") }
+    if let floor = policy.freeInodes { parts.append("minimum free inodes \(floor.shortText)") }
+    parts += policy.settings.filter { ["rules", "silence", "max-silence"].contains($0.key) }.map {
+      "\($0.key)=\($0.value)"
+    }
+    let text = "In force: \(parts.joined(separator: ", "))."
+    guard let first = overrides.keys.min() else { return text }
+    let all = overrides.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: " ")
+    return
+      "\(text) `leasehold set \(all)` overrides flags and config file; `leasehold set \(first)=` removes an override."
+  }
+
   /// Pinned entries do not age.
   package func isPinned(_ key: Bytes) -> Bool {
     pins.contains(key) || policy.pins(key)

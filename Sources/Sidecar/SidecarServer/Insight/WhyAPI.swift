@@ -29,7 +29,11 @@ struct WhyAPI: Sendable {
     if let end = story.end, let idle = end.idleMilliseconds {
       story.missingMilliseconds = aging.missingMilliseconds(from: end.at - idle, until: end.at)
     }
-    return Self.encoded(story, cache.name, key, at: now, since: search?.rememberedSince ?? now)
+    let since = search?.rememberedSince ?? now
+    let lastUse = [story.used?.at, story.registered?.at].compactMap(\.self).max() ?? now
+    let decision = await cache.folder?.explain(key, lastUseMilliseconds: lastUse) ?? []
+    let text = story.state == .unknown && !decision.isEmpty ? [] : story.sentences(at: now, rememberedSince: since)
+    return Self.encoded(story, cache.name, key, text: text + decision, since: since)
   }
 
   private static func present(_ view: EntryView, _ aging: Aging) -> EntryStory.Present {
@@ -60,14 +64,14 @@ struct WhyAPI: Sendable {
   // MARK: Encoding
 
   private static func encoded(
-    _ story: EntryStory, _ cache: String, _ key: Bytes, at now: Int64, since: Int64
+    _ story: EntryStory, _ cache: String, _ key: Bytes, text: [String], since: Int64
   ) -> [UInt8] {
     var writer = JSONWriter(reserving: 1_024)
     writer.object { writer in
       writer.member("cache", cache)
       writer.key(key)
       writer.member("state", story.state.rawValue)
-      writer.member("text", texts: story.sentences(at: now, rememberedSince: since))
+      writer.member("text", texts: text)
       if let generation = story.generation { writer.member("gen", generation) }
       if let size = story.sizeBytes { writer.member("size", size) }
       if let registered = story.registered { writer.object("registered") { encode(registered, into: &$0) } }

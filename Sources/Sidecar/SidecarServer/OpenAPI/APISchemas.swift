@@ -28,20 +28,20 @@ enum APISchemas {
       object(
         "ttl:s? window:s? jitter:s? register:on-hit|explicit? refs:renew|keep|bazel|nix? rules:[Rule? size:SizeMarks? "
           + "emit-rate:i? unclaimed-after:s? scope:group|node? subscribers:[s? when-deaf:keep|evict? silence:s? late:s? "
-          + "memory:s? share:s?")
+          + "max-silence:s? memory:s? share:s?")
     ),
     ("Counts", object("live:i evicting:i")),
     (
       "Cache",
       object(
         "cache:s applied:TTLEffect? policy:Policy overrides:m pins:i entries:Counts bytes:Counts exact:b without_size:i window_keys:i "
-          + "janitors:[Janitor hearing:Hearing")
+          + "folder:m? janitors:[Janitor hearing:Hearing")
     ),
     (
       "Janitor",
       object(
-        "subscriber:s told:n cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? disk:s? free:i? total:i? trash:i?"
-      )
+        "subscriber:s told:n cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? disk:s? free:i? total:i? trash:i? "
+          + "unreleased:i? stalled:b?")
     ),
     ("Fault", object("source:s reason:s remedy:s")),
     ("Quiet", object("since:s entries:i bytes:i first_loss:s empty:s setting:s")),
@@ -81,7 +81,7 @@ enum APISchemas {
       "JanitorReport",
       object(
         "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? disk:s? free:i? total:i? trash:i? "
-          + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?")
+          + "unreleased:i? stalled:b? free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?")
     ),
     (
       "CacheFacts",
@@ -94,8 +94,9 @@ enum APISchemas {
       "FolderFacts",
       object(
         "root:s adopts:b dry_run:b directories:b compared:s? entries:i bytes:i known:i absent:i unreadable:i kept_by_times:i "
-          + "swept:s? swept_files:i unfinished:i?")
+          + "swept:s? swept_files:i unfinished:i? settings:m notices:[FolderNotice")
     ),
+    ("FolderNotice", object("mark:s text:s remedy:s")),
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
     ("TTLEffect", object("shortened:Amount due:Amount")),

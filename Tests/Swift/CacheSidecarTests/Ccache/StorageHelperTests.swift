@@ -1,6 +1,6 @@
+import AdapterCore
+import Adapters
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
 import Foundation
 import Logging
 import Primitives

@@ -1,8 +1,9 @@
 import CacheSidecar
-import CacheTools
-import CacheToolsCore
+import FolderCore
+import FolderIO
 import Foundation
 import HostSupport
+import Janitors
 import Primitives
 import Synchronization
 import TestSupport
@@ -24,54 +25,14 @@ private struct Tree {
     #expect(utimes(url.path, times) == 0)
   }
 
-  func walk(after: [[UInt8]] = []) throws -> [String] {
-    let walk = try CacheWalk(path: path, after: after) { Issue.record("\($0)") }
-    var found: [String] = []
-    while let file = walk.next() { found.append(file.path) }
-    return found
+  func source(layout: String = "{key}") throws -> ImportSource {
+    var settings = FolderSettings(root: path)
+    settings.layout = layout
+    return try ImportSource(FolderRoot(path: path), FolderRules(settings)) { Issue.record("\($0)") }
   }
 }
 
 private func components(_ path: String) -> [[UInt8]] { path.split(separator: "/").map { Array($0.utf8) } }
-
-@Suite struct CacheWalkTests {
-  @Test("A walk returns every file once, in the order of names")
-  func order() throws {
-    let tree = Tree()
-    for name in ["b/2", "a", "b/1", "b/c/x", "ab/y", "z", ".leasehold-trash/1-2"] { try tree.write(name) }
-    #expect(try tree.walk() == ["a", "ab/y", "b/1", "b/2", "b/c/x", "z"])
-  }
-
-  @Test("A walk continues after any position, even if that file is gone")
-  func resume() throws {
-    let tree = Tree()
-    for name in ["a", "ab/y", "b/1", "b/2", "b/c/x", "b/d", "z"] { try tree.write(name) }
-    let all = try tree.walk()
-    for (index, name) in all.enumerated() {
-      #expect(try tree.walk(after: components(name)) == Array(all[(index + 1)...]), "behind \(name)")
-    }
-    #expect(try tree.walk(after: components("b/11")) == ["b/2", "b/c/x", "b/d", "z"])
-    #expect(try tree.walk(after: components("b/c")) == ["b/c/x", "b/d", "z"], "a folder now, a file then")
-    #expect(try tree.walk(after: components("ac/1/2")) == ["b/1", "b/2", "b/c/x", "b/d", "z"])
-    #expect(try tree.walk(after: components("zz")) == [])
-    #expect(try tree.walk(after: components("a/b")) == ["ab/y", "b/1", "b/2", "b/c/x", "b/d", "z"], "a file now")
-  }
-
-  @Test("A walk ignores links and special files")
-  func links() throws {
-    let outside = Tree()
-    try outside.write("secret")
-    let tree = Tree()
-    try tree.write("a")
-    #expect(symlink(outside.path, tree.path + "/folder") == 0)
-    #expect(symlink(outside.path + "/secret", tree.path + "/file") == 0)
-    #expect(mkfifo(tree.path + "/pipe", 0o600) == 0)
-    let walk = try CacheWalk(path: tree.path) { Issue.record("\($0)") }
-    #expect(walk.next()?.path == "a")
-    #expect(walk.next() == nil)
-    #expect(walk.passedOver.links == 2 && walk.passedOver.others == 1 && walk.passedOver.unreadable == 0)
-  }
-}
 
 @Suite struct LayoutKeyTests {
   private func key(_ layout: String, _ path: String, head: [UInt8] = []) throws -> String? {
@@ -143,9 +104,7 @@ private func components(_ path: String) -> [[UInt8]] { path.split(separator: "/"
     try tree.write("ab/abcd", usedSecondsAgo: 3_600)
     try tree.write("ab/other", usedSecondsAgo: 10)
     try tree.write("README")
-    var options = ImportSource.Options()
-    options.layout = try JanitorLayout("{key:0:2}/{key}")
-    var source = ImportSource(walk: try CacheWalk(path: tree.path) { Issue.record("\($0)") }, options: options)
+    var source = try tree.source(layout: "{key:0:2}/{key}")
     let now = Int64(Date().timeIntervalSince1970 * 1_000)
     let first = source.next(maxFiles: 10, now: now)
     let batch = try #require(first)
@@ -157,41 +116,17 @@ private func components(_ path: String) -> [[UInt8]] { path.split(separator: "/"
       return
     }
     #expect((3_599...3_700).contains(idle))
-    #expect(source.foreign == 2 && source.firstForeign == "README")
+    #expect(source.skipped.foreign == (2, "README"))
     #expect(source.next(maxFiles: 10, now: now) == nil)
-  }
-
-  /// The names that ccache, sccache, Gradle and Bazel's disk cache use.
-  @Test("An import skips the cache program's own files")
-  func ownFiles() throws {
-    let own = [
-      "ccache.conf", "CACHEDIR.TAG", "0/CACHEDIR.TAG", "0/stats", "0/f/stats", "0/f/stats.lock",
-      "tmp/cpp_stdout.tmp.kLm2aB.i",
-      "tmp/.cleaned", "lock/auto_cleanup.alive", "0/f/x.tmp.aB3xYz", "gc.properties", "build-cache-1.lock",
-      "7f3a-8812.part", "7f3a.failed", ".sccachetmpAbC", "gc/lock", "tmp/0b1c-uuid", "lost+found/1",
-    ]
-    let blobs = [
-      "0/b/9dub0eb54clr631jodofii9atf26ep4M", "cas/ab/abcd", "a/tmp/b", "statistics/abcd",
-      "7ed15df58baa8d05eede356acc8bb12d",
-    ]
-    func left(_ files: ProgramFiles, _ paths: [String]) -> [String] {
-      paths.filter { files.leavesOut(components($0)) }
-    }
-    #expect(left(.standard, own + blobs) == own)
-    let other = ProgramFiles(excluding: ["*.txt", "logs/", "/ab/*.d"], including: ["tmp/", "stats*"])
-    let paths = [
-      "a/b.txt", "b.txt.d", "x/logs/1", "logs", "ab/x.d", "ab/c/x.d", "c/ab/x.d", "tmp/1", "0/stats", "x.lock",
-    ]
-    #expect(left(other, paths) == ["a/b.txt", "x/logs/1", "ab/x.d", "x.lock"])
   }
 
   @Test("An import counts the files that it skips")
   func skippedFiles() throws {
     let tree = Tree()
     for name in ["ccache.conf", "ab/abcd", "ab/stats"] { try tree.write(name) }
-    var source = ImportSource(walk: try CacheWalk(path: tree.path) { Issue.record("\($0)") }, options: .init())
+    var source = try tree.source()
     let batch = source.next(maxFiles: 10, now: 0)
-    #expect(batch?.files == 1 && source.leftOut == 2 && source.firstLeftOut == "ab/stats" && source.foreign == 0)
+    #expect(batch?.files == 1 && source.skipped.leftOut == (2, "ab/stats") && source.skipped.foreign.count == 0)
   }
 
   /// The access time does not change for a day after an update, so the last read may have been up to a day later.
@@ -208,13 +143,12 @@ private func components(_ path: String) -> [[UInt8]] { path.split(separator: "/"
       #expect(stat(path, &status) == 0)
       return (status.st_atim.tv_sec, status.st_atim.tv_nsec) > (status.st_ctim.tv_sec, status.st_ctim.tv_nsec)
     }
-    let walk = try CacheWalk(path: tree.path) { Issue.record("\($0)") }
     // Other mounts record every read, or none.
-    guard walk.recording == .daily else { return }
+    guard try FolderRoot(path: tree.path).mount.recording == .daily else { return }
     let begun = Date()
     // The clock of the file system advances in steps.
     while !read() { try #require(Date().timeIntervalSince(begun) < 60) }
-    var source = ImportSource(walk: walk, options: .init())
+    var source = try tree.source()
     let hour: Int64 = 3_600_000
     let now = Int64(begun.timeIntervalSince1970 * 1_000)
     let batch = source.next(maxFiles: 10, now: now + 25 * hour)

@@ -1,0 +1,38 @@
+import AdapterCore
+import Synchronization
+import Wire
+
+/// The connections to a store's servers, each through its proxy.
+final class StoreConnections: Sendable {
+  /// Redirects may lead to any number of servers.
+  private static let maxServers = 8
+
+  private let environment: [String: String]
+  private let authorities: [UInt8]?
+  private let limits: WebClient.Limits
+  private let clients = Mutex<[String: WebClient]>([:])
+
+  init(environment: [String: String], authorities: [UInt8]?, limits: WebClient.Limits) {
+    (self.environment, self.authorities, self.limits) = (environment, authorities, limits)
+  }
+
+  @discardableResult
+  func client(for address: BucketAddress) throws(BucketFault) -> WebClient {
+    if let known = clients.withLock({ $0[address.server] }) { return known }
+    var tls: ClientTLSContext?
+    if address.isSecure {
+      do throws(WireError) { tls = try ClientTLSContext(authorities: authorities, identity: nil) } catch {
+        throw .settings(error.description)
+      }
+    }
+    let proxy = try ProxySettings(for: address, environment: environment).map {
+      WebProxy(host: $0.host, port: $0.port, authorization: $0.authorization)
+    }
+    let client = WebClient(.tcp(host: address.host, port: address.port), tls: tls, proxy: proxy, limits: limits)
+    clients.withLock { clients in
+      if clients.count == Self.maxServers { clients = [:] }
+      clients[address.server] = client
+    }
+    return client
+  }
+}

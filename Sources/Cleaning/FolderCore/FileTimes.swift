@@ -1,0 +1,59 @@
+/// The times of a file, or the latest ones in a directory, in milliseconds since 1970.
+package struct FileTimes: Hashable, Sendable {
+  /// The times that a backup or a scanner changes, too.
+  package enum Touch: Hashable, Sendable, CaseIterable {
+    case access
+    case change
+  }
+
+  /// When reading a file changes its access time.
+  package enum Recording: Hashable, Sendable {
+    case always
+    /// `relatime`: only if the access time is not later than the last change, or is a day old.
+    case daily
+    case never
+  }
+
+  /// How old a file is taken to be that has no entry yet.
+  package enum Age: Sendable {
+    /// By its last read or write.
+    case byUse
+    /// Also by its last change: a restored or copied file has old times, but has only just arrived.
+    case byArrival
+    case new
+  }
+
+  package static let none = FileTimes(modified: 0, accessed: 0, changed: 0)
+  package static let dayMilliseconds: Int64 = 86_400_000
+
+  package var modified: Int64
+  package var accessed: Int64
+  package var changed: Int64
+  /// Whether the access time is later than the last change of the file and its attributes, be it by a nanosecond.
+  package var isReadSinceChange: Bool
+
+  package init(modified: Int64, accessed: Int64, changed: Int64, isReadSinceChange: Bool = false) {
+    (self.modified, self.accessed, self.changed) = (modified, accessed, changed)
+    self.isReadSinceChange = isReadSinceChange
+  }
+
+  /// A modification time after the last change was set by hand, as nginx does by an upload's `Date`.
+  package var written: Int64 { min(modified, changed) }
+
+  package subscript(touch: Touch) -> Int64 { touch == .access ? accessed : changed }
+
+  /// Whether this time is later than the last write.
+  package func shows(_ touch: Touch) -> Bool { touch == .access ? isReadSinceChange : changed > modified }
+
+  /// The latest moment at which the file may have been read or written; nil if reads leave no trace.
+  package func lastUse(_ recording: Recording) -> Int64? {
+    guard recording != .never else { return nil }
+    return max(written, accessed + (recording == .daily && isReadSinceChange ? Self.dayMilliseconds : 0))
+  }
+
+  /// How long the file has been unused. Without a `recording`, reads do not count. A time in the future counts as now.
+  package func idleMilliseconds(_ age: Age, _ recording: Recording?, at now: Int64) -> Int64 {
+    let used = recording.map { lastUse($0) ?? now } ?? written
+    return age == .new ? 0 : max(0, now - (age == .byArrival ? max(used, changed) : used))
+  }
+}

@@ -1,0 +1,41 @@
+import Primitives
+
+/// The names below a folder's root, joined by slashes. A name may be invalid UTF-8.
+package typealias FolderPath = [UInt8]
+
+package let slash = UInt8(ascii: "/")
+
+/// Stands for a path in tables of millions of files.
+package func pathHash(_ path: FolderPath) -> UInt64 {
+  var hash = WordHash(seed: 0)
+  path.withUnsafeBytes { hash.mix($0) }
+  return hash.value
+}
+
+extension FolderPath {
+  package init(names: [[UInt8]]) { self.init(names.joined(separator: [slash])) }
+
+  package var names: [[UInt8]] { split(separator: slash).map { [UInt8]($0) } }
+  package var lastName: ArraySlice<UInt8> { self[(lastIndex(of: slash).map { $0 + 1 } ?? 0)...] }
+  /// Empty for the root, and for what lies in it.
+  package var parentPath: FolderPath { FolderPath(self[..<(lastIndex(of: slash) ?? 0)]) }
+  package var pathText: String { String(decoding: self, as: UTF8.self) }
+
+  @inlinable package func appending(name: some Collection<UInt8>) -> [UInt8] {
+    var path: [UInt8] = []
+    path.reserveCapacity(count + 1 + name.count)
+    path += self
+    if !isEmpty { path.append(UInt8(ascii: "/")) }
+    path += name
+    return path
+  }
+}
+
+extension String {
+  /// The part of this absolute path below a folder: empty for the folder itself, and nil if the path is outside.
+  package func path(below folder: String) -> String? {
+    let prefix = (folder == "/" ? folder : folder + "/").utf8
+    if self == folder { return "" }
+    return utf8.starts(with: prefix) ? String(decoding: utf8.dropFirst(prefix.count), as: UTF8.self) : nil
+  }
+}

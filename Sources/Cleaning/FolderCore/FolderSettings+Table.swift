@@ -1,0 +1,74 @@
+import Primitives
+
+/// Each setting of a folder, with its help and its parser. Flags, `--set` and the config file all go through this table.
+extension FolderSettings {
+  struct Row: Sendable {
+    let setting: CacheSetting
+    let forms: String
+    /// Returns false if the text is not valid.
+    let take: @Sendable (inout FolderSettings, String) -> Bool
+  }
+
+  package static let table = rows.map(\.setting)
+  package static let names = table.map(\.name)
+  private static let intervalMilliseconds: ClosedRange<Int64> = 1_000...3_650 * FileTimes.dayMilliseconds
+
+  static let rows: [Row] = [
+    row(.init("root", "text", "none", "The folder that this process watches and cleans."), \.root) { path($0[...]) },
+    flag("dry-run", "Watch, and delete nothing.", \.isDryRun),
+    list("exclude", "Names or paths that are never deleted, such as *.keep.", \.excluded),
+    list("include", "Files that may go although they look like the cache program's own, such as *.tmp.", \.included),
+    row(
+      .init("unit", "text", "file", "What an entry is: a file, or a directory at depth=N or with marker=NAME."), \.unit,
+      forms: "file, depth=N or marker=NAME (examples: depth=1, marker=CACHEDIR.TAG)", Unit.init),
+    flag(
+      "delete-checkouts", "A directory may go with the checkouts in it, as the workspace of a CI job.",
+      \.deletesCheckouts),
+    row(
+      .init(
+        "grace", "duration", defaultGrace,
+        "How long a deleted entry stays in the trash, where `leasehold hit` restores it."),
+      \.graceMilliseconds, forms: "a duration such as 30s or 2m"
+    ) { DurationText.milliseconds($0) },
+    row(
+      .init("adopt-every", "duration", "half of ttl, at most 6h", "The time between two scans of the folder."),
+      \.adoptEveryMilliseconds, forms: "a duration from 1s on, such as 6h"
+    ) { text -> Int64?? in DurationText.milliseconds(text).flatMap { intervalMilliseconds ~= $0 ? .some($0) : .none } },
+    row(
+      .init(
+        "kernel", "auto|on|off", "auto",
+        "With off, uses come only from reports and the files' times. With on, the kernel is trusted on NFS and FUSE."),
+      \.kernel, forms: "auto, on or off", Kernel.init),
+    row(
+      .init("sweeps", "auto|ignore|use", "auto", "Whether an ordered read of the whole folder counts as use."),
+      \.sweeps,
+      forms: "auto, ignore or use", Sweeps.init),
+    flag("ignore-times", "Access times, change times and hard links do not count as use.", \.ignoresTimes),
+    row(.init("layout", "text", "{key}", "Where the file of a key is. nginx needs kernel=off."), \.layout) { $0 },
+    flag("keep-folders", "Keep folders that become empty.", \.keepsFolders),
+  ]
+
+  private typealias Field<Value> = WritableKeyPath<FolderSettings, Value> & Sendable
+
+  private static func row<Value>(
+    _ setting: CacheSetting, _ field: Field<Value>, forms: String = "", _ parse: @escaping @Sendable (String) -> Value?
+  ) -> Row {
+    Row(setting: setting, forms: forms) { settings, text in parse(text).map { settings[keyPath: field] = $0 } != nil }
+  }
+
+  private static func flag(_ name: String, _ help: String, _ field: Field<Bool>) -> Row {
+    row(.init(name, "flag", "false", help), field, forms: "true or false") { Bool($0.lowercased()) }
+  }
+
+  private static func list(_ name: String, _ help: String, _ field: Field<[String]>) -> Row {
+    Row(setting: .init(name, "list", "none", help), forms: "") { settings, text in
+      settings[keyPath: field] += text.split(separator: "+").map(path)
+      return true
+    }
+  }
+
+  /// In a path, the separators of the flag are percent-encoded.
+  private static func path(_ text: Substring) -> String {
+    String(text.replacing("%2C", with: ",").replacing("%2B", with: "+").replacing("%25", with: "%"))
+  }
+}

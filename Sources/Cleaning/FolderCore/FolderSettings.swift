@@ -1,0 +1,84 @@
+import Primitives
+
+/// How a cache's folder is kept. These settings stand beside the cache's policy, but belong to the process that has the
+/// folder. The HTTP API cannot change them.
+package struct FolderSettings: Hashable, Sendable {
+  /// What an entry is.
+  package enum Unit: Hashable, Sendable {
+    case file
+    /// A directory this many levels below the root.
+    case depth(Int)
+    /// A directory that holds a file of this name.
+    case marker(String)
+
+    private static let maxDepth = 32
+
+    package init?(_ text: String) {
+      let value = String(text.drop { $0 != "=" }.dropFirst())
+      if text == "file" {
+        self = .file
+      } else if text.hasPrefix("depth="), let depth = Int(value), (1...Self.maxDepth).contains(depth) {
+        self = .depth(depth)
+      } else if text.hasPrefix("marker="), !["", ".", ".."].contains(value), !value.contains("/") {
+        self = .marker(value)
+      } else {
+        return nil
+      }
+    }
+
+    package var text: String {
+      switch self {
+      case .file: "file"
+      case .depth(let depth): "depth=\(depth)"
+      case .marker(let name): "marker=\(name)"
+      }
+    }
+  }
+
+  /// Whether the kernel reports use. With `auto`, nothing expires on a file system that other machines may use.
+  package enum Kernel: String, Sendable { case auto, on, off }
+
+  /// Whether an ordered read of the whole folder counts as use. With `auto`, it does if it may be a build.
+  package enum Sweeps: String, Sendable { case auto, ignore, use }
+
+  package struct Problem: Error, Hashable, Sendable {
+    package var field: String
+    package var detail: String
+
+    package init(_ field: String, _ detail: String) { (self.field, self.detail) = (field, detail) }
+  }
+
+  package static let defaultGrace = "2m"
+
+  package var root: String
+  package var unit = Unit.file
+  package var layout = "{key}"
+  package var excluded: [String] = []
+  package var included: [String] = []
+  package var graceMilliseconds = DurationText.milliseconds(defaultGrace) ?? 0
+  package var keepsFolders = false
+  package var deletesCheckouts = false
+  /// Nil if it follows from the TTL.
+  package var adoptEveryMilliseconds: Int64?
+  package var kernel = Kernel.auto
+  package var sweeps = Sweeps.auto
+  package var ignoresTimes = false
+  package var isDryRun = false
+  /// Whether unknown files become entries. Only a separate janitor may go without, and deletes what was reported.
+  package var adopts = true
+
+  package init(root: String) { self.root = root }
+
+  /// Takes its own from a cache's settings, and ignores the others. A list grows by the new elements.
+  package mutating func take(_ settings: [(key: String, value: String)]) throws(Problem) {
+    var given: Set<String> = []
+    for (name, value) in settings {
+      guard let row = Self.rows.first(where: { $0.setting.name == name }) else { continue }
+      guard given.insert(name).inserted || row.setting.kind == "list" else {
+        throw Problem(name, "given twice; keep one")
+      }
+      guard row.take(&self, value) else { throw Problem(name, "\"\(value)\" is not valid; write \(row.forms)") }
+    }
+    if unit != .file, layout != "{key}" { throw Problem("layout", "directories have no layout: leave it out") }
+  }
+}

@@ -1,0 +1,55 @@
+/// The folders that nobody can mean when all their files are to be adopted. All paths are absolute and without links.
+package struct ProtectedPlaces: Sendable {
+  /// Nothing at or below these is a cache.
+  private static let systemTrees = [
+    "/bin", "/boot", "/etc", "/lib", "/lib32", "/lib64", "/proc", "/sbin", "/sys", "/usr", "/var/lib/dpkg", "/var/log",
+    "/var/mail", "/var/spool",
+  ]
+  /// These hold the files of many programs. A folder below them may be a cache.
+  private static let systemFolders = [
+    "/", "/dev", "/dev/shm", "/home", "/media", "/mnt", "/opt", "/run", "/srv", "/tmp", "/var", "/var/cache",
+    "/var/lib", "/var/tmp", "/var/www",
+  ]
+  private static let treesOfHome = [
+    ".ssh", ".gnupg", ".config", ".password-store", ".mozilla", ".thunderbird", ".local/bin", ".local/share/keyrings",
+    "Desktop", "Documents", "Downloads", "Music", "Pictures", "Videos",
+  ]
+  private static let foldersOfHome = [".local", ".local/share", ".local/state"]
+
+  private let homes: [String]
+  private var trees: [String]
+  private var folders: [String]
+
+  /// - Parameters:
+  ///   - homes: each home with the text of its `user-dirs.dirs`, which names the personal folders in the user's language.
+  ///   - variable: reads the environment.
+  ///   - resolve: follows links.
+  package init(homes: [(path: String, userDirs: String)], variable: (String) -> String?, resolve: (String) -> String) {
+    let paths = homes.map { resolve($0.path) }
+    (self.homes, trees, folders) = (paths, ["XDG_CONFIG_HOME"].compactMap(variable), [])
+    folders = ["XDG_DATA_HOME", "XDG_STATE_HOME"].compactMap(variable)
+    for (home, userDirs) in homes {
+      trees += Self.treesOfHome.map { "\(home)/\($0)" }
+      folders += Self.foldersOfHome.map { "\(home)/\($0)" }
+      for line in userDirs.split(whereSeparator: \.isNewline) where line.drop(while: \.isWhitespace).hasPrefix("XDG_") {
+        let value = line.drop { $0 != "=" }.dropFirst().split(separator: "\"").first ?? ""
+        trees.append(String(value.replacing("$HOME", with: home).filter { $0 != "\\" }))
+      }
+    }
+    // A personal folder that is switched off is the home itself.
+    trees = trees.filter { $0.hasPrefix("/") }.map(resolve).filter { !paths.contains($0) }
+    folders = folders.filter { $0.hasPrefix("/") }.map(resolve)
+  }
+
+  /// What this folder is; nil if it may be a cache. `isTagged`: only what has a cache tag would be deleted.
+  package func kind(of root: String, isTagged: Bool) -> String? {
+    if Self.systemFolders.contains(root) || Self.systemTrees.contains(where: { root.path(below: $0) != nil }) {
+      return "a folder of the system"
+    }
+    if let home = homes.first(where: { $0.path(below: root) != nil }) {
+      return root == home ? "a home folder" : "above the home folder \(home)"
+    }
+    if (trees + folders).contains(where: { $0.path(below: root) != nil }) { return "a folder of personal files" }
+    return isTagged ? nil : trees.first { root.path(below: $0) != nil }.map { "among the personal files in \($0)" }
+  }
+}

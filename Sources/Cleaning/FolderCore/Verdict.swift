@@ -1,0 +1,70 @@
+/// The answer to "may this entry go?".
+package enum Verdict: Hashable, Sendable {
+  case keep(KeepReason)
+  /// The reason may end within seconds, so ask again.
+  case wait(KeepReason)
+  case delete(Demand.Cause)
+
+  package var reason: KeepReason? {
+    switch self {
+    case .keep(let reason), .wait(let reason): reason
+    case .delete: nil
+    }
+  }
+}
+
+/// Why a path is never deleted, whatever its age.
+package enum Protection: Hashable, Sendable {
+  case excluded, programFile, notAnEntry, symbolicLink, specialFile
+  case checkout, holdsCheckout, tracked, unknownCheckout, invalidTag
+  case mount, longPath
+  case unreadable(String)
+}
+
+package enum KeepReason: Hashable, Sendable {
+  case protected(Protection)
+  case pinned, notDue, opened, written, openSweep, held, linked
+  case touched(FileTimes.Touch)
+  case undeletable(String)
+
+  /// The marks of `doctor`.
+  package enum Mark: String, Sendable { case well, note, fault }
+
+  /// `text` completes "it stays because …". `doctor` shows the reasons that have a mark.
+  package var explanation: (text: String, mark: Mark?, remedy: String) {
+    switch self {
+    case .pinned: ("it is pinned", nil, "")
+    case .notDue: ("it is not due", nil, "")
+    case .opened: ("it was used a moment ago", nil, "")
+    case .written: ("it was written after its last reported use", nil, "")
+    case .touched(.access): ("its access time is later than its last reported use", nil, "")
+    case .touched(.change): ("it was linked or changed after its last reported use", nil, "")
+    case .openSweep: ("a build or a backup is reading the folder", nil, "")
+    case .held: ("a process has it open, mapped or locked, or works in it", nil, "")
+    case .linked:
+      ("it has hard links outside of the folder", .note, "a deletion frees no space until those links are removed")
+    case .undeletable(let why): ("it cannot be deleted: \(why)", .fault, "let this user delete it, or exclude it")
+    case .protected(let protection): Self.explanation(of: protection)
+    }
+  }
+
+  private static func explanation(of protection: Protection) -> (text: String, mark: Mark?, remedy: String) {
+    switch protection {
+    case .notAnEntry: ("it is not an entry by the folder's settings", nil, "")
+    case .excluded: ("it is excluded, or holds an excluded name", .well, "")
+    case .programFile: ("it looks like a file of the cache program's own (see the setting include)", .well, "")
+    case .symbolicLink: ("it is a symbolic link", .well, "")
+    case .specialFile: ("it is a socket, a pipe or a device", .well, "")
+    case .checkout: ("it belongs to a source checkout", .note, "delete it yourself if it is not needed")
+    case .holdsCheckout:
+      ("it is or holds a source checkout", .note, "if these are disposable, set delete-checkouts=true")
+    case .tracked: ("git tracks files in it", .note, "remove them from git if they are build output")
+    case .unknownCheckout: ("the list of tracked files of its checkout cannot be read", .note, "clean it yourself")
+    case .invalidTag:
+      ("it is not a valid cache tag", .note, "a tag is a file that begins with \(FolderRules.cacheTagSignature)")
+    case .mount: ("it is on another mount or subvolume, or holds one", .note, "give that one a cache of its own")
+    case .longPath: ("its path is too long for a key", .fault, "shorten the path, or exclude it")
+    case .unreadable(let why): ("it cannot be read: \(why)", .fault, "give this user access, or exclude it")
+    }
+  }
+}

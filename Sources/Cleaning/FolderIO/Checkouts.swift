@@ -1,0 +1,39 @@
+import FolderCore
+import Glibc
+import SystemCalls
+
+/// Finds out whether a folder in a checkout has sources. A build folder has none.
+enum Checkouts {
+  private static let maxIndexBytes = 256 << 20
+
+  /// Looks at all checkouts above this absolute path. Only git's list of files is understood.
+  static func protection(of folder: [UInt8]) -> Protection? {
+    var top = folder
+    while !top.isEmpty {
+      top = top.parentPath
+      func has(_ name: String) -> Bool { access((top + [slash] + name.utf8).cString, F_OK) == 0 }
+      if FolderRules.isCheckout({ $0 != ".git" && has($0) }) { return .unknownCheckout }
+      guard has(".git") else { continue }
+      guard let indexes = indexes(of: top.pathText) else { return .unknownCheckout }
+      if indexes.contains(where: { $0.tracks(below: Array(folder[(top.count + 1)...])) }) { return .tracked }
+    }
+    return nil
+  }
+
+  /// Nil if they cannot be read. A new repository has none.
+  private static func indexes(of top: String) -> [GitIndex]? {
+    var folder = "\(top)/.git"
+    // In a worktree, `.git` is a file that names the folder with the index.
+    if let link = try? WholeFile.text(folder, maxBytes: Int(PATH_MAX)), link.hasPrefix("gitdir: ") {
+      let named = link.dropFirst("gitdir: ".count).prefix { !$0.isNewline }
+      folder = named.hasPrefix("/") ? String(named) : "\(top)/\(named)"
+    }
+    func read(_ name: String) -> GitIndex? {
+      (try? WholeFile.read("\(folder)/\(name)", maxBytes: maxIndexBytes).get()).flatMap { GitIndex($0) }
+    }
+    if access("\(folder)/HEAD", F_OK) == 0, access("\(folder)/index", F_OK) != 0 { return [] }
+    guard let index = read("index") else { return nil }
+    guard let name = index.sharedName else { return [index] }
+    return read(name).map { [index, $0] }
+  }
+}

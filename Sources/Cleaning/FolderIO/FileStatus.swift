@@ -1,0 +1,51 @@
+import FolderCore
+import Glibc
+import SystemCalls
+
+struct FileIdentity: Hashable {
+  var device: UInt64
+  var inode: UInt64
+}
+
+extension stat {
+  /// Follows no link.
+  init(_ name: UnsafePointer<CChar>, in folder: Int32) throws(SystemError) {
+    self.init()
+    guard fstatat(folder, name, &self, AT_SYMLINK_NOFOLLOW) == 0 else { throw SystemError() }
+  }
+
+  package var isFile: Bool { st_mode & S_IFMT == S_IFREG }
+  package var isFolder: Bool { st_mode & S_IFMT == S_IFDIR }
+  var identity: FileIdentity { FileIdentity(device: UInt64(st_dev), inode: UInt64(st_ino)) }
+  var diskBytes: Int64 { Int64(st_blocks) * 512 }
+
+  var times: FileTimes {
+    func milliseconds(_ time: timespec) -> Int64 {
+      // A time that was set by hand may be absurd.
+      Int64(min(max(time.tv_sec, -1 << 40), 1 << 40)) * 1_000 + Int64(time.tv_nsec) / 1_000_000
+    }
+    func isRead(after time: timespec) -> Bool { (st_atim.tv_sec, st_atim.tv_nsec) > (time.tv_sec, time.tv_nsec) }
+    return FileTimes(
+      modified: milliseconds(st_mtim), accessed: milliseconds(st_atim), changed: milliseconds(st_ctim),
+      isReadSinceChange: isRead(after: st_mtim) && isRead(after: st_ctim))
+  }
+}
+
+extension statvfs {
+  /// The space that an ordinary user may still write to.
+  package var freeBytes: Int64 { Int64(f_bavail) * Int64(f_frsize) }
+  package var totalBytes: Int64 { Int64(f_blocks) * Int64(f_frsize) }
+}
+
+extension SystemError {
+  /// The path is gone, or a folder on its way was replaced by a file or a link.
+  package var isAbsence: Bool { code == ENOENT || code == ENOTDIR || code == ELOOP }
+}
+
+extension Collection<UInt8> {
+  var cString: [CChar] { map { CChar(truncatingIfNeeded: $0) } + [0] }
+}
+
+extension UnsafePointer<CChar> {
+  var nameBytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: self, count: strlen(self)) }
+}

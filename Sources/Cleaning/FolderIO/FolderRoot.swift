@@ -1,0 +1,163 @@
+import CFolders
+import FolderCore
+import Glibc
+import Synchronization
+import SystemCalls
+
+package struct FolderError: Error, CustomStringConvertible {
+  package let path: String
+  package let reason: String
+
+  package var description: String { "\(path): \(reason)" }
+}
+
+/// An opened cache folder, for any number of threads. Every path is opened from the root down, one name at a time and
+/// without following a symbolic link, so that nothing outside can be reached.
+package final class FolderRoot: Sendable {
+  /// A name in an open folder.
+  final class Place {
+    fileprivate(set) var folder: Int32
+    let name: [CChar]
+    fileprivate var ownsFolder = false
+
+    fileprivate init(_ name: [CChar], in folder: Int32) { (self.name, self.folder) = (name, folder) }
+    deinit { if ownsFolder { close(folder) } }
+  }
+
+  /// What this process has done in the folder, so that it is not taken for a use.
+  struct OwnTraces {
+    /// The opens that the kernel will report; nil while no `UseTracker` takes them.
+    var opens: [FolderPath: Int]?
+    /// Linux before 6.10 also reports the opens with O_PATH.
+    var countsPassing = false
+    /// Removing one link of a file changes the time of the others. By inode: the time before, and that of the removal.
+    var unlinks: [UInt64: (before: Int64, at: Int64)] = [:]
+  }
+
+  static let folderFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
+  /// With Linux's O_PATH.
+  static let passingFlags = 0o10_000_000 | folderFlags
+  private static let maxUnlinks = 250_000
+
+  package let path: String
+  package let mount: Mount
+  let descriptor: Int32
+  let own = Mutex(OwnTraces())
+  private let identity: FileIdentity
+
+  /// `path` itself may be a link.
+  package init(path: String) throws(FolderError) {
+    let descriptor = Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    var status = stat()
+    guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
+      throw FolderError(path: path, reason: describe(errno))
+    }
+    (self.path, self.descriptor, identity) = (path, descriptor, status.identity)
+    mount = Mount(of: descriptor, device: identity.device)
+  }
+
+  deinit { close(descriptor) }
+
+  /// False if another directory has taken the path: a disk was mounted, or the cache was set up again.
+  var isCurrent: Bool {
+    var there = stat()
+    return stat(path, &there) == 0 && there.identity == identity
+  }
+
+  package func shown(_ path: FolderPath) -> String { path.isEmpty ? self.path : "\(self.path)/\(path.pathText)" }
+
+  /// Opens the folder that holds this path. `beforeStep` is called for each folder on the way.
+  func place(_ path: FolderPath, beforeStep: (Int32, [CChar]) -> Void = { _, _ in }) throws(SystemError) -> Place {
+    let place = Place(path.isEmpty ? ".".utf8.cString : path.lastName.cString, in: descriptor)
+    for name in path.split(separator: slash).dropLast() {
+      let text = name.cString
+      beforeStep(place.folder, text)
+      let next = openat(place.folder, text, Self.passingFlags)
+      guard next >= 0 else { throw SystemError() }
+      own.withLock { if $0.countsPassing { $0.opens?[FolderPath(path[..<name.endIndex]), default: 0] += 1 } }
+      if place.ownsFolder { close(place.folder) }
+      (place.folder, place.ownsFolder) = (next, true)
+    }
+    return place
+  }
+
+  package func status(_ path: FolderPath) throws(SystemError) -> stat {
+    let place = try place(path)
+    defer { extendLifetime(place) }
+    return try stat(place.name, in: place.folder)
+  }
+
+  /// False if something is at this path, or if that cannot be found out.
+  package func lacks(_ path: FolderPath) -> Bool {
+    do { _ = try status(path) } catch { return error.isAbsence }
+    return false
+  }
+
+  /// Opens a file or a folder for reading. Its access time stays as it is, if that is permitted.
+  func open(_ path: FolderPath, _ name: UnsafePointer<CChar>, in folder: Int32, flags: Int32 = 0) throws(SystemError)
+    -> Int32
+  {
+    let flags = flags | O_RDONLY | O_NOFOLLOW | O_CLOEXEC | O_NONBLOCK
+    var opened = openat(folder, name, flags | keepsAccessTime)
+    if opened < 0, errno == EPERM { opened = openat(folder, name, flags) }
+    guard opened >= 0 else { throw SystemError() }
+    own.withLock { $0.opens?[path, default: 0] += 1 }
+    return opened
+  }
+
+  func open(_ path: FolderPath, flags: Int32 = 0) throws(SystemError) -> Int32 {
+    let place = try place(path)
+    defer { extendLifetime(place) }
+    return try open(path, place.name, in: place.folder, flags: flags)
+  }
+
+  func list(_ path: FolderPath) throws(SystemError) -> FolderListing {
+    try FolderListing(open(path, flags: O_DIRECTORY))
+  }
+
+  /// The first bytes of a file.
+  package func head(of path: FolderPath, maxBytes: Int) throws(SystemError) -> [UInt8] {
+    let file = try open(path)
+    defer { close(file) }
+    return [UInt8](unsafeUninitializedCapacity: maxBytes) { $1 = max(0, read(file, $0.baseAddress, maxBytes)) }
+  }
+
+  /// Whether a folder holds something of this name. A cache tag counts only if it is valid.
+  func has(_ name: String, in folder: FolderPath) -> Bool {
+    let (path, signature) = (folder.appending(name: name.utf8), FolderRules.cacheTagSignature.utf8)
+    guard let status = try? stat(path.cString, in: descriptor) else { return false }
+    return name != FolderRules.cacheTag
+      || status.isFile && (try? head(of: path, maxBytes: signature.count))?.elementsEqual(signature) == true
+  }
+
+  /// Whether this folder is another mount or subvolume.
+  func isMount(_ name: UnsafePointer<CChar>, in folder: Int32, _ status: stat) -> Bool {
+    status.identity.device != identity.device || leasehold_is_mount(folder, name) != 0
+  }
+
+  func times(of status: stat) -> FileTimes {
+    var times = status.times
+    if let unlink = own.withLock({ $0.unlinks[status.identity.inode] }), times.changed <= unlink.at {
+      times.changed = unlink.before
+    }
+    return times
+  }
+
+  /// Call it after a link of this file was moved or removed.
+  func didUnlink(_ status: stat) {
+    guard status.isFile, status.st_nlink > 1 else { return }
+    let unlink = (times(of: status).changed, wallMilliseconds())
+    own.withLock { own in
+      if own.unlinks.count >= Self.maxUnlinks { own.unlinks = [:] }
+      own.unlinks[status.identity.inode] = unlink
+    }
+  }
+
+  package var space: statvfs? {
+    var space = statvfs()
+    return fstatvfs(descriptor, &space) == 0 ? space : nil
+  }
+
+  /// Makes btrfs and XFS release the blocks of deleted files now. If it fails, they do so later.
+  package func syncDisk() { leasehold_sync_disk(descriptor) }
+}

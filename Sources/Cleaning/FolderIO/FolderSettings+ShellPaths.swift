@@ -1,0 +1,27 @@
+import FolderCore
+import Glibc
+import SystemCalls
+
+extension FolderSettings {
+  /// Where a path from a shell leads, below the root; nil if it leads elsewhere. A link at its end is followed only if
+  /// `followsLink` is set, or if the link itself is outside.
+  package func pathBelowRoot(_ text: String, followsLink: Bool = false) -> String? {
+    var (text, root) = (text, resolvedPath(root))
+    if text.hasPrefix("~/"), let home = getenv("HOME") { text = String(cString: home) + text.dropFirst() }
+    let target = resolvedPath(text).path(below: root)
+    guard !followsLink, !text.hasSuffix("/"), let name = text.split(separator: "/").last, name != ".", name != ".."
+    else { return target }
+    return "\(resolvedPath(String(text[..<name.startIndex])))/\(name)".path(below: root) ?? target
+  }
+
+  /// Adds what each `exclude` means as a path: an absolute one, or one from the working directory or from the root. Every
+  /// reading protects its files.
+  package mutating func anchorExcludedPaths() {
+    for text in excluded where text.contains("/") || text == "." || text == ".." {
+      let paths = [text, "\(root)/\(text)"].flatMap { [pathBelowRoot($0), pathBelowRoot($0, followsLink: true)] }
+      for case let path? in paths where !excluded.contains("/" + path) {
+        excluded.append(path.isEmpty ? "*" : "/" + path)
+      }
+    }
+  }
+}

@@ -1,0 +1,57 @@
+import CFolders
+import FolderCore
+import Glibc
+import SystemCalls
+
+/// What the kernel says about the file system of a folder.
+package struct Mount: Sendable {
+  private static let btrfs: UInt32 = 0x9123_683e
+  /// The magic numbers of file systems that only this machine can use: ext2 to ext4, XFS, tmpfs, ramfs, overlay, ZFS, F2FS,
+  /// bcachefs, FAT, exFAT, NTFS (two), JFS, ReiserFS, NILFS, eCryptfs, UBIFS and HFS+.
+  private static let local: Set<UInt32> = [
+    btrfs, 0xef53, 0x5846_5342, 0x0102_1994, 0x8584_58f6, 0x794c_7630, 0x2fc1_2fc1, 0xf2f5_2010, 0xca45_1a4e, 0x4d44,
+    0x2011_bab0, 0x5346_544e, 0x7366_746e, 0x3153_464a, 0x5265_4973, 0x3434, 0xf15f, 0x2405_1905, 0x482b,
+  ]
+  /// Linux's ST_NOATIME and ST_RELATIME, which the C library defines for GNU sources only.
+  private static let (withoutAccessTimes, relative): (UInt, UInt) = (1_024, 4_096)
+  private static let maxTableBytes = 64 << 20
+
+  package let type: String
+  package let recording: FileTimes.Recording
+  /// The same for all folders that share their free space. Subvolumes do, and projects with quotas do not.
+  package let pool: String
+  /// The device in the tables of /proc. `stat` shows others on btrfs and on overlays.
+  let device: UInt64
+  private let magic: UInt32
+
+  init(of folder: Int32, device shown: UInt64) {
+    // `36 35 98:0 /a /b rw,noatime shared:1 - ext4 /dev/sda1 rw`
+    let id = Self.id(of: folder)
+    let words = Self.table("/proc/self/mountinfo")?.first { $0.count > 2 && $0[0] == id } ?? []
+    let numbers = words.isEmpty ? [] : words[2].split(separator: ":").compactMap { UInt32($0) }
+    device = numbers.count == 2 ? leasehold_device(numbers[0], numbers[1]) : shown
+    type = words.drop { $0 != "-" }.dropFirst().first?.uppercased() ?? "an unknown file system"
+    magic = leasehold_file_system(folder)
+    let project = leasehold_project(folder)
+    pool = String(device, radix: 16) + (project == 0 ? "" : "-\(project)")
+    var space = statvfs()
+    let flags = fstatvfs(folder, &space) == 0 ? UInt(space.f_flag) : 0
+    recording = flags & Self.withoutAccessTimes != 0 ? .never : flags & Self.relative != 0 ? .daily : .always
+  }
+
+  package var isLocal: Bool { Self.local.contains(magic) }
+  /// Each subvolume numbers its own inodes.
+  var repeatsInodes: Bool { magic == Self.btrfs }
+
+  /// Tells mounts apart, also two of one disk. Nil without /proc.
+  static func id(of descriptor: Int32) -> String? {
+    table("/proc/self/fdinfo/\(descriptor)")?.first { $0.first == "mnt_id:" }?.last
+  }
+
+  /// The words of each line; nil if the file cannot be read.
+  static func table(_ path: String) -> [[String]]? {
+    try? WholeFile.read(path, maxBytes: maxTableBytes).get().split(separator: UInt8(ascii: "\n")).map { line in
+      line.split { $0 <= UInt8(ascii: " ") }.map { String(decoding: $0, as: UTF8.self) }
+    }
+  }
+}

@@ -1,0 +1,84 @@
+import CFolders
+import FolderCore
+import Glibc
+import SystemCalls
+
+/// The files that other processes have open, mapped or locked, or work in. /proc shows an ordinary user all locks, but the
+/// rest only of this user's processes. In a container it shows nothing of the other containers.
+package struct OpenFiles {
+  /// The kernel's PROC_PID_INIT_INO.
+  private static let firstNamespace: UInt64 = 0xefff_fffc
+  /// Linux's F_SETSIG, F_OFD_GETLK and F_SETLEASE, which the C library defines for GNU sources only.
+  private static let (setSignal, getLock, setLease): (Int32, Int32, Int32) = (10, 36, 1_024)
+
+  /// Whether /proc has the locks and processes of the whole machine.
+  package static let seesMachine =
+    identity("/proc/self/ns/pid", in: AT_FDCWD)?.inode == firstNamespace && access("/proc/locks", R_OK) == 0
+
+  private var opened: Set<FileIdentity> = []
+  /// The tables of these two name the device of the mount.
+  private var locked: Set<FileIdentity> = []
+  private var mapped: Set<FileIdentity> = []
+
+  /// Processes end while they are read, and others are closed to this user, so errors are expected here.
+  init() {
+    // `1: FLOCK ADVISORY WRITE 4711 fe:00:1234 0 EOF`
+    locked = Set((Mount.table("/proc/locks") ?? []).joined().compactMap(Self.identity(numbers:)))
+    guard let processes = try? FolderListing(open("/proc", FolderRoot.folderFlags)) else { return }
+    while let name = try? processes.next() {
+      guard let number = Int32(String(cString: name)), number != getpid(),
+        let descriptors = try? FolderListing(open("/proc/\(number)/fd", FolderRoot.folderFlags))
+      else { continue }
+      for link in ["../cwd", "../root", "../exe"] { add(link, in: descriptors.descriptor) }
+      while let link = try? descriptors.next() { add(link, in: descriptors.descriptor) }
+      // `7f00-7f01 r--p 00000000 fe:00 1234 /path`
+      let lines = (Mount.table("/proc/\(number)/maps") ?? []).filter { $0.count > 5 }
+      mapped.formUnion(Set(lines.map { "\($0[3]):\($0[4])" }).compactMap(Self.identity(numbers:)))
+    }
+  }
+
+  func contains(_ path: FolderPath, _ status: stat, in root: FolderRoot) -> Bool {
+    let listed = FileIdentity(device: root.mount.device, inode: status.identity.inode)
+    let isMapped =
+      status.isFile && (mapped.contains(listed) || listed != status.identity && mapped.contains(status.identity))
+    if opened.contains(status.identity) || isMapped && !root.mount.repeatsInodes { return true }
+    // The same number may be another file's: in another subvolume of btrfs, or in another layer of an overlay.
+    let isListed = isMapped || locked.contains(listed)
+    guard isListed || !Self.seesMachine, status.isFile || status.isFolder else { return false }
+    guard let file = try? root.open(path) else { return isListed }
+    defer { close(file) }
+    return Self.probe(file, in: root) ?? isMapped
+  }
+
+  /// Asks the file itself, which works across namespaces. Nil if it has no lock, and the kernel does not say more.
+  private static func probe(_ file: Int32, in root: FolderRoot) -> Bool? {
+    // The kernel grants a write lease only on a file that nobody else has open or mapped, and only to its owner or root.
+    // An open in the next microseconds sends a signal, so it has to be one that is ignored.
+    if root.mount.isLocal, fcntl(file, setSignal, SIGURG) == 0 {
+      if fcntl(file, setLease, F_WRLCK) == 0 { return false }
+      if errno == EAGAIN { return true }
+    }
+    var lock = flock()
+    lock.l_type = Int16(F_WRLCK)
+    if fcntl(file, getLock, &lock) == 0, lock.l_type != F_UNLCK { return true }
+    return flock(file, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK ? true : nil
+  }
+
+  private static func identity(_ link: UnsafePointer<CChar>, in folder: Int32) -> FileIdentity? {
+    var (device, inode): (UInt64, UInt64) = (0, 0)
+    return leasehold_identity(folder, link, &device, &inode) == 0 ? FileIdentity(device: device, inode: inode) : nil
+  }
+
+  private mutating func add(_ link: UnsafePointer<CChar>, in folder: Int32) {
+    if let file = Self.identity(link, in: folder) { opened.insert(file) }
+  }
+
+  /// The two halves of a device's number in hex, and an inode.
+  private static func identity(numbers: String) -> FileIdentity? {
+    let texts = numbers.split(separator: ":")
+    guard texts.count == 3, let high = UInt32(texts[0], radix: 16), let low = UInt32(texts[1], radix: 16),
+      let inode = UInt64(texts[2])
+    else { return nil }
+    return FileIdentity(device: leasehold_device(high, low), inode: inode)
+  }
+}

@@ -1,0 +1,66 @@
+import FolderCore
+import Glibc
+import SystemCalls
+
+/// Refuses the folders that must not be cleaned.
+package enum RootGuard {
+  /// Users from this number on are people. Services often have their cache as their home.
+  private static let people: Range<uid_t> = 1_000..<60_000
+  private static let maxFileBytes = 64 << 20
+
+  /// Whether a janitor has worked in this folder.
+  package static func hasBeenKept(_ root: String) -> Bool { access("\(root)/\(FolderRules.trashName)", F_OK) == 0 }
+
+  /// Says why this root must not be kept; nil if it may, or does not exist.
+  package static func refusal(of settings: FolderSettings) -> String? {
+    guard let root = realPath(settings.root) else { return nil }
+    if let reason = foreignIndex(in: root) { return reason }
+    guard settings.adopts else { return nil }
+    let hasTag = (try? FolderRoot(path: root))?.has(FolderRules.cacheTag, in: []) == true
+    var kind = places.kind(of: root, isTagged: hasTag || settings.unit == .marker(FolderRules.cacheTag))
+    if FolderRules.isCheckout({ access("\(root)/\($0)", F_OK) == 0 }) { kind = kind ?? "a source checkout" }
+    if root.split(separator: "/").contains(where: { FolderRules.checkoutMarks.contains(String($0)) }) {
+      kind = "a repository"
+    }
+    let protection = kind == nil ? Checkouts.protection(of: Array(root.utf8)) : nil
+    if protection == .tracked { kind = "a part of a source checkout" }
+    if let kind { return "this is \(kind), not a cache: name the cache's own folder" }
+    guard protection != nil, !hasTag else { return nil }
+    return
+      "this is in a source checkout whose list of files cannot be read. If it holds no sources, mark it as a cache: "
+      + "echo '\(FolderRules.cacheTagSignature)' >\(root)/\(FolderRules.cacheTag)"
+  }
+
+  package static func refusal(of root: String, dataDirectory: String) -> String? {
+    let data = resolvedPath(dataDirectory)
+    return data.path(below: resolvedPath(root)).map { _ in
+      "it contains Leasehold's own data (\(data)), which would be deleted: name another --data-dir"
+    }
+  }
+
+  /// Returns a message if this folder belongs to bazel-remote, which would still promise deleted files to clients. It also
+  /// does not start if it finds an unknown folder beside its own, such as the trash.
+  package static func foreignIndex(in path: String) -> String? {
+    let isItsCache = ["cas.v2", "ac.v2"].contains {
+      access("\(path)/\($0)/", F_OK) == 0 || resolvedPath(path).hasSuffix("/\($0)")
+    }
+    guard isItsCache else { return nil }
+    let leftover = hasBeenKept(path) ? "; remove \(FolderRules.trashName) from it, or it will not start" : ""
+    return "this is bazel-remote's cache, which keeps an index of its files in memory and must not lose any behind its "
+      + "back: let it delete by itself (--max_size), and only listen to its log\(leftover)"
+  }
+
+  private static var places: ProtectedPlaces {
+    func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+    func text(_ path: String) -> String { (try? WholeFile.read(path, maxBytes: maxFileBytes).get())?.pathText ?? "" }
+    let others = text("/etc/passwd").split(separator: "\n").compactMap { line -> String? in
+      let fields = line.split(separator: ":", omittingEmptySubsequences: false)
+      return fields.count > 5 && uid_t(fields[2]).map { $0 == 0 || people ~= $0 } == true ? String(fields[5]) : nil
+    }
+    let homes = (["HOME"].compactMap(variable) + others).compactMap(realPath).map { home in
+      let folders = ["\(home)/.config"] + ["XDG_CONFIG_HOME"].compactMap(variable)
+      return (path: home, userDirs: folders.map { text("\($0)/user-dirs.dirs") }.joined(separator: "\n"))
+    }
+    return ProtectedPlaces(homes: homes, variable: variable, resolve: resolvedPath)
+  }
+}

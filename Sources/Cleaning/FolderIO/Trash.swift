@@ -1,0 +1,161 @@
+import CFolders
+import FolderCore
+import Glibc
+import SystemCalls
+
+/// The folder in which deleted entries wait for the end of their grace period.
+package final class Trash {
+  package enum Restoration: Hashable, Sendable {
+    case restored
+    /// The file has already been unlinked, or was never moved.
+    case notInTrash
+    /// A newer file has taken its place. The old one stays in the trash.
+    case replaced
+  }
+
+  enum Move {
+    case moved
+    /// It could not be moved, so it is deleted for good.
+    case unlinked
+    /// A newer file took its name before the move, and is back in its place.
+    case replaced
+  }
+
+  static let path = FolderPath(FolderRules.trashName.utf8)
+
+  /// The reasons why items could not be unlinked, by their paths.
+  package private(set) var failures: [String: String] = [:]
+  let root: FolderRoot
+  let descriptor: Int32
+
+  /// Creates the folder if it is missing.
+  init(in root: FolderRoot) throws(FolderError) {
+    let exists = mkdirat(root.descriptor, FolderRules.trashName, 0o700) == 0 || errno == EEXIST
+    let descriptor = exists ? openat(root.descriptor, FolderRules.trashName, FolderRoot.folderFlags) : -1
+    guard descriptor >= 0 else {
+      let reason =
+        describe(errno) + (errno == EROFS ? "; under systemd, add ReadWritePaths=\(root.path) to the unit" : "")
+      throw FolderError(path: root.shown(Self.path), reason: reason)
+    }
+    (self.root, self.descriptor) = (root, descriptor)
+  }
+
+  deinit { close(descriptor) }
+
+  var exists: Bool { (try? stat(".", in: descriptor))?.st_nlink ?? 0 > 0 }
+
+  package func has(_ name: String) -> Bool { (try? stat(name, in: descriptor)) != nil }
+
+  /// `status` is what the decision was about.
+  func move(_ place: FolderRoot.Place, _ status: stat, to name: String) throws(SystemError) -> Move {
+    // Moving a directory writes its `..`.
+    if status.isFolder, status.st_mode & S_IWUSR == 0 { allowWrites(place.name, in: place.folder, status) }
+    guard renameat(place.folder, place.name, descriptor, name) == 0 else {
+      // The trash may need another block for the name. Within one mount, EXDEV means another project's quota, or a directory
+      // in a lower layer of an overlay.
+      let error = SystemError()
+      let isSameMount = error.code == EXDEV && Mount.id(of: place.folder).map { $0 == Mount.id(of: descriptor) } == true
+      guard isSameMount || error.code == ENOSPC || error.code == EDQUOT else { throw error }
+      _ = try destroy(place.name, in: place.folder)
+      return .unlinked
+    }
+    root.didUnlink(status)
+    // An overlay may give a file of a lower layer another device and inode when it is moved.
+    let moved = try stat(name, in: descriptor)
+    let isSame = moved.st_ino == status.st_ino || moved.st_dev != status.st_dev
+    if isSame, moved.times.modified == status.times.modified { return .moved }
+    // If yet another file is there, that is the newest one.
+    if try putBack(name, at: place) == .replaced { _ = try destroy(name, in: descriptor) }
+    return .replaced
+  }
+
+  /// Never replaces another file. Folders on the way may have been removed, and get the rights of the root.
+  package func restore(_ name: String, to path: FolderPath) throws(SystemError) -> Restoration {
+    guard has(name) else { return .notInTrash }
+    let model = try root.status([])
+    let place = try root.place(path) { parent, name in
+      // Sandboxes refuse the set-group-ID bit here, and a folder inherits it anyway.
+      guard mkdirat(parent, name, model.st_mode & 0o777) == 0 else { return }
+      // The umask may have taken the group's right to write. If these calls are refused, the file is restored all the same.
+      if geteuid() == 0 { fchownat(parent, name, model.st_uid, model.st_gid, AT_SYMLINK_NOFOLLOW) }
+      guard let made = try? stat(name, in: parent), made.st_mode & 0o777 != model.st_mode & 0o777 else { return }
+      fchmodat(parent, name, model.st_mode & 0o7777, AT_SYMLINK_NOFOLLOW)
+    }
+    return try putBack(name, at: place)
+  }
+
+  /// A link, unlike a rename, is refused for another user's file (fs.protected_hardlinks). But NFS has no rename that
+  /// spares an existing name.
+  private func putBack(_ name: String, at place: FolderRoot.Place) throws(SystemError) -> Restoration {
+    defer { extendLifetime(place) }
+    if leasehold_rename_new(descriptor, name, place.folder, place.name) == 0 { return .restored }
+    if errno == EINVAL || errno == ENOSYS {
+      if linkat(descriptor, name, place.folder, place.name, 0) == 0, unlinkat(descriptor, name, 0) == 0 {
+        return .restored
+      }
+      if (try? stat(place.name, in: place.folder)) != nil { return .replaced }
+      if renameat(descriptor, name, place.folder, place.name) == 0 { return .restored }
+    }
+    guard errno == EEXIST else { throw SystemError() }
+    return .replaced
+  }
+
+  /// Returns the bytes of the blocks that were unlinked; nil if nothing of this name is there, because it has been restored.
+  package func discard(_ name: String) throws(FolderError) -> Int64? {
+    var path: String { root.shown(Self.path.appending(name: name.utf8)) }
+    if !failures.isEmpty { failures[path] = nil }
+    do { return try destroy(name, in: descriptor) } catch {
+      if error.code == ENOENT { return nil }
+      failures[path] = error.description
+      throw FolderError(path: path, reason: error.description)
+    }
+  }
+
+  /// Unlinks a file, or a directory with all that is in it. It follows no link, and enters no other mount. After an error
+  /// it goes on with the rest.
+  private func destroy(_ name: UnsafePointer<CChar>, in parent: Int32) throws(SystemError) -> Int64 {
+    let status = try stat(name, in: parent)
+    var bytes = status.isFolder || status.st_nlink == 1 ? status.diskBytes : 0
+    if status.isFolder {
+      guard !root.isMount(name, in: parent, status) else { throw SystemError(EBUSY) }
+      // Go and Bazel leave folders without the right to write.
+      if status.st_mode & S_IRWXU != S_IRWXU { allowWrites(name, in: parent, status) }
+      let listing = try FolderListing(openat(parent, name, FolderRoot.folderFlags))
+      var failure: SystemError?
+      while let inner = try listing.next() {
+        do { bytes += try destroy(inner, in: listing.descriptor) } catch { if error.code != ENOENT { failure = error } }
+      }
+      if let failure { throw failure }
+    }
+    guard unlinkat(parent, name, status.isFolder ? AT_REMOVEDIR : 0) == 0 else { throw SystemError() }
+    root.didUnlink(status)
+    return bytes
+  }
+
+  /// If that is not permitted, the next step fails with the reason.
+  private func allowWrites(_ name: UnsafePointer<CChar>, in parent: Int32, _ status: stat) {
+    fchmodat(parent, name, status.st_mode & 0o777 | S_IRWXU, AT_SYMLINK_NOFOLLOW)
+  }
+
+  /// Lists what earlier runs have left.
+  package func leftovers() throws(FolderError) -> [TrashQueue.Item] {
+    var (items, whole): ([TrashQueue.Item], FolderSettings) = ([], FolderSettings(root: root.path))
+    whole.unit = .depth(2)
+    let rules = FolderRules(whole)
+    do throws(SystemError) {
+      let listing = try root.list(Self.path)
+      while let name = try listing.next() {
+        guard let status = try? stat(name, in: descriptor), status.isFile || status.isFolder,
+          let entry = FolderWalk(root, rules, from: Self.path.appending(name: name.nameBytes)).next()
+        else { continue }
+        items.append(
+          .init(
+            name: String(cString: name), bytes: entry.ownBytes, inodes: entry.inodes,
+            movedAtMilliseconds: status.times.changed))
+      }
+    } catch {
+      throw FolderError(path: root.shown(Self.path), reason: error.description)
+    }
+    return items
+  }
+}

@@ -1,0 +1,245 @@
+import CFolders
+import FolderCore
+import Glibc
+import Primitives
+import SystemCalls
+
+/// Turns the kernel's events in a cache's folders into changes of entries. A `FolderWalk` adds the folders.
+package final class UseTracker {
+  /// What has happened to an entry since the last report. The entry is looked at before the next one.
+  package struct Change: OptionSet, Sendable {
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    static let used = Change(rawValue: 1)
+    package static let written = Change(rawValue: 2)
+    package static let removed = Change(rawValue: 4)
+  }
+
+  private struct Folder {
+    var path: [UInt8]
+    var role = FolderRules.Role.leftOut(.notAnEntry)
+    var children: Set<Int32> = []
+    var fileCount = 0
+    /// The number of the last walk that has met it.
+    var walk = 0
+
+    var isEntry: Bool { role == .inEntry(pathBytes: path.count) }
+  }
+
+  /// A use is remembered for longer than an eviction waits in the janitor, because its report may be under way.
+  private static let memoryMilliseconds: Int64 = 30_000
+
+  package var filter = SweepFilter(quietMilliseconds: 0)
+  /// Events were lost.
+  package var hasOverflowed = false
+  /// Entries have gone without an event of their own.
+  package var hasLostFolders = false
+  /// The folders for which the kernel had no watch left since `beginWalk`.
+  package private(set) var unwatchedCount = 0
+  package private(set) var extent = SweepFilter.Extent()
+  package var folderCount: Int { folders.count }
+  /// The wall time since which no event is missing.
+  private(set) var completeSince: Int64?
+
+  private let root: FolderRoot
+  private let rules: FolderRules
+  private let events: KernelEvents
+  /// By the entries' paths.
+  private var changes: [Bytes: Change] = [:]
+  /// The wall times of the last uses, by the hash of the entry's path, in two generations.
+  private var recent: (new: [UInt64: Int64], old: [UInt64: Int64], turnedAt: Int64) = ([:], [:], 0)
+  private var folders: [Int32: Folder] = [:]
+  private var numbers: [FolderPath: Int32] = [:]
+  private var walk = 0
+  /// What this process has done itself since the last `catchUp`.
+  private var own: (opens: [FolderPath: Int], moves: Set<FolderPath>) = ([:], [])
+
+  init(_ root: FolderRoot, _ rules: FolderRules) throws(SystemError) {
+    (self.root, self.rules, events) = (root, rules, try KernelEvents())
+    let countsPassing = events.reportsPassing()
+    root.own.withLock { ($0.opens, $0.countsPassing) = ([:], countsPassing) }
+  }
+
+  /// Returns what has happened since the last call.
+  package func takeChanges() -> [Bytes: Change] {
+    let now = wallMilliseconds()
+    if abs(now - recent.turnedAt) >= Self.memoryMilliseconds { recent = ([:], recent.new, now) }
+    for (path, change) in changes where change != .removed { recent.new[pathHash(path.array)] = now }
+    return exchange(&changes, with: [:])
+  }
+
+  package func lastUse(of path: FolderPath) -> Int64? { recent.new[pathHash(path)] ?? recent.old[pathHash(path)] }
+
+  func complete(_ facts: inout EntryFacts) {
+    let path = Bytes(facts.entry.path)
+    facts.hasUnreportedUse = changes[path] ?? .removed != .removed
+    (facts.reportedUseMilliseconds, facts.isInOpenSweep) = (lastUse(of: path.array), filter.isUndecided(path))
+  }
+
+  // MARK: The folders
+
+  /// Watches a folder that is about to be listed. Nil if that fails; the listing then tells most reasons.
+  func watch(_ path: FolderPath) -> Int32? {
+    let number: Int32
+    do {
+      number = try events.watch(Array(root.path.utf8).appending(name: path).cString, followsLink: path.isEmpty)
+    } catch {
+      if [ENOSPC, ENOMEM].contains(error.code) { (unwatchedCount, completeSince) = (unwatchedCount + 1, nil) }
+      return nil
+    }
+    if let other = numbers[path], other != number { drop(other) }
+    if let former = folders[number]?.path, former != path {
+      assign(.leftOut(.notAnEntry), to: number)
+      unlist(number)
+    }
+    folders[number, default: Folder(path: path)].path = path
+    folders[number]?.walk = walk
+    numbers[path] = number
+    if !path.isEmpty, let parent = numbers[path.parentPath] { folders[parent]?.children.insert(number) }
+    return number
+  }
+
+  /// Announces that the janitor moves this entry into the trash.
+  func willMove(_ path: [UInt8]) { own.moves.insert(path) }
+
+  func assign(_ role: FolderRules.Role, to number: Int32) {
+    if folders[number]?.isEntry == true { extent.entries -= 1 }
+    folders[number]?.role = role
+    if folders[number]?.isEntry == true { extent.entries += 1 }
+    guard role.protection != nil else { return }
+    didList(number, fileCount: 0)
+    for child in folders[number]?.children ?? [] { drop(child) }
+  }
+
+  func didList(_ number: Int32, fileCount: Int) {
+    guard let former = folders[number]?.fileCount else { return }
+    folders[number]?.fileCount = fileCount
+    extent.files += fileCount - former
+    if !rules.hasDirectories { extent.entries = extent.files }
+  }
+
+  /// A walk of all folders begins.
+  func beginWalk() { (walk, unwatchedCount) = (walk + 1, 0) }
+
+  /// Drops the folders that the walk has not met: they were moved away while events were lost.
+  func endWalk() {
+    for (number, folder) in folders where folder.walk < walk { drop(number) }
+    if unwatchedCount == 0, completeSince == nil { completeSince = wallMilliseconds() }
+  }
+
+  private func drop(_ number: Int32) {
+    assign(.leftOut(.notAnEntry), to: number)
+    unlist(number)
+    folders[number] = nil
+    events.unwatch(number)
+  }
+
+  private func unlist(_ number: Int32) {
+    guard let path = folders[number]?.path, numbers[path] == number else { return }
+    numbers[path] = nil
+    if let parent = numbers[path.parentPath] { folders[parent]?.children.remove(number) }
+  }
+
+  // MARK: Events
+
+  /// Takes all events up to this moment.
+  package func catchUp() {
+    own.opens = root.own.withLock { exchange(&$0.opens, with: [:]) } ?? [:]
+    var uses: [Bytes] = []
+    var arrived: Set<[UInt8]> = []
+    events.drain { event in
+      if event.has(IN_Q_OVERFLOW) { (hasOverflowed, completeSince) = (true, nil) }
+      guard let folder = folders[event.folder] else { return }
+      if event.has(IN_IGNORED) { return drop(event.folder) }
+      guard event.name.isEmpty else { return take(event, in: folder, &uses, &arrived) }
+      guard event.has(IN_OPEN), rules.settings.sweeps != .use, !isOwnOpen(folder.path) else { return }
+      filter.listed(event.folder, isRoot: folder.path.isEmpty, extent, at: event.atMilliseconds, uses: &uses)
+    }
+    own = ([:], [])
+    filter.pass(wallMilliseconds(), uses: &uses)
+    for entry in uses { changes[entry, default: []].insert(.used) }
+    for path in arrived { explore(path) }
+  }
+
+  private func isOwnOpen(_ path: FolderPath) -> Bool {
+    guard let count = own.opens[path] else { return false }
+    own.opens[path] = count > 1 ? count - 1 : nil
+    return true
+  }
+
+  private func take(
+    _ event: KernelEvents.Event, in folder: Folder, _ uses: inout [Bytes],
+    _ arrived: inout Set<[UInt8]>
+  ) {
+    let isFolder = event.has(IN_ISDIR)
+    let (arrives, leaves) = (event.has(IN_CREATE | IN_MOVED_TO), event.has(IN_DELETE | IN_MOVED_FROM))
+    if folder.path.isEmpty, event.name == Trash.path[...], event.has(IN_OPEN), !isOwnOpen(Trash.path) {
+      filter.enteredTrash(uses: &uses)
+    }
+    guard !isFolder || arrives || leaves else { return }
+    let path = folder.path.appending(name: event.name)
+    if event.has(IN_OPEN), isOwnOpen(path) { return }
+    let isOwn = event.has(IN_MOVED_FROM) && own.moves.remove(path) != nil
+    if arrives || leaves || event.has(IN_CLOSE_WRITE), rules.decisiveNames.contains(event.name), !folder.path.isEmpty {
+      arrived.insert(folder.path)
+    }
+    guard folder.role.protection == nil else { return }
+    if isFolder, arrives { arrived.insert(path) }
+    if isFolder, leaves { leave(path, isMoved: event.has(IN_MOVED_FROM), isOwn: isOwn) }
+    var entry = path
+    if case .inEntry(let count) = folder.role {
+      entry.removeLast(path.count - count)
+    } else {
+      guard !isFolder, rules.protection(ofFile: path) == nil else { return }
+    }
+    if !isFolder, arrives || leaves { didList(event.folder, fileCount: max(0, folder.fileCount + (arrives ? 1 : -1))) }
+    if event.has(IN_OPEN | IN_ATTRIB) {
+      let touch = SweepFilter.Touch(
+        folder: event.folder, folderPath: folder.path, path: Bytes(path), entry: Bytes(entry),
+        kind: event.has(IN_OPEN) ? .access : .change)
+      filter.touched(touch, extent, at: event.atMilliseconds, uses: &uses, isInOrder: isInOrder)
+    } else if !isOwn {
+      filter.written(Bytes(path))
+      changes[Bytes(entry), default: []].insert(leaves && folder.role == .open ? .removed : .written)
+    }
+  }
+
+  private func leave(_ path: [UInt8], isMoved: Bool, isOwn: Bool) {
+    guard let number = numbers[path], let folder = folders[number] else { return }
+    if folder.isEntry, !isOwn { changes[Bytes(path), default: []].insert(.removed) }
+    if isMoved, folder.role == .open { hasLostFolders = true }
+    drop(number)
+  }
+
+  /// Watches a new folder, or one whose role may have changed. What is in it by now counts as written.
+  private func explore(_ path: [UInt8]) {
+    guard let parent = numbers[path.parentPath].flatMap({ folders[$0] }) else { return }
+    let walk = FolderWalk(root, rules, from: path, above: parent.role)
+    walk.tracker = self
+    for entry in walk where entry.protection == nil {
+      filter.written(Bytes(entry.path))
+      changes[Bytes(entry.path), default: []].insert(.written)
+    }
+  }
+
+  /// Whether these files were touched in the order of a walk.
+  private func isInOrder(_ paths: [Bytes]) -> Bool {
+    if rules.hasDirectories { return true }
+    let times = Dictionary(paths.enumerated().map { ($1.array, Int64($0)) }) { first, _ in first }
+    var order = WalkOrder()
+    for folder in Set(paths.map(\.array.parentPath)) {
+      guard let listing = try? root.list(folder) else { return false }
+      var visits: [WalkOrder.Visit] = []
+      while let name = try? listing.next() {
+        guard let time = times[folder.appending(name: name.nameBytes)],
+          let status = try? stat(name, in: listing.descriptor)
+        else { continue }
+        visits.append(WalkOrder.Visit(name: Array(name.nameBytes), inode: UInt64(status.st_ino), time: time))
+      }
+      order.add(visits)
+    }
+    return order.isFollowed
+  }
+}

@@ -1,0 +1,77 @@
+import DeliveryCore
+import FolderCore
+import FolderIO
+import HostSupport
+
+/// The settings of a janitor for a folder, a bucket or a command. Each `run` works on the calling thread until it is stopped,
+/// and throws the errors that make a janitor impossible.
+package struct JanitorProgram: Sendable {
+  /// The janitor's contact with the process that runs it.
+  package struct Control {
+    /// Called several times a second.
+    package var isStopped: () -> Bool
+    /// Prints one line.
+    package let report: (String) -> Void
+    /// Called whenever the sidecar has accepted the subscription.
+    let connected: () -> Void
+
+    package init(
+      isStopped: @escaping () -> Bool, report: @escaping (String) -> Void, connected: @escaping () -> Void = {}
+    ) {
+      (self.isStopped, self.report, self.connected) = (isStopped, report, connected)
+    }
+  }
+
+  package let cache: String
+  /// A bucket uses `layout`, `adopt-every` and `dry-run` of these.
+  package var folder: FolderSettings
+  package var eventSocketPath: String
+  /// The subscriber's name, if it is not the usual one.
+  package var name: String?
+  /// The wall time at which the cache was emptied by other means. Entries registered before need not have a file.
+  package var emptiedAtMilliseconds: Int64?
+  /// Whether this janitor empties the trash of earlier runs.
+  package var takesLeftovers = true
+  package var isVerbose = false
+  /// A dry run ends when nothing has arrived for this long.
+  package var dryRunQuietMilliseconds: Int64 = 2_000
+
+  /// The settings of a separate janitor, which only deletes what was reported.
+  package init(cache: String, root: String, eventSocketPath: String) {
+    (self.cache, self.eventSocketPath) = (cache, eventSocketPath)
+    // An absolute path, for readers of the reports. Links are kept, because they may be changed to another folder.
+    folder = FolderSettings(root: FileAccess.absolute(root))
+    (folder.kernel, folder.adopts) = (.off, false)
+  }
+
+  package var isDryRun: Bool { folder.isDryRun }
+
+  /// If the kernel reports, the keys come from the folder itself.
+  var evidence: RootEvidence {
+    RootEvidence(emptiedAtMilliseconds: emptiedAtMilliseconds, isCertain: folder.kernel != .off)
+  }
+
+  package static func subscriber(of cache: String) -> String { "janitor-\(cache)" }
+
+  /// Cleans the folder. This must be the only thread if root has to become the folder's owner.
+  @discardableResult
+  package func run(_ control: Control) throws(JanitorError) -> Janitor.Totals {
+    try JanitorUser.assume(ownerOf: folder.root)
+    let folder = try openFolder()
+    let monitor = isDryRun ? nil : try FolderMonitor(self, folder, report: control.report)
+    return try run(Janitor(self, folder, monitor: monitor, report: control.report), control)
+  }
+
+  package func openFolder() throws(JanitorError) -> CacheFolder {
+    do { return try CacheFolder(folder) } catch { throw .directory(error.path, error.reason) }
+  }
+
+  /// A dry run subscribes under a name of its own, so that it shows the pending evictions even beside a working janitor. It
+  /// acknowledges nothing, and its name is removed at the end.
+  @discardableResult
+  package func run(_ worker: any EvictionWorker, _ control: Control) throws(JanitorError) -> Janitor.Totals {
+    let name = (name ?? Self.subscriber(of: cache) + worker.subscription.suffix) + (isDryRun ? "-dry-run" : "")
+    var connection = JanitorConnection(self, name: name, janitor: worker, control)
+    return try connection.run()
+  }
+}

@@ -1,0 +1,260 @@
+import DeliveryCore
+import FolderCore
+import FolderIO
+import HostSupport
+import Primitives
+import SidecarCore
+
+/// Keeps the sidecar's entries like the folder: it passes on what the kernel reports, and runs the scans. It works on the
+/// janitor's thread, between evictions, so each decision knows the latest uses.
+package final class FolderMonitor {
+  /// What the sidecar has to know of the kernel's reports.
+  package enum Tracking: Sendable {
+    /// All folders are watched from now on, unless there is a fault.
+    case state(HearingFault?)
+    case uses(count: Int, latest: Bytes)
+    case overflow
+  }
+
+  /// The sidecar, if it is in this process.
+  package typealias Host = (link: FolderLink, note: (Tracking) -> Void)
+
+  private static let roundMilliseconds: Int64 = 200
+  private static let sliceMilliseconds: Int64 = 20
+  private static let retryMilliseconds: Int64 = 1_000
+  private static let refusalMilliseconds: Int64 = 30_000
+  private static let longestIntervalMilliseconds: Int64 = 6 * 3_600_000
+  /// The pause before an early scan, as a multiple of the time that the last one took: after lost events, and after new links.
+  private static let (restShare, linkRestShare): (Int64, Int64) = (10, 100)
+  private static let watchRetryMilliseconds: Int64 = 10_000
+  /// A sweep may pause for an eighth of the TTL, within these bounds.
+  private static let quietMilliseconds: ClosedRange<Int64> = 500...600_000
+  /// Somewhat less than a day, because nightly jobs do not start on the minute.
+  private static let dayMilliseconds: Int64 = 20 * 3_600_000
+  /// The pause before a directory is measured again: this multiple of the time it took, and at least a second.
+  private static let measureShare: Int64 = 20
+
+  let program: JanitorProgram
+  let folder: CacheFolder
+  let layout: JanitorLayout
+  let index: IndexClient
+  let host: Host?
+  var firstAge = FileTimes.Age.byArrival
+  /// What the sidecar has not been told yet.
+  var changes: [FolderNews] = []
+  /// Another scan is wanted as soon as may be.
+  var isStale = true
+  /// Only a scan finds out whether a new hard link is inside the folder.
+  var hasNewLinks = false
+  var status: FolderStatus
+  private(set) var result: FolderScan.Result?
+  private var root: FolderRoot
+  /// An urgent scan runs at full speed, any other takes a tenth of the time.
+  private var running: (scan: FolderScan, isUrgent: Bool, begunAt: Int64)?
+  private var lastScan: (endedAt: Int64, tookMilliseconds: Int64)?
+  /// Directories whose size has changed, and when each may be measured again.
+  private var unmeasured: [FolderPath: Int64] = [:]
+  private var notBefore = Int64.min
+  private var roundAt = Int64.min / 2
+  private var fault: HearingFault??
+  private var trackingError: SystemError?
+
+  init(_ program: JanitorProgram, _ folder: CacheFolder, host: Host? = nil, report: @escaping (String) -> Void)
+    throws(JanitorError)
+  {
+    (self.program, self.folder, self.host, root) = (program, folder, host, folder.root)
+    (layout, status) = (try JanitorLayout(program.folder.layout), FolderStatus(folder, report: report))
+    index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache)
+  }
+
+  private var ttlMilliseconds: Int64 { index.policy?.ttlMilliseconds ?? CachePolicy.defaultTTLMilliseconds }
+  private var lacksWatches: Bool { trackingError != nil || folder.tracker?.unwatchedCount ?? 0 > 0 }
+
+  var quietMilliseconds: Int64 {
+    min(max(ttlMilliseconds / 8, Self.quietMilliseconds.lowerBound), Self.quietMilliseconds.upperBound)
+  }
+
+  /// Whether `tick` should be called again at once.
+  var hasUrgentWork: Bool { running?.isUrgent == true && monotonicMilliseconds() >= notBefore }
+
+  /// Must be called several times a second. An entry whose file waits in `trash` is restored, and not forgotten.
+  func tick(trash: TrashQueue = TrashQueue(), at now: Int64 = monotonicMilliseconds()) {
+    let isRound = now - roundAt >= Self.roundMilliseconds
+    guard isRound || hasUrgentWork else { return }
+    if isRound { roundAt = now }
+    catchUp()
+    for question in host?.link.takeQuestions() ?? [] { question.answer.yield(status.explain(question, layout)) }
+    guard followRoot(), now >= notBefore else { return }
+    do throws(IndexClient.Failure) {
+      if isRound { try status.send(to: index, host?.link, at: now) }
+      if isRound { collectChanges(at: now) }
+      try sendChanges()
+      try scan(trash, at: now)
+    } catch .refused(let reason), .unknownCache(let reason) {
+      if program.folder.adopts { status.sayOnce("folder and entries cannot be compared: \(reason)") }
+      notBefore = now + Self.refusalMilliseconds
+    } catch {
+      // The janitor's own connection reports a sidecar that is away, and the sidecar a store that is.
+      notBefore = now + Self.retryMilliseconds
+    }
+  }
+
+  /// Reports the last uses, if the sidecar still answers.
+  func finish() {
+    catchUp()
+    collectChanges(at: monotonicMilliseconds())
+    do { try sendChanges() } catch { status.sayOnce("the last uses were not reported: \(error)") }
+  }
+
+  /// Takes the kernel's events up to this moment.
+  func catchUp() {
+    guard let tracker = folder.tracker else { return }
+    let isAuto = program.folder.sweeps == .auto
+    (tracker.filter.quietMilliseconds, tracker.filter.expectsTrashVisit) = (
+      quietMilliseconds, isAuto && folder.trash != nil
+    )
+    tracker.filter.dayMilliseconds = isAuto ? min(ttlMilliseconds / 8, Self.dayMilliseconds) : 0
+    tracker.catchUp()
+    if tracker.hasOverflowed { host?.note(.overflow) }
+    if tracker.hasOverflowed || tracker.hasLostFolders { isStale = true }
+    (tracker.hasOverflowed, tracker.hasLostFolders) = (false, false)
+    if fault == .some(nil), lacksWatches { tell(status.trackingFault(trackingError)) }
+  }
+
+  /// The keys among these that have live entries; nil if the sidecar does not say.
+  func living(among keys: [Bytes]) -> [Bytes]? {
+    monotonicMilliseconds() < notBefore ? nil : (try? index.ask(.living(keys)))?.entries.map(\.key)
+  }
+
+  /// Whether an unrecognised backup may be what keeps this entry. A change that the kernel has not reported is a new link.
+  func isSuspect(_ verdict: Verdict) -> Bool {
+    verdict == .keep(.touched(.access)) || verdict == .keep(.touched(.change)) && folder.tracker == nil
+  }
+
+  /// Returns false while the folder is missing.
+  private func followRoot() -> Bool {
+    do { try folder.reopenIfReplaced() } catch {
+      (running, isStale) = (nil, true)
+      tell(.folder(reason: error.description, remedy: "create the folder again, or mount its disk"))
+      return false
+    }
+    if root !== folder.root { (root, running, lastScan, isStale) = (folder.root, nil, nil, true) }
+    return true
+  }
+
+  private func tell(_ new: HearingFault?) {
+    if fault != .some(new) { host?.note(.state(new)) }
+    fault = .some(new)
+  }
+
+  // MARK: Uses and sizes
+
+  private func sendChanges() throws(IndexClient.Failure) {
+    var sent = 0
+    defer { changes.removeFirst(sent) }
+    for part in changes.parts(of: FolderRequest.maxKeys) {
+      try index.ask(.report(Array(part)))
+      sent += part.count
+    }
+  }
+
+  /// Only the present state of an entry counts, so most temporary files are never registered.
+  private func collectChanges(at now: Int64) {
+    guard let tracker = folder.tracker else { return }
+    let first = changes.count
+    for (path, change) in tracker.takeChanges() {
+      guard let key = try? layout.key(at: path.array, in: root) else { continue }
+      guard let file = try? root.status(path.array) else {
+        if change.contains(.removed), root.lacks(path.array) { changes.append(FolderNews(key, .removed)) }
+        continue
+      }
+      guard folder.rules.hasDirectories ? file.isFolder : file.isFile else { continue }
+      let isWritten = !change.isDisjoint(with: [.written, .removed])
+      if isWritten, file.isFile { weigh(key, root.entry(path.array, file)) }
+      if isWritten, file.isFolder, unmeasured[path.array] == nil { unmeasured[path.array] = now }
+      changes.append(
+        FolderNews(key, file.isFile && isWritten ? .written : .opened, sizeBytes: file.isFile ? Int64(file.st_size) : 0)
+      )
+    }
+    if changes.count > first, let latest = changes.last?.key {
+      host?.note(.uses(count: changes.count - first, latest: latest))
+    }
+    // A directory stays on the list until a measurement has come after its last write.
+    for (path, notBefore) in unmeasured where notBefore <= now {
+      let (begun, idle) = (monotonicMilliseconds(), wallMilliseconds() - (tracker.lastUse(of: path) ?? 0))
+      measure(path)
+      let pause = max(Self.retryMilliseconds, Self.measureShare * (monotonicMilliseconds() - begun))
+      unmeasured[path] = idle < pause ? now + pause : nil
+    }
+  }
+
+  /// Reports the size of an entry.
+  func measure(_ path: FolderPath) {
+    guard let entry = folder.entry(at: path), entry.protection == nil, let key = try? layout.key(at: path, in: root)
+    else { return }
+    weigh(key, entry)
+    changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes))
+  }
+
+  /// Tells the size limits what an entry takes on the disk. Call it before its length is reported.
+  func weigh(_ key: Bytes, _ entry: FolderEntry) {
+    if !folder.links.knows(entry) { hasNewLinks = true }
+    let (bytes, isStuck) = (folder.links.diskBytes(of: entry), folder.isStuck(entry))
+    host?.link.usage.withLock { $0.set(key, sizeBytes: entry.sizeBytes, diskBytes: bytes, isStuck: isStuck) }
+  }
+
+  func countsLengths(_ policy: CachePolicy) -> Bool {
+    host?.link.usage.withLock { $0.countsLengths(under: policy.ownSize) } == true
+  }
+
+  /// The inodes of an average entry; nil for directories of which none has been seen yet.
+  var inodesPerEntry: Int64? {
+    guard folder.rules.hasDirectories else { return 1 }
+    if let tracker = folder.tracker, tracker.extent.entries > 0 {
+      return Int64((tracker.extent.files + tracker.folderCount) / tracker.extent.entries)
+    }
+    return result.flatMap { $0.entries > 0 ? $0.inodes / $0.entries : nil }
+  }
+
+  // MARK: Scans
+
+  private func isScanDue(at now: Int64) -> Bool {
+    guard let (endedAt, took) = lastScan, result != nil else { return true }
+    let longest = program.folder.adopts ? Self.longestIntervalMilliseconds : FileTimes.dayMilliseconds
+    let (rested, rest) = (now - endedAt, Self.restShare * took)
+    return rested >= program.folder.adoptEveryMilliseconds ?? min(ttlMilliseconds / 2, longest)
+      || isStale && rested >= rest || lacksWatches && rested >= max(rest, Self.watchRetryMilliseconds)
+      || hasNewLinks && rested >= Self.linkRestShare * took
+  }
+
+  private func scan(_ trash: TrashQueue, at now: Int64) throws(IndexClient.Failure) {
+    folder.isReported = index.isReported
+    if running == nil, isScanDue(at: now) {
+      trackingError = nil
+      do throws(SystemError) { if program.folder.kernel != .off { try folder.beginTracking() } } catch {
+        trackingError = error
+      }
+      let blockBytes = min(Int64(root.space?.f_frsize ?? 1), DiskUsage.maxBlockBytes)
+      host?.link.usage.withLock { $0.blockBytes = max(1, blockBytes) }
+      running = (FolderScan(for: self), program.folder.adopts && (isStale || result == nil), now)
+      (isStale, hasNewLinks) = (false, false)
+    }
+    guard let (scan, isUrgent, begunAt) = running else { return }
+    let end = monotonicMilliseconds() + (isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds)
+    repeat { try scan.step() } while !scan.isDone && monotonicMilliseconds() < end
+    if trash.count > 0 { changes.removeAll { $0.kind == .absent && trash.name(of: $0.key) != nil } }
+    // Keys that come in order are cheaper to store, and fill the pages of the store's index.
+    changes.sort { $0.key < $1.key }
+    try sendChanges()
+    guard scan.isDone else { return }
+    // The first scan has only collected the hard links. The next one can judge by them.
+    let isPreliminary = lastScan == nil && hasNewLinks
+    (running, lastScan) = (nil, (monotonicMilliseconds(), monotonicMilliseconds() - begunAt))
+    if isPreliminary { return isStale = true }
+    result = scan.result
+    status.note(scan.result, adopts: scan.adopts)
+    host?.link.usage.withLock { ($0.isMeasured, $0.extraBytes) = (true, scan.result.usedBytes &- scan.result.bytes) }
+    tell(status.trackingFault(trackingError))
+    try status.send(to: index, host?.link, at: now)
+  }
+}

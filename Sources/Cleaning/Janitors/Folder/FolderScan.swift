@@ -1,0 +1,148 @@
+import DeliveryCore
+import FolderCore
+import FolderIO
+import HostSupport
+import Primitives
+import SidecarCore
+
+/// Reconciles a folder with its entries, in short steps. It reads the entries, walks the folder, and reads the entries again
+/// if some had no file. Only differences go to the sidecar.
+final class FolderScan {
+  struct Result {
+    var entries: Int64 = 0
+    var bytes: Int64 = 0
+    /// What the entries count towards the size limit, and the part of it that cannot be freed.
+    var usedBytes: Int64 = 0
+    var stuckBytes: Int64 = 0
+    var inodes: Int64 = 0
+    var known: Int64 = 0
+    var absent: Int64 = 0
+    var unreadable: Int64 = 0
+    /// Known entries that only their access or change times have renewed.
+    var touched: Int64 = 0
+    /// What the verdict lets go now. `arrived` counts those that came into the folder within their TTL.
+    var due: (entries: Int64, bytes: Int64, arrived: Int64) = (0, 0, 0)
+  }
+
+  private enum Phase {
+    case reading(after: Bytes)
+    case walking(FolderWalk, CacheRules)
+    case forgetting(after: Bytes)
+    case done
+  }
+
+  private static let namesPerStep = 512
+  /// The report of a file that is younger may still be under way.
+  private static let reportMilliseconds: Int64 = 5_000
+
+  private(set) var result = Result()
+  private unowned let monitor: FolderMonitor
+  private let folder: CacheFolder
+  private let age: FileTimes.Age
+  private let begunAt = wallMilliseconds()
+  private var phase = Phase.reading(after: Bytes())
+  private var reconciliation: Reconciliation
+  private var evidence: RootEvidence
+  private var liveCount = 0
+
+  init(for monitor: FolderMonitor) {
+    (self.monitor, folder, evidence) = (monitor, monitor.folder, monitor.program.evidence)
+    age = monitor.result == nil ? monitor.firstAge : .byArrival
+    reconciliation = Reconciliation(expectedEntries: Int(monitor.result?.entries ?? 0))
+  }
+
+  var isDone: Bool { if case .done = phase { true } else { false } }
+
+  /// Whether it changes entries. Otherwise it only counts, for `doctor`.
+  var adopts: Bool { folder.rules.settings.adopts && evidence.permitsAdoption(liveEntries: liveCount) }
+
+  /// After an error, the next step is the same one.
+  func step() throws(IndexClient.Failure) {
+    switch phase {
+    case .reading(let after):
+      let page = try monitor.index.ask(.entries(after: after))
+      for entry in page.entries { expect(entry) }
+      guard page.next.isEmpty else { return phase = .reading(after: page.next) }
+      phase = .walking(folder.beginScan(), monitor.host?.link.rules() ?? CacheRules(policy: page.policy))
+    case .walking(let walk, let rules):
+      for _ in 0..<Self.namesPerStep { if let entry = walk.step() { take(entry, rules) } }
+      guard walk.isAtEnd else { return }
+      folder.endScan()
+      phase = reconciliation.hasMissing ? .forgetting(after: Bytes()) : .done
+    case .forgetting(let after):
+      let page = try monitor.index.ask(.entries(after: after))
+      for entry in page.entries where entry.isLive { forgetIfAbsent(entry.key) }
+      phase = page.next.isEmpty ? .done : .forgetting(after: page.next)
+    case .done: break
+    }
+  }
+
+  private func expect(_ entry: FolderAnswer.Entry) {
+    guard !CarriedReferences.isCarrier(entry.key), let path = try? monitor.layout.path(of: entry.key) else { return }
+    reconciliation.expect(entry, as: pathHash(path))
+    guard entry.isLive else { return }
+    liveCount += 1
+    if folder.rules.settings.adopts, !evidence.fits(at: 0), (try? folder.root.status(path)) != nil {
+      evidence.foundFile(at: 0)
+    }
+  }
+
+  private func forgetIfAbsent(_ key: Bytes) {
+    guard let path = try? monitor.layout.path(of: key), reconciliation.isMissing(pathHash(path)) else { return }
+    // The entry is older than its protection. No size limit tries it, and it is forgotten when it expires.
+    guard folder.root.lacks(path) else { return monitor.weigh(key, FolderEntry(path, protection: .notAnEntry)) }
+    result.absent += 1
+    if adopts { monitor.changes.append(FolderNews(key, .absent)) }
+  }
+
+  private func take(_ found: FolderEntry, _ rules: CacheRules) {
+    var entry = found
+    let known = entry.protection == nil ? reconciliation.match(pathHash(entry.path)) : nil
+    // nginx has the key inside the file, which is read only if the key is needed.
+    lazy var key = try? monitor.layout.key(at: found.path, in: folder.root)
+    var demand = Demand(known?.isDue == true ? .expired : nil, lastUseMilliseconds: .max)
+    if let known, known.isLive, adopts { demand.lastUseMilliseconds = known.usedUntilMilliseconds }
+    if entry.protection == nil, known == nil {
+      // In other layouts, a file without a key belongs to the cache's program.
+      if key == nil { entry.protection = monitor.layout == .plain ? .longPath : .notAnEntry }
+      guard key.map(rules.policy.owns) != false else { return }
+      if let key { demand.cause = adopt(entry, as: key) >= rules.policy.ttlMilliseconds(for: key) ? .expired : nil }
+    }
+    if demand.cause != nil, let key { demand.isPinned = rules.isPinned(key) }
+    let isPreview = monitor.host != nil && monitor.result == nil
+    let facts = folder.facts(about: entry, demand, checksProcesses: isPreview && demand.cause != nil)
+    folder.scanned(facts)
+    if let protection = entry.protection {
+      return result.unreadable += KeepReason.protected(protection).explanation.mark == .fault ? 1 : 0
+    }
+    count(facts, isKnown: known != nil, rules.policy)
+    if monitor.host != nil, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
+    guard adopts, let known, known.isLive else { return }
+    if monitor.isSuspect(facts.verdict) { result.touched += 1 }
+    let isUsed = [.written, .touched(.access), .touched(.change)].contains(facts.verdict.reason)
+    if isUsed, let key { monitor.changes.append(FolderNews(key, .touched)) }
+    if entry.sizeBytes != known.sizeBytes, let key {
+      monitor.changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes))
+    }
+  }
+
+  /// Returns for how long it has been unused.
+  private func adopt(_ entry: FolderEntry, as key: Bytes) -> Int64 {
+    let recording = folder.rules.settings.ignoresTimes ? nil : folder.root.mount.recording
+    let idle = entry.times.idleMilliseconds(age, recording, at: wallMilliseconds())
+    if adopts { monitor.changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)) }
+    return idle
+  }
+
+  private func count(_ facts: EntryFacts, isKnown: Bool, _ policy: CachePolicy) {
+    let (entry, bytes) = (facts.entry, folder.links.diskBytes(of: facts.entry))
+    let used = monitor.countsLengths(policy) ? min(bytes, entry.sizeBytes) : bytes
+    (result.entries, result.inodes) = (result.entries + 1, result.inodes + entry.inodes)
+    (result.bytes, result.usedBytes) = (result.bytes &+ entry.sizeBytes, result.usedBytes + used)
+    if !folder.links.knows(entry) { monitor.hasNewLinks = true }
+    if isKnown || entry.times.changed > begunAt - (adopts ? 0 : Self.reportMilliseconds) { result.known += 1 }
+    guard case .delete = facts.verdict else { return result.stuckBytes += folder.isStuck(entry) ? used : 0 }
+    let hasArrived = entry.times.changed > begunAt - policy.ttlMilliseconds
+    result.due = (result.due.entries + 1, result.due.bytes + used, result.due.arrived + (hasArrived ? 1 : 0))
+  }
+}

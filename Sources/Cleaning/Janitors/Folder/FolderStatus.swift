@@ -1,0 +1,149 @@
+import DeliveryCore
+import FolderCore
+import FolderIO
+import HostSupport
+import Primitives
+import SidecarCore
+
+/// Puts the state of a folder into words, for `doctor`, `why` and the log.
+struct FolderStatus {
+  private typealias Notice = FolderCensus.Notice
+
+  private static let repeatMilliseconds: Int64 = 5_000
+  private static let maxVerdicts: Int64 = 1_024
+  private static let maxShownPathBytes = 512
+  private static let sweepAdvice = "If a build uses the cache in this way, set sweeps=use."
+
+  private let folder: CacheFolder
+  private let report: (String) -> Void
+  private var census: FolderCensus
+  private var sent: (census: FolderCensus, at: Int64)?
+  /// How many entries only their times have kept: at the last scan, and among the recent evictions.
+  private var scanned: (all: Int64, touched: Int64) = (0, 0)
+  private var verdicts: (all: Int64, touched: Int64) = (0, 0)
+  private var said: Set<String> = []
+
+  init(_ folder: CacheFolder, report: @escaping (String) -> Void) {
+    let settings = folder.rules.settings
+    (self.folder, self.report, census) = (folder, report, FolderCensus(root: settings.root))
+    (census.isDryRun, census.hasDirectories) = (settings.isDryRun, folder.rules.hasDirectories)
+    census.settings = ["unit": settings.unit.text, "layout": settings.layout]
+    if settings.kernel != .off { census.settings["sweeps"] = settings.sweeps.rawValue }
+  }
+
+  mutating func sayOnce(_ line: String, topic: String? = nil) {
+    if said.insert(topic ?? line).inserted { report(line) }
+  }
+
+  mutating func note(_ found: FolderScan.Result, adopts: Bool) {
+    (census.adopts, census.comparedAtMilliseconds, scanned) = (adopts, wallMilliseconds(), (found.known, found.touched))
+    (census.entries, census.bytes, census.known) = (found.entries, found.bytes, found.known)
+    (census.absent, census.unreadable) = (found.absent, found.unreadable)
+  }
+
+  /// Recent verdicts weigh more.
+  mutating func noteVerdict(isTouched: Bool) {
+    verdicts = (verdicts.all + 1, verdicts.touched + (isTouched ? 1 : 0))
+    if verdicts.all > Self.maxVerdicts { verdicts = (verdicts.all / 2, verdicts.touched / 2) }
+  }
+
+  mutating func send(to index: IndexClient, _ link: FolderLink?, at now: Int64) throws(IndexClient.Failure) {
+    let sweep = folder.lastSweep
+    (census.sweptAtMilliseconds, census.sweptFiles) = (sweep?.until, Int64(sweep?.files ?? 0))
+    if sweep != nil, census.settings["sweeps"] == "auto" {
+      sayOnce(
+        "A program has touched the whole folder as a backup does. That does not count as use. \(Self.sweepAdvice)")
+    }
+    census.keptByTimes = [scanned, verdicts].map { $1 >= WalkOrder.minFiles && 2 * $1 > $0 ? $1 : 0 }.max() ?? 0
+    if census.comparedAtMilliseconds != nil {
+      census.notices = keptPaths + cautions + (link.flatMap(size).map { [$0] } ?? [])
+    }
+    for notice in census.notices where notice.mark != "well" {
+      sayOnce("\(notice.text); \(notice.remedy)", topic: notice.remedy)
+    }
+    if let sent, sent.census == census, now - sent.at < Self.repeatMilliseconds { return }
+    try index.ask(.census(census))
+    sent = (census, now)
+  }
+
+  private var keptPaths: [Notice] {
+    var groups = folder.kept.groups.map { reason, group in
+      (reason, folder.root.shown(Array(group.example.prefix(Self.maxShownPathBytes))), group.count)
+    }
+    if let failures = folder.trash?.failures, let first = failures.min(by: <) {
+      groups.append((.undeletable(first.value), first.key, failures.count))
+    }
+    return groups.sorted { $0.1 < $1.1 }.map { reason, path, count in
+      let (text, mark, remedy) = reason.explanation
+      let others = count > 1 ? " (and \(Figures.count(Int64(count - 1))) more)" : ""
+      return Notice((mark ?? .note).rawValue, "\(path)\(others) stays because \(text)", remedy: remedy)
+    }
+  }
+
+  private var cautions: [Notice] {
+    var notices: [Notice] = []
+    if let time = folder.tracker?.filter.ambiguousAt, time > folder.lastSweep?.until ?? 0 {
+      notices.append(
+        Notice(
+          "note",
+          "\(census.root): a program has read most files in order. It may be a build, so that has counted as use",
+          remedy: "if it is a backup or a scanner, nothing will expire: set sweeps=ignore"))
+    }
+    if folder.rules.hasDirectories, !OpenFiles.seesMachine {
+      notices.append(
+        Notice(
+          "note",
+          "\(census.root): /proc hides other containers or the locks, so a directory may go while a process works in it",
+          remedy:
+            "locks are still honoured; to see all processes, run it as root with --pid=host and without ProcSubset=pid")
+      )
+    }
+    return notices
+  }
+
+  private func size(_ link: FolderLink) -> Notice? {
+    guard let marks = link.rules().policy.ownSize else { return nil }
+    let text =
+      "\(census.root): \(Figures.bytes(link.usedBytes)) count towards the limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
+    guard link.usage.withLock({ $0.countsLengths(under: marks) }) else { return Notice("well", text, remedy: "") }
+    return Notice(
+      "note", "\(text), which dates from an earlier release and counts no more than the files' lengths",
+      remedy: "choose another limit to count blocks, as du does")
+  }
+
+  /// Why uses may go unreported; nil if the kernel reports all, or none.
+  func trackingFault(_ error: SystemError?) -> HearingFault? {
+    if let error {
+      return .folder(
+        reason: "inotify cannot be used: \(error)",
+        remedy: "raise fs.inotify.max_user_instances with sysctl, or set kernel=off and report uses in another way")
+    }
+    if folder.rules.settings.kernel == .auto, !folder.root.mount.isLocal {
+      return .folder(
+        reason: "it is on \(folder.root.mount.type), where the kernel may miss the uses of other machines",
+        remedy:
+          "run Leasehold on the file server (for NFS with Linux 6.5 or later), or set kernel=on if only this machine uses "
+          + "the folder, or kernel=off and report uses by a log or over HTTP")
+    }
+    guard let tracker = folder.tracker, tracker.unwatchedCount > 0 else { return nil }
+    let wanted = max(1 << 20, 2 * (tracker.folderCount + tracker.unwatchedCount))
+    return .folder(
+      reason: "it has more folders than this user has inotify watches",
+      remedy: "run `sysctl fs.inotify.max_user_watches=\(wanted)`, and put the setting into /etc/sysctl.d")
+  }
+
+  /// What would keep the entry if it expired now, and the reads that have not counted.
+  func explain(_ question: FolderLink.Question, _ layout: JanitorLayout) -> [String] {
+    var sentences: [String] = []
+    let demand = Demand(.expired, lastUseMilliseconds: question.lastUseMilliseconds)
+    if let path = try? layout.path(of: question.key), let entry = folder.entry(at: path),
+      let reason = folder.facts(about: entry, demand, checksProcesses: true).verdict.reason
+    {
+      sentences.append("\(folder.root.shown(path)) stays because \(reason.explanation.text).")
+    }
+    guard folder.lastSweep?.until ?? .min > question.lastUseMilliseconds else { return sentences }
+    return sentences + [
+      "Later reads of the whole folder looked like a backup, and did not count as use. \(Self.sweepAdvice)"
+    ]
+  }
+}

@@ -1,0 +1,112 @@
+import DeliveryCore
+import FolderCore
+import FolderIO
+import HostSupport
+import Primitives
+import SidecarCore
+
+/// Empties the trash, and brings back what has had a hit since its eviction was acknowledged. No `cancel` tells of such a hit:
+/// it has registered a new entry. So the janitor asks which of the keys in its trash live again.
+extension Janitor {
+  private static let questionMilliseconds: Int64 = 500
+  private static let keysPerQuestion = 500
+  /// The pause before a deletion that has failed is tried again, beside the grace.
+  private static let retryMilliseconds: Int64 = 60_000
+
+  /// What a directory of unknown size is taken to hold, so that they are evicted one by one.
+  private static let unknownInodes: Int64 = 1 << 30
+
+  package var filesInTrash: Int { trash.count }
+
+  /// Unlinks what has been in the trash for the grace period, and removes the folders that are empty since then. While a
+  /// limit is exceeded, the oldest files get no grace. `now` is in milliseconds since 1970.
+  package mutating func emptyTrash(now: Int64) {
+    guard !options.isDryRun else { return }
+    let grace = options.folder.graceMilliseconds
+    if release.unreleasedBytes > 0, let disk {
+      release.measured(freeBytes: disk.freeBytes, at: monotonicMilliseconds())
+    }
+    let due = trash.due(graceMilliseconds: grace, missing: missing, limit: FolderRequest.maxKeys, now: now)
+    hasDueTrash = due.count == FolderRequest.maxKeys
+    if grace > 0 { bringBack(due.compactMap(\.key)) }
+    if !due.isEmpty { unlink(due.map(\.name), now: now) }
+    for (item, notBefore) in undeleted where notBefore <= now { trash.add(item) }
+    undeleted.removeAll { $0.notBefore <= now }
+    let steady = monotonicMilliseconds()
+    if conversation.isDue(conversation.askedForHitsAt, Self.questionMilliseconds, at: steady) {
+      conversation.askedForHitsAt = steady
+      bringBack(trash.nextKeys(limit: Self.keysPerQuestion))
+    }
+    totals.folders += folders?.remove(graceMilliseconds: grace, now: now) ?? 0
+  }
+
+  /// Below the minimum free space, it also measures what the disk has gained.
+  private mutating func unlink(_ names: [String], now: Int64) {
+    let (before, freedBefore) = (disk?.freeBytes ?? .max, totals.freedBytes)
+    for name in names {
+      guard var item = trash.remove(name) else { continue }
+      do {
+        guard let bytes = try folder.trash?.discard(name) else { continue }
+        (totals.freed, totals.freedBytes) = (totals.freed + 1, totals.freedBytes + bytes)
+      } catch {
+        if item.inodes > 0 { report("\(error)") }
+        // It frees nothing, so it must not count as free space.
+        (item.bytes, item.inodes, item.key) = (0, 0, nil)
+        undeleted.append((item, now + Self.retryMilliseconds))
+      }
+    }
+    guard before < floorBytes, case let bytes = totals.freedBytes - freedBefore, bytes > 0 else { return }
+    var after: Int64 { folder.root.space?.freeBytes ?? before }
+    let wasStalled = release.isStalled
+    if !wasStalled, after - before < bytes / 4 * 3 { folder.root.syncDisk() }
+    release.unlinked(bytes, freeBefore: before, freeAfter: after, at: monotonicMilliseconds())
+    guard release.isStalled, !wasStalled else { return }
+    report(
+      "deletions have freed no space, so eviction for free space pauses: look for snapshots and links of \(folder.root.path)"
+    )
+  }
+
+  var disk: JanitorReport.Disk? {
+    guard let space = folder.root.space else { return nil }
+    var disk = JanitorReport.Disk(
+      id: folder.root.mount.pool, freeBytes: space.freeBytes, totalBytes: space.totalBytes, trashBytes: trash.bytes)
+    (disk.unreleasedBytes, disk.isStalled) = (release.unreleasedBytes, release.isStalled)
+    guard space.f_files > 0 else { return disk }
+    disk.inodes = JanitorReport.Inodes(
+      free: Int64(clamping: space.f_favail), total: Int64(clamping: space.f_files), trash: trash.inodes,
+      perEntry: monitor?.inodesPerEntry ?? Self.unknownInodes)
+    return disk
+  }
+
+  /// How far the disk is below its minimum free space, or the cache with its trash above the hard limit.
+  private var missing: (bytes: Int64, inodes: Int64) {
+    guard trash.count > 0, let disk else { return (0, 0) }
+    let policy = monitor?.index.policy
+    let excess = (monitor?.host?.link.usedBytes ?? 0) + trash.bytes - (policy?.ownSize?.hardBytes ?? .max)
+    let inodes = disk.inodes.map { (policy?.freeInodes?.bytes(ofDisk: $0.total) ?? 0) - $0.free }
+    return (max(excess, floorBytes - disk.freeBytes), inodes ?? 0)
+  }
+
+  /// A sidecar that is away has had no hits that could be asked for.
+  private mutating func bringBack(_ keys: [Bytes]) {
+    guard !keys.isEmpty, conversation.isSubscribed, let living = monitor?.living(among: keys) else { return }
+    for key in living {
+      guard let name = trash.name(of: key), let path = try? layout.path(of: key) else { continue }
+      trash.forget(key)
+      do { _ = try restore(name, to: path, key) } catch {
+        totals.failed += 1
+        report("not restored: \(key): \(error)")
+      }
+    }
+  }
+
+  mutating func restore(_ name: String, to path: FolderPath, _ key: Bytes) throws(SystemError) -> Trash.Restoration {
+    let restoration = try folder.trash?.restore(name, to: path) ?? .notInTrash
+    guard restoration == .restored else { return restoration }
+    totals.restored += 1
+    trash.remove(name)
+    monitor?.measure(path)
+    say("restored \(key)")
+    return restoration
+  }
+}

@@ -1,0 +1,337 @@
+import DeliveryCore
+import FolderCore
+import FolderIO
+import HostSupport
+import Primitives
+import SidecarCore
+
+/// Handles the messages of the event stream for a janitor. `JanitorConnection` has the connection.
+///
+/// An eviction moves the file into the trash, and is answered with `ack`. The file is unlinked after the grace period. A
+/// `cancel` within that period puts it back. After a crash between the move and the `ack`, the event is delivered again,
+/// and the file is found in the trash.
+///
+/// The file may be absent because another program has deleted it, or because `--root` or `--layout` is wrong.
+/// `RootEvidence` decides which it is. Until it can, the event waits without an answer (`Janitor+Doubts.swift`).
+///
+/// If the verdict keeps an entry, or its deletion fails, the janitor vetoes the eviction. A file without an entry would never
+/// be deleted, and an eviction without an answer would hold up the others. If it is too late for a veto, the janitor
+/// acknowledges the event, and the next hit creates a new entry.
+package struct Janitor: EvictionWorker {
+  package struct Totals: Hashable, Sendable {
+    /// The number of evicted entries whose files existed.
+    package var found = 0
+    package var moved = 0
+    package var movedBytes: Int64 = 0
+    package var freed = 0
+    package var freedBytes: Int64 = 0
+    package var absent = 0
+    package var newer = 0
+    package var restored = 0
+    package var refused = 0
+    package var failed = 0
+    package var folders = 0
+
+    package init() {}
+  }
+
+  /// An event that has not been answered yet.
+  enum Open {
+    case eviction(EvictEvent)
+    case cancel(of: UInt64, EntryName)
+  }
+
+  private static let lookAgainMilliseconds: Int64 = 500
+  /// How long an eviction waits for a busy entry. It is shorter than the time after which the sidecar sends it again.
+  private static let waitMilliseconds: ClosedRange<Int64> = 2_000...20_000
+
+  package let subscription = (suffix: "", inflight: 256)
+  /// Files are moved at once.
+  package let isBusy = false
+  let options: JanitorProgram
+  package internal(set) var totals = Totals()
+  let folder: CacheFolder
+  let layout: JanitorLayout
+  let monitor: FolderMonitor?
+  let report: (String) -> Void
+  var evidence: RootEvidence
+  /// Events whose files are absent, while nothing shows that the janitor looks in the right place.
+  var open: [UInt64: Open] = [:]
+  /// Evictions of entries that are busy, with the time of the first look.
+  var busy: [UInt64: (event: EvictEvent, since: Int64)] = [:]
+  var conversation = JanitorConversation()
+  var trash = TrashQueue()
+  var release = SpaceRelease()
+  /// What could not be deleted from the trash, and when to try again.
+  var undeleted: [(item: TrashQueue.Item, notBefore: Int64)] = []
+  /// Nil in a dry run.
+  var folders: EmptiedFolders?
+  /// The free space that the cache's policy asks for, as the sidecar has last said.
+  private(set) var floorBytes: Int64 = 0
+  /// More in the trash is due than the last round has deleted.
+  var hasDueTrash = false
+  /// The journal's epoch, which is part of the names in the trash.
+  private var epoch: UInt32 = 0
+
+  /// Takes over the files that earlier runs have left in the trash. `report` prints one line.
+  package init(
+    _ options: JanitorProgram, _ folder: CacheFolder, monitor: FolderMonitor? = nil, report: @escaping (String) -> Void
+  ) throws(JanitorError) {
+    (self.options, self.folder, self.monitor, self.report) = (options, folder, monitor, report)
+    (layout, evidence) = (try JanitorLayout(options.folder.layout), options.evidence)
+    do { try folder.beginDeleting() } catch { throw .directory(error.path, error.reason) }
+    if let error = followRoot() { throw .directory(error.path, error.reason) }
+  }
+
+  package var hasUrgentWork: Bool { hasDueTrash || monitor?.hasUrgentWork == true }
+
+  package mutating func keepHouse(now: Int64) {
+    monitor?.tick(trash: trash)
+    emptyTrash(now: now)
+  }
+
+  /// Continues in another directory if that has taken the place of the opened one. Returns nil if the folder can be used.
+  mutating func followRoot() -> FolderError? {
+    do {
+      try folder.reopenIfReplaced()
+      guard let present = folder.trash, present !== folders?.trash else { return nil }
+      (trash, folders) = (
+        TrashQueue(options.takesLeftovers ? try present.leftovers() : []), EmptiedFolders(in: present)
+      )
+    } catch { return error }
+    return nil
+  }
+
+  /// Returns the answers to these messages: lines to send, each with its LF. `now` is in milliseconds on a monotonic
+  /// clock.
+  package mutating func take(_ messages: [ReceivedMessage], at now: Int64 = monotonicMilliseconds()) -> [UInt8] {
+    var reply = JanitorReply()
+    let trouble = followRoot()?.description
+    monitor?.catchUp()
+    for message in messages {
+      switch message {
+      case .hello(let hello):
+        epoch = hello.epoch
+        begin(&reply)
+      case .evict(let events):
+        for event in events {
+          if let trouble { fail(event, trouble, &reply) } else { remove(event, &reply, now) }
+        }
+      case .cancel(let sequence, let of, let entry, _): restore(entry, of: of, &reply, sequence: sequence, now)
+      case .other(_, let sequence): if let sequence { reply.acknowledge([sequence]) }
+      case .gap(let first): report("the journal starts at \(first): older evictions are no longer delivered")
+      case .failure(let code, let message, let sequences): take(code, message, sequences, &reply)
+      case .live(let keys): look(for: keys, &reply, now)
+      case .ok("stat", let floor):
+        floorBytes = floor ?? 0
+        takePlainAnswer(&reply, now)
+      case .ok, .heartbeat: break
+      }
+    }
+    guard !options.isDryRun else { return [] }
+    if !open.isEmpty { resolve(&reply, now) }
+    return reply.bytes()
+  }
+
+  private func take(_ code: String, _ message: String, _ sequences: [UInt64], _ reply: inout JanitorReply) {
+    // The acknowledgement was stale: the cancel puts the file back, whether it has arrived yet or not. Or a veto came
+    // too late. In both cases, nothing else can be done about the event.
+    let isStale = code == EventErrorCode.stale.rawValue
+    if isStale { reply.acknowledge(sequences) }
+    guard !isStale || options.isVerbose else { return }
+    report(
+      "\(code): \(message)" + (sequences.isEmpty ? "" : " (\(sequences.map(String.init).joined(separator: ", ")))"))
+  }
+
+  /// Looks for the files again. Those that are found are deleted, and those that are still absent count as deleted.
+  mutating func reconsider(_ reply: inout JanitorReply, _ now: Int64) {
+    let all = open
+    open = [:]
+    for (sequence, event) in all.sorted(by: { $0.key < $1.key }) {
+      switch event {
+      case .eviction(let event): remove(event, &reply, now)
+      case .cancel(let of, let entry): restore(entry, of: of, &reply, sequence: sequence, now)
+      }
+    }
+  }
+
+  private func trashName(_ sequence: UInt64) -> String { "\(String(epoch, radix: 16))-\(sequence)" }
+
+  // MARK: One eviction
+
+  mutating func remove(_ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) {
+    // The subscription is for one cache only. Events of other caches need no action.
+    guard event.entry.cache == options.cache else { return reply.acknowledge([event.sequence]) }
+    let (key, name) = (event.entry.key, trashName(event.sequence))
+    let path: FolderPath
+    do { path = try layout.path(of: key) } catch { return refuse(event, error.description, &reply) }
+    let busySince = busy.removeValue(forKey: event.sequence)?.since ?? now
+    let demand = Demand(
+      event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
+      isPinned: monitor?.host?.link.rules().isPinned(key) == true)
+    switch folder.remove(path, demand, as: name) {
+    case .moved(let entry):
+      noteFound(key, &reply, now)
+      noteMoved(entry, as: name, for: event)
+      say("\(options.isDryRun ? "would delete" : "deleted") \(key) (\(entry.sizeBytes) bytes, \(event.reason.text))")
+    case .unlinked(let entry):
+      noteFound(key, &reply, now)
+      (totals.freed, totals.freedBytes) = (totals.freed + 1, totals.freedBytes + entry.ownBytes)
+      say(
+        "deleted \(key) (\(entry.sizeBytes) bytes, \(event.reason.text)) without grace: it cannot be moved to the trash"
+      )
+    case .absent(isBlocked: true) where !options.folder.adopts:
+      return refuse(event, "a folder on its way is a link or a file", &reply)
+    case .absent where folder.trash?.has(name) == true: noteFound(key, &reply, now)
+    case .absent where !options.isDryRun && evidence.verdict(onAbsent: event, at: now) == .undecided:
+      return open[event.sequence] = .eviction(event)
+    case .absent:
+      totals.absent += 1
+      say("absent \(key)")
+    case .stays(let facts):
+      // An eviction for size does not wait: the next entry can go in its place.
+      if case .wait = facts.verdict, event.reason != .size, now - busySince < waitMilliseconds {
+        return busy[event.sequence] = (event, busySince)
+      }
+      return leave(facts, event, &reply, now)
+    }
+    forget(event, &reply)
+  }
+
+  /// A backup has a file open only for a moment.
+  private var waitMilliseconds: Int64 {
+    let wanted = Self.waitMilliseconds.lowerBound + 2 * (monitor?.quietMilliseconds ?? 0)
+    return options.isDryRun ? 0 : min(wanted, Self.waitMilliseconds.upperBound)
+  }
+
+  /// Tries the evictions of busy entries again.
+  mutating func lookAgain(_ reply: inout JanitorReply, _ now: Int64) {
+    guard !busy.isEmpty, conversation.isDue(conversation.lookedAgainAt, Self.lookAgainMilliseconds, at: now) else {
+      return
+    }
+    conversation.lookedAgainAt = now
+    monitor?.catchUp()
+    for waiting in busy.sorted(by: { $0.key < $1.key }) { remove(waiting.value.event, &reply, now) }
+  }
+
+  private mutating func leave(_ facts: EntryFacts, _ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) {
+    let (key, reason) = (event.entry.key, facts.verdict.reason ?? .notDue)
+    let (why, mark, _) = reason.explanation
+    // Without adoption, these are signs of a wrong root or layout.
+    if !options.folder.adopts, [.symbolicLink, .specialFile, .notAnEntry, .mount].contains(facts.entry.protection) {
+      return refuse(event, why, &reply)
+    }
+    // The monitor sums up the reasons that may keep thousands of files.
+    let isSummed = monitor != nil && mark ?? .well != .well
+    if !isSummed || options.isVerbose { report("left alone, \(why): \(key)") }
+    if case .protected = reason { return forget(event, &reply) }
+    noteFound(key, &reply, now)
+    if case .undeletable = reason { totals.failed += 1 } else { totals.newer += 1 }
+    if let monitor {
+      monitor.status.noteVerdict(isTouched: monitor.isSuspect(facts.verdict))
+      monitor.weigh(key, facts.entry)
+    }
+    // An entry whose references are gone cannot live on. Parked, it comes again at the next start.
+    if case .undeletable = reason, event.reason == .cascade { return reply.say("term", event.sequence, why: why) }
+    reply.say("keep", event.sequence)
+  }
+
+  private func forget(_ event: EvictEvent, _ reply: inout JanitorReply) {
+    monitor?.host?.link.usage.withLock { $0.set(event.entry.key) }
+    reply.acknowledge([event.sequence])
+  }
+
+  private mutating func noteMoved(_ entry: FolderEntry, as name: String, for event: EvictEvent) {
+    (totals.moved, totals.movedBytes) = (totals.moved + 1, totals.movedBytes + entry.sizeBytes)
+    guard !options.isDryRun else { return }
+    monitor?.status.noteVerdict(isTouched: false)
+    let (now, key) = (wallMilliseconds(), event.entry.key)
+    trash.add(.init(name: name, bytes: entry.ownBytes, inodes: entry.inodes, movedAtMilliseconds: now, key: key))
+    if event.cause == .request { trash.forget(key) }
+    if options.folder.keepsFolders || layout.keepsFolders || entry.isDirectory { return }
+    folders?.note(entry.path.parentPath, now: now)
+  }
+
+  private mutating func refuse(_ event: EvictEvent, _ why: String, _ reply: inout JanitorReply) {
+    totals.refused += 1
+    report("refused: \(event.entry.key): \(why)")
+    reply.say("term", event.sequence, why: why)
+  }
+
+  private mutating func fail(_ event: EvictEvent, _ why: String, _ reply: inout JanitorReply) {
+    totals.failed += 1
+    report("not deleted, will be tried again: \(event.entry.key): \(why)")
+    reply.say("nak", event.sequence, why: why)
+  }
+
+  func say(_ line: @autoclosure () -> String) {
+    if options.isVerbose || options.isDryRun { report(line()) }
+  }
+
+  // MARK: One cancel
+
+  private mutating func restore(
+    _ entry: EntryName, of: UInt64, _ reply: inout JanitorReply, sequence: UInt64, _ now: Int64
+  ) {
+    // An event that was still waiting has not deleted anything.
+    let wasOpen = open.removeValue(forKey: of) != nil || busy.removeValue(forKey: of) != nil
+    guard !options.isDryRun, !wasOpen, entry.cache == options.cache,
+      let path = try? layout.path(of: entry.key)
+    else { return reply.acknowledge([sequence]) }
+    let name = trashName(of)
+    let restoration: Trash.Restoration
+    do { restoration = try restore(name, to: path, entry.key) } catch {
+      // Its grace does not end while it is owed.
+      trash.remove(name)
+      totals.failed += 1
+      report("not restored, will be tried again: \(entry.key): \(error)")
+      return reply.say("nak", sequence, why: error.description)
+    }
+    switch restoration {
+    case .restored: break
+    case .notInTrash:
+      if folder.root.lacks(path) {
+        guard evidence.fits(at: now) else {
+          open[sequence] = .cancel(of: of, entry)
+          return
+        }
+        sayGone(entry, of, &reply)
+      }
+    case .replaced:
+      trash.add(trash.remove(name) ?? TrashQueue.Item(name: name, bytes: 0, movedAtMilliseconds: wallMilliseconds()))
+      trash.forget(entry.key)
+      say("not restored, a newer file is there: \(entry.key)")
+    }
+    reply.acknowledge([sequence])
+  }
+
+  /// Reports that the blob of a revived entry has already been unlinked, because the cancel came after the grace
+  /// period.
+  private func sayGone(_ entry: EntryName, _ sequence: UInt64, _ reply: inout JanitorReply) {
+    report("cancelled too late, the file is gone: \(entry.key)")
+    reply.acknowledgeGone([sequence])
+  }
+
+  /// Sums up in one line what has been done so far.
+  package var summary: String {
+    var parts =
+      options.isDryRun
+      ? ["would delete \(totals.moved) files, \(totals.movedBytes) bytes"]
+      : ["freed \(totals.freedBytes - release.unreleasedBytes) bytes in \(totals.freed) files"]
+    if trash.count > 0 { parts.append("\(trash.bytes) bytes in \(trash.count) files wait in the trash") }
+    for (count, what) in [
+      (totals.absent, "absent"), (open.count, "not acknowledged (no file of this cache is found)"),
+      (totals.newer, "left alone"), (totals.restored, "restored"), (totals.refused, "refused"),
+      (totals.failed, "failed"),
+    ] where count > 0 {
+      parts.append("\(count) \(what)")
+    }
+    return parts.joined(separator: ", ")
+  }
+}
+
+extension EvictEvent {
+  fileprivate var cause: Demand.Cause {
+    isDeletedByCache ? .reportedGone : reason == .expired ? .expired : reason == .size ? .space : .request
+  }
+}

@@ -1,0 +1,55 @@
+import FolderCore
+import FolderIO
+import Glibc
+import HostSupport
+import SidecarCore
+
+/// Keeps the folder of a cache with a `root`, inside the sidecar's process.
+extension JanitorProgram {
+  /// The person who has started `leasehold watch`.
+  package protocol Owner: Sendable {
+    /// `isFirst`: no janitor has worked in this folder before.
+    func show(_ preview: FolderPreview, isFirst: Bool)
+    /// Whether files may be deleted. It is asked again until it says yes, and must not wait.
+    func agrees() -> Bool
+  }
+
+  private static let pollMilliseconds: Int32 = 100
+  private static let retryMilliseconds: Int64 = 2_000
+
+  /// After an error it starts again, and nothing expires meanwhile.
+  package func run(in host: FolderMonitor.Host, owner: (any Owner)?, _ control: Control) {
+    while !control.isStopped() {
+      do throws(JanitorError) { return try keep(host, owner, control) } catch {
+        var remedy = "see that the cache's root is the right folder, and that this user may read and write it"
+        if case .subscription = error { remedy = "stop the other janitor: a cache with a root has its own" }
+        host.note(.state(.folder(reason: error.description, remedy: remedy)))
+      }
+      let end = monotonicMilliseconds() + Self.retryMilliseconds
+      while monotonicMilliseconds() < end, !control.isStopped() { poll(nil, 0, Self.pollMilliseconds) }
+    }
+  }
+
+  private func keep(_ host: FolderMonitor.Host, _ owner: (any Owner)?, _ control: Control) throws(JanitorError) {
+    let (isFirst, folder) = (!RootGuard.hasBeenKept(folder.root), try openFolder())
+    let monitor = try FolderMonitor(self, folder, host: host, report: control.report)
+    // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
+    if isFirst { monitor.firstAge = owner == nil && !isDryRun ? .new : .byUse }
+    defer { monitor.finish() }
+    func tick(until isReached: () -> Bool) -> Bool {
+      while !control.isStopped() {
+        monitor.tick()
+        if isReached() { return true }
+        if !monitor.hasUrgentWork { poll(nil, 0, Self.pollMilliseconds) }
+      }
+      return false
+    }
+    // The trash marks a folder whose first start is over, so it is made only afterwards.
+    if isFirst || owner != nil {
+      guard tick(until: { monitor.result != nil }), let result = monitor.result else { return }
+      owner?.show(FolderPreview(result, of: folder, host.link), isFirst: isFirst)
+    }
+    guard tick(until: { !isDryRun && owner?.agrees() != false }) else { return }
+    try run(Janitor(self, folder, monitor: monitor, report: control.report), control)
+  }
+}

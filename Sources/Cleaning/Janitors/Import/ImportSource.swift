@@ -1,0 +1,45 @@
+import FolderCore
+import FolderIO
+import HostSupport
+import Primitives
+
+/// Turns the files of a folder into batches of registrations, in the order of their names.
+package struct ImportSource: ImportFeed {
+  package private(set) var skipped = SkippedFiles()
+  private let root: FolderRoot
+  private let walk: FolderWalk
+  private let layout: JanitorLayout
+  private let recording: FileTimes.Recording?
+  private let report: (String) -> Void
+
+  /// `report` gets a line for each folder and file that cannot be read.
+  package init(_ root: FolderRoot, _ rules: FolderRules, after: FolderPath = [], report: @escaping (String) -> Void)
+    throws(JanitorError)
+  {
+    (self.root, self.report, walk, layout) = (
+      root, report, FolderWalk(root, rules), try JanitorLayout(rules.settings.layout)
+    )
+    recording = rules.settings.ignoresTimes ? nil : root.mount.recording
+    walk.sortedAfter = after
+  }
+
+  package mutating func next(maxFiles: Int, now: Int64) -> ImportBatch? {
+    var batch = ImportBatch()
+    while batch.files < maxFiles, var entry = walk.next() {
+      batch.position = entry.path.names
+      do throws(SystemError) {
+        let isFile = !entry.isDirectory && [nil, .programFile, .excluded].contains(entry.protection)
+        let key = isFile ? try layout.key(at: entry.path, in: root) : nil
+        if isFile, key == nil { entry.protection = nil }
+        if entry.protection == nil, let key {
+          batch.add(
+            key, sizeBytes: entry.sizeBytes, idleMilliseconds: entry.times.idleMilliseconds(.byUse, recording, at: now))
+          continue
+        }
+      } catch { entry.protection = error.isAbsence ? .notAnEntry : .unreadable(error.description) }
+      if case .unreadable(let why) = entry.protection { report("\(root.shown(entry.path)): \(why)") }
+      skipped.add(entry.path, entry.protection)
+    }
+    return batch.position.isEmpty ? nil : batch
+  }
+}

@@ -1,0 +1,134 @@
+import FolderCore
+import FolderIO
+import Glibc
+import HostSupport
+import Janitors
+import NIOHTTP1
+import Primitives
+import TextFormats
+
+/// Finds the entries that an argument means. In a cache with a folder, it may be a path in any form that a shell gives.
+struct EntryNames {
+  enum Target {
+    case key(String)
+    /// All entries whose keys begin with this.
+    case prefix(String)
+    /// A file in the directory that has this key.
+    case part(of: String)
+  }
+
+  let client: SidecarClient
+  private let options: CacheOptions
+  private var folder: FolderSettings?
+
+  /// `argument` chooses among the user's watches.
+  init(_ options: inout CacheOptions, for argument: String?) async throws {
+    try await options.chooseCache(for: argument)
+    (self.options, client) = (options, try options.client())
+    // A token may permit hits only. All arguments are keys then.
+    let answer = try await client.send(.GET, options.path(""))
+    guard answer.status == 200, let facts = try JSONValue.answer(answer.body)["folder"],
+      case .text(let root)? = facts["root"]
+    else { return }
+    folder = FolderSettings(root: root)
+    try folder?.take(["unit", "layout"].compactMap { name in facts[name].map { (name, $0.plainText) } })
+  }
+
+  var hasFolder: Bool { folder != nil }
+
+  /// `allowsStar`: a `*` at the end makes a prefix.
+  func target(_ argument: String, allowsStar: Bool = false) throws -> Target {
+    let hasStar = allowsStar && argument.hasSuffix("*")
+    let asKey = hasStar ? Target.prefix(String(argument.dropLast())) : .key(argument)
+    guard let folder, let path = try path(of: argument, in: folder) else { return asKey }
+    let isFolder = access("\(folder.root)/\(path)/", F_OK) == 0 || argument.hasSuffix("/")
+    guard folder.layout == "{key}" else {
+      let key =
+        isFolder || hasStar
+        ? nil : try? JanitorLayout(folder.layout).key(at: Array(path.utf8), in: FolderRoot(path: folder.root))
+      if key == nil, Self.isExplicit(argument) {
+        throw CommandFailure(
+          "\(argument) is not the file of one entry in the layout \(folder.layout): give a key", code: .usage)
+      }
+      return key?.text.map(Target.key) ?? asKey
+    }
+    let (rules, names) = (FolderRules(folder), Array(path.utf8).names)
+    for above in names.indices.dropLast(hasStar ? 1 : 0).map({ FolderPath(names: Array(names[...$0])) }) {
+      let role = rules.role(ofFolder: above, in: .open) { access("\(folder.root)/\(above.pathText)/\($0)", F_OK) == 0 }
+      if case .inEntry = role { return above.pathText == path ? .key(path) : .part(of: above.pathText) }
+    }
+    return hasStar ? .prefix(String(path.dropLast())) : isFolder ? .prefix(path.isEmpty ? "" : path + "/") : .key(path)
+  }
+
+  private static func isExplicit(_ argument: String) -> Bool {
+    ["", ".", "..", "~"].contains(argument.prefix { $0 != "/" })
+  }
+
+  /// The path below the root; nil if the argument is a key as it stands.
+  private func path(of argument: String, in folder: FolderSettings) throws -> String? {
+    func exists(_ path: String) -> Bool {
+      faccessat(AT_FDCWD, "\(folder.root)/\(path)", F_OK, AT_SYMLINK_NOFOLLOW) == 0
+    }
+    guard !argument.isEmpty else { return nil }
+    let (fromHere, isPlain) = (
+      folder.pathBelowRoot(argument, followsLink: true) ?? folder.pathBelowRoot(argument), folder.layout == "{key}"
+    )
+    let fromRoot = isPlain && !argument.hasPrefix("/") ? folder.pathBelowRoot("\(folder.root)/\(argument)") : nil
+    if Self.isExplicit(argument) {
+      guard fromHere == nil, isPlain else { return fromHere }
+      throw CommandFailure("\(argument) is outside of the cache's folder \(folder.root)", code: .usage)
+    }
+    guard let fromHere, let fromRoot, folder.pathBelowRoot(argument) != fromRoot else { return fromHere ?? fromRoot }
+    if exists(fromHere), exists(fromRoot) {
+      throw CommandFailure(
+        "\(argument) has two meanings here: write ./\(argument) or \(folder.root)/\(fromRoot)", code: .usage)
+    }
+    return !exists(fromRoot) && exists(Array(fromHere.utf8).parentPath.pathText) ? fromHere : fromRoot
+  }
+
+  /// The keys that the argument means. `forEviction` spares what the user has not named: pins in a folder, and the rest of a
+  /// directory. With `explains`, a folder without entries stands for itself.
+  func keys(_ argument: String, forEviction: Bool = false, explains: Bool = false) async throws -> [Bytes] {
+    switch try target(argument) {
+    case .part(let key) where forEviction:
+      throw CommandFailure(
+        "\(argument) is a part of the entry \(key), which goes only whole: name that directory", code: .usage)
+    case .key(let key), .part(let key): return [Bytes(key)]
+    case .prefix(let prefix):
+      let keys = try await keys(withPrefix: prefix, sparesPins: forEviction)
+      guard keys.isEmpty else { return keys }
+      if explains, !prefix.isEmpty { return [Bytes(String(prefix.dropLast()))] }
+      throw CommandFailure(
+        "the folder \(argument) has no entries\(forEviction ? " without a pin" : "")", code: .unknown)
+    }
+  }
+
+  /// In a list, only an absolute path is not a key. `find .` in the root prints keys.
+  func listedKey(_ line: [UInt8]) throws -> [UInt8] {
+    guard line.first == slash, hasFolder, let text = String(validating: line, as: UTF8.self) else { return line }
+    switch try target(text) {
+    case .key(let key), .part(let key): return Array(key.utf8)
+    case .prefix: return []
+    }
+  }
+
+  func keys(withPrefix prefix: String, sparesPins: Bool = false) async throws -> [Bytes] {
+    var keys: [Bytes] = []
+    try await options.pages(client, query: prefix.isEmpty ? "" : "&prefix=\(prefix.percentEncodedPath)") { entries in
+      keys += entries.filter { !sparesPins || $0["pinned"] != .bool(true) }.compactMap { entry in
+        if case .text(let key)? = entry["key"] {
+          Bytes(key)
+        } else {
+          entry["key64"].flatMap { Base64.bytes(of: $0.plainText[...]) }
+        }
+      }
+    }
+    return keys
+  }
+
+  /// Sends a request about one entry.
+  func succeed(_ method: HTTPMethod, _ resource: String, _ key: Bytes) async throws -> SidecarClient.Answer {
+    try await client.succeed(
+      method, options.path("/\(resource)/\(PercentEncoding.encoded(key.array, keepsSlashes: true))"))
+  }
+}

@@ -1,0 +1,62 @@
+import FolderCore
+import FolderIO
+import HostSupport
+import Janitors
+import Primitives
+import SidecarCore
+
+/// The settings of one cache as values, from a flag, the config file or `leasehold watch`.
+struct CacheSetup {
+  static let groups = [
+    (title: "A cache", settings: CachePolicy.table), (title: "A cache with a folder", settings: FolderSettings.table),
+  ]
+  static let forms = "Write them as --cache NAME:ttl=7d,size=100GB, or below sidecar.caches.NAME in the config file."
+
+  private(set) var policy: CachePolicy
+  let folder: FolderSettings?
+
+  init(flag: String) throws(SidecarPlan.Fault) {
+    let (name, settings): (String, [CachePolicy.Setting])
+    do { (name, settings) = try CachePolicy.settings(ofFlag: flag) } catch { throw SidecarPlan.Fault(error) }
+    try self.init(name, settings)
+  }
+
+  /// Divides the settings between the policy and the folder. `base` has the values that the folder begins with.
+  init(_ name: String, _ settings: [CachePolicy.Setting], base: FolderSettings? = nil) throws(SidecarPlan.Fault) {
+    var folder: FolderSettings?
+    do { folder = try Self.folder(among: settings, base) } catch {
+      throw SidecarPlan.Fault(cache: name, field: error.field, error.detail)
+    }
+    do {
+      policy = try CachePolicy(name: name, settings: settings.filter { !FolderSettings.names.contains($0.key) })
+      // Otherwise another subscriber could end an eviction before the janitor has first connected.
+      let janitor = JanitorProgram.subscriber(of: name)
+      if folder?.isDryRun == false, !policy.subscribers.contains(janitor) {
+        policy = try policy.overlaid(by: ["subscribers": (policy.subscribers + [janitor]).joined(separator: "+")])
+      }
+    } catch { throw SidecarPlan.Fault(error) }
+    // A rule for tmp/ says that this folder has entries.
+    let prefixes = policy.rules.map(\.prefix)
+    folder?.included += ProgramFiles.folders.filter { name in prefixes.contains { $0.hasPrefix(Bytes(name)) } }.map {
+      "/" + $0
+    }
+    self.folder = folder
+  }
+
+  private static func folder(among settings: [CachePolicy.Setting], _ base: FolderSettings?) throws(FolderSettings
+    .Problem) -> FolderSettings?
+  {
+    guard let first = settings.first(where: { FolderSettings.names.contains($0.key) }) else { return base }
+    var folder = base ?? FolderSettings(root: "")
+    try folder.take(settings)
+    guard !folder.root.isEmpty else { throw .init(first.key, "needs the cache's folder: give root") }
+    folder.root = FileAccess.absolute(folder.root)
+    folder.anchorExcludedPaths()
+    let layout: JanitorLayout
+    do { layout = try JanitorLayout(folder.layout) } catch { throw .init("layout", error.description) }
+    if layout.needsFileHeads, folder.kernel != .off {
+      throw .init("layout", "nginx keeps its files open, so uses must come from its log: set kernel=off")
+    }
+    return folder
+  }
+}

@@ -1,0 +1,40 @@
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// What the sidecar shares with the janitor of a cache with a `root`, which runs in the same process.
+package final class FolderLink: Sendable {
+  /// Asks for the janitor's decision about an entry, in sentences.
+  package struct Question: Sendable {
+    package let key: Bytes
+    package let lastUseMilliseconds: Int64
+    package let answer: AsyncStream<[String]>.Continuation
+  }
+
+  package let usage: Mutex<DiskUsage>
+  package let rules: @Sendable () -> CacheRules
+  private let liveBytes: @Sendable () -> Int64
+  private let questions = Mutex<[Question]>([])
+  private static let answerTimeout = Duration.seconds(5)
+
+  package init(
+    lengthLimitBytes: Int64?, rules: @escaping @Sendable () -> CacheRules, liveBytes: @escaping @Sendable () -> Int64
+  ) {
+    var usage = DiskUsage()
+    (usage.isMeasured, usage.lengthLimitBytes) = (false, lengthLimitBytes)
+    self.usage = Mutex(usage)
+    (self.rules, self.liveBytes) = (rules, liveBytes)
+  }
+
+  /// What the live entries count towards the size limit.
+  package var usedBytes: Int64 { max(0, liveBytes() &+ usage.withLock { $0.extraBytes }) }
+
+  package func explain(_ key: Bytes, lastUseMilliseconds: Int64) async -> [String] {
+    let (answers, answer) = AsyncStream<[String]>.makeStream()
+    questions.withLock { $0.append(Question(key: key, lastUseMilliseconds: lastUseMilliseconds, answer: answer)) }
+    return await within(Self.answerTimeout) { await answers.first { _ in true } ?? [] }
+      ?? ["The janitor has not checked the file in time; see `leasehold doctor`."]
+  }
+
+  package func takeQuestions() -> [Question] { questions.withLock { exchange(&$0, with: []) } }
+}

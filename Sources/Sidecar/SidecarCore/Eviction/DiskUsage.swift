@@ -1,0 +1,41 @@
+import Primitives
+
+/// The space that the entries of a folder take on its disk. A record has only the length of its file, and most files take
+/// that length in whole blocks. So only the others are remembered: directories, and sparse, compressed or linked files.
+package struct DiskUsage: Sendable {
+  /// Some file systems name a much larger block than small files take.
+  package static let maxBlockBytes: Int64 = 4_096
+
+  package var blockBytes: Int64 = 1
+  /// False until the folder has been scanned. No limit evicts before that.
+  package var isMeasured = true
+  /// A size limit that was chosen while limits counted lengths. Under it, no entry counts more than its length.
+  package var lengthLimitBytes: Int64?
+  /// How much more than their lengths the live entries counted when they were last added up.
+  package var extraBytes: Int64 = 0
+  /// Both are indexed by the hash of the key.
+  private var exceptions: [Int: Int64] = [:]
+  private var stuck: Set<Int> = []
+
+  /// Every entry counts its length.
+  package init() {}
+
+  /// `isStuck`: the entry cannot be deleted, or its deletion would free nothing. The defaults forget the entry.
+  package mutating func set(_ key: Bytes, sizeBytes: Int64 = 0, diskBytes: Int64 = 0, isStuck: Bool = false) {
+    let hash = key.hashValue
+    exceptions[hash] = diskBytes == rounded(sizeBytes) ? nil : diskBytes
+    if isStuck { stuck.insert(hash) } else { stuck.remove(hash) }
+  }
+
+  func isStuck(_ key: Bytes) -> Bool { !stuck.isEmpty && stuck.contains(key.hashValue) }
+
+  /// What the entry counts towards this limit. Without a limit, it is the space on the disk.
+  package func bytes(of key: Bytes, sizeBytes: Int64, under marks: SizeMarks? = nil) -> Int64 {
+    let bytes = (exceptions.isEmpty ? nil : exceptions[key.hashValue]) ?? rounded(sizeBytes)
+    return countsLengths(under: marks) ? min(bytes, sizeBytes) : bytes
+  }
+
+  package func countsLengths(under marks: SizeMarks?) -> Bool { marks != nil && marks?.highBytes == lengthLimitBytes }
+
+  private func rounded(_ bytes: Int64) -> Int64 { (bytes &+ blockBytes &- 1) / blockBytes &* blockBytes }
+}

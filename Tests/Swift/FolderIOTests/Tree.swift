@@ -1,0 +1,46 @@
+import FolderCore
+import FolderIO
+import Foundation
+import Testing
+
+/// A real folder, which a shell script fills. `f PATH…` writes files, and `tag FOLDER` a valid cache tag.
+final class Tree {
+  let path = FileManager.default.temporaryDirectory.appending(path: "tree-\(UUID())").resolvingSymlinksInPath().path
+
+  init(_ script: String) throws {
+    try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
+    try run(script)
+  }
+
+  deinit { try? FileManager.default.removeItem(atPath: path) }
+
+  func run(_ script: String) throws {
+    let helpers = """
+      cd "$0"; f() { for p; do mkdir -p "$(dirname "$p")"; echo data >"$p"; done; }
+      tag() { mkdir -p "$1"; echo '\(FolderRules.cacheTagSignature)' >"$1/CACHEDIR.TAG"; }
+
+      """
+    let arguments = ["sh", "-ec", helpers + script, path].map { (text: String) in strdup(text) }
+    defer { for argument in arguments { free(argument) } }
+    var (child, status): (pid_t, Int32) = (0, -1)
+    try #require(posix_spawn(&child, "/bin/sh", nil, nil, arguments + [nil], environ) == 0)
+    while waitpid(child, &status, 0) < 0, errno == EINTR {}
+    try #require(status == 0, "\(script)")
+  }
+
+  func settings(_ unit: String = "file", below: String = "") throws -> FolderSettings {
+    var settings = FolderSettings(root: path + below)
+    try settings.take([("unit", unit)])
+    return settings
+  }
+
+  func walk(_ unit: String = "file", after: String = "") throws -> [FolderEntry] {
+    let walk = FolderWalk(try FolderRoot(path: path), FolderRules(try settings(unit)))
+    walk.sortedAfter = Array(after.utf8)
+    return walk.filter { $0.protection != .notAnEntry }
+  }
+
+  func protections(_ unit: String = "file") throws -> [String: Protection?] {
+    Dictionary(uniqueKeysWithValues: try walk(unit).map { ($0.path.pathText, $0.protection) })
+  }
+}
