@@ -5,9 +5,12 @@ import PackageDescription
 // the folders.
 
 /// A target that touches a clock, a disk, a socket or a C library. `path` is below `Sources`, and ends with its name.
-func shell(_ path: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
+func shell(
+  _ path: String, _ dependencies: [Target.Dependency], exclude: [String] = [], plugins: [Target.PluginUsage] = []
+) -> Target {
   .target(
-    name: String(path.split(separator: "/")[1]), dependencies: dependencies, path: "Sources/\(path)", exclude: exclude)
+    name: String(path.split(separator: "/")[1]), dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
+    plugins: plugins)
 }
 
 /// A target that imports only the standard library, Collections and other pure targets. `PurityTests` see to that.
@@ -130,7 +133,8 @@ let package = Package(
       [
         "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace", "PKI", "Primitives", "ServerMetrics",
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
-      ], exclude: ["Page/Web"]),
+      ], exclude: ["Page/Web"], plugins: ["EmbedPage"]),
+    .plugin(name: "EmbedPage", capability: .buildTool(), path: "Sources/Plugins/EmbedPage"),
     shell(
       "Sidecar/EmbeddedStore",
       [
@@ -273,13 +277,13 @@ if let names = Context.environment["LEASEHOLD_ONLY"] {
     guard needed.insert(name).inserted, let target = package.targets.first(where: { $0.name == name }) else { continue }
     for case .byNameItem(let dependency, _) in target.dependencies { open.append(dependency) }
   }
-  package.targets.removeAll { !needed.contains($0.name) }
+  package.targets.removeAll { !needed.contains($0.name) && $0.type != .plugin }
   package.products = []
 }
 
 // Swift checks at run time that no two accesses to one variable overlap; in our hot paths, whose state lives in classes
 // and is reached through C callbacks, that costs several percent of the CPU. Debug builds check.
-for target in package.targets where target.type != .system {
+for target in package.targets where target.type != .system && target.type != .plugin {
   target.swiftSettings =
     (target.swiftSettings ?? []) + [
       .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
