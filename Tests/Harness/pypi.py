@@ -31,6 +31,7 @@ def installed(packages):
         if re.search(UNREACHABLE, done.stderr):
             raise unittest.SkipTest(f"the package index cannot be reached: {done.stderr.splitlines()[-1]}")
         raise AssertionError(done.stderr)
+    os.chmod(fresh, 0o755)
     try:
         os.rename(fresh, target)
     except OSError:
