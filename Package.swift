@@ -146,8 +146,9 @@ let package = Package(
       ["CacheSidecar", "EtcdClient", "EtcdCoding", "HostSupport", "Keyspace", "Primitives", "SidecarCore", logging]),
 
     // Cleaning a folder. Only the janitors know the sidecar, and only by its protocols
-    pure("Cleaning/FolderCore", ["Primitives", collections]),
-    shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls"]),
+    pure("Cleaning/ToolProfiles", []),
+    pure("Cleaning/FolderCore", ["Primitives", "ToolProfiles", collections]),
+    shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "ToolProfiles"]),
     shell(
       "Cleaning/Janitors",
       [
@@ -172,7 +173,8 @@ let package = Package(
         "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "FolderCore", "FolderIO", "Gateway",
         "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol", "PeerTransport", "Primitives",
         "Raft", "ServerMetrics",
-        "Settings", "SidecarCore", "SidecarServer", "StateMachine", "TextFormats", "Wire", arguments, logging, nioCore,
+        "Settings", "SidecarCore", "SidecarServer", "StateMachine", "TextFormats", "ToolProfiles", "Wire", arguments,
+        logging, nioCore,
         nioHTTP1, nioPosix,
       ]),
 
@@ -220,7 +222,7 @@ let package = Package(
       "EtcdFileTests", ["BoltFormat", "EtcdFile", "Keyspace", "Primitives", "StateMachine", "TestSupport"],
       exclude: ["etcd-3.4.23.db"]),
     tests("FolderCoreTests", ["FolderCore", "Primitives"]),
-    tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls"]),
+    tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "ToolProfiles"]),
     computingTests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
     computingTests("LeasesTests", ["Leases", "Primitives"]),
     computingTests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),

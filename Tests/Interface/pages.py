@@ -66,6 +66,7 @@ def _tables(said):
     return {
         "commands": _table(["command", "does"], [[f"`leasehold {name}`", text] for name, text in commands().items()]),
         "cache-settings": _cache_settings(said, "A cache"),
+        "tools": _table(["tool", "tried with", "one entry"], [line.split("\t") for line in said["tools"]]),
         "folder-settings": _cache_settings(said, "A cache with a folder"),
         "node-settings": _settings(said, "node", but=SHOWN_AS_REASONS),
         "sidecar-settings": _settings(said, "sidecar", only=["Process", "Access to the cluster"]),

@@ -45,6 +45,7 @@ package struct EntryFacts: Sendable {
   package var isLinkedOutside = false
   /// A process has it open, mapped or locked, or works in it.
   package var isHeld = false
+  package var isLockedByTool = false
 
   package init(_ entry: FolderEntry, _ demand: Demand, now: Int64) {
     (self.entry, self.demand, nowMilliseconds) = (entry, demand, now)
@@ -62,6 +63,7 @@ package struct EntryFacts: Sendable {
     if isNew(entry.times.written) { return .keep(.written) }
     if isInOpenSweep, !isRequested { return .wait(.openSweep) }
     if let touch = newTimes.first(where: { !sweptTimes.contains($0) }) { return .keep(.touched(touch)) }
+    if isLockedByTool { return .wait(.toolLock) }
     // A process can go on reading a deleted file, but cannot go on working in a deleted directory.
     if isHeld, entry.isDirectory || !isRequested { return .wait(.held) }
     return demand.cause.map(Verdict.delete) ?? .keep(.notDue)

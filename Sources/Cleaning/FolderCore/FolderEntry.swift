@@ -1,16 +1,25 @@
-/// A file, or a directory with all that is in it, as a walk has found it.
+/// A file, a directory with all that is in it, or the parts of a unit, as a walk has found it.
 package struct FolderEntry: Sendable {
   /// A file with several hard links.
   package struct LinkedFile: Sendable {
     let links: Int
+    let sizeBytes: Int64
     let diskBytes: Int64
     /// How many of the links were found.
     var names = 1
 
-    package init(links: Int, diskBytes: Int64) { (self.links, self.diskBytes) = (links, diskBytes) }
+    package init(links: Int, sizeBytes: Int64, diskBytes: Int64) {
+      (self.links, self.sizeBytes, self.diskBytes) = (links, sizeBytes, diskBytes)
+    }
   }
 
-  package let path: FolderPath
+  /// For a unit, this is its key.
+  package var path: FolderPath
+  package var tool: ToolFolder?
+  /// Nil for a plain file.
+  package var membership: Membership?
+  /// The paths of an entry with a membership, in the order of their deletion.
+  package var parts: [(rank: Int, path: FolderPath)] = []
   package var isDirectory = false
   package var times: FileTimes
   /// The length, as `ls -l` shows it.
@@ -33,17 +42,37 @@ package struct FolderEntry: Sendable {
   /// The space that deleting only this entry frees.
   package var ownBytes: Int64 { linked.values.reduce(diskBytes) { $0 - $1.diskBytes } }
 
-  package func path(touchedBy touch: FileTimes.Touch) -> FolderPath { touched[touch] ?? path }
+  package func path(touchedBy touch: FileTimes.Touch) -> FolderPath { touched[touch] ?? parts.first?.path ?? path }
+
+  /// How old it is when it is first seen. A tool unpacks files with their old times, and links them without a read.
+  package func age(_ usual: FileTimes.Age) -> FileTimes.Age {
+    usual == .byUse
+      && membership?.unit.map { isDirectory && membership?.isBuildFolder != true || $0.isUsedByLinks } == true
+      ? .byArrival : usual
+  }
+
+  /// Adds another part of the same unit.
+  package mutating func merge(_ other: FolderEntry) {
+    add(other)
+    (isDirectory, obstacle) = (isDirectory || other.isDirectory, obstacle ?? other.obstacle)
+    for part in other.parts where part.path != parts.first?.path {
+      parts.insert(part, at: parts.lastIndex { $0.rank <= part.rank }.map { $0 + 1 } ?? 0)
+    }
+  }
 
   /// Adds a file or a folder to this directory. An inode counts once.
   package mutating func add(_ part: FolderEntry) {
     protection = protection ?? part.protection
-    if let (inode, file) = part.linked.first, var known = linked.updateValue(file, forKey: inode) {
-      known.names += 1
-      return linked[inode] = known.names < known.links ? known : nil
+    (sizeBytes, diskBytes, inodes) = (sizeBytes &+ part.sizeBytes, diskBytes + part.diskBytes, inodes + part.inodes)
+    for (inode, file) in part.linked {
+      guard var known = linked.updateValue(file, forKey: inode) else { continue }
+      (sizeBytes, diskBytes, inodes) = (sizeBytes &- file.sizeBytes, diskBytes - file.diskBytes, inodes - 1)
+      known.names += file.names
+      linked[inode] = known.names < known.links ? known : nil
     }
-    (sizeBytes, diskBytes, inodes) = (sizeBytes &+ part.sizeBytes, diskBytes + part.diskBytes, inodes + 1)
-    for touch in FileTimes.Touch.allCases where part.times[touch] > times[touch] { touched[touch] = part.path }
+    for touch in FileTimes.Touch.allCases where part.times[touch] > times[touch] {
+      touched[touch] = part.path(touchedBy: touch)
+    }
     if part.times.accessed > times.accessed { times.isReadSinceChange = part.times.isReadSinceChange }
     times.modified = max(times.modified, part.times.written)
     times.accessed = max(times.accessed, part.times.accessed)

@@ -6,20 +6,30 @@
 /// | `tmp/`, `/tmp/` | everything in a folder with this name: in any place, or only in the root |
 /// | `ab/*.txt` | this path from the root on; `*` does not match a slash |
 package struct FolderRules: Sendable {
-  package enum Role: Hashable, Sendable {
+  package enum Role: Equatable, Sendable {
     /// Its files are entries, or directories below it may be.
     case open
-    /// It is an entry, or lies in one whose path has this many bytes.
-    case inEntry(pathBytes: Int)
+    /// As in `~/.cache`: each name in it belongs to another program.
+    case amongPrograms
+    /// Only the build folders below it are entries.
+    case amongSources
+    /// It is in a tool's folder, and may lead to units.
+    case inTool(ToolFolder)
+    /// It is a part of an entry, or lies in one.
+    case inEntry(Membership)
     case leftOut(Protection)
 
     package var protection: Protection? { if case .leftOut(let protection) = self { protection } else { nil } }
+    package var tool: ToolFolder? { if case .inTool(let tool) = self { tool } else { nil } }
+    package var membership: Membership? { if case .inEntry(let entry) = self { entry } else { nil } }
   }
 
   /// Matches a shell pattern, which is the C library's job.
   package typealias Glob = @Sendable (_ pattern: String, _ text: String) -> Bool
 
   package static let trashName = ".leasehold-trash"
+  /// Names in the root that begin like this are Leasehold's own.
+  package static let ownPrefix = ".leasehold-"
   package static let cacheTag = "CACHEDIR.TAG"
   /// The first bytes of a valid tag, by the Cache Directory Tagging Specification.
   package static let cacheTagSignature = "Signature: 8a477f597d28d172789f06886806bc55"
@@ -29,16 +39,18 @@ package struct FolderRules: Sendable {
   ]
 
   package let settings: FolderSettings
-  /// The names that change the role of the folder that gets one.
+  /// The names that change the role of a folder above them.
   package let decisiveNames: Set<ArraySlice<UInt8>>
   /// Whether `include` also takes files that are excluded, as it does for `leasehold import`.
   package var includeWins = false
+  package let knowsTools: Bool
   private let glob: Glob
 
   package init(_ settings: FolderSettings, glob: @escaping Glob) {
     (self.settings, self.glob) = (settings, glob)
     let names = if case .marker(let name) = settings.unit { [name] } else { Self.checkoutMarks }
-    decisiveNames = Set(names.map { ArraySlice($0.utf8) })
+    knowsTools = settings.tools != .off && (settings.adopts || settings.unit == .projects) && settings.layout == "{key}"
+    decisiveNames = Set((names + (knowsTools ? ToolFolder.decisiveNames : [])).map { ArraySlice($0.utf8) })
   }
 
   package var hasDirectories: Bool { settings.unit != .file }
@@ -48,18 +60,68 @@ package struct FolderRules: Sendable {
     checkoutMarks.contains(where: has) || ["HEAD", "objects", "refs"].allSatisfy(has)
   }
 
-  /// `has` says whether the folder holds something of a name. A cache tag counts only if it is valid.
+  package static func isSign(_ name: ArraySlice<UInt8>) -> Bool {
+    ToolFolder.decisiveNames.contains { $0.utf8.elementsEqual(name) }
+  }
+
+  /// Why a folder need not even be opened; nil if its content decides.
+  package func protection(ofFolder path: FolderPath, in parent: Role) -> Protection? {
+    guard parent.protection == nil, parent.membership == nil else { return parent.protection }
+    if path.elementsEqual("lost+found".utf8) || path.starts(with: Self.ownPrefix.utf8) { return .notAnEntry }
+    if isExcluded(path, isFolder: true) { return .excluded }
+    return (settings.adopts || hasDirectories) && Self.checkoutMarks.contains(FolderPath(path.lastName).pathText)
+      ? .notAnEntry : nil
+  }
+
+  /// `has` says whether the folder has a sign, such as a name.
   package func role(ofFolder path: FolderPath, in parent: Role, has: (String) -> Bool) -> Role {
-    guard parent == .open else { return parent }
-    if path.elementsEqual("lost+found".utf8) || path.elementsEqual(Self.trashName.utf8) { return .leftOut(.notAnEntry) }
-    if isExcluded(path, isFolder: true) { return .leftOut(.excluded) }
+    if let protection = protection(ofFolder: path, in: parent) { return .leftOut(protection) }
+    if let tool = parent.tool { return tool.role(of: path, isFolder: true, has: has) }
     // Without adoption, a program has reported each file that goes.
-    guard settings.adopts || hasDirectories else { return .open }
-    if Self.checkoutMarks.contains(FolderPath(path.lastName).pathText) { return .leftOut(.notAnEntry) }
+    guard parent.membership == nil, settings.adopts || hasDirectories else { return parent }
+    let plain = plainRole(ofFolder: path, in: parent, has: has)
+    guard knowsTools, plain.protection == nil, let tool = ToolFolder(at: path, has: has) else { return plain }
+    if tool.layout.whole == nil { return role(of: tool) }
+    if Self.isCheckout(has) { return plain }
+    // A build folder goes whole in any case, so the user's own unit may stand.
     switch settings.unit {
-    case .marker(let name): return !path.isEmpty && has(name) ? .inEntry(pathBytes: path.count) : .open
-    case .depth(path.names.count): return .inEntry(pathBytes: path.count)
-    case .depth, .file: return Self.isCheckout(has) ? .leftOut(.checkout) : .open
+    case .marker where !path.isEmpty, .depth(path.names.count): return plain
+    default: return role(of: tool)
+    }
+  }
+
+  package func role(of tool: ToolFolder) -> Role {
+    if settings.unit == .projects, tool.layout.whole == nil { return .leftOut(.notAnEntry) }
+    return tool.whole.flatMap { $0.isScattered ? nil : .inEntry($0) } ?? .inTool(tool)
+  }
+
+  private func plainRole(ofFolder path: FolderPath, in parent: Role, has: (String) -> Bool) -> Role {
+    switch settings.unit {
+    case .projects: return .amongSources
+    case .marker(let name): return !path.isEmpty && has(name) ? .inEntry(Membership(path)) : .open
+    case .depth(let depth) where depth == path.names.count: return .inEntry(Membership(path))
+    case _ where Self.isCheckout(has): return .leftOut(.checkout)
+    case .file where parent == .amongPrograms: return .inEntry(Membership(path))
+    case .file where knowsTools && ToolFolder.manifests.contains(where: has): return .amongSources
+    case .depth, .file: return parent
+    }
+  }
+
+  /// The role of anything but a folder. Unless it is left out or in an entry, it is an entry by itself.
+  package func role(ofFile path: FolderPath, in parent: Role) -> Role {
+    switch parent {
+    case .leftOut, .inEntry: return parent
+    case _ where path.starts(with: Self.ownPrefix.utf8): return .leftOut(.notAnEntry)
+    case .open, .amongPrograms: return protection(ofFile: path).map(Role.leftOut) ?? parent
+    case .amongSources:
+      // The manifest stands for all sources in `doctor`.
+      let isNamed = !hasDirectories && ToolFolder.manifests.contains { $0.utf8.elementsEqual(path.lastName) }
+      return .leftOut(isNamed ? .source : .notAnEntry)
+    case .inTool(let tool):
+      let role = tool.role(of: path, isFolder: false) { _ in false }
+      guard role.tool != nil else { return role }
+      return isExcluded(path, isFolder: false)
+        ? .leftOut(.excluded) : needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
     }
   }
 
@@ -78,9 +140,35 @@ package struct FolderRules: Sendable {
   }
 
   /// Why this file or folder in a directory entry keeps the whole directory; nil if it does not.
-  package func protection(ofPart path: FolderPath, isFolder: Bool, has: (String) -> Bool) -> Protection? {
+  /// `isOrdinary` is false for what a cleaning of single files cannot delete: links, special files and read-only folders.
+  package func protection(
+    ofPart path: FolderPath, of entry: Membership, isFolder: Bool, isOrdinary: Bool, has: (String) -> Bool
+  ) -> Protection? {
     if isExcluded(path, isFolder: isFolder) { return .excluded }
-    return isFolder && !settings.deletesCheckouts && Self.isCheckout(has) ? .holdsCheckout : nil
+    let isCheckout = isFolder && Self.isCheckout(has)
+    if isCheckout, !settings.deletesCheckouts, entry.unit?.holdsClones != true { return .holdsCheckout }
+    if entry.tool == nil, hasDirectories { return nil }
+    if entry.tool == nil, isFolder, let tool = ToolFolder(at: path, has: has), tool.layout.whole == nil {
+      return .holdsCache
+    }
+    return needsConsent(entry.key, wasKept: isCheckout || !isOrdinary) ? .needsConsent : nil
+  }
+
+  /// The folders that may be removed if the deletion of this entry leaves them empty.
+  package func droppableFolders(of entry: FolderEntry) -> [FolderPath] {
+    guard !settings.keepsFolders, entry.tool?.layout.dropsEmptyFolders ?? !entry.isDirectory else { return [] }
+    return entry.membership == nil ? [entry.path.parentPath] : entry.parts.map(\.path.parentPath)
+  }
+
+  /// Whether only a profile makes this entry deletable, and nobody has asked for that.
+  private func needsConsent(_ key: FolderPath, wasKept: Bool) -> Bool {
+    guard settings.tools == .auto else { return false }
+    switch settings.unit {
+    case .file: return settings.predatesProfiles && wasKept
+    case .depth(let depth): return settings.predatesProfiles && key.names.count != depth
+    case .marker: return true
+    case .projects: return false
+    }
   }
 
   private func isExcluded(_ path: FolderPath, isFolder: Bool) -> Bool {

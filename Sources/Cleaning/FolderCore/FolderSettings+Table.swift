@@ -19,8 +19,15 @@ extension FolderSettings {
     list("exclude", "Names or paths that are never deleted, such as *.keep.", \.excluded),
     list("include", "Files that may go although they look like the cache program's own, such as *.tmp.", \.included),
     row(
-      .init("unit", "text", "file", "What an entry is: a file, or a directory at depth=N or with marker=NAME."), \.unit,
-      forms: "file, depth=N or marker=NAME (examples: depth=1, marker=CACHEDIR.TAG)", Unit.init),
+      .init(
+        "unit", "text", "file",
+        "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects."),
+      \.unit,
+      forms: "file, projects, depth=N or marker=NAME (examples: depth=1, marker=CACHEDIR.TAG)", Unit.init),
+    row(
+      .init("tools", "auto|on|off", "auto", "Whether the caches of known tools are cleaned by their own units."),
+      \.tools,
+      forms: "auto, on or off", Tools.init),
     flag(
       "delete-checkouts", "A directory may go with the checkouts in it, as the workspace of a CI job.",
       \.deletesCheckouts),

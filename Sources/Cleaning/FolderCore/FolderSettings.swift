@@ -10,13 +10,15 @@ package struct FolderSettings: Hashable, Sendable {
     case depth(Int)
     /// A directory that holds a file of this name.
     case marker(String)
+    /// A build folder that a profile knows, in a tree of sources.
+    case projects
 
     private static let maxDepth = 32
 
     package init?(_ text: String) {
       let value = String(text.drop { $0 != "=" }.dropFirst())
-      if text == "file" {
-        self = .file
+      if text == "file" || text == "projects" {
+        self = text == "file" ? .file : .projects
       } else if text.hasPrefix("depth="), let depth = Int(value), (1...Self.maxDepth).contains(depth) {
         self = .depth(depth)
       } else if text.hasPrefix("marker="), !["", ".", ".."].contains(value), !value.contains("/") {
@@ -29,6 +31,7 @@ package struct FolderSettings: Hashable, Sendable {
     package var text: String {
       switch self {
       case .file: "file"
+      case .projects: "projects"
       case .depth(let depth): "depth=\(depth)"
       case .marker(let name): "marker=\(name)"
       }
@@ -40,6 +43,9 @@ package struct FolderSettings: Hashable, Sendable {
 
   /// Whether an ordered read of the whole folder counts as use. With `auto`, it does if it may be a build.
   package enum Sweeps: String, Sendable { case auto, ignore, use }
+
+  /// Whether profiles apply. With `auto`, an existing set-up deletes nothing that it would have kept without them.
+  package enum Tools: String, Sendable { case auto, on, off }
 
   package struct Problem: Error, Hashable, Sendable {
     package var field: String
@@ -62,6 +68,9 @@ package struct FolderSettings: Hashable, Sendable {
   package var adoptEveryMilliseconds: Int64?
   package var kernel = Kernel.auto
   package var sweeps = Sweeps.auto
+  package var tools = Tools.auto
+  /// The folder may have been kept by a release without profiles.
+  package var predatesProfiles = false
   package var ignoresTimes = false
   package var isDryRun = false
   /// Whether unknown files become entries. Only a separate janitor may go without, and deletes what was reported.
@@ -79,6 +88,7 @@ package struct FolderSettings: Hashable, Sendable {
       }
       guard row.take(&self, value) else { throw Problem(name, "\"\(value)\" is not valid; write \(row.forms)") }
     }
+    if unit == .projects, tools == .off { throw Problem("tools", "unit=projects needs the profiles: leave it out") }
     if unit != .file, layout != "{key}" { throw Problem("layout", "directories have no layout: leave it out") }
   }
 }

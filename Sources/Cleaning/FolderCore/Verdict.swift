@@ -19,11 +19,14 @@ package enum Protection: Hashable, Sendable {
   case checkout, holdsCheckout, tracked, unknownCheckout, invalidTag
   case mount, longPath
   case unreadable(String)
+  case source, irreplaceable, holdsCache, needsConsent
+  case notAUnit(tool: String, cleaner: String?)
+  case partOutside(tool: String)
 }
 
 package enum KeepReason: Hashable, Sendable {
   case protected(Protection)
-  case pinned, notDue, opened, written, openSweep, held, linked
+  case pinned, notDue, opened, written, openSweep, held, linked, toolLock
   case touched(FileTimes.Touch)
   case undeletable(String)
 
@@ -41,6 +44,7 @@ package enum KeepReason: Hashable, Sendable {
     case .touched(.change): ("it was linked or changed after its last reported use", nil, "")
     case .openSweep: ("a build or a backup is reading the folder", nil, "")
     case .held: ("a process has it open, mapped or locked, or works in it", nil, "")
+    case .toolLock: ("its tool holds a lock", .note, "it goes when the tool has ended")
     case .linked:
       ("it has hard links outside of the folder", .note, "a deletion frees no space until those links are removed")
     case .undeletable(let why): ("it cannot be deleted: \(why)", .fault, "let this user delete it, or exclude it")
@@ -55,13 +59,22 @@ package enum KeepReason: Hashable, Sendable {
     case .programFile: ("it looks like a file of the cache program's own (see the setting include)", .well, "")
     case .symbolicLink: ("it is a symbolic link", .well, "")
     case .specialFile: ("it is a socket, a pipe or a device", .well, "")
-    case .checkout: ("it belongs to a source checkout", .note, "delete it yourself if it is not needed")
+    case .checkout: ("it belongs to a source checkout", .note, "unit=projects cleans the build folders of checkouts")
     case .holdsCheckout:
       ("it is or holds a source checkout", .note, "if these are disposable, set delete-checkouts=true")
     case .tracked: ("git tracks files in it", .note, "remove them from git if they are build output")
     case .unknownCheckout: ("the list of tracked files of its checkout cannot be read", .note, "clean it yourself")
     case .invalidTag:
       ("it is not a valid cache tag", .note, "a tag is a file that begins with \(FolderRules.cacheTagSignature)")
+    case .source: ("it belongs to the sources of a project", .note, "if this is a cache of plain files, set tools=off")
+    case .irreplaceable: ("it holds files that its tool cannot fetch or build again", .well, "")
+    case .holdsCache: ("it holds the cache of a known tool", .note, "clean that cache by its own path")
+    case .needsConsent: ("only its tool's profile makes it deletable", .note, "set tools=on to let it go")
+    case .notAUnit(let tool, nil): ("the profile of \(tool) does not name it as an entry", .well, "")
+    case .notAUnit(let tool, let cleaner?):
+      ("only \(tool) itself can delete it safely", .note, "leave it to \(cleaner)")
+    case .partOutside(let tool):
+      ("it is a part of a larger entry of \(tool)", .note, "name a folder above it, or set tools=off")
     case .mount: ("it is on another mount or subvolume, or holds one", .note, "give that one a cache of its own")
     case .longPath: ("its path is too long for a key", .fault, "shorten the path, or exclude it")
     case .unreadable(let why): ("it cannot be read: \(why)", .fault, "give this user access, or exclude it")

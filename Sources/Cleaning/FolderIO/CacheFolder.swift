@@ -13,11 +13,6 @@ package final class CacheFolder {
     case absent(isBlocked: Bool)
   }
 
-  /// How long the roles of folders and the table of open files are used again.
-  private static let reuseMilliseconds: Int64 = 1_000
-  /// The table is also kept for this multiple of the time that it took to read.
-  private static let reuseShare: Int64 = 20
-
   package let rules: FolderRules
   package private(set) var root: FolderRoot
   package private(set) var trash: Trash?
@@ -27,16 +22,18 @@ package final class CacheFolder {
   package private(set) var kept = KeptPaths()
   /// Whether anything but the files' times reports use. If not, no read is taken for a backup.
   package var isReported = true
+  /// Whether a pin covers a part of an entry.
+  package var hasPin: (FolderEntry) -> Bool = { _ in false }
   private var scan: (links: LinkTable, kept: KeptPaths)?
   private var pastSweeps = PastSweeps()
   /// Why the last attempt to delete has failed, by the hash of the path.
   private var failures: [UInt64: String] = [:]
-  private var roles: (known: [FolderPath: FolderRules.Role], validUntil: Int64) = ([:], .min)
-  private var openFiles: (files: OpenFiles, validUntil: Int64)?
+  package private(set) var finder: EntryFinder
 
   /// Changes nothing in the folder.
   package init(_ settings: FolderSettings) throws(FolderError) {
     (rules, root) = (FolderRules(settings), try Self.open(settings))
+    finder = EntryFinder(root, rules)
   }
 
   private static func open(_ settings: FolderSettings) throws(FolderError) -> FolderRoot {
@@ -53,7 +50,8 @@ package final class CacheFolder {
   /// Opens the root or the trash again if another directory has taken its path.
   package func reopenIfReplaced() throws(FolderError) {
     if !root.isCurrent {
-      (root, tracker, links, roles) = (try Self.open(rules.settings), nil, LinkTable(), ([:], .min))
+      root = try Self.open(rules.settings)
+      (tracker, links, finder) = (nil, LinkTable(), EntryFinder(root, rules))
     }
     if let trash, trash.root !== root || !trash.exists { try beginDeleting() }
   }
@@ -68,7 +66,9 @@ package final class CacheFolder {
   package func beginScan() -> FolderWalk {
     scan = (LinkTable(), KeptPaths())
     tracker?.beginWalk()
-    return walk(from: [])
+    let walk = FolderWalk(root, rules)
+    walk.tracker = tracker
+    return walk
   }
 
   package func scanned(_ facts: EntryFacts) {
@@ -81,40 +81,13 @@ package final class CacheFolder {
     if let scan = scan.take() { (links, kept) = scan }
   }
 
-  private func walk(from path: FolderPath) -> FolderWalk {
-    let walk = FolderWalk(root, rules, from: path)
-    walk.tracker = tracker
-    return walk
-  }
-
   // MARK: One entry
-
-  /// What a scan would find at this path; nil if nothing is there.
-  package func entry(at path: FolderPath) -> FolderEntry? {
-    if case let now = monotonicMilliseconds(), now >= roles.validUntil { roles = ([:], now + Self.reuseMilliseconds) }
-    let above = role(of: path.parentPath)
-    if above == .open, let entry = walk(from: path).next(), entry.path == path { return entry }
-    return root.lacks(path) ? nil : FolderEntry(path, protection: above.protection ?? .notAnEntry)
-  }
-
-  private func role(of folder: FolderPath) -> FolderRules.Role {
-    if let known = roles.known[folder] { return known }
-    var role = rules.role(ofFolder: folder, in: folder.isEmpty ? .open : role(of: folder.parentPath)) {
-      root.has($0, in: folder)
-    }
-    if role == .open, !folder.isEmpty, let status = try? root.status(folder), status.isFolder,
-      root.isMount(folder.cString, in: root.descriptor, status)
-    {
-      role = .leftOut(.mount)
-    }
-    roles.known[folder] = role
-    return role
-  }
 
   /// Looking at the processes is expensive. It is done only if `checksProcesses` is set, and nothing else keeps the entry.
   package func facts(about entry: FolderEntry, _ demand: Demand, checksProcesses: Bool) -> EntryFacts {
     var facts = EntryFacts(entry, demand, now: wallMilliseconds())
     guard entry.protection == nil else { return facts }
+    if entry.membership != nil, demand.cause != nil, hasPin(entry) { facts.demand.isPinned = true }
     if !failures.isEmpty { facts.entry.obstacle = entry.obstacle ?? failures[pathHash(entry.path)] }
     (facts.ignoresTimes, facts.recordsReads) = (rules.settings.ignoresTimes, root.mount.recording != .never)
     facts.isLinkedOutside = links.isLinkedOutside(entry)
@@ -123,7 +96,6 @@ package final class CacheFolder {
     for touch in facts.newTimes where isSwept(touch, of: entry) { facts.sweptTimes.insert(touch) }
     if checksProcesses, facts.verdict.reason ?? .notDue == .notDue {
       facts.isHeld = isHeld(entry)
-      if entry.isDirectory { tracker?.catchUp() }
     }
     tracker?.complete(&facts)
     return facts
@@ -133,6 +105,7 @@ package final class CacheFolder {
   package func isStuck(_ entry: FolderEntry) -> Bool {
     var facts = EntryFacts(entry, Demand(.space, lastUseMilliseconds: .max), now: 0)
     facts.isLinkedOutside = links.isLinkedOutside(entry)
+    facts.demand.isPinned = entry.membership != nil && hasPin(entry)
     return facts.verdict != .delete(.space)
   }
 
@@ -148,19 +121,26 @@ package final class CacheFolder {
 
   /// A file that was opened after the table was read has a new time or a report. A new working directory has neither.
   private func isHeld(_ entry: FolderEntry) -> Bool {
-    let now = monotonicMilliseconds()
-    if entry.isDirectory && trash != nil || now >= openFiles?.validUntil ?? .min {
-      openFiles = (OpenFiles(), now + max(Self.reuseMilliseconds, Self.reuseShare * (monotonicMilliseconds() - now)))
-    }
-    guard let files = openFiles?.files else { return false }
-    guard entry.isDirectory else {
+    let isWorkplace = entry.membership.map { $0.tool == nil || $0.isBuildFolder } == true
+    let files = OpenFiles.recent(in: root, isFresh: isWorkplace && trash != nil)
+    guard entry.membership != nil else {
       return (try? root.status(entry.path)).map { files.contains(entry.path, $0, in: root) } ?? false
     }
     var isHeld = false
-    let walk = FolderWalk(root, rules, from: entry.path)
-    walk.visit = { [root] in isHeld = isHeld || files.contains($0, $1, in: root) }
-    _ = walk.next()
+    _ = finder.entry(entry.path) { [root] in isHeld = isHeld || files.contains($0, $1, in: root) }
     return isHeld
+  }
+
+  /// Whether the tool holds a lock of this entry. An error shows when the entry is deleted.
+  package func isLocked(_ entry: Membership) -> Bool {
+    do { return try ToolLocks(entry.locks, in: root) == nil } catch { return false }
+  }
+
+  /// The names of an entry's parts in the trash. Only an entry that is one path and needs no lock is found under `name` itself, and
+  /// can be restored: a tool may have fetched a part of any other again.
+  package static func trashNames(of entry: FolderEntry, _ name: String) -> [String] {
+    guard let own = entry.membership, !own.isBuildFolder, own.isScattered || !own.locks.isEmpty else { return [name] }
+    return entry.parts.map { "\(name).\(String(pathHash($0.path), radix: 16))" }
   }
 
   /// Moves an entry into the trash under `name`, if the verdict permits it.
@@ -170,7 +150,7 @@ package final class CacheFolder {
     var removal: Removal
     do { removal = try remove(&facts, as: name) } catch {
       removal = .absent(isBlocked: error.code != ENOENT)
-      if !root.lacks(path) {
+      if !error.isAbsence || !root.lacks(path) {
         (facts.entry.obstacle, failures[pathHash(path)]) = (error.description, error.description)
         removal = .stays(facts)
       }
@@ -182,24 +162,39 @@ package final class CacheFolder {
   }
 
   private func remove(_ facts: inout EntryFacts, as name: String) throws(SystemError) -> Removal {
-    let place = try root.place(facts.entry.path)
-    defer { extendLifetime(place) }
-    let status = try stat(place.name, in: place.folder)
-    guard let entry = entry(at: facts.entry.path) else { return .absent(isBlocked: false) }
+    guard let entry = finder.entry(facts.entry.path) else {
+      _ = try root.place(facts.entry.path)
+      return .absent(isBlocked: false)
+    }
     facts = self.facts(about: entry, facts.demand, checksProcesses: true)
-    if status.isFile, entry.protection == nil, entry.times.written > facts.nowMilliseconds {
+    if entry.membership == nil, entry.protection == nil, entry.times.written > facts.nowMilliseconds {
       // The clock was set back. The file counts as written now, and gets the current time if that is permitted.
-      if trash != nil { utimensat(place.folder, place.name, nil, AT_SYMLINK_NOFOLLOW) }
+      let place = try root.place(entry.path)
+      if trash != nil {
+        withExtendedLifetime(place) { _ = utimensat(place.folder, place.name, nil, AT_SYMLINK_NOFOLLOW) }
+      }
       (facts.entry.times.modified, facts.demand.lastUseMilliseconds) = (facts.nowMilliseconds, 0)
     }
     guard case .delete = facts.verdict else { return .stays(facts) }
-    tracker?.willMove(entry.path)
-    switch try trash?.move(place, status, to: name) {
-    case .moved, nil: return .moved(entry)
-    case .unlinked: return .unlinked(entry)
-    case .replaced:
-      facts.demand.cause = .reportedGone
-      return .stays(facts)
+    guard let trash else { return .moved(entry) }
+    // The tool may have used the entry up to the moment at which its locks were taken.
+    let locks = try ToolLocks(entry.membership?.locks ?? [], in: root)
+    defer { extendLifetime(locks) }
+    facts.isLockedByTool = locks == nil
+    if entry.membership != nil { tracker?.catchUp() }
+    tracker?.complete(&facts)
+    guard case .delete = facts.verdict else { return .stays(facts) }
+    var isInTrash = false
+    for (path, name) in zip(
+      entry.membership == nil ? [entry.path] : entry.parts.map(\.path), Self.trashNames(of: entry, name))
+    {
+      tracker?.willMove(path)
+      let move = try trash.move(
+        root.place(path), to: name, modified: entry.membership == nil ? entry.times.modified : nil)
+      if move == .replaced { facts.demand.cause = .reportedGone }
+      guard move != .replaced else { return .stays(facts) }
+      isInTrash = isInTrash || move == .moved
     }
+    return isInTrash ? .moved(entry) : .unlinked(entry)
   }
 }

@@ -6,7 +6,7 @@ import Glibc
 ///
 /// Each folder is recorded as a link in the trash whose target is the folder's path, so that the next run knows about it.
 package struct EmptiedFolders {
-  private static let recordPrefix = "folder-"
+  static let recordPrefix = "folder-"
 
   package let trash: Trash
   /// The name of each folder's record, and the wall time at which a file was last moved out of it.
@@ -53,7 +53,10 @@ package struct EmptiedFolders {
   }
 
   private func removeIfEmpty(_ path: FolderPath) -> Bool {
-    guard !path.isEmpty, let place = try? trash.root.place(path) else { return false }
+    // A folder may be the sign by which its tool is recognised.
+    guard !path.isEmpty, !FolderRules.isSign(path.lastName), let place = try? trash.root.place(path) else {
+      return false
+    }
     return withExtendedLifetime(place) { unlinkat(place.folder, place.name, AT_REMOVEDIR) == 0 }
   }
 }

@@ -12,6 +12,8 @@ final class FolderListing {
   let descriptor: Int32
   private var buffers: [UnsafeMutableRawPointer] = []
   private var names: [UnsafePointer<CChar>] = []
+  /// The first bytes of the names.
+  private var initials: UInt128 = 0
   private var position = 0
   private var isAtEnd = false
 
@@ -36,11 +38,19 @@ final class FolderListing {
     return names[position - 1]
   }
 
-  /// False if the folder certainly lacks the first name of this path. It spares a system call. Call it before `next`.
+  /// False if the folder certainly lacks the first name of this sign. It spares a system call. Call it before `next`.
   func mayHave(_ path: String) -> Bool {
-    !isAtEnd
-      || path.withCString { wanted in names.contains { $0[0] == wanted[0] && strncmp($0, wanted, strlen($0)) == 0 } }
+    guard isAtEnd, let first = path.utf8.first, first != UInt8(ascii: "="), !path.utf8.starts(with: "../".utf8) else {
+      return true
+    }
+    guard initials & Self.bit(first) != 0 else { return false }
+    return path.withCString { wanted in
+      let count = Int(strcspn(wanted, "/*"))
+      return names.contains { $0[0] == wanted[0] && strncmp($0, wanted, count) == 0 }
+    }
   }
+
+  private static func bit(_ byte: UInt8) -> UInt128 { 1 << (byte & 127) }
 
   private func read(buffers count: Int) throws(SystemError) {
     (names, position) = ([], 0)
@@ -52,7 +62,10 @@ final class FolderListing {
       var offset = 0
       while offset < bytes {
         let name = (buffers[index] + offset + Self.nameOffset).assumingMemoryBound(to: CChar.self)
-        if strcmp(name, ".") != 0, strcmp(name, "..") != 0 { names.append(name) }
+        if strcmp(name, ".") != 0, strcmp(name, "..") != 0 {
+          names.append(name)
+          initials |= Self.bit(UInt8(truncatingIfNeeded: name[0]))
+        }
         offset += Int(buffers[index].load(fromByteOffset: offset + Self.lengthOffset, as: UInt16.self))
       }
     }

@@ -42,6 +42,7 @@ package final class FolderRoot: Sendable {
   package let path: String
   package let mount: Mount
   let descriptor: Int32
+  let openFiles = Mutex<(files: OpenFiles, validUntil: Int64)?>(nil)
   let own = Mutex(OwnTraces())
   private let identity: FileIdentity
 
@@ -120,14 +121,6 @@ package final class FolderRoot: Sendable {
     let file = try open(path)
     defer { close(file) }
     return [UInt8](unsafeUninitializedCapacity: maxBytes) { $1 = max(0, read(file, $0.baseAddress, maxBytes)) }
-  }
-
-  /// Whether a folder holds something of this name. A cache tag counts only if it is valid.
-  func has(_ name: String, in folder: FolderPath) -> Bool {
-    let (path, signature) = (folder.appending(name: name.utf8), FolderRules.cacheTagSignature.utf8)
-    guard let status = try? stat(path.cString, in: descriptor) else { return false }
-    return name != FolderRules.cacheTag
-      || status.isFile && (try? head(of: path, maxBytes: signature.count))?.elementsEqual(signature) == true
   }
 
   /// Whether this folder is another mount or subvolume.

@@ -8,6 +8,8 @@ import SystemCalls
 ///
 /// A walk has all its state to itself, so several threads can each walk a part of one root.
 package final class FolderWalk: Sequence, IteratorProtocol {
+  package typealias Visitor = (FolderPath, stat) -> Void
+
   private struct Level {
     let listing: FolderListing
     let path: FolderPath
@@ -28,35 +30,40 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   /// Learns of each folder before it is listed.
   var tracker: UseTracker?
   /// Gets every file and folder of the entries.
-  var visit: ((FolderPath, stat) -> Void)?
+  var visit: Visitor?
   /// Gets the folders below the first one, which the walk then skips.
-  private var handOff: ((FolderPath) -> Void)?
+  private var handOff: ((FolderPath, FolderRules.Role) -> Void)?
   private let root: FolderRoot
   private let rules: FolderRules
-  private var start: (path: FolderPath, above: FolderRules.Role)?
+  private var start: FolderPath?
+  /// The role of the folder above the start.
+  private let first: FolderRules.Role
   private var levels: [Level] = []
   /// The directory entry that the walk is in.
   private var directory: FolderEntry?
+  /// The units with several parts, by key. They are complete when the walk leaves their tool's folder.
+  private var gathered: [FolderPath: FolderEntry] = [:]
+  private var complete: [FolderEntry] = []
 
   /// `above` is the role of the folder that holds `path`.
   package init(_ root: FolderRoot, _ rules: FolderRules, from path: FolderPath = [], above: FolderRules.Role = .open) {
-    (self.root, self.rules, start) = (root, rules, (path, above))
+    (self.root, self.rules, start, first) = (root, rules, path, above)
   }
 
   /// Walks the whole root on all processors. `body` gets the walk of each part, on any thread.
   package static func inParallel(_ root: FolderRoot, _ rules: FolderRules, _ body: @Sendable (FolderWalk) -> Void) {
-    let waiting = Mutex<[FolderPath]>([[]])
+    let waiting = Mutex<[(path: FolderPath, above: FolderRules.Role)]>([([], .open)])
     while case let parts = waiting.withLock({ exchange(&$0, with: []) }), !parts.isEmpty {
       let divides = parts.count < partsPerThread * sysconf(Int32(_SC_NPROCESSORS_ONLN))
       DispatchQueue.concurrentPerform(iterations: parts.count) { index in
-        let walk = FolderWalk(root, rules, from: parts[index])
-        if divides { walk.handOff = { path in waiting.withLock { $0.append(path) } } }
+        let walk = FolderWalk(root, rules, from: parts[index].path, above: parts[index].above)
+        if divides { walk.handOff = { path, above in waiting.withLock { $0.append((path, above)) } } }
         body(walk)
       }
     }
   }
 
-  package var isAtEnd: Bool { start == nil && levels.isEmpty }
+  package var isAtEnd: Bool { start == nil && levels.isEmpty && complete.isEmpty }
 
   package func next() -> FolderEntry? {
     while !isAtEnd { if let entry = step() { return entry } }
@@ -65,20 +72,23 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   /// Takes one name. Returns an entry if that name completes one.
   package func step() -> FolderEntry? {
+    if let unit = complete.popLast() { return unit }
     var path: FolderPath = []
     do throws(SystemError) {
       if let start = start.take() {
-        path = start.path
+        path = start
         let place = try root.place(path)
         defer { extendLifetime(place) }
-        return try take(path, place.name, in: place.folder, start.above, obstacle(in: place.folder))
+        return try take(path, place.name, in: place.folder, first, obstacle(in: place.folder))
       }
       guard let level = levels.last else { return nil }
       guard let name = try nextName(in: level, &path) else { return leave() }
       return try take(path, name, in: level.listing.descriptor, level.role, level.obstacle)
     } catch {
       // What has disappeared or was replaced in the meantime is not a problem.
-      let problem = error.isAbsence ? nil : found(FolderEntry(path, protection: .unreadable(error.description)))
+      var entry = FolderEntry(path, protection: .unreadable(error.description))
+      entry.isDirectory = true
+      let problem = error.isAbsence ? nil : found(entry)
       return path == levels.last?.path ? leave() ?? problem : problem
     }
   }
@@ -97,26 +107,21 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let status = try stat(name, in: folder)
     if isBeforeStart(path, isFolder: status.isFolder) { return nil }
     var entry = root.entry(path, status)
-    entry.obstacle = obstacle
+    (entry.obstacle, entry.tool) = (obstacle, above.tool)
     visit?(path, status)
-    if status.isFolder {
-      if let handOff, above == .open, !levels.isEmpty {
-        handOff(path)
-        return nil
+    if status.isFolder { return try enter(entry, status, name, in: folder, above) }
+    let role = rules.role(ofFile: path, in: above)
+    if let membership = role.membership {
+      entry.protection = rules.protection(ofPart: path, of: membership, isFolder: false, isOrdinary: status.isFile) {
+        _ in false
       }
-      let isMount = !path.isEmpty && root.isMount(name, in: folder, status)
-      // A folder that is left out by its name is not even watched.
-      entry.protection = rules.role(ofFolder: path, in: above) { _ in false }.protection ?? (isMount ? .mount : nil)
-      return entry.protection == nil ? try enter(entry, name, in: folder, above) : found(entry)
-    }
-    if case .inEntry = above {
-      entry.protection = rules.protection(ofPart: path, isFolder: false) { _ in false }
+      if membership.isReadIdly(path) { entry.times.accessed = 0 }
     } else {
-      let odd: Protection? = status.isFile ? nil : status.st_mode & S_IFMT == S_IFLNK ? .symbolicLink : .specialFile
-      entry.protection = above.protection ?? rules.protection(ofFile: path) ?? odd
+      entry.protection =
+        role.protection ?? (status.isFile ? nil : status.st_mode & S_IFMT == S_IFLNK ? .symbolicLink : .specialFile)
     }
     if status.isFile, entry.protection == nil, !levels.isEmpty { levels[levels.count - 1].fileCount += 1 }
-    return directory == nil && above != .open && entry.protection == nil ? nil : found(entry)
+    return found(entry, as: role.membership)
   }
 
   private func isBeforeStart(_ path: FolderPath, isFolder: Bool) -> Bool {
@@ -128,24 +133,35 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   }
 
   private func enter(
-    _ folder: FolderEntry, _ name: UnsafePointer<CChar>, in parent: Int32, _ above: FolderRules.Role
+    _ folder: FolderEntry, _ status: stat, _ name: UnsafePointer<CChar>, in parent: Int32, _ above: FolderRules.Role
   ) throws(SystemError) -> FolderEntry? {
-    guard levels.count < Self.maxDepth else { throw SystemError(ENAMETOOLONG) }
-    var entry = folder
-    let (path, watched) = (entry.path, tracker?.watch(entry.path))
-    let listing = try FolderListing(root.open(path, name, in: parent, flags: O_DIRECTORY), isSorted: sortedAfter != nil)
-    func has(_ name: String) -> Bool { listing.mayHave(name) && root.has(name, in: path) }
-    let role = rules.role(ofFolder: path, in: above, has: has)
-    if let watched { tracker?.assign(role, to: watched) }
-    if let protection = role.protection { return FolderEntry(path, protection: protection) }
-    let obstacle = role == .open ? obstacle(in: listing.descriptor) : nil
-    levels.append(Level(listing: listing, path: path, role: role, watched: watched, obstacle: obstacle))
-    if role == .open { return nil }
-    entry.protection = rules.protection(ofPart: path, isFolder: true, has: has)
-    if above == .open, case .marker = rules.settings.unit {
-      entry.protection = entry.protection ?? Checkouts.protection(of: resolvedPath(root.path).utf8 + [slash] + path)
+    var (entry, path) = (folder, folder.path)
+    if let handOff, directory == nil, above.tool?.isDivisible != false, !levels.isEmpty {
+      handOff(path, above)
+      return nil
     }
-    if above == .open { directory = entry } else { directory?.add(entry) }
+    // A folder that is left out by its name is not even watched.
+    entry.protection = rules.protection(ofFolder: path, in: above)
+    if entry.protection == nil, !path.isEmpty, root.isMount(name, in: parent, status) { entry.protection = .mount }
+    guard entry.protection == nil else { return found(entry) }
+    guard levels.count < Self.maxDepth else { throw SystemError(ENAMETOOLONG) }
+    let watched = tracker?.watch(path)
+    let listing = try FolderListing(root.open(path, name, in: parent, flags: O_DIRECTORY), isSorted: sortedAfter != nil)
+    let role = root.role(of: path, in: above, rules, listing)
+    if let watched { tracker?.assign(role, to: watched) }
+    entry.protection = role.protection
+    guard entry.protection == nil else { return found(entry) }
+    let obstacle = role.membership == nil ? obstacle(in: listing.descriptor) : nil
+    levels.append(Level(listing: listing, path: path, role: role, watched: watched, obstacle: obstacle))
+    guard let membership = role.membership else { return nil }
+    entry.protection = rules.protection(
+      ofPart: path, of: membership, isFolder: true, isOrdinary: status.st_mode & S_IWUSR != 0
+    ) {
+      listing.mayHave($0) && root.has($0, in: path)
+    }
+    // The deletion of the units in a build folder changes the times of its folders.
+    if membership.isBuildFolder, membership.isScattered { entry.times = .none }
+    if directory?.add(entry) == nil { directory = entry }
     return nil
   }
 
@@ -157,17 +173,38 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     return rules.settings.isDryRun && faccessat(root.descriptor, ".", W_OK, AT_EACCESS) != 0 ? nil : describe(code)
   }
 
-  /// Returns it, unless it is a part of a directory entry.
-  private func found(_ entry: FolderEntry) -> FolderEntry? { directory?.add(entry) == nil ? entry : nil }
+  /// Returns it if it is complete. A folder that is left out keeps the other parts of its unit too.
+  private func found(_ found: consuming FolderEntry, as membership: Membership? = nil) -> FolderEntry? {
+    guard directory?.add(found) == nil else { return nil }
+    var (entry, membership) = (found, membership)
+    if membership == nil, entry.protection != nil, let tool = (levels.last?.role ?? first).tool, entry.isDirectory {
+      membership = tool.role(of: entry.path, isFolder: true) { root.has($0, in: entry.path) }.membership
+    }
+    guard let membership else { return entry }
+    (entry.parts, entry.path) = ([(membership.rank, entry.path)], membership.key)
+    (entry.membership, entry.tool) = (membership, membership.tool)
+    if membership.isBuildFolder { (entry.isDirectory, entry.parts) = (true, [(0, membership.key)]) }
+    guard membership.isScattered, !levels.isEmpty else { return entry }
+    if gathered[entry.path]?.merge(entry) == nil { gathered[entry.path] = entry }
+    return nil
+  }
 
   private func leave() -> FolderEntry? {
     let level = levels.removeLast()
     if let watched = level.watched { tracker?.didList(watched, fileCount: level.fileCount) }
-    return level.role == .inEntry(pathBytes: level.path.count) ? directory.take() : nil
+    if level.role.tool != nil, levels.last?.role.tool == nil { complete = Array(exchange(&gathered, with: [:]).values) }
+    return directory?.path == level.path ? directory.take().flatMap { found($0, as: level.role.membership) } : nil
   }
 }
 
 extension FolderRoot {
+  /// All that is at or below this path, whatever the rules say of it.
+  package func measure(_ path: FolderPath) -> FolderEntry? {
+    var settings = FolderSettings(root: self.path)
+    (settings.unit, settings.tools) = (.depth(1), .off)
+    return FolderWalk(self, FolderRules(settings), from: path, above: .inEntry(Membership(path))).next()
+  }
+
   /// One file, or a folder without its content.
   package func entry(_ path: FolderPath, _ status: stat) -> FolderEntry {
     var entry = FolderEntry(path, times: times(of: status))
@@ -178,7 +215,8 @@ extension FolderRoot {
     }
     if !status.isFolder { entry.sizeBytes = Int64(status.st_size) }
     if status.isFile, status.st_nlink > 1 {
-      entry.linked[status.identity.inode] = .init(links: Int(status.st_nlink), diskBytes: status.diskBytes)
+      entry.linked[status.identity.inode] = .init(
+        links: Int(status.st_nlink), sizeBytes: entry.sizeBytes, diskBytes: status.diskBytes)
     }
     return entry
   }

@@ -5,11 +5,13 @@ import SystemCalls
 
 /// The files that other processes have open, mapped or locked, or work in. /proc shows an ordinary user all locks, but the
 /// rest only of this user's processes. In a container it shows nothing of the other containers.
-package struct OpenFiles {
+package struct OpenFiles: Sendable {
   /// The kernel's PROC_PID_INIT_INO.
   private static let firstNamespace: UInt64 = 0xefff_fffc
-  /// Linux's F_SETSIG, F_OFD_GETLK and F_SETLEASE, which the C library defines for GNU sources only.
-  private static let (setSignal, getLock, setLease): (Int32, Int32, Int32) = (10, 36, 1_024)
+  /// Linux's F_SETSIG and F_SETLEASE, which the C library defines for GNU sources only.
+  private static let (setSignal, setLease): (Int32, Int32) = (10, 1_024)
+
+  private static let (reuseMilliseconds, reuseShare): (Int64, Int64) = (1_000, 20)
 
   /// Whether /proc has the locks and processes of the whole machine.
   package static let seesMachine =
@@ -19,6 +21,17 @@ package struct OpenFiles {
   /// The tables of these two name the device of the mount.
   private var locked: Set<FileIdentity> = []
   private var mapped: Set<FileIdentity> = []
+
+  /// The table is used again for a second, or for twenty times as long as it took to read.
+  static func recent(in root: FolderRoot, isFresh: Bool = false) -> OpenFiles {
+    root.openFiles.withLock { known in
+      let now = monotonicMilliseconds()
+      if let known, now < known.validUntil, !isFresh { return known.files }
+      let files = OpenFiles()
+      known = (files, now + max(reuseMilliseconds, reuseShare * (monotonicMilliseconds() - now)))
+      return files
+    }
+  }
 
   /// Processes end while they are read, and others are closed to this user, so errors are expected here.
   init() {
@@ -58,10 +71,7 @@ package struct OpenFiles {
       if fcntl(file, setLease, F_WRLCK) == 0 { return false }
       if errno == EAGAIN { return true }
     }
-    var lock = flock()
-    lock.l_type = Int16(F_WRLCK)
-    if fcntl(file, getLock, &lock) == 0, lock.l_type != F_UNLCK { return true }
-    return flock(file, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK ? true : nil
+    return ToolLocks.take(file) ? nil : true
   }
 
   private static func identity(_ link: UnsafePointer<CChar>, in folder: Int32) -> FileIdentity? {

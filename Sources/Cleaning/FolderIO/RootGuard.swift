@@ -17,14 +17,19 @@ package enum RootGuard {
     if let reason = foreignIndex(in: root) { return reason }
     guard settings.adopts else { return nil }
     let hasTag = (try? FolderRoot(path: root))?.has(FolderRules.cacheTag, in: []) == true
-    var kind = places.kind(of: root, isTagged: hasTag || settings.unit == .marker(FolderRules.cacheTag))
+    var kind = places.kind(
+      of: root, isTagged: hasTag || [.projects, .marker(FolderRules.cacheTag)].contains(settings.unit))
+    if kind == nil, settings.unit == .projects { return nil }
     if FolderRules.isCheckout({ access("\(root)/\($0)", F_OK) == 0 }) { kind = kind ?? "a source checkout" }
     if root.split(separator: "/").contains(where: { FolderRules.checkoutMarks.contains(String($0)) }) {
       kind = "a repository"
     }
     let protection = kind == nil ? Checkouts.protection(of: Array(root.utf8)) : nil
     if protection == .tracked { kind = "a part of a source checkout" }
-    if let kind { return "this is \(kind), not a cache: name the cache's own folder" }
+    if let kind {
+      return "this is \(kind), not a cache: name the cache's own folder"
+        + (kind.hasSuffix("checkout") ? ", or give --unit projects" : "")
+    }
     guard protection != nil, !hasTag else { return nil }
     return
       "this is in a source checkout whose list of files cannot be read. If it holds no sources, mark it as a cache: "
@@ -50,14 +55,26 @@ package enum RootGuard {
       + "back: let it delete by itself (--max_size), and only listen to its log\(leftover)"
   }
 
-  private static var places: ProtectedPlaces {
-    func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
-    func text(_ path: String) -> String { (try? WholeFile.read(path, maxBytes: maxFileBytes).get())?.pathText ?? "" }
+  /// Whether many programs have their caches in this folder.
+  static func isCacheHome(_ root: String) -> Bool { cacheHomes.contains { realPath($0) == root } }
+
+  private static let cacheHomes = homes.map { "\($0)/.cache" } + ["XDG_CACHE_HOME"].compactMap(variable)
+
+  private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
+  private static func text(_ path: String) -> String {
+    (try? WholeFile.read(path, maxBytes: maxFileBytes).get())?.pathText ?? ""
+  }
+
+  private static var homes: [String] {
     let others = text("/etc/passwd").split(separator: "\n").compactMap { line -> String? in
       let fields = line.split(separator: ":", omittingEmptySubsequences: false)
       return fields.count > 5 && uid_t(fields[2]).map { $0 == 0 || people ~= $0 } == true ? String(fields[5]) : nil
     }
-    let homes = (["HOME"].compactMap(variable) + others).compactMap(realPath).map { home in
+    return (["HOME"].compactMap(variable) + others).compactMap(realPath)
+  }
+
+  private static var places: ProtectedPlaces {
+    let homes = homes.map { home in
       let folders = ["\(home)/.config"] + ["XDG_CONFIG_HOME"].compactMap(variable)
       return (path: home, userDirs: folders.map { text("\($0)/user-dirs.dirs") }.joined(separator: "\n"))
     }

@@ -46,8 +46,11 @@ package final class Trash {
 
   package func has(_ name: String) -> Bool { (try? stat(name, in: descriptor)) != nil }
 
-  /// `status` is what the decision was about.
-  func move(_ place: FolderRoot.Place, _ status: stat, to name: String) throws(SystemError) -> Move {
+  /// `modified` is the time of the file that the decision was about.
+  func move(_ place: FolderRoot.Place, to name: String, modified: Int64?) throws(SystemError) -> Move {
+    defer { extendLifetime(place) }
+    let status = try stat(place.name, in: place.folder)
+    if let modified, !status.isFile || modified != status.times.modified { return .replaced }
     // Moving a directory writes its `..`.
     if status.isFolder, status.st_mode & S_IWUSR == 0 { allowWrites(place.name, in: place.folder, status) }
     guard renameat(place.folder, place.name, descriptor, name) == 0 else {
@@ -139,14 +142,13 @@ package final class Trash {
 
   /// Lists what earlier runs have left.
   package func leftovers() throws(FolderError) -> [TrashQueue.Item] {
-    var (items, whole): ([TrashQueue.Item], FolderSettings) = ([], FolderSettings(root: root.path))
-    whole.unit = .depth(2)
-    let rules = FolderRules(whole)
+    var items: [TrashQueue.Item] = []
     do throws(SystemError) {
       let listing = try root.list(Self.path)
       while let name = try listing.next() {
-        guard let status = try? stat(name, in: descriptor), status.isFile || status.isFolder,
-          let entry = FolderWalk(root, rules, from: Self.path.appending(name: name.nameBytes)).next()
+        guard let status = try? stat(name, in: descriptor),
+          !name.nameBytes.starts(with: EmptiedFolders.recordPrefix.utf8),
+          let entry = root.measure(Self.path.appending(name: name.nameBytes))
         else { continue }
         items.append(
           .init(

@@ -15,6 +15,10 @@ package final class UseTracker {
     static let used = Change(rawValue: 1)
     package static let written = Change(rawValue: 2)
     package static let removed = Change(rawValue: 4)
+    /// The entry is more than a plain file.
+    package static let compound = Change(rawValue: 8)
+
+    package var isUse: Bool { !isDisjoint(with: [.used, .written]) }
   }
 
   private struct Folder {
@@ -25,16 +29,20 @@ package final class UseTracker {
     /// The number of the last walk that has met it.
     var walk = 0
 
-    var isEntry: Bool { role == .inEntry(pathBytes: path.count) }
+    /// Files in a tool's folder are not counted, because several of them may make one entry.
+    var entryCount: Int { role == .open ? fileCount : role.membership?.key == path ? 1 : 0 }
   }
 
   /// A use is remembered for longer than an eviction waits in the janitor, because its report may be under way.
   private static let memoryMilliseconds: Int64 = 30_000
 
+  /// How far below its folder a sign may lie.
+  private static let signDepth = 4
+
   package var filter = SweepFilter(quietMilliseconds: 0)
   /// Events were lost.
   package var hasOverflowed = false
-  /// Entries have gone without an event of their own.
+  /// Entries have come or gone without an event of their own.
   package var hasLostFolders = false
   /// The folders for which the kernel had no watch left since `beginWalk`.
   package private(set) var unwatchedCount = 0
@@ -53,6 +61,8 @@ package final class UseTracker {
   private var folders: [Int32: Folder] = [:]
   private var numbers: [FolderPath: Int32] = [:]
   private var walk = 0
+  /// The folders whose role may have changed.
+  private var doubted: Set<FolderPath> = []
   /// What this process has done itself since the last `catchUp`.
   private var own: (opens: [FolderPath: Int], moves: Set<FolderPath>) = ([:], [])
 
@@ -66,7 +76,7 @@ package final class UseTracker {
   package func takeChanges() -> [Bytes: Change] {
     let now = wallMilliseconds()
     if abs(now - recent.turnedAt) >= Self.memoryMilliseconds { recent = ([:], recent.new, now) }
-    for (path, change) in changes where change != .removed { recent.new[pathHash(path.array)] = now }
+    for (path, change) in changes where change.isUse { recent.new[pathHash(path.array)] = now }
     return exchange(&changes, with: [:])
   }
 
@@ -74,7 +84,7 @@ package final class UseTracker {
 
   func complete(_ facts: inout EntryFacts) {
     let path = Bytes(facts.entry.path)
-    facts.hasUnreportedUse = changes[path] ?? .removed != .removed
+    facts.hasUnreportedUse = changes[path]?.isUse == true
     (facts.reportedUseMilliseconds, facts.isInOpenSweep) = (lastUse(of: path.array), filter.isUndecided(path))
   }
 
@@ -105,9 +115,9 @@ package final class UseTracker {
   func willMove(_ path: [UInt8]) { own.moves.insert(path) }
 
   func assign(_ role: FolderRules.Role, to number: Int32) {
-    if folders[number]?.isEntry == true { extent.entries -= 1 }
+    extent.entries -= folders[number]?.entryCount ?? 0
     folders[number]?.role = role
-    if folders[number]?.isEntry == true { extent.entries += 1 }
+    extent.entries += folders[number]?.entryCount ?? 0
     guard role.protection != nil else { return }
     didList(number, fileCount: 0)
     for child in folders[number]?.children ?? [] { drop(child) }
@@ -117,7 +127,7 @@ package final class UseTracker {
     guard let former = folders[number]?.fileCount else { return }
     folders[number]?.fileCount = fileCount
     extent.files += fileCount - former
-    if !rules.hasDirectories { extent.entries = extent.files }
+    if folders[number]?.role == .open { extent.entries += fileCount - former }
   }
 
   /// A walk of all folders begins.
@@ -160,6 +170,7 @@ package final class UseTracker {
     own = ([:], [])
     filter.pass(wallMilliseconds(), uses: &uses)
     for entry in uses { changes[entry, default: []].insert(.used) }
+    for path in exchange(&doubted, with: []).sorted(by: { $0.count < $1.count }) { review(path) }
     for path in arrived { explore(path) }
   }
 
@@ -182,18 +193,18 @@ package final class UseTracker {
     let path = folder.path.appending(name: event.name)
     if event.has(IN_OPEN), isOwnOpen(path) { return }
     let isOwn = event.has(IN_MOVED_FROM) && own.moves.remove(path) != nil
-    if arrives || leaves || event.has(IN_CLOSE_WRITE), rules.decisiveNames.contains(event.name), !folder.path.isEmpty {
-      arrived.insert(folder.path)
+    // A new folder may have got its signs before it is watched.
+    let isDecisive = (arrives || leaves || event.has(IN_CLOSE_WRITE)) && rules.decisiveNames.contains(event.name)
+    if isDecisive || isFolder && arrives && rules.knowsTools {
+      doubted.formUnion(sequence(first: folder.path, next: \.parentPath).prefix(Self.signDepth))
     }
     guard folder.role.protection == nil else { return }
     if isFolder, arrives { arrived.insert(path) }
     if isFolder, leaves { leave(path, isMoved: event.has(IN_MOVED_FROM), isOwn: isOwn) }
-    var entry = path
-    if case .inEntry(let count) = folder.role {
-      entry.removeLast(path.count - count)
-    } else {
-      guard !isFolder, rules.protection(ofFile: path) == nil else { return }
-    }
+    let role = isFolder ? folder.role : rules.role(ofFile: path, in: folder.role)
+    guard role.protection == nil, !isFolder || role.membership != nil else { return }
+    if event.has(IN_OPEN), role.membership?.isReadIdly(path) == true { return }
+    let entry = role.membership?.key ?? path
     if !isFolder, arrives || leaves { didList(event.folder, fileCount: max(0, folder.fileCount + (arrives ? 1 : -1))) }
     if event.has(IN_OPEN | IN_ATTRIB) {
       let touch = SweepFilter.Touch(
@@ -202,31 +213,45 @@ package final class UseTracker {
       filter.touched(touch, extent, at: event.atMilliseconds, uses: &uses, isInOrder: isInOrder)
     } else if !isOwn {
       filter.written(Bytes(path))
-      changes[Bytes(entry), default: []].insert(leaves && folder.role == .open ? .removed : .written)
+      changes[Bytes(entry), default: []].formUnion([
+        leaves && folder.role.membership == nil ? .removed : .written, role.membership == nil ? [] : .compound,
+      ])
     }
   }
 
   private func leave(_ path: [UInt8], isMoved: Bool, isOwn: Bool) {
     guard let number = numbers[path], let folder = folders[number] else { return }
-    if folder.isEntry, !isOwn { changes[Bytes(path), default: []].insert(.removed) }
-    if isMoved, folder.role == .open { hasLostFolders = true }
+    if let key = folder.role.membership?.key, !isOwn {
+      changes[Bytes(key), default: []].formUnion([.removed, .compound])
+    }
+    if isMoved, folder.role.membership == nil, folder.role.protection == nil { hasLostFolders = true }
     drop(number)
   }
 
-  /// Watches a new folder, or one whose role may have changed. What is in it by now counts as written.
+  /// Follows a folder that has become a checkout, an entry or a tool's, or is none of these any more.
+  private func review(_ path: FolderPath) {
+    guard let former = numbers[path].flatMap({ folders[$0]?.role }),
+      let above = path.isEmpty ? .open : numbers[path.parentPath].flatMap({ folders[$0]?.role }),
+      root.role(of: path, in: above, rules) != former
+    else { return }
+    if former.tool == nil { hasLostFolders = true }
+    explore(path)
+  }
+
+  /// Watches a new folder, or one with a new role. What is in it by now counts as written.
   private func explore(_ path: [UInt8]) {
-    guard let parent = numbers[path.parentPath].flatMap({ folders[$0] }) else { return }
-    let walk = FolderWalk(root, rules, from: path, above: parent.role)
+    guard let above = path.isEmpty ? .open : numbers[path.parentPath].flatMap({ folders[$0]?.role }) else { return }
+    let walk = FolderWalk(root, rules, from: path, above: above)
     walk.tracker = self
     for entry in walk where entry.protection == nil {
       filter.written(Bytes(entry.path))
-      changes[Bytes(entry.path), default: []].insert(.written)
+      changes[Bytes(entry.path), default: []].formUnion([.written, entry.membership == nil ? [] : .compound])
     }
   }
 
   /// Whether these files were touched in the order of a walk.
   private func isInOrder(_ paths: [Bytes]) -> Bool {
-    if rules.hasDirectories { return true }
+    if extent.entries < extent.files { return true }
     let times = Dictionary(paths.enumerated().map { ($1.array, Int64($0)) }) { first, _ in first }
     var order = WalkOrder()
     for folder in Set(paths.map(\.array.parentPath)) {

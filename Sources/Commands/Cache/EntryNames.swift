@@ -31,7 +31,7 @@ struct EntryNames {
       case .text(let root)? = facts["root"]
     else { return }
     folder = FolderSettings(root: root)
-    try folder?.take(["unit", "layout"].compactMap { name in facts[name].map { (name, $0.plainText) } })
+    try folder?.take(["unit", "layout", "tools"].compactMap { name in facts[name].map { (name, $0.plainText) } })
   }
 
   var hasFolder: Bool { folder != nil }
@@ -52,10 +52,12 @@ struct EntryNames {
       }
       return key?.text.map(Target.key) ?? asKey
     }
-    let (rules, names) = (FolderRules(folder), Array(path.utf8).names)
-    for above in names.indices.dropLast(hasStar ? 1 : 0).map({ FolderPath(names: Array(names[...$0])) }) {
-      let role = rules.role(ofFolder: above, in: .open) { access("\(folder.root)/\(above.pathText)/\($0)", F_OK) == 0 }
-      if case .inEntry = role { return above.pathText == path ? .key(path) : .part(of: above.pathText) }
+    // Without access to the folder, a pin on the path still protects the entry that it lies in.
+    let inner = hasStar ? Array(path.utf8).parentPath : Array(path.utf8)
+    if let key = (try? FolderRoot(path: folder.root)).flatMap({ EntryFinder($0, FolderRules(folder)).key(of: inner) })?
+      .pathText
+    {
+      return key == path ? .key(path) : .part(of: key)
     }
     return hasStar ? .prefix(String(path.dropLast())) : isFolder ? .prefix(path.isEmpty ? "" : path + "/") : .key(path)
   }
@@ -92,7 +94,7 @@ struct EntryNames {
     switch try target(argument) {
     case .part(let key) where forEviction:
       throw CommandFailure(
-        "\(argument) is a part of the entry \(key), which goes only whole: name that directory", code: .usage)
+        "\(argument) is a part of the entry \(key), which goes only whole: name that entry", code: .usage)
     case .key(let key), .part(let key): return [Bytes(key)]
     case .prefix(let prefix):
       let keys = try await keys(withPrefix: prefix, sparesPins: forEviction)

@@ -52,7 +52,8 @@ struct JanitorCommand: ParsableCommand {
       "With --s3: report uses from the bucket's server access logs, which the store delivers to this place. The cache's policy "
         + "needs late=2d.", valueName: "bucket[/prefix]"))
   var accessLog: String?
-  @Option(help: "What an entry is: a file, or a directory at depth=N or with marker=NAME.")
+  @Option(
+    help: "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects.")
   var unit: String = "file"
   @Option(
     help: ArgumentHelp("Never delete this path, or files and folders of this name (repeatable).", valueName: "glob"))
@@ -61,6 +62,9 @@ struct JanitorCommand: ParsableCommand {
     help: ArgumentHelp(
       "Adopt files of this name although they look like the cache program's own (repeatable).", valueName: "glob"))
   var include: [String] = []
+  @Option(
+    help: "With --adopt-every: whether the caches of known tools are cleaned by their own units: auto, on or off.")
+  var tools = "auto"
   @Flag(help: "With --unit: a directory may go with the source checkouts in it.")
   var deleteCheckouts = false
   @Flag(help: "A newer access or change time does not count as use; a newer modification time does.")
@@ -132,8 +136,10 @@ struct JanitorCommand: ParsableCommand {
     (folder.layout, folder.excluded, folder.included) = (try JanitorLayout(layout).description, exclude, include)
     (folder.keepsFolders, folder.ignoresTimes, folder.isDryRun) = (keepFolders, ignoreTimes, dryRun)
     (folder.deletesCheckouts, folder.adopts) = (deleteCheckouts, adoptEvery != nil)
-    do { try folder.take([("grace", grace), ("unit", unit)] + (adoptEvery.map { [("adopt-every", $0)] } ?? [])) } catch
-    {
+    do {
+      try folder.take(
+        [("grace", grace), ("unit", unit), ("tools", tools)] + (adoptEvery.map { [("adopt-every", $0)] } ?? []))
+    } catch {
       throw CommandFailure("--\(error.field): \(error.detail)")
     }
     folder.anchorExcludedPaths()

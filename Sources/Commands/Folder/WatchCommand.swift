@@ -27,7 +27,8 @@ struct WatchCommand: AsyncParsableCommand {
   var minFree: String?
   @Option(help: ArgumentHelp("The same while fewer of the disk's inodes are free: 5%.", valueName: "percent"))
   var minFreeInodes: String?
-  @Option(help: "What an entry is: a file, or a directory at depth=N or with marker=NAME.")
+  @Option(
+    help: "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects.")
   var unit = "file"
   @Option(
     help: ArgumentHelp("Never delete this path, or files and folders of this name (repeatable).", valueName: "glob"))

@@ -9,6 +9,7 @@ import Primitives
 import Settings
 import SidecarCore
 import SidecarServer
+import ToolProfiles
 
 /// `leasehold interface`: names that programs rely on, and that are not shown elsewhere in a machine-readable form.
 /// Each line has the name of a list, a tab, the item, and its promised properties, each after two spaces.
@@ -30,6 +31,10 @@ struct InterfaceCommand: ParsableCommand {
       for each in settings {
         print("cache-settings", title, each.name, each.kind, each.standard, each.help, separator: "\t")
       }
+    }
+    for tool in Profile.all {
+      let rest = tool.ownCleaner.map { "; the rest is left to \($0)" } ?? ""
+      print("tools", tool.name, tool.triedWith, tool.summary + rest, separator: "\t")
     }
     for name in AccessLogFormat.names { say("flags", "--sidecar-format \(name)") }
     for code in CommandFailure.Code.allCases { say("flags", "exit code \(code.rawValue)") }

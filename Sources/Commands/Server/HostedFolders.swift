@@ -100,11 +100,22 @@ final class HostedFolders: Sendable {
     return kept
   }
 
+  /// An empty file marks a folder that was first kept with profiles.
+  private func predatesProfiles(_ cache: String, _ settings: FolderSettings) -> Bool {
+    let file = "\(dataDirectory)/profiles-\(cache)"
+    guard !RootGuard.hasBeenKept(settings.root) else { return realPath(file) == nil }
+    if let reason = WholeFile.replace(file, with: []) {
+      logger.warning("the next start may need tools=on", metadata: ["reason": "\(reason)"])
+    }
+    return false
+  }
+
   private func start(_ cache: String, _ settings: FolderSettings) -> Running {
     listen(cache, settings)
     let one = Running(settings)
     var program = JanitorProgram(cache: cache, root: settings.root, eventSocketPath: eventsPath)
     program.folder = settings
+    program.folder.predatesProfiles = predatesProfiles(cache, settings)
     one.thread.start()
     one.thread.submit { [self, program] state in
       guard case .active = state, let link = sidecar.caches[cache]?.folder else { return }

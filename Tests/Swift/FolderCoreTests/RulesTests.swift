@@ -44,9 +44,14 @@ import Testing
     for unit in ["unit=file", "unit=depth=2"] {
       #expect(try rules(unit).role(ofFolder: path, in: .open) { $0 == mark } == .leftOut(.checkout))
     }
-    #expect(try rules("unit=depth=1").protection(ofPart: path, isFolder: true) { $0 == mark } == .holdsCheckout)
     #expect(
-      try rules("unit=depth=1,delete-checkouts=true").protection(ofPart: path, isFolder: true) { $0 == mark } == nil)
+      try rules("unit=depth=1").protection(ofPart: path, of: Membership(path), isFolder: true, isOrdinary: true) {
+        $0 == mark
+      } == .holdsCheckout)
+    #expect(
+      try rules("unit=depth=1,delete-checkouts=true").protection(
+        ofPart: path, of: Membership(path), isFolder: true, isOrdinary: true
+      ) { $0 == mark } == nil)
   }
 
   @Test("Personal folders are refused in the user's language and places")

@@ -6,7 +6,7 @@ import Testing
 
   private func file(links: Int) -> FolderEntry {
     var entry = FolderEntry([1])
-    (entry.diskBytes, entry.linked) = (1_000, [7: .init(links: links, diskBytes: 1_000)])
+    (entry.diskBytes, entry.linked) = (1_000, [7: .init(links: links, sizeBytes: 1, diskBytes: 1_000)])
     return entry
   }
 

@@ -41,6 +41,7 @@ import Testing
     Row("read by a build or a backup", .wait(.openSweep), .wait(.openSweep), nil) { $0.isInOpenSweep = true },
     Row("an open file", .wait(.held), .wait(.held), nil) { $0.isHeld = true },
     Row("a locked directory", .wait(.held)) { ($0.isHeld, $0.entry.isDirectory) = (true, true) },
+    Row("its tool is at work", .wait(.toolLock)) { $0.isLockedByTool = true },
     Row("a linked file", .keep(.linked), .keep(.linked), nil) { $0.isLinkedOutside = true },
     Row("a linked file, but times are ignored", nil, .keep(.linked), nil) {
       ($0.isLinkedOutside, $0.ignoresTimes) = (true, true)

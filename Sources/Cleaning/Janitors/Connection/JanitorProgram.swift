@@ -41,7 +41,7 @@ package struct JanitorProgram: Sendable {
     (self.cache, self.eventSocketPath) = (cache, eventSocketPath)
     // An absolute path, for readers of the reports. Links are kept, because they may be changed to another folder.
     folder = FolderSettings(root: FileAccess.absolute(root))
-    (folder.kernel, folder.adopts) = (.off, false)
+    (folder.kernel, folder.adopts, folder.predatesProfiles) = (.off, false, true)
   }
 
   package var isDryRun: Bool { folder.isDryRun }

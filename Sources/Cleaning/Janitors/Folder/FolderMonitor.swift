@@ -65,6 +65,13 @@ package final class FolderMonitor {
     (self.program, self.folder, self.host, root) = (program, folder, host, folder.root)
     (layout, status) = (try JanitorLayout(program.folder.layout), FolderStatus(folder, report: report))
     index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache)
+    guard let link = host?.link else { return }
+    folder.hasPin = { entry in
+      let rules = link.rules()
+      // The pin of a build folder covers the units in it.
+      return entry.parts.contains { rules.hasPin(atOrBelow: Bytes($0.path)) }
+        || entry.tool?.whole.map { rules.isPinned(Bytes($0.key)) } == true
+    }
   }
 
   private var ttlMilliseconds: Int64 { index.policy?.ttlMilliseconds ?? CachePolicy.defaultTTLMilliseconds }
@@ -164,17 +171,18 @@ package final class FolderMonitor {
     let first = changes.count
     for (path, change) in tracker.takeChanges() {
       guard let key = try? layout.key(at: path.array, in: root) else { continue }
-      guard let file = try? root.status(path.array) else {
-        if change.contains(.removed), root.lacks(path.array) { changes.append(FolderNews(key, .removed)) }
-        continue
+      let file = change.contains(.compound) ? nil : try? root.status(path.array)
+      if let file, file.isFile, change != .used {
+        weigh(key, root.entry(path.array, file))
+        changes.append(FolderNews(key, .written, sizeBytes: Int64(file.st_size)))
+      } else if change == .used || change.contains(.compound) {
+        if change.isUse { changes.append(FolderNews(key, .opened)) }
+        if change != .used || file == nil && folder.finder.tool(at: path.array) == nil, unmeasured[path.array] == nil {
+          unmeasured[path.array] = now
+        }
+      } else if change.contains(.removed), root.lacks(path.array) {
+        changes.append(FolderNews(key, .removed))
       }
-      guard folder.rules.hasDirectories ? file.isFolder : file.isFile else { continue }
-      let isWritten = !change.isDisjoint(with: [.written, .removed])
-      if isWritten, file.isFile { weigh(key, root.entry(path.array, file)) }
-      if isWritten, file.isFolder, unmeasured[path.array] == nil { unmeasured[path.array] = now }
-      changes.append(
-        FolderNews(key, file.isFile && isWritten ? .written : .opened, sizeBytes: file.isFile ? Int64(file.st_size) : 0)
-      )
     }
     if changes.count > first, let latest = changes.last?.key {
       host?.note(.uses(count: changes.count - first, latest: latest))
@@ -190,8 +198,9 @@ package final class FolderMonitor {
 
   /// Reports the size of an entry.
   func measure(_ path: FolderPath) {
-    guard let entry = folder.entry(at: path), entry.protection == nil, let key = try? layout.key(at: path, in: root)
-    else { return }
+    guard let key = try? layout.key(at: path, in: root) else { return }
+    guard let entry = folder.finder.entry(path, isAlone: true) else { return changes.append(FolderNews(key, .removed)) }
+    guard entry.protection == nil else { return }
     weigh(key, entry)
     changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes))
   }
@@ -209,7 +218,7 @@ package final class FolderMonitor {
 
   /// The inodes of an average entry; nil for directories of which none has been seen yet.
   var inodesPerEntry: Int64? {
-    guard folder.rules.hasDirectories else { return 1 }
+    guard folder.rules.hasDirectories else { return result.map { max(1, $0.inodes / max(1, $0.entries)) } ?? 1 }
     if let tracker = folder.tracker, tracker.extent.entries > 0 {
       return Int64((tracker.extent.files + tracker.folderCount) / tracker.extent.entries)
     }
@@ -256,5 +265,13 @@ package final class FolderMonitor {
     host?.link.usage.withLock { ($0.isMeasured, $0.extraBytes) = (true, scan.result.usedBytes &- scan.result.bytes) }
     tell(status.trackingFault(trackingError))
     try status.send(to: index, host?.link, at: now)
+  }
+}
+
+extension CacheRules {
+  fileprivate func hasPin(atOrBelow path: Bytes) -> Bool {
+    let folder = path + "/"
+    return isPinned(path) || pins.all.contains { $0.bytes.hasPrefix(folder) }
+      || policy.rules.contains { $0.isPinned && $0.prefix.hasPrefix(folder) }
   }
 }

@@ -12,7 +12,7 @@ package struct FolderPreview: Sendable {
 
   init(_ found: FolderScan.Result, of folder: CacheFolder, _ link: FolderLink) {
     let (policy, settings, space) = (link.rules().policy, folder.rules.settings, folder.root.space)
-    let things = folder.rules.hasDirectories ? "directories" : "files"
+    let things = !found.tools.isEmpty ? "entries" : folder.rules.hasDirectories ? "directories" : "files"
     let ttl = DurationText.text(milliseconds: policy.ttlMilliseconds)
     summary = "\(settings.root): \(Figures.count(found.entries)) \(things) (\(Figures.bytes(found.usedBytes)))"
     if found.due.entries > 0 {
@@ -41,6 +41,7 @@ package struct FolderPreview: Sendable {
     }
     deletesAtOnce = !lines.isEmpty
     if lines.isEmpty { lines.append("Nothing would go at once.") }
+    lines += found.tools.sorted { $0.key < $1.key }.map { "  \($0.key): \($0.value.all); unused: \($0.value.due)" }
     if !settings.ignoresTimes, folder.root.mount.recording == .never {
       lines.append("It is mounted with noatime, so earlier reads have left no trace: all count as used now.")
     }

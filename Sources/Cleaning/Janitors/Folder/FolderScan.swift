@@ -8,7 +8,19 @@ import SidecarCore
 /// Reconciles a folder with its entries, in short steps. It reads the entries, walks the folder, and reads the entries again
 /// if some had no file. Only differences go to the sidecar.
 final class FolderScan {
+  struct Amount: CustomStringConvertible {
+    private var entries: Int64 = 0
+    private var bytes: Int64 = 0
+
+    mutating func add(_ more: Int64) { (entries, bytes) = (entries + 1, bytes + more) }
+    var description: String {
+      "\(Figures.count(entries)) \(entries == 1 ? "entry" : "entries") (\(Figures.bytes(bytes)))"
+    }
+  }
+
   struct Result {
+    /// By the tool's name.
+    var tools: [String: (all: Amount, due: Amount)] = [:]
     var entries: Int64 = 0
     var bytes: Int64 = 0
     /// What the entries count towards the size limit, and the part of it that cannot be freed.
@@ -44,6 +56,8 @@ final class FolderScan {
   private var reconciliation: Reconciliation
   private var evidence: RootEvidence
   private var liveCount = 0
+  /// New entries of several files. They are adopted last, with the newest use among the entries of their files.
+  private var adoptions: [FolderPath: FolderNews] = [:]
 
   init(for monitor: FolderMonitor) {
     (self.monitor, folder, evidence) = (monitor, monitor.folder, monitor.program.evidence)
@@ -71,10 +85,11 @@ final class FolderScan {
       phase = reconciliation.hasMissing ? .forgetting(after: Bytes()) : .done
     case .forgetting(let after):
       let page = try monitor.index.ask(.entries(after: after))
-      for entry in page.entries where entry.isLive { forgetIfAbsent(entry.key) }
+      for entry in page.entries where entry.isLive { forgetIfAbsent(entry) }
       phase = page.next.isEmpty ? .done : .forgetting(after: page.next)
     case .done: break
     }
+    if isDone { monitor.changes += exchange(&adoptions, with: [:]).values }
   }
 
   private func expect(_ entry: FolderAnswer.Entry) {
@@ -87,10 +102,21 @@ final class FolderScan {
     }
   }
 
-  private func forgetIfAbsent(_ key: Bytes) {
+  private func forgetIfAbsent(_ entry: FolderAnswer.Entry) {
+    let key = entry.key
     guard let path = try? monitor.layout.path(of: key), reconciliation.isMissing(pathHash(path)) else { return }
-    // The entry is older than its protection. No size limit tries it, and it is forgotten when it expires.
-    guard folder.root.lacks(path) else { return monitor.weigh(key, FolderEntry(path, protection: .notAnEntry)) }
+    if let found = folder.finder.entry(path) {
+      // It has arrived since, or it is older than its protection and is forgotten when it expires.
+      guard let unit = folder.finder.membership(of: path)?.key, unit != path else { return monitor.weigh(key, found) }
+      let idle = max(0, wallMilliseconds() - entry.usedUntilMilliseconds)
+      if let former = adoptions[unit]?.idleMilliseconds {
+        adoptions[unit]?.idleMilliseconds = min(idle, former)
+      } else if adopts {
+        monitor.changes.append(FolderNews(Bytes(unit), .loggedRead, idleMilliseconds: idle))
+      }
+      if adopts { monitor.changes.append(FolderNews(key, .absent)) }
+      return
+    }
     result.absent += 1
     if adopts { monitor.changes.append(FolderNews(key, .absent)) }
   }
@@ -129,8 +155,9 @@ final class FolderScan {
   /// Returns for how long it has been unused.
   private func adopt(_ entry: FolderEntry, as key: Bytes) -> Int64 {
     let recording = folder.rules.settings.ignoresTimes ? nil : folder.root.mount.recording
-    let idle = entry.times.idleMilliseconds(age, recording, at: wallMilliseconds())
-    if adopts { monitor.changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)) }
+    let idle = entry.times.idleMilliseconds(entry.age(age), recording, at: wallMilliseconds())
+    let news = FolderNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)
+    if adopts, entry.membership == nil { monitor.changes.append(news) } else if adopts { adoptions[entry.path] = news }
     return idle
   }
 
@@ -141,7 +168,10 @@ final class FolderScan {
     (result.bytes, result.usedBytes) = (result.bytes &+ entry.sizeBytes, result.usedBytes + used)
     if !folder.links.knows(entry) { monitor.hasNewLinks = true }
     if isKnown || entry.times.changed > begunAt - (adopts ? 0 : Self.reportMilliseconds) { result.known += 1 }
+    let tool = entry.tool?.profile.name
+    if let tool { result.tools[tool, default: (Amount(), Amount())].all.add(used) }
     guard case .delete = facts.verdict else { return result.stuckBytes += folder.isStuck(entry) ? used : 0 }
+    if let tool { result.tools[tool]?.due.add(used) }
     let hasArrived = entry.times.changed > begunAt - policy.ttlMilliseconds
     result.due = (result.due.entries + 1, result.due.bytes + used, result.due.arrived + (hasArrived ? 1 : 0))
   }

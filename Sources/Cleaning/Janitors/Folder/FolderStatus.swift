@@ -21,13 +21,16 @@ struct FolderStatus {
   /// How many entries only their times have kept: at the last scan, and among the recent evictions.
   private var scanned: (all: Int64, touched: Int64) = (0, 0)
   private var verdicts: (all: Int64, touched: Int64) = (0, 0)
+  private var tools: [Notice] = []
   private var said: Set<String> = []
 
   init(_ folder: CacheFolder, report: @escaping (String) -> Void) {
     let settings = folder.rules.settings
     (self.folder, self.report, census) = (folder, report, FolderCensus(root: settings.root))
     (census.isDryRun, census.hasDirectories) = (settings.isDryRun, folder.rules.hasDirectories)
-    census.settings = ["unit": settings.unit.text, "layout": settings.layout]
+    census.settings = [
+      "unit": settings.unit.text, "layout": settings.layout, "tools": folder.rules.knowsTools ? "on" : "off",
+    ]
     if settings.kernel != .off { census.settings["sweeps"] = settings.sweeps.rawValue }
   }
 
@@ -39,6 +42,9 @@ struct FolderStatus {
     (census.adopts, census.comparedAtMilliseconds, scanned) = (adopts, wallMilliseconds(), (found.known, found.touched))
     (census.entries, census.bytes, census.known) = (found.entries, found.bytes, found.known)
     (census.absent, census.unreadable) = (found.absent, found.unreadable)
+    tools = found.tools.sorted { $0.key < $1.key }.map {
+      Notice("well", "\(census.root): \($0.key) has \($0.value.all)", remedy: "")
+    }
   }
 
   /// Recent verdicts weigh more.
@@ -56,7 +62,7 @@ struct FolderStatus {
     }
     census.keptByTimes = [scanned, verdicts].map { $1 >= WalkOrder.minFiles && 2 * $1 > $0 ? $1 : 0 }.max() ?? 0
     if census.comparedAtMilliseconds != nil {
-      census.notices = keptPaths + cautions + (link.flatMap(size).map { [$0] } ?? [])
+      census.notices = tools + keptPaths + cautions + (link.flatMap(size).map { [$0] } ?? [])
     }
     for notice in census.notices where notice.mark != "well" {
       sayOnce("\(notice.text); \(notice.remedy)", topic: notice.remedy)
@@ -89,7 +95,7 @@ struct FolderStatus {
           "\(census.root): a program has read most files in order. It may be a build, so that has counted as use",
           remedy: "if it is a backup or a scanner, nothing will expire: set sweeps=ignore"))
     }
-    if folder.rules.hasDirectories, !OpenFiles.seesMachine {
+    if folder.rules.hasDirectories || !tools.isEmpty, !OpenFiles.seesMachine {
       notices.append(
         Notice(
           "note",
@@ -136,7 +142,7 @@ struct FolderStatus {
   func explain(_ question: FolderLink.Question, _ layout: JanitorLayout) -> [String] {
     var sentences: [String] = []
     let demand = Demand(.expired, lastUseMilliseconds: question.lastUseMilliseconds)
-    if let path = try? layout.path(of: question.key), let entry = folder.entry(at: path),
+    if let path = try? layout.path(of: question.key), let entry = folder.finder.entry(path),
       let reason = folder.facts(about: entry, demand, checksProcesses: true).verdict.reason
     {
       sentences.append("\(folder.root.shown(path)) stays because \(reason.explanation.text).")

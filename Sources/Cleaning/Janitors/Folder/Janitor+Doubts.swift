@@ -27,11 +27,11 @@ extension Janitor {
       if !open.isEmpty, evidence.fits(at: now) { reconsider(&reply, now) }
       tell(&reply, now)
     }
-    if open.isEmpty {
+    if open.isEmpty, busy.isEmpty {
       conversation.prolongedAt = now
     } else if conversation.isDue(conversation.prolongedAt, JanitorConversation.prolongMilliseconds, at: now) {
       conversation.prolongedAt = now
-      for sequence in open.keys.sorted() { reply.say("wip", sequence) }
+      for sequence in open.keys.sorted() + busy.keys { reply.say("wip", sequence) }
     }
     if evidence.state == .misses,
       conversation.isDue(conversation.explainedAt, JanitorConversation.reminderMilliseconds, at: now)
@@ -49,7 +49,7 @@ extension Janitor {
 
   private func hasFile(_ key: Bytes) -> Bool {
     guard let status = try? folder.root.status(layout.path(of: key)) else { return false }
-    return folder.rules.hasDirectories ? status.isFolder : status.isFile
+    return folder.rules.knowsTools || (folder.rules.hasDirectories ? status.isFolder : status.isFile)
   }
 
   /// Reports on the directory and the disk. Also asks for live entries while nothing proves that the directory is the

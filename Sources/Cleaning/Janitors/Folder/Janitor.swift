@@ -45,7 +45,11 @@ package struct Janitor: EvictionWorker {
   /// How long an eviction waits for a busy entry. It is shorter than the time after which the sidecar sends it again.
   private static let waitMilliseconds: ClosedRange<Int64> = 2_000...20_000
 
-  package let subscription = (suffix: "", inflight: 256)
+  /// Evictions wait this long for a tool's lock, so that the order of uses survives a long build. Others pass them.
+  private static let lockWaitMilliseconds: Int64 = 600_000
+  private static let maxLocked = 2_048
+
+  package let subscription = (suffix: "", inflight: 2 * Self.maxLocked)
   /// Files are moved at once.
   package let isBusy = false
   let options: JanitorProgram
@@ -58,7 +62,7 @@ package struct Janitor: EvictionWorker {
   /// Events whose files are absent, while nothing shows that the janitor looks in the right place.
   var open: [UInt64: Open] = [:]
   /// Evictions of entries that are busy, with the time of the first look.
-  var busy: [UInt64: (event: EvictEvent, since: Int64)] = [:]
+  var busy: [UInt64: (event: EvictEvent, since: Int64, locked: Membership?)] = [:]
   var conversation = JanitorConversation()
   var trash = TrashQueue()
   var release = SpaceRelease()
@@ -189,9 +193,12 @@ package struct Janitor: EvictionWorker {
       totals.absent += 1
       say("absent \(key)")
     case .stays(let facts):
+      if facts.verdict == .wait(.toolLock), now - busySince < Self.lockWaitMilliseconds, busy.count < Self.maxLocked {
+        return busy[event.sequence] = (event, busySince, facts.entry.membership)
+      }
       // An eviction for size does not wait: the next entry can go in its place.
       if case .wait = facts.verdict, event.reason != .size, now - busySince < waitMilliseconds {
-        return busy[event.sequence] = (event, busySince)
+        return busy[event.sequence] = (event, busySince, nil)
       }
       return leave(facts, event, &reply, now)
     }
@@ -211,7 +218,10 @@ package struct Janitor: EvictionWorker {
     }
     conversation.lookedAgainAt = now
     monitor?.catchUp()
-    for waiting in busy.sorted(by: { $0.key < $1.key }) { remove(waiting.value.event, &reply, now) }
+    for (_, waiting) in busy.sorted(by: { $0.key < $1.key }) {
+      if now - waiting.since < Self.lockWaitMilliseconds, waiting.locked.map(folder.isLocked) == true { continue }
+      remove(waiting.event, &reply, now)
+    }
   }
 
   private mutating func leave(_ facts: EntryFacts, _ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) {
@@ -222,14 +232,14 @@ package struct Janitor: EvictionWorker {
       return refuse(event, why, &reply)
     }
     // The monitor sums up the reasons that may keep thousands of files.
-    let isSummed = monitor != nil && mark ?? .well != .well
+    let isSummed = monitor != nil && (mark ?? .well != .well || facts.entry.protection != nil && event.isDeletedByCache)
     if !isSummed || options.isVerbose { report("left alone, \(why): \(key)") }
     if case .protected = reason { return forget(event, &reply) }
     noteFound(key, &reply, now)
     if case .undeletable = reason { totals.failed += 1 } else { totals.newer += 1 }
     if let monitor {
       monitor.status.noteVerdict(isTouched: monitor.isSuspect(facts.verdict))
-      monitor.weigh(key, facts.entry)
+      if facts.entry.membership?.isBuildFolder != true { monitor.weigh(key, facts.entry) }
     }
     // An entry whose references are gone cannot live on. Parked, it comes again at the next start.
     if case .undeletable = reason, event.reason == .cascade { return reply.say("term", event.sequence, why: why) }
@@ -246,10 +256,15 @@ package struct Janitor: EvictionWorker {
     guard !options.isDryRun else { return }
     monitor?.status.noteVerdict(isTouched: false)
     let (now, key) = (wallMilliseconds(), event.entry.key)
-    trash.add(.init(name: name, bytes: entry.ownBytes, inodes: entry.inodes, movedAtMilliseconds: now, key: key))
+    for (index, part) in CacheFolder.trashNames(of: entry, name).enumerated() {
+      let (bytes, inodes) = index == 0 ? (entry.ownBytes, entry.inodes) : (0, 1)
+      trash.add(
+        .init(name: part, bytes: bytes, inodes: inodes, movedAtMilliseconds: now, key: part == name ? key : nil))
+    }
     if event.cause == .request { trash.forget(key) }
-    if options.folder.keepsFolders || layout.keepsFolders || entry.isDirectory { return }
-    folders?.note(entry.path.parentPath, now: now)
+    if !layout.keepsFolders {
+      for folder in folder.rules.droppableFolders(of: entry) { folders?.note(folder, now: now) }
+    }
   }
 
   private mutating func refuse(_ event: EvictEvent, _ why: String, _ reply: inout JanitorReply) {
@@ -290,7 +305,7 @@ package struct Janitor: EvictionWorker {
     switch restoration {
     case .restored: break
     case .notInTrash:
-      if folder.root.lacks(path) {
+      if folder.finder.entry(path) == nil {
         guard evidence.fits(at: now) else {
           open[sequence] = .cancel(of: of, entry)
           return

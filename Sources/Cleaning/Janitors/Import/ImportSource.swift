@@ -26,7 +26,8 @@ package struct ImportSource: ImportFeed {
   package mutating func next(maxFiles: Int, now: Int64) -> ImportBatch? {
     var batch = ImportBatch()
     while batch.files < maxFiles, var entry = walk.next() {
-      batch.position = entry.path.names
+      // A plain janitor deletes single files, which would break a unit.
+      if entry.membership == nil { batch.position = entry.path.names } else { entry.protection = .programFile }
       do throws(SystemError) {
         let isFile = !entry.isDirectory && [nil, .programFile, .excluded].contains(entry.protection)
         let key = isFile ? try layout.key(at: entry.path, in: root) : nil

@@ -1,0 +1,131 @@
+import ToolProfiles
+
+/// The entry that a path belongs to, if that is more than one plain file.
+package final class Membership: Sendable, Equatable {
+  package let key: FolderPath
+  /// Both are nil for a directory that no profile has named.
+  package let tool: ToolFolder?
+  package let unit: Unit?
+  /// The place of this part in the order of deletion.
+  package let rank: Int
+
+  package init(_ key: FolderPath, tool: ToolFolder? = nil, unit: Unit? = nil, rank: Int = 0) {
+    (self.key, self.tool, self.unit, self.rank) = (key, tool, unit, rank)
+  }
+
+  package static func == (one: Membership, other: Membership) -> Bool { one.key == other.key && one.tool == other.tool }
+
+  package var isBuildFolder: Bool { key == tool?.path }
+  /// Whether a walk meets the entry in several places.
+  package var isScattered: Bool { isBuildFolder ? tool?.layout.units.isEmpty == false : unit?.isScattered == true }
+
+  /// Whether the tool reads this file without using the entry.
+  package func isReadIdly(_ path: FolderPath) -> Bool {
+    unit?.idleReads.contains { path.suffix($0.utf8.count).elementsEqual($0.utf8) } == true
+  }
+
+  /// The lock files. They may be above the root.
+  package var locks: [FolderPath] {
+    guard let tool, let unit else { return [] }
+    let captures = unit.keyPattern?.captures(in: tool.inner(key)) ?? [:]
+    return unit.locks.map { tool.outer($0.filled(with: captures).path) }
+  }
+}
+
+/// A folder that a profile has recognised. It may be the root, lie below it, or contain it.
+package final class ToolFolder: Sendable, Equatable {
+  /// The last names of all signs and markers. When one arrives, a folder above it may have become a tool's.
+  static let decisiveNames = Profile.all.flatMap { profile in
+    profile.manifests + profile.layouts.flatMap { $0.signs.joined() + $0.units.compactMap(\.marker) }
+  }.compactMap { $0.split(separator: "/").last.map(String.init) }
+  static let manifests = Array(Set(Profile.all.flatMap(\.manifests)))
+  private static let signs = Profile.all.indices.flatMap { profile in
+    Profile.all[profile].layouts.enumerated().flatMap { layout, one in
+      one.signs.map { (paths: $0, profile: profile, layout: layout) }
+    }
+  }
+
+  package let profile: Profile
+  package let layout: Layout
+  /// Empty if the folder is the root, or contains it.
+  package let path: FolderPath
+  /// The root's path in this folder, if it lies inside.
+  private let rootInside: FolderPath
+
+  /// `has` says whether the folder has a sign.
+  package init?(at path: FolderPath, rootInside: FolderPath = [], has: (String) -> Bool) {
+    guard let found = Self.signs.first(where: { $0.paths.allSatisfy(has) }) else { return nil }
+    (profile, self.path, self.rootInside) = (Profile.all[found.profile], path, rootInside)
+    layout = profile.layouts[found.layout]
+  }
+
+  package static func == (one: ToolFolder, other: ToolFolder) -> Bool {
+    one.path == other.path && one.layout.signs == other.layout.signs
+  }
+
+  /// The entry that a build folder is. The root itself never goes.
+  package var whole: Membership? { path.isEmpty ? nil : layout.whole.map { Membership(path, tool: self, unit: $0) } }
+  /// Whether its subfolders can be walked and cleaned independently.
+  package var isDivisible: Bool {
+    layout.whole == nil && layout.units.allSatisfy { !$0.isScattered && $0.locks.isEmpty }
+  }
+
+  /// The role of a path in this folder. A file that is an entry by itself gets `inTool`.
+  package func role(of path: FolderPath, isFolder: Bool, has: (String) -> Bool) -> FolderRules.Role {
+    let inner = inner(path)
+    guard let (unit, rank) = part(at: inner, isFolder: isFolder, has: has) else {
+      if isFolder, layout.units.contains(where: { $0.parts.contains { $0.leads(through: inner) } }) {
+        return .inTool(self)
+      }
+      return whole.map(FolderRules.Role.inEntry) ?? .leftOut(remainder)
+    }
+    if !isFolder, !unit.isScattered, !unit.isUsedByLinks, unit.locks.isEmpty { return .inTool(self) }
+    let captures = unit.parts[rank].captures(in: inner) ?? [:]
+    let key = unit.isScattered ? outer(unit.keyPattern?.filled(with: captures).path ?? []) : path
+    // A part may go only after those before it, so these must be in reach.
+    let earlier = rootInside.isEmpty ? [] : [key] + unit.parts[..<rank].map { outer($0.filled(with: captures).path) }
+    if earlier.contains(where: { $0.starts(with: "../".utf8) }) { return .leftOut(.partOutside(tool: profile.name)) }
+    return .inEntry(Membership(key, tool: self, unit: unit, rank: rank))
+  }
+
+  package func part(at inner: ArraySlice<UInt8>, isFolder: Bool, has: (String) -> Bool) -> (unit: Unit, rank: Int)? {
+    for unit in layout.units {
+      guard let rank = unit.parts.firstIndex(where: { $0.isDirectory == isFolder && $0.matches(inner) }) else {
+        continue
+      }
+      if !isFolder || unit.marker.map(has) != false { return (unit, rank) }
+    }
+    return nil
+  }
+
+  /// Where the parts of this entry may be: at a path, or among the names in a folder.
+  package func places(ofKey key: FolderPath) -> [(path: FolderPath, isFolderToSearch: Bool)] {
+    let filled = layout.units.filter(\.isScattered).flatMap { unit in
+      unit.keyPattern?.captures(in: inner(key)).map { captures in unit.parts.map { $0.filled(with: captures) } } ?? []
+    }
+    return filled.map { (outer($0.isWhole ? $0.path : $0.path.parentPath), !$0.isWhole) }.filter {
+      !$0.0.starts(with: "../".utf8)
+    }
+  }
+
+  private var remainder: Protection {
+    if layout.whole != nil, layout.units.isEmpty { return .partOutside(tool: profile.name) }
+    return .notAUnit(tool: profile.name, cleaner: profile.ownCleaner)
+  }
+
+  /// Turns a path below the root into one below this folder.
+  fileprivate func inner(_ outer: FolderPath) -> ArraySlice<UInt8> {
+    rootInside.isEmpty ? outer.dropFirst(path.isEmpty ? 0 : path.count + 1) : rootInside.appending(name: outer)[...]
+  }
+
+  fileprivate func outer(_ inner: FolderPath) -> FolderPath {
+    if rootInside.isEmpty { return inner.isEmpty ? path : path.appending(name: inner) }
+    if (inner + [slash]).starts(with: rootInside + [slash]) { return Array(inner.dropFirst(rootInside.count + 1)) }
+    return Array(String(repeating: "../", count: rootInside.names.count).utf8) + inner
+  }
+}
+
+extension Unit {
+  fileprivate var keyPattern: PathPattern? { key ?? parts.first }
+  fileprivate var isScattered: Bool { parts.count > 1 || key != nil }
+}

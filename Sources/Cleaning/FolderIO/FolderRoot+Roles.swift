@@ -1,0 +1,94 @@
+import FolderCore
+import Glibc
+import SystemCalls
+import ToolProfiles
+
+/// Gives the rules what they have to know of a folder's content.
+extension FolderRoot {
+  private static let maxStampBytes = 4 << 20
+
+  /// Whether a folder has this sign: see `Layout.signs`. A cache tag counts only if it is valid.
+  func has(_ sign: String, in folder: FolderPath) -> Bool {
+    if sign.utf8.first == UInt8(ascii: "=") {
+      let isBelow = !folder.isEmpty && !folder.lastName.elementsEqual("..".utf8)
+      return (isBelow ? folder : Array(resolvedPath(shown(folder)).utf8)).lastName.elementsEqual(sign.utf8.dropFirst())
+    }
+    if let star = sign.utf8.firstIndex(of: UInt8(ascii: "*")) {
+      let rest = sign.utf8[star...].dropFirst()
+      return names(in: folder).contains {
+        $0.starts(with: sign.utf8[..<star]) && !lacks(folder.appending(name: $0) + rest)
+      }
+    }
+    let (path, signature) = (folder.appending(name: sign.utf8), FolderRules.cacheTagSignature.utf8)
+    guard let status = try? stat(path.cString, in: descriptor) else { return false }
+    return sign != FolderRules.cacheTag
+      || status.isFile && (try? head(of: path, maxBytes: signature.count))?.elementsEqual(signature) == true
+  }
+
+  /// Empty if the folder cannot be read, which the walk reports.
+  func names(in folder: FolderPath) -> [[UInt8]] {
+    guard let listing = try? list(folder) else { return [] }
+    return Array(AnyIterator { (try? listing.next()).map { Array($0.nameBytes) } })
+  }
+
+  /// `listing` spares most system calls.
+  func role(of folder: FolderPath, in above: FolderRules.Role, _ rules: FolderRules, _ listing: FolderListing? = nil)
+    -> FolderRules.Role
+  {
+    var role = rules.role(ofFolder: folder, in: above) { listing?.mayHave($0) != false && has($0, in: folder) }
+    if folder.isEmpty, rules.knowsTools, role.protection == nil { role = roleOfRoot(own: role, rules) }
+    switch role {
+    case _ where role == above: return role
+    case .inTool(let tool): return tool.layout.whole.flatMap { veto(folder, $0, isInSources: true) } ?? role
+    case .inEntry(let entry) where entry.key == folder || !entry.isBuildFolder:
+      let isMarked = if case .marker = rules.settings.unit { true } else { false }
+      return veto(folder, entry.unit, isInSources: entry.isBuildFolder || isMarked) ?? role
+    default: return role
+    }
+  }
+
+  /// The outermost folder of a tool counts, unless the root is a cache of its own inside one of its entries.
+  private func roleOfRoot(own: FolderRules.Role, _ rules: FolderRules) -> FolderRules.Role {
+    let names = Array(resolvedPath(path).utf8).names
+    func ancestor(_ depth: Int) -> FolderPath { FolderPath(names: names[depth...].map { _ in Array("..".utf8) }) }
+    for depth in names.indices.dropFirst() {
+      let inside = FolderPath(names: Array(names[depth...]))
+      guard let tool = ToolFolder(at: [], rootInside: inside, has: { has($0, in: ancestor(depth)) }) else { continue }
+      // A project may be its own build folder.
+      if let whole = tool.layout.whole, own.tool != nil || veto(ancestor(depth), whole, isInSources: false) != nil {
+        continue
+      }
+      let isInUnit = (depth..<names.count).contains { last in
+        tool.part(at: FolderPath(names: Array(names[depth...last]))[...], isFolder: true) {
+          has($0, in: ancestor(last + 1))
+        } != nil
+      }
+      return isInUnit ? .leftOut(.partOutside(tool: tool.profile.name)) : rules.role(of: tool)
+    }
+    let isShared =
+      (own == .open || own == .amongSources) && rules.settings.unit == .file
+      && RootGuard.isCacheHome(resolvedPath(path))
+    return isShared ? .amongPrograms : own
+  }
+
+  /// Leaves out a directory that cannot be fetched or built again.
+  private func veto(_ folder: FolderPath, _ unit: Unit?, isInSources: Bool) -> FolderRules.Role? {
+    if unit?.keeps.contains(where: { holds($0, in: folder) }) == true { return .leftOut(.irreplaceable) }
+    guard isInSources, !folder.isEmpty else { return nil }
+    return Checkouts.protection(of: resolvedPath(path).utf8 + [slash] + folder).map(FolderRules.Role.leftOut)
+  }
+
+  private func holds(_ keep: Unit.Keep, in folder: FolderPath) -> Bool {
+    switch keep {
+    case .ifHas(let name): return has(name, in: folder)
+    case .ifOtherThan(let known): return names(in: folder).contains { !known.contains($0.pathText) }
+    case .ifFile(let name, let text):
+      let content: [UInt8]
+      do { content = try head(of: folder.appending(name: name.utf8), maxBytes: Self.maxStampBytes) } catch {
+        return !error.isAbsence
+      }
+      let texts = Set([shown(folder), resolvedPath(shown(folder))].map { text.replacing("{self}", with: $0) })
+      return texts.contains { content.filter { $0 != UInt8(ascii: "\r") }.contains(Array($0.utf8)) }
+    }
+  }
+}

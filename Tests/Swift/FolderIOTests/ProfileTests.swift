@@ -1,0 +1,122 @@
+import FolderCore
+import FolderIO
+import Foundation
+import Testing
+import ToolProfiles
+
+/// Builds the listing of each tool in `Tests/Profiles`. A line has a path, its entry's key or `stays`, and perhaps a content.
+@Suite struct ProfileTests {
+  private static let listings = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../../Profiles")
+
+  /// Returns the key of each path; nil if it stays.
+  private func build(_ tool: String, in tree: Tree) throws -> [String: String?] {
+    let file = Self.listings.appending(path: tool.lowercased().replacing(" ", with: "-") + ".txt")
+    var keys: [String: String?] = [:]
+    for line in try String(contentsOf: file, encoding: .utf8).split(separator: "\n") where !line.hasPrefix("#") {
+      let fields = line.split(separator: "\t").map(String.init)
+      let path = "\(tree.path)/\(fields[0])"
+      let folder = String(path[..<path.lastIndex(of: "/")!])
+      try FileManager.default.createDirectory(atPath: folder, withIntermediateDirectories: true)
+      let usual = path.hasSuffix(FolderRules.cacheTag) ? FolderRules.cacheTagSignature : "data"
+      let content = (fields.dropFirst(2).first ?? usual).replacing("\\n", with: "\n").replacing("{self}", with: folder)
+      if content.hasPrefix("-> ") {
+        try FileManager.default.createSymbolicLink(atPath: path, withDestinationPath: String(content.dropFirst(3)))
+      } else if !path.hasSuffix("/") {
+        try Data(content.utf8).write(to: URL(filePath: path))
+      }
+      keys[fields[0]] = .some(fields[1] == "stays" ? nil : fields[1])
+    }
+    return keys
+  }
+
+  private func existing(_ keys: [String: String?], in tree: Tree) -> Set<String> {
+    Set(keys.keys.filter { faccessat(AT_FDCWD, "\(tree.path)/\($0)", F_OK, AT_SYMLINK_NOFOLLOW) == 0 })
+  }
+
+  /// Deletes every entry, the innermost first, and calls `check` after each.
+  private func clean(_ settings: FolderSettings, check: (String) -> Void = { _ in }) throws {
+    let folder = try CacheFolder(settings)
+    try folder.beginDeleting()
+    let entries = folder.beginScan().filter { $0.protection == nil }.sorted { $0.path.count > $1.path.count }
+    for (number, entry) in entries.enumerated() {
+      _ = folder.remove(entry.path, Demand(.expired, lastUseMilliseconds: .max), as: "\(number)")
+      check(entry.path.pathText)
+    }
+  }
+
+  @Test("Each entry takes exactly its own paths along, and the rest stays for good", arguments: Profile.all.map(\.name))
+  func listing(tool: String) throws {
+    let tree = try Tree(":")
+    let keys = try build(tool, in: tree)
+    var (left, deleted): (_, Set<String>) = (Set(keys.keys), [])
+    try clean(tree.settings()) { key in
+      let gone = left.subtracting(existing(keys, in: tree))
+      #expect(gone == Set(keys.filter { $0.value == key }.keys), "\(key)")
+      left.subtract(gone)
+      deleted.insert(key)
+    }
+    #expect(deleted.symmetricDifference(keys.values.compactMap(\.self)) == [])
+    #expect(try tree.walk().filter { $0.protection == nil }.map(\.path.pathText) == [], "it is still recognised")
+  }
+
+  @Test(
+    "With any folder of a cache as the root, no entry is less than a whole part", arguments: Profile.all.map(\.name))
+  func rootInside(tool: String) throws {
+    let tree = try Tree(":")
+    let keys = try build(tool, in: tree)
+    func parts(_ entries: some Sequence<FolderEntry>) -> [String] {
+      entries.filter { $0.protection == nil }.flatMap { $0.parts.isEmpty ? [$0.path] : $0.parts.map(\.path) }.map(
+        \.pathText)
+    }
+    let (all, finder) = (
+      Set(parts(try tree.walk())), EntryFinder(try FolderRoot(path: tree.path), FolderRules(try tree.settings()))
+    )
+    for root in Set(keys.keys.flatMap { path in path.indices.filter { path[$0] == "/" }.map { String(path[..<$0]) } }) {
+      let inner = Array("\(root)/x".utf8)
+      guard finder.tool(at: inner) != nil || finder.membership(of: inner) != nil else { continue }
+      let found = parts(FolderWalk(try FolderRoot(path: "\(tree.path)/\(root)"), FolderRules(try tree.settings())))
+      #expect(Set(found.map { "\(root)/\($0)" }).subtracting(all) == [], "\(root)")
+    }
+  }
+
+  private static let cargoHome =
+    "f c/.package-cache c/credentials.toml c/registry/src/i/a/lib.rs c/git/checkouts/b/1/.git/HEAD"
+
+  @Test("An existing set-up gets the protection at once, and new deletions only by its setting")
+  func existingSetUp() throws {
+    let tree = try Tree(Self.cargoHome)
+    func entries(_ tools: FolderSettings.Tools) throws -> [String] {
+      var settings = try tree.settings()
+      (settings.predatesProfiles, settings.tools) = (true, tools)
+      return try CacheFolder(settings).beginScan().filter { $0.protection == nil }.map(\.path.pathText).sorted()
+    }
+    #expect(try entries(.auto) == ["c/registry/src/i/a"])
+    #expect(try entries(.on) == ["c/git/checkouts/b", "c/registry/src/i/a"])
+    #expect(try entries(.off) == ["c/.package-cache", "c/credentials.toml", "c/registry/src/i/a/lib.rs"])
+  }
+
+  @Test("Among projects, only build folders without tracked files are entries")
+  func projects() throws {
+    let tree = try Tree(
+      """
+      \(Self.cargoHome); f notes a/src/main.rs a/target/.rustc_info.json b/target/.rustc_info.json c2/target/own
+      tag a/target; tag b/target; git init -q a; git init -q b; git -C b add target
+      """)
+    #expect(try tree.protections("projects") == ["a/target": nil, "b/target": .tracked])
+  }
+
+  @Test("A unit waits while its tool holds a lock, even a shared one above the root")
+  func lock() throws {
+    let tree = try Tree(Self.cargoHome)
+    let folder = try CacheFolder(tree.settings(below: "/c/registry"))
+    try folder.beginDeleting()
+    func verdict() -> Verdict? {
+      let removal = folder.remove(Array("src/i/a".utf8), Demand(.expired, lastUseMilliseconds: .max), as: "1")
+      if case .stays(let facts) = removal { return facts.verdict } else { return nil }
+    }
+    let file = open(tree.path + "/c/.package-cache", O_RDONLY | O_CLOEXEC)
+    defer { close(file) }
+    #expect(flock(file, LOCK_SH) == 0 && verdict() == .wait(.toolLock))
+    #expect(flock(file, LOCK_UN) == 0 && verdict() == nil && folder.root.lacks(Array("src/i/a".utf8)))
+  }
+}
