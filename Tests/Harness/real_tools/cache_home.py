@@ -1,0 +1,35 @@
+"""`~/.cache` as a whole. Each project has a wheel in pip's cache, a virtual environment and an unknown program's folder."""
+
+from real_tools.pip import Pip
+from real_tools.served_case import below, payload
+from real_tools.virtual_environments import VirtualEnvironments
+
+
+class CacheHome(VirtualEnvironments):
+    place = ".cache"
+
+    def __init__(self, site):
+        super().__init__(site)
+        self.add_secrets("pip/http-v99/unknown")
+
+    def run_unknown_program(self, project):
+        """The program opens a stamp, and trusts the files beside it."""
+        folder = self.root / f"program-{project}"
+        try:
+            (folder / "stamp").read_bytes()
+            return []
+        except FileNotFoundError:
+            self.write(folder, below("data", payload(project)) | {"stamp": b"complete\n"})
+            return [folder.name]
+
+    def use(self, project):
+        return Pip.use(self, project) + super().use(project) + self.run_unknown_program(project)
+
+    def verify(self, project):
+        Pip.verify(self, project)
+        super().verify(project)
+        self.run_unknown_program(project)
+        self.check(project, self.root / f"program-{project}/data")
+
+
+CASES = [CacheHome]
