@@ -1,0 +1,32 @@
+extension Profile {
+  static let go = Profile(
+    name: "Go", triedWith: "1.19, 1.26",
+    places: ["$GOCACHE", "$XDG_CACHE_HOME/go-build", "$GOMODCACHE", "$GOPATH/pkg/mod", "~/go/pkg/mod"],
+    manifests: ["go.mod"],
+    summary: "a file of the build cache; a version of a module with its archive", ownCleaner: "go clean -modcache",
+    layouts: [
+      // Go makes the 256 folders only at a command's start, so they stay. It writes `trim.txt` at the end of the first build.
+      Layout(
+        signs: [["trim.txt", "README", "00", "ff"], ["=go-build", "README"]],
+        units: [
+          Unit(parts: ["{shard:2}/{hash:64}-a"]), Unit(parts: ["{shard:2}/{hash:64}-d"]),
+          // A program of `go run`.
+          Unit(parts: ["{shard:2}/{hash:64}-d/"]),
+        ]),
+      // `cache/lock` appears only when Go changes a `go.mod` or `go.sum`.
+      goModules(
+        in: "",
+        signs: ["=mod", "cache/lock", "cache/download/golang.org", "cache/download/github.com"].map {
+          ["cache/download", $0]
+        }),
+      goModules(in: "pkg/mod/", signs: [["pkg/mod/cache/download"]]),
+    ])
+
+  private static func goModules(in prefix: String, signs: [[String]]) -> Layout {
+    let download = "\(prefix)cache/download/{module**}/@v/v{version}"
+    // The tree goes first, because Go would trust an incomplete one without its `.partial`.
+    let tree: PathPattern = "\(prefix){module**}@v{version}/"
+    let files = ["partial", "zip", "ziphash", "info", "mod"].map { PathPattern(stringLiteral: "\(download).\($0)") }
+    return Layout(signs: signs, units: [Unit(parts: [tree] + files, locks: ["\(download).lock"])])
+  }
+}
