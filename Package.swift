@@ -149,6 +149,7 @@ let package = Package(
     pure("Cleaning/ToolProfiles", []),
     pure("Cleaning/FolderCore", ["Primitives", "ToolProfiles", collections]),
     shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "ToolProfiles"]),
+    shell("Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "SystemCalls"]),
     shell(
       "Cleaning/Janitors",
       [
@@ -170,9 +171,9 @@ let package = Package(
       name: "Commands",
       dependencies: [
         "AccessLogs", "AdapterCore", "Adapters", "CLinux", "CMimalloc", "CacheSidecar", "ClusterNode",
-        "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "FolderCore", "FolderIO", "Gateway",
-        "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol", "PeerTransport", "Primitives",
-        "Raft", "ServerMetrics",
+        "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "FolderCleaner", "FolderCore",
+        "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",
+        "PeerTransport", "Primitives", "Raft", "ServerMetrics",
         "Settings", "SidecarCore", "SidecarServer", "StateMachine", "TextFormats", "ToolProfiles", "Wire", arguments,
         logging, nioCore,
         nioHTTP1, nioPosix,

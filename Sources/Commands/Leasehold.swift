@@ -20,7 +20,8 @@ struct Leasehold: AsyncParsableCommand {
     CommandGroup(
       name: "Everyday",
       subcommands: [
-        WatchCommand.self, DoctorCommand.self, OpenCommand.self, ListCommand.self, ShowCommand.self, WhyCommand.self,
+        ScanCommand.self, CleanCommand.self, WatchCommand.self, DoctorCommand.self, OpenCommand.self, ListCommand.self,
+        ShowCommand.self, WhyCommand.self,
         SetCommand.self,
       ]),
     CommandGroup(

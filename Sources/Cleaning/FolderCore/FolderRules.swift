@@ -30,6 +30,8 @@ package struct FolderRules: Sendable {
   package static let trashName = ".leasehold-trash"
   /// Names in the root that begin like this are Leasehold's own.
   package static let ownPrefix = ".leasehold-"
+  /// `leasehold clean` gives a directory such a name before it deletes its files.
+  package static let leftoverPrefix = ownPrefix + "deleting-"
   package static let cacheTag = "CACHEDIR.TAG"
   /// The first bytes of a valid tag, by the Cache Directory Tagging Specification.
   package static let cacheTagSignature = "Signature: 8a477f597d28d172789f06886806bc55"
@@ -67,6 +69,7 @@ package struct FolderRules: Sendable {
   /// Why a folder need not even be opened; nil if its content decides.
   package func protection(ofFolder path: FolderPath, in parent: Role) -> Protection? {
     guard parent.protection == nil, parent.membership == nil else { return parent.protection }
+    if path.starts(with: Self.leftoverPrefix.utf8) { return .leftover }
     if path.elementsEqual("lost+found".utf8) || path.starts(with: Self.ownPrefix.utf8) { return .notAnEntry }
     if isExcluded(path, isFolder: true) { return .excluded }
     return (settings.adopts || hasDirectories) && Self.checkoutMarks.contains(FolderPath(path.lastName).pathText)
@@ -76,6 +79,7 @@ package struct FolderRules: Sendable {
   /// `has` says whether the folder has a sign, such as a name.
   package func role(ofFolder path: FolderPath, in parent: Role, has: (String) -> Bool) -> Role {
     if let protection = protection(ofFolder: path, in: parent) { return .leftOut(protection) }
+    if settings.sparesKeptFolders, !path.isEmpty, has(Self.trashName) { return .leftOut(.keptElsewhere) }
     if let tool = parent.tool { return tool.role(of: path, isFolder: true, has: has) }
     // Without adoption, a program has reported each file that goes.
     guard parent.membership == nil, settings.adopts || hasDirectories else { return parent }

@@ -72,6 +72,8 @@ package struct FolderSettings: Hashable, Sendable {
   /// The folder may have been kept by a release without profiles.
   package var predatesProfiles = false
   package var ignoresTimes = false
+  /// Leaves out the folders below the root that have a trash, because their pins are not known here.
+  package var sparesKeptFolders = false
   package var isDryRun = false
   /// Whether unknown files become entries. Only a separate janitor may go without, and deletes what was reported.
   package var adopts = true

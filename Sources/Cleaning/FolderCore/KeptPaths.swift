@@ -11,6 +11,11 @@ package struct KeptPaths: Sendable {
 
   package init() {}
 
+  /// Adds the counts of other paths.
+  package mutating func add(_ other: KeptPaths) {
+    groups.merge(other.groups) { Group(count: $0.count + $1.count, example: $0.example) }
+  }
+
   /// Replaces what is known of this path. `reason` is nil if it has gone.
   package mutating func note(_ path: FolderPath, _ reason: KeepReason?) {
     if !paths.isEmpty, let former = paths.removeValue(forKey: pathHash(path)) {

@@ -14,6 +14,14 @@ package struct LinkTable: Sendable {
     }
   }
 
+  /// Adds what another thread has found.
+  package mutating func add(_ other: LinkTable) {
+    for (inode, file) in other.files {
+      if let known = files.updateValue(file, forKey: inode) { files[inode]?.names += known.names }
+    }
+    enclosed.formUnion(other.enclosed)
+  }
+
   /// False if the entry has links that are newer than the scan.
   package func knows(_ entry: FolderEntry) -> Bool { entry.linked.allSatisfy { known($0, $1) != nil } }
 

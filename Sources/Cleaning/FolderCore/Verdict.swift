@@ -19,7 +19,7 @@ package enum Protection: Hashable, Sendable {
   case checkout, holdsCheckout, tracked, unknownCheckout, invalidTag
   case mount, longPath
   case unreadable(String)
-  case source, irreplaceable, holdsCache, needsConsent
+  case source, irreplaceable, holdsCache, needsConsent, leftover, keptElsewhere
   case notAUnit(tool: String, cleaner: String?)
   case partOutside(tool: String)
 }
@@ -52,6 +52,11 @@ package enum KeepReason: Hashable, Sendable {
     }
   }
 
+  /// `count` includes the path itself.
+  package func sentence(about path: String, count: Int = 1) -> String {
+    "\(path)\(count > 1 ? " (and \(count - 1) more)" : "") stays because \(explanation.text)"
+  }
+
   private static func explanation(of protection: Protection) -> (text: String, mark: Mark?, remedy: String) {
     switch protection {
     case .notAnEntry: ("it is not an entry by the folder's settings", nil, "")
@@ -75,6 +80,8 @@ package enum KeepReason: Hashable, Sendable {
       ("only \(tool) itself can delete it safely", .note, "leave it to \(cleaner)")
     case .partOutside(let tool):
       ("it is a part of a larger entry of \(tool)", .note, "name a folder above it, or set tools=off")
+    case .leftover: ("a killed `leasehold clean` has left it", .note, "delete it, or run `leasehold clean --yes` again")
+    case .keptElsewhere: ("`leasehold watch` or a janitor keeps it", .note, "change its limits with `leasehold set`")
     case .mount: ("it is on another mount or subvolume, or holds one", .note, "give that one a cache of its own")
     case .longPath: ("its path is too long for a key", .fault, "shorten the path, or exclude it")
     case .unreadable(let why): ("it cannot be read: \(why)", .fault, "give this user access, or exclude it")

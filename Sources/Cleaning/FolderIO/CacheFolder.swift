@@ -36,6 +36,12 @@ package final class CacheFolder {
     finder = EntryFinder(root, rules)
   }
 
+  /// For the thread of one walk. It deletes without a trash folder.
+  package init(sharing walk: FolderWalk, links: LinkTable, deletes: Bool) {
+    (root, rules, finder, self.links) = (walk.root, walk.rules, EntryFinder(walk.root, walk.rules), links)
+    (trash, isReported) = (deletes ? Trash(withoutFolderIn: walk.root) : nil, false)
+  }
+
   private static func open(_ settings: FolderSettings) throws(FolderError) -> FolderRoot {
     if let reason = RootGuard.refusal(of: settings) { throw FolderError(path: settings.root, reason: reason) }
     return try FolderRoot(path: settings.root)
@@ -45,7 +51,18 @@ package final class CacheFolder {
   package func beginDeleting() throws(FolderError) { if !rules.settings.isDryRun { trash = try Trash(in: root) } }
 
   /// The next scan watches the folders.
-  package func beginTracking() throws(SystemError) { if tracker == nil { tracker = try UseTracker(root, rules) } }
+  @discardableResult
+  package func beginTracking() throws(SystemError) -> UseTracker {
+    if let tracker { return tracker }
+    let new = try UseTracker(root, rules)
+    tracker = new
+    return new
+  }
+
+  package func endTracking() {
+    tracker = nil
+    root.own.withLock { $0.opens = nil }
+  }
 
   /// Opens the root or the trash again if another directory has taken its path.
   package func reopenIfReplaced() throws(FolderError) {

@@ -20,16 +20,28 @@ enum Checkouts {
     return nil
   }
 
+  /// The file's access time stays as it is, if that is permitted.
+  private static func content(of path: String) -> [UInt8]? {
+    var (file, status) = (open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK | keepsAccessTime), stat())
+    if file < 0 { file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK) }
+    guard file >= 0 else { return nil }
+    defer { close(file) }
+    guard fstat(file, &status) == 0, status.isFile, status.st_size <= maxIndexBytes else { return nil }
+    return [UInt8](unsafeUninitializedCapacity: status.st_size) {
+      $1 = max(0, read(file, $0.baseAddress, status.st_size))
+    }
+  }
+
   /// Nil if they cannot be read. A new repository has none.
   private static func indexes(of top: String) -> [GitIndex]? {
     var folder = "\(top)/.git"
     // In a worktree, `.git` is a file that names the folder with the index.
-    if let link = try? WholeFile.text(folder, maxBytes: Int(PATH_MAX)), link.hasPrefix("gitdir: ") {
+    if let link = content(of: folder)?.pathText, link.hasPrefix("gitdir: ") {
       let named = link.dropFirst("gitdir: ".count).prefix { !$0.isNewline }
       folder = named.hasPrefix("/") ? String(named) : "\(top)/\(named)"
     }
     func read(_ name: String) -> GitIndex? {
-      (try? WholeFile.read("\(folder)/\(name)", maxBytes: maxIndexBytes).get()).flatMap { GitIndex($0) }
+      content(of: "\(folder)/\(name)").flatMap { GitIndex($0) }
     }
     if access("\(folder)/HEAD", F_OK) == 0, access("\(folder)/index", F_OK) != 0 { return [] }
     guard let index = read("index") else { return nil }

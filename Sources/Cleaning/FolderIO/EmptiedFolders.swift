@@ -44,7 +44,7 @@ package struct EmptiedFolders {
       // A time in the future (the clock was set back) counts as now.
       folders[path]?.movedAt = min(now, folder.movedAt)
       guard now - folder.movedAt >= graceMilliseconds else { continue }
-      count += sequence(first: path, next: \.parentPath).prefix(while: removeIfEmpty).count
+      count += Self.remove(path, in: trash.root)
       unlinkat(trash.descriptor, folder.record, 0)
       folders[path] = nil
     }
@@ -52,11 +52,15 @@ package struct EmptiedFolders {
     return count
   }
 
-  private func removeIfEmpty(_ path: FolderPath) -> Bool {
+  /// Removes this folder and those above it, as long as they are empty. Returns their number.
+  @discardableResult
+  package static func remove(_ path: FolderPath, in root: FolderRoot) -> Int {
+    sequence(first: path, next: \.parentPath).prefix { removeIfEmpty($0, in: root) }.count
+  }
+
+  private static func removeIfEmpty(_ path: FolderPath, in root: FolderRoot) -> Bool {
     // A folder may be the sign by which its tool is recognised.
-    guard !path.isEmpty, !FolderRules.isSign(path.lastName), let place = try? trash.root.place(path) else {
-      return false
-    }
+    guard !path.isEmpty, !FolderRules.isSign(path.lastName), let place = try? root.place(path) else { return false }
     return withExtendedLifetime(place) { unlinkat(place.folder, place.name, AT_REMOVEDIR) == 0 }
   }
 }

@@ -2,14 +2,23 @@ import CFolders
 import Glibc
 import SystemCalls
 
-/// The names in an open folder, other than `.` and `..`. They are read in batches, or all at once if they are to be sorted.
+/// The names in an open folder, other than `.` and `..`. They are read in batches.
 final class FolderListing {
+  enum Order {
+    case listed
+    /// Within each batch. The disk has its inodes in this order.
+    case inodes
+    /// All names are one batch.
+    case names
+  }
+
   private static let bufferBytes = 32 << 10
-  private static let buffersPerBatch = 4
+  private static let buffersPerBatch = 32
   /// The offsets of `d_reclen` and `d_name` in `linux_dirent64`.
   private static let (lengthOffset, nameOffset) = (16, 19)
 
   let descriptor: Int32
+  private let order: Order
   private var buffers: [UnsafeMutableRawPointer] = []
   private var names: [UnsafePointer<CChar>] = []
   /// The first bytes of the names.
@@ -18,11 +27,10 @@ final class FolderListing {
   private var isAtEnd = false
 
   /// Closes the descriptor in the end.
-  init(_ descriptor: Int32, isSorted: Bool = false) throws(SystemError) {
+  init(_ descriptor: Int32, order: Order = .listed) throws(SystemError) {
     guard descriptor >= 0 else { throw SystemError() }
-    self.descriptor = descriptor
-    try read(buffers: isSorted ? .max : Self.buffersPerBatch)
-    if isSorted { names.sort { strcmp($0, $1) < 0 } }
+    (self.descriptor, self.order) = (descriptor, order)
+    try readBatch()
   }
 
   deinit {
@@ -32,7 +40,7 @@ final class FolderListing {
 
   /// The name is valid until the next call.
   func next() throws(SystemError) -> UnsafePointer<CChar>? {
-    if position == names.count, !isAtEnd { try read(buffers: Self.buffersPerBatch) }
+    while position == names.count, !isAtEnd { try readBatch() }
     guard position < names.count else { return nil }
     position += 1
     return names[position - 1]
@@ -51,6 +59,37 @@ final class FolderListing {
   }
 
   private static func bit(_ byte: UInt8) -> UInt128 { 1 << (byte & 127) }
+
+  private func readBatch() throws(SystemError) {
+    try read(buffers: order == .names ? .max : order == .listed ? 1 : Self.buffersPerBatch)
+    switch order {
+    case .listed: break
+    case .names: names.sort { strcmp($0, $1) < 0 }
+    case .inodes: sortByInodes()
+    }
+  }
+
+  /// A radix sort by the low 32 bits, which costs a few nanoseconds a name.
+  private func sortByInodes() {
+    func inode(_ name: UnsafePointer<CChar>) -> UInt64 {
+      UnsafeRawPointer(name - Self.nameOffset).load(as: UInt64.self)
+    }
+    guard names.count > 64, let first = names.first.map(inode) else { return names.sort { inode($0) < inode($1) } }
+    var (sorted, spare) = (names, names)
+    let differing = sorted.reduce(0) { $0 | (inode($1) ^ first) }
+    for shift in stride(from: UInt64(0), to: 32, by: 8) where differing >> shift & 255 != 0 {
+      var starts = [Int](repeating: 0, count: 257)
+      for name in sorted { starts[Int(inode(name) >> shift & 255) + 1] += 1 }
+      for digit in 1..<256 { starts[digit] += starts[digit - 1] }
+      for name in sorted {
+        let digit = Int(inode(name) >> shift & 255)
+        spare[starts[digit]] = name
+        starts[digit] += 1
+      }
+      swap(&sorted, &spare)
+    }
+    names = sorted
+  }
 
   private func read(buffers count: Int) throws(SystemError) {
     (names, position) = ([], 0)

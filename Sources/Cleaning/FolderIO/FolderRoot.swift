@@ -44,6 +44,8 @@ package final class FolderRoot: Sendable {
   let descriptor: Int32
   let openFiles = Mutex<(files: OpenFiles, validUntil: Int64)?>(nil)
   let own = Mutex(OwnTraces())
+  /// Spares the threads of a walk the lock.
+  private let hasUnlinks = Atomic(false)
   private let identity: FileIdentity
 
   /// `path` itself may be a link.
@@ -60,7 +62,7 @@ package final class FolderRoot: Sendable {
   deinit { close(descriptor) }
 
   /// False if another directory has taken the path: a disk was mounted, or the cache was set up again.
-  var isCurrent: Bool {
+  package var isCurrent: Bool {
     var there = stat()
     return stat(path, &there) == 0 && there.identity == identity
   }
@@ -130,7 +132,9 @@ package final class FolderRoot: Sendable {
 
   func times(of status: stat) -> FileTimes {
     var times = status.times
-    if let unlink = own.withLock({ $0.unlinks[status.identity.inode] }), times.changed <= unlink.at {
+    if hasUnlinks.load(ordering: .relaxed), let unlink = own.withLock({ $0.unlinks[status.identity.inode] }),
+      times.changed <= unlink.at
+    {
       times.changed = unlink.before
     }
     return times
@@ -140,6 +144,7 @@ package final class FolderRoot: Sendable {
   func didUnlink(_ status: stat) {
     guard status.isFile, status.st_nlink > 1 else { return }
     let unlink = (times(of: status).changed, wallMilliseconds())
+    hasUnlinks.store(true, ordering: .relaxed)
     own.withLock { own in
       if own.unlinks.count >= Self.maxUnlinks { own.unlinks = [:] }
       own.unlinks[status.identity.inode] = unlink

@@ -33,8 +33,10 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   var visit: Visitor?
   /// Gets the folders below the first one, which the walk then skips.
   private var handOff: ((FolderPath, FolderRules.Role) -> Void)?
-  private let root: FolderRoot
-  private let rules: FolderRules
+  /// Where the last file is. It is valid until the next step.
+  private(set) var lastFile: (name: UnsafePointer<CChar>, folder: Int32, status: stat)?
+  let root: FolderRoot
+  let rules: FolderRules
   private var start: FolderPath?
   /// The role of the folder above the start.
   private let first: FolderRules.Role
@@ -110,6 +112,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     (entry.obstacle, entry.tool) = (obstacle, above.tool)
     visit?(path, status)
     if status.isFolder { return try enter(entry, status, name, in: folder, above) }
+    lastFile = levels.isEmpty ? nil : (name, folder, status)
     let role = rules.role(ofFile: path, in: above)
     if let membership = role.membership {
       entry.protection = rules.protection(ofPart: path, of: membership, isFolder: false, isOrdinary: status.isFile) {
@@ -146,7 +149,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     guard entry.protection == nil else { return found(entry) }
     guard levels.count < Self.maxDepth else { throw SystemError(ENAMETOOLONG) }
     let watched = tracker?.watch(path)
-    let listing = try FolderListing(root.open(path, name, in: parent, flags: O_DIRECTORY), isSorted: sortedAfter != nil)
+    let listing = try FolderListing(
+      root.open(path, name, in: parent, flags: O_DIRECTORY), order: sortedAfter == nil ? .inodes : .names)
     let role = root.role(of: path, in: above, rules, listing)
     if let watched { tracker?.assign(role, to: watched) }
     entry.protection = role.protection

@@ -40,7 +40,12 @@ package final class Trash {
     (self.root, self.descriptor) = (root, descriptor)
   }
 
-  deinit { close(descriptor) }
+  /// Needs no free block: files are unlinked at once, and directories are renamed into the root itself.
+  init(withoutFolderIn root: FolderRoot) { (self.root, descriptor) = (root, root.descriptor) }
+
+  deinit { if hasFolder { close(descriptor) } }
+
+  private var hasFolder: Bool { descriptor != root.descriptor }
 
   var exists: Bool { (try? stat(".", in: descriptor))?.st_nlink ?? 0 > 0 }
 
@@ -51,6 +56,10 @@ package final class Trash {
     defer { extendLifetime(place) }
     let status = try stat(place.name, in: place.folder)
     if let modified, !status.isFile || modified != status.times.modified { return .replaced }
+    guard hasFolder || status.isFolder else {
+      try unlink(place.name, in: place.folder, status)
+      return .unlinked
+    }
     // Moving a directory writes its `..`.
     if status.isFolder, status.st_mode & S_IWUSR == 0 { allowWrites(place.name, in: place.folder, status) }
     guard renameat(place.folder, place.name, descriptor, name) == 0 else {
@@ -62,6 +71,7 @@ package final class Trash {
       _ = try destroy(place.name, in: place.folder)
       return .unlinked
     }
+    guard hasFolder else { return .moved }
     root.didUnlink(status)
     // An overlay may give a file of a lower layer another device and inode when it is moved.
     let moved = try stat(name, in: descriptor)
@@ -123,16 +133,20 @@ package final class Trash {
       guard !root.isMount(name, in: parent, status) else { throw SystemError(EBUSY) }
       // Go and Bazel leave folders without the right to write.
       if status.st_mode & S_IRWXU != S_IRWXU { allowWrites(name, in: parent, status) }
-      let listing = try FolderListing(openat(parent, name, FolderRoot.folderFlags))
+      let listing = try FolderListing(openat(parent, name, FolderRoot.folderFlags), order: .inodes)
       var failure: SystemError?
       while let inner = try listing.next() {
         do { bytes += try destroy(inner, in: listing.descriptor) } catch { if error.code != ENOENT { failure = error } }
       }
       if let failure { throw failure }
     }
+    try unlink(name, in: parent, status)
+    return bytes
+  }
+
+  func unlink(_ name: UnsafePointer<CChar>, in parent: Int32, _ status: stat) throws(SystemError) {
     guard unlinkat(parent, name, status.isFolder ? AT_REMOVEDIR : 0) == 0 else { throw SystemError() }
     root.didUnlink(status)
-    return bytes
   }
 
   /// If that is not permitted, the next step fails with the reason.

@@ -75,11 +75,7 @@ struct SetCommand: AsyncParsableCommand {
 
   private func confirm(_ effect: String) throws {
     if options.json { Console.complain(effect) } else { print(effect) }
-    if yes { return }
-    Console.flush()
-    Console.complain("Apply it? [y/N]")
-    let answer = readLine()?.filter { !$0.isWhitespace }.lowercased()
-    guard answer == "y" || answer == "yes" else {
+    guard yes || Console.asks("Apply it?") else {
       throw CommandFailure("nothing was changed; answer y, or give --yes to apply it without the question")
     }
   }

@@ -7,6 +7,8 @@ struct CommandFailure: Error, CustomStringConvertible {
     case unknown = 3
     /// The entry is being evicted and cannot be kept.
     case evicting = 4
+    /// `clean` has not reached its size limit or the minimum free space.
+    case limitNotReached = 5
     case usage = 64
     /// There is no answer, or the store is unavailable.
     case unavailable = 69

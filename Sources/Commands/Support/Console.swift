@@ -2,6 +2,13 @@ import Glibc
 
 /// Standard output and standard error of a command.
 enum Console {
+  /// Returns true if the user answers with yes.
+  static func asks(_ question: String) -> Bool {
+    flush()
+    complain("\(question) [y/N]")
+    return ["y", "yes"].contains(readLine()?.filter { !$0.isWhitespace }.lowercased())
+  }
+
   /// Prints a line so that it appears at once, even in a file or a pipe.
   static func say(_ line: String) {
     print(line.printable)

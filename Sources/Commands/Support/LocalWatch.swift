@@ -25,13 +25,17 @@ struct LocalWatch {
 
   var isRunning: Bool { LocalSidecar.accepts(path: apiPath) }
 
+  /// They need not be running.
+  static var all: [LocalWatch] {
+    guard let place = usualPlace, let names = try? FileManager.default.contentsOfDirectory(atPath: place) else {
+      return []
+    }
+    return names.sorted().map { LocalWatch(cache: $0, dataDirectory: "\(place)/\($0)") }
+  }
+
   /// The running watch of this cache. Without a name: the only one, or the one of this path, or of the working directory.
   static func find(cache: String?, path: String? = nil) throws(CommandFailure) -> LocalWatch? {
-    guard let place = usualPlace, let names = try? FileManager.default.contentsOfDirectory(atPath: place) else {
-      return nil
-    }
-    let running = names.sorted().filter { cache == nil || $0 == cache }
-      .map { LocalWatch(cache: $0, dataDirectory: "\(place)/\($0)") }.filter(\.isRunning)
+    let running = all.filter { (cache == nil || $0.cache == cache) && $0.isRunning }
     guard running.count > 1 else { return running.first }
     for here in [resolvedPath(path ?? "."), resolvedPath(".")] {
       if let own = running.first(where: { $0.root.flatMap(here.path(below:)) != nil }) { return own }

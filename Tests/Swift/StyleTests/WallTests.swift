@@ -62,6 +62,7 @@ struct WallTests {
   @Test("Walking, deciding and deleting need neither a node, nor a sidecar, nor a socket")
   func folders() {
     #expect(Self.reached(from: "FolderCore") == ["Primitives", "ToolProfiles"])
+    #expect(Self.reached(from: "FolderCleaner") == Self.reached(from: "FolderIO").union(["FolderIO"]))
     #expect(Self.reached(from: "ToolProfiles") == [])
     #expect(Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SystemCalls", "ToolProfiles"])
   }

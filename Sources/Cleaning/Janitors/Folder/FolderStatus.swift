@@ -80,9 +80,9 @@ struct FolderStatus {
       groups.append((.undeletable(first.value), first.key, failures.count))
     }
     return groups.sorted { $0.1 < $1.1 }.map { reason, path, count in
-      let (text, mark, remedy) = reason.explanation
-      let others = count > 1 ? " (and \(Figures.count(Int64(count - 1))) more)" : ""
-      return Notice((mark ?? .note).rawValue, "\(path)\(others) stays because \(text)", remedy: remedy)
+      Notice(
+        (reason.explanation.mark ?? .note).rawValue, reason.sentence(about: path, count: count),
+        remedy: reason.explanation.remedy)
     }
   }
 
@@ -145,7 +145,7 @@ struct FolderStatus {
     if let path = try? layout.path(of: question.key), let entry = folder.finder.entry(path),
       let reason = folder.facts(about: entry, demand, checksProcesses: true).verdict.reason
     {
-      sentences.append("\(folder.root.shown(path)) stays because \(reason.explanation.text).")
+      sentences.append(reason.sentence(about: folder.root.shown(path)) + ".")
     }
     guard folder.lastSweep?.until ?? .min > question.lastUseMilliseconds else { return sentences }
     return sentences + [
