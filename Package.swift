@@ -148,7 +148,7 @@ let package = Package(
     // Cleaning a folder. Only the janitors know the sidecar, and only by its protocols
     pure("Cleaning/ToolProfiles", []),
     pure("Cleaning/FolderCore", ["Primitives", "ToolProfiles", collections]),
-    shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "ToolProfiles"]),
+    shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"]),
     shell("Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "SystemCalls"]),
     shell(
       "Cleaning/Janitors",

@@ -175,7 +175,7 @@ package struct FolderRules: Sendable {
     }
   }
 
-  private func isExcluded(_ path: FolderPath, isFolder: Bool) -> Bool {
+  package func isExcluded(_ path: FolderPath, isFolder: Bool) -> Bool {
     guard matches(settings.excluded, path, isFolder: isFolder) else { return false }
     return includeWins ? !isFolder && !matches(settings.included, path, isFolder: false) : true
   }

@@ -35,9 +35,10 @@ package final class Membership: Sendable, Equatable {
 /// A folder that a profile has recognised. It may be the root, lie below it, or contain it.
 package final class ToolFolder: Sendable, Equatable {
   /// The last names of all signs and markers. When one arrives, a folder above it may have become a tool's.
-  static let decisiveNames = Profile.all.flatMap { profile in
-    profile.manifests + profile.layouts.flatMap { $0.signs.joined() + $0.units.compactMap(\.marker) }
-  }.compactMap { $0.split(separator: "/").last.map(String.init) }
+  static let decisiveNames = (manifests + signs.flatMap(\.paths) + markers).map {
+    Array(Array($0.utf8).lastName).pathText
+  }
+  private static let markers = Profile.all.flatMap(\.layouts).flatMap(\.units).compactMap(\.marker)
   static let manifests = Array(Set(Profile.all.flatMap(\.manifests)))
   private static let signs = Profile.all.indices.flatMap { profile in
     Profile.all[profile].layouts.enumerated().flatMap { layout, one in
@@ -66,9 +67,7 @@ package final class ToolFolder: Sendable, Equatable {
   /// The entry that a build folder is. The root itself never goes.
   package var whole: Membership? { path.isEmpty ? nil : layout.whole.map { Membership(path, tool: self, unit: $0) } }
   /// Whether its subfolders can be walked and cleaned independently.
-  package var isDivisible: Bool {
-    layout.whole == nil && layout.units.allSatisfy { !$0.isScattered && $0.locks.isEmpty }
-  }
+  package var isDivisible: Bool { layout.whole == nil && layout.units.allSatisfy(\.standsAlone) }
 
   /// The role of a path in this folder. A file that is an entry by itself gets `inTool`.
   package func role(of path: FolderPath, isFolder: Bool, has: (String) -> Bool) -> FolderRules.Role {
@@ -77,13 +76,19 @@ package final class ToolFolder: Sendable, Equatable {
       if isFolder, layout.units.contains(where: { $0.parts.contains { $0.leads(through: inner) } }) {
         return .inTool(self)
       }
-      return whole.map(FolderRules.Role.inEntry) ?? .leftOut(remainder)
+      return whole.map(FolderRules.Role.inEntry) ?? .leftOut(remainder(isFolder: isFolder))
     }
-    if !isFolder, !unit.isScattered, !unit.isUsedByLinks, unit.locks.isEmpty { return .inTool(self) }
+    if !isFolder, unit.standsAlone, !unit.isUsedByLinks { return .inTool(self) }
     let captures = unit.parts[rank].captures(in: inner) ?? [:]
     let key = unit.isScattered ? outer(unit.keyPattern?.filled(with: captures).path ?? []) : path
     // A part may go only after those before it, so these must be in reach.
-    let earlier = rootInside.isEmpty ? [] : [key] + unit.parts[..<rank].map { outer($0.filled(with: captures).path) }
+    let earlier =
+      rootInside.isEmpty
+      ? []
+      : [key]
+        + (unit.parts[..<rank] + (unit.pointers.map { [$0.pattern] } ?? [])).map {
+          outer($0.filled(with: captures).path)
+        }
     if earlier.contains(where: { $0.starts(with: "../".utf8) }) { return .leftOut(.partOutside(tool: profile.name)) }
     return .inEntry(Membership(key, tool: self, unit: unit, rank: rank))
   }
@@ -108,13 +113,13 @@ package final class ToolFolder: Sendable, Equatable {
     }
   }
 
-  private var remainder: Protection {
+  private func remainder(isFolder: Bool) -> Protection {
     if layout.whole != nil, layout.units.isEmpty { return .partOutside(tool: profile.name) }
-    return .notAUnit(tool: profile.name, cleaner: profile.ownCleaner)
+    return .notAUnit(tool: profile.name, cleaner: isFolder ? profile.ownCleaner : nil)
   }
 
   /// Turns a path below the root into one below this folder.
-  fileprivate func inner(_ outer: FolderPath) -> ArraySlice<UInt8> {
+  package func inner(_ outer: FolderPath) -> ArraySlice<UInt8> {
     rootInside.isEmpty ? outer.dropFirst(path.isEmpty ? 0 : path.count + 1) : rootInside.appending(name: outer)[...]
   }
 
@@ -128,4 +133,6 @@ package final class ToolFolder: Sendable, Equatable {
 extension Unit {
   fileprivate var keyPattern: PathPattern? { key ?? parts.first }
   fileprivate var isScattered: Bool { parts.count > 1 || key != nil }
+  /// Whether it can be deleted and restored without regard to anything else.
+  package var standsAlone: Bool { !isScattered && locks.isEmpty && pointers == nil }
 }

@@ -72,12 +72,11 @@ package enum KeepReason: Hashable, Sendable {
     case .invalidTag:
       ("it is not a valid cache tag", .note, "a tag is a file that begins with \(FolderRules.cacheTagSignature)")
     case .source: ("it belongs to the sources of a project", .note, "if this is a cache of plain files, set tools=off")
-    case .irreplaceable: ("it holds files that its tool cannot fetch or build again", .well, "")
+    case .irreplaceable: ("its tool may not be able to fetch or build it again", .well, "")
     case .holdsCache: ("it holds the cache of a known tool", .note, "clean that cache by its own path")
     case .needsConsent: ("only its tool's profile makes it deletable", .note, "set tools=on to let it go")
     case .notAUnit(let tool, nil): ("the profile of \(tool) does not name it as an entry", .well, "")
-    case .notAUnit(let tool, let cleaner?):
-      ("only \(tool) itself can delete it safely", .note, "leave it to \(cleaner)")
+    case .notAUnit(let tool, let cleaner?): ("it is left to \(tool) itself", .note, "if it grows large, use \(cleaner)")
     case .partOutside(let tool):
       ("it is a part of a larger entry of \(tool)", .note, "name a folder above it, or set tools=off")
     case .leftover: ("a killed `leasehold clean` has left it", .note, "delete it, or run `leasehold clean --yes` again")

@@ -156,7 +156,7 @@ package final class CacheFolder {
   /// The names of an entry's parts in the trash. Only an entry that is one path and needs no lock is found under `name` itself, and
   /// can be restored: a tool may have fetched a part of any other again.
   package static func trashNames(of entry: FolderEntry, _ name: String) -> [String] {
-    guard let own = entry.membership, !own.isBuildFolder, own.isScattered || !own.locks.isEmpty else { return [name] }
+    guard let own = entry.membership, !own.isBuildFolder, own.unit?.standsAlone == false else { return [name] }
     return entry.parts.map { "\(name).\(String(pathHash($0.path), radix: 16))" }
   }
 
@@ -194,6 +194,8 @@ package final class CacheFolder {
     }
     guard case .delete = facts.verdict else { return .stays(facts) }
     guard let trash else { return .moved(entry) }
+    let pointers = try finder.pointers(to: entry)
+    if pointers.contains(where: { rules.isExcluded($0, isFolder: false) }) { facts.entry.protection = .excluded }
     // The tool may have used the entry up to the moment at which its locks were taken.
     let locks = try ToolLocks(entry.membership?.locks ?? [], in: root)
     defer { extendLifetime(locks) }
@@ -201,6 +203,12 @@ package final class CacheFolder {
     if entry.membership != nil { tracker?.catchUp() }
     tracker?.complete(&facts)
     guard case .delete = facts.verdict else { return .stays(facts) }
+    for pointer in pointers where !root.lacks(pointer) {
+      tracker?.willMove(pointer)
+      let place = try root.place(pointer)
+      defer { extendLifetime(place) }
+      try trash.unlink(place.name, in: place.folder, stat(place.name, in: place.folder))
+    }
     var isInTrash = false
     for (path, name) in zip(
       entry.membership == nil ? [entry.path] : entry.parts.map(\.path), Self.trashNames(of: entry, name))

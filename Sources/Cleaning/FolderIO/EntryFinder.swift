@@ -5,12 +5,16 @@ import SystemCalls
 package final class EntryFinder {
   /// How long the roles of folders and their listings are used again.
   private static let reuseMilliseconds: Int64 = 1_000
+  /// A search prolongs that by this multiple of its own time.
+  private static let reuseShare: Int64 = 10
 
   private let root: FolderRoot
   private let rules: FolderRules
   private var roles: [FolderPath: FolderRules.Role] = [:]
   /// The paths in a folder, by their keys.
   private var searched: [FolderPath: [FolderPath: [FolderPath]]] = [:]
+  /// By the path of their tool's folder, and by their tokens.
+  private var pointers: [FolderPath: [[UInt8]: [FolderPath]]] = [:]
   private var validUntil = Int64.min
 
   package init(_ root: FolderRoot, _ rules: FolderRules) { (self.root, self.rules) = (root, rules) }
@@ -48,6 +52,16 @@ package final class EntryFinder {
       ?? (root.lacks(key) ? nil : FolderEntry(key, protection: role(of: key.parentPath).protection ?? .notAnEntry))
   }
 
+  /// The files that must go before this entry.
+  func pointers(to entry: FolderEntry) throws(SystemError) -> [FolderPath] {
+    guard let kind = entry.membership?.unit?.pointers, let tool = entry.tool else { return [] }
+    if pointers[tool.path] == nil, case let begun = monotonicMilliseconds() {
+      pointers[tool.path] = try root.find(kind, in: tool)
+      validUntil += Self.reuseShare * (monotonicMilliseconds() - begun)
+    }
+    return pointers[tool.path]?[FolderRoot.token(of: entry.path, for: kind)] ?? []
+  }
+
   /// The paths of the entry, with the roles in which their walks begin.
   private func starts(of key: FolderPath) -> [(FolderPath, FolderRules.Role)] {
     let above = role(of: key.parentPath)
@@ -76,14 +90,13 @@ package final class EntryFinder {
         }
       }
     }
-    // A folder with many names must not take all the time.
-    (searched[folder], validUntil) = (paths, validUntil + 10 * (monotonicMilliseconds() - begun))
+    (searched[folder], validUntil) = (paths, validUntil + Self.reuseShare * (monotonicMilliseconds() - begun))
     return paths
   }
 
   private func refresh() {
     let now = monotonicMilliseconds()
-    if now >= validUntil { (roles, searched, validUntil) = ([:], [:], now + Self.reuseMilliseconds) }
+    if now >= validUntil { (roles, searched, pointers, validUntil) = ([:], [:], [:], now + Self.reuseMilliseconds) }
   }
 
   private func role(of folder: FolderPath) -> FolderRules.Role {

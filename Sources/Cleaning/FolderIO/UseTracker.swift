@@ -111,7 +111,7 @@ package final class UseTracker {
     return number
   }
 
-  /// Announces that the janitor moves this entry into the trash.
+  /// Announces that the janitor moves or unlinks this path.
   func willMove(_ path: [UInt8]) { own.moves.insert(path) }
 
   func assign(_ role: FolderRules.Role, to number: Int32) {
@@ -192,7 +192,7 @@ package final class UseTracker {
     guard !isFolder || arrives || leaves else { return }
     let path = folder.path.appending(name: event.name)
     if event.has(IN_OPEN), isOwnOpen(path) { return }
-    let isOwn = event.has(IN_MOVED_FROM) && own.moves.remove(path) != nil
+    let isOwn = leaves && own.moves.remove(path) != nil
     // A new folder may have got its signs before it is watched.
     let isDecisive = (arrives || leaves || event.has(IN_CLOSE_WRITE)) && rules.decisiveNames.contains(event.name)
     if isDecisive || isFolder && arrives && rules.knowsTools {

@@ -1,6 +1,23 @@
 extension Profile {
   /// A new tool is a file in `Tools`, a line here, and a listing in `Tests/Profiles`.
   package static let all: [Profile] = [
-    cargo
+    bazel,
+    bazelRemote,
+    cargo,
+    ccache,
+    cmake,
+    conda,
+    go,
+    gradle,
+    huggingFace,
+    maven,
+    npm,
+    pip,
+    pnpm,
+    preCommit,
+    sccache,
+    swiftPM,
+    uv,
+    virtualEnvironments,
   ]
 }

@@ -14,7 +14,8 @@ package struct Profile: Sendable {
   package let layouts: [Layout]
 }
 
-/// One kind of folder of a tool. Where such folders lie inside each other, the outer one counts.
+/// One kind of folder of a tool. Where such folders lie inside each other, the outer one counts. If several layouts
+/// fit one folder, the first counts.
 package struct Layout: Sendable {
   /// The folder is recognised if all paths of one of these lists exist. A path may begin with `../`, and its first name may end
   /// with `*`, which should not be the first path of its list. `=NAME` asks for the folder's own name. No cleaning may remove
@@ -37,6 +38,20 @@ package struct Unit: Sendable {
     case ifOtherThan([String])
   }
 
+  /// Files that refer to the unit, and that the tool would trust after the unit has gone. They are deleted first.
+  package enum Pointers: Sendable {
+    /// A symbolic link to the unit's name, and the files that have the link's name with one of these suffixes.
+    case besideLinks(PathPattern, suffixes: [String])
+    /// A file whose last digest, in Base64 after this text, is the one that the last `names` of the key spell in hex.
+    case digests(PathPattern, after: String, names: Int)
+
+    package var pattern: PathPattern {
+      switch self {
+      case .besideLinks(let pattern, _), .digests(let pattern, _, _): pattern
+      }
+    }
+  }
+
   /// The paths below the tool's folder, in the order of their deletion. Each goes by one rename, and the cache must be valid
   /// after each step. Any of them may be missing. The first unit with a match counts, and nothing inside a match is matched.
   package var parts: [PathPattern] = []
@@ -53,4 +68,6 @@ package struct Unit: Sendable {
   package var holdsClones = false
   /// The tool uses these files by linking them, which shows only in their change time.
   package var isUsedByLinks = false
+  /// Only one unit of a layout may have them.
+  package var pointers: Pointers?
 }

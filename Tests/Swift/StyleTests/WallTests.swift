@@ -64,7 +64,8 @@ struct WallTests {
     #expect(Self.reached(from: "FolderCore") == ["Primitives", "ToolProfiles"])
     #expect(Self.reached(from: "FolderCleaner") == Self.reached(from: "FolderIO").union(["FolderIO"]))
     #expect(Self.reached(from: "ToolProfiles") == [])
-    #expect(Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SystemCalls", "ToolProfiles"])
+    #expect(
+      Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"])
   }
 
   @Test(

@@ -2,7 +2,7 @@ extension Profile {
   static let huggingFace = Profile(
     name: "Hugging Face", triedWith: "2.8", places: ["$HF_HOME", "$HF_HUB_CACHE", "$XDG_CACHE_HOME/huggingface"],
     summary: "a model, data set or space with all its revisions, unless the cache has shared blobs",
-    ownCleaner: "hf cache rm",
+    ownCleaner: "`hf cache rm`",
     layouts: [
       Layout(
         signs: ["CACHEDIR.TAG", "models--*", "datasets--*"].map { [".locks", $0] }, units: huggingFaceUnits(in: "")),

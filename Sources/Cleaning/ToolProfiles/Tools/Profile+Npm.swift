@@ -17,7 +17,9 @@ extension Profile {
     [
       Unit(parts: ["\(prefix)index-v5/{first:2}/{second:2}/{rest:60}"]),
       // npm downloads a missing archive again. It fails once if an index file names a list of versions that is missing.
-      Unit(parts: ["\(prefix)content-v2/{algorithm}/{first:2}/{second:2}/{rest}"]),
+      Unit(
+        parts: ["\(prefix)content-v2/{algorithm}/{first:2}/{second:2}/{rest}"],
+        pointers: .digests("\(prefix)index-v5/{path**}", after: #""integrity":"sha512-"#, names: 3)),
     ]
   }
 }
