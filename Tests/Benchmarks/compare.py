@@ -2,6 +2,7 @@
 markdown.
 
 Sections, in their order:
+  clean      `leasehold clean` and `scan` beside find, bfs, systemd-tmpfiles and du; the first part of folder
   folder     `leasehold watch` beside find, tmpreaper and systemd-tmpfiles, on a million files
   requests   put, txn, range, lease grant, keepalive
   callers    put by 100, 1,000 and 10,000 callers
@@ -32,6 +33,7 @@ import tempfile
 import traceback
 
 import callbacks
+import clean
 import folder as folder_job
 import footprint
 import goals
@@ -50,7 +52,7 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"folder", "scale", "hits", "callbacks"}
+ALONE = {"clean", "folder", "scale", "hits", "callbacks"}
 
 
 def options():
@@ -236,6 +238,7 @@ def cluster(context):
 
 
 SECTIONS = {
+    "clean": lambda context: clean.run(context) if "clean" in context.names else None,
     "folder": whole("folder", folder_job),
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
@@ -269,7 +272,7 @@ WIRES = {None: ", cleartext", "mutual": ", mutual TLS", "server": ", TLS without
 
 def setting(context):
     """How many members are measured, and how they are reached."""
-    if context.names in (["folder"], ["scale"]):
+    if context.names in (["clean"], ["folder"], ["scale"]):
         return "One process"
     if context.names == ["goals"]:
         return "One member or three, in cleartext or by mutual TLS, as the rows say"

@@ -12,6 +12,7 @@ import subprocess
 import threading
 import time
 
+import clean
 import goals
 import servers
 import tools
@@ -237,6 +238,7 @@ def kept_folder(context, tree, count):
 
 def run(context):
     count = context.entries or (QUICK_FILES if context.quick else FILES)
+    clean.run(context, count)
     tree = Tree(f"{context.folder}/cache")
     results = first_clean_up(context, tree, count)
     print(f"| first clean-up of {count:,} files, half of them unused | time | CPU time |\n|---|---|---|")

@@ -33,6 +33,9 @@ class Commands(Folder):
         self.environment["PATH"] = f"{self.space}/bin:{self.environment['PATH']}"
         self.root = self.folder(self.home / "build-cache")
         self.write(["ab/cd"])
+        scan, clean, start = start.splitlines()
+        self.write([".cache/program/file"], root=self.home)
+        self.assertIn("deleted 0 of 1 entry", self.run_as_user("sh", "-ec", f"{scan}\n{clean}").stdout)
         watch = self.background("sh", "-c", f"exec {start}")
         wait_until(lambda: "watching /" in watch.text(), "the start", log=watch.log)
         self.run_as_user("sh", "-ec", f"{change_folder}\n{hit}")

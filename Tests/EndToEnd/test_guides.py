@@ -121,6 +121,11 @@ class Guides(unittest.TestCase):
         self.ask("evict object --cache builds")
         wait_until(lambda: not self.files("builds"), "the deletion")
 
+    def test_ci(self):
+        self.open("guides/ci.md")
+        self.paste("ccache gcc -DOTHER -O2 -x c -c /usr/include/errno.h -o /tmp/other.o")
+        self.assertRegex(self.follow(), r"ccache: deleted [12] of")
+
     def test_nginx(self):
         self.open("guides/nginx.md")
         self.follow()

@@ -41,6 +41,14 @@ class PackageFiles(unittest.TestCase):
         self.assertNotIn("swift", needed)
         self.assertLess(int(self.fields["Installed-Size"]) / 1_000, MOST_MEGABYTES)
 
+    def test_the_archive_has_every_library_that_the_smallest_debian_lacks(self):
+        folder = built().parent
+        output("tar", "-xzf", next(folder.glob("leasehold-*.tar.gz")), "-C", folder)
+        lines = [line for line in output("ldd", folder / "leasehold/leasehold").splitlines() if "=>" in line]
+        outside = {line.split()[0].split(".")[0] for line in lines if str(folder) not in line}
+        self.assertLessEqual(outside, {"libc", "libm", "libpthread", "libcrypt", "libz", "libstdc++", "libgcc_s"})
+        self.assertIn("leasehold", output(folder / "leasehold/leasehold", "--version"))
+
     def test_lintian_finds_no_error(self):
         output("lintian", "--allow-root", "--fail-on", "error", built(), seconds=300)
 

@@ -5,6 +5,8 @@ import Glibc
 /// What `leasehold clean` is asked to reach. The size limit is that of each folder. Folders on one disk share the minimum free
 /// space, and the least recently used entries of all of them go first.
 package struct CleaningLimits {
+  /// Entries that turn out to be in use leave a gap, which the next round fills.
+  private static let maxRounds = 4
   /// A disk's own bookkeeping moves its free space a little, so a hundredth more is freed than is missing.
   private static let slackShare: Int64 = 100
 
@@ -25,7 +27,10 @@ package struct CleaningLimits {
 
   /// Chooses what is due in each folder. Only a limit of space needs a walk for that.
   package func plan(_ cleaners: [FolderCleaner]) {
-    for cleaner in cleaners { cleaner.choice = .init(ttlMilliseconds: ttlMilliseconds, maxBytes: maxBytes ?? .max) }
+    for cleaner in cleaners {
+      cleaner.choice = .init(
+        ttlMilliseconds: ttlMilliseconds, maxBytes: maxBytes ?? .max, refused: cleaner.totals.refused)
+    }
     for pool in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
       let shortage = shortage(of: pool[0])
       guard maxBytes != nil || shortage > 0 else { continue }
@@ -51,11 +56,16 @@ package struct CleaningLimits {
   /// Deletes what was planned. Returns true if the disk has not gained what was deleted for it.
   package func delete(_ cleaners: [FolderCleaner]) -> Bool {
     let before = cleaners.map(shortage)
-    for cleaner in cleaners { cleaner.delete() }
-    for cleaner in cleaners where shortage(of: cleaner) > 0 { cleaner.folder.root.syncDisk() }
-    return zip(cleaners, before).contains { cleaner, before in
-      shortage(of: cleaner) > 0 && 2 * (before - shortage(of: cleaner)) < cleaner.totals.going.bytes
-        && cleaner.totals.going.bytes > 0
+    for round in 1...Self.maxRounds {
+      if round > 1 { plan(cleaners) }
+      for cleaner in cleaners { cleaner.delete() }
+      for cleaner in cleaners where shortage(of: cleaner) > 0 { cleaner.folder.root.syncDisk() }
+      let isFruitless = zip(cleaners, before).contains { cleaner, before in
+        shortage(of: cleaner) > 0 && max(0, 2 * (before - shortage(of: cleaner))) < cleaner.totals.going.bytes
+      }
+      let hasGap = cleaners.contains { $0.choice.through != nil && !$0.totals.refused.isSubset(of: $0.choice.refused) }
+      guard hasGap, !isFruitless else { return isFruitless }
     }
+    return false
   }
 }

@@ -27,6 +27,8 @@ struct CleaningPass: Sendable {
     var ttlMilliseconds: Int64?
     /// An entry above this size goes first, so that the others can stay.
     var maxBytes = Int64.max
+    /// The hashes of the keys that an earlier round could not delete.
+    var refused: Set<UInt64> = []
     var through: UseOrder.Rank?
     /// The hashes of the keys that a job has not used, with the time at which that job began.
     var unused: (keys: Set<UInt64>, since: Int64)?
@@ -81,11 +83,13 @@ struct CleaningPass: Sendable {
       }
       totals.kept.note(entry.path, reason)
       totals.stuckBytes += bytes
+      totals.refused.insert(pathHash(entry.path))
       if reason.explanation.mark == nil { totals.busyCount += 1 }
     } else if mode == .rank, bytes > 0 {
       let demand = Demand(.space, lastUseMilliseconds: .max)
       let reason = folder.facts(about: entry, demand, checksProcesses: false).verdict.reason
-      if reason == nil { totals.order.add(entry, bytes: bytes) } else { totals.stuckBytes += bytes }
+      let isFree = reason == nil && (choice.refused.isEmpty || !choice.refused.contains(pathHash(entry.path)))
+      if isFree { totals.order.add(entry, bytes: bytes) } else { totals.stuckBytes += bytes }
       totals.kept.note(entry.path, reason)
     }
   }

@@ -29,6 +29,8 @@ package struct CleaningTotals: Sendable {
   package internal(set) var kept = KeptPaths()
   /// The due entries that were in use at that moment.
   package internal(set) var busyCount = 0
+  /// The hashes of the keys that were due, and have stayed.
+  var refused: Set<UInt64> = []
   /// The space that no deletion can free.
   var stuckBytes: Int64 = 0
   var links = LinkTable()
@@ -59,6 +61,7 @@ package struct CleaningTotals: Sendable {
     (busyCount, stuckBytes, hasNewLinks) = (
       busyCount + part.busyCount, stuckBytes + part.stuckBytes, hasNewLinks || part.hasNewLinks
     )
+    refused.formUnion(part.refused)
     kept.add(part.kept)
     links.add(part.links)
     order.add(part.order)

@@ -12,7 +12,7 @@ package final class UseTracker {
 
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    static let used = Change(rawValue: 1)
+    package static let used = Change(rawValue: 1)
     package static let written = Change(rawValue: 2)
     package static let removed = Change(rawValue: 4)
     /// The entry is more than a plain file.

@@ -42,8 +42,10 @@ struct CleanJob {
         say("the uses were not saved: \(reason)")
       }
     }
-    CleanReport(isJSON: options.json, write: options.json ? Console.complain : say).show(
-      planned.map(\.cleaner), isDone: !options.dryRun)
+    let report = CleanReport(isJSON: options.json) { line in
+      if options.json { Console.complain(line) } else { say(line) }
+    }
+    report.show(planned.map(\.cleaner), isDone: !options.dryRun)
   }
 
   private func say(_ line: String) { Console.complain("leasehold clean: \(line.printable)") }

@@ -81,6 +81,12 @@ struct ScanCommand: ParsableCommand {
       ? word : "'\(word.replacing("'", with: "'\\''"))'"
   }
 
+  /// The middle of a cell decides.
+  private static func shade(of cell: Int64, in row: Row) -> Character {
+    let middle: Int64 = (2 * cell + 1) * row.bytes / (2 * barWidth)
+    return shades.indices.last { row.cache.idleBytes[$0] > middle }.map { shades[$0] } ?? "·"
+  }
+
   private static func table(_ rows: [Row]) -> [String] {
     guard !rows.isEmpty else { return ["No cache was found. `leasehold scan DIR` looks at any other folder."] }
     var table = TextTable([
@@ -88,9 +94,7 @@ struct ScanCommand: ParsableCommand {
     ])
     let home = getenv("HOME").map { resolvedPath(String(cString: $0)) + "/" } ?? "~/"
     for row in rows {
-      let bar = (0..<barWidth).map { cell in
-        (0..<3).last { row.cache.idleBytes[$0] * 2 * barWidth > (2 * cell + 1) * row.bytes }.map { shades[$0] } ?? "·"
-      }
+      let bar = (0..<barWidth).map { shade(of: $0, in: row) }
       let place = row.place.hasPrefix(home) ? "~/" + row.place.dropFirst(home.count) : row.place
       let unused = row.seesReads ? [Figures.bytes(row.cache.idleBytes[0]), String(bar)] : ["?", "noatime"]
       let command = row.command.replacing("leasehold clean \(home)", with: "leasehold clean ~/")

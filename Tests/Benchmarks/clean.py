@@ -1,0 +1,113 @@
+"""`leasehold clean` and `scan` with default settings, beside find, bfs, systemd-tmpfiles and du. `--only folder` runs it first."""
+
+import hashlib
+import os
+import statistics
+import subprocess
+import time
+
+import goals
+
+FILES, QUICK_FILES = 1_000_000, 100_000
+UNUSED_SECONDS = 30 * 86_400
+# The shapes other than the first have this part of the files, to keep the run short.
+OTHER_SHARE = 5
+
+
+def digest(number):
+    return hashlib.sha256(b"%d" % number).hexdigest()
+
+
+def sharded(number):
+    return f"{(name := digest(number))[:2]}/{name[2:]}"
+
+
+def packaged(number):
+    return f"p{number // 200}/lib/m{number // 50 % 4}/s{number // 10 % 5}/f{number % 10}.js"
+
+
+def write(root, paths, unused_seconds=0):
+    """The files are sparse. Freeing blocks costs every program the same, and on some disks it would hide all else."""
+    for folder in {os.path.dirname(path) for path in paths}:
+        os.makedirs(f"{root}/{folder}", exist_ok=True)
+    then = time.time() - unused_seconds
+    for path in paths:
+        file = os.open(f"{root}/{path}", os.O_CREAT | os.O_WRONLY)
+        os.ftruncate(file, 4_096)
+        os.utime(file, (then, then))
+        os.close(file)
+
+
+def timed(*command):
+    """Time, CPU time, and the peak of resident memory. GNU time starts the command, so this process's memory does not count."""
+    begin = time.monotonic()
+    done = subprocess.run(["/usr/bin/time", "-f", "%U %S %M", *command], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=True)
+    user, system, kibibytes = map(float, done.stderr.split()[-3:])
+    return time.monotonic() - begin, user + system, kibibytes * 1_024
+
+
+def median(*command):
+    return [statistics.median(figures) for figures in zip(*(timed(*command) for _ in range(5)))]
+
+
+def compare(context, title, count, path, is_cold=False):
+    """Each program deletes the unused half. Prints a row, and returns the figures of Leasehold and of the peers."""
+    root, rule = f"{context.folder}/clean", f"{context.folder}/clean.conf"
+    with open(rule, "w") as file:
+        file.write(f"e {root} - - - am:7d\n")
+    old = ["-type", "f", "-atime", "+7", "-delete"]
+    programs = {"find": ["find", root, *old], "bfs": ["bfs", root, *old], "tmpfiles": ["systemd-tmpfiles", "--clean", rule],
+                "clean": [context.leasehold, "clean", root, "--ttl", "7d", "--yes"]}
+    found, unused = {}, sorted(map(path, range(1, count, 2)))
+    write(root, sorted(map(path, range(0, count, 2))))
+    for name, command in programs.items():
+        write(root, unused, UNUSED_SECONDS)
+        os.sync()
+        if name == "find":
+            found |= {"du": median("du", "-s", root), "scan": median(context.leasehold, "scan", root)}
+        if is_cold:
+            with open("/proc/sys/vm/drop_caches", "w") as file:
+                file.write("3")
+        found[name] = timed(*command)
+        if (left := sum(len(names) for _, _, names in os.walk(root))) != count // 2:
+            raise SystemExit(f"{name} has left {left:,} files instead of {count // 2:,}")
+    cells = [f"{found[name][0]:.2f}; {found[name][1]:.2f}" for name in programs]
+    scan = "" if is_cold else f"{found['scan'][0] / found['du'][0]:.2f}"
+    print(f"| {count:,} {title} |", " | ".join(cells), f"| {scan} |", flush=True)
+    subprocess.run(["rm", "-r", root], check=True)
+    return found
+
+
+def bytes_per_ranked_file(context, count):
+    """A size limit orders only the files that take space."""
+    root, paths = f"{context.folder}/clean", sorted(map(sharded, range(count)))
+    write(root, paths)
+    for path in paths:
+        with open(f"{root}/{path}", "r+b", buffering=0) as file:
+            file.write(b"x")
+    plain, limited = (timed(context.leasehold, "clean", root, "--yes", *flags)[2] for flags in ([], ["--max-size", str(count * 2_048)]))
+    subprocess.run(["rm", "-r", root], check=True)
+    return (limited - plain) / count
+
+
+def run(context, count=None):
+    count = count or context.entries or (QUICK_FILES if context.quick else FILES)
+    fewer = count // OTHER_SHARE
+    print("| files, half of them due | `find`: s; s of CPU | `bfs` | `systemd-tmpfiles` | `leasehold clean` | `scan` over `du -s` |")
+    print("|---|---|---|---|---|---|")
+    found = compare(context, "in 256 folders", count, sharded)
+    compare(context, "in one folder", fewer, digest)
+    compare(context, "in a tree of packages", fewer, packaged)
+    if os.access("/proc/sys/vm/drop_caches", os.W_OK):
+        compare(context, "in 256 folders, cold", fewer, sharded, is_cold=True)
+    os.mkdir(empty := f"{context.folder}/empty")
+    print("\n| what | measured | goal | reached |\n|---|---|---|---|")
+    for title, limits, figures in [
+        ("`clean`: time; CPU, over `find`'s", [(0.65, " ×"), (1.2, " ×")], [found["clean"][n] / found["find"][n] for n in (0, 1)]),
+        ("`scan`, time over `du -s`", [(0.75, " ×")], [found["scan"][0] / found["du"][0]]),
+        ("memory: by TTL; more for each file with a size limit", [(40, " MiB"), (64, " B")],
+         [found["clean"][2] / (1 << 20), bytes_per_ranked_file(context, fewer)]),
+        ("`clean` of an empty folder", [(30, " ms")], [1_000 * median(context.leasehold, "clean", empty)[0]]),
+    ]:
+        print(goals.Goal(title, *(goals.Limit("≤", *limit) for limit in limits)).row(goals.Found(*figures)), flush=True)
+    print()
