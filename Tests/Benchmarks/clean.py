@@ -41,7 +41,8 @@ def write(root, paths, unused_seconds=0):
 def timed(*command):
     """Time, CPU time, and the peak of resident memory. GNU time starts the command, so this process's memory does not count."""
     begin = time.monotonic()
-    done = subprocess.run(["/usr/bin/time", "-f", "%U %S %M", *command], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, check=True)
+    done = subprocess.run(["/usr/bin/time", "-f", "%U %S %M", *command], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
+                          check=True)
     user, system, kibibytes = map(float, done.stderr.split()[-3:])
     return time.monotonic() - begin, user + system, kibibytes * 1_024
 
@@ -85,7 +86,8 @@ def bytes_per_ranked_file(context, count):
     for path in paths:
         with open(f"{root}/{path}", "r+b", buffering=0) as file:
             file.write(b"x")
-    plain, limited = (timed(context.leasehold, "clean", root, "--yes", *flags)[2] for flags in ([], ["--max-size", str(count * 2_048)]))
+    command = [context.leasehold, "clean", root, "--yes"]
+    plain, limited = timed(*command)[2], timed(*command, "--max-size", str(count * 2_048))[2]
     subprocess.run(["rm", "-r", root], check=True)
     return (limited - plain) / count
 
@@ -93,7 +95,7 @@ def bytes_per_ranked_file(context, count):
 def run(context, count=None):
     count = count or context.entries or (QUICK_FILES if context.quick else FILES)
     fewer = count // OTHER_SHARE
-    print("| files, half of them due | `find`: s; s of CPU | `bfs` | `systemd-tmpfiles` | `leasehold clean` | `scan` over `du -s` |")
+    print("| files, half due | `find`: s; s of CPU | `bfs` | `systemd-tmpfiles` | `leasehold clean` | `scan` over `du -s` |")
     print("|---|---|---|---|---|---|")
     found = compare(context, "in 256 folders", count, sharded)
     compare(context, "in one folder", fewer, digest)

@@ -238,7 +238,7 @@ def cluster(context):
 
 
 SECTIONS = {
-    "clean": lambda context: clean.run(context) if "clean" in context.names else None,
+    "clean": when_named("clean", whole("clean", clean)),
     "folder": whole("folder", folder_job),
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,

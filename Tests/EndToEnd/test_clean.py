@@ -44,8 +44,8 @@ class ByTimes(Once):
         self.assertEqual(before, state_of(self.root))
         keyboard, inner = pty.openpty()
         os.write(keyboard, b"y\n")
-        done = subprocess.run([*ORDINARY, leasehold(), "clean", self.root, "--json"], stdin=inner, stderr=inner, stdout=subprocess.PIPE,
-                              env=self.environment, timeout=patient(60), check=True)
+        done = subprocess.run([*ORDINARY, leasehold(), "clean", self.root, "--json"], stdin=inner, stderr=inner,
+                              stdout=subprocess.PIPE, env=self.environment, timeout=patient(60), check=True)
         self.assertIn(b"[y/N]", os.read(keyboard, 4_096))
         for end in (keyboard, inner):
             os.close(end)
@@ -150,7 +150,8 @@ class OnDisks(Once):
         paths = list(self.home.rglob("*"))
         before = [path.stat().st_atime_ns for path in paths]
         self.assertRegex(self.run_as_user(leasehold(), "scan").stdout,
-                         r"Go +~/.cache/go-build +40.0 KiB +32.0 KiB +████▒▒░░·· +leasehold clean ~/.cache/go-build\ncargo +~/.cargo +20.0 KiB")
+                         r"Go +~/.cache/go-build +40.0 KiB +32.0 KiB +████▒▒░░·· +leasehold clean ~/.cache/go-build\n"
+                         r"cargo +~/.cargo +20.0 KiB")
         self.assertEqual(24 * KIB, json.loads(self.run_as_user(leasehold(), "scan", "--json", self.root).stdout)["unused_30d"])
         self.assertEqual(before, [path.stat().st_atime_ns for path in paths])
 
@@ -169,8 +170,8 @@ class AroundAJob(Once):
         self.assertEqual(["a", "b", "new/d", *other], self.present([*self.keys, "new/d", *other]))
 
     def test_streams_and_the_exit_code_pass_and_a_failure_deletes_nothing(self):
-        done = subprocess.run([*ORDINARY, leasehold(), "clean", ".", "--", "sh", "-c", ": <a; cat; echo error >&2; exit 7"], input="text",
-                              cwd=self.root, env=self.environment, text=True, capture_output=True, timeout=patient(60))
+        done = subprocess.run([*ORDINARY, leasehold(), "clean", ".", "--", "sh", "-c", ": <a; cat; echo error >&2; exit 7"],
+                              input="text", cwd=self.root, env=self.environment, text=True, capture_output=True, timeout=patient(60))
         self.assertEqual((7, "text", "error"), (done.returncode, done.stdout, done.stderr.split()[0]))
         self.job(": <a; kill -9 $$", code=137)
         self.job("true")
@@ -188,7 +189,8 @@ class AroundAJob(Once):
 
     def test_nothing_is_deleted_after_lost_events(self):
         count = int(Path("/proc/sys/fs/inotify/max_queued_events").read_text())
-        self.assertIn("dropped events", self.job(f"kill -STOP $PPID; for n in $(seq {2 * count}); do : <a; : <b; done; kill -CONT $PPID"))
+        self.assertIn("dropped events",
+                      self.job(f"kill -STOP $PPID; for n in $(seq {2 * count}); do : <a; : <b; done; kill -CONT $PPID"))
         self.assertEqual(self.keys, self.present(self.keys))
 
     def test_the_uses_of_other_jobs_travel_in_a_file(self):

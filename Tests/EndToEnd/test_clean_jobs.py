@@ -69,8 +69,8 @@ class Pointers(Folder):
 
     def test_uv_installs_a_wheel_by_its_url_after_its_archive_has_gone(self):
         def install(target):
-            tool.run(tool.projects, tool.program, "pip", "install", "--no-config", "--python", "/usr/bin/python3", "--target", target,
-                     f"{tool.registry.url}/hot-1.0-py3-none-any.whl")
+            tool.run(tool.projects, tool.program, "pip", "install", "--no-config", "--python", "/usr/bin/python3", "--target",
+                     target, f"{tool.registry.url}/hot-1.0-py3-none-any.whl")
 
         tool = Uv(self)
         tool.publish(["hot"])

@@ -24,7 +24,8 @@ class Profiles(Folder):
         self.root /= "late"
         kept = self.write([".package-cache", "bin/tool", *crate("used"), *crate("pinned")]) + [SECRET]
         unused = self.write(crate("unused"))
-        self.wait(lambda: {key for key in self.known() if "registry" in key} == {f"late/{key}" for key in keys("used", "pinned", "unused")},
+        units = {f"late/{key}" for key in keys("used", "pinned", "unused")}
+        self.wait(lambda: {key for key in self.known() if "registry" in key} == units,
                   lambda: f"units among {self.known()}")
         subscriber = self.background("sh", "-c", 'echo sub me | nc -U -w 600 "$0"', self.server.events_path)
         self.wait(lambda: "hello" in subscriber.text(), "the subscription")

@@ -65,7 +65,8 @@ class Cleaned:
             self.assertTrue(not work or pace.stood_still, f"the used project has needed {work}:\n{tail(self.server.log)}")
             return condition()
 
-        wait_until(has_ended, lambda: f"the end of {self.unused_left()} unused bytes", 6 * self.ttl, interval=1, log=self.server.log)
+        wait_until(has_ended, lambda: f"the end of {self.unused_left()} unused bytes", 6 * self.ttl, interval=1,
+                   log=self.server.log)
 
     def assert_no_harm(self):
         if self.tool.own_cleaner and self.server.process.poll() is None:
@@ -84,7 +85,8 @@ class Cleaned:
         self.assert_no_harm()
 
     def test_by_size(self):
-        size = json.loads(self.run_as_user(leasehold(), "clean", "--dry-run", "--json", self.root, *self.tool.flags).stdout)["bytes"]
+        preview = self.run_as_user(leasehold(), "clean", "--dry-run", "--json", self.root, *self.tool.flags)
+        size = json.loads(preview.stdout)["bytes"]
         limit = size if self.tool.own_cleaner else size - self.unused_bytes * 95 // 100
         self.start(ttl="1h").start()
         end, pace = time.monotonic() + 4, Pace(math.inf)
@@ -97,7 +99,8 @@ class Cleaned:
     def test_with_a_kill_after_each_of_the_first_steps(self):
         for step in range(1, 6 if SOAK else 3):
             self.start("--set", "silence=off", ttl="1s")
-            self.server.environment = self.environment | {"LD_PRELOAD": str(compiled(self.space, "kill_at_rename")), "KILL_AT": str(step)}
+            self.server.environment = self.environment | {"LD_PRELOAD": str(compiled(self.space, "kill_at_rename")),
+                                                          "KILL_AT": str(step)}
             self.server.spawn().wait_for(lambda: self.server.process.poll() is not None or self.is_clean(), "the kill", 60)
             self.assert_no_harm()
 

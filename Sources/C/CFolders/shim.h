@@ -48,3 +48,14 @@ static inline unsigned int leasehold_project(int folder) {
   unsigned int attributes[7];
   return syscall(SYS_ioctl, folder, 0x801c581fUL, attributes) == 0 ? attributes[3] : 0;
 }
+
+/// Gives this thread its own copy of the table of descriptors: unshare with CLONE_FILES. 0, or -1 and errno.
+static inline int leasehold_own_descriptors(void) { return (int)syscall(SYS_unshare, 0x400); }
+
+/// The number of processors that this thread may run on, or 1.
+static inline int leasehold_processors(void) {
+  unsigned long mask[64];
+  long bytes = syscall(SYS_sched_getaffinity, 0, sizeof mask, mask), count = 0;
+  for (long word = 0; word < bytes / (long)sizeof *mask; word++) count += __builtin_popcountl(mask[word]);
+  return count > 0 ? count : 1;
+}

@@ -46,18 +46,21 @@ struct CleaningPass: Sendable {
 
   func run() -> CleaningTotals {
     let sum = Mutex(CleaningTotals())
-    FolderWalk.inParallel(root, FolderRules(settings)) { walk in
-      let folder = CacheFolder(sharing: walk, links: links, deletes: mode == .delete)
-      var (totals, count) = (CleaningTotals(), 0)
+    WalkQueue(root, FolderRules(settings)) { walks in
+      var (totals, count, shared): (_, _, CacheFolder?) = (CleaningTotals(), 0, nil)
       let recording = settings.ignoresTimes ? nil : root.mount.recording
-      while !progress.isStopped.load(ordering: .relaxed), let entry = walk.next() {
-        take(entry, idle: entry.times.idleMilliseconds(entry.age(.byUse), recording, at: now), folder, walk, &totals)
-        count += 1
-        if count % Self.progressEntries == 0 { progress.entries.add(Self.progressEntries, ordering: .relaxed) }
+      for walk in walks {
+        let folder = shared ?? CacheFolder(sharing: walk, links: links, deletes: mode == .delete)
+        shared = folder
+        while !progress.isStopped.load(ordering: .relaxed), !walk.isAtEnd {
+          count += 1
+          if count % Self.progressEntries == 0 { progress.entries.add(Self.progressEntries, ordering: .relaxed) }
+          guard let entry = walk.step() else { continue }
+          take(entry, idle: entry.times.idleMilliseconds(entry.age(.byUse), recording, at: now), folder, walk, &totals)
+        }
       }
-      progress.entries.add(count % Self.progressEntries, ordering: .relaxed)
       sum.withLock { [totals] in $0.add(totals) }
-    }
+    }.run()
     return sum.withLock { $0 }
   }
 
@@ -78,7 +81,9 @@ struct CleaningPass: Sendable {
       }
     } else if let demand = demand(for: entry, bytes: bytes, idle: idle) {
       guard let reason = folder.removeAtOnce(entry, from: walk, demand) else {
-        if mode == .delete { totals.emptied.formUnion(folder.rules.droppableFolders(of: entry)) }
+        if mode == .delete, entry.membership != nil || walk.isFirstChangeInFolder() {
+          totals.emptied.formUnion(folder.rules.droppableFolders(of: entry))
+        }
         return totals.caches[index].going += .init(entries: 1, bytes: bytes)
       }
       totals.kept.note(entry.path, reason)

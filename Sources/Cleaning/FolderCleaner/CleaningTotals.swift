@@ -44,6 +44,7 @@ package struct CleaningTotals: Sendable {
   package var going: Amount { caches.reduce(into: Amount()) { $0 += $1.going } }
 
   mutating func index(of tool: ToolFolder?) -> Int {
+    if !caches.isEmpty, caches[caches.count - 1].tool === tool { return caches.count - 1 }
     if let known = caches.lastIndex(where: { $0.tool === tool || $0.tool == tool }) { return known }
     caches.append(Cache(tool: tool))
     return caches.count - 1

@@ -71,7 +71,8 @@ package struct EntryFacts: Sendable {
 
   /// The access and change times that show a use unless a sweep has set them.
   package var newTimes: [FileTimes.Touch] {
-    ignoresTimes ? [] : FileTimes.Touch.allCases.filter { isNew(entry.times[$0]) }
+    ignoresTimes || !isNew(entry.times.accessed) && !isNew(entry.times.changed)
+      ? [] : FileTimes.Touch.allCases.filter { isNew(entry.times[$0]) }
   }
 
   /// Deleting such an entry frees nothing, and the kernel does not report a use through the other name. A directory may

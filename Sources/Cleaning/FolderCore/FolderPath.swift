@@ -16,19 +16,23 @@ extension FolderPath {
   package init(names: [[UInt8]]) { self.init(names.joined(separator: [slash])) }
 
   package var names: [[UInt8]] { split(separator: slash).map { [UInt8]($0) } }
-  package var lastName: ArraySlice<UInt8> { self[(lastIndex(of: slash).map { $0 + 1 } ?? 0)...] }
+  package var lastName: ArraySlice<UInt8> { self[nameStart...] }
+  /// The index at which the last name begins.
+  package var nameStart: Int { withUnsafeBufferPointer { $0.lastIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? 0 } }
   /// Empty for the root, and for what lies in it.
   package var parentPath: FolderPath { FolderPath(self[..<(lastIndex(of: slash) ?? 0)]) }
   package var pathText: String { String(decoding: self, as: UTF8.self) }
 
   @inlinable package func appending(name: some Collection<UInt8>) -> [UInt8] {
-    var path: [UInt8] = []
-    path.reserveCapacity(count + 1 + name.count)
-    path += self
-    if !isEmpty { path.append(UInt8(ascii: "/")) }
-    path += name
-    return path
+    [UInt8](unsafeUninitializedCapacity: count + 1 + name.count) { path, length in
+      length = path.initialize(fromContentsOf: self)
+      if length > 0 { (path[length], length) = (UInt8(ascii: "/"), length + 1) }
+      length = path[length...].initialize(fromContentsOf: name)
+    }
   }
+
+  /// Compares the first byte before the rest, because a walk asks this for every file.
+  @inline(__always) func begins(with prefix: String) -> Bool { first == prefix.utf8.first && starts(with: prefix.utf8) }
 }
 
 extension String {

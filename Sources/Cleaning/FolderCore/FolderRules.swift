@@ -5,7 +5,7 @@
 /// | `*.lock` | files with this name in any folder, and everything in folders with this name |
 /// | `tmp/`, `/tmp/` | everything in a folder with this name: in any place, or only in the root |
 /// | `ab/*.txt` | this path from the root on; `*` does not match a slash |
-package struct FolderRules: Sendable {
+package final class FolderRules: Sendable {
   package enum Role: Equatable, Sendable {
     /// Its files are entries, or directories below it may be.
     case open
@@ -44,18 +44,20 @@ package struct FolderRules: Sendable {
   /// The names that change the role of a folder above them.
   package let decisiveNames: Set<ArraySlice<UInt8>>
   /// Whether `include` also takes files that are excluded, as it does for `leasehold import`.
-  package var includeWins = false
+  private let includeWins: Bool
+  package let hasDirectories: Bool
   package let knowsTools: Bool
   private let glob: Glob
 
-  package init(_ settings: FolderSettings, glob: @escaping Glob) {
-    (self.settings, self.glob) = (settings, glob)
+  package init(_ settings: FolderSettings, includeWins: Bool = false, glob: @escaping Glob) {
+    (self.settings, self.includeWins, self.glob, hasDirectories) = (settings, includeWins, glob, settings.unit != .file)
     let names = if case .marker(let name) = settings.unit { [name] } else { Self.checkoutMarks }
     knowsTools = settings.tools != .off && (settings.adopts || settings.unit == .projects) && settings.layout == "{key}"
     decisiveNames = Set((names + (knowsTools ? ToolFolder.decisiveNames : [])).map { ArraySlice($0.utf8) })
   }
 
-  package var hasDirectories: Bool { settings.unit != .file }
+  /// Threads that share an object slow each other down by its reference count.
+  package func copy() -> FolderRules { FolderRules(settings, includeWins: includeWins, glob: glob) }
 
   /// Whether a folder is a checkout or a bare repository. `has` says whether it holds something of a name.
   package static func isCheckout(_ has: (String) -> Bool) -> Bool {
@@ -63,14 +65,14 @@ package struct FolderRules: Sendable {
   }
 
   package static func isSign(_ name: ArraySlice<UInt8>) -> Bool {
-    ToolFolder.decisiveNames.contains { $0.utf8.elementsEqual(name) }
+    ToolFolder.decisiveNames.contains(Array(name).pathText)
   }
 
   /// Why a folder need not even be opened; nil if its content decides.
   package func protection(ofFolder path: FolderPath, in parent: Role) -> Protection? {
     guard parent.protection == nil, parent.membership == nil else { return parent.protection }
-    if path.starts(with: Self.leftoverPrefix.utf8) { return .leftover }
-    if path.elementsEqual("lost+found".utf8) || path.starts(with: Self.ownPrefix.utf8) { return .notAnEntry }
+    if path.begins(with: Self.leftoverPrefix) { return .leftover }
+    if path.elementsEqual("lost+found".utf8) || path.begins(with: Self.ownPrefix) { return .notAnEntry }
     if isExcluded(path, isFolder: true) { return .excluded }
     return (settings.adopts || hasDirectories) && Self.checkoutMarks.contains(FolderPath(path.lastName).pathText)
       ? .notAnEntry : nil
@@ -115,7 +117,7 @@ package struct FolderRules: Sendable {
   package func role(ofFile path: FolderPath, in parent: Role) -> Role {
     switch parent {
     case .leftOut, .inEntry: return parent
-    case _ where path.starts(with: Self.ownPrefix.utf8): return .leftOut(.notAnEntry)
+    case _ where path.begins(with: Self.ownPrefix): return .leftOut(.notAnEntry)
     case .open, .amongPrograms: return protection(ofFile: path).map(Role.leftOut) ?? parent
     case .amongSources:
       // The manifest stands for all sources in `doctor`.
@@ -176,7 +178,7 @@ package struct FolderRules: Sendable {
   }
 
   package func isExcluded(_ path: FolderPath, isFolder: Bool) -> Bool {
-    guard matches(settings.excluded, path, isFolder: isFolder) else { return false }
+    guard !settings.excluded.isEmpty, matches(settings.excluded, path, isFolder: isFolder) else { return false }
     return includeWins ? !isFolder && !matches(settings.included, path, isFolder: false) : true
   }
 

@@ -3,23 +3,41 @@
 package enum ProgramFiles {
   /// These folders count only in the root.
   package static let folders = ["tmp/", "lock/", "gc/"]
-  private static let folderPrefixes = bytes(folders + ["lost+found/"])
-  private static let configurations = bytes(["CACHEDIR.TAG", "ccache.conf", "gc.properties"])
-  private static let names = configurations + bytes(["cache.properties", ".sccache_check", ".cleaned"])
-  private static let prefixes = bytes(["stats", "tmp.", ".sccachetmp", ".nfs"])
-  private static let suffixes = bytes([".lock", ".alive", ".tmp", ".part", ".failed"])
+  private static let configurations = ["CACHEDIR.TAG", "ccache.conf", "gc.properties"].map { Array($0.utf8) }
 
-  private static func bytes(_ texts: [String]) -> [[UInt8]] { texts.map { Array($0.utf8) } }
-
+  /// A walk asks this for every file, so it allocates nothing and shares nothing with other threads.
   package static func contains(_ path: FolderPath) -> Bool {
-    let name = path.lastName
-    if folderPrefixes.contains(where: { path.starts(with: $0) }) || prefixes.contains(where: { name.starts(with: $0) })
-    {
-      return true
+    path.withUnsafeBufferPointer { path in
+      var (name, dot) = (path.count, path.count)
+      while name > 0, case let byte = path[name - 1], byte != UInt8(ascii: "/") {
+        name -= 1
+        if byte == UInt8(ascii: ".") { dot = name }
+      }
+      @inline(__always) func has(_ text: StaticString, at start: Int) -> Bool {
+        start >= 0 && start + text.utf8CodeUnitCount <= path.count
+          && (0..<text.utf8CodeUnitCount).allSatisfy { path[start + $0] == text.utf8Start[$0] }
+      }
+      @inline(__always) func ends(_ text: StaticString) -> Bool { has(text, at: path.count - text.utf8CodeUnitCount) }
+      @inline(__always) func isNamed(_ text: StaticString) -> Bool {
+        path.count - name == text.utf8CodeUnitCount && ends(text)
+      }
+      if has("tmp/", at: 0) || has("lock/", at: 0) || has("gc/", at: 0) || has("lost+found/", at: 0)
+        || has("stats", at: name)
+      {
+        return true
+      }
+      guard dot < path.count else { return false }
+      if isNamed("CACHEDIR.TAG") || isNamed("ccache.conf") || isNamed("gc.properties") || isNamed("cache.properties") {
+        return true
+      }
+      if isNamed(".sccache_check") || isNamed(".cleaned") || has("tmp.", at: name) || has(".sccachetmp", at: name)
+        || has(".nfs", at: name)
+      {
+        return true
+      }
+      return ends(".lock") || ends(".alive") || ends(".tmp") || ends(".part") || ends(".failed")
+        || (dot..<path.count).contains { has(".tmp.", at: $0) }
     }
-    guard let dot = name.firstIndex(of: UInt8(ascii: ".")) else { return false }
-    return names.contains { $0[...] == name } || suffixes.contains { $0[...] == name.suffix($0.count) }
-      || name.indices[dot...].contains { name[$0...].starts(with: ".tmp.".utf8) }
   }
 
   /// Whether the file stays even if it was reported or included. NFS renames a deleted file that is still open.

@@ -35,9 +35,8 @@ package final class Membership: Sendable, Equatable {
 /// A folder that a profile has recognised. It may be the root, lie below it, or contain it.
 package final class ToolFolder: Sendable, Equatable {
   /// The last names of all signs and markers. When one arrives, a folder above it may have become a tool's.
-  static let decisiveNames = (manifests + signs.flatMap(\.paths) + markers).map {
-    Array(Array($0.utf8).lastName).pathText
-  }
+  static let decisiveNames = Set(
+    (manifests + signs.flatMap(\.paths) + markers).map { Array(Array($0.utf8).lastName).pathText })
   private static let markers = Profile.all.flatMap(\.layouts).flatMap(\.units).compactMap(\.marker)
   static let manifests = Array(Set(Profile.all.flatMap(\.manifests)))
   private static let signs = Profile.all.indices.flatMap { profile in
@@ -45,6 +44,8 @@ package final class ToolFolder: Sendable, Equatable {
       one.signs.map { (paths: $0, profile: profile, layout: layout) }
     }
   }
+
+  private static let firstSigns = Array(Set(signs.map(\.paths[0])))
 
   package let profile: Profile
   package let layout: Layout
@@ -55,7 +56,10 @@ package final class ToolFolder: Sendable, Equatable {
 
   /// `has` says whether the folder has a sign.
   package init?(at path: FolderPath, rootInside: FolderPath = [], has: (String) -> Bool) {
-    guard let found = Self.signs.first(where: { $0.paths.allSatisfy(has) }) else { return nil }
+    // Nearly always, no list has even its first sign.
+    guard Self.firstSigns.contains(where: has), let found = Self.signs.first(where: { $0.paths.allSatisfy(has) }) else {
+      return nil
+    }
     (profile, self.path, self.rootInside) = (Profile.all[found.profile], path, rootInside)
     layout = profile.layouts[found.layout]
   }

@@ -18,17 +18,17 @@ package enum Protection: Hashable, Sendable {
   case excluded, programFile, notAnEntry, symbolicLink, specialFile
   case checkout, holdsCheckout, tracked, unknownCheckout, invalidTag
   case mount, longPath
-  case unreadable(String)
+  indirect case unreadable(String)
   case source, irreplaceable, holdsCache, needsConsent, leftover, keptElsewhere
-  case notAUnit(tool: String, cleaner: String?)
-  case partOutside(tool: String)
+  indirect case notAUnit(tool: String, cleaner: String?)
+  indirect case partOutside(tool: String)
 }
 
 package enum KeepReason: Hashable, Sendable {
   case protected(Protection)
   case pinned, notDue, opened, written, openSweep, held, linked, toolLock
   case touched(FileTimes.Touch)
-  case undeletable(String)
+  indirect case undeletable(String)
 
   /// The marks of `doctor`.
   package enum Mark: String, Sendable { case well, note, fault }

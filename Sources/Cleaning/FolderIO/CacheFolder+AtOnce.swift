@@ -8,7 +8,8 @@ extension CacheFolder {
   package func removeAtOnce(_ entry: FolderEntry, from walk: FolderWalk, _ demand: Demand) -> KeepReason? {
     guard entry.membership == nil, let file = walk.lastFile else { return removeParts(of: entry, demand) }
     var facts = facts(about: entry, demand, checksProcesses: false)
-    facts.isHeld = OpenFiles.recent(in: root).contains(entry.path, file.status, in: root)
+    openFiles.refresh()
+    facts.isHeld = openFiles.contains(entry.path, file.status, in: root)
     if let reason = facts.verdict.reason { return reason }
     do { try trash?.unlink(file.name, in: file.folder, file.status) } catch {
       if error.code != ENOENT { return .undeletable(error.description) }

@@ -25,6 +25,7 @@ package final class CacheFolder {
   /// Whether a pin covers a part of an entry.
   package var hasPin: (FolderEntry) -> Bool = { _ in false }
   private var scan: (links: LinkTable, kept: KeptPaths)?
+  var openFiles = OpenFiles()
   private var pastSweeps = PastSweeps()
   /// Why the last attempt to delete has failed, by the hash of the path.
   private var failures: [UInt64: String] = [:]
@@ -107,10 +108,12 @@ package final class CacheFolder {
     if entry.membership != nil, demand.cause != nil, hasPin(entry) { facts.demand.isPinned = true }
     if !failures.isEmpty { facts.entry.obstacle = entry.obstacle ?? failures[pathHash(entry.path)] }
     (facts.ignoresTimes, facts.recordsReads) = (rules.settings.ignoresTimes, root.mount.recording != .never)
-    facts.isLinkedOutside = links.isLinkedOutside(entry)
-    // The events that explain a new time may still be in the kernel's queue.
-    if !facts.newTimes.isEmpty { tracker?.catchUp() }
-    for touch in facts.newTimes where isSwept(touch, of: entry) { facts.sweptTimes.insert(touch) }
+    facts.isLinkedOutside = !entry.linked.isEmpty && links.isLinkedOutside(entry)
+    for touch in facts.newTimes {
+      // The events that explain a new time may still be in the kernel's queue.
+      tracker?.catchUp()
+      if isSwept(touch, of: entry) { facts.sweptTimes.insert(touch) }
+    }
     if checksProcesses, facts.verdict.reason ?? .notDue == .notDue {
       facts.isHeld = isHeld(entry)
     }
@@ -139,7 +142,8 @@ package final class CacheFolder {
   /// A file that was opened after the table was read has a new time or a report. A new working directory has neither.
   private func isHeld(_ entry: FolderEntry) -> Bool {
     let isWorkplace = entry.membership.map { $0.tool == nil || $0.isBuildFolder } == true
-    let files = OpenFiles.recent(in: root, isFresh: isWorkplace && trash != nil)
+    openFiles.refresh(isUrgent: isWorkplace && trash != nil)
+    let files = openFiles
     guard entry.membership != nil else {
       return (try? root.status(entry.path)).map { files.contains(entry.path, $0, in: root) } ?? false
     }

@@ -47,5 +47,7 @@ extension Collection<UInt8> {
 }
 
 extension UnsafePointer<CChar> {
-  var nameBytes: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: self, count: strlen(self)) }
+  var nameBytes: UnsafeBufferPointer<UInt8> {
+    UnsafeRawBufferPointer(start: self, count: strlen(self)).assumingMemoryBound(to: UInt8.self)
+  }
 }

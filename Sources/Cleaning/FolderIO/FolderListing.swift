@@ -48,9 +48,8 @@ final class FolderListing {
 
   /// False if the folder certainly lacks the first name of this sign. It spares a system call. Call it before `next`.
   func mayHave(_ path: String) -> Bool {
-    guard isAtEnd, let first = path.utf8.first, first != UInt8(ascii: "="), !path.utf8.starts(with: "../".utf8) else {
-      return true
-    }
+    guard isAtEnd, let first = path.utf8.first, first != UInt8(ascii: "=") else { return true }
+    if first == UInt8(ascii: "."), path.hasPrefix("../") { return true }
     guard initials & Self.bit(first) != 0 else { return false }
     return path.withCString { wanted in
       let count = Int(strcspn(wanted, "/*"))
@@ -101,7 +100,7 @@ final class FolderListing {
       var offset = 0
       while offset < bytes {
         let name = (buffers[index] + offset + Self.nameOffset).assumingMemoryBound(to: CChar.self)
-        if strcmp(name, ".") != 0, strcmp(name, "..") != 0 {
+        if name[0] != UInt8(ascii: ".") || strcmp(name, ".") != 0 && strcmp(name, "..") != 0 {
           names.append(name)
           initials |= Self.bit(UInt8(truncatingIfNeeded: name[0]))
         }

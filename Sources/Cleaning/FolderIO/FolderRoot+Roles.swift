@@ -10,7 +10,8 @@ extension FolderRoot {
   /// Whether a folder has this sign: see `Layout.signs`. A cache tag counts only if it is valid.
   func has(_ sign: String, in folder: FolderPath) -> Bool {
     if sign.utf8.first == UInt8(ascii: "=") {
-      let isBelow = !folder.isEmpty && !folder.lastName.elementsEqual("..".utf8)
+      let isBelow = !folder.isEmpty && folder.last != UInt8(ascii: ".")
+      if isBelow, folder.count - folder.nameStart != sign.utf8.count - 1 { return false }
       return (isBelow ? folder : Array(resolvedPath(shown(folder)).utf8)).lastName.elementsEqual(sign.utf8.dropFirst())
     }
     if let star = sign.utf8.firstIndex(of: UInt8(ascii: "*")) {

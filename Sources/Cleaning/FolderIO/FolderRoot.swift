@@ -42,7 +42,6 @@ package final class FolderRoot: Sendable {
   package let path: String
   package let mount: Mount
   let descriptor: Int32
-  let openFiles = Mutex<(files: OpenFiles, validUntil: Int64)?>(nil)
   let own = Mutex(OwnTraces())
   /// Spares the threads of a walk the lock.
   private let hasUnlinks = Atomic(false)

@@ -1,7 +1,5 @@
-import Dispatch
 import FolderCore
 import Glibc
-import Synchronization
 import SystemCalls
 
 /// Finds the entries at and below a path, and what is protected there. It follows no link, and enters no other mount.
@@ -10,7 +8,7 @@ import SystemCalls
 package final class FolderWalk: Sequence, IteratorProtocol {
   package typealias Visitor = (FolderPath, stat) -> Void
 
-  private struct Level {
+  private final class Level {
     let listing: FolderListing
     let path: FolderPath
     let role: FolderRules.Role
@@ -18,12 +16,15 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     /// See `FolderEntry.obstacle`.
     let obstacle: String?
     var fileCount = 0
+    var isChanged = false
+
+    init(listing: FolderListing, path: FolderPath, role: FolderRules.Role, watched: Int32?, obstacle: String?) {
+      (self.listing, self.path, self.role, self.watched, self.obstacle) = (listing, path, role, watched, obstacle)
+    }
   }
 
   /// Far below the limit of open files.
   private static let maxDepth = 256
-  /// With this many parts for each thread, one large part holds up little.
-  private static let partsPerThread = 16
 
   /// If set, the walk is in the order of the names, and begins after this file. The file need not exist any more.
   package var sortedAfter: FolderPath?
@@ -31,8 +32,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   var tracker: UseTracker?
   /// Gets every file and folder of the entries.
   var visit: Visitor?
-  /// Gets the folders below the first one, which the walk then skips.
-  private var handOff: ((FolderPath, FolderRules.Role) -> Void)?
+  /// Takes folders for other threads, which this walk then skips.
+  var queue: WalkQueue?
   /// Where the last file is. It is valid until the next step.
   private(set) var lastFile: (name: UnsafePointer<CChar>, folder: Int32, status: stat)?
   let root: FolderRoot
@@ -52,20 +53,10 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     (self.root, self.rules, start, first) = (root, rules, path, above)
   }
 
-  /// Walks the whole root on all processors. `body` gets the walk of each part, on any thread.
-  package static func inParallel(_ root: FolderRoot, _ rules: FolderRules, _ body: @Sendable (FolderWalk) -> Void) {
-    let waiting = Mutex<[(path: FolderPath, above: FolderRules.Role)]>([([], .open)])
-    while case let parts = waiting.withLock({ exchange(&$0, with: []) }), !parts.isEmpty {
-      let divides = parts.count < partsPerThread * sysconf(Int32(_SC_NPROCESSORS_ONLN))
-      DispatchQueue.concurrentPerform(iterations: parts.count) { index in
-        let walk = FolderWalk(root, rules, from: parts[index].path, above: parts[index].above)
-        if divides { walk.handOff = { path, above in waiting.withLock { $0.append((path, above)) } } }
-        body(walk)
-      }
-    }
-  }
-
   package var isAtEnd: Bool { start == nil && levels.isEmpty && complete.isEmpty }
+
+  /// True only at the first call for the folder of the last file.
+  package func isFirstChangeInFolder() -> Bool { levels.last.map { !exchange(&$0.isChanged, with: true) } ?? true }
 
   package func next() -> FolderEntry? {
     while !isAtEnd { if let entry = step() { return entry } }
@@ -74,40 +65,40 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   /// Takes one name. Returns an entry if that name completes one.
   package func step() -> FolderEntry? {
-    if let unit = complete.popLast() { return unit }
-    var path: FolderPath = []
-    do throws(SystemError) {
-      if let start = start.take() {
-        path = start
-        let place = try root.place(path)
-        defer { extendLifetime(place) }
-        return try take(path, place.name, in: place.folder, first, obstacle(in: place.folder))
-      }
-      guard let level = levels.last else { return nil }
-      guard let name = try nextName(in: level, &path) else { return leave() }
-      return try take(path, name, in: level.listing.descriptor, level.role, level.obstacle)
-    } catch {
-      // What has disappeared or was replaced in the meantime is not a problem.
-      var entry = FolderEntry(path, protection: .unreadable(error.description))
-      entry.isDirectory = true
-      let problem = error.isAbsence ? nil : found(entry)
-      return path == levels.last?.path ? leave() ?? problem : problem
+    guard complete.isEmpty else { return complete.popLast() }
+    guard let level = levels.last else { return start.take().flatMap(begin) }
+    let next: UnsafePointer<CChar>?
+    do { next = try level.listing.next() } catch {
+      let problem = unreadable(level.path, error)
+      return leave() ?? problem
+    }
+    guard let name = next else { return leave() }
+    let path = level.path.appending(name: name.nameBytes)
+    do { return try take(path, name, in: level.listing.descriptor, level.role, level.obstacle) } catch {
+      return unreadable(path, error)
     }
   }
 
-  /// Sets `path` to that of the name, or to that of the folder if there is none.
-  private func nextName(in level: Level, _ path: inout FolderPath) throws(SystemError) -> UnsafePointer<CChar>? {
-    path = level.path
-    guard let name = try level.listing.next() else { return nil }
-    path = level.path.appending(name: name.nameBytes)
-    return name
+  private func begin(at path: FolderPath) -> FolderEntry? {
+    do {
+      let place = try root.place(path)
+      defer { extendLifetime(place) }
+      return try take(path, place.name, in: place.folder, first, obstacle(in: place.folder))
+    } catch { return unreadable(path, error) }
+  }
+
+  /// What has disappeared or was replaced in the meantime is not a problem.
+  private func unreadable(_ path: FolderPath, _ error: SystemError) -> FolderEntry? {
+    var entry = FolderEntry(path, protection: .unreadable(error.description))
+    entry.isDirectory = true
+    return error.isAbsence ? nil : found(entry)
   }
 
   private func take(
     _ path: FolderPath, _ name: UnsafePointer<CChar>, in folder: Int32, _ above: FolderRules.Role, _ obstacle: String?
   ) throws(SystemError) -> FolderEntry? {
     let status = try stat(name, in: folder)
-    if isBeforeStart(path, isFolder: status.isFolder) { return nil }
+    if sortedAfter != nil, isBeforeStart(path, isFolder: status.isFolder) { return nil }
     var entry = root.entry(path, status)
     (entry.obstacle, entry.tool) = (obstacle, above.tool)
     visit?(path, status)
@@ -123,8 +114,9 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       entry.protection =
         role.protection ?? (status.isFile ? nil : status.st_mode & S_IFMT == S_IFLNK ? .symbolicLink : .specialFile)
     }
-    if status.isFile, entry.protection == nil, !levels.isEmpty { levels[levels.count - 1].fileCount += 1 }
-    return found(entry, as: role.membership)
+    if status.isFile, tracker != nil, entry.protection == nil { levels.last?.fileCount += 1 }
+    guard case .inEntry(let membership) = role else { return entry }
+    return found(entry, as: membership)
   }
 
   private func isBeforeStart(_ path: FolderPath, isFolder: Bool) -> Bool {
@@ -139,8 +131,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     _ folder: FolderEntry, _ status: stat, _ name: UnsafePointer<CChar>, in parent: Int32, _ above: FolderRules.Role
   ) throws(SystemError) -> FolderEntry? {
     var (entry, path) = (folder, folder.path)
-    if let handOff, directory == nil, above.tool?.isDivisible != false, !levels.isEmpty {
-      handOff(path, above)
+    if directory == nil, !levels.isEmpty, above.tool?.isDivisible != false, queue?.offer(path, above) == true {
       return nil
     }
     // A folder that is left out by its name is not even watched.
@@ -214,7 +205,7 @@ extension FolderRoot {
     var entry = FolderEntry(path, times: times(of: status))
     (entry.isDirectory, entry.diskBytes) = (status.isFolder, status.diskBytes)
     // The walk itself lists folders and reads tags, so their times count only as writes.
-    if !status.isFile || path.lastName.elementsEqual(FolderRules.cacheTag.utf8) {
+    if !status.isFile || path.last == UInt8(ascii: "G") && path.lastName.elementsEqual(FolderRules.cacheTag.utf8) {
       entry.times = FileTimes(modified: entry.times.written, accessed: 0, changed: entry.times.written)
     }
     if !status.isFolder { entry.sizeBytes = Int64(status.st_size) }
@@ -227,5 +218,7 @@ extension FolderRoot {
 }
 
 extension FolderRules {
-  package init(_ settings: FolderSettings) { self.init(settings) { fnmatch($0, $1, 0) == 0 } }
+  package convenience init(_ settings: FolderSettings, includeWins: Bool = false) {
+    self.init(settings, includeWins: includeWins) { fnmatch($0, $1, 0) == 0 }
+  }
 }

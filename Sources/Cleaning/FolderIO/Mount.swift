@@ -45,7 +45,7 @@ package struct Mount: Sendable {
 
   /// Tells mounts apart, also two of one disk. Nil without /proc.
   static func id(of descriptor: Int32) -> String? {
-    table("/proc/self/fdinfo/\(descriptor)")?.first { $0.first == "mnt_id:" }?.last
+    table("/proc/thread-self/fdinfo/\(descriptor)")?.first { $0.first == "mnt_id:" }?.last
   }
 
   /// The words of each line; nil if the file cannot be read.

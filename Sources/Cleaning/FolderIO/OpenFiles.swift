@@ -5,36 +5,40 @@ import SystemCalls
 
 /// The files that other processes have open, mapped or locked, or work in. /proc shows an ordinary user all locks, but the
 /// rest only of this user's processes. In a container it shows nothing of the other containers.
-package struct OpenFiles: Sendable {
+package struct OpenFiles {
   /// The kernel's PROC_PID_INIT_INO.
   private static let firstNamespace: UInt64 = 0xefff_fffc
   /// Linux's F_SETSIG and F_SETLEASE, which the C library defines for GNU sources only.
   private static let (setSignal, setLease): (Int32, Int32) = (10, 1_024)
 
-  private static let (reuseMilliseconds, reuseShare): (Int64, Int64) = (1_000, 20)
+  private static let (reuseMilliseconds, reuseShare): (Int64, Int64) = (1_000, 50)
 
   /// Whether /proc has the locks and processes of the whole machine.
   package static let seesMachine =
     identity("/proc/self/ns/pid", in: AT_FDCWD)?.inode == firstNamespace && access("/proc/locks", R_OK) == 0
 
+  private static let hintCount: UInt64 = 1 << 14
+
+  private var validUntil = Int64.min
+  /// Whether any of the sets has an inode with this remainder. It spares nearly all files three look-ups.
+  private var hints = [Bool](repeating: false, count: Int(hintCount))
   private var opened: Set<FileIdentity> = []
   /// The tables of these two name the device of the mount.
   private var locked: Set<FileIdentity> = []
   private var mapped: Set<FileIdentity> = []
 
-  /// The table is used again for a second, or for twenty times as long as it took to read.
-  static func recent(in root: FolderRoot, isFresh: Bool = false) -> OpenFiles {
-    root.openFiles.withLock { known in
-      let now = monotonicMilliseconds()
-      if let known, now < known.validUntil, !isFresh { return known.files }
-      let files = OpenFiles()
-      known = (files, now + max(reuseMilliseconds, reuseShare * (monotonicMilliseconds() - now)))
-      return files
-    }
+  /// Reads the tables again after a second, or after fifty times as long as that has taken.
+  mutating func refresh(isUrgent: Bool = false) {
+    let now = monotonicMilliseconds()
+    guard isUrgent || now >= validUntil else { return }
+    self = OpenFiles()
+    read()
+    for file in [opened, locked, mapped].joined() { hints[Int(file.inode % Self.hintCount)] = true }
+    validUntil = now + max(Self.reuseMilliseconds, Self.reuseShare * (monotonicMilliseconds() - now))
   }
 
   /// Processes end while they are read, and others are closed to this user, so errors are expected here.
-  init() {
+  private mutating func read() {
     // `1: FLOCK ADVISORY WRITE 4711 fe:00:1234 0 EOF`
     locked = Set((Mount.table("/proc/locks") ?? []).joined().compactMap(Self.identity(numbers:)))
     guard let processes = try? FolderListing(open("/proc", FolderRoot.folderFlags)) else { return }
@@ -51,6 +55,7 @@ package struct OpenFiles: Sendable {
   }
 
   func contains(_ path: FolderPath, _ status: stat, in root: FolderRoot) -> Bool {
+    guard hints[Int(status.identity.inode % Self.hintCount)] || !Self.seesMachine else { return false }
     let listed = FileIdentity(device: root.mount.device, inode: status.identity.inode)
     let isMapped =
       status.isFile && (mapped.contains(listed) || listed != status.identity && mapped.contains(status.identity))

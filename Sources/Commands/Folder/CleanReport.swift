@@ -69,7 +69,7 @@ enum ProgressLine {
     let queue = DispatchQueue(label: "progress")
     let timer = DispatchSource.makeTimerSource(queue: queue)
     timer.setEventHandler {
-      draw("\(Figures.count(Int64(cleaningProgress.entries.load(ordering: .relaxed)))) entries checked")
+      draw("\(Figures.count(Int64(cleaningProgress.entries.load(ordering: .relaxed)))) files checked")
     }
     timer.schedule(deadline: .now() + interval, repeating: interval)
     timer.activate()

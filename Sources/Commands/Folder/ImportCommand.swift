@@ -86,8 +86,7 @@ struct ImportCommand: AsyncParsableCommand {
       layout, exclude, include, ignoreAtime
     )
     if store == nil { settings.anchorExcludedPaths() }
-    var rules = FolderRules(settings)
-    rules.includeWins = true
+    let rules = FolderRules(settings, includeWins: true)
     if let store { return try BucketListing(store, rules, after: after.isEmpty ? nil : Bytes(after)) }
     let root = try FolderRoot(path: settings.root)
     if !ignoreAtime, root.mount.recording == .never {
@@ -139,12 +138,14 @@ struct ImportCommand: AsyncParsableCommand {
   /// The number of files in the walk.
   private static func count(_ root: FolderRoot, _ rules: FolderRules, after: FolderPath) -> Int {
     let count = Atomic(0)
-    FolderWalk.inParallel(root, rules) { walk in
-      walk.sortedAfter = after.isEmpty ? nil : after
-      count.add(
-        walk.lazy.prefix { _ in !stopRequested.load(ordering: .relaxed) }.count { $0.protection == nil },
-        ordering: .relaxed)
-    }
+    WalkQueue(root, rules) { walks in
+      for walk in walks {
+        walk.sortedAfter = after.isEmpty ? nil : after
+        count.add(
+          walk.lazy.prefix { _ in !stopRequested.load(ordering: .relaxed) }.count { $0.protection == nil },
+          ordering: .relaxed)
+      }
+    }.run()
     return count.load(ordering: .relaxed)
   }
 }

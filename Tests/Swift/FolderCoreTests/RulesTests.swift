@@ -28,14 +28,14 @@ import Testing
 
   @Test("Patterns match names, folders and paths, and only an import lets include win")
   func patterns() throws {
-    var rules = try rules("exclude=*.txt+logs/+/ab/*.d+a[1],include=tmp/+stats*")
+    let rules = try rules("exclude=*.txt+logs/+/ab/*.d+a[1],include=tmp/+stats*")
     let paths = [
       "a/b.txt", "b.txt.d", "x/logs/1", "logs", "ab/x.d", "ab/c/x.d", "c/ab/x.d", "tmp/1", "x.lock", "a[1]",
       "tmp/a.txt",
     ]
     #expect(protected(rules, paths) == ["a/b.txt", "x/logs/1", "ab/x.d", "x.lock", "a[1]", "tmp/a.txt"])
-    rules.includeWins = true
-    #expect(protected(rules, ["a/b.txt", "tmp/a.txt", "0/stats"]) == ["a/b.txt"])
+    let importing = FolderRules(rules.settings, includeWins: true) { fnmatch($0, $1, 0) == 0 }
+    #expect(protected(importing, ["a/b.txt", "tmp/a.txt", "0/stats"]) == ["a/b.txt"])
   }
 
   @Test("A checkout of any system stays with every unit", arguments: FolderRules.checkoutMarks)

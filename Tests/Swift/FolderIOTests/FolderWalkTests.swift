@@ -61,10 +61,10 @@ import Testing
       seq -f flat/%0100g 1500 | xargs touch; seq -f big/%0100g 1500 | xargs touch
       """)
     let found = Mutex<[String]>([])
-    FolderWalk.inParallel(try FolderRoot(path: tree.path), FolderRules(try tree.settings(unit))) { walk in
-      let paths = walk.filter { $0.protection != .notAnEntry }.map(\.path.pathText)
+    WalkQueue(try FolderRoot(path: tree.path), FolderRules(try tree.settings(unit))) { walks in
+      let paths = walks.joined().filter { $0.protection != .notAnEntry }.map(\.path.pathText)
       found.withLock { $0 += paths }
-    }
+    }.run()
     let (parallel, single) = (found.withLock { $0 }, try tree.walk(unit).map(\.path.pathText))
     #expect(Set(parallel).symmetricDifference(single) == [] && parallel.count == (unit == "file" ? 1_580 : 41))
   }

@@ -79,6 +79,12 @@ import Testing
     #expect(try plan("c:size=high=15;low=10", entries).victims.map(\.key) == ["idle"])
   }
 
+  @Test("An entry that is larger than the limit goes alone, although it is the newest")
+  func oversized() throws {
+    let entries = [entry("old", 1, size: 40), entry("older", 0, size: 40), entry("huge", 9_000, size: 500)]
+    #expect(try plan("c:size=high=100;low=50", entries).victims.map(\.key) == ["huge"])
+  }
+
   @Test("Nothing is evicted below the high mark")
   func highMark() throws {
     let entries = (0..<10).map { entry(Bytes("k\($0)"), Int64($0), size: 10) }
