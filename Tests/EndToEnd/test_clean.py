@@ -187,6 +187,10 @@ class AroundAJob(Once):
         self.assertEqual((0, self.keys), (job.process.wait(patient(30)), self.present(self.keys)))
         self.assertIn("ended", job.text())
 
+    def test_under_nohup_a_logout_stops_neither_the_command_nor_the_cleaning(self):
+        job = self.background("nohup", leasehold(), "clean", ".", "--", "sh", "-c", "kill -HUP $PPID $$; : <a", cwd=self.root)
+        self.assertEqual((0, ["a"]), (job.process.wait(patient(30)), self.present(self.keys)))
+
     def test_nothing_is_deleted_after_lost_events(self):
         count = int(Path("/proc/sys/fs/inotify/max_queued_events").read_text())
         self.assertIn("dropped events",

@@ -83,9 +83,16 @@ struct CleanCommand: ParsableCommand {
     try finish(cleaners, limits, report, isFruitless: isFruitless)
   }
 
+  /// The signals that stop the cleaning. Under `nohup`, a logout does not.
+  static let stoppingSignals: [Int32] = {
+    var action = sigaction()
+    sigaction(SIGHUP, nil, &action)
+    return [SIGINT, SIGTERM] + (action.__sigaction_handler.sa_handler == nil ? [SIGHUP] : [])
+  }()
+
   /// The entry that is being deleted goes whole.
-  static func stopAtSignals() {
-    for number in [SIGINT, SIGTERM, SIGHUP] {
+  private static func stopAtSignals() {
+    for number in stoppingSignals {
       signal(number) { _ in cleaningProgress.isStopped.store(true, ordering: .relaxed) }
     }
   }

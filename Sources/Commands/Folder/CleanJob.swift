@@ -11,7 +11,7 @@ private let pendingSignals = Atomic<UInt64>(0)
 /// `leasehold clean DIR… -- COMMAND`. Standard output is the command's, so all messages go to standard error.
 struct CleanJob {
   private static let pollMilliseconds: Int32 = 20
-  private static let passedSignals = [SIGINT, SIGTERM, SIGHUP, SIGQUIT, SIGUSR1, SIGUSR2]
+  private static let passedSignals = CleanCommand.stoppingSignals + [SIGQUIT, SIGUSR1, SIGUSR2]
   /// A shell's code for a command that it cannot find.
   private static let notStarted: Int32 = 127
 
@@ -20,7 +20,9 @@ struct CleanJob {
 
   func run() throws {
     // The first job finds no cache, and all that it leaves is used.
-    let cleaners = try options.cleaners(of: options.folders.filter { realPath($0) != nil })
+    let absent = options.folders.filter { realPath($0) == nil }
+    for folder in absent { say("nothing is deleted in \(folder), because it does not exist yet") }
+    let cleaners = try options.cleaners(of: options.folders.filter { !absent.contains($0) })
     let watches = cleaners.compactMap { cleaner in
       unlessInDoubt(cleaner) { () throws(JobWatch.Doubt) in try JobWatch(cleaner) }
     }
@@ -69,7 +71,10 @@ struct CleanJob {
     for number in Self.passedSignals { sigaction(number, &action, nil) }
     signal(SIGCHLD, SIG_DFL)
     let child: ChildProcess
-    do { child = try ChildProcess(options.command[0], options.command, environment: ChildProcess.environment) } catch {
+    do {
+      child = try ChildProcess(
+        options.command[0], options.command, environment: ChildProcess.environment, inheritsHangUp: true)
+    } catch {
       say(error.description)
       throw ExitCode(Self.notStarted)
     }

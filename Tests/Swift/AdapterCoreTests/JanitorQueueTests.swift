@@ -1,3 +1,4 @@
+import DeliveryCore
 import FolderCore
 import Primitives
 import Testing
