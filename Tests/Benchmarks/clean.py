@@ -1,5 +1,6 @@
 """`leasehold clean` and `scan` with default settings, beside find, bfs, systemd-tmpfiles and du. `--only folder` runs it first."""
 
+import collections
 import hashlib
 import os
 import statistics
@@ -47,31 +48,32 @@ def timed(*command):
     return time.monotonic() - begin, user + system, kibibytes * 1_024
 
 
-def median(*command):
-    return [statistics.median(figures) for figures in zip(*(timed(*command) for _ in range(5)))]
+def median(runs):
+    return [statistics.median(figures) for figures in zip(*runs)]
 
 
-def compare(context, title, count, path, is_cold=False):
-    """Each program deletes the unused half. Prints a row, and returns the figures of Leasehold and of the peers."""
+def compare(context, title, count, path, is_cold=False, rounds=1):
+    """Each program deletes the unused half. Prints a row, and returns the medians of Leasehold and of the peers."""
     root, rule = f"{context.folder}/clean", f"{context.folder}/clean.conf"
     with open(rule, "w") as file:
         file.write(f"e {root} - - - am:7d\n")
     old = ["-type", "f", "-atime", "+7", "-delete"]
     programs = {"find": ["find", root, *old], "bfs": ["bfs", root, *old], "tmpfiles": ["systemd-tmpfiles", "--clean", rule],
                 "clean": [context.leasehold, "clean", root, "--ttl", "7d", "--yes"]}
-    found, unused = {}, sorted(map(path, range(1, count, 2)))
+    runs, unused = collections.defaultdict(list), sorted(map(path, range(1, count, 2)))
     write(root, sorted(map(path, range(0, count, 2))))
-    for name, command in programs.items():
+    for name in [*programs, *["find", "clean"] * (rounds - 1)]:
         write(root, unused, UNUSED_SECONDS)
         os.sync()
-        if name == "find":
-            found |= {"du": median("du", "-s", root), "scan": median(context.leasehold, "scan", root)}
+        runs["du"].append(timed("du", "-s", root))
+        runs["scan"].append(timed(context.leasehold, "scan", root))
         if is_cold:
             with open("/proc/sys/vm/drop_caches", "w") as file:
                 file.write("3")
-        found[name] = timed(*command)
+        runs[name].append(timed(*programs[name]))
         if (left := sum(len(names) for _, _, names in os.walk(root))) != count // 2:
             raise SystemExit(f"{name} has left {left:,} files instead of {count // 2:,}")
+    found = {name: median(figures) for name, figures in runs.items()}
     cells = [f"{found[name][0]:.2f}; {found[name][1]:.2f}" for name in programs]
     scan = "" if is_cold else f"{found['scan'][0] / found['du'][0]:.2f}"
     print(f"| {count:,} {title} |", " | ".join(cells), f"| {scan} |", flush=True)
@@ -97,7 +99,7 @@ def run(context, count=None):
     fewer = count // OTHER_SHARE
     print("| files, half due | `find`: s; s of CPU | `bfs` | `systemd-tmpfiles` | `leasehold clean` | `scan` over `du -s` |")
     print("|---|---|---|---|---|---|")
-    found = compare(context, "in 256 folders", count, sharded)
+    found = compare(context, "in 256 folders", count, sharded, rounds=3)
     compare(context, "in one folder", fewer, digest)
     compare(context, "in a tree of packages", fewer, packaged)
     if os.access("/proc/sys/vm/drop_caches", os.W_OK):
@@ -109,7 +111,7 @@ def run(context, count=None):
         ("`scan`, time over `du -s`", [(0.75, " ×")], [found["scan"][0] / found["du"][0]]),
         ("memory: by TTL; more for each file with a size limit", [(40, " MiB"), (64, " B")],
          [found["clean"][2] / (1 << 20), bytes_per_ranked_file(context, fewer)]),
-        ("`clean` of an empty folder", [(30, " ms")], [1_000 * median(context.leasehold, "clean", empty)[0]]),
+        ("`clean` of an empty folder", [(30, " ms")], [1_000 * median(timed(context.leasehold, "clean", empty) for _ in range(9))[0]]),
     ]:
         print(goals.Goal(title, *(goals.Limit("≤", *limit) for limit in limits)).row(goals.Found(*figures)), flush=True)
     print()

@@ -70,7 +70,7 @@ struct CleaningPass: Sendable {
     let index = totals.index(of: entry.tool)
     if let protection = entry.protection { return leave(entry, protection, folder, index, &totals) }
     var bytes = entry.diskBytes
-    if !entry.linked.isEmpty {
+    if entry.hasLinks {
       totals.links.add(entry, after: links)
       (bytes, totals.hasNewLinks) = (links.diskBytes(of: entry), totals.hasNewLinks || !links.knows(entry))
     }

@@ -24,11 +24,12 @@ extension FolderPath {
   package var pathText: String { String(decoding: self, as: UTF8.self) }
 
   @inlinable package func appending(name: some Collection<UInt8>) -> [UInt8] {
-    [UInt8](unsafeUninitializedCapacity: count + 1 + name.count) { path, length in
-      length = path.initialize(fromContentsOf: self)
-      if length > 0 { (path[length], length) = (UInt8(ascii: "/"), length + 1) }
-      length = path[length...].initialize(fromContentsOf: name)
-    }
+    var path = [UInt8]()
+    path.reserveCapacity(count + 1 + name.count)
+    path += self
+    if !isEmpty { path.append(UInt8(ascii: "/")) }
+    path += name
+    return path
   }
 
   /// Compares the first byte before the rest, because a walk asks this for every file.

@@ -9,6 +9,11 @@ package enum ProgramFiles {
   package static func contains(_ path: FolderPath) -> Bool {
     path.withUnsafeBufferPointer { path in
       var (name, dot) = (path.count, path.count)
+      // Most names are long digests. A dot differs from a slash only in its last bit.
+      let raw = UnsafeRawBufferPointer(path)
+      while name >= 16,
+        all(raw.loadUnaligned(fromByteOffset: name - 16, as: SIMD16<UInt8>.self) | 1 .!= UInt8(ascii: "/"))
+      { name -= 16 }
       while name > 0, case let byte = path[name - 1], byte != UInt8(ascii: "/") {
         name -= 1
         if byte == UInt8(ascii: ".") { dot = name }

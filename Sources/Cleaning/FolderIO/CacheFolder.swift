@@ -108,7 +108,7 @@ package final class CacheFolder {
     if entry.membership != nil, demand.cause != nil, hasPin(entry) { facts.demand.isPinned = true }
     if !failures.isEmpty { facts.entry.obstacle = entry.obstacle ?? failures[pathHash(entry.path)] }
     (facts.ignoresTimes, facts.recordsReads) = (rules.settings.ignoresTimes, root.mount.recording != .never)
-    facts.isLinkedOutside = !entry.linked.isEmpty && links.isLinkedOutside(entry)
+    facts.isLinkedOutside = entry.hasLinks && links.isLinkedOutside(entry)
     for touch in facts.newTimes {
       // The events that explain a new time may still be in the kernel's queue.
       tracker?.catchUp()

@@ -17,9 +17,18 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let obstacle: String?
     var fileCount = 0
     var isChanged = false
+    private var lastPath: FolderPath
 
     init(listing: FolderListing, path: FolderPath, role: FolderRules.Role, watched: Int32?, obstacle: String?) {
       (self.listing, self.path, self.role, self.watched, self.obstacle) = (listing, path, role, watched, obstacle)
+      lastPath = path.appending(name: [])
+    }
+
+    /// It allocates only if the last result is still in use.
+    func path(of name: UnsafePointer<CChar>) -> FolderPath {
+      lastPath.removeLast(lastPath.count - (path.isEmpty ? 0 : path.count + 1))
+      lastPath.append(contentsOf: name.nameBytes)
+      return lastPath
     }
   }
 
@@ -73,7 +82,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       return leave() ?? problem
     }
     guard let name = next else { return leave() }
-    let path = level.path.appending(name: name.nameBytes)
+    let path = level.path(of: name)
     do { return try take(path, name, in: level.listing.descriptor, level.role, level.obstacle) } catch {
       return unreadable(path, error)
     }

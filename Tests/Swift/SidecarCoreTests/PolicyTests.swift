@@ -133,7 +133,7 @@ import TextFormats
     #expect(problem("c:ttl=soon").contains("ttl: \"soon\" is not a valid duration (examples: 250ms"))
     #expect(problem("c:ttl=500ms").contains("must be at least 1s"))
     #expect(problem("c:ttl=4000d").contains("must be at most 3650d"))
-    #expect(problem("c:tll=7d").contains("tll: unknown setting; known are ttl, window"))
+    #expect(problem("c:tll=7d").contains("tll: unknown setting; known are ttl, size"))
     #expect(problem("c:ttl=7d,ttl=8d").contains("given twice"))
     #expect(problem("c:jitter=101").contains("jitter"))
     #expect(problem("c:register=never").contains("write on-hit or explicit"))
