@@ -6,6 +6,7 @@ import os
 import statistics
 import subprocess
 import time
+import timeit
 
 import goals
 
@@ -50,6 +51,12 @@ def timed(*command):
 
 def median(runs):
     return [statistics.median(figures) for figures in zip(*runs)]
+
+
+def short_milliseconds(*command):
+    """Without GNU time, whose own start would count."""
+    runs = timeit.repeat(lambda: subprocess.run(command, stdout=subprocess.DEVNULL, check=True), number=1, repeat=51)
+    return 1_000 * statistics.median(runs)
 
 
 def compare(context, title, count, path, is_cold=False, rounds=1):
@@ -111,7 +118,7 @@ def run(context, count=None):
         ("`scan`, time over `du -s`", [(0.75, " ×")], [found["scan"][0] / found["du"][0]]),
         ("memory: by TTL; more for each file with a size limit", [(40, " MiB"), (64, " B")],
          [found["clean"][2] / (1 << 20), bytes_per_ranked_file(context, fewer)]),
-        ("`clean` of an empty folder", [(30, " ms")], [1_000 * median(timed(context.leasehold, "clean", empty) for _ in range(9))[0]]),
+        ("`clean` of an empty folder", [(30, " ms")], [short_milliseconds(context.leasehold, "clean", empty)]),
     ]:
         print(goals.Goal(title, *(goals.Limit("≤", *limit) for limit in limits)).row(goals.Found(*figures)), flush=True)
     print()

@@ -36,6 +36,13 @@ class Once(Folder):
 
 
 class ByTimes(Once):
+    def test_read_only_directories_go_and_no_other_folder_changes_its_mode(self):
+        self.write([f"{number}/inner/file" for number in range(8)], size=8 * KIB)
+        self.run_as_user("chmod", "-R", "a-w", *self.root.iterdir())
+        mode = self.root.stat().st_mode
+        self.clean("--unit", "depth=1", "--max-size", "1", "--yes")
+        self.assertEqual(([], mode), (list(self.root.iterdir()), self.root.stat().st_mode))
+
     def test_it_previews_asks_and_leaves_nothing_of_its_own(self):
         old, new = self.write(names("old/deep/", 20), age=10 * DAY), self.write(names("new/", 30), age=6 * DAY)
         before = state_of(self.root)
@@ -100,7 +107,7 @@ class ByTimes(Once):
         self.clean("--yes")
         self.assertEqual(files, self.present(files))
 
-    def test_a_file_costs_one_look_one_unlink_and_few_allocations(self):
+    def test_a_file_costs_one_look_one_unlink_and_no_allocation(self):
         def costs(count):
             self.write(names("a/new", count))
             self.write(names("a/old", count), age=10 * DAY)
@@ -109,11 +116,13 @@ class ByTimes(Once):
             counting = ["env", f"LD_PRELOAD={compiled(self.space, 'count_allocations')}"]
             return calls, int(re.findall(r"allocations (\d+)", self.clean("--yes", prefix=counting))[-1])
 
-        calls, allocations = ((many - few) / 1_000 for few, many in zip(costs(100), costs(1_100)))
+        base = costs(100)
+        self.assertGreater(base[1], 0, "the allocations are not counted")
+        calls, allocations = ((many - few) / 1_000 for few, many in zip(base, costs(1_100)))
         # In a container, each due file is opened to test its locks.
         sees_machine = os.stat("/proc/self/ns/pid").st_ino == 0xEFFFFFFC
         self.assertTrue(3 <= calls < (3.1 if sees_machine else 11), f"{calls} calls for a new and a due file")
-        self.assertTrue(0 < allocations < 1.5, f"{allocations} allocations for a file")
+        self.assertLess(allocations, 0.5)
 
 
 @needs_root

@@ -51,7 +51,7 @@ class Uses(Folder):
         self.wait(lambda: self.entry(keys[1]).get("idle", 0) >= 2, "two seconds without a use")
         # After this listing, reads in listed folders are held back. Only the watch itself goes through `a`.
         os.listdir(self.root)
-        self.command("why", keys[0])
+        self.assertEqual(200, self.server.call("GET", f"/v1/caches/c/why/{keys[0]}")[0])
         self.read(keys[1])
         self.assertNotIn("a backup is reading", self.server.call("GET", f"/v1/caches/c/why/{keys[1]}")[1]["text"][-1])
 

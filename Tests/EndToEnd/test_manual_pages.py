@@ -32,7 +32,7 @@ class ManualPages(unittest.TestCase):
         self.assertEqual({"leasehold.1", *(f"leasehold-{name}.1" for name in listed)}, {page.name for page in self.pages})
 
     def test_help_begins_with_the_everyday_commands_and_the_settings_of_caches(self):
-        self.assertRegex(run(leasehold(), "--help").stdout, r"(?s)^(?:(?!SUBCOMMANDS).)*EVERYDAY SUBCOMMANDS:\n  watch ")
+        self.assertRegex(run(leasehold(), "--help").stdout, r"(?s)^(?:(?!SUBCOMMANDS).)*EVERYDAY SUBCOMMANDS:\n  scan ")
         for command in ("node", "sidecar"):
             text = run(leasehold(), "help", command).stdout
             self.assertEqual(text, run(leasehold(), command, "--help").stdout)

@@ -166,11 +166,12 @@ class Member(Released):
         entries = {entry["key"]: entry for entry in self.release.expected(f"{cache}-entries.json")["entries"]}
         self.assertEqual(set(found), set(entries))
         for key, entry in entries.items():
-            entry.pop("age", None)
+            for elapsed in ("age", "idle"):
+                entry.pop(elapsed, None)
             if entry["state"] == "live":
                 self.assert_remaining(found[key]["remaining"], entry.pop("remaining"))
-                # The same values as dates and as elapsed time, which change.
-                del entry["deadline"], entry["idle"]
+                # The same value as a date, which changes.
+                del entry["deadline"]
         self.assert_known(found, entries)
 
     def assert_owed(self, node, owed):

@@ -59,8 +59,7 @@ package struct EmptiedFolders {
   }
 
   private static func removeIfEmpty(_ path: FolderPath, in root: FolderRoot) -> Bool {
-    // A folder may be the sign by which its tool is recognised.
-    guard !path.isEmpty, !FolderRules.isSign(path.lastName), let place = try? root.place(path) else { return false }
+    guard !path.isEmpty, !root.mayBeSign(path), let place = try? root.place(path) else { return false }
     return withExtendedLifetime(place) { unlinkat(place.folder, place.name, AT_REMOVEDIR) == 0 }
   }
 }

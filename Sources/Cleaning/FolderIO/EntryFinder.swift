@@ -10,6 +10,7 @@ package final class EntryFinder {
 
   private let root: FolderRoot
   private let rules: FolderRules
+  private let readsStamps: Bool
   private var roles: [FolderPath: FolderRules.Role] = [:]
   /// The paths in a folder, by their keys.
   private var searched: [FolderPath: [FolderPath: [FolderPath]]] = [:]
@@ -17,7 +18,10 @@ package final class EntryFinder {
   private var pointers: [FolderPath: [[UInt8]: [FolderPath]]] = [:]
   private var validUntil = Int64.min
 
-  package init(_ root: FolderRoot, _ rules: FolderRules) { (self.root, self.rules) = (root, rules) }
+  /// A command that only needs a key turns `readsStamps` off, because a watch would take these reads for a use.
+  package init(_ root: FolderRoot, _ rules: FolderRules, readsStamps: Bool = true) {
+    (self.root, self.rules, self.readsStamps) = (root, rules, readsStamps)
+  }
 
   /// The entry that this path is a part of; nil for a plain file, and for what is not in any entry.
   package func membership(of path: FolderPath) -> Membership? {
@@ -101,7 +105,8 @@ package final class EntryFinder {
 
   private func role(of folder: FolderPath) -> FolderRules.Role {
     if let known = roles[folder] { return known }
-    var role = root.role(of: folder, in: folder.isEmpty ? .open : role(of: folder.parentPath), rules)
+    var role = root.role(
+      of: folder, in: folder.isEmpty ? .open : role(of: folder.parentPath), rules, readsStamps: readsStamps)
     if role.protection == nil, !folder.isEmpty, let status = try? root.status(folder), status.isFolder,
       root.isMount(folder.cString, in: root.descriptor, status)
     {

@@ -6,6 +6,8 @@ import ToolProfiles
 /// Gives the rules what they have to know of a folder's content.
 extension FolderRoot {
   private static let maxStampBytes = 4 << 20
+  /// How far below its folder a sign may lie.
+  static let signDepth = 4
 
   /// Whether a folder has this sign: see `Layout.signs`. A cache tag counts only if it is valid.
   func has(_ sign: String, in folder: FolderPath) -> Bool {
@@ -26,20 +28,32 @@ extension FolderRoot {
       || status.isFile && (try? head(of: path, maxBytes: signature.count))?.elementsEqual(signature) == true
   }
 
+  /// Whether a tool's folder above this one may be recognised by it.
+  func mayBeSign(_ folder: FolderPath) -> Bool {
+    guard FolderRules.isSign(folder.lastName) else { return false }
+    let above = sequence(first: folder.parentPath) {
+      $0.isEmpty || $0.lastName.elementsEqual("..".utf8) ? $0.appending(name: "..".utf8) : $0.parentPath
+    }
+    return above.prefix(Self.signDepth).contains { path in ToolFolder(at: path) { has($0, in: path) } != nil }
+  }
+
   /// Empty if the folder cannot be read, which the walk reports.
   func names(in folder: FolderPath) -> [[UInt8]] {
     guard let listing = try? list(folder) else { return [] }
     return Array(AnyIterator { (try? listing.next()).map { Array($0.nameBytes) } })
   }
 
-  /// `listing` spares most system calls.
-  func role(of folder: FolderPath, in above: FolderRules.Role, _ rules: FolderRules, _ listing: FolderListing? = nil)
+  /// `listing` spares most system calls. Without `readsStamps`, a unit that must stay counts as an entry too.
+  func role(
+    of folder: FolderPath, in above: FolderRules.Role, _ rules: FolderRules, _ listing: FolderListing? = nil,
+    readsStamps: Bool = true
+  )
     -> FolderRules.Role
   {
     var role = rules.role(ofFolder: folder, in: above) { listing?.mayHave($0) != false && has($0, in: folder) }
     if folder.isEmpty, rules.knowsTools, role.protection == nil { role = roleOfRoot(own: role, rules) }
     switch role {
-    case _ where role == above: return role
+    case _ where role == above || !readsStamps: return role
     case .inTool(let tool): return tool.layout.whole.flatMap { veto(folder, $0, isInSources: true) } ?? role
     case .inEntry(let entry) where entry.key == folder || !entry.isBuildFolder:
       let isMarked = if case .marker = rules.settings.unit { true } else { false }

@@ -151,7 +151,11 @@ package final class Trash {
 
   /// If that is not permitted, the next step fails with the reason.
   private func allowWrites(_ name: UnsafePointer<CChar>, in parent: Int32, _ status: stat) {
-    fchmodat(parent, name, status.st_mode & 0o777 | S_IRWXU, AT_SYMLINK_NOFOLLOW)
+    let folder = openat(parent, name, FolderRoot.passingFlags)
+    guard folder >= 0 else { return }
+    defer { close(folder) }
+    // The C library's `fchmodat` goes through /proc/self, which is wrong for a thread with its own descriptors.
+    chmod("/proc/thread-self/fd/\(folder)", status.st_mode & 0o777 | S_IRWXU)
   }
 
   /// Lists what earlier runs have left.

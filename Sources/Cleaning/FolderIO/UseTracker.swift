@@ -36,9 +36,6 @@ package final class UseTracker {
   /// A use is remembered for longer than an eviction waits in the janitor, because its report may be under way.
   private static let memoryMilliseconds: Int64 = 30_000
 
-  /// How far below its folder a sign may lie.
-  private static let signDepth = 4
-
   package var filter = SweepFilter(quietMilliseconds: 0)
   /// Events were lost.
   package var hasOverflowed = false
@@ -196,7 +193,7 @@ package final class UseTracker {
     // A new folder may have got its signs before it is watched.
     let isDecisive = (arrives || leaves || event.has(IN_CLOSE_WRITE)) && rules.decisiveNames.contains(event.name)
     if isDecisive || isFolder && arrives && rules.knowsTools {
-      doubted.formUnion(sequence(first: folder.path, next: \.parentPath).prefix(Self.signDepth))
+      doubted.formUnion(sequence(first: folder.path, next: \.parentPath).prefix(FolderRoot.signDepth))
     }
     guard folder.role.protection == nil else { return }
     if isFolder, arrives { arrived.insert(path) }

@@ -15,25 +15,39 @@ package struct PathPattern: Sendable, ExpressibleByStringInterpolation {
   }
 
   private static let slash = UInt8(ascii: "/")
+  private static let star = UInt8(ascii: "*")
   private static let maxPathBytes = 4_096
 
   package let isDirectory: Bool
   private var tokens: [Token] = []
 
   package init(stringLiteral text: String) {
-    isDirectory = text.hasSuffix("/")
-    var rest = text.dropLast(isDirectory ? 1 : 0)
+    isDirectory = text.utf8.last == Self.slash
+    var rest = Array(text.utf8).dropLast(isDirectory ? 1 : 0)
     while let first = rest.first {
-      let word =
-        first == "*" ? "*" : first == "{" ? rest.prefix { $0 != "}" } + "}" : rest.prefix { !"*{".contains($0) }
-      rest = rest.dropFirst(word.count)
-      let digits = Int(word.drop { $0 != ":" }.dropFirst().dropLast())
-      let wildcard = Token.wildcard(
-        name: first == "*" ? nil : String(word.dropFirst().prefix(while: \.isLetter)),
-        lengths: (digits ?? (first == "*" ? 0 : 1))...(digits ?? Self.maxPathBytes), isHex: digits != nil,
-        crossesNames: word.hasSuffix("**}"))
-      tokens.append("*{".contains(first) ? wildcard : .literal(Array(word.utf8)))
+      if first == Self.star {
+        tokens.append(.wildcard(name: nil, lengths: 0...Self.maxPathBytes, isHex: false, crossesNames: false))
+        rest = rest.dropFirst()
+      } else if first == UInt8(ascii: "{") {
+        let inner = rest.dropFirst().prefix { $0 != UInt8(ascii: "}") }
+        tokens.append(Self.capture(inner))
+        rest = rest.dropFirst(inner.count + 2)
+      } else {
+        let literal = rest.prefix { $0 != Self.star && $0 != UInt8(ascii: "{") }
+        tokens.append(.literal(Array(literal)))
+        rest = rest.dropFirst(literal.count)
+      }
     }
+  }
+
+  /// Takes the text between braces.
+  private static func capture(_ text: ArraySlice<UInt8>) -> Token {
+    let name = text.prefix { $0 != star && $0 != UInt8(ascii: ":") }
+    let digits = Int(String(decoding: text.dropFirst(name.count + 1), as: UTF8.self))
+    return .wildcard(
+      name: String(decoding: name, as: UTF8.self), lengths: (digits ?? 1)...(digits ?? maxPathBytes),
+      isHex: digits != nil,
+      crossesNames: text.last == star)
   }
 
   package func matches(_ path: ArraySlice<UInt8>) -> Bool { match(path, from: 0, isPrefix: false) { _, _ in } }

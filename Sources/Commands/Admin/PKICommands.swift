@@ -7,7 +7,8 @@ struct PKICommand: ParsableCommand {
     subcommands: [Init.self, Issue.self, Revoke.self, Inspect.self])
 
   struct Init: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Make a CA: ca.crt and ca.key. Never overwrites one.")
+    static let configuration = CommandConfiguration(
+      commandName: "init", abstract: "Make a CA: ca.crt and ca.key. Never overwrites one.")
 
     @Option(help: "The CA's folder; made when missing.")
     var dir: String
@@ -24,7 +25,7 @@ struct PKICommand: ParsableCommand {
 
   struct Issue: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Issue a certificate: NAME.crt and NAME.key.",
+      commandName: "issue", abstract: "Issue a certificate: NAME.crt and NAME.key.",
       discussion: "A server's certificate must name its hosts. --server with --client makes one that serves as both.")
 
     @Option(help: "The CA's folder.")
@@ -56,7 +57,7 @@ struct PKICommand: ParsableCommand {
 
   struct Revoke: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Put a certificate on the CA's revocation list, ca.crl.",
+      commandName: "revoke", abstract: "Put a certificate on the CA's revocation list, ca.crl.",
       discussion:
         "Without --cert the list is signed again unchanged (or an empty one is made), so that it does not expire."
     )
@@ -80,7 +81,8 @@ struct PKICommand: ParsableCommand {
   }
 
   struct Inspect: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Say what is in a certificate file.")
+    static let configuration = CommandConfiguration(
+      commandName: "inspect", abstract: "Say what is in a certificate file.")
 
     @Argument(help: "A PEM file.")
     var file: String

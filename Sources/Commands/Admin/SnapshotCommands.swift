@@ -14,7 +14,8 @@ struct SnapshotCommand: ParsableCommand {
     subcommands: [SnapshotSaveCommand.self, Status.self, Restore.self])
 
   struct Status: ParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Check a snapshot file and say what is in it.")
+    static let configuration = CommandConfiguration(
+      commandName: "status", abstract: "Check a snapshot file and say what is in it.")
 
     @Argument(help: "The file.")
     var file: String
@@ -32,7 +33,7 @@ struct SnapshotCommand: ParsableCommand {
 
   struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Make a new member's data directory out of a snapshot file.",
+      commandName: "restore", abstract: "Make a new member's data directory out of a snapshot file.",
       discussion: """
         The member starts a new cluster with the keys, leases, users and roles of the old one, which may have been etcd's.
         Leases have the time left that they had; those of an etcd start again unless it has stored that time.

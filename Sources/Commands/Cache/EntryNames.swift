@@ -54,9 +54,8 @@ struct EntryNames {
     }
     // Without access to the folder, a pin on the path still protects the entry that it lies in.
     let inner = hasStar ? Array(path.utf8).parentPath : Array(path.utf8)
-    if let key = (try? FolderRoot(path: folder.root)).flatMap({ EntryFinder($0, FolderRules(folder)).key(of: inner) })?
-      .pathText
-    {
+    let finder = try? EntryFinder(FolderRoot(path: folder.root), FolderRules(folder), readsStamps: false)
+    if let key = finder?.key(of: inner)?.pathText {
       return key == path ? .key(path) : .part(of: key)
     }
     return hasStar ? .prefix(String(path.dropLast())) : isFolder ? .prefix(path.isEmpty ? "" : path + "/") : .key(path)

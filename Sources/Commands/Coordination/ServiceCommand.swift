@@ -25,7 +25,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
   struct Register: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Keep an instance registered while a command runs.",
+      commandName: "register", abstract: "Keep an instance registered while a command runs.",
       discussion: """
         Others find the instance at once. It disappears when the command ends, or within --ttl if this process dies. Exit \
         code: the command's. Without a command: until SIGINT or SIGTERM.
@@ -104,7 +104,7 @@ struct ServiceCommand: AsyncParsableCommand {
 
   struct Watch: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Follow a service's instances.",
+      commandName: "watch", abstract: "Follow a service's instances.",
       discussion: "A line for each: + came, ~ changed, - went; ! when the store is away and when it is back.")
 
     @OptionGroup var place: Place

@@ -24,13 +24,16 @@ struct CleanReport {
     }
     let (totals, root) = (cleaner.totals, cleaner.folder.root)
     let tools = totals.caches.compactMap { cache in
-      cache.tool.map { "  \($0.profile.name) in \(root.shown($0.path)): \(words(cache.going, of: cache.all))" }
+      cache.tool.map { "\($0.profile.name) in \(root.shown($0.path)): \(words(cache.going, of: cache.all))" }
     }
     let kept = totals.kept.groups.filter { $0.key.explanation.mark != .well }.map { reason, group in
       "  \(reason.sentence(about: root.shown(group.example), count: group.count)); \(reason.explanation.remedy)"
     }
     let busy = totals.busyCount > 0 ? ["  in use at this moment, and kept: \(totals.busyCount)"] : []
-    return ["\(root.path): \(words(totals.going, of: totals.all))"] + tools.sorted() + kept.sorted() + busy
+    let isOneTool = tools.count == 1 && totals.caches.contains { $0.tool?.path.isEmpty == true }
+    let sums =
+      isOneTool ? tools : ["\(root.path): \(words(totals.going, of: totals.all))"] + tools.sorted().map { "  " + $0 }
+    return sums + kept.sorted() + busy
   }
 
   private func json(_ cleaner: FolderCleaner, _ isDone: Bool) -> String {

@@ -3,7 +3,8 @@ extension Profile {
     name: "Go", triedWith: "1.19, 1.26",
     places: ["$GOCACHE", "$XDG_CACHE_HOME/go-build", "$GOMODCACHE", "$GOPATH/pkg/mod", "~/go/pkg/mod"],
     manifests: ["go.mod"],
-    summary: "a file of the build cache; a version of a module with its archive", ownCleaner: "`go clean -modcache`",
+    summary: "a file of the build cache; a version of a module with its archive",
+    ownCleaner: "`go clean -modcache` or `-fuzzcache`",
     layouts: [
       // Go makes the 256 folders only at a command's start, so they stay. It writes `trim.txt` at the end of the first build.
       Layout(
