@@ -13,11 +13,13 @@ extension Profile {
     maven,
     npm,
     pip,
+    playwright,
     pnpm,
     preCommit,
     sccache,
     swiftPM,
     uv,
     virtualEnvironments,
+    yarn,
   ]
 }
