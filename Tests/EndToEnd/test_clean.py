@@ -179,8 +179,9 @@ class AroundAJob(Once):
         self.assertEqual(["a", "b", "new/d", *other], self.present([*self.keys, "new/d", *other]))
 
     def test_streams_and_the_exit_code_pass_and_a_failure_deletes_nothing(self):
-        done = subprocess.run([*ORDINARY, leasehold(), "clean", ".", "--", "sh", "-c", ": <a; cat; echo error >&2; exit 7"],
-                              input="text", cwd=self.root, env=self.environment, text=True, capture_output=True, timeout=patient(60))
+        script = ": <a; cat; echo error >&2; exit 7"
+        done = subprocess.run([*ORDINARY, leasehold(), "clean", ".", "--", "sh", "-c", script], input="text",
+                              cwd=self.root, env=self.environment, text=True, capture_output=True, timeout=patient(60))
         self.assertEqual((7, "text", "error"), (done.returncode, done.stdout, done.stderr.split()[0]))
         self.job(": <a; kill -9 $$", code=137)
         self.job("true")
