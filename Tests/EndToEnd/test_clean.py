@@ -197,6 +197,9 @@ class AroundAJob(Once):
         self.assertEqual((0, self.keys), (job.process.wait(patient(30)), self.present(self.keys)))
         self.assertIn("ended", job.text())
 
+    def test_the_usage_line_has_the_flags_before_the_command(self):
+        self.assertRegex(self.clean("--help"), r"USAGE: .*--dry-run.* -- \[<command> \.\.\.\]\n")
+
     def test_under_nohup_a_logout_stops_neither_the_command_nor_the_cleaning(self):
         job = self.background("nohup", leasehold(), "clean", ".", "--", "sh", "-c", "kill -HUP $PPID $$; : <a", cwd=self.root)
         self.assertEqual((0, ["a"]), (job.process.wait(patient(30)), self.present(self.keys)))

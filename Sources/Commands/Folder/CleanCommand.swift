@@ -23,8 +23,6 @@ struct CleanCommand: ParsableCommand {
 
   @Argument(help: ArgumentHelp("The caches' folders.", valueName: "dir"))
   var folders: [String]
-  @Argument(parsing: .postTerminator, help: "A job whose uses decide, after --.")
-  var command: [String] = []
   @Option(
     help: ArgumentHelp(
       "Delete what has been unused for this long (default: 7d, unless there is a limit or a command).",
@@ -42,6 +40,9 @@ struct CleanCommand: ParsableCommand {
   var dryRun = false
   @Flag(help: "Print JSON, one object for each folder.")
   var json = false
+  /// The usage line has this order, and a flag after `--` would go to the job.
+  @Argument(parsing: .postTerminator, help: "A job whose uses decide, after --.")
+  var command: [String] = []
 
   func validate() throws {
     if !command.isEmpty, maxSize != nil || minFree != nil {

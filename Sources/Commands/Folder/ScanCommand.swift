@@ -39,6 +39,9 @@ struct ScanCommand: ParsableCommand {
         hasFailed = !folders.isEmpty
       }
     }
+    if hasFailed, rows.isEmpty {
+      throw CommandFailure("nothing was scanned; without a folder, `scan` finds the usual caches")
+    }
     rows.sort { ($1.bytes, $0.place) < ($0.bytes, $1.place) }
     for line in json ? rows.map(Self.json) : Self.table(rows) { print(line) }
     if hasFailed { throw ExitCode.failure }
