@@ -4,6 +4,7 @@ import fcntl
 import unittest
 
 from folder_site import Folder, names
+from harness import leasehold
 
 SECRET = "credentials.toml"
 
@@ -29,7 +30,9 @@ class Profiles(Folder):
                   lambda: f"units among {self.known()}")
         subscriber = self.background("sh", "-c", 'echo sub me | nc -U -w 600 "$0"', self.server.events_path)
         self.wait(lambda: "hello" in subscriber.text(), "the subscription")
-        self.assertIn("late/registry/src/i/pinned covers", self.command("pin", self.root / crate("pinned")[2]))
+        pinned = self.run_as_user(leasehold(), "pin", self.root / crate("pinned")[2])
+        self.assertEqual("pinned\n", pinned.stdout)
+        self.assertIn("late/registry/src/i/pinned covers", pinned.stderr)
         self.write(crate("used")[2:])
         self.command("set", "ttl=3s", "--yes")
         self.outlive(crate("used")[2:], unused)

@@ -23,7 +23,9 @@ struct PinCommand: AsyncParsableCommand {
       options.say("pinned", key: text + (isPrefix ? "*" : ""))
       guard names.hasFolder, !options.json else { continue }
       let count = try await names.keys(withPrefix: text).count { isPrefix || $0 == Bytes(text) }
-      Console.say("\(text)\(isPrefix ? "*" : "") covers \(count) \(count == 1 ? "entry" : "entries") now")
+      // Scripts compare the standard output.
+      Console.complain(
+        "\(text.printable)\(isPrefix ? "*" : "") covers \(count) \(count == 1 ? "entry" : "entries") now")
     }
   }
 
