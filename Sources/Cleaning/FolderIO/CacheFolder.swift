@@ -212,6 +212,7 @@ package final class CacheFolder {
       let place = try root.place(pointer)
       defer { extendLifetime(place) }
       try trash.unlink(place.name, in: place.folder, stat(place.name, in: place.folder))
+      if !rules.droppableFolders(of: entry).isEmpty { EmptiedFolders.remove(pointer.parentPath, in: root) }
     }
     var isInTrash = false
     for (path, name) in zip(

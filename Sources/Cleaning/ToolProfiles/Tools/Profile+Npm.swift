@@ -4,8 +4,11 @@ extension Profile {
     manifests: ["package.json"],
     summary: "a file of the cache; an installation of `npx`; all of `node_modules`, also from pnpm and Yarn",
     layouts: [
-      Layout(signs: [["_cacache"], ["_npx"]], units: npmFiles(in: "_cacache/") + [Unit(parts: ["_npx/{hash:16}/"])]),
-      Layout(signs: [["content-v2", "index-v5"]], units: npmFiles(in: "")),
+      // Nearly every file has a folder of its own, which npm makes before each write.
+      Layout(
+        signs: [["_cacache"], ["_npx"]], units: npmFiles(in: "_cacache/") + [Unit(parts: ["_npx/{hash:16}/"])],
+        dropsEmptyFolders: true),
+      Layout(signs: [["content-v2", "index-v5"]], units: npmFiles(in: ""), dropsEmptyFolders: true),
       // Node opens only the files that it loads. Without the manifest, nothing could be installed again.
       Layout(
         signs: [".package-lock.json", ".modules.yaml", ".yarn-integrity", ".yarn-state.yml"].map {
