@@ -14,8 +14,8 @@ struct CleanCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "clean", abstract: "Delete what is unused in these folders, once.",
     discussion: """
-      It goes by the files' times, shows what would go, and asks. There is no trash. It ends with 5 if a limit was not reached, \
-      and with 1 if something could not be deleted.
+      The files' times decide what is unused. It shows what it would delete, and asks. A deletion cannot be undone. The exit \
+      code is 5 if a limit was not reached, and 1 if something could not be read or deleted.
 
       With a command after --, it runs that command, and then deletes what the command has not used, without a question. The exit \
       code is the command's.

@@ -10,7 +10,7 @@ struct CommandFailure: Error, CustomStringConvertible {
     /// `clean` has not reached its size limit or the minimum free space.
     case limitNotReached = 5
     case usage = 64
-    /// There is no answer, or the store is unavailable.
+    /// The server does not answer, or the store is unavailable.
     case unavailable = 69
     case notPermitted = 77
     /// The leadership or the lock was lost, or not won in time.
