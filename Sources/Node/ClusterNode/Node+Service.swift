@@ -62,6 +62,13 @@ extension Node {
     }
   }
 
+  /// Lets all leases age by this time. It has no effect unless this member is alone and leads.
+  package func advanceLeaseClock(byMilliseconds milliseconds: Int64) async {
+    inbox.post(.advanceClock(milliseconds: milliseconds))
+    // The answer only shows that the new time is published. If it is not stored, the leases last longer.
+    await withCheckedContinuation { done in propose([.tick]) { _ in done.resume() } }
+  }
+
   /// Takes the settings that may change while the member runs: the quota, compaction, and the rules for members and
   /// alarms. Ignores all others.
   package func adjust(to configuration: NodeConfiguration) {

@@ -34,6 +34,8 @@ package struct NodeConfiguration: Sendable {
   package var quotaBackendBytes: Int64 = 0
   /// Keeps room on the disk for the log and the state, because the node has to clean a cache that may fill that disk.
   package var keepsDiskReserve = false
+  /// Lets the log and the reserves start small and grow with the data, for a node in a user's home.
+  package var savesSpace = false
   /// The history that the leader compacts by itself.
   package var autoCompaction = AutoCompactionRule.off
   /// Keep the space alarm until an operator disarms it, as etcd does, even if there is space again.
@@ -60,9 +62,11 @@ package struct NodeConfiguration: Sendable {
     self.clusterToken = clusterToken
   }
 
+  private static let smallSegmentBytes = (128 << 10, 4 << 20)
+
   var engineOptions: EngineOptions {
     var options = EngineOptions(unsafeNoSync: unsafeNoFsync)
-    options.keepsReserve = keepsDiskReserve
+    (options.keepsReserve, options.hasSmallReserve) = (keepsDiskReserve, savesSpace)
     options.progress = progress
     return options
   }
@@ -70,6 +74,7 @@ package struct NodeConfiguration: Sendable {
   var logOptions: LogOptions {
     var options = LogOptions(unsafeNoFsync: unsafeNoFsync)
     options.reserveBytes = keepsDiskReserve ? Limits.diskReserveBytes : 0
+    if savesSpace { (options.firstSegmentBytes, options.segmentBytes) = Self.smallSegmentBytes }
     options.progress = progress
     return options
   }

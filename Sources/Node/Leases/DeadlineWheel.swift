@@ -1,5 +1,7 @@
 import Primitives
 
+package typealias NextDeadline = (bound: LeaseClock, ttlMilliseconds: Int64)
+
 /// Leases by deadline: one turn of 65,536 buckets of 100 ms (1.8 hours). Each bucket is a linked list of records.
 ///
 /// Invariants between calls:
@@ -103,29 +105,31 @@ struct DeadlineWheel: Sendable {
     }
   }
 
-  /// A lower bound of all deadlines. It is exact if it is found within the first `patience` leases.
+  /// A lower bound of all deadlines, and the TTL of the earliest lease. Both are exact if that is among the first `patience`
+  /// leases.
   /// - Parameter first: earlier deadlines do not count; nil if all do.
-  func earliestDeadlineMilliseconds(
-    from first: Int64? = nil, patience: Int, records: ChunkedArray<LeaseEntry>
-  ) -> Int64? {
+  func earliest(from first: Int64? = nil, patience: Int, records: ChunkedArray<LeaseEntry>) -> NextDeadline? {
     var best: Int64?
-    var looks = 0
+    var (looks, ttl) = (0, Int64(0))
     let look: (LeaseEntry) -> Bool = { record in
-      if record.deadlineMilliseconds >= first ?? .min { best = min(best ?? .max, record.deadlineMilliseconds) }
+      if record.deadlineMilliseconds >= first ?? .min, best.map({ record.deadlineMilliseconds < $0 }) != false {
+        (best, ttl) = (record.deadlineMilliseconds, record.ttlMilliseconds)
+      }
       looks += 1
       return looks < patience
     }
+    func found(_ bound: Int64) -> NextDeadline { (LeaseClock(milliseconds: bound), ttl) }
     // The cursor has passed the overdue leases, so they count only if all do.
-    if first == nil, !visit(list: Self.overdueList, records, look) { return 0 }
+    if first == nil, !visit(list: Self.overdueList, records, look) { return found(0) }
     let end = cursor + Int64(Self.bucketCount)
     var next = cursor
     while let bucket = firstOccupied(in: next..<end) {
       let start = max(bucket * Self.bucketMilliseconds, first ?? .min)
-      if let best, best < start { return best }
-      guard visit(list: UInt32(bucket & Self.mask), records, look) else { return min(best ?? start, start) }
+      if let best, best < start { return found(best) }
+      guard visit(list: UInt32(bucket & Self.mask), records, look) else { return found(min(best ?? start, start)) }
       next = bucket + 1
     }
-    return best
+    return best.map(found)
   }
 
   /// False when `body` ended the visit.

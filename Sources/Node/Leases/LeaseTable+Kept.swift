@@ -54,7 +54,17 @@ extension LeaseTable {
   /// A lower bound of the earliest deadline of a kept lease that is not due yet at `clock`; nil when there is none.
   package func nextKeptDeadline(from clock: LeaseClock) -> LeaseClock? {
     guard keptCount > 0 else { return nil }
-    return keptWheel.earliestDeadlineMilliseconds(from: clock.milliseconds, patience: 256, records: records)
-      .map { LeaseClock(milliseconds: $0) }
+    return keptWheel.earliest(from: clock.milliseconds, patience: 256, records: records)?.bound
   }
+
+  /// Like `nextDeadline` and `nextKeptDeadline`, for a member that is about to sleep. It may take a few milliseconds.
+  package func farDeadlines(from clock: LeaseClock) -> (ending: NextDeadline?, kept: NextDeadline?) {
+    (
+      wheel.earliest(patience: Self.looksBeforeSleep, records: records),
+      keptWheel.earliest(from: clock.milliseconds, patience: Self.looksBeforeSleep, records: records)
+    )
+  }
+
+  /// Fewer than one call of `advance` moves after a pause.
+  private static let looksBeforeSleep = 49_152
 }

@@ -155,7 +155,7 @@ package struct LeaseTable: Sendable {
   /// ends by itself. Exact in small tables. In large ones it may lie in the past although nothing is due, until
   /// `advance` has caught up: do not check more often than every 100 ms because of it.
   package var nextDeadline: LeaseClock? {
-    wheel.earliestDeadlineMilliseconds(patience: 256, records: records).map { LeaseClock(milliseconds: $0) }
+    wheel.earliest(patience: 256, records: records)?.bound
   }
 
   /// Turns the wheel: leases that were renewed or are due much later move to later buckets, so that `due` need not

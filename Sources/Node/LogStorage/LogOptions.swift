@@ -4,10 +4,11 @@ import Primitives
 package struct LogOptions: Sendable {
   /// The largest size of a segment's file; a larger batch gets a larger file.
   package var segmentBytes: Int
+  package var firstSegmentBytes = Limits.firstWALSegmentBytes
   /// Skips every fsync: a power failure may lose everything or leave a log that cannot be opened. For tests and
   /// temporary clusters.
   package var unsafeNoFsync: Bool
-  /// The size of a file that the log keeps for the time when its disk is full; 0 for none. See `SegmentSupply`.
+  /// The largest size of a file that the log keeps for the time when its disk is full; 0 for none. See `SegmentSupply`.
   package var reserveBytes = 0
   /// Learns how far the opening is.
   package var progress: OpeningProgress?

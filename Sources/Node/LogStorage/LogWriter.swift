@@ -177,7 +177,7 @@ final class LogWriter {
   }
 
   private var nextSegmentBytes: Int {
-    min(position.current.map { 2 * $0.bytes } ?? Limits.firstWALSegmentBytes, options.segmentBytes)
+    min(position.current.map { 2 * $0.bytes } ?? options.firstSegmentBytes, options.segmentBytes)
   }
 
   /// The bytes from `end` to the end of its page or of the file. They are zeros already. If a write covers its last page,

@@ -49,7 +49,9 @@ final class SegmentSupply: Sendable {
     worker.run { [self] in
       let result: State
       do throws(DiskFailure) {
-        result = .ready(try make(bytes: bytes))
+        let prepared = try make(bytes: bytes)
+        if prepared.path != reservePath { growReserve(to: min(2 * bytes, options.reserveBytes)) }
+        result = .ready(prepared)
       } catch {
         result = .failed(error)
       }
@@ -100,11 +102,18 @@ final class SegmentSupply: Sendable {
   /// If the disk has no room for it, the next segment tries again.
   private func refillReserve() {
     guard options.reserveBytes > 0, !monitor.withLock({ $0.hasReserve }),
-      let new = try? create(bytes: options.reserveBytes)
+      let new = try? create(bytes: min(2 * options.firstSegmentBytes, options.reserveBytes))
     else { return }
     new.file.close()
     // A leftover is harmless: the next start removes it.
     try? dispose(of: new.path)
+  }
+
+  /// Call it while `take` has to wait. If the disk has no room for it, the next segment tries again.
+  private func growReserve(to bytes: Int) {
+    guard monitor.withLock({ $0.hasReserve }), let file = try? disk.open(reservePath, create: false) else { return }
+    defer { file.close() }
+    if let size = try? file.size(), size < bytes { try? fill(file, size..<bytes) }
   }
 
   /// Removes a prepared file that was not used. Call it after the worker has ended.

@@ -174,9 +174,11 @@ package struct MemberCore: ~Copyable, Sendable {
   package mutating func take(_ event: consuming MemberEvent, at now: MonotonicTime) {
     switch event {
     case .proposal(let commands, let bytes, let ticket):
+      chores.lastProposalAt = now
       pace.noteCaller(at: now)
       enqueue(proposal(of: commands, bytes: bytes, ticket: ticket, at: now))
     case .backgroundProposal(let commands, let bytes, let ticket):
+      chores.lastProposalAt = now
       deferred.append(proposal(of: commands, bytes: bytes, ticket: ticket, at: now))
     case .read(let ticket):
       pace.noteCaller(at: now)
@@ -188,6 +190,7 @@ package struct MemberCore: ~Copyable, Sendable {
     case .stored(let index, let logBytes):
       let keep = raft.isAlone ? index : tail.note(stored: index, logBytes: logBytes, sending: sentStates.values.min())
       step(.compact(through: keep), at: now)
+    case .advanceClock(let milliseconds): storeClock(adding: milliseconds, at: now)
     case .quotaExceeded: chores.wantsAlarm = true
     case .snapshotReady(let message): step(.received(message), at: now)
     // Ignore the results of earlier transfers. If a newer state has replaced one, no further transfer is needed.
@@ -217,7 +220,8 @@ package struct MemberCore: ~Copyable, Sendable {
   /// The time of the next call of `advance` or `upkeep` if no event arrives.
   package func nextWake(after now: MonotonicTime) -> MonotonicTime {
     if postponedStep != nil { return now }
-    var wake = now.advanced(byMilliseconds: UpkeepSchedule.idleMilliseconds)
+    var wake = now.advanced(
+      byMilliseconds: raft.isAlone ? UpkeepSchedule.longestSleepMilliseconds : UpkeepSchedule.idleMilliseconds)
     // Compare in milliseconds, because the deadline of a leader without peers is too large for nanoseconds.
     let deadline = consensusDeadline.milliseconds
     if deadline < wake.milliseconds { wake = MonotonicTime(nanoseconds: deadline * 1_000_000) }

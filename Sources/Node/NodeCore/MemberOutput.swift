@@ -22,6 +22,8 @@ package enum MemberEvent: Sendable {
   case stored(index: LogIndex, logBytes: Int64)
   /// A request was refused for lack of space, so an alarm is due.
   case quotaExceeded
+  /// See `MemberCore.storeClock`.
+  case advanceClock(milliseconds: Int64)
   /// A state from another member has been received. The message arrived with it.
   case snapshotReady(Message)
   /// The result of sending a state. `index` is the last entry in it and identifies it.

@@ -3,8 +3,11 @@ import StateMachine
 
 /// Schedules the work that a member does by itself: lease expiry, clock stamps, compaction and alarms.
 package struct UpkeepSchedule: Sendable {
-  /// Longest time until the next check if nothing is due.
+  /// Longest time until the next check if nothing is due, unless the member is alone.
   static let idleMilliseconds: Int64 = 1_000
+  static let longestSleepMilliseconds: Int64 = 600_000
+  /// A crash of a member that is alone extends a lease by at most this part of its time.
+  static let stampShare: Int64 = 32
   /// Shortest interval between checks for expired leases. An expiry is late by at most this interval and a commit.
   static let leaseTickMilliseconds: Int64 = 100
   /// Keys that compaction processes in one step. Nothing else can use the state meanwhile: about 0.3 ms.
@@ -16,6 +19,9 @@ package struct UpkeepSchedule: Sendable {
 
   private var underWay: Set<Proposal.Upkeep> = []
   var lastStampAt: MonotonicTime
+  var stampIntervalMilliseconds = Limits.leaseClockPersistIntervalMilliseconds
+  var nextStamp: MonotonicTime { lastStampAt.advanced(byMilliseconds: stampIntervalMilliseconds) }
+  var lastProposalAt: MonotonicTime
   var nextExpiryCheck: MonotonicTime
   var nextWheelTurn: MonotonicTime
   var soonestExpiryCheck: MonotonicTime
@@ -29,6 +35,7 @@ package struct UpkeepSchedule: Sendable {
     lastStampAt = now
     nextExpiryCheck = now
     nextWheelTurn = now
+    lastProposalAt = now
     soonestExpiryCheck = now
     compactor = AutoCompactor(autoCompaction, at: now)
   }
@@ -69,8 +76,7 @@ extension MemberCore {
   package func upkeepIsDue(at now: MonotonicTime) -> Bool {
     if !memberChanges.isEmpty, isReady { return true }
     if chores.wantsAlarm, !chores.isUnderWay(.alarm) { return true }
-    return mustTend(at: now)
-      || isReady && now >= chores.lastStampAt.advanced(byMilliseconds: Limits.leaseClockPersistIntervalMilliseconds)
+    return mustTend(at: now) || isReady && now >= chores.nextStamp
   }
 
   /// Also true if an expiry that waits can go to the log together with a request.
@@ -105,8 +111,14 @@ extension MemberCore {
     chores.hasMoreDue = false
     if isReady, !load.stopsBackground { chores.hasMoreDue = proposeExpiries(machine, at: now) }
     if !load.isFull { compactByRule(machine, at: now) }
-    chores.nextExpiryCheck =
-      chores.hasMoreDue ? nextStepCheck(at: now) : nextCheck(after: isReady ? nextDeadline(of: machine) : nil, at: now)
+    chores.stampIntervalMilliseconds = Limits.leaseClockPersistIntervalMilliseconds
+    if chores.hasMoreDue {
+      chores.nextExpiryCheck = nextStepCheck(at: now)
+    } else if isIdleAndAlone(at: now), !isCompacting, !load.stopsBackground, machine.alarms.isEmpty {
+      planSleep(machine, at: now)
+    } else {
+      chores.nextExpiryCheck = nextCheck(after: isReady ? nextDeadline(of: machine) : nil, at: now)
+    }
     // A learner may be about to catch up.
     if isReady, !raft.membership.learners.isEmpty {
       chores.nextExpiryCheck = min(chores.nextExpiryCheck, chores.soonestExpiryCheck)
@@ -116,6 +128,29 @@ extension MemberCore {
       chores.nextExpiryCheck = min(chores.nextExpiryCheck, next)
     }
     chores.nextExpiryCheck = min(chores.nextExpiryCheck, max(chores.compactor.nextLook, chores.soonestExpiryCheck))
+  }
+
+  private func isIdleAndAlone(at now: MonotonicTime) -> Bool {
+    isReady && raft.isAlone && now >= chores.lastProposalAt.advanced(byMilliseconds: UpkeepSchedule.idleMilliseconds)
+  }
+
+  /// Sleeps until the nearest deadline, or until that needs the clock to be stored. Each applied entry ends the sleep.
+  private mutating func planSleep(_ machine: borrowing StateMachine, at now: MonotonicTime) {
+    let (ending, kept) = machine.leases.farDeadlines(from: machine.clock)
+    // The entries of a cache are due one after the other, so their TTL counts, and not the time that the next one has left.
+    let left = ending.map { $0.bound.milliseconds - clock.read(at: now).milliseconds }
+    let share = min(left ?? .max, kept?.ttlMilliseconds ?? .max) / UpkeepSchedule.stampShare
+    chores.stampIntervalMilliseconds = max(
+      chores.stampIntervalMilliseconds, min(share, UpkeepSchedule.longestSleepMilliseconds))
+    let ends = [ending?.bound, kept?.bound].compactMap { [clock] in $0.flatMap(clock.end) }
+    chores.nextExpiryCheck = max(chores.soonestExpiryCheck, ends.reduce(chores.nextStamp, min))
+  }
+
+  /// Appends the clock of a member that is alone: before a clean stop, or to add time in which the clock stood still.
+  package mutating func storeClock(adding milliseconds: Int64 = 0, at now: MonotonicTime) {
+    guard isReady, raft.isAlone else { return }
+    if milliseconds > 0 { clock.start(from: clock.read(at: now).advanced(byMilliseconds: milliseconds), at: now) }
+    append(.tick, as: .clockStamp, at: now)
   }
 
   private mutating func compactByRule(_ machine: borrowing StateMachine, at now: MonotonicTime) {
@@ -178,7 +213,7 @@ extension MemberCore {
 
   /// Appends the clock if it was not recorded for some time, or if a lasting key is due: only an applied clock says so.
   private mutating func stampClock(_ machine: borrowing StateMachine, at now: MonotonicTime) {
-    let due = chores.lastStampAt.advanced(byMilliseconds: Limits.leaseClockPersistIntervalMilliseconds)
+    let due = chores.nextStamp
     let soonest = chores.lastStampAt.advanced(byMilliseconds: UpkeepSchedule.leaseTickMilliseconds)
     guard isReady, now >= due || now >= soonest && machine.makesKeysDue(clock.read(at: now)) else { return }
     if machine.leases.count > 0, !chores.isUnderWay(.clockStamp) {

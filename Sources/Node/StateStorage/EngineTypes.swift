@@ -45,6 +45,7 @@ package struct EngineOptions: Sendable {
   package var mapBytes: Int
   /// Keeps blocks of the disk allocated behind the file's end, so that it can still grow when the disk is full.
   package var keepsReserve = false
+  package var hasSmallReserve = false
   /// References after which a run of keys is full. Only tests change it.
   package var runLength = EngineLimits.runLength
   /// Learns how far the opening is.

@@ -69,7 +69,7 @@ package final class StateEngine: Sendable {
     self.options = options
     living = Mutex(Living(environment: environment, record: loaded.record, blocks: loaded.blocks, runs: loaded.runs))
     var sizes = loaded.sizes
-    sizes.isShortOfReserve = options.keepsReserve && !environment.reserveRoom()
+    sizes.isShortOfReserve = options.keepsReserve && !environment.reserveRoom(isSmall: options.hasSmallReserve)
     lastSizes = Mutex(sizes)
   }
 
@@ -143,7 +143,7 @@ package final class StateEngine: Sendable {
     let before = self.sizes
     var (commit, sizes) = Self.outcome(of: living)
     if options.keepsReserve, sizes.fileBytes != before.fileBytes || before.isShortOfReserve {
-      sizes.isShortOfReserve = !living.environment.reserveRoom()
+      sizes.isShortOfReserve = !living.environment.reserveRoom(isSmall: options.hasSmallReserve)
     }
     lastSizes.withLock { $0 = sizes }
     return commit

@@ -39,6 +39,8 @@ enum NodeEvent: Sendable {
   case inquiry(@Sendable (MemberOutlook) -> Void)
   /// Asks how far the other members are.
   case survey(@Sendable ([MemberProgress]) -> Void)
+  /// See `Node.advanceLeaseClock`.
+  case advanceClock(milliseconds: Int64)
   /// Settings have changed.
   indirect case adjusted(NodeConfiguration, MemberSettings)
   case stop(@Sendable () -> Void)

@@ -159,7 +159,10 @@ final class NodeLoop {
     case .adjusted(let new, let settings):
       configuration.disarmsAlarmsByHand = new.disarmsAlarmsByHand
       core.adjust(to: settings, at: now)
-    case .stop(let done): stopRequests.append(done)
+    case .advanceClock(let milliseconds): core.take(.advanceClock(milliseconds: milliseconds), at: now)
+    case .stop(let done):
+      if !writer.load.isBlocked, applied.withLock({ $0.machine.leases.count > 0 }) { core.storeClock(at: now) }
+      stopRequests.append(done)
     }
   }
 
@@ -257,6 +260,7 @@ final class NodeLoop {
     }
     clearEvents(watchesMayKeepThem: mayKeepEvents)
     onDueKeys?()
+    if hasChanged { published.noteChange() }
     writer.note(hasChanged || recentBytes > CommitSchedule.fewBytes ? .changes : .clockOnly, recentBytes: recentBytes)
     let end = MonotonicTime.now
     if let stepStart {

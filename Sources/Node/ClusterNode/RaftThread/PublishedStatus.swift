@@ -36,6 +36,7 @@ package final class PublishedStatus: Sendable {
   private static let slowApplyNanoseconds: Int64 = 100_000_000
 
   private let current = Mutex(Snapshot())
+  private let observer = Mutex<(@Sendable () -> Void)?>(nil)
   private let corrupt = Atomic<Bool>(false)
   private let learner = Atomic<Bool>(false)
   /// Delay of each expiry batch: seconds from the deadline of its latest lease to its proposal.
@@ -79,6 +80,11 @@ package final class PublishedStatus: Sendable {
     current.withLock { $0.expiredLeases += leases }
     expiryLag.observe(Double(lagMilliseconds) / 1_000)
   }
+
+  /// The raft thread calls `action` after it has applied anything but renewals and the clock. It must not block.
+  package func onChange(_ action: @escaping @Sendable () -> Void) { observer.withLock { $0 = action } }
+
+  func noteChange() { observer.withLock { $0?() } }
 
   func noteFailedReadIndex() { current.withLock { $0.failedReadIndexes += 1 } }
 

@@ -22,7 +22,7 @@ package struct CommitSchedule {
   /// commit does not delay the next one for long.
   package static let restFactor: Int64 = 9
   package static let maxRestMilliseconds: Int64 = 10_000
-  package static let clockOnlyMilliseconds: Int64 = 60_000
+  package static let clockOnlyMilliseconds: Int64 = 3_600_000
   package static let retryMilliseconds: Int64 = 1_000
 
   private var lastEnd: MonotonicTime
