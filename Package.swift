@@ -41,6 +41,9 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 /// LMDB must find the program's own `fdatasync` (`StepwiseSync`) before the C library's.
 let ownSync = ["-Xlinker", "--export-dynamic-symbol=fdatasync"]
 
+/// See `Sources/leasehold/main.swift`.
+let ownTimer = ["-Xlinker", "--wrap=dispatch_source_set_timer"]
+
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
@@ -121,7 +124,7 @@ let package = Package(
     pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "TextFormats", collections]),
     pure(
       "Sidecar/InsightCore", ["AccessLogs", "DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
-    shell("Sidecar/HostSupport", ["PKI", "Primitives", "SidecarCore", "SystemCalls", logging]),
+    shell("Sidecar/HostSupport", ["CFolders", "PKI", "Primitives", "SidecarCore", "SystemCalls", logging]),
     shell(
       "Sidecar/CacheSidecar",
       [
@@ -153,7 +156,8 @@ let package = Package(
     shell(
       "Cleaning/Janitors",
       [
-        "DeliveryCore", "FolderCore", "FolderIO", "HostSupport", "Primitives", "SidecarCore", "TextFormats", "Wire",
+        "DeliveryCore", "FolderCleaner", "FolderCore", "FolderIO", "HostSupport", "Primitives", "SidecarCore",
+        "TextFormats", "Wire",
         nioCore, nioPosix,
       ]),
 
@@ -301,7 +305,8 @@ for target in package.targets where target.name == "leasehold" {
     "_FoundationCShims", "_FoundationCollections", "_FoundationICU", "CoreFoundation", "FoundationInternationalization",
   ]
   let flags =
-    ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ownSync + libraries.map { "-l\($0)" }
+    ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ownSync + ownTimer
+    + libraries.map { "-l\($0)" }
   target.linkerSettings = [.unsafeFlags(flags, .when(configuration: .release))]
 }
 

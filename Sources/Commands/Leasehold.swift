@@ -21,7 +21,8 @@ struct Leasehold: AsyncParsableCommand {
     CommandGroup(
       name: "Everyday",
       subcommands: [
-        ScanCommand.self, CleanCommand.self, WatchCommand.self, DoctorCommand.self, OpenCommand.self, ListCommand.self,
+        ScanCommand.self, CleanCommand.self, WatchCommand.self, UndoCommand.self, DoctorCommand.self, OpenCommand.self,
+        ListCommand.self,
         ShowCommand.self, WhyCommand.self,
         SetCommand.self,
       ]),
@@ -50,7 +51,7 @@ struct Leasehold: AsyncParsableCommand {
   private static func muteSystemLog() { setlogmask((1 << (LOG_WARNING + 1)) - 1) }
 
   /// Swift's runtime finds the arguments through /proc, and reports none if that fails.
-  private static func arguments() throws(CommandFailure) -> [String] {
+  static func arguments() throws(CommandFailure) -> [String] {
     if let first = leasehold_arguments() {
       return (0...).lazy.map { first[$0] }.prefix { $0 != nil }.compactMap { $0.map { String(cString: $0) } }
     }

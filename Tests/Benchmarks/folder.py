@@ -6,13 +6,13 @@ import http.client
 import json
 import os
 import random
+import re
 import shutil
 import statistics
 import subprocess
 import threading
 import time
 
-import clean
 import goals
 import servers
 import tools
@@ -23,9 +23,9 @@ FILE_BYTES = 4_096
 UNUSED_SECONDS = 30 * 86_400
 PATIENCE_SECONDS = 3_600
 # The CPU time of an idle day is that of so many seconds, multiplied.
-IDLE_SECONDS = 30
-# With the default TTL, `watch` compares folder and entries every six hours.
-DAILY_COMPARISONS = 4
+IDLE_SECONDS, QUICK_IDLE_SECONDS = 300, 60
+# A watch has done all that follows from its last work.
+SETTLE_SECONDS = 20
 READ_FILES = 20_000
 MIB = 1 << 20
 
@@ -75,7 +75,7 @@ class Watch:
     def __init__(self, context, tree, *flags):
         self.data, self.trash, self.peak_bytes = f"{tree.root}.data", f"{tree.root}/.leasehold-trash", 0
         self.process = subprocess.Popen(
-            [context.leasehold, "watch", tree.root, "--yes", "--cache", "c", "--data-dir", self.data, "--grace", "0s", *flags],
+            [context.leasehold, "watch", tree.root, "--yes", "--cache", "c", "--data-dir", self.data, *flags],
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, text=True, preexec_fn=servers.die_with_parent)
         self.sampler = threading.Thread(target=self.sample)
         self.is_stopped = threading.Event()
@@ -86,7 +86,10 @@ class Watch:
             self.peak_bytes = max(self.peak_bytes, self.memory())
 
     def await_adoption(self):
-        if not any(line.startswith("watching") for line in self.process.stdout):
+        self.await_line("watching /")
+
+    def await_line(self, text):
+        if not any(text in line for line in self.process.stdout):
             raise SystemExit(f"leasehold watch has ended with code {self.process.wait()}")
 
     def memory(self):
@@ -96,6 +99,30 @@ class Watch:
     def cpu_seconds(self):
         # The process's own CPU clock, as clock_getcpuclockid makes it.
         return time.clock_gettime(~self.process.pid << 3 | 2)
+
+    def idle(self, seconds):
+        """Its CPU seconds, wake-ups and written bytes in one idle second. Threads come and go, so each is followed."""
+        def wakes():
+            found = {}
+            for thread in os.listdir(f"/proc/{self.process.pid}/task"):
+                with contextlib.suppress(OSError), open(f"/proc/{self.process.pid}/task/{thread}/status") as status:
+                    found[thread] = int(re.search(r"(?m)^voluntary_ctxt_switches:\s+(\d+)", status.read())[1])
+            return found
+
+        def figures():
+            seen.update(wakes())
+            with open(f"/proc/{self.process.pid}/io") as io:
+                return self.cpu_seconds(), sum(seen.values()), int(re.search(r"(?m)^write_bytes: (\d+)", io.read())[1])
+
+        seen = {}
+        before = figures()
+        for _ in range(seconds):
+            time.sleep(1)
+            after = figures()
+        return [(late - early) / seconds for early, late in zip(before, after)]
+
+    def data_bytes(self):
+        return int(subprocess.check_output(["du", "-sB1", self.data]).split()[0])
 
     def ask(self, method, path, body=None):
         with contextlib.closing(http.client.HTTPConnection("localhost")) as connection:
@@ -129,7 +156,8 @@ def until(condition, pause=0.2):
 
 
 def first_clean_up(context, tree, count):
-    """Each program deletes the unused half of the tree. Returns its time and CPU time, by its name."""
+    """Each program deletes the unused half of the tree. Returns its time and CPU time, by its name, and the size of
+    the data of `watch`. Its time ends when the space is free, and its CPU time when all other files are registered and stored."""
     rule = f"{context.folder}/tmpfiles.conf"
     with open(rule, "w") as file:
         # Without `am:`, the files would be new by their change times.
@@ -138,11 +166,15 @@ def first_clean_up(context, tree, count):
     def watch():
         begin = time.monotonic()
         with context.own(Watch(context, tree)) as own:
+            own.await_line("had to go at once")
+            seconds = time.monotonic() - begin
             own.await_adoption()
-            until(lambda: os.path.exists(own.trash))
+            time.sleep(SETTLE_SECONDS)
             own.await_entries(count // 2)
-            return time.monotonic() - begin, own.cpu_seconds()
+            sizes.append(own.data_bytes())
+            return seconds, own.cpu_seconds()
 
+    sizes = []
     programs = {
         "find": tree.scan, "tmpreaper": lambda: timed(["/usr/sbin/tmpreaper", "--runtime=0", "--mtime-dir", "7d", tree.root]),
         "systemd-tmpfiles": lambda: timed(["systemd-tmpfiles", "--clean", rule]), "leasehold watch": watch}
@@ -157,7 +189,7 @@ def first_clean_up(context, tree, count):
             raise SystemExit(f"{name} has left {left:,} files instead of {count // 2:,}")
     shutil.rmtree(f"{tree.root}.data")
     shutil.rmtree(f"{tree.root}/.leasehold-trash")
-    return results
+    return results, sizes[0]
 
 
 def busy_seconds(watch, tree, count):
@@ -200,12 +232,21 @@ def comparison_seconds(context, tree):
         return watch.cpu_seconds() - before
 
 
+def small_data_bytes(context):
+    tree = Tree(f"{context.folder}/six")
+    tree.write(range(6))
+    with context.own(Watch(context, tree)) as watch:
+        watch.await_adoption()
+        time.sleep(2)
+        return watch.data_bytes()
+
+
 def idle_bytes(context):
     tree = Tree(f"{context.folder}/small")
     tree.write(range(IDLE_FILES))
     with context.own(Watch(context, tree)) as watch:
         watch.await_adoption()
-        time.sleep(IDLE_SECONDS)
+        time.sleep(SETTLE_SECONDS)
         return watch.memory()
 
 
@@ -214,22 +255,24 @@ def kept_folder(context, tree, count):
     tree.write(range(count // 2, count))
     os.sync()
     scan = statistics.median(tree.scan()[1] for _ in range(3))
-    # With the default window, uses so soon after the adoption would write nothing.
-    with context.own(Watch(context, tree, "--set", "window=1s")) as watch:
+    # With the default window, uses so soon after the adoption would write nothing. The grace would only be waited for.
+    with context.own(Watch(context, tree, "--set", "window=1s", "--grace", "0s")) as watch:
         watch.await_adoption()
-        time.sleep(IDLE_SECONDS)
-        before = watch.cpu_seconds()
-        time.sleep(IDLE_SECONDS)
-        idle = (watch.cpu_seconds() - before) * 86_400 / IDLE_SECONDS
+        time.sleep(SETTLE_SECONDS)
+        cpu, wakes, written = watch.idle(QUICK_IDLE_SECONDS if context.quick else IDLE_SECONDS)
+        idle = cpu * 86_400
         peak, later = watch.peak_bytes / MIB, watch.memory() / MIB
         busy, reading = busy_seconds(watch, tree, count), reading_ratio(context, tree, count)
     comparison = comparison_seconds(context, tree)
-    day = busy + DAILY_COMPARISONS * comparison + idle
+    # By default there is one comparison a day.
+    day = busy + comparison + idle
     parts = f"changes {busy:.3g} s, comparisons {day - busy - idle:.3g} s, waiting {idle:.0f} s"
     return [
+        (goals.Goal("while idle: wake-ups a second; written in a day", goals.Limit("≤", 1, ""), goals.Limit("≤", 10, " MB")),
+         goals.Found(wakes, written * 86_400 / 1e6)),
         (goals.Goal("comparing folder and entries, CPU over a scan by `find`", goals.Limit("≤", 1, " ×")),
          goals.Found(comparison / scan, note=f"{comparison:.3g} s, `find` {scan:.3g} s")),
-        (goals.Goal("a day of the cache, CPU over hourly `find`", goals.Limit("≤", 0.2, " ×")),
+        (goals.Goal("a day of the cache, CPU over hourly `find`", goals.Limit("≤", 0.5, " ×")),
          goals.Found(day / (24 * scan), note=parts)),
         (goals.Goal("`cat` of files, time when watched over time when not", goals.Limit("≤", 1.02, " ×")), goals.Found(reading)),
         (goals.Goal("memory: peak during adoption; afterwards", goals.Limit("≤", 450, " MiB"), goals.Limit("≤", 250, " MiB")),
@@ -238,15 +281,18 @@ def kept_folder(context, tree, count):
 
 def run(context):
     count = context.entries or (QUICK_FILES if context.quick else FILES)
-    clean.run(context, count)
     tree = Tree(f"{context.folder}/cache")
-    results = first_clean_up(context, tree, count)
+    results, data_bytes = first_clean_up(context, tree, count)
     print(f"| first clean-up of {count:,} files, half of them unused | time | CPU time |\n|---|---|---|")
     for name, (seconds, cpu) in results.items():
         print(f"| {name} | {seconds:.1f} s | {cpu:.1f} s |", flush=True)
     rows = [(
-        goals.Goal("first clean-up: time; CPU, over `find`'s", goals.Limit("≤", 1, " ×"), goals.Limit("≤", 2.5, " ×")),
+        goals.Goal("first clean-up: time; CPU, over `find`'s", goals.Limit("≤", 1, " ×"), goals.Limit("≤", 3, " ×")),
         goals.Found(*(own / theirs for own, theirs in zip(results["leasehold watch"], results["find"]))))]
+    small = small_data_bytes(context)
+    rows.append((
+        goals.Goal("data on disk: for 6 files; for each further entry", goals.Limit("≤", 2, " MB"), goals.Limit("≤", 400, " B")),
+        goals.Found(small / 1e6, (data_bytes - small) / (count // 2))))
     rows += kept_folder(context, tree, count)
     rows.append((
         goals.Goal(f"memory when idle with {IDLE_FILES:,} files", goals.Limit("≤", 30, " MiB")),

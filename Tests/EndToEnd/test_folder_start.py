@@ -1,11 +1,12 @@
 """`leasehold watch` is safe at the first try: it asks, has a dry run, refuses wrong folders, and stays inside its own."""
 
 import os
-import pty
+import shutil
 import unittest
 from pathlib import Path
 
 from folder_site import DAY, TRASH, Folder, as_user, names, needs_root, state_of
+from harness import leasehold
 
 QUESTION = "[y/N]"
 
@@ -25,16 +26,13 @@ class UsedForWeeks(Folder):
 class FirstStart(UsedForWeeks):
     def answer(self, text):
         """Starts it at a terminal, and answers its question."""
-        keyboard, inner = pty.openpty()
-        self.addCleanup(os.close, keyboard)
-        self.server = self.watcher(ttl="7d").spawn(stdin=inner)
-        os.close(inner)
-        self.server.wait_for(lambda: QUESTION in self.server.text(), "the question")
-        self.assertIn(f"{self.root}: 50 files", self.server.text())
-        self.assertRegex(self.server.text(), r"20 files .* would go at once")
-        self.assertEqual(self.before, state_of(self.root))
-        os.write(keyboard, text.encode())
-        return self.server
+        def checked():
+            self.assertIn(f"{self.root}: 50 files", self.server.text())
+            self.assertRegex(self.server.text(), r"20 files .* would go at once")
+            self.assertEqual(self.before, state_of(self.root))
+            return text
+
+        return self.at_terminal(self.watcher(ttl="7d"), checked)
 
     def test_without_a_yes_nothing_changes_and_it_asks_again(self):
         for text in ("n\n", "\n", "\x04"):
@@ -83,6 +81,42 @@ class FirstStart(UsedForWeeks):
         self.server = self.watcher(ttl="7d").start()
         self.wait_known(old)
         self.assertGreater(self.entry(old[0])["remaining"], 6 * DAY)
+
+
+class FirstPass(UsedForWeeks):
+    def test_what_is_due_goes_without_a_lease_and_why_says_so(self):
+        watch = self.watcher()
+        watch.arguments = [self.root, "--yes"]
+        self.server = watch.start()
+        self.assertEqual(self.new, self.present(self.old + self.new))
+        self.assertEqual(set(self.new), self.known())
+        self.assertEqual(0, self.server.call("GET", "/v1/status")[1]["journal"]["head"])
+        self.assertIn("The first pass deleted 20 entries", self.command("why", self.old[0], check=False))
+        self.assertLessEqual(int(self.run_as_user("du", "-sB1", watch.data).stdout.split()[0]), 2_000_000)
+
+    def test_a_configured_subscriber_gets_every_event(self):
+        self.watch(ttl="7d", subscribers="mine")
+        self.wait_gone(self.old)
+        events = self.run_as_user("curl", "-sS", "--unix-socket", self.server.events_path, "http://s/v1/events?name=mine&limit=99")
+        self.assertEqual(self.old, [key for key in self.old + self.new if f'"{key}"' in events.stdout])
+
+    def test_with_a_grace_of_the_users_own_it_can_be_undone(self):
+        self.watch(ttl="7d", grace="1h")
+        self.wait_gone(self.old)
+        self.run_as_user(leasehold(), "undo", "--all")
+        self.assertEqual(self.old, self.present(self.old))
+
+    @needs_root
+    def test_a_first_start_makes_room_for_its_data_on_a_full_disk(self):
+        self.mount("size=20m", at=self.space / "s")
+        self.root = self.folder(self.space / "s/c")
+        keys = [self.write([f"f{number}"], size=1 << 20, age=DAY - number)[0] for number in range(20)]
+        without_limit = self.watcher("--yes", ttl="7d").spawn()
+        self.assertEqual(1, without_limit.refusal())
+        self.assertIn("--data-dir", without_limit.text())
+        self.at_terminal(self.watcher("--min-free", "20%", ttl="7d"), "y\n").wait_ready()
+        self.wait(lambda: shutil.disk_usage(self.root).free >= 4 << 20, "the free space")
+        self.assertEqual(keys[8:], self.present(keys[:4] + keys[8:]))
 
 
 class DryRun(UsedForWeeks):

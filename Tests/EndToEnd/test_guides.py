@@ -114,12 +114,38 @@ class Guides(unittest.TestCase):
         self.open("guides/folder.md")
         self.shell.paste(self.take("bash"), until="watching /srv/ada/build-cache")
         self.shell.press("\x03")
+        self.log_in()
+        self.assertIn("outlasts a logout", self.follow())
+        self.paste("echo x >~/test-cache/kept")
+        self.machine.check("systemctl restart user@$(id -u ada)")
+        wait_until(lambda: "kept" in self.shell.paste("leasehold ls --cache test-cache"), "the unit's next start")
+        self.assertIn("also watches", self.shell.paste("leasehold watch ~/test-cache --uninstall"))
+        self.paste("systemctl --user stop leasehold-watch-build-cache")
+        self.assertRegex(self.shell.paste("leasehold doctor"), r"✗ +test-cache .* is not being watched")
+        self.follow()
+        self.assertEqual(["test-cache/kept"], self.machine.check(
+            "cd ~ada; find *-cache .local/state/leasehold .config/systemd -mindepth 1 ! -name user ! -name *.wants").split())
         self.follow(3)
         self.wait_for("show --cache builds", " 100GB")
         self.store("builds", "object")
         self.look(r"✓ +builds +janitor")
         self.ask("evict object --cache builds")
         wait_until(lambda: not self.files("builds"), "the deletion")
+
+    def log_in(self):
+        """Gives the shell what a login would."""
+        self.machine.check("systemctl start user@$(id -u ada)")
+        self.shell.paste("export XDG_RUNTIME_DIR=/run/user/$(id -u)")
+
+    def test_a_user_unit_asks_first_and_keeps_odd_paths_as_they_are(self):
+        self.log_in()
+        self.shell.paste("""odd=~/'a "b" $HOME %h'""")
+        self.paste('mkdir -p "$odd/keep"; touch -d -9days "$odd/old" "$odd/keep/old"')
+        for answer, said in (("n", "nothing was deleted"), ("y", "Installed and started")):
+            self.shell.paste('(cd "$odd/keep"; leasehold watch .. --exclude ../keep --install)', until="[y/N]")
+            self.assertIn(said, self.shell.press(answer + "\n"))
+        self.assertIn("it is excluded", self.shell.paste('leasehold why "$odd/keep/old"'))
+        self.paste('leasehold watch "$odd" --uninstall; test -e "$odd/keep/old" -a ! -e "$odd/old"')
 
     def test_ci(self):
         self.open("guides/ci.md")

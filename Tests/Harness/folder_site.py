@@ -4,6 +4,7 @@ import contextlib
 import ctypes
 import json
 import os
+import pty
 import subprocess
 import time
 import unittest
@@ -230,7 +231,7 @@ class Folder(unittest.TestCase):
         return [key for key in keys if os.path.lexists(self.root / key)]
 
     def trash(self):
-        return os.listdir(self.root / TRASH)
+        return [name for name in os.listdir(self.root / TRASH) if not name.startswith("paths-")]
 
     # Processes
 
@@ -245,6 +246,16 @@ class Folder(unittest.TestCase):
     def watch(self, *flags, **options):
         self.server = self.watcher("--yes", *flags, **options)
         return self.server.start()
+
+    def at_terminal(self, watch, answer):
+        """Starts a watch at a terminal, and answers its question."""
+        keyboard, inner = pty.openpty()
+        self.addCleanup(os.close, keyboard)
+        self.server = watch.spawn(stdin=inner)
+        os.close(inner)
+        watch.wait_for(lambda: "[y/N]" in watch.text(), "the question")
+        os.write(keyboard, (answer() if callable(answer) else answer).encode())
+        return watch
 
     def node(self, ttl=None, subscriber="janitor-c", **settings):
         """Starts a node with the cache `c`, and without a folder."""

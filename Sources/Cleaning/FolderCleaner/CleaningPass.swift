@@ -84,6 +84,10 @@ struct CleaningPass: Sendable {
         if mode == .delete, entry.membership != nil || walk.isFirstChangeInFolder() {
           totals.emptied.formUnion(folder.rules.droppableFolders(of: entry))
         }
+        if demand.cause == .expired, let ttl = choice.ttlMilliseconds {
+          totals.expired += .init(entries: 1, bytes: bytes)
+          if entry.times.changed > now - ttl { totals.arrivedCount += 1 }
+        }
         return totals.caches[index].going += .init(entries: 1, bytes: bytes)
       }
       totals.kept.note(entry.path, reason)

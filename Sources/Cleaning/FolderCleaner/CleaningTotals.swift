@@ -29,6 +29,9 @@ package struct CleaningTotals: Sendable {
   package internal(set) var kept = KeptPaths()
   /// The due entries that were in use at that moment.
   package internal(set) var busyCount = 0
+  /// The part of `going` that is past the TTL, and how many of these entries came into the folder within it.
+  package internal(set) var expired = Amount()
+  package internal(set) var arrivedCount: Int64 = 0
   /// The hashes of the keys that were due, and have stayed.
   var refused: Set<UInt64> = []
   /// The space that no deletion can free.
@@ -63,6 +66,8 @@ package struct CleaningTotals: Sendable {
       busyCount + part.busyCount, stuckBytes + part.stuckBytes, hasNewLinks || part.hasNewLinks
     )
     refused.formUnion(part.refused)
+    expired += part.expired
+    arrivedCount += part.arrivedCount
     kept.add(part.kept)
     links.add(part.links)
     order.add(part.order)
@@ -71,6 +76,8 @@ package struct CleaningTotals: Sendable {
 
   /// Adds what an earlier pass has deleted.
   mutating func addDeleted(by earlier: CleaningTotals) {
+    expired += earlier.expired
+    arrivedCount += earlier.arrivedCount
     for cache in earlier.caches {
       let index = index(of: cache.tool)
       caches[index].all += cache.going

@@ -40,7 +40,7 @@ package final class FolderCleaner {
     guard mode == .delete else { return found }
     for path in found.emptied { EmptiedFolders.remove(path, in: folder.root) }
     found.addDeleted(by: deleted)
-    deleted.caches = found.caches
+    (deleted.caches, deleted.expired, deleted.arrivedCount) = (found.caches, found.expired, found.arrivedCount)
     return found
   }
 }

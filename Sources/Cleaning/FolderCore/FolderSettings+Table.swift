@@ -34,11 +34,13 @@ extension FolderSettings {
     row(
       .init(
         "grace", "duration", defaultGrace,
-        "How long a deleted entry stays in the trash, where `leasehold hit` restores it."),
+        "How long a deleted entry stays in the trash, where `leasehold undo` restores it."),
       \.graceMilliseconds, forms: "a duration such as 30s or 2m"
     ) { DurationText.milliseconds($0) },
     row(
-      .init("adopt-every", "duration", "half of ttl, at most 6h", "The time between two scans of the folder."),
+      .init(
+        "adopt-every", "duration", "half of ttl, at most 1d (6h with kernel=off)",
+        "The time between two scans of the folder."),
       \.adoptEveryMilliseconds, forms: "a duration from 1s on, such as 6h"
     ) { text -> Int64?? in DurationText.milliseconds(text).flatMap { intervalMilliseconds ~= $0 ? .some($0) : .none } },
     row(

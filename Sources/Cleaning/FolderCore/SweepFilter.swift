@@ -117,6 +117,13 @@ package struct SweepFilter: Sendable {
 
   package init(quietMilliseconds: Int64) { self.quietMilliseconds = quietMilliseconds }
 
+  /// The wall time at which `pass` has something to do; nil if only an event changes anything.
+  package var nextPassAt: Int64? {
+    guard let round else { return nil }
+    let isShort = round.touched.files < WalkOrder.minFiles && !round.held.isEmpty
+    return round.activeAt + min(quietMilliseconds, isShort ? Self.shortHoldMilliseconds : .max)
+  }
+
   /// Whether it is still open if this entry was used.
   package func isUndecided(_ entry: Bytes) -> Bool {
     round?.isSweep == false && round?.heldKinds[entry] != nil
@@ -169,7 +176,7 @@ package struct SweepFilter: Sendable {
     }
   }
 
-  /// Must be called several times a second. Times are those of the wall clock, which files have too.
+  /// Must be called after `nextPassAt`. Times are those of the wall clock, which files have too.
   package mutating func pass(_ now: Int64, uses: inout [Bytes]) {
     guard let activeAt = round?.activeAt, let files = round?.touched.files else { return }
     if abs(now - activeAt) > quietMilliseconds {

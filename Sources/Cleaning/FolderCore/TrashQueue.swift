@@ -33,6 +33,7 @@ package struct TrashQueue: Sendable {
   }
 
   package var count: Int { items.count }
+  package var oldestMovedAt: Int64? { order.first.flatMap { items[$0]?.movedAtMilliseconds } }
 
   package mutating func add(_ item: Item) {
     remove(item.name)

@@ -53,9 +53,9 @@ package final class CacheFolder {
 
   /// The next scan watches the folders.
   @discardableResult
-  package func beginTracking() throws(SystemError) -> UseTracker {
+  package func beginTracking(waking wakeup: Wakeup? = nil) throws(SystemError) -> UseTracker {
     if let tracker { return tracker }
-    let new = try UseTracker(root, rules)
+    let new = try UseTracker(root, rules, wakeup: wakeup)
     tracker = new
     return new
   }
@@ -158,7 +158,7 @@ package final class CacheFolder {
   }
 
   /// The names of an entry's parts in the trash. Only an entry that is one path and needs no lock is found under `name` itself, and
-  /// can be restored: a tool may have fetched a part of any other again.
+  /// a hit restores it: a tool may have fetched a part of any other again.
   package static func trashNames(of entry: FolderEntry, _ name: String) -> [String] {
     guard let own = entry.membership, !own.isBuildFolder, own.unit?.standsAlone == false else { return [name] }
     return entry.parts.map { "\(name).\(String(pathHash($0.path), radix: 16))" }
@@ -215,9 +215,11 @@ package final class CacheFolder {
       if !rules.droppableFolders(of: entry).isEmpty { EmptiedFolders.remove(pointer.parentPath, in: root) }
     }
     var isInTrash = false
-    for (path, name) in zip(
-      entry.membership == nil ? [entry.path] : entry.parts.map(\.path), Self.trashNames(of: entry, name))
-    {
+    let parts = zip(Self.trashNames(of: entry, name), entry.membership == nil ? [entry.path] : entry.parts.map(\.path))
+    if rules.settings.graceMilliseconds > 0 {
+      trash.index?.add(TrashRecord(entry, parts: Array(parts), returnsAtHit: facts.demand.cause != .request))
+    }
+    for (name, path) in parts {
       tracker?.willMove(path)
       let move = try trash.move(
         root.place(path), to: name, modified: entry.membership == nil ? entry.times.modified : nil)

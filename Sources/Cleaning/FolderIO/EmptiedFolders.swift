@@ -27,6 +27,8 @@ package struct EmptiedFolders {
     }
   }
 
+  package var isEmpty: Bool { folders.isEmpty }
+
   /// Records that a file has been moved out of this folder. The root is never removed.
   package mutating func note(_ path: FolderPath, now: Int64) {
     guard !path.isEmpty else { return }

@@ -27,8 +27,10 @@ final class KernelEvents {
 
     let descriptor: Int32
     let state = Mutex(State())
+    let closing = Wakeup()
+    let arrival: Wakeup?
 
-    init(descriptor: Int32) { self.descriptor = descriptor }
+    init(descriptor: Int32, arrival: Wakeup?) { (self.descriptor, self.arrival) = (descriptor, arrival) }
     deinit { close(descriptor) }
 
     /// Reads until the kernel has no more, or the inbox is full. The kernel then notes the overflow.
@@ -47,13 +49,14 @@ final class KernelEvents {
 
     func run() {
       while state.withLock({ state in
+        let wasEmpty = state.bytes == 0
         fill(&state)
+        if wasEmpty, state.bytes > 0 { arrival?.signal() }
         return !state.isClosed
       }) {
         // Events gather meanwhile, and the kernel merges the writes to one file.
         poll(nil, 0, KernelEvents.gatherMilliseconds)
-        var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        poll(&waiting, 1, KernelEvents.idleMilliseconds)
+        closing.wait(atMostMilliseconds: .max, orFor: descriptor)
       }
     }
   }
@@ -61,24 +64,27 @@ final class KernelEvents {
   /// About a million events.
   private static let maxBytes = 64 << 20
   private static let gatherMilliseconds: Int32 = 5
-  private static let idleMilliseconds: Int32 = 1_000
   private static let headBytes = MemoryLayout<inotify_event>.size
   /// Reads are left out: they would flood the queue, and each has an open before it.
   private static let mask =
     IN_OPEN | IN_ATTRIB | IN_MODIFY | IN_CLOSE_WRITE | IN_CREATE | IN_DELETE | IN_MOVED_FROM | IN_MOVED_TO | IN_ONLYDIR
-    | IN_EXCL_UNLINK
+    | IN_EXCL_UNLINK | IN_MOVE_SELF
 
   private let inbox: Inbox
 
-  init() throws(SystemError) {
+  /// `arrival` gets a signal for the first event after each `drain`.
+  init(arrival: Wakeup?) throws(SystemError) {
     let descriptor = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
     guard descriptor >= 0 else { throw SystemError() }
-    inbox = Inbox(descriptor: descriptor)
+    inbox = Inbox(descriptor: descriptor, arrival: arrival)
     // A serial queue has a thread of its own for as long as it works.
     DispatchQueue(label: "inotify").async { [inbox] in inbox.run() }
   }
 
-  deinit { inbox.state.withLock { $0.isClosed = true } }
+  deinit {
+    inbox.state.withLock { $0.isClosed = true }
+    inbox.closing.signal()
+  }
 
   /// Whether the kernel reports an open with O_PATH. The version does not tell, because stable kernels have the change too.
   func reportsPassing() -> Bool {

@@ -23,13 +23,18 @@ package final class Trash {
 
   static let path = FolderPath(FolderRules.trashName.utf8)
 
+  /// Ends the name of a directory whose deletion has begun, so that nothing restores a part of it.
+  private static let partialSuffix = ".partial"
+
   /// The reasons why items could not be unlinked, by their paths.
   package private(set) var failures: [String: String] = [:]
+  /// Nil without a folder.
+  package private(set) var index: TrashIndex?
   let root: FolderRoot
   let descriptor: Int32
 
   /// Creates the folder if it is missing.
-  init(in root: FolderRoot) throws(FolderError) {
+  package init(in root: FolderRoot) throws(FolderError) {
     let exists = mkdirat(root.descriptor, FolderRules.trashName, 0o700) == 0 || errno == EEXIST
     let descriptor = exists ? openat(root.descriptor, FolderRules.trashName, FolderRoot.folderFlags) : -1
     guard descriptor >= 0 else {
@@ -37,7 +42,7 @@ package final class Trash {
         describe(errno) + (errno == EROFS ? "; under systemd, add ReadWritePaths=\(root.path) to the unit" : "")
       throw FolderError(path: root.shown(Self.path), reason: reason)
     }
-    (self.root, self.descriptor) = (root, descriptor)
+    (self.root, self.descriptor, index) = (root, descriptor, TrashIndex(root, folder: descriptor))
   }
 
   /// Needs no free block: files are unlinked at once, and directories are renamed into the root itself.
@@ -115,6 +120,12 @@ package final class Trash {
 
   /// Returns the bytes of the blocks that were unlinked; nil if nothing of this name is there, because it has been restored.
   package func discard(_ name: String) throws(FolderError) -> Int64? {
+    var name = name
+    if hasFolder, !name.hasSuffix(Self.partialSuffix), (try? stat(name, in: descriptor))?.isFolder != false,
+      renameat(descriptor, name, descriptor, name + Self.partialSuffix) == 0 || errno == ENOENT
+    {
+      name += Self.partialSuffix
+    }
     var path: String { root.shown(Self.path.appending(name: name.utf8)) }
     if !failures.isEmpty { failures[path] = nil }
     do { return try destroy(name, in: descriptor) } catch {
@@ -158,16 +169,39 @@ package final class Trash {
     chmod("/proc/thread-self/fd/\(folder)", status.st_mode & 0o777 | S_IRWXU)
   }
 
-  /// Lists what earlier runs have left.
-  package func leftovers() throws(FolderError) -> [TrashQueue.Item] {
-    var items: [TrashQueue.Item] = []
+  /// Restores all parts of an entry or none, with its tool's locks. Throws EBUSY while the tool holds one.
+  package func restore(_ record: TrashRecord) throws(SystemError) -> Restoration {
+    guard let locks = try ToolLocks(record.locks, in: root) else { throw SystemError(EBUSY) }
+    defer { extendLifetime(locks) }
+    guard record.parts.allSatisfy({ has($0.name) }) else { return .notInTrash }
+    guard record.parts.allSatisfy({ (try? root.status($0.path)) == nil }) else { return .replaced }
+    // In this order, an interruption leaves what an interrupted deletion would.
+    for part in record.parts.reversed() {
+      if case let result = try restore(part.name, to: part.path), result != .restored { return result }
+    }
+    return .restored
+  }
+
+  /// Deletes the trash with all that is in it.
+  package func remove() throws(SystemError) { _ = try destroy(FolderRules.trashName, in: root.descriptor) }
+
+  /// Lists what earlier runs have left. The records are indexed by the name of their first part.
+  package func leftovers() throws(FolderError) -> (items: [TrashQueue.Item], records: [String: TrashRecord]) {
+    var (items, records): ([TrashQueue.Item], [String: TrashRecord]) = ([], [:])
     do throws(SystemError) {
       let listing = try root.list(Self.path)
       while let name = try listing.next() {
         guard let status = try? stat(name, in: descriptor),
-          !name.nameBytes.starts(with: EmptiedFolders.recordPrefix.utf8),
-          let entry = root.measure(Self.path.appending(name: name.nameBytes))
+          !name.nameBytes.starts(with: EmptiedFolders.recordPrefix.utf8)
         else { continue }
+        if name.nameBytes.starts(with: TrashRecord.filePrefix.utf8) {
+          // The items of a file that cannot be read have no known path.
+          for record in (try? index?.adopt(String(cString: name), status)) ?? [] {
+            records[record.parts[0].name] = record
+          }
+          continue
+        }
+        guard let entry = root.measure(Self.path.appending(name: name.nameBytes)) else { continue }
         items.append(
           .init(
             name: String(cString: name), bytes: entry.ownBytes, inodes: entry.inodes,
@@ -176,6 +210,6 @@ package final class Trash {
     } catch {
       throw FolderError(path: root.shown(Self.path), reason: error.description)
     }
-    return items
+    return (items.sorted { $0.movedAtMilliseconds < $1.movedAtMilliseconds }, records)
   }
 }

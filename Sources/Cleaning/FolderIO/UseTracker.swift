@@ -44,6 +44,7 @@ package final class UseTracker {
   /// The folders for which the kernel had no watch left since `beginWalk`.
   package private(set) var unwatchedCount = 0
   package private(set) var extent = SweepFilter.Extent()
+  package var hasChanges: Bool { !changes.isEmpty }
   package var folderCount: Int { folders.count }
   /// The wall time since which no event is missing.
   private(set) var completeSince: Int64?
@@ -63,8 +64,8 @@ package final class UseTracker {
   /// What this process has done itself since the last `catchUp`.
   private var own: (opens: [FolderPath: Int], moves: Set<FolderPath>) = ([:], [])
 
-  init(_ root: FolderRoot, _ rules: FolderRules) throws(SystemError) {
-    (self.root, self.rules, events) = (root, rules, try KernelEvents())
+  init(_ root: FolderRoot, _ rules: FolderRules, wakeup: Wakeup?) throws(SystemError) {
+    (self.root, self.rules, events) = (root, rules, try KernelEvents(arrival: wakeup))
     let countsPassing = events.reportsPassing()
     root.own.withLock { ($0.opens, $0.countsPassing) = ([:], countsPassing) }
   }

@@ -23,10 +23,36 @@ struct DoctorCommand: AsyncParsableCommand {
   private static let answerTimeout = TimeAmount.seconds(8)
 
   func run() async throws {
+    let asksAll = !connection.isGiven && (try? CacheOptions.name(cache)) == nil
+    let watches = asksAll ? LocalWatch.all.filter { $0.isRunning || $0[.unit] != nil } : []
+    let names = watches.filter(\.isRunning).map(\.cache)
+    var all: [(diagnosis: Diagnosis, facts: JSONValue)] = []
+    for name in names { all.append(try await examine(name)) }
+    if watches.isEmpty { all = [try await examine(cache)] }
+    var findings = all.enumerated().flatMap { place, one in
+      one.diagnosis.findings.map {
+        Finding($0.mark, names.count > 1 ? names[place] : $0.cache, $0.topic, $0.text, remedy: $0.remedy)
+      }
+    }
+    findings += watches.filter { !names.contains($0.cache) }.map {
+      Finding(
+        .fault, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched",
+        remedy: "see `systemctl --user status \($0[.unit] ?? "")`")
+    }
+    // With several watches, the facts are those of the working directory's, or of the first.
+    let place = (try? LocalWatch.find(cache: nil)).flatMap { names.firstIndex(of: $0.cache) } ?? 0
+    print(
+      json
+        ? Self.jsonText(findings, all.isEmpty ? .null : all[place].facts) : Self.lines(findings).joined(separator: "\n")
+    )
+    if findings.contains(where: { $0.mark == .fault }) { throw ExitCode(CommandFailure.Code.failed.rawValue) }
+  }
+
+  private func examine(_ watch: String?) async throws -> (Diagnosis, JSONValue) {
     var limits = WebClient.Limits()
     limits.connectTimeout = Self.connectTimeout
     limits.answerTimeout = Self.answerTimeout
-    let client = try connection.client(for: cache, limits: limits)
+    let client = try connection.client(for: watch, limits: limits)
     let begun = wallMilliseconds()
     let answer = try await client.send(.GET, "/v1/doctor")
     let ended = wallMilliseconds()
@@ -51,24 +77,23 @@ struct DoctorCommand: AsyncParsableCommand {
       }
       diagnosis = diagnosis.only(cache)
     }
-    print(json ? Self.jsonText(diagnosis, facts) : Self.lines(diagnosis).joined(separator: "\n"))
-    if !diagnosis.isWell { throw ExitCode(CommandFailure.Code.failed.rawValue) }
+    return (diagnosis, facts)
   }
 
   // MARK: Printing
 
   /// One line for each finding, followed by a line with the remedy if there is one.
-  private static func lines(_ diagnosis: Diagnosis) -> [String] {
+  private static func lines(_ findings: [Finding]) -> [String] {
     var table = TextTable([.left(""), .left(""), .left(""), .left("")])
-    for finding in diagnosis.findings {
+    for finding in findings {
       table.add([finding.mark.sign, finding.cache ?? "", finding.topic.rawValue, finding.text.printable])
       if let remedy = finding.remedy { table.add(["", "", "", "→ \(remedy.printable)"]) }
     }
     return table.lines(hasHead: false)
   }
 
-  private static func jsonText(_ diagnosis: Diagnosis, _ facts: JSONValue) -> String {
-    let findings = diagnosis.findings.map { finding in
+  private static func jsonText(_ all: [Finding], _ facts: JSONValue) -> String {
+    let findings = all.map { finding in
       var members = [
         JSONMember("mark", .text(finding.mark.rawValue)), JSONMember("topic", .text(finding.topic.rawValue)),
         JSONMember("text", .text(finding.text)),
@@ -78,7 +103,8 @@ struct DoctorCommand: AsyncParsableCommand {
       return JSONValue.object(members)
     }
     return JSONValue.object([
-      JSONMember("well", .bool(diagnosis.isWell)), JSONMember("findings", .array(findings)), JSONMember("facts", facts),
+      JSONMember("well", .bool(!all.contains { $0.mark == .fault })), JSONMember("findings", .array(findings)),
+      JSONMember("facts", facts),
     ]).jsonText
   }
 }

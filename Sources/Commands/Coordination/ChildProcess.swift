@@ -46,6 +46,21 @@ struct ChildProcess {
     id = started
   }
 
+  /// Runs a command to its end. The output includes standard error.
+  static func output(of words: [String]) throws(CommandFailure) -> (succeeded: Bool, text: String) {
+    let ends = try pipe()
+    defer { close(ends.read) }
+    let child: ChildProcess
+    do {
+      defer { close(ends.write) }
+      child = try ChildProcess(words[0], words, environment: environment, descriptors: [1: ends.write, 2: ends.write])
+    }
+    var (bytes, buffer, status) = ([UInt8](), [UInt8](repeating: 0, count: Int(PIPE_BUF)), Int32(-1))
+    while case let count = read(ends.read, &buffer, buffer.count), count > 0 { bytes += buffer[..<count] }
+    while waitpid(child.id, &status, 0) < 0, errno == EINTR {}
+    return (status == 0, String(decoding: bytes, as: UTF8.self).split(separator: "\n").joined(separator: " "))
+  }
+
   /// A pipe whose ends are not inherited by child processes.
   static func pipe() throws(CommandFailure) -> (read: Int32, write: Int32) {
     var ends: [Int32] = [-1, -1]

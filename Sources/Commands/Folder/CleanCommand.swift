@@ -45,6 +45,9 @@ struct CleanCommand: ParsableCommand {
   var command: [String] = []
 
   func validate() throws {
+    if command.isEmpty, (try? Leasehold.arguments())?.last == "--" {
+      throw ValidationError("no command follows --: name one, or leave -- out to clean by the files' times")
+    }
     if !command.isEmpty, maxSize != nil || minFree != nil {
       throw ValidationError(
         "with a command, its uses decide: give --max-size and --min-free to a separate `leasehold clean`")
@@ -92,7 +95,7 @@ struct CleanCommand: ParsableCommand {
   }()
 
   /// The entry that is being deleted goes whole.
-  private static func stopAtSignals() {
+  static func stopAtSignals() {
     for number in stoppingSignals {
       signal(number) { _ in cleaningProgress.isStopped.store(true, ordering: .relaxed) }
     }
@@ -147,7 +150,7 @@ struct CleanCommand: ParsableCommand {
     let advice = "which knows its pins, uses and subscribers. `leasehold set ttl=…` or `size=…` makes it delete more"
     if let watch = LocalWatch.all.first(where: { $0.root.flatMap(root.path(below:)) != nil }) {
       return
-        "\(root) is kept by `leasehold watch`, \(advice). If that has ended for good, remove \(watch.dataDirectory)"
+        "\(root) is kept by `leasehold watch`, \(advice). If that has ended for good, run `leasehold watch --uninstall \(watch.root ?? root)`"
     }
     let kept = sequence(first: Array(root.utf8), next: \.parentPath).prefix { !$0.isEmpty }.map(\.pathText).first(
       where: RootGuard.hasBeenKept)

@@ -9,13 +9,6 @@ import Primitives
 import SidecarCore
 import Synchronization
 
-/// The part that `leasehold watch` has in the start of its node.
-struct WatchSession {
-  let owner: any JanitorProgram.Owner
-  /// Called when the stored rules are known, before anything is evicted.
-  let begin: @Sendable (Sidecar) async throws -> Void
-}
-
 /// The janitors of the caches that have a root, each on a thread of this process. They can change to another plan while the
 /// sidecar runs.
 final class HostedFolders: Sendable {
@@ -24,13 +17,15 @@ final class HostedFolders: Sendable {
     let thread = NIOThreadPool(numberOfThreads: 1)
     let isStopped = Atomic(false)
 
-    init(_ settings: FolderSettings) { self.settings = settings }
+    let wakeup: Wakeup?
+
+    init(_ settings: FolderSettings, _ wakeup: Wakeup?) { (self.settings, self.wakeup) = (settings, wakeup) }
   }
 
   private let sidecar: Sidecar
   private let eventsPath: String
   private let dataDirectory: String
-  private let owner: (any JanitorProgram.Owner)?
+  private let watch: WatchSession?
   private let logger: Logger
   /// By cache.
   private let running = Mutex<[String: Running]>([:])
@@ -40,7 +35,7 @@ final class HostedFolders: Sendable {
     _ plan: SidecarPlan, _ sidecar: Sidecar, eventsPath: String, dataDirectory: String, watch: WatchSession?,
     logger: Logger
   ) {
-    (self.sidecar, self.eventsPath, self.owner, self.logger) = (sidecar, eventsPath, watch?.owner, logger)
+    (self.sidecar, self.eventsPath, self.watch, self.logger) = (sidecar, eventsPath, watch, logger)
     self.dataDirectory = dataDirectory
     for (cache, settings) in plan.folders { listen(cache, settings) }
   }
@@ -62,10 +57,14 @@ final class HostedFolders: Sendable {
   }
 
   /// The last uses are still reported.
-  func stop() async { for one in running.withLock({ $0 }).values { await end(one) } }
+  func stop() async {
+    for one in running.withLock({ $0 }).values { await end(one) }
+    await watch?.console.end(sidecar)
+  }
 
   private func end(_ one: Running) async {
     one.isStopped.store(true, ordering: .relaxed)
+    one.wakeup?.signal()
     do { try await one.thread.shutdownGracefully() } catch {
       preconditionFailure("a janitor's thread was stopped twice")
     }
@@ -73,7 +72,9 @@ final class HostedFolders: Sendable {
 
   private func listen(_ cache: String, _ settings: FolderSettings) {
     if let known = sidecar.caches[cache], known.folder == nil {
-      known.folder = FolderLink(lengthLimitBytes: lengthLimit(of: known, settings)) { [unowned known] in
+      known.folder = FolderLink(
+        lengthLimitBytes: lengthLimit(of: known, settings), firstPass: watch?.console.watch[.firstPass]
+      ) { [unowned known] in
         known.rules
       } liveBytes: {
         [unowned known, unowned sidecar] in
@@ -112,40 +113,18 @@ final class HostedFolders: Sendable {
 
   private func start(_ cache: String, _ settings: FolderSettings) -> Running {
     listen(cache, settings)
-    let one = Running(settings)
+    let one = Running(settings, sidecar.caches[cache]?.folder?.wakeup)
     var program = JanitorProgram(cache: cache, root: settings.root, eventSocketPath: eventsPath)
-    program.folder = settings
+    (program.folder, program.fruitlessBytes) = (settings, watch?.fruitlessBytes ?? 0)
     program.folder.predatesProfiles = predatesProfiles(cache, settings)
     one.thread.start()
     one.thread.submit { [self, program] state in
-      guard case .active = state, let link = sidecar.caches[cache]?.folder else { return }
+      guard case .active = state, let known = sidecar.caches[cache], let link = known.folder else { return }
       let control = JanitorProgram.Control(isStopped: { one.isStopped.load(ordering: .relaxed) }) { line in
-        self.owner == nil ? self.logger.info("\(line)", metadata: ["cache": "\(cache)"]) : Console.say(line)
+        self.watch == nil ? self.logger.info("\(line)", metadata: ["cache": "\(cache)"]) : self.watch?.console.say(line)
       }
-      program.run(in: (link, { self.note($0, cache, settings) }), owner: owner, control)
+      program.run(in: FolderHost(sidecar, known, link, settings, watch: watch), owner: watch?.console, control)
     }
     return one
-  }
-
-  private func note(_ tracking: FolderMonitor.Tracking, _ cache: String, _ settings: FolderSettings) {
-    let source = settings.root
-    switch tracking {
-    case .state(let fault) where settings.kernel == .off:
-      // Without the kernel's reports, the folder is a hook only for as long as it has a fault to show.
-      guard let fault else { return sidecar.hearing.unlisten(cache, source: source) }
-      sidecar.hearing.listen(cache, source: source, prefix: "/", kind: .folder)
-      sidecar.hearing.noteFolder(cache, source: source, fault)
-    case .state(let fault):
-      sidecar.hearing.noteFolder(cache, source: source, fault)
-      sidecar.hearing.noteLog(cache, source: source, isBehind: false)
-    case .uses(let count, let latest):
-      let tally = LineTally(
-        reports: UInt64(count), idle: 0, outside: 0, unreadable: 0, latestKey: "\(latest)", outsideExample: nil,
-        unreadableExample: nil)
-      sidecar.hearing.note(tally, cache, source: source)
-    case .overflow:
-      sidecar.metrics.countGaps(.kernel, 1)
-      sidecar.hearing.noteLoss(cache, source: source)
-    }
   }
 }

@@ -2,6 +2,7 @@ import CacheSidecar
 import ClusterNode
 import EmbeddedStore
 import Gateway
+import HostSupport
 import LogStorage
 import Logging
 import NIOCore
@@ -24,9 +25,8 @@ struct NodeProgram {
   private static let namePause = Duration.seconds(1)
 
   let process: ServiceProcess<NodeSettings>
-  /// Set by `leasehold watch`.
+  /// Set by `leasehold watch`, which runs a node for each folder and handles the signals itself.
   var watch: WatchSession?
-  var commitAfterLogBytes: Int?
   let metricsRelay = SidecarMetricsRelay()
 
   private var settings: NodeSettings { process.configuration.settings }
@@ -35,11 +35,15 @@ struct NodeProgram {
   /// One event loop for each processor except one, which is left to the raft thread and the threads that write to the
   /// disk. With one more, the same requests would arrive in smaller batches and cause more thread switches: on two
   /// processors a put then costs a sixth more.
-  private static var eventLoopCount: Int { max(1, System.coreCount - 1) }
+  private static let chooseEventLoops: Void = {
+    NIOSingletons.groupLoopCountSuggestion = max(1, System.coreCount - 1)
+  }()
+  /// A workstation has less memory to spare than a server, so `watch` stores changes in smaller commits.
+  private static let watchCommitBytes = 16 << 20
 
   func run() async throws {
     // This must happen before an event loop is used.
-    NIOSingletons.groupLoopCountSuggestion = Self.eventLoopCount
+    Self.chooseEventLoops
     let tls = try ClientTLS.load(settings.clientTLS, settings.tls, logger: logger)
     let auth = try Credentials.load(settings)
     if !DataDirectory.isEstablished(at: settings.dataDirectory) { try await checkFirstStart() }
@@ -47,14 +51,14 @@ struct NodeProgram {
     try checkPorts()
     let group = MultiThreadedEventLoopGroup.singleton
     let access = try PeerAccess(settings, group: group, logger: logger)
-    let reloads = await ReloadRequests.listen()
+    let reloads = watch == nil ? await ReloadRequests.listen() : nil
     var peers: PeerTransport?
     let node = try await openNode(access) { identity, receiver in
       let transport = access.transport(identity, receiver)
       peers = transport
       return TransportLink(transport)
     }
-    let termination = await Termination.listen()
+    let termination = if let watch { watch.termination } else { await Termination.listen() }
     node.milestones.end.whenReached { termination.request() }
     let witnesses = WitnessRound(node, access)
     let server = WireServer(group: group, logger: logger)
@@ -76,7 +80,8 @@ struct NodeProgram {
       try Task.checkCancellation()
       let sidecar = try await startSidecar(host, node, on: group.any())
       status.report(host?.plan)
-      return (sidecar: sidecar, tasks: [reload(node, sidecar, status, on: reloads), announceReadiness(of: node)])
+      let reloading = reloads.map { [reload(node, sidecar, status, on: $0)] } ?? []
+      return (sidecar: sidecar, tasks: reloading + [announceReadiness(of: node)])
     }
     let result = await termination.signalled(starting: start, logger, process.reporter)
     let started = try? result.get()
@@ -112,7 +117,7 @@ struct NodeProgram {
   /// Opens the data, which may take long, and starts the raft thread.
   private func openNode(_ access: PeerAccess, connect: PeerConnector) async throws -> Node {
     var configuration = Self.configuration(of: settings)
-    if let commitAfterLogBytes { configuration.commitAfterLogBytes = commitAfterLogBytes }
+    if watch != nil { (configuration.commitAfterLogBytes, configuration.savesSpace) = (Self.watchCommitBytes, true) }
     if configuration.joinsExisting, !DataDirectory.isEstablished(at: settings.dataDirectory) {
       process.reporter.note(.starting("asking the cluster's members for this member's identity"))
       configuration.joiningAs = try await access.joiningIdentity()
@@ -133,7 +138,11 @@ struct NodeProgram {
   ) async throws -> SidecarHost.Running? {
     guard var host else { return nil }
     (host.watch, host.metricsRelay) = (watch, metricsRelay)
-    let store = NodeStore(node: node, layout: host.layout, eventLoop: eventLoop)
+    let gate = IdleGate { [weak node] in node?.members.count == 1 }
+    node.published.onChange(gate.wake)
+    host.clock.gate = gate
+    host.watch?.node = node
+    let store = NodeStore(node: node, layout: host.layout, eventLoop: eventLoop, clock: host.clock)
     // Only one process can use a member's data, so after a restart it is the same candidate.
     return try await host.start(
       on: store, local: store, candidate: "member-\(node.identity.memberID)",

@@ -1,5 +1,6 @@
 import CacheSidecar
 import Glibc
+import HostSupport
 import InsightCore
 import Logging
 import NIOCore
@@ -25,6 +26,7 @@ struct SidecarHost {
   var watch: WatchSession?
   /// Set by a node.
   var metricsRelay: SidecarMetricsRelay?
+  var clock = SidecarClock.system
 
   /// All parts that were started, to be stopped together.
   struct Running {
@@ -81,10 +83,11 @@ struct SidecarHost {
     setup.candidate = candidate
     setup.nodeName = name
     setup.hearer = Hearer(name: name, host: ElectCommand.hostName, isUnique: local != nil)
-    setup.dataFolder = dataDirectory
+    (setup.dataFolder, setup.clock) = (dataDirectory, clock)
+    watch?.complete(&setup)
     reporter.note(.starting("reading the caches"))
     let sidecar = try await Sidecar.open(setup, on: store, logger: logger) { try await Self.wait($0, logger, reporter) }
-    try await watch?.begin(sidecar)
+    try await watch?.console.begin(sidecar)
     for (name, cache) in sidecar.caches { logger.info("\(cache.rules.summary)", metadata: ["cache": "\(name)"]) }
     let links = ShareLinks(try ShareConnection.links(plan.shares, settings.access))
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: logger)
@@ -145,7 +148,7 @@ struct SidecarHost {
     return NodeBeats(
       store: store, layout: layout, name: name, address: address,
       metadata: ["process": ElectCommand.ownName, "version": Version.own],
-      intervalMilliseconds: settings.beatIntervalMilliseconds, logger: logger)
+      intervalMilliseconds: settings.beatIntervalMilliseconds, clock: clock, logger: logger)
   }
 
   // MARK: API

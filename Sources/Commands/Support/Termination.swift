@@ -6,16 +6,20 @@ struct Termination: Sendable {
   private let signals: AsyncStream<Void>
   private let continuation: AsyncStream<Void>.Continuation
 
+  /// Only `request` ends it.
+  init() { (signals, continuation) = AsyncStream<Void>.makeStream() }
+
   /// Starts listening. Call this before connections are accepted, see `SignalSource`.
   static func listen() async -> Termination {
-    let (signals, continuation) = AsyncStream<Void>.makeStream()
+    let termination = Termination()
+    let continuation = termination.continuation
     var sources: [SignalSource] = []
     for number in [SIGTERM, SIGINT] { sources.append(await SignalSource(number) { continuation.yield() }) }
     continuation.onTermination = { [sources] _ in
       for source in sources { source.cancel() }
       for number in [SIGTERM, SIGINT] { signal(number, SIG_DFL) }
     }
-    return Termination(signals: signals, continuation: continuation)
+    return termination
   }
 
   /// Asks this process to stop, like a signal.

@@ -1,10 +1,13 @@
+import HostSupport
 import Logging
 import NIOPosix
 import PKI
 
-/// Checks the TLS files of all ports about twice a second. A change takes effect within two checks.
+/// Follows the TLS files of all ports. A change takes effect within a second.
 struct TLSReload {
-  private static let interval = Duration.milliseconds(500)
+  private static let pollMilliseconds: Int64 = 500
+  /// More than `FollowedFiles` waits for a missing file.
+  private static let quietPolls = 64
 
   private var followed: [FollowedFiles]
   private let logger: Logger
@@ -22,9 +25,11 @@ struct TLSReload {
   func run(threadPool: NIOThreadPool = .singleton) async {
     var followed = followed
     guard !followed.isEmpty else { return }
+    let poll = FilePoll(
+      followed.flatMap(\.paths), intervalMilliseconds: Self.pollMilliseconds, quietPolls: Self.quietPolls)
     while true {
       do {
-        try await Task.sleep(for: Self.interval)
+        try await poll.pause()
         followed = try await threadPool.runIfActive { [followed] in
           var followed = followed
           for index in followed.indices { report(followed[index].look(), followed[index].paths) }

@@ -7,20 +7,21 @@ import HostSupport
 import Primitives
 import Settings
 import SidecarCore
+import Synchronization
 
-/// `leasehold watch`: a node with one cache that has a root.
-struct WatchCommand: AsyncParsableCommand {
+/// `leasehold watch`: for each folder, a node with one cache that has a root.
+struct WatchCommand: AsyncParsableCommand, Sendable {
   static let configuration = CommandConfiguration(
-    commandName: "watch", abstract: "Keep a folder clean: what is used stays, and what is unused goes.",
+    commandName: "watch", abstract: "Keep folders clean: what is used stays, and what is unused goes.",
     discussion: """
       The kernel reports which files are used. The first start shows what would go at once, and asks. While it runs, ls, why, \
       doctor, open and the other commands find it by themselves.
       """)
 
-  @Argument(help: ArgumentHelp("The cache's folder.", valueName: "dir"))
-  var folder: String
+  @Argument(help: ArgumentHelp("The caches' folders. The flags apply to each.", valueName: "dir"))
+  var folders: [String]
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
-  var ttl = TTL()
+  var ttl = Defaulted(standard: DurationText.text(milliseconds: CachePolicy.defaultTTLMilliseconds))
   @Option(help: ArgumentHelp("Above this size, such as 100GB, delete the least recently used.", valueName: "size"))
   var maxSize: String?
   @Option(help: ArgumentHelp("The same while less of the disk is free: 10% or 50GB.", valueName: "size"))
@@ -35,8 +36,11 @@ struct WatchCommand: AsyncParsableCommand {
   var exclude: [String] = []
   @Option(
     help: ArgumentHelp(
-      "How long a deleted entry stays in the trash, where `leasehold hit` restores it.", valueName: "duration"))
-  var grace = FolderSettings.defaultGrace
+      "How long a deleted entry stays in the trash, where `leasehold undo` restores it.", valueName: "duration"))
+  var grace = Defaulted(standard: FolderSettings.defaultGrace)
+
+  @Option(help: "Whether entries age while nothing watches. It is remembered, and is count for a new folder.")
+  var downtime: Downtime?
   @Option(
     help: ArgumentHelp("Any other setting of a cache, such as silence=off (repeatable).", valueName: "name=value"))
   var set: [String] = []
@@ -44,93 +48,141 @@ struct WatchCommand: AsyncParsableCommand {
   var cache: String?
   @Option(help: "The folder for its data and its sockets (default: ~/.local/state/leasehold/NAME).")
   var dataDir: String?
-  @Flag(name: [.short, .long], help: "Do not ask before the first deletions.")
+  @Flag(name: [.short, .long], help: "Do not ask.")
   var yes = false
   @Flag(help: "Watch, and change nothing in the folder. `leasehold dry-run` and the page show what would go.")
   var dryRun = false
 
-  /// Only a TTL that the user has typed replaces an override.
-  struct TTL: ExpressibleByArgument {
-    var given: String?
-    var defaultValueDescription: String { DurationText.text(milliseconds: CachePolicy.defaultTTLMilliseconds) }
+  @Flag(help: "Make and start a systemd user unit with these flags.")
+  var install = false
 
-    init() {}
-    init(argument: String) { given = argument }
+  @Flag(help: "Remove the unit, the data and the trash of these folders. Their files stay.")
+  var uninstall = false
+
+  enum Downtime: String, ExpressibleByArgument, CaseIterable { case count, pause }
+
+  /// Knows whether the user has typed the value. Only such a TTL replaces an override.
+  struct Defaulted: ExpressibleByArgument {
+    let given: String?
+    let defaultValueDescription: String
+
+    init(standard: String) { (given, defaultValueDescription) = (nil, standard) }
+    init(argument: String) { (given, defaultValueDescription) = (argument, argument) }
   }
 
   /// A holiday does not empty the cache, but an abandoned folder empties in the end.
   private static let defaultPause: [CachePolicy.Setting] = [("silence", "1d"), ("max-silence", "30d")]
-  /// A workstation has less memory to spare than a server, so changes are stored in smaller commits.
-  private static let commitAfterLogBytes = 16 << 20
 
   func validate() throws {
+    if cache != nil, folders.count > 1 { throw ValidationError("--cache names one folder: leave it out") }
+    if folders.contains("") { throw ValidationError("the name of a folder is empty") }
+    if uninstall, install || dryRun {
+      throw ValidationError("--uninstall cannot be combined with --install or --dry-run")
+    }
+    for (flag, value, example) in [("--max-size", maxSize, "1.5GB"), ("--min-free", minFree, "10% or 1.5GB")] {
+      guard let value, FreeSpaceFloor(text: String(value.prefix { $0 != ";" })) == nil else { continue }
+      throw ValidationError("\(flag) '\(value)' is not a valid size (example: \(example))")
+    }
     if let wrong = set.first(where: { !$0.contains("=") }) {
       throw ValidationError("--set '\(wrong)' is not a valid setting (example: silence=1d)")
     }
   }
 
   func run() async throws {
-    let root = resolvedPath(try FolderRoot(path: folder).path)
-    let name = cache ?? Self.name(of: root)
-    guard let data = dataDir.map(FileAccess.absolute) ?? LocalWatch.usualPlace.map({ "\($0)/\(name)" }) else {
-      throw CommandFailure("this user has no home for Leasehold's data: name a folder with --data-dir", code: .usage)
+    let roots = folders.map(resolvedPath).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
+    let watches = try WatchPlaces(cache: cache, dataDirectory: dataDir).watches(of: roots)
+    if uninstall { return try WatchUnit.uninstall(Array(zip(roots, watches))) }
+    let all = try zip(roots, watches).map { root, watch in
+      // A known folder that is missing for now must not stop the others.
+      if roots.count == 1 || watch.root != root { _ = try FolderRoot(path: root) }
+      if let outer = roots.first(where: {
+        $0 != root && (root.path(below: $0) ?? watch.dataDirectory.path(below: $0)) != nil
+      }) {
+        throw CommandFailure("\(root) or its data is inside \(outer): name only one of them", code: .usage)
+      }
+      let (setup, given) = try setup(of: watch.cache, root: root)
+      return try WatchedFolder(root, watch, setup, given: given + exclude.map { ("exclude", $0) })
     }
-    let watch = LocalWatch(cache: name, dataDirectory: data)
-    let (setup, given) = try setup(of: name, root: root)
-    if let reason = RootGuard.refusal(of: root, dataDirectory: data) ?? setup.folder.flatMap(RootGuard.refusal) {
-      throw CommandFailure("\(root): \(reason)")
+    guard install else { return _ = try await watch(all) }
+    try await WatchUnit.install(all, arguments: unitArguments(all)) { try await watch(all) }
+  }
+
+  /// Runs until a signal comes, or with `--install` until all questions are answered. Returns whether all have had a yes.
+  private func watch(_ all: [WatchedFolder]) async throws -> Bool {
+    if let busy = all.first(where: \.watch.isRunning) {
+      throw CommandFailure("\(busy.root) is being watched already; `leasehold doctor` shows how")
     }
-    if !dryRun, faccessat(AT_FDCWD, root, W_OK, AT_EACCESS) != 0 {
-      throw CommandFailure("\(root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
+    let configurations = try all.map { try $0.configuration() }
+    let wantsTrash =
+      (grace.given != nil || set.contains { $0.hasPrefix("grace=") }) && all[0].setup.folder?.graceMilliseconds != 0
+    let passes = try FirstPass.run(wantsTrash ? [] : all.filter(FirstPass.applies), asks: !yes)
+    if cleaningProgress.isStopped.load(ordering: .relaxed) { return false }
+    if all.allSatisfy(\.hasData) { Allocator.returnFreedMemory() } else { Allocator.keepFreedMemory() }
+    let (termination, hangUps) = (await Termination.listen(), await ReloadRequests.listen())
+    defer { extendLifetime(hangUps) }
+    let disks = SharedDisks(sidecarCount: all.count)
+    let open = Atomic(all.count)
+    let sessions = try all.map { folder in
+      try folder.prepare(downtime: downtime)
+      if let sentence = passes[folder.root]?.sentence { folder.watch.note(.firstPass, sentence) }
+      let console = WatchConsole(folder, self, hadFirstPass: passes[folder.root] != nil) { [install] agrees in
+        if !agrees || install && open.subtract(1, ordering: .relaxed).newValue == 0 { termination.request() }
+      }
+      return WatchSession(
+        console: console, disks: disks, countsDowntime: folder.countsDowntime, wasOff: try folder.takeShutdown(),
+        isNew: !folder.hasData, fruitlessBytes: passes[folder.root]?.fruitlessBytes ?? 0)
     }
-    try prepare(watch, for: root)
-    let console = WatchConsole(root: root, watch, isDryRun: dryRun, needsAnswer: !yes, showsAPI: dataDir != nil)
-    Allocator.returnFreedMemory()
-    let flags = WatchFlags(watch: watch, given: given.filter { CachePolicy.knownSettings.contains($0.key) })
-    let session = WatchSession(owner: console) { sidecar in
-      for line in try await flags.apply(to: sidecar) + sidecar.caches.values.map(\.rules.summary) { Console.say(line) }
+    try await Self.run(Array(zip(configurations, sessions)), until: termination)
+    if sessions.contains(where: \.console.isWithoutYes) { throw WatchConsole.refusal }
+    if all.contains(where: \.countsDowntime), WatchUnit.isMachineStopping {
+      for folder in all { folder.watch.note(.shutdown, String(wallMilliseconds())) }
     }
-    var node = RawSettings()
-    node.values = [
-      "name": ["watch"], "data-dir": [data], "listen-client-urls": ["unix://\(data)/etcd.sock"], "log-level": ["warn"],
-      "auto-compaction-retention": ["1h"], "sidecar-api": [watch.address], "cache": [name],
+    return sessions.allSatisfy(\.console.hasAgreed)
+  }
+
+  /// The end of one node ends all.
+  private static func run(_ nodes: [(Configuration<NodeSettings>, WatchSession)], until termination: Termination)
+    async throws
+  {
+    try await ServiceProcess<NodeSettings>.run(nodes[0].0, from: nil) { first in
+      try await withThrowingTaskGroup(of: Void.self) { group in
+        for (configuration, session) in nodes {
+          let process = ServiceProcess(
+            arguments: nil, configuration: configuration, log: first.log, reporter: first.reporter)
+          group.addTask {
+            defer { termination.request() }
+            try await NodeProgram(process: process, watch: session).run()
+          }
+        }
+        await termination.signalled()
+        for (_, session) in nodes { session.termination.request() }
+        try await group.waitForAll()
+      }
+    }
+  }
+
+  /// This command as it has to be run from another working directory.
+  private func unitArguments(_ all: [WatchedFolder]) -> [String] {
+    let paths = all.flatMap { folder in
+      let patterns = folder.setup.folder?.excluded.filter { !exclude.contains($0) } ?? []
+      return patterns.compactMap { $0 == "*" ? folder.root : $0.hasPrefix("/") ? folder.root + $0 : nil }
+    }
+    var options: [(String, String?)] = [
+      ("ttl", ttl.given), ("max-size", maxSize), ("min-free", minFree), ("min-free-inodes", minFreeInodes),
+      ("unit", unit),
+      ("grace", grace.given), ("cache", cache), ("data-dir", dataDir.map(FileAccess.absolute)),
     ]
-    try await ServiceProcess<NodeSettings>.run(Configuration(node, caches: [setup]), from: nil) { process in
-      try await NodeProgram(process: process, watch: session, commitAfterLogBytes: Self.commitAfterLogBytes).run()
-    }
-    if console.isWithoutYes {
-      throw CommandFailure("nothing was deleted; answer y, give --yes to delete without the question, or try --dry-run")
-    }
-  }
-
-  /// The folder's name, with what a cache's name may have.
-  private static func name(of root: String) -> String {
-    let last = (root.split(separator: "/").last ?? "").drop { $0 == "." }
-    let name = last.map { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) ? $0 : "_" }
-    return name.isEmpty ? "cache" : String(name.prefix(CachePolicy.maxNameBytes))
-  }
-
-  /// Makes the data directory.
-  private func prepare(_ watch: LocalWatch, for root: String) throws {
-    if let other = watch.root, other != root {
-      throw CommandFailure(
-        "\(watch.dataDirectory) has the data of \(other): give this folder another name with --cache, or remove that data"
-      )
-    }
-    if watch.isRunning { throw CommandFailure("\(root) is being watched already; `leasehold doctor` shows how") }
-    if let reason = WholeFile.makeFolder(watch.dataDirectory) {
-      throw CommandFailure("\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir")
-    }
-    if watch.root == nil, let reason = WholeFile.replace(watch.rootFile, with: Array(root.utf8)) {
-      throw CommandFailure(reason)
-    }
+    options += (exclude + paths).map { ("exclude", $0) }
+    options += set.map { ("set", $0) }
+    return ["watch"] + all.map(\.root) + [dryRun ? "--dry-run" : "--yes"]
+      + options.compactMap { name, value in value.map { "--\(name)=\($0)" } }
   }
 
   /// The cache's settings, and those among them that the user has given.
   private func setup(of name: String, root: String) throws -> (CacheSetup, given: [CachePolicy.Setting]) {
     let size = [("high", maxSize), ("free", minFree), ("free-inodes", minFreeInodes)]
       .compactMap { name, value in value.map { "\(name)=\($0)" } }
-    var given: [CachePolicy.Setting] = [("unit", unit), ("grace", grace)]
+    var given: [CachePolicy.Setting] = [("unit", unit), ("grace", grace.defaultValueDescription)]
     if let ttl = ttl.given { given.append(("ttl", ttl)) }
     if !size.isEmpty { given.append(("size", size.joined(separator: ";"))) }
     for setting in set {
@@ -143,7 +195,8 @@ struct WatchCommand: AsyncParsableCommand {
     }
     var base = FolderSettings(root: root)
     (base.excluded, base.isDryRun) = (exclude, dryRun)
-    for text in exclude where text.contains("/") && base.pathBelowRoot(text) == nil && realPath(text) != nil {
+    for text in exclude
+    where folders.count == 1 && text.contains("/") && base.pathBelowRoot(text) == nil && realPath(text) != nil {
       Console.say("\(text) is outside of the folder, so --exclude takes it as a pattern below \(root).")
     }
     do { return (try CacheSetup(name, given.filter { $0 != ("silence", "off") } + pause, base: base), given) } catch {

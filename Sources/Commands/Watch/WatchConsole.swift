@@ -1,87 +1,119 @@
+import CacheSidecar
 import Glibc
-import HostSupport
 import Janitors
 import Synchronization
 
-/// What `leasehold watch` tells and asks. The folder is watched while the question is open.
+/// What `leasehold watch` tells and asks about one folder. The folder is watched while the question is open.
 final class WatchConsole: JanitorProgram.Owner {
   private enum State {
     case scanning
+    /// These lines wait until no other folder's question is open.
+    case waiting([String])
     /// With what has been typed so far.
     case asking([UInt8])
     case agreed
     case declined
   }
 
+  static let question = "Delete them, and keep the folder clean from now on? [y/N]"
+  static let refusal = CommandFailure(
+    "nothing was deleted; answer y, give --yes to delete without the question, or try --dry-run")
   private static let maxAnswerBytes = 256
+  private static let isAsking = Atomic(false)
 
-  private let root: String
-  private let watch: LocalWatch
-  private let isDryRun: Bool
-  private let needsAnswer: Bool
-  private let showsAPI: Bool
+  var watch: LocalWatch { folder.watch }
+  private let folder: WatchedFolder
+  private let options: WatchCommand
+  private let hadFirstPass: Bool
+  private let decided: @Sendable (_ agrees: Bool) -> Void
   private let state = Mutex(State.scanning)
+  /// What `leasehold set` had stored before this start.
+  private let overrides = Mutex<[String: String]?>(nil)
 
-  /// `showsAPI`: other commands do not find this watch by themselves.
-  init(root: String, _ watch: LocalWatch, isDryRun: Bool, needsAnswer: Bool, showsAPI: Bool) {
-    (self.root, self.watch, self.isDryRun, self.needsAnswer, self.showsAPI) = (
-      root, watch, isDryRun, needsAnswer, showsAPI
-    )
+  init(
+    _ folder: WatchedFolder, _ options: WatchCommand, hadFirstPass: Bool, decided: @escaping @Sendable (Bool) -> Void
+  ) {
+    (self.folder, self.options, self.hadFirstPass, self.decided) = (folder, options, hadFirstPass, decided)
   }
 
-  var isWithoutYes: Bool {
-    state.withLock { state in
-      switch state {
-      case .asking, .declined: true
-      case .scanning, .agreed: false
-      }
+  var hasAgreed: Bool { state.withLock { if case .agreed = $0 { true } else { false } } }
+  var isWithoutYes: Bool { !hasAgreed && state.withLock { if case .scanning = $0 { false } else { true } } }
+
+  func say(_ line: String) { Console.say(options.folders.count > 1 ? "\(watch.cache): \(line)" : line) }
+
+  /// Called when the stored rules are known, before anything is evicted.
+  func begin(_ sidecar: Sidecar) async throws {
+    guard let cache = sidecar.caches[watch.cache] else { return }
+    let former = cache.rules.overrides
+    for line in try await folder.flags.apply(to: cache, of: sidecar) + [cache.rules.summary] { say(line) }
+    if cache.rules.overrides != former { overrides.withLock { $0 = former } }
+  }
+
+  /// Without a yes, the changed flags leave no trace.
+  func end(_ sidecar: Sidecar) async {
+    guard !hasAgreed, let former = overrides.withLock({ $0 }), let cache = sidecar.caches[watch.cache] else { return }
+    do { try await sidecar.set(former, of: cache, appliesNow: false) } catch {
+      say("`leasehold set` has to be repeated: \(error)")
     }
   }
 
   func show(_ preview: FolderPreview, isFirst: Bool) {
+    // A job in the background would be stopped when it reads.
+    let hasPerson = isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO))
     // A separate janitor may have kept the folder so far, or the data may be lost. Only a person is asked then.
-    let isFirst = isFirst || isatty(STDIN_FILENO) == 1 && access(watch.agreementFile, F_OK) != 0
-    let asks = isFirst && preview.deletesAtOnce && needsAnswer && !isDryRun
-    for line in [preview.summary] + (isFirst ? preview.lines : []) { Console.say(line) }
-    state.withLock { $0 = asks ? .asking([]) : .agreed }
-    if asks { Console.say("Delete them, and keep the folder clean from now on? [y/N]") } else { begin() }
+    let isNews = isFirst || hasPerson && !hasAgreed && (watch[.agreed] == nil || folder.flags.haveChanged)
+    let lines = hadFirstPass ? [] : [preview.summary] + (isNews ? preview.lines : [])
+    if isNews, preview.deletesAtOnce, !hadFirstPass, !options.yes, !options.dryRun {
+      return state.withLock { $0 = .waiting(lines) }
+    }
+    for line in lines { Console.say(line) }
+    state.withLock { $0 = .agreed }
+    announce()
   }
 
-  private func begin() {
-    if !isDryRun, access(watch.agreementFile, F_OK) != 0, let reason = WholeFile.replace(watch.agreementFile, with: [])
-    {
-      Console.say("the next start may ask again: \(reason)")
-    }
-    let flags = showsAPI ? " --api \(watch.address) --cache \(watch.cache)" : ""
-    let mode = isDryRun ? " as a dry run, which deletes nothing" : ""
+  private func announce() {
+    if !options.dryRun { watch.note(.agreed, "") }
+    // After a dry run, the same flags are still new.
+    if !options.dryRun || watch[.flags] == nil { folder.flags.store() }
+    let flags = options.dataDir != nil ? " --api \(watch.address) --cache \(watch.cache)" : ""
+    let mode = options.dryRun ? " as a dry run, which deletes nothing" : ""
     Console.say(
-      "watching \(root)\(mode); see `leasehold ls\(flags)`, `doctor` and `open`. Data and sockets: \(watch.dataDirectory)"
+      "watching \(folder.root)\(mode); see `leasehold ls\(flags)`, `doctor` and `open`. Data and sockets: \(watch.dataDirectory)"
     )
+    decided(true)
   }
 
   func agrees() -> Bool {
     state.withLock { state in
-      if case .asking(var typed) = state {
-        let isComplete = Self.read(into: &typed)
-        let answer = String(decoding: typed, as: UTF8.self).filter { !$0.isWhitespace }.lowercased()
-        state = !isComplete ? .asking(typed) : answer == "y" || answer == "yes" ? .agreed : .declined
-        if case .agreed = state { begin() }
-        if case .declined = state { kill(getpid(), SIGTERM) }
+      if case .waiting(let lines) = state, !Self.isAsking.exchange(true, ordering: .acquiring) {
+        for line in lines + [Self.question] { Console.say(line) }
+        state = .asking([])
       }
-      if case .agreed = state { return true } else { return false }
+      guard case .asking(var typed) = state else { return }
+      guard let agrees = Self.answer(&typed, waitMilliseconds: 0) else { return state = .asking(typed) }
+      state = agrees ? .agreed : .declined
+      guard agrees else { return decided(false) }
+      announce()
+      Self.isAsking.store(false, ordering: .releasing)
     }
+    return hasAgreed
   }
 
-  /// Reads what has been typed, without waiting. Returns true at the end of the line or of the input.
-  private static func read(into typed: inout [UInt8]) -> Bool {
+  static func awaitAnswer() -> Bool {
+    var typed: [UInt8] = []
+    return answer(&typed, waitMilliseconds: -1) == true
+  }
+
+  /// Reads what has been typed. Nil before the end of the line or of the input.
+  private static func answer(_ typed: inout [UInt8], waitMilliseconds: Int32) -> Bool? {
     var waiting = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-    while poll(&waiting, 1, 0) > 0 {
+    while poll(&waiting, 1, waitMilliseconds) > 0 {
       var byte: UInt8 = 0
-      guard Glibc.read(STDIN_FILENO, &byte, 1) == 1, byte != UInt8(ascii: "\n"), typed.count < maxAnswerBytes else {
-        return true
+      guard read(STDIN_FILENO, &byte, 1) == 1, byte != UInt8(ascii: "\n"), typed.count < maxAnswerBytes else {
+        return ["y", "yes"].contains(String(decoding: typed, as: UTF8.self).filter { !$0.isWhitespace }.lowercased())
       }
       typed.append(byte)
     }
-    return false
+    return nil
   }
 }

@@ -5,18 +5,38 @@ import Settings
 import SidecarCore
 import TextFormats
 
-/// The policy that the flags of `watch` have given. It is stored, so that the next start knows which flags have changed.
+/// The settings that the flags of `watch` have given. They are stored, so that the next start knows which have changed.
 struct WatchFlags {
-  let watch: LocalWatch
-  let given: [CachePolicy.Setting]
+  private let watch: LocalWatch
+  /// Those of the policy.
+  private let given: [CachePolicy.Setting]
+  private let text: String
+  let haveChanged: Bool
 
-  private var file: String { "\(watch.dataDirectory)/leasehold.yaml" }
+  init(_ watch: LocalWatch, _ settings: [CachePolicy.Setting]) {
+    func fields(_ settings: [CachePolicy.Setting]) -> String {
+      settings.map { "\($0.key): \(JSONValue.text($0.value).jsonText)" }.joined(separator: ", ")
+    }
+    (self.watch, given) = (watch, settings.filter { CachePolicy.knownSettings.contains($0.key) })
+    text =
+      "# The flags of the last `leasehold watch`.\ncaches:\n  \"\(watch.cache)\": {\(fields(given))}\n"
+      + "# \(fields(settings.filter { !CachePolicy.knownSettings.contains($0.key) }))\n"
+    haveChanged = watch[.flags] != text
+  }
+
+  /// As the value of a `--cache`.
+  private static func stored(_ watch: LocalWatch) -> String? {
+    (try? Configuration<NodeSettings>.read(["--config-file", watch.path(.flags)]))?.values["cache"]?.first
+  }
+
+  static func cacheName(of watch: LocalWatch) -> String? { stored(watch).map { String($0.prefix { $0 != ":" }) } }
+
+  func store() { watch.note(.flags, text) }
 
   /// Removes the overrides of `leasehold set` that a changed flag contradicts. Returns what the user should know.
-  func apply(to sidecar: Sidecar) async throws -> [String] {
-    guard let cache = sidecar.caches[watch.cache] else { return [] }
+  func apply(to cache: SidecarCache, of sidecar: Sidecar) async throws -> [String] {
     // Without a readable record, every flag counts as changed.
-    let stored = (try? Configuration<NodeSettings>.read(["--config-file", file]))?.values["cache"]?.first ?? ""
+    let stored = Self.stored(watch) ?? ""
     let former = (try? CachePolicy.settings(ofFlag: stored).settings) ?? []
     let changed = given.filter { setting in !former.contains { $0 == setting } }
     var overrides = cache.rules.overrides
@@ -34,11 +54,6 @@ struct WatchFlags {
       lines.append(
         "Existing entries keep their longer TTL until their next use; `leasehold set ttl=\(ttl)` applies it now.")
     }
-    // A start on a full disk must get by without a write.
-    guard stored.isEmpty || !changed.isEmpty || former.count != given.count else { return lines }
-    let fields = given.map { "\($0.key): \(JSONValue.text($0.value).jsonText)" }.joined(separator: ", ")
-    let text = "# The flags of the last `leasehold watch`.\ncaches:\n  \"\(watch.cache)\": {\(fields)}\n"
     return lines
-      + (WholeFile.replace(file, with: Array(text.utf8)).map { ["The flags were not recorded: \($0)"] } ?? [])
   }
 }

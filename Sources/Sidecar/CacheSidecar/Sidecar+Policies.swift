@@ -20,6 +20,7 @@ extension Sidecar {
     }
     for cache in added.values { await insight.remember(cache) }
     if !added.isEmpty { caches.add(added) }
+    context.clock.gate?.wake()
     try await rules.load()
     // `rules` only reports changed policies. A new cache may still have the policy with which it was created.
     if !added.isEmpty { roster.takePolicies() }

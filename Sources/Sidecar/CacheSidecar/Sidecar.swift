@@ -26,6 +26,8 @@ package final class Sidecar: Sendable {
     package var dataFolder: String?
     package var streamTiming = StreamOutlet.Timing()
     package var clock = SidecarClock.system
+    package var downtime: Downtime?
+    package var disks = SharedDisks()
 
     package init(policies: [CachePolicy]) { self.policies = policies }
   }
@@ -67,9 +69,9 @@ package final class Sidecar: Sendable {
     context = SidecarContext(store: store, clock: setup.clock, policies: setup.policies)
     journal = JournalWriter(context: context, logger: logger)
     roster = SubscriberRoster(context: context, journal: journal, node: setup.nodeName)
-    janitors = JanitorReports(context: context)
+    janitors = JanitorReports(context: context, disks: setup.disks)
     rules = RulesKeeper(context: context, roster: roster, logger: logger)
-    hearing = HearingKeeper(context: context, hearer: setup.hearer, logger: logger)
+    hearing = HearingKeeper(context: context, hearer: setup.hearer, downtime: setup.downtime, logger: logger)
     format = FormatKeeper(context: context, hearing: hearing)
     surveys = AgeSurveys(context: context)
     decider = EvictionDecider(context: context, journal: journal, rules: rules, hearing: hearing, logger: logger)
@@ -143,7 +145,15 @@ package final class Sidecar: Sendable {
       group.addTask { await self.quiet.run() }
       group.addTask { await self.insight.run() }
       group.addTask { await self.actions.run() }
+      group.addTask { await self.keepHouse() }
       await election.run { await self.serve(isEvictor: $0) }
+    }
+  }
+
+  private func keepHouse() async {
+    while let gate = context.clock.gate, let pause = caches.values.map(\.policy.housekeepingMilliseconds).min() {
+      do { try await context.clock.sleep(pause) } catch { return }
+      gate.runOnce()
     }
   }
 

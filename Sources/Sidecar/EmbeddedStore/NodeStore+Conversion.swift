@@ -16,7 +16,7 @@ extension NodeStore {
     while true {
       var pages = StorePages(.prefix(layout.allMarkers), of: self, limit: limits.maxEvictions)
       while let markers = try await pages.next() { try await convert(markers) }
-      try await clock.pause(Self.passPauseMilliseconds)
+      try await clock.pauseBetweenPolls(Self.passPauseMilliseconds)
     }
   }
 

@@ -92,7 +92,7 @@ extension NodeStore {
       // A member that is alone need not wait for others, and no older sidecar has sent requests for a new prefix.
       let isAgreed = node.members.count == 1 || agreedMilliseconds >= (isNew ? 1 : Self.agreementMilliseconds)
       if isAgreed, form == .pair { try await beginSingles() }
-      try await clock.pause(Self.lookMilliseconds)
+      try await clock.pauseBetweenPolls(Self.lookMilliseconds)
       agreedMilliseconds = form == .pair && node.canLetKeysLast ? agreedMilliseconds + Self.lookMilliseconds : 0
     }
   }

@@ -20,10 +20,10 @@ package final class Bell: Sendable {
     waiter?.resume()
   }
 
-  /// Returns after a ring, after `time`, or when the task is cancelled. Only one task may wait at a time.
+  /// Returns after a ring, after `time` (see `pauseBetweenPolls`), or when the task is cancelled. Only one task may wait at a time.
   package func wait(atMostMilliseconds time: Int64, on clock: SidecarClock) async {
     let timer = Task {
-      do { try await clock.pause(time) } catch { return }
+      do { try await clock.pauseBetweenPolls(time) } catch { return }
       ring()
     }
     defer { timer.cancel() }

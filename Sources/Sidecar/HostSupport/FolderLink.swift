@@ -11,6 +11,10 @@ package final class FolderLink: Sendable {
     package let answer: AsyncStream<[String]>.Continuation
   }
 
+  /// Wakes the janitor.
+  package let wakeup = Wakeup()
+  /// What the first start has deleted without a lease, as a sentence.
+  package let firstPass: String?
   package let usage: Mutex<DiskUsage>
   package let rules: @Sendable () -> CacheRules
   private let liveBytes: @Sendable () -> Int64
@@ -18,12 +22,13 @@ package final class FolderLink: Sendable {
   private static let answerTimeout = Duration.seconds(5)
 
   package init(
-    lengthLimitBytes: Int64?, rules: @escaping @Sendable () -> CacheRules, liveBytes: @escaping @Sendable () -> Int64
+    lengthLimitBytes: Int64?, firstPass: String?, rules: @escaping @Sendable () -> CacheRules,
+    liveBytes: @escaping @Sendable () -> Int64
   ) {
     var usage = DiskUsage()
     (usage.isMeasured, usage.lengthLimitBytes) = (false, lengthLimitBytes)
     self.usage = Mutex(usage)
-    (self.rules, self.liveBytes) = (rules, liveBytes)
+    (self.rules, self.liveBytes, self.firstPass) = (rules, liveBytes, firstPass)
   }
 
   /// What the live entries count towards the size limit.
@@ -32,6 +37,7 @@ package final class FolderLink: Sendable {
   package func explain(_ key: Bytes, lastUseMilliseconds: Int64) async -> [String] {
     let (answers, answer) = AsyncStream<[String]>.makeStream()
     questions.withLock { $0.append(Question(key: key, lastUseMilliseconds: lastUseMilliseconds, answer: answer)) }
+    wakeup.signal()
     return await within(Self.answerTimeout) { await answers.first { _ in true } ?? [] }
       ?? ["The janitor has not checked the file in time; see `leasehold doctor`."]
   }

@@ -18,6 +18,8 @@ package struct SidecarClock: Sendable {
   package var pause: Wait = Self.realWait
   /// For IDs and the jitter of pauses. The simulator replaces it along with the time.
   package var random: @Sendable () -> UInt64 = { .random(in: .min ... .max) }
+  /// Nil unless the store is a node in this process.
+  package var gate: IdleGate?
   /// Only the system's clock has one.
   private var ticker: Ticker?
 
@@ -39,13 +41,25 @@ package struct SidecarClock: Sendable {
     return clock
   }()
 
-  /// Like `sleep`, for at most `tickMilliseconds`.
-  package func sleepUntilTick() async throws {
-    if let ticker { try await ticker.wait() } else { try await sleep(Self.tickMilliseconds) }
+  /// Whether no other sidecar can be using the store.
+  package var isAlone: Bool { gate?.isAlone() == true }
+
+  /// Waits for an event or the next round of housekeeping if the sidecar is idle. Returns false at once if it is not.
+  package func waitIfIdle() async throws -> Bool { try await gate?.wait(at: monotonicMilliseconds()) == true }
+
+  /// Like `pause`, unless the sidecar is idle.
+  package func pauseBetweenPolls(_ milliseconds: Int64) async throws {
+    if try await !waitIfIdle() { try await pause(milliseconds) }
   }
 
-  /// Like `pause`, for at most `tickMilliseconds`.
-  package func pauseUntilTick() async throws {
-    if let ticker { try await ticker.wait() } else { try await pause(Self.tickMilliseconds) }
+  /// Like `sleep`, for at most `tickMilliseconds`, unless the sidecar is idle.
+  package func sleepUntilTick() async throws { try await tick(sleep) }
+
+  /// The same with `pause`.
+  package func pauseUntilTick() async throws { try await tick(pause) }
+
+  private func tick(_ wait: Wait) async throws {
+    if try await waitIfIdle() { return }
+    if let ticker { try await ticker.wait() } else { try await wait(Self.tickMilliseconds) }
   }
 }

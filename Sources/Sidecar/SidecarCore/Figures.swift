@@ -35,6 +35,11 @@ package enum Figures {
     return number < 0 ? "-" + text : text
   }
 
+  /// `1 file`, `1,200 entries`
+  package static func count(_ number: some BinaryInteger, _ noun: String) -> String {
+    "\(count(Int64(clamping: number))) \(number == 1 ? noun : noun.hasSuffix("ry") ? noun.dropLast() + "ies" : noun + "s")"
+  }
+
   /// `12.5`; whole numbers from 100 on.
   package static func rate(_ perSecond: Double) -> String {
     perSecond >= 100 ? count(Int64(perSecond.rounded())) : oneDecimal(perSecond)

@@ -131,7 +131,7 @@ import TextFormats
     let shortages = book.shortages(floors, at: 0)
     let first = try #require(shortages.first)
     #expect(first == DiskShortage(disk: "d", neededBytes: ["c": 80], mostUnsized: 8), "an eighth beyond the floor")
-    book.noteEvicted(for: first, through: 20)
+    book.noteEvicted(for: first, through: first.neededBytes.mapValues { _ in 20 })
     #expect(book.shortages(floors, at: 1) == [])
     book.take(report(free: 100), from: "j", workedThrough: 19, at: 2)
     #expect(book.shortages(floors, at: 2) == [], "one is still to be deleted")

@@ -50,7 +50,7 @@ extension World {
 
   /// Often the others go down too, so that nobody remembers what the victim has acknowledged.
   private func takeDisk(of id: NodeID) throws {
-    guard mayLoseDisk else { return }
+    guard mayLoseDisk, genesis.members.count > 1 else { return }
     let ids = members.keys.sorted()
     for other in ids where Int.random(in: 0..<3, using: &generator) == 0 { crash(other, losingPower: false) }
     if let (copied, backup) = faults.disks.backups.filter({ members[$0.key] != nil }).min(by: { $0.key < $1.key }) {
@@ -114,7 +114,7 @@ extension World {
       faults.leaving.insert(victim.id)
       try handle(clients.ask(.member(.remove(id: victim.id)), at: asked, now: now), at: asked)
     case 2, 3:
-      guard cluster.members.count < 6 else { return }
+      guard cluster.members.count < 6, genesis.members.count > 1 else { return }
       let id = faults.nextMember
       faults.nextMember += 1
       count("add member", ())
@@ -176,8 +176,9 @@ extension World {
       oracle.expect(clients.successes[id, default: 0] > 0, "no request succeeds at member \(id) after the faults")
     }
     oracle.expect(clients.openCount == 0, "\(clients.openCount) requests are never answered")
-    // Each sidecar has a session.
-    oracle.expect(newest.leases.count == sidecars.count, "\(newest.leases.count - sidecars.count) leases never expire")
+    // Each sidecar has a session, unless it is alone.
+    let sessions = ids.count == 1 ? 0 : sidecars.count
+    oracle.expect(newest.leases.count == sessions, "\(newest.leases.count - sessions) leases never expire")
     if hasSidecars { cacheOracle.checkEnd(&oracle, now: now) }
     for number in clients.refusedWrites {
       oracle.expect(oracle.writes[number] == nil, "write \(number) was refused and happens all the same")

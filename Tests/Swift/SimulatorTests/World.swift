@@ -63,6 +63,9 @@ final class World {
   var consumers = Consumer.all
   var cacheOracle = CacheOracle()
   var steps = 0
+  var policies = SimulatedSidecar.policies
+  var countsDowntime = false
+
   /// The latest events, to explain a violation.
   var trace = Trace()
 
@@ -217,6 +220,7 @@ final class World {
 
   func turn(_ member: SimulatedMember, _ events: [MemberEvent]) throws {
     let time = member.time(now)
+
     member.life!.core.begin()
     for event in events { member.life!.core.take(event, at: time) }
     let load = StoreLoad(isFull: member.isStoreFull, isBlocked: false, isRelaxed: true, takesAlarmBack: true)
@@ -273,13 +277,15 @@ final class World {
   private func apply(_ entries: [Entry], at member: SimulatedMember) {
     for entry in entries { oracle.willApply(entry, at: member.id, member.life!.machine) }
     var events: [KeyspaceEvent] = []
-    _ = member.life!.core.apply(to: &member.life!.machine, events: &events)
+    let hasChanged = member.life!.core.apply(to: &member.life!.machine, events: &events)
     let cost = Int64(events.count + entries.count) * random(500, 5_000)
     member.life!.core.noteApplying(took: cost, threadNanoseconds: now, at: member.time(now + cost))
     oracle.applied(entries, events, at: member.id, member.life!.machine, trueTime: now)
-    guard hasSidecars else { return }
-    cacheOracle.applied(events, self)
-    cacheOracle.noteDue(on: member.life!.machine, self)
+    if hasSidecars {
+      cacheOracle.applied(events, self)
+      cacheOracle.noteDue(on: member.life!.machine, self)
+    }
+    if hasChanged, let sidecar = sidecars[member.id], genesis.members.count == 1 { sidecar.wake(sidecar.gate.wake) }
     sidecars[member.id]?.node.applied(events)
   }
 

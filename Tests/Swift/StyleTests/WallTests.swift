@@ -69,10 +69,10 @@ struct WallTests {
   }
 
   @Test(
-    "A cache's folder is listed in one place, and changed in two",
+    "A cache's folder is listed in one place, and changed in three",
     arguments: [
       (["leasehold_list(", "readdir("], ["FolderListing"]),
-      (["unlinkat(", "renameat(", "rmdir("], ["EmptiedFolders", "Trash"]), ([".move("], ["CacheFolder"]),
+      (["unlinkat(", "renameat(", "rmdir("], ["EmptiedFolders", "Trash", "TrashIndex"]), ([".move("], ["CacheFolder"]),
     ])
   func systemCalls(_ calls: [String], _ files: [String]) {
     let callers = SourceTree.swift.filter { $0.product == "Cleaning" && $0.text.has(anyOf: calls) }

@@ -1,4 +1,5 @@
 import DeliveryCore
+import HostSupport
 
 /// Decides about the messages of a `JanitorConnection`, and does what follows from them.
 package protocol EvictionWorker {
@@ -8,6 +9,8 @@ package protocol EvictionWorker {
   var isBusy: Bool { get }
   /// Work waits that should not be slowed down by waiting for messages.
   var hasUrgentWork: Bool { get }
+  /// How long the next calls can wait unless a message or a signal comes; nil if they cannot.
+  var sleep: (wakeup: Wakeup, milliseconds: Int64)? { get }
   var totals: Janitor.Totals { get }
   /// Sums up in one line what has been done so far.
   var summary: String { get }
@@ -27,4 +30,5 @@ package protocol EvictionWorker {
 
 extension EvictionWorker {
   package var hasUrgentWork: Bool { false }
+  package var sleep: (wakeup: Wakeup, milliseconds: Int64)? { nil }
 }

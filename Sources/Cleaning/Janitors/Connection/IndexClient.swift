@@ -29,6 +29,8 @@ package final class IndexClient {
   package private(set) var policy: CachePolicy?
   /// See `FolderAnswer.isReported`.
   private(set) var isReported = true
+  /// Takes the place of the socket.
+  var host: (any JanitorHost)?
   private let client: WebClient
   private let target: String
 
@@ -53,6 +55,7 @@ package final class IndexClient {
   /// Blocks the thread.
   @discardableResult
   func ask(_ request: FolderRequest) throws(Failure) -> FolderAnswer {
+    if let host { return keep(try host.answer(request)) }
     let (client, target, body) = (client, target, ByteBuffer(bytes: request.encoded()))
     let received: WebAnswer
     do {
@@ -78,6 +81,11 @@ package final class IndexClient {
     try await client.send("POST", target, headers: [("host", "leasehold")], body: body, isIdempotent: true)
   }
 
+  private func keep(_ answer: FolderAnswer) -> FolderAnswer {
+    (policy, isReported) = (answer.policy, answer.isReported)
+    return answer
+  }
+
   private func read(_ received: WebAnswer) throws(Failure) -> FolderAnswer {
     guard received.status == 200 else {
       let problem = try? JSONValue(parsing: received.body.readableBytesView)
@@ -87,9 +95,7 @@ package final class IndexClient {
       throw received.status >= 500 ? .away(reason) : .refused(reason)
     }
     do {
-      let answer = try FolderAnswer(decoding: Array(received.body.readableBytesView))
-      (policy, isReported) = (answer.policy, answer.isReported)
-      return answer
+      return keep(try FolderAnswer(decoding: Array(received.body.readableBytesView)))
     } catch {
       throw .refused("the sidecar's answer cannot be read: \(error)")
     }

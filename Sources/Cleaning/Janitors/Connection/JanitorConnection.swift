@@ -233,6 +233,11 @@ struct JanitorConnection {
   }
 
   private func receive(_ descriptor: Int32) -> Received {
+    if !janitor.hasUrgentWork, let (wakeup, time) = janitor.sleep, time > Self.pollMilliseconds,
+      !wakeup.wait(atMostMilliseconds: time, orFor: descriptor)
+    {
+      return .quiet
+    }
     var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
     let ready = poll(&waiting, 1, janitor.hasUrgentWork ? 0 : Int32(Self.pollMilliseconds))
     guard ready > 0 else { return ready == 0 || errno == EINTR ? .quiet : .closed(describe(errno)) }

@@ -29,6 +29,7 @@ package struct JanitorConversation {
   package var missingKey: Bytes?
   /// The number of reports without a question that have not been answered yet.
   package var plainAnswersDue = 0
+  package var reportsSinceEvent = 0
 
   package init() {}
 

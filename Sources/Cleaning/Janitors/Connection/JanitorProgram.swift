@@ -32,6 +32,8 @@ package struct JanitorProgram: Sendable {
   package var emptiedAtMilliseconds: Int64?
   /// Whether this janitor empties the trash of earlier runs.
   package var takesLeftovers = true
+  /// What was deleted for free space just before the start, without a gain on the disk.
+  package var fruitlessBytes: Int64 = 0
   package var isVerbose = false
   /// A dry run ends when nothing has arrived for this long.
   package var dryRunQuietMilliseconds: Int64 = 2_000

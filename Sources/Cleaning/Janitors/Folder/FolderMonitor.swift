@@ -14,16 +14,21 @@ package final class FolderMonitor {
     case state(HearingFault?)
     case uses(count: Int, latest: Bytes)
     case overflow
+    case scanned
+    /// The first scan has found every use of the time in which nothing watched the folder.
+    case caughtUp
   }
-
-  /// The sidecar, if it is in this process.
-  package typealias Host = (link: FolderLink, note: (Tracking) -> Void)
 
   private static let roundMilliseconds: Int64 = 200
   private static let sliceMilliseconds: Int64 = 20
   private static let retryMilliseconds: Int64 = 1_000
   private static let refusalMilliseconds: Int64 = 30_000
-  private static let longestIntervalMilliseconds: Int64 = 6 * 3_600_000
+  /// The sidecar forgets a report that is not repeated in time.
+  private static let longestSleepMilliseconds = DiskBook.freshMilliseconds * 2 / 3
+  /// Larger requests do not fit into the processor's cache.
+  private static let reportKeys = 1_024
+  /// Between two scans of a folder whose uses the kernel does not report.
+  private static let untrackedIntervalMilliseconds: Int64 = 6 * 3_600_000
   /// The pause before an early scan, as a multiple of the time that the last one took: after lost events, and after new links.
   private static let (restShare, linkRestShare): (Int64, Int64) = (10, 100)
   private static let watchRetryMilliseconds: Int64 = 10_000
@@ -38,8 +43,12 @@ package final class FolderMonitor {
   let folder: CacheFolder
   let layout: JanitorLayout
   let index: IndexClient
-  let host: Host?
+  let host: (any JanitorHost)?
   var firstAge = FileTimes.Age.byArrival
+  /// False until the owner has agreed. Such evictions would outlast a "no".
+  var mayEvictForSpace = true {
+    didSet { host?.link.usage.withLock { $0.isMeasured = mayEvictForSpace && result != nil } }
+  }
   /// What the sidecar has not been told yet.
   var changes: [FolderNews] = []
   /// Another scan is wanted as soon as may be.
@@ -56,15 +65,20 @@ package final class FolderMonitor {
   private var unmeasured: [FolderPath: Int64] = [:]
   private var notBefore = Int64.min
   private var roundAt = Int64.min / 2
+  /// The last call of `tick` was a whole round.
+  private var isUpToDate = false
   private var fault: HearingFault??
   private var trackingError: SystemError?
 
-  init(_ program: JanitorProgram, _ folder: CacheFolder, host: Host? = nil, report: @escaping (String) -> Void)
+  init(
+    _ program: JanitorProgram, _ folder: CacheFolder, host: (any JanitorHost)? = nil, report: @escaping (String) -> Void
+  )
     throws(JanitorError)
   {
     (self.program, self.folder, self.host, root) = (program, folder, host, folder.root)
     (layout, status) = (try JanitorLayout(program.folder.layout), FolderStatus(folder, report: report))
     index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache)
+    index.host = host
     guard let link = host?.link else { return }
     folder.hasPin = { entry in
       let rules = link.rules()
@@ -84,9 +98,19 @@ package final class FolderMonitor {
   /// Whether `tick` should be called again at once.
   var hasUrgentWork: Bool { running?.isUrgent == true && monotonicMilliseconds() >= notBefore }
 
-  /// Must be called several times a second. An entry whose file waits in `trash` is restored, and not forgotten.
+  /// How long `tick` can wait unless the link's wake-up comes; nil while there is work.
+  var idleMilliseconds: Int64? {
+    guard running == nil, changes.isEmpty, unmeasured.isEmpty, folder.tracker?.hasChanges != true, isUpToDate else {
+      return nil
+    }
+    let pass = folder.tracker?.filter.nextPassAt.map { $0 - wallMilliseconds() }
+    return min(nextScanAt - monotonicMilliseconds(), pass ?? .max, Self.longestSleepMilliseconds)
+  }
+
+  /// Must be called several times a second, or after `idleMilliseconds`. An entry whose file waits in `trash` is restored, and not forgotten.
   func tick(trash: TrashQueue = TrashQueue(), at now: Int64 = monotonicMilliseconds()) {
     let isRound = now - roundAt >= Self.roundMilliseconds
+    isUpToDate = isRound
     guard isRound || hasUrgentWork else { return }
     if isRound { roundAt = now }
     catchUp()
@@ -159,7 +183,7 @@ package final class FolderMonitor {
   private func sendChanges() throws(IndexClient.Failure) {
     var sent = 0
     defer { changes.removeFirst(sent) }
-    for part in changes.parts(of: FolderRequest.maxKeys) {
+    for part in changes.parts(of: Self.reportKeys) {
       try index.ask(.report(Array(part)))
       sent += part.count
     }
@@ -227,20 +251,24 @@ package final class FolderMonitor {
 
   // MARK: Scans
 
-  private func isScanDue(at now: Int64) -> Bool {
-    guard let (endedAt, took) = lastScan, result != nil else { return true }
-    let longest = program.folder.adopts ? Self.longestIntervalMilliseconds : FileTimes.dayMilliseconds
-    let (rested, rest) = (now - endedAt, Self.restShare * took)
-    return rested >= program.folder.adoptEveryMilliseconds ?? min(ttlMilliseconds / 2, longest)
-      || isStale && rested >= rest || lacksWatches && rested >= max(rest, Self.watchRetryMilliseconds)
-      || hasNewLinks && rested >= Self.linkRestShare * took
+  private var nextScanAt: Int64 {
+    guard let (endedAt, took) = lastScan, result != nil else { return 0 }
+    let longest =
+      program.folder.adopts && folder.tracker == nil ? Self.untrackedIntervalMilliseconds : FileTimes.dayMilliseconds
+    let rest = Self.restShare * took
+    return endedAt
+      + min(
+        program.folder.adoptEveryMilliseconds ?? min(ttlMilliseconds / 2, longest), isStale ? rest : .max,
+        lacksWatches ? max(rest, Self.watchRetryMilliseconds) : .max, hasNewLinks ? Self.linkRestShare * took : .max)
   }
 
   private func scan(_ trash: TrashQueue, at now: Int64) throws(IndexClient.Failure) {
     folder.isReported = index.isReported
-    if running == nil, isScanDue(at: now) {
+    if running == nil, now >= nextScanAt {
       trackingError = nil
-      do throws(SystemError) { if program.folder.kernel != .off { try folder.beginTracking() } } catch {
+      do throws(SystemError) {
+        if program.folder.kernel != .off { try folder.beginTracking(waking: host?.link.wakeup) }
+      } catch {
         trackingError = error
       }
       let blockBytes = min(Int64(root.space?.f_frsize ?? 1), DiskUsage.maxBlockBytes)
@@ -260,9 +288,13 @@ package final class FolderMonitor {
     let isPreliminary = lastScan == nil && hasNewLinks
     (running, lastScan) = (nil, (monotonicMilliseconds(), monotonicMilliseconds() - begunAt))
     if isPreliminary { return isStale = true }
+    if scan.hasCaughtUp { host?.note(.caughtUp) }
     result = scan.result
     status.note(scan.result, adopts: scan.adopts)
-    host?.link.usage.withLock { ($0.isMeasured, $0.extraBytes) = (true, scan.result.usedBytes &- scan.result.bytes) }
+    host?.link.usage.withLock {
+      ($0.isMeasured, $0.extraBytes) = (mayEvictForSpace, scan.result.usedBytes &- scan.result.bytes)
+    }
+    host?.note(.scanned)
     tell(status.trackingFault(trackingError))
     try status.send(to: index, host?.link, at: now)
   }

@@ -1,3 +1,4 @@
+import FolderCleaner
 import FolderCore
 import FolderIO
 import HostSupport
@@ -10,34 +11,54 @@ package struct FolderPreview: Sendable {
   package private(set) var lines: [String] = []
   package let deletesAtOnce: Bool
 
-  init(_ found: FolderScan.Result, of folder: CacheFolder, _ link: FolderLink) {
-    let (policy, settings, space) = (link.rules().policy, folder.rules.settings, folder.root.space)
-    let things = !found.tools.isEmpty ? "entries" : folder.rules.hasDirectories ? "directories" : "files"
-    let ttl = DurationText.text(milliseconds: policy.ttlMilliseconds)
-    summary = "\(settings.root): \(Figures.count(found.entries)) \(things) (\(Figures.bytes(found.usedBytes)))"
+  /// By a pass of `clean`. `isDone`: it has deleted already.
+  package init(_ cleaner: FolderCleaner, _ policy: CachePolicy, isDone: Bool) {
+    var (found, totals) = (FolderScan.Result(), cleaner.totals)
+    (found.entries, found.usedBytes) = (totals.all.entries, totals.all.bytes)
+    found.due = (totals.expired.entries, totals.expired.bytes, totals.arrivedCount)
+    for cache in totals.caches {
+      guard let name = cache.tool?.profile.name else { continue }
+      let (all, due) = found.tools[name] ?? (.init(), .init())
+      found.tools[name] = (
+        .init(entries: all.entries + cache.all.entries, bytes: all.bytes + cache.all.bytes),
+        .init(entries: due.entries + cache.going.entries, bytes: due.bytes + cache.going.bytes)
+      )
+    }
+    self.init(
+      found, cleaner.folder, policy, excess: totals.going.bytes - totals.expired.bytes,
+      verb: isDone ? "had to" : "would")
+  }
+
+  init(_ found: FolderScan.Result, of folder: CacheFolder, _ policy: CachePolicy) {
+    let rest = found.usedBytes - found.due.bytes
+    let counted = policy.ownSize?.counted(of: rest, stuckBytes: found.stuckBytes) ?? 0
+    var excess = policy.ownSize.map { counted > $0.highBytes ? counted - $0.lowBytes : 0 } ?? 0
+    if let space = folder.root.space, let floor = policy.freeSpace?.bytes(ofDisk: space.totalBytes) {
+      excess = max(excess, floor - space.freeBytes)
+    }
+    self.init(found, folder, policy, excess: min(excess, rest - found.stuckBytes), verb: "would")
+  }
+
+  private init(_ found: FolderScan.Result, _ folder: CacheFolder, _ policy: CachePolicy, excess: Int64, verb: String) {
+    let (settings, ttl) = (folder.rules.settings, DurationText.text(milliseconds: policy.ttlMilliseconds))
+    let thing = !found.tools.isEmpty ? "entry" : folder.rules.hasDirectories ? "directory" : "file"
+    summary = "\(settings.root): \(Figures.count(found.entries, thing)) (\(Figures.bytes(found.usedBytes)))"
     if found.due.entries > 0 {
       lines.append(
-        "\(Figures.count(found.due.entries)) \(things) (\(Figures.bytes(found.due.bytes))) would go at once, because they have "
-          + "been unused for \(ttl).")
+        "\(Figures.count(found.due.entries, thing)) (\(Figures.bytes(found.due.bytes))) \(verb) go at once, because "
+          + "\(found.due.entries == 1 ? "it has" : "they have") been unused for \(ttl).")
     }
     if found.due.arrived > 0 {
       lines.append(
         "\(Figures.count(found.due.arrived)) of them have old times, but were created or copied here within \(ttl).")
     }
-    let rest = found.usedBytes - found.due.bytes
-    let counted = policy.ownSize?.counted(of: rest, stuckBytes: found.stuckBytes) ?? 0
-    var excess = policy.ownSize.map { counted > $0.highBytes ? counted - $0.lowBytes : 0 } ?? 0
-    if let space, let floor = policy.freeSpace?.bytes(ofDisk: space.totalBytes) {
-      excess = max(excess, floor - space.freeBytes)
-    }
-    excess = min(excess, rest - found.stuckBytes)
     if excess > 0 {
-      lines.append("The least recently used \(Figures.bytes(excess)) would go at once, to keep the size limit.")
+      lines.append("The least recently used \(Figures.bytes(excess)) \(verb) go at once, to keep the size limit.")
     }
-    if let space, found.entries > 0,
+    if let space = folder.root.space, found.entries > 0,
       space.f_favail < policy.freeInodes?.bytes(ofDisk: Int64(clamping: space.f_files)) ?? 0
     {
-      lines.append("The least recently used \(things) would go at once, because too few inodes are free.")
+      lines.append("The least recently used entries would go at once, because too few inodes are free.")
     }
     deletesAtOnce = !lines.isEmpty
     if lines.isEmpty { lines.append("Nothing would go at once.") }

@@ -9,12 +9,12 @@ import SidecarCore
 /// if some had no file. Only differences go to the sidecar.
 final class FolderScan {
   struct Amount: CustomStringConvertible {
-    private var entries: Int64 = 0
-    private var bytes: Int64 = 0
+    var entries: Int64 = 0
+    var bytes: Int64 = 0
 
     mutating func add(_ more: Int64) { (entries, bytes) = (entries + 1, bytes + more) }
     var description: String {
-      "\(Figures.count(entries)) \(entries == 1 ? "entry" : "entries") (\(Figures.bytes(bytes)))"
+      "\(Figures.count(entries, "entry")) (\(Figures.bytes(bytes)))"
     }
   }
 
@@ -56,16 +56,28 @@ final class FolderScan {
   private var reconciliation: Reconciliation
   private var evidence: RootEvidence
   private var liveCount = 0
+  /// See `JanitorHost.downSince`; nil after the first scan, and if the times need not be asked.
+  private let downSince: Int64?
+  /// A backup has set access times that may hide a read since then.
+  private var hasHiddenReads = false
   /// New entries of several files. They are adopted last, with the newest use among the entries of their files.
   private var adoptions: [FolderPath: FolderNews] = [:]
 
   init(for monitor: FolderMonitor) {
     (self.monitor, folder, evidence) = (monitor, monitor.folder, monitor.program.evidence)
     age = monitor.result == nil ? monitor.firstAge : .byArrival
+    downSince = monitor.result == nil && monitor.host?.wasOff == false ? monitor.host?.downSince : nil
     reconciliation = Reconciliation(expectedEntries: Int(monitor.result?.entries ?? 0))
   }
 
   var isDone: Bool { if case .done = phase { true } else { false } }
+
+  /// Whether no use in the downtime can have gone unnoticed.
+  var hasCaughtUp: Bool {
+    guard monitor.result == nil, monitor.host?.downSince != nil, folder.root.mount.isLocal else { return false }
+    return downSince == nil
+      || folder.root.mount.recording != .never && !folder.rules.settings.ignoresTimes && !hasHiddenReads
+  }
 
   /// Whether it changes entries. Otherwise it only counts, for `doctor`.
   var adopts: Bool { folder.rules.settings.adopts && evidence.permitsAdoption(liveEntries: liveCount) }
@@ -146,10 +158,23 @@ final class FolderScan {
     guard adopts, let known, known.isLive else { return }
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
     let isUsed = [.written, .touched(.access), .touched(.change)].contains(facts.verdict.reason)
-    if isUsed, let key { monitor.changes.append(FolderNews(key, .touched)) }
+    if let idle = isUsed ? 0 : idleIfReadUnseen(facts), let key {
+      monitor.changes.append(FolderNews(key, .touched, idleMilliseconds: idle))
+    }
     if entry.sizeBytes != known.sizeBytes, let key {
       monitor.changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes))
     }
+  }
+
+  /// Under `relatime`, a read within a day of the last recorded one leaves no trace. If that day reaches into the downtime, the
+  /// entry counts as used at its end.
+  private func idleIfReadUnseen(_ facts: EntryFacts) -> Int64? {
+    guard let downSince, !facts.ignoresTimes, facts.entry.times.isReadSinceChange,
+      let latest = facts.entry.times.lastUse(folder.root.mount.recording), latest > downSince
+    else { return nil }
+    guard facts.sweptTimes.contains(.access) else { return max(1, facts.nowMilliseconds - latest) }
+    hasHiddenReads = true
+    return nil
   }
 
   /// Returns for how long it has been unused.

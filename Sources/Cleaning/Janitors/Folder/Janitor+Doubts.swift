@@ -68,6 +68,9 @@ extension Janitor {
     told.disk = disk
     let interval = open.isEmpty ? JanitorConversation.idleQuestionMilliseconds : 0
     let asks = !evidence.fits(at: now) && conversation.isDue(conversation.askedAt, interval, at: now)
+    conversation.reportsSinceEvent = open.isEmpty && busy.isEmpty ? conversation.reportsSinceEvent + 1 : 0
+    // Only a report on the socket keeps its place behind the acknowledgements.
+    if !asks, isSettled, let host = monitor?.host { return floorBytes = host.take(told) ?? 0 }
     if asks { conversation.askedAt = now } else { conversation.plainAnswersDue += 1 }
     reply.line { writer in
       writer.member("op", "stat")

@@ -37,7 +37,19 @@ extension Janitor {
       conversation.askedForHitsAt = steady
       bringBack(trash.nextKeys(limit: Self.keysPerQuestion))
     }
+    folder.trash?.index?.prune(before: trash.oldestMovedAt ?? .max)
     totals.folders += folders?.remove(graceMilliseconds: grace, now: now) ?? 0
+  }
+
+  mutating func takeLeftovers(of present: Trash) throws(FolderError) {
+    let (items, records) = try present.leftovers()
+    for var item in items {
+      // The names of a tool's parts have a dot: see `CacheFolder.trashNames`.
+      let record = item.name.contains(".") ? nil : records[item.name]
+      item.key = record.flatMap { try? layout.key(at: $0.path, in: folder.root) }
+      trash.add(item)
+      if let key = item.key, record?.returnsAtHit == false { trash.forget(key) }
+    }
   }
 
   /// Below the minimum free space, it also measures what the disk has gained.

@@ -48,6 +48,10 @@ package struct Janitor: EvictionWorker {
   /// Evictions wait this long for a tool's lock, so that the order of uses survives a long build. Others pass them.
   private static let lockWaitMilliseconds: Int64 = 600_000
   private static let maxLocked = 2_048
+  /// No event tells that another program fills the disk.
+  private static let diskPollMilliseconds: Int64 = 5_000
+  /// A hit on an entry in the trash restores it within this time.
+  private static let trashPollMilliseconds: Int64 = 2_000
 
   package let subscription = (suffix: "", inflight: 2 * Self.maxLocked)
   /// Files are moved at once.
@@ -71,7 +75,7 @@ package struct Janitor: EvictionWorker {
   /// Nil in a dry run.
   var folders: EmptiedFolders?
   /// The free space that the cache's policy asks for, as the sidecar has last said.
-  private(set) var floorBytes: Int64 = 0
+  var floorBytes: Int64 = 0
   /// More in the trash is due than the last round has deleted.
   var hasDueTrash = false
   /// The journal's epoch, which is part of the names in the trash.
@@ -85,9 +89,31 @@ package struct Janitor: EvictionWorker {
     (layout, evidence) = (try JanitorLayout(options.folder.layout), options.evidence)
     do { try folder.beginDeleting() } catch { throw .directory(error.path, error.reason) }
     if let error = followRoot() { throw .directory(error.path, error.reason) }
+    guard options.fruitlessBytes > 0, let free = disk?.freeBytes else { return }
+    release.unlinked(options.fruitlessBytes, freeBefore: free, freeAfter: free, at: monotonicMilliseconds())
+    totals.freedBytes = options.fruitlessBytes
   }
 
   package var hasUrgentWork: Bool { hasDueTrash || monitor?.hasUrgentWork == true }
+
+  package var sleep: (wakeup: Wakeup, milliseconds: Int64)? {
+    guard isSettled, let monitor, let link = monitor.host?.link, var time = monitor.idleMilliseconds else { return nil }
+    if let oldest = trash.oldestMovedAt {
+      time = min(time, oldest + options.folder.graceMilliseconds - wallMilliseconds())
+    }
+    let policy = link.rules().policy
+    if policy.freeSpace ?? policy.freeInodes != nil { time = min(time, Self.diskPollMilliseconds) }
+    if trash.count > 0 || folders?.isEmpty == false { time = min(time, Self.trashPollMilliseconds) }
+    return (link.wakeup, time)
+  }
+
+  /// The sidecar is in this process, knows how far the janitor has come, and needs no room on the disk.
+  var isSettled: Bool {
+    guard let link = monitor?.host?.link, open.isEmpty, busy.isEmpty, conversation.reportsSinceEvent > 1 else {
+      return false
+    }
+    return evidence.state != .misses && disk?.isShort(under: link.rules().policy) != true
+  }
 
   package mutating func keepHouse(now: Int64) {
     monitor?.tick(trash: trash)
@@ -99,9 +125,8 @@ package struct Janitor: EvictionWorker {
     do {
       try folder.reopenIfReplaced()
       guard let present = folder.trash, present !== folders?.trash else { return nil }
-      (trash, folders) = (
-        TrashQueue(options.takesLeftovers ? try present.leftovers() : []), EmptiedFolders(in: present)
-      )
+      (trash, folders) = (TrashQueue(), EmptiedFolders(in: present))
+      if options.takesLeftovers { try takeLeftovers(of: present) }
     } catch { return error }
     return nil
   }
@@ -113,6 +138,10 @@ package struct Janitor: EvictionWorker {
     let trouble = followRoot()?.description
     monitor?.catchUp()
     for message in messages {
+      switch message {
+      case .ok, .heartbeat, .live: break
+      default: conversation.reportsSinceEvent = 0
+      }
       switch message {
       case .hello(let hello):
         epoch = hello.epoch

@@ -14,11 +14,11 @@ extension JanitorProgram {
     func agrees() -> Bool
   }
 
-  private static let pollMilliseconds: Int32 = 100
+  private static let pollMilliseconds: Int64 = 200
   private static let retryMilliseconds: Int64 = 2_000
 
   /// After an error it starts again, and nothing expires meanwhile.
-  package func run(in host: FolderMonitor.Host, owner: (any Owner)?, _ control: Control) {
+  package func run(in host: any JanitorHost, owner: (any Owner)?, _ control: Control) {
     while !control.isStopped() {
       do throws(JanitorError) { return try keep(host, owner, control) } catch {
         var remedy = "see that the cache's root is the right folder, and that this user may read and write it"
@@ -26,30 +26,35 @@ extension JanitorProgram {
         host.note(.state(.folder(reason: error.description, remedy: remedy)))
       }
       let end = monotonicMilliseconds() + Self.retryMilliseconds
-      while monotonicMilliseconds() < end, !control.isStopped() { poll(nil, 0, Self.pollMilliseconds) }
+      while monotonicMilliseconds() < end, !control.isStopped() {
+        host.link.wakeup.wait(atMostMilliseconds: end - monotonicMilliseconds())
+      }
     }
   }
 
-  private func keep(_ host: FolderMonitor.Host, _ owner: (any Owner)?, _ control: Control) throws(JanitorError) {
+  private func keep(_ host: any JanitorHost, _ owner: (any Owner)?, _ control: Control) throws(JanitorError) {
     let (isFirst, folder) = (!RootGuard.hasBeenKept(folder.root), try openFolder())
     let monitor = try FolderMonitor(self, folder, host: host, report: control.report)
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
     if isFirst { monitor.firstAge = owner == nil && !isDryRun ? .new : .byUse }
     defer { monitor.finish() }
+    monitor.mayEvictForSpace = owner == nil || isDryRun
     func tick(until isReached: () -> Bool) -> Bool {
       while !control.isStopped() {
         monitor.tick()
         if isReached() { return true }
-        if !monitor.hasUrgentWork { poll(nil, 0, Self.pollMilliseconds) }
+        let time = max(Self.pollMilliseconds, isDryRun ? monitor.idleMilliseconds ?? 0 : 0)
+        if !monitor.hasUrgentWork { host.link.wakeup.wait(atMostMilliseconds: time) }
       }
       return false
     }
     // The trash marks a folder whose first start is over, so it is made only afterwards.
     if isFirst || owner != nil {
       guard tick(until: { monitor.result != nil }), let result = monitor.result else { return }
-      owner?.show(FolderPreview(result, of: folder, host.link), isFirst: isFirst)
+      owner?.show(FolderPreview(result, of: folder, host.link.rules().policy), isFirst: isFirst)
     }
     guard tick(until: { !isDryRun && owner?.agrees() != false }) else { return }
+    monitor.mayEvictForSpace = true
     try run(Janitor(self, folder, monitor: monitor, report: control.report), control)
   }
 }

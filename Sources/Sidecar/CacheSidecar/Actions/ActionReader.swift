@@ -89,7 +89,7 @@ package final class ActionReader: Sendable {
         for (name, cache) in context.caches where followed.insert(name).inserted {
           group.addTask { await self.follow(cache) }
         }
-        do { try await context.clock.pause(Self.intervalMilliseconds) } catch { return }
+        do { try await context.clock.pauseBetweenPolls(Self.intervalMilliseconds) } catch { return }
       }
     }
   }

@@ -10,6 +10,7 @@ extension RequestBatcher {
     _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, by hook: HookKind,
     completion: @escaping @Sendable ([EntryResult]) -> Void
   ) {
+    context.clock.gate?.wake()
     let collector = EntryCollector(count: requests.count, completion: completion)
     let now = context.clock.monotonicMilliseconds()
     var works: [EntryWork] = []

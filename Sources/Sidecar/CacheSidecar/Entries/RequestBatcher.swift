@@ -50,6 +50,7 @@ package final class RequestBatcher: Sendable {
   /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,
   /// on any thread.
   func hit(_ cache: SidecarCache, _ key: Bytes, completion: () -> EntryCompletion) -> Bool {
+    context.clock.gate?.wake()
     var works: [EntryWork] = []
     let isCoalesced = admit(
       key, KeyMark(key), to: cache, at: context.clock.monotonicMilliseconds(), into: &works, completion: completion)

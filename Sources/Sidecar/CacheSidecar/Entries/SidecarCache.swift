@@ -126,6 +126,8 @@ package final class SidecarCache: Sendable {
       return rules.policy != current.policy
     }
     guard changesLeases else { return false }
+    clock.gate?.wake()
+    folder?.wakeup.signal()
     // The next hit on each entry looks it up, and grants a new lease if the policy requires it.
     forgetAll()
     return true

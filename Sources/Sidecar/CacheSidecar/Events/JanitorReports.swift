@@ -9,16 +9,16 @@ package final class JanitorReports: Sendable {
   /// A search for live entries reads at most so many records. Millions of evicted ones may be in between.
   private static let maxSampledRecords = 65_536
 
-  package let disks = Mutex(DiskBook())
+  package let disks: SharedDisks
   private let context: SidecarContext
   /// The last live entries that a search has found, by cache.
   private let lastLiving = Mutex<[String: [Bytes]]>([:])
   /// By cache and root.
   private let censuses = Mutex<[String: [String: (census: FolderCensus, atMilliseconds: Int64)]]>([:])
 
-  init(context: SidecarContext) { self.context = context }
+  init(context: SidecarContext, disks: SharedDisks) { (self.context, self.disks) = (context, disks) }
 
-  func take(_ census: FolderCensus, of cache: String) {
+  package func take(_ census: FolderCensus, of cache: String) {
     let now = context.clock.monotonicMilliseconds()
     censuses.withLock { all in
       all[cache] = all[cache]?.filter { now - $0.value.atMilliseconds < DiskBook.freshMilliseconds }
@@ -35,12 +35,16 @@ package final class JanitorReports: Sendable {
     }
   }
 
-  /// Takes a janitor's report on its directory and disk. The janitor has answered all evictions up to `workedThrough`.
+  /// Takes a janitor's report on its directory and disk. The janitor has answered all evictions up to `workedThrough`,
+  /// or with nil as many as at its last report.
   /// Returns the bytes that the cache's policy keeps free on the janitor's disk; nil if it has no floor.
   @discardableResult
-  package func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64) -> Int64? {
+  package func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64?) -> Int64? {
     let now = context.clock.monotonicMilliseconds()
     disks.withLock { $0.take(report, from: subscriber, workedThrough: workedThrough, at: now) }
+    if let policy = context.caches[report.cache]?.policy, report.disk?.isShort(under: policy) == true {
+      context.clock.gate?.wake()
+    }
     return report.disk.flatMap { context.caches[report.cache]?.policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
   }
 

@@ -5,12 +5,15 @@ import SidecarCore
 
 /// Answers the janitors that compare their folders with the entries.
 extension Sidecar {
+  package func emptyAnswer(about cache: SidecarCache) -> FolderAnswer {
+    let account = hearing.account(of: cache)
+    return FolderAnswer(cache.policy, isReported: account.heardMilliseconds != nil || account.toldMilliseconds != nil)
+  }
+
   package func answer(
     _ request: FolderRequest, about cache: SidecarCache
   ) async throws(SidecarStoreError) -> FolderAnswer {
-    let account = hearing.account(of: cache)
-    var answer = FolderAnswer(
-      cache.policy, isReported: account.heardMilliseconds != nil || account.toldMilliseconds != nil)
+    var answer = emptyAnswer(about: cache)
     switch request {
     case .entries(let after): try await addPage(after: after, of: cache, to: &answer)
     case .living(let keys):

@@ -34,7 +34,7 @@ package final class SubscriberRoster: Sendable {
   }
 
   /// The name under which a consumer's cursor is kept. With `scope=node`, each node has its own.
-  func cursorName(_ name: String, in cache: String?) -> String {
+  package func cursorName(_ name: String, in cache: String?) -> String {
     cache.flatMap { context.caches[$0] }?.policy.scope == .node ? localName(name) : name
   }
 

@@ -26,7 +26,8 @@ final class Evictor: Sendable {
 
   private static let scanMilliseconds: Int64 = 3_600_000
   private static let minScanMilliseconds: Int64 = 600_000
-  private static let scanWaitMilliseconds: Int64 = 1_000
+  /// A sidecar that is alone misses no change.
+  private static let loneScanMilliseconds: Int64 = 86_400_000
   private static let compactionLookMilliseconds: Int64 = 30_000
 
   init(
@@ -97,7 +98,7 @@ final class Evictor: Sendable {
     var seen = try await currentRevision()
     var looked = begun
     while true {
-      try await context.clock.sleep(Self.scanWaitMilliseconds)
+      try await context.clock.sleepUntilTick()
       let now = context.clock.monotonicMilliseconds()
       if now - begun >= scanInterval(isEvictor: isEvictor) || (isEvictor && decider.takeOverflow()) { return }
       // While many entries go, a count says little and would only delay them.
@@ -112,7 +113,8 @@ final class Evictor: Sendable {
 
   private func scanInterval(isEvictor: Bool) -> Int64 {
     let unclaimed = isEvictor ? context.caches.values.compactMap { $0.policy.unclaimedAfterMilliseconds }.min() : nil
-    return min(Self.scanMilliseconds, unclaimed.map { $0 / 4 } ?? .max)
+    return min(
+      context.clock.isAlone ? Self.loneScanMilliseconds : Self.scanMilliseconds, unclaimed.map { $0 / 4 } ?? .max)
   }
 
   private func currentRevision() async throws(SidecarStoreError) -> Int64 {

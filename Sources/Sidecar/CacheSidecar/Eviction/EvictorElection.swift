@@ -74,8 +74,12 @@ final class EvictorElection: Sendable {
     }
   }
 
-  /// Returns when the session ends.
+  /// Returns when the session ends. A sidecar that is alone needs none.
   private func standOnce(_ publish: @escaping @Sendable (Bool) -> Void) async throws {
+    while context.clock.isAlone {
+      publish(true)
+      try await context.clock.pauseUntilTick()
+    }
     let session = SessionWatch(
       ttlMilliseconds: SessionWatch.officeTTLMilliseconds, grantedAt: context.clock.monotonicMilliseconds())
     let lease = try await context.store.openSession(ttlMilliseconds: session.ttlMilliseconds)
@@ -98,7 +102,7 @@ final class EvictorElection: Sendable {
 
   private func keep(_ lease: LeaseID, _ granted: SessionWatch) async throws {
     var session = granted
-    while true {
+    while !context.clock.isAlone {
       try await context.clock.sleep(session.intervalMilliseconds)
       let issuedAt = context.clock.monotonicMilliseconds()
       do {

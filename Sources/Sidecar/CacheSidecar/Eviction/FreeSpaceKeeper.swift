@@ -36,14 +36,31 @@ final class FreeSpaceKeeper: Sendable {
   /// Runs until cancelled, or until the store fails.
   func run() async throws {
     var unmeasuredSince: [String: Int64] = [:]
+    let (disks, startedAt) = (janitors.disks, context.clock.monotonicMilliseconds())
+    disks.keepers.withLock { $0.append(self) }
+    defer { disks.keepers.withLock { $0.removeAll { $0 === self } } }
     while true {
       try await context.clock.pauseUntilTick()
       let floors = context.caches.all.compactMapValues { $0.policy.freeSpace ?? $0.policy.freeInodes }
       if floors.isEmpty { continue }
       remind(floors, &unmeasuredSince)
       let begun = context.clock.monotonicMilliseconds()
+      // Otherwise the first folder that is ready would have to make all the room.
+      let ready =
+        disks.sidecarCount == 1 ? 1 : caches.keys.count { name in disks.withLock { $0.isMeasured(name, at: begun) } }
+      guard ready >= disks.sidecarCount || begun - startedAt >= Self.patienceMilliseconds,
+        !disks.isBusy.exchange(true, ordering: .acquiring)
+      else { continue }
+      defer { disks.isBusy.store(false, ordering: .releasing) }
       try await look()
       try await context.clock.pause((context.clock.monotonicMilliseconds() - begun) * Self.walkShare)
+    }
+  }
+
+  /// The caches of all sidecars in this process.
+  private var caches: [String: (cache: SidecarCache, keeper: FreeSpaceKeeper)] {
+    (janitors.disks.keepers.withLock { $0 } + [self]).reduce(into: [:]) { all, keeper in
+      for (name, cache) in keeper.context.caches { all[name] = (cache, keeper) }
     }
   }
 
@@ -53,7 +70,7 @@ final class FreeSpaceKeeper: Sendable {
     let now = context.clock.monotonicMilliseconds()
     var served: Set<String> = []
     for resource in DiskResource.allCases {
-      let floors = context.caches.all.compactMapValues { resource.floor(of: $0.policy) }
+      let floors = caches.compactMapValues { resource.floor(of: $0.cache.policy) }
       let shortages = janitors.disks.withLock { $0.shortages(floors, of: resource, shares: shares, at: now) }
       // Evictions for bytes free inodes, too.
       for shortage in shortages where served.insert(shortage.disk).inserted {
@@ -64,25 +81,26 @@ final class FreeSpaceKeeper: Sendable {
 
   /// Evicts entries once. Returns whether all that may be evicted is too little.
   private func makeRoom(for shortage: DiskShortage) async throws(SidecarStoreError) -> Bool {
-    let names = shortage.neededBytes.keys.sorted()
-    var selection = FreeSpaceSelection(shortage, rules: context.caches.mapValues(\.rules))
-    let now = try await context.now()
-    for cache in names.compactMap({ context.caches[$0] }) {
+    let (names, caches) = (shortage.neededBytes.keys.sorted(), caches)
+    var selection = FreeSpaceSelection(shortage, rules: caches.mapValues(\.cache.rules))
+    for (cache, keeper) in names.compactMap({ caches[$0] }) {
       let usage = cache.usage
       guard usage.isMeasured else { return false }
-      try await context.walk(cache, cache.aging(at: now)) { selection.add($0, of: cache.name, usage: usage) }
+      try await keeper.context.walk(cache, keeper.context.aging(of: cache)) {
+        selection.add($0, of: cache.name, usage: usage)
+      }
     }
     let plan = selection.plan()
     for name in names {
-      guard let cache = context.caches[name] else { continue }
+      guard let (cache, keeper) = caches[name] else { continue }
       let victims = plan.victims.filter { $0.cache == name }.prefix(Int(cache.policy.ownEmitRate ?? .max))
       for page in Array(victims).parts(of: Self.evictionPage) {
-        _ = try await decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)
+        _ = try await keeper.decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)
       }
     }
     if !plan.victims.isEmpty {
-      let head = journal.head
-      janitors.disks.withLock { $0.noteEvicted(for: shortage, through: head) }
+      let heads = caches.mapValues(\.keeper.journal.head)
+      janitors.disks.withLock { $0.noteEvicted(for: shortage, through: heads) }
       logger.info(
         "entries are evicted to keep a disk's free space",
         metadata: [

@@ -24,6 +24,9 @@ final class SizeKeeper: Sendable {
   private struct Look {
     var atMilliseconds: Int64
     var tookMilliseconds: Int64
+    /// What was known at that time.
+    var totals: CacheTotals?
+    var marks: SizeMarks
   }
 
   init(
@@ -58,7 +61,11 @@ final class SizeKeeper: Sendable {
       if cache.folder == nil { remind(name) }
       let known = cache.folder?.usedBytes ?? context.caches.totals.withLock { $0.totals[name]?.liveBytes ?? 0 }
       let begun = context.clock.monotonicMilliseconds()
+      let totals = context.caches.totals.withLock { $0.totals[name] }
+      if known > marks.highBytes { context.clock.gate?.wake() }
       if let last = looks.withLock({ $0[name] }) {
+        if known <= marks.highBytes, last.totals == totals, last.marks == marks, context.clock.isAlone { continue }
+        context.clock.gate?.wake()
         let took = last.tookMilliseconds
         let pause =
           known > marks.highBytes
@@ -69,7 +76,9 @@ final class SizeKeeper: Sendable {
       // The cache is larger than expected, so the walk has kept too few entries to choose from.
       if bytes > max(known, marks.highBytes) { _ = try await look(at: cache, marks, expectedBytes: bytes) }
       let now = context.clock.monotonicMilliseconds()
-      looks.withLock { $0[name] = Look(atMilliseconds: now, tookMilliseconds: now - begun) }
+      looks.withLock {
+        $0[name] = Look(atMilliseconds: now, tookMilliseconds: now - begun, totals: totals, marks: marks)
+      }
     }
   }
 

@@ -15,7 +15,7 @@ package final class HearingKeeper: Sendable {
     package var fault: HearingFault
   }
 
-  private struct Cache {
+  struct Cache {
     var state: HearingState?
     var ears: [String: HookEar] = [:]
     /// The faults that have been logged, and when.
@@ -34,6 +34,7 @@ package final class HearingKeeper: Sendable {
     var hasNews = true
     /// The store has not answered at the last look.
     var isCutOff = false
+    var downSince: Int64?
     var known = CacheHearing.State.hears
     /// The records of all sidecars at the last look, and its time by the store's clock and by this process's clock.
     var hearing = CacheHearing([:])
@@ -46,18 +47,19 @@ package final class HearingKeeper: Sendable {
     }
   }
 
-  private static let repeatMilliseconds: Int64 = 3_600_000
   /// The maximum age of the records on which a decision or the displayed state is based.
   private static let readingMilliseconds: Int64 = 1_000
   private static let idleReadingMilliseconds: Int64 = 10_000
 
-  private let context: SidecarContext
+  let context: SidecarContext
   private let name: String
-  private let logger: Logger
-  private let states: Mutex<[String: Cache]>
+  let logger: Logger
+  let states: Mutex<[String: Cache]>
   private let records: HearingRecords
+  private let downtime: Downtime?
 
-  init(context: SidecarContext, hearer: Hearer, logger: Logger) {
+  init(context: SidecarContext, hearer: Hearer, downtime: Downtime?, logger: Logger) {
+    self.downtime = downtime
     records = HearingRecords(context: context, hearer: hearer)
     self.context = context
     name = hearer.name
@@ -77,30 +79,30 @@ package final class HearingKeeper: Sendable {
   }
 
   /// Called when a hook has ended. Its faults count no longer.
-  package func unlisten(_ cache: String, source: String) { states.withLock { $0[cache]?.ears[source] = nil } }
+  package func unlisten(_ cache: String, source: String) { change(cache, source) { $0 = nil } }
 
   package func note(_ lines: LineTally, _ cache: String, source: String) {
     let now = context.clock.monotonicMilliseconds()
-    states.withLock { $0[cache]?.ears[source]?.note(lines, at: now) }
+    change(cache, source) { $0?.note(lines, at: now) }
   }
 
   package func noteLog(_ cache: String, source: String, _ fault: HearingFault.LogFault?) {
-    states.withLock { $0[cache]?.ears[source]?.noteLog(fault) }
+    change(cache, source) { $0?.noteLog(fault) }
   }
 
   package func noteFolder(_ cache: String, source: String, _ fault: HearingFault?) {
-    states.withLock { $0[cache]?.ears[source]?.noteFolder(fault) }
+    change(cache, source) { $0?.noteFolder(fault) }
   }
 
   /// `isBehind`: the log has lines that have waited for this sidecar.
   package func noteLog(_ cache: String, source: String, isBehind: Bool) {
     let now = context.clock.monotonicMilliseconds()
-    states.withLock { $0[cache]?.ears[source]?.noteLog(isBehind: isBehind, at: now) }
+    change(cache, source) { $0?.noteLog(isBehind: isBehind, at: now) }
   }
 
   /// See `HookEar.hasEverything`.
   package func noteLog(_ cache: String, source: String, hasEverything: Bool) {
-    states.withLock { $0[cache]?.ears[source]?.noteLog(hasEverything: hasEverything) }
+    change(cache, source) { $0?.noteLog(hasEverything: hasEverything) }
   }
 
   /// Called when a janitor has looked at a store's access log. It counts as a hook from then on.
@@ -110,17 +112,31 @@ package final class HearingKeeper: Sendable {
       $0[cache.name]?.ears[source, default: HookEar(prefix: "/")].noteReader(
         lines, fault, lateMilliseconds: late, at: now)
     }
+    context.clock.gate?.wake()
   }
 
   package func noteLoss(_ cache: String, source: String) {
     let now = context.clock.monotonicMilliseconds()
-    states.withLock { $0[cache]?.ears[source]?.noteLoss(at: now) }
+    change(cache, source) { $0?.noteLoss(at: now) }
   }
 
   /// Called when a program has reported uploads over the HTTP API.
   package func noteUploads(_ cache: String) { states.withLock { $0[cache]?.uploadCount += 1 } }
 
+  private func change(_ cache: String, _ source: String, _ body: (inout HookEar?) -> Void) {
+    let hasChanged = states.withLock { states in
+      var ear = states[cache]?.ears[source]
+      body(&ear)
+      defer { states[cache]?.ears[source] = ear }
+      return states[cache]?.ears[source] != ear
+    }
+    if hasChanged { context.clock.gate?.wake() }
+  }
+
   // MARK: State and faults
+
+  /// The wall time up to which this sidecar's last process certainly ran; nil unless downtime counts.
+  package func downSince(of cache: String) -> Int64? { states.withLock { $0[cache]?.downSince } }
 
   package func ears(of cache: String) -> [String: HookEar] { states.withLock { $0[cache]?.ears ?? [:] } }
 
@@ -231,12 +247,16 @@ package final class HearingKeeper: Sendable {
   /// Must be called before the first hook listens for the cache.
   func open(_ cache: SidecarCache) async throws(SidecarStoreError) {
     let reading = try await records.read(cache.name, maxAgeMilliseconds: 0)
+    let last = downtime == nil ? nil : reading.hearing.records[name]
+    let added = try await downtime?.add(since: last, cache.policy, at: context.now()) ?? 0
     // Read the time after the store has answered, as in `look`.
     let now = try await context.now()
     let monotonic = context.clock.monotonicMilliseconds()
-    let state = HearingState(of: name, in: reading.hearing, cache.policy, at: now, steady: monotonic)
+    let state = HearingState(
+      of: name, in: reading.hearing, cache.policy, at: now, steady: monotonic, addedMilliseconds: added)
     states.withLock { states in
       states[cache.name, default: Cache()].state = state
+      states[cache.name]?.downSince = last?.aliveWallMilliseconds
       // For questions before the first round.
       states[cache.name]?.hearing = reading.hearing
       states[cache.name]?.lookedAt = (now.storeMilliseconds, monotonic)
@@ -244,12 +264,15 @@ package final class HearingKeeper: Sendable {
     cache.take(heardTime(of: cache, reading, at: now.storeMilliseconds))
   }
 
-  /// Runs until cancelled.
+  /// Runs until cancelled. A sidecar that is alone writes its record seldom, and so once more at the end.
   func run() async {
     while true {
       await look()
-      do { try await context.clock.sleepUntilTick() } catch { return }
+      do { try await context.clock.sleepUntilTick() } catch { break }
     }
+    guard context.clock.isAlone, !context.store.figures.isStateBlocked else { return }
+    states.withLock { states in for cache in states.keys { states[cache]?.writtenAt = nil } }
+    await look()
   }
 
   /// Runs one round. `run` does this every second.
@@ -268,6 +291,10 @@ package final class HearingKeeper: Sendable {
     report(faults, of: cache.name)
     let (time, monotonic) = (try await context.store.leaseTime(), context.clock.monotonicMilliseconds())
     guard let own = states.withLock({ $0[cache.name] }), let state = own.state else { return }
+    if own.hasNews || own.ears.values.contains(where: { $0.hasLosses(at: monotonic) }) { context.clock.gate?.wake() }
+    if state.suspectsStop(at: time, steady: monotonic) {
+      await downtime?.add(state.stoppedMilliseconds(at: time, steady: monotonic), cache.policy)
+    }
     let isChange =
       state.record.isDeaf == faults.isEmpty || own.isCutOff || state.suspectsStop(at: time, steady: monotonic)
     let maxAge = isChange ? 0 : min(Self.idleReadingMilliseconds, cache.policy.hearingBeatMilliseconds)
@@ -316,7 +343,8 @@ package final class HearingKeeper: Sendable {
     // The record says since when the cache is silent, and to other sidecars since when this one is away.
     let isUrgent =
       hasCompany || policy.silenceMilliseconds != nil && state.record.reportedAtMilliseconds > own.writtenAt ?? 0
-    let beat = isUrgent ? policy.hearingBeatMilliseconds : CacheHearing.beatMilliseconds
+    let usual = context.clock.isAlone ? policy.loneBeatMilliseconds : CacheHearing.beatMilliseconds
+    let beat = isUrgent ? policy.hearingBeatMilliseconds : usual
     guard own.hasNews || own.writtenAt.map({ time - $0 >= beat }) ?? true else { return false }
     own.writtenAt = time
     return true
@@ -347,33 +375,5 @@ package final class HearingKeeper: Sendable {
       return isTold ? HearingRecord.toldChecksum : nil
     }
     return CRC32C.checksum(Array("\(source) \(ear.prefix)".utf8))
-  }
-
-  /// Logs each fault once, and again every hour while it lasts.
-  private func report(_ faults: [Fault], of cache: String) {
-    let now = context.clock.monotonicMilliseconds()
-    let (news, mended) = states.withLock { states -> ([Fault], [String]) in
-      guard var own = states[cache] else { return ([], []) }
-      defer { states[cache] = own }
-      let news = faults.filter { fault in
-        guard let logged = own.logged[fault.source] else { return true }
-        return logged.fault.kind != fault.fault.kind || now - logged.at >= Self.repeatMilliseconds
-      }
-      let mended = own.logged.keys.filter { source in !faults.contains { $0.source == source } }.sorted()
-      for source in mended { own.logged[source] = nil }
-      for fault in news { own.logged[fault.source] = (fault.fault, now) }
-      return (news, mended)
-    }
-    for fault in news {
-      logger.error(
-        "a cache is not heard: none of its entries expires until it is",
-        metadata: [
-          "cache": "\(cache)", "source": "\(fault.source)", "reason": "\(fault.fault.reason)",
-          "remedy": "\(remedy(fault, of: cache))",
-        ])
-    }
-    for source in mended {
-      logger.info("a cache is heard again", metadata: ["cache": "\(cache)", "source": "\(source)"])
-    }
   }
 }

@@ -23,9 +23,8 @@ package final class InsightKeeper: Sendable {
   /// At least this many entries are counted in a millisecond. The last count may have found far fewer than there are now.
   private static let countedPerMillisecond: Int64 = 1_000
   private static let lookMilliseconds: Int64 = 60_000
-  private static let ticksPerMinute = 60
-  private static let ticksPerSave = 300
-  private static let ticksPerHour = 3_600
+  private static let minuteMilliseconds: Int64 = 60_000
+  private static let (saveMinutes, forgetMinutes): (Int64, Int64) = (5, 60)
   private static let pageItems = 1_000
 
   private let context: SidecarContext
@@ -76,6 +75,7 @@ package final class InsightKeeper: Sendable {
   private var hasCompany: Bool { context.caches.values.contains { hearing.account(of: $0).hasCompany } }
 
   package func noteLook() {
+    context.clock.gate?.wake()
     let now = context.clock.monotonicMilliseconds()
     state.withLock { $0.lookedAt = now }
   }
@@ -151,16 +151,15 @@ package final class InsightKeeper: Sendable {
   }
 
   private func keepFiles() async {
-    var ticks = 0
+    let begun = context.clock.monotonicMilliseconds()
+    var minute: Int64 = 0
     while true {
       do { try await context.clock.pauseUntilTick() } catch { break }
-      ticks += 1
       files.flush()
-      if ticks % Self.ticksPerMinute == 0 {
-        passMinute()
-        if ticks % Self.ticksPerHour == 0 { forgetOld() }
-        if ticks % Self.ticksPerSave == 0 { files.save(at: position, isLast: false) }
-      }
+      let last = exchange(&minute, with: (context.clock.monotonicMilliseconds() - begun) / Self.minuteMilliseconds)
+      if minute > last { passMinute() }
+      if minute / Self.forgetMinutes > last / Self.forgetMinutes { forgetOld() }
+      if minute / Self.saveMinutes > last / Self.saveMinutes { files.save(at: position, isLast: false) }
     }
     passMinute()
     files.flush()

@@ -10,6 +10,8 @@ import Synchronization
 /// session's lease, and writes it again at each beat. `BeatWatch` defines when a node is late or down.
 package final class NodeBeats: Sendable {
   package static let standardInterval: Int64 = 30_000
+  /// Replaces the standard on a node with one member. No program can read its key while it is down.
+  private static let loneInterval: Int64 = 7_200_000
   private static let tickMilliseconds = SidecarClock.tickMilliseconds
   /// The time for which nodes that are down are still shown.
   private static let memoryMilliseconds: Int64 = 86_400_000
@@ -38,7 +40,7 @@ package final class NodeBeats: Sendable {
   private let prefix: Bytes
   private let name: String
   private let record: NodeRecord
-  private let interval: Int64
+  private let givenInterval: Int64
   private let clock: SidecarClock
   private let logger: Logger
   private let state = Mutex(State())
@@ -51,10 +53,8 @@ package final class NodeBeats: Sendable {
     self.store = store
     prefix = layout.allNodes
     self.name = name
-    var metadata = metadata
-    metadata[NodeRecord.intervalName] = String(intervalMilliseconds)
     record = NodeRecord(address: address, metadata: metadata)
-    interval = intervalMilliseconds
+    givenInterval = intervalMilliseconds
     self.clock = clock
     self.logger = logger
   }
@@ -81,22 +81,27 @@ package final class NodeBeats: Sendable {
     }
   }
 
+  private var interval: Int64 {
+    givenInterval == Self.standardInterval && clock.isAlone ? Self.loneInterval : givenInterval
+  }
+
   private var now: MonotonicTime { MonotonicTime(nanoseconds: clock.monotonicMilliseconds() * 1_000_000) }
 
   // MARK: Beating
 
-  /// Runs until the session ends. Failed requests are repeated while the lease may still exist: a key that disappears
+  /// Runs until the session ends or the interval changes. Failed requests are repeated while the lease may still exist: a key that disappears
   /// and comes back would look like a node that has restarted.
   private func beat() async throws {
+    let interval = interval
     var session = SessionWatch(ttlMilliseconds: interval, grantedAt: clock.monotonicMilliseconds())
     let lease = try await store.openSession(ttlMilliseconds: interval)
     do {
       var step = 0
-      while true {
+      while interval == self.interval {
         let issuedAt = clock.monotonicMilliseconds()
         do {
           // The lease is renewed three times a beat.
-          if step % 3 == 0 { try await write(lease) }
+          if step % 3 == 0 { try await write(lease, interval) }
           if step > 0 {
             guard try await store.keepSession(lease) else { throw Ended() }
             session.renewed(issuedAt: issuedAt)
@@ -106,7 +111,10 @@ package final class NodeBeats: Sendable {
         } catch let error as SidecarStoreError {
           guard case .unavailable = error, !session.isOverdue(at: clock.monotonicMilliseconds()) else { throw error }
         }
-        try await clock.sleep(session.intervalMilliseconds)
+        if interval == givenInterval { try await clock.sleep(session.intervalMilliseconds) }
+        while interval != givenInterval, clock.isAlone, now.milliseconds - issuedAt < session.intervalMilliseconds {
+          try await clock.sleepUntilTick()
+        }
       }
     } catch {
       await end(lease)
@@ -114,7 +122,9 @@ package final class NodeBeats: Sendable {
     }
   }
 
-  private func write(_ lease: LeaseID) async throws {
+  private func write(_ lease: LeaseID, _ interval: Int64) async throws {
+    var record = record
+    record.metadata[NodeRecord.intervalName] = String(interval)
     let put = PutRequest(prefix + Bytes(name), record.bytes, lease: lease)
     let outcomes = try await store.commit([Transition(operations: [.put(put)])])
     guard outcomes.first?.revision != nil else { throw Ended() }
@@ -202,8 +212,9 @@ package final class NodeBeats: Sendable {
   /// Checks the nodes once a tick. While the store does not answer, their states do not change. When it answers again,
   /// all nodes are read.
   private func judge() async {
-    let patience = interval / 3 + 2 * Self.tickMilliseconds
     while (try? await clock.sleepUntilTick()) != nil {
+      let patience = clock.isAlone ? .max : interval / 3 + 2 * Self.tickMilliseconds
+      if view.nodes.contains(where: { $0.name != name && $0.node.state != .down }) { clock.gate?.wake() }
       let now = now
       let mustLook = state.withLock { state -> Bool in
         guard let heardAt = state.heardAt else { return false }

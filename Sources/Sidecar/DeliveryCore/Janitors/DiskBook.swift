@@ -14,8 +14,8 @@ package struct DiskBook: Sendable {
   }
 
   private struct Round {
-    /// Sequence number of its last eviction.
-    var through: UInt64
+    /// Sequence number of its last eviction, by cache.
+    var through: [String: UInt64]
     var mostUnsized: Int
   }
 
@@ -35,7 +35,8 @@ package struct DiskBook: Sendable {
 
   package init() {}
 
-  package mutating func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64, at now: Int64) {
+  package mutating func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, at now: Int64) {
+    guard let workedThrough = workedThrough ?? measurements[subscriber]?.workedThrough else { return }
     measurements[subscriber] = Measurement(report: report, workedThrough: workedThrough, toldAtMilliseconds: now)
   }
 
@@ -72,7 +73,10 @@ package struct DiskBook: Sendable {
         return nil
       }
       let round = rounds[resource]?[disk]
-      if let round, measurements.contains(where: { needed[$0.report.cache] != nil && $0.workedThrough < round.through })
+      if let round,
+        measurements.contains(where: {
+          needed[$0.report.cache] != nil && $0.workedThrough < round.through[$0.report.cache] ?? 0
+        })
       {
         return nil
       }
@@ -107,8 +111,17 @@ package struct DiskBook: Sendable {
     return needed
   }
 
-  /// Records that entries have been evicted for this shortage, up to this sequence number.
-  package mutating func noteEvicted(for shortage: DiskShortage, through: UInt64) {
+  /// Records that entries have been evicted for this shortage, up to these sequence numbers.
+  package mutating func noteEvicted(for shortage: DiskShortage, through: [String: UInt64]) {
     rounds[shortage.resource, default: [:]][shortage.disk] = Round(through: through, mostUnsized: shortage.mostUnsized)
+  }
+}
+
+extension JanitorReport.Disk {
+  /// Whether less is free than the policy asks for.
+  package func isShort(under policy: CachePolicy) -> Bool {
+    DiskResource.allCases.contains { resource in
+      room(for: resource).map { $0.free < resource.floor(of: policy)?.bytes(ofDisk: $0.total) ?? 0 } == true
+    }
   }
 }

@@ -20,7 +20,7 @@ package struct FolderNews: Hashable, Sendable {
   package var kind: Kind
   /// 0 if it is unknown.
   package var sizeBytes: Int64
-  /// For `found` and for what a log has recorded: how long it has been unused.
+  /// For `found`, `touched` and what a log has recorded: how long it has been unused.
   package var idleMilliseconds: Int64
 
   package init(_ key: Bytes, _ kind: Kind, sizeBytes: Int64 = 0, idleMilliseconds: Int64 = 0) {
@@ -32,17 +32,19 @@ package struct FolderNews: Hashable, Sendable {
 
   package var request: EntryRequest {
     switch kind {
-    case .opened, .touched: return sizeBytes > 0 ? .read(sizeBytes: sizeBytes) : .hit
+    case .opened,
+      .touched where idleMilliseconds == 0:
+      return sizeBytes > 0 ? .read(sizeBytes: sizeBytes) : .hit
     case .written: return .register(EntryRegistration(sizeBytes: sizeBytes))
     case .removed, .absent: return .evict
     case .found:
       var registration = EntryRegistration(sizeBytes: sizeBytes, idleMilliseconds: idleMilliseconds)
       registration.correctsSize = true
       return .register(registration)
-    case .loggedRead, .loggedWrite:
+    case .touched, .loggedRead, .loggedWrite:
       var use = EntryRegistration(
         sizeBytes: sizeBytes > 0 ? sizeBytes : nil, idleMilliseconds: max(1, idleMilliseconds))
-      use.lateUse = kind == .loggedRead ? .read : .write
+      use.lateUse = kind == .loggedWrite ? .write : .read
       return .register(use)
     }
   }

@@ -31,7 +31,11 @@ package struct HearingState: Hashable, Sendable {
   private var offsetMilliseconds: Int64
 
   /// Called when the sidecar `name` starts. `hearing` has the records of all sidecars, and `steady` is the process's clock.
-  package init(of name: String, in hearing: CacheHearing, _ policy: CachePolicy, at now: StoreMoment, steady: Int64) {
+  /// `addedMilliseconds` of its downtime have been added to the store's clock.
+  package init(
+    of name: String, in hearing: CacheHearing, _ policy: CachePolicy, at now: StoreMoment, steady: Int64,
+    addedMilliseconds: Int64 = 0
+  ) {
     let time = now.storeMilliseconds
     offsetMilliseconds = steady - time
     record = hearing.records[name] ?? HearingRecord()
@@ -48,7 +52,9 @@ package struct HearingState: Hashable, Sendable {
       let stopped = min(max(0, real - passed), CachePolicy.maxTTLMilliseconds)
       unsaved.add(stop: Span(from: last.aliveAtMilliseconds, until: time, stoppedMilliseconds: stopped))
       let lived = hasOthers ? 0 : CacheHearing.beatMilliseconds + Self.lateBeatMilliseconds
-      absence = Span(from: last.aliveAtMilliseconds + lived, until: time, stoppedMilliseconds: stopped)
+      absence = Span(
+        from: min(last.aliveAtMilliseconds + lived, time - addedMilliseconds), until: time, stoppedMilliseconds: stopped
+      )
       if !record.isDeaf, max(passed, real) > Self.restartGraceMilliseconds { record.unheardUntilMilliseconds = time }
     }
     live(at: now)
@@ -69,12 +75,14 @@ package struct HearingState: Hashable, Sendable {
 
   /// Whether the store's clock seems to have stood still. Only a fresh answer of the store proves it.
   package func suspectsStop(at now: Int64, steady: Int64) -> Bool {
-    steady - now - offsetMilliseconds >= Self.leastStopMilliseconds
+    stoppedMilliseconds(at: now, steady: steady) >= Self.leastStopMilliseconds
   }
+
+  package func stoppedMilliseconds(at now: Int64, steady: Int64) -> Int64 { steady - now - offsetMilliseconds }
 
   /// Called after the store has answered. `wasCutOff`: it had not answered the time before.
   package mutating func reachedStore(at now: Int64, steady: Int64, wasCutOff: Bool) {
-    let stopped = suspectsStop(at: now, steady: steady) ? steady - now - offsetMilliseconds : 0
+    let stopped = suspectsStop(at: now, steady: steady) ? stoppedMilliseconds(at: now, steady: steady) : 0
     offsetMilliseconds = min(offsetMilliseconds + stopped, steady - now)
     guard stopped > 0 || wasCutOff else { return }
     let span = Span(from: record.aliveAtMilliseconds, until: now, stoppedMilliseconds: stopped)

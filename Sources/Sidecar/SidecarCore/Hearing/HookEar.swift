@@ -143,6 +143,8 @@ package struct HookEar: Hashable, Sendable {
 
   package mutating func noteLoss(at now: Int64) { lossesUntilMilliseconds = now + Self.lossMemoryMilliseconds }
 
+  package func hasLosses(at now: Int64) -> Bool { now < lossesUntilMilliseconds }
+
   /// Nil while the hook works.
   package func fault(at now: Int64) -> HearingFault? {
     if now > readerDueMilliseconds {
@@ -159,7 +161,7 @@ package struct HookEar: Hashable, Sendable {
       return .outsidePrefix(prefix: prefix, example: total.outsideExample ?? "")
     }
     if kind == .log, let since = behindSinceMilliseconds, now - since > Self.maxBehindMilliseconds { return .behind }
-    guard now < lossesUntilMilliseconds else { return nil }
+    guard hasLosses(at: now) else { return nil }
     guard kind == .folder else { return .lostReports }
     return .folder(
       reason: "the kernel's queue of events has overflowed",

@@ -17,7 +17,9 @@ package struct LogTailHook: Sendable {
   private let failures: FailureLog
   private let waits: FailureLog
 
-  private static let pollInterval = Duration.milliseconds(250)
+  private static let pollMilliseconds: Int64 = 250
+  /// More than `LogTail` reads a rotated file.
+  private static let quietPolls = 128
   private static let backoff = Backoff(firstMilliseconds: 250, longestMilliseconds: 10_000)
 
   /// `statePath` is the file for the position. Its folder must exist. `threads` read the log.
@@ -61,9 +63,11 @@ package struct LogTailHook: Sendable {
 
   /// Runs until the task is cancelled.
   package func run() async {
+    let poll = FilePoll([path], intervalMilliseconds: Self.pollMilliseconds, quietPolls: Self.quietPolls)
     while !Task.isCancelled {
       do {
         if let chunk = try await threads.runIfActive({ try tail.next() }) {
+          poll.reset()
           reportLost(chunk.lostFiles)
           await perform(chunk)
           // If the task was cancelled in the middle, the same lines are read again next time.
@@ -73,7 +77,7 @@ package struct LogTailHook: Sendable {
         } else {
           sidecar.hearing.noteLog(mapping.cache, source: path, try await threads.runIfActive { tail.fault() })
           sidecar.hearing.noteLog(mapping.cache, source: path, isBehind: false)
-          try await Task.sleep(for: Self.pollInterval)
+          try await poll.pause()
         }
       } catch is CancellationError {
         return

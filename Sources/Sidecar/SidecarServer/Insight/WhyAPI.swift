@@ -33,7 +33,8 @@ struct WhyAPI: Sendable {
     let lastUse = [story.used?.at, story.registered?.at].compactMap(\.self).max() ?? now
     let decision = await cache.folder?.explain(key, lastUseMilliseconds: lastUse) ?? []
     let text = story.state == .unknown && !decision.isEmpty ? [] : story.sentences(at: now, rememberedSince: since)
-    return Self.encoded(story, cache.name, key, text: text + decision, since: since)
+    let first = story.state == .unknown && decision.isEmpty ? cache.folder?.firstPass : nil
+    return Self.encoded(story, cache.name, key, text: text + decision + (first.map { [$0] } ?? []), since: since)
   }
 
   private static func present(_ view: EntryView, _ aging: Aging) -> EntryStory.Present {

@@ -52,6 +52,9 @@ final class SimulatedSidecar: @unchecked Sendable {
   private var sleepers: [Int: CheckedContinuation<Void, any Error>] = [:]
   private var steps: [Int: () throws -> Void] = [:]
   private var lastNumber = 0
+  /// Time that only this process's clocks have counted, as after a suspend.
+  var suspendedMilliseconds: Int64 = 0
+  private(set) lazy var gate = IdleGate { [unowned self] in member.life?.machine.cluster.members.count == 1 }
   private var isAwake = false
   /// Steps that became due while the process was paused.
   private var deferred: [Int] = []
@@ -67,7 +70,8 @@ final class SimulatedSidecar: @unchecked Sendable {
   }
 
   private func run() async {
-    var setup = Sidecar.Setup(policies: Self.policies)
+    var setup = Sidecar.Setup(policies: world.policies)
+    if world.countsDowntime { setup.downtime = Downtime { [unowned self] in await advanceClock($0) } }
     if world.mistake == .settlesAlone {
       setup.policies[0] = try! setup.policies[0].overlaid(by: ["subscribers": "janitor"])
     }
@@ -143,12 +147,21 @@ final class SimulatedSidecar: @unchecked Sendable {
 
   /// No simulated clock is right.
   private var clock: SidecarClock {
-    let now: @Sendable () -> Int64 = { [unowned self] in member.time(world.now).milliseconds }
+    let now: @Sendable () -> Int64 = { [unowned self] in member.time(world.now).milliseconds + suspendedMilliseconds }
     var clock = SidecarClock(monotonicMilliseconds: now, wallMilliseconds: now)
     clock.sleep = { [unowned self] in try await sleep($0) }
-    clock.pause = clock.sleep
+    (clock.pause, clock.gate) = (clock.sleep, gate)
     clock.random = { [unowned self] in generator.next() }
     return clock
+  }
+
+  private func advanceClock(_ milliseconds: Int64) async {
+    await withCheckedContinuation { done in
+      after(microseconds: 0) { [self] in
+        try world.turn(member, [.advanceClock(milliseconds: milliseconds)])
+        wake { done.resume() }
+      }
+    }
   }
 
   func sleep(_ milliseconds: Int64) async throws {

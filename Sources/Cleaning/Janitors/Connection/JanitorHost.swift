@@ -1,0 +1,16 @@
+import DeliveryCore
+import HostSupport
+
+/// The sidecar, for a janitor in the same process. The calls may block.
+package protocol JanitorHost {
+  var link: FolderLink { get }
+  /// The wall time since which no process has watched the folder; nil unless that time is to count as idle time.
+  var downSince: Int64? { get }
+  /// Whether the machine was off for that time.
+  var wasOff: Bool { get }
+
+  func note(_ tracking: FolderMonitor.Tracking)
+  func answer(_ request: FolderRequest) throws(IndexClient.Failure) -> FolderAnswer
+  /// Returns the bytes that the policy keeps free.
+  func take(_ report: JanitorReport) -> Int64?
+}

@@ -1,0 +1,103 @@
+import ArgumentParser
+import FolderCore
+import FolderIO
+import Glibc
+import HostSupport
+import SidecarCore
+
+struct UndoCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "undo", abstract: "List the trash, or restore what is in it.",
+    discussion: """
+      Without arguments, it lists the trash of the folder that you are in, or of all that you watch. An entry stays in the trash for \
+      its grace. No file is ever overwritten. The watch need not be running.
+      """)
+
+  @Argument(help: ArgumentHelp("Restore this file, or all that was below this folder.", valueName: "path"))
+  var paths: [String] = []
+
+  @Flag(help: "Restore all that it would list.")
+  var all = false
+
+  @Flag(help: "Only list what these paths would restore.")
+  var list = false
+
+  private typealias Found = (trash: Trash, record: TrashRecord, path: String, item: TrashQueue.Item)
+
+  func run() throws {
+    if paths.contains("") { throw ValidationError("a path is empty") }
+    let usual =
+      Self.root(of: resolvedPath(".")).map { [$0] } ?? LocalWatch.all.compactMap(\.root).filter(RootGuard.hasBeenKept)
+    // A path outside of every cache may be a key.
+    let wanted = paths.map { path in
+      Self.root(of: resolvedPath(path)) == nil ? usual.map { resolvedPath("\($0)/\(path)") } : [resolvedPath(path)]
+    }
+    let entries = try Set(paths.isEmpty ? usual : wanted.joined().compactMap(Self.root)).sorted().flatMap(Self.entries)
+    for (path, places) in zip(paths, wanted) where !list && !entries.contains(where: { Self.matches($0, places) }) {
+      throw CommandFailure(
+        "\(path) is not in a trash, so nothing was restored; `leasehold undo` lists what is", code: .unknown)
+    }
+    let places = Array(wanted.joined())
+    let found = entries.filter { paths.isEmpty || Self.matches($0, places) }
+    guard !found.isEmpty else { return Console.say("The trash is empty.") }
+    if list || paths.isEmpty && !all { show(found) } else { try restore(found) }
+  }
+
+  private static func matches(_ found: Found, _ places: [String]) -> Bool {
+    places.contains { (found.path.path(below: $0) ?? $0.path(below: found.path)) != nil }
+  }
+
+  private static func root(of path: String) -> String? {
+    sequence(first: Array(path.utf8), next: \.parentPath).prefix { !$0.isEmpty }.map(\.pathText).first(
+      where: RootGuard.hasBeenKept)
+  }
+
+  /// The last deletion of each path.
+  private static func entries(in path: String) throws -> [Found] {
+    let root = try FolderRoot(path: path)
+    let trash = try Trash(in: root)
+    let (items, records) = try trash.leftovers()
+    let sizes = Dictionary(items.map { ($0.name, $0.bytes) }, uniquingKeysWith: max)
+    var (latest, unknown): ([FolderPath: Found], _) = ([:], items.count)
+    for var item in items {
+      guard let record = records[item.name], record.parts.allSatisfy({ sizes[$0.name] != nil }) else { continue }
+      item.bytes = record.parts.reduce(0) { $0 + (sizes[$1.name] ?? 0) }
+      latest[record.path] = (trash, record, root.shown(record.path), item)
+      unknown -= record.parts.count
+    }
+    if unknown > 0 {
+      Console.complain(
+        "\(path)/\(FolderRules.trashName) also has \(Figures.count(unknown, "name")), partly deleted or without a known path"
+          .printable)
+    }
+    return latest.values.sorted { $0.path < $1.path }
+  }
+
+  private func show(_ found: [Found]) {
+    var table = TextTable([.right("DELETED"), .right("SIZE"), .left("PATH")])
+    for (_, _, path, item) in found {
+      let seconds = Double(wallMilliseconds() - item.movedAtMilliseconds) / 1_000
+      table.add(["\(Figures.duration(seconds: seconds)) ago", Figures.bytes(item.bytes), path.printable])
+    }
+    for line in table.lines() { print(line) }
+    Console.complain("`leasehold undo PATH` restores some, and `leasehold undo --all` all of them.")
+  }
+
+  private func restore(_ found: [Found]) throws {
+    var failures = 0
+    for (trash, record, path, _) in found {
+      let reason: String?
+      do {
+        reason =
+          [.replaced: "a newer file is there", .notInTrash: "its grace has just ended"][try trash.restore(record)]
+      } catch { reason = error.code == EBUSY ? "its tool holds a lock, so try again" : error.description }
+      if let reason {
+        Console.complain("not restored: \(path.printable): \(reason)")
+      } else {
+        Console.say("restored \(path)")
+      }
+      if reason != nil { failures += 1 }
+    }
+    if failures > 0 { throw ExitCode.failure }
+  }
+}

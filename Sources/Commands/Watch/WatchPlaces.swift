@@ -1,0 +1,70 @@
+import CLinux
+import FolderCore
+import FolderIO
+import HostSupport
+import SidecarCore
+
+/// Finds the data directory of each folder of a `leasehold watch`, or chooses a new one.
+struct WatchPlaces {
+  /// The flags of these names.
+  let cache: String?
+  let dataDirectory: String?
+
+  func watches(of roots: [String]) throws -> [LocalWatch] {
+    let given = dataDirectory.map(FileAccess.absolute)
+    if let given, roots.count == 1 {
+      let former = LocalWatch(cache: "", dataDirectory: given)
+      return [
+        try checked(
+          LocalWatch(cache: cache ?? WatchFlags.cacheName(of: former) ?? Self.name(roots[0]), dataDirectory: given),
+          roots[0])
+      ]
+    }
+    guard let place = given ?? LocalWatch.usualPlace else {
+      throw CommandFailure("this user has no home for Leasehold's data: name a folder with --data-dir", code: .usage)
+    }
+    func watch(_ name: String) -> LocalWatch { LocalWatch(cache: name, dataDirectory: "\(place)/\(name)") }
+    if let cache { return [try checked(watch(cache), roots[0])] }
+    return roots.reduce(into: []) { chosen, root in
+      let (taken, usual) = (chosen.map(\.cache), Self.name(root))
+      let known = ([watch(usual)] + LocalWatch.all(in: place)).filter { !taken.contains($0.cache) }
+      let moved = known.filter { Self.mayHaveMoved($0, to: root) }
+      var own =
+        known.first { $0.root == root } ?? moved.first { $0[.identity] == Self.identity(of: root) }
+        ?? moved.first { $0.cache == usual }
+      var number = 0
+      while own == nil {
+        let name =
+          number < 2 ? Self.name(root, parts: number + 1) : "\(usual.prefix(CachePolicy.maxNameBytes / 2))-\(number)"
+        if !taken.contains(name), watch(name).root == nil { own = watch(name) }
+        number += 1
+      }
+      chosen += own.map { [$0] } ?? []
+    }
+  }
+
+  private func checked(_ watch: LocalWatch, _ root: String) throws -> LocalWatch {
+    guard let other = watch.root, other != root, !Self.mayHaveMoved(watch, to: root) else { return watch }
+    throw CommandFailure(
+      "\(watch.dataDirectory) has the data of \(other): choose another --cache or --data-dir, or remove that data")
+  }
+
+  /// The trash moves with its folder.
+  private static func mayHaveMoved(_ watch: LocalWatch, to root: String) -> Bool {
+    guard let former = watch.root, RootGuard.hasBeenKept(root) else { return false }
+    return !RootGuard.hasBeenKept(former) || realPath(former) == root
+  }
+
+  /// Stays the same when the folder moves within its file system.
+  static func identity(of root: String) -> String {
+    var (inode, birth): (UInt64, UInt64) = (0, 0)
+    return leasehold_file_birth(root, &inode, &birth) == 0 ? "\(inode) \(birth)" : root
+  }
+
+  /// The last names of the path, with what a cache's name may have.
+  private static func name(_ root: String, parts: Int = 1) -> String {
+    let last = root.split(separator: "/").suffix(parts).map { $0.drop { $0 == "." } }.joined(separator: "-")
+    let name = last.map { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) ? $0 : "_" }
+    return name.isEmpty ? "cache" : String(name.prefix(CachePolicy.maxNameBytes))
+  }
+}

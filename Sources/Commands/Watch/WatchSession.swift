@@ -1,0 +1,37 @@
+import CacheSidecar
+import ClusterNode
+import NIOPosix
+
+/// The part that `leasehold watch` has in the node of one folder.
+struct WatchSession {
+  /// Smaller states gain too little.
+  private static let minPackedBytes: Int64 = 4 << 20
+
+  let console: WatchConsole
+  let disks: SharedDisks
+  let countsDowntime: Bool
+  /// See `JanitorHost.wasOff`.
+  let wasOff: Bool
+  /// The node has no data yet.
+  let isNew: Bool
+  /// See `JanitorProgram.fruitlessBytes`.
+  let fruitlessBytes: Int64
+  let termination = Termination()
+  /// Set when it is open.
+  var node: Node?
+
+  func complete(_ setup: inout Sidecar.Setup) {
+    setup.disks = disks
+    guard countsDowntime, let node else { return }
+    setup.downtime = Downtime { await node.advanceLeaseClock(byMilliseconds: $0) }
+  }
+
+  /// Called after the first scan.
+  func endStart() {
+    Allocator.returnFreedMemory()
+    // The registration of a whole folder leaves the pages of the state's index half empty.
+    guard isNew, let node, node.quota.usedBytes >= Self.minPackedBytes else { return }
+    // The node logs a failure, and goes on with the former file.
+    node.defragment(on: MultiThreadedEventLoopGroup.singleton.any()) { _ in }
+  }
+}

@@ -1,0 +1,162 @@
+import FolderCore
+import FolderIO
+import FoundationEssentials
+import Glibc
+import HostSupport
+
+/// The systemd user unit of a `leasehold watch`.
+enum WatchUnit {
+  private static let startPolls = 600
+  private static let startPause = Duration.milliseconds(100)
+
+  private static var environment: [String: String] { ProcessInfo.processInfo.environment }
+  private static var folder: String {
+    let given = environment["XDG_CONFIG_HOME"].flatMap { $0.hasPrefix("/") ? $0 : nil }
+    return (given ?? "\(environment["HOME"] ?? "")/.config") + "/systemd/user"
+  }
+
+  /// False without systemd.
+  static var isMachineStopping: Bool {
+    (try? ChildProcess.output(of: ["systemctl", "is-system-running"]))?.text == "stopping"
+  }
+
+  /// Replaces the units that these folders have. `confirm` asks the usual questions while none of them runs.
+  static func install(_ folders: [WatchedFolder], arguments: [String], confirm: () async throws -> Bool) async throws {
+    do { try systemctl("show-environment") } catch {
+      throw CommandFailure(
+        "\(error). --install needs systemd and a login of this user, not su or sudo; `leasehold clean` also runs from cron"
+      )
+    }
+    let (watches, name) = (folders.map(\.watch), "leasehold-watch-\(folders[0].watch.cache).service")
+    let former = try units(of: watches)
+    if !former.contains(name), realPath("\(folder)/\(name)") != nil {
+      throw CommandFailure(
+        "\(folder)/\(name) exists and has other data: remove it, or choose another name with --cache")
+    }
+    for unit in former { try systemctl("stop", unit) }
+    do {
+      guard try await confirm() else { throw CommandFailure("interrupted: nothing was installed") }
+    } catch {
+      for unit in former { try systemctl("start", unit) }
+      throw error
+    }
+    for unit in former { try remove(unit) }
+    for watch in watches { try watch.write(.unit, name) }
+    if let reason = WholeFile.makeFolder(folder)
+      ?? WholeFile.replace("\(folder)/\(name)", with: Array(text(arguments).utf8))
+    {
+      throw CommandFailure("the unit cannot be written to \(folder): \(reason)")
+    }
+    try systemctl("daemon-reload")
+    try systemctl("enable", "--now", "\(folder)/\(name)")
+    for _ in 0..<startPolls where !watches.allSatisfy(\.isRunning) { try await Task.sleep(for: startPause) }
+    let log = "`journalctl --user-unit \(name)`"
+    guard watches.allSatisfy(\.isRunning) else {
+      throw CommandFailure("\(name) is installed, but does not answer: see \(log)")
+    }
+    Console.say("Installed and started \(folder)/\(name). \(log) shows its log.")
+    let lingers =
+      getpwuid(getuid()).flatMap { realPath("/var/lib/systemd/linger/\(String(cString: $0.pointee.pw_name))") } != nil
+    Console.say(
+      lingers
+        ? "It starts at boot, and outlasts a logout."
+        : "It runs while you are logged in. To outlast a logout, run `loginctl enable-linger`.")
+  }
+
+  static func uninstall(_ folders: [(root: String, watch: LocalWatch)]) throws {
+    if let unknown = folders.first(where: { $0.watch.root == nil }) {
+      throw CommandFailure(
+        "\(unknown.root) has no data in \(unknown.watch.dataDirectory): check the folder and --data-dir", code: .unknown
+      )
+    }
+    for unit in try units(of: folders.map(\.watch)) {
+      try remove(unit)
+      Console.say("removed \(unit)")
+    }
+    if let busy = folders.first(where: \.watch.isRunning) {
+      throw CommandFailure("\(busy.root) is being watched: stop that process first")
+    }
+    for (root, watch) in folders {
+      if RootGuard.hasBeenKept(root) {
+        do { try Trash(in: FolderRoot(path: root)).remove() } catch {
+          throw CommandFailure("the trash of \(root) cannot be removed: \(error)")
+        }
+      }
+      try removeData(of: watch)
+      Console.say("removed the data and the trash of \(root); its files stay")
+    }
+  }
+
+  /// A `--data-dir` may hold other files too, and stays then.
+  private static func removeData(of watch: LocalWatch) throws {
+    let name = watch.cache
+    let own = [
+      "member", "api.sock", "events.sock", "etcd.sock", "length-limit-\(name)", "profiles-\(name)",
+      "chronicle-\(name).ring", "insight-\(name).state",
+    ]
+    for path in own.map({ "\(watch.dataDirectory)/\($0)" }) + LocalWatch.File.allCases.reversed().map(watch.path) {
+      for file in [path, path + ".new"] where realPath(file) != nil { try FileManager.default.removeItem(atPath: file) }
+    }
+    if rmdir(watch.dataDirectory) != 0 { Console.say("\(watch.dataDirectory) stays: \(describe(errno))") }
+  }
+
+  /// Refuses a unit that also watches other folders.
+  private static func units(of watches: [LocalWatch]) throws -> [String] {
+    let units = Set(watches.compactMap { $0[.unit] }).filter { realPath("\(folder)/\($0)") != nil }
+    for other in LocalWatch.all(in: Array(watches[0].dataDirectory.utf8).parentPath.pathText) {
+      guard let unit = other[.unit], units.contains(unit), let root = other.root,
+        !watches.contains(where: { $0.root == root })
+      else { continue }
+      throw CommandFailure("\(unit) also watches \(root): name all its folders", code: .usage)
+    }
+    return units.sorted()
+  }
+
+  private static func remove(_ unit: String) throws {
+    try systemctl("disable", "--now", unit)
+    if let reason = WholeFile.remove("\(folder)/\(unit)") {
+      throw CommandFailure("\(folder)/\(unit) cannot be removed: \(reason)")
+    }
+    try systemctl("daemon-reload")
+  }
+
+  private static func systemctl(_ words: String...) throws(CommandFailure) {
+    let command = ["systemctl", "--user"] + words
+    let (succeeded, text) = try ChildProcess.output(of: command)
+    if !succeeded { throw CommandFailure("`\(command.joined(separator: " "))` has failed: \(text)") }
+  }
+
+  private static func text(_ arguments: [String]) -> String {
+    // These decide where the data is, and which folders are personal.
+    let variables = ["HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME"].compactMap {
+      name in
+      environment[name].map { quoted("\(name)=\($0)") }
+    }
+    let words = [resolvedPath("/proc/self/exe")] + arguments.map { $0.replacing("$", with: "$$") }
+    return """
+      # Written by `leasehold watch --install`. Run that again to change it.
+      [Unit]
+      Description=Leasehold keeps cache folders clean
+
+      [Service]
+      Type=exec
+      Environment=\(variables.joined(separator: " "))
+      ExecStart=\(words.map(quoted).joined(separator: " "))
+      Restart=on-failure
+      RestartSec=30
+
+      [Install]
+      WantedBy=default.target
+
+      """
+  }
+
+  private static func quoted(_ word: String) -> String {
+    let parts = word.unicodeScalars.map { one -> String in
+      if one == "%" { return "%%" }
+      return one < " " || one == "\"" || one == "\\"
+        ? "\\x" + String(0x100 + one.value, radix: 16).dropFirst() : String(one)
+    }
+    return "\"\(parts.joined())\""
+  }
+}

@@ -1,0 +1,78 @@
+import FolderCore
+import FolderIO
+import Glibc
+import HostSupport
+import LogStorage
+import Settings
+import SidecarCore
+
+/// One folder of a `leasehold watch`. Each has a node and a data directory of its own, so it keeps its leases and pins in whichever
+/// company it is watched.
+struct WatchedFolder {
+  /// What a new node writes at once.
+  private static let minFreeBytes: Int64 = 512 << 10
+  /// If the watch starts later after a boot, programs may have used the folder meanwhile.
+  private static let maxBootMilliseconds: Int64 = 120_000
+
+  let root: String
+  let watch: LocalWatch
+  let setup: CacheSetup
+  let flags: WatchFlags
+  let hasData: Bool
+  /// Neither a watch nor a janitor has ever had this folder.
+  let isNew: Bool
+
+  /// Changes nothing. `given` are the settings that the user has typed.
+  init(_ root: String, _ watch: LocalWatch, _ setup: CacheSetup, given: [CachePolicy.Setting]) throws {
+    if let reason = RootGuard.refusal(of: root, dataDirectory: watch.dataDirectory)
+      ?? setup.folder.flatMap(RootGuard.refusal)
+    {
+      throw CommandFailure("\(root): \(reason)")
+    }
+    if setup.folder?.isDryRun == false, faccessat(AT_FDCWD, root, W_OK, AT_EACCESS) != 0, errno != ENOENT {
+      throw CommandFailure("\(root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
+    }
+    (self.root, self.watch, self.setup, flags) = (root, watch, setup, WatchFlags(watch, given))
+    hasData = DataDirectory.isEstablished(at: watch.dataDirectory)
+    isNew = !hasData && !RootGuard.hasBeenKept(root)
+  }
+
+  /// Makes the data directory. `downtime` is the flag, which later starts remember.
+  func prepare(downtime: WatchCommand.Downtime?) throws {
+    var reason = WholeFile.makeFolder(watch.dataDirectory)
+    if !hasData, let free = (try? FolderRoot(path: watch.dataDirectory))?.space?.freeBytes, free < Self.minFreeBytes,
+      geteuid() != 0
+    {
+      reason = describe(ENOSPC)
+    }
+    if let reason {
+      throw CommandFailure(
+        "\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir, or make room with --min-free"
+      )
+    }
+    if let former = watch.root, former != root {
+      Console.say("\(former) has moved to \(root), and keeps its leases and pins.")
+    }
+    try watch.write(.root, root)
+    if realPath(root) != nil { watch.note(.identity, WatchPlaces.identity(of: root)) }
+    if let downtime = downtime ?? (isNew ? .count : nil) { try watch.write(.downtime, downtime.rawValue) }
+  }
+
+  var countsDowntime: Bool { watch[.downtime] == WatchCommand.Downtime.count.rawValue && setup.folder?.kernel != .off }
+
+  /// Whether the last process ended with the machine, and this one has started with it. It answers only once.
+  func takeShutdown() throws -> Bool {
+    let (shutdown, uptime) = (watch[.shutdown].flatMap { Int64($0) }, monotonicMilliseconds())
+    try watch.write(.shutdown, nil)
+    return uptime <= Self.maxBootMilliseconds && shutdown.map { $0 < wallMilliseconds() - uptime } == true
+  }
+
+  func configuration() throws -> Configuration<NodeSettings> {
+    var (node, data) = (RawSettings(), watch.dataDirectory)
+    node.values = [
+      "name": ["watch"], "data-dir": [data], "listen-client-urls": ["unix://\(data)/etcd.sock"], "log-level": ["warn"],
+      "auto-compaction-retention": ["1h"], "sidecar-api": [watch.address], "cache": [watch.cache],
+    ]
+    return try Configuration(node, caches: [setup])
+  }
+}
