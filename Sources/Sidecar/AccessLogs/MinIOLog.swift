@@ -2,8 +2,9 @@ import Primitives
 import TextFormats
 
 /// MinIO's audit records. They name an operation in place of a method, and their keys are not percent-encoded.
-enum MinIOLog {
+package enum MinIOLog {
   private static let maxRecordBytes = 1 << 20
+  private static let copyHeader = "X-Amz-Copy-Source"
 
   /// Nil if the object at `start` is not an audit record.
   static func read(_ line: Span<UInt8>, from start: Int) -> AccessLogReading? {
@@ -21,7 +22,7 @@ enum MinIOLog {
     case "GetObject":
       request.method = .get
       if status == 200 { request.sizeBytes = number(record["responseHeader"]?["Content-Length"]) }
-    case "HeadObject", "GetObjectAttributes", "SelectObjectContent": request.method = .head
+    case "HeadObject", "GetObjectAttributes", "SelectObject", "SelectObjectContent": request.method = .head
     case "PutObject":
       // A body that is signed in chunks is longer than the object.
       let headers = record["requestHeader"]
@@ -37,6 +38,18 @@ enum MinIOLog {
     default: return .remark
     }
     return .request(request)
+  }
+
+  /// The object that a record of a copy has read; nil for any other line.
+  package static func sourceOfCopy(_ line: ArraySlice<UInt8>) -> AccessLogReading? {
+    guard line.first == UInt8(ascii: "{"),
+      line.indices.contains(where: { line[$0] == UInt8(ascii: "X") && line[$0...].starts(with: copyHeader.utf8) }),
+      let record = try? JSONValue(parsing: line, maxBytes: maxRecordBytes), number(record["api"]?["statusCode"]) == 200,
+      let source = text(record["requestHeader"]?[copyHeader])?.prefix(while: { $0 != "?" }),
+      let path = PercentEncoding.decoded(Array(source.utf8)[...])
+    else { return nil }
+    let slash = UInt8(ascii: "/")
+    return .request(AccessLogLine(method: .head, status: 200, path: Bytes(path.first == slash ? path : [slash] + path)))
   }
 
   private static func text(_ value: JSONValue?) -> String? {

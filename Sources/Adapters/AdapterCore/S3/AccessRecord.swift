@@ -18,6 +18,8 @@ package struct AccessRecord: Hashable, Sendable {
   package var atMilliseconds: Int64
   package var meaning = Meaning.nothing
   package var key = Bytes()
+  /// The key if a `+` in the record stands for a space; nil if none can.
+  package var keyWithSpaces: Bytes?
   /// 0 if the record does not tell.
   package var sizeBytes: Int64 = 0
 
@@ -28,6 +30,7 @@ package struct AccessRecord: Hashable, Sendable {
   /// The digits of the largest size. A longer field is not a number, and is not copied.
   private static let maxNumberBytes = 20
   private static let space = UInt8(ascii: " ")
+  private static let plus = UInt8(ascii: "+")
   private static let quote = UInt8(ascii: "\"")
 
   /// Nil if the line is not such a record.
@@ -40,7 +43,8 @@ package struct AccessRecord: Hashable, Sendable {
       $0.count > Self.maxNumberBytes ? "" : String(decoding: $0, as: UTF8.self)
     }
     guard outcome.count >= 4, let status = outcome[0] == "-" ? 0 : Int(outcome[0]) else { return nil }
-    (bucket, atMilliseconds) = (Bytes(fields[1]), time + 1_000)
+    // Ceph puts a tenant before the name.
+    (bucket, atMilliseconds) = (Bytes(fields[1].split(separator: UInt8(ascii: ":")).last ?? []), time + 1_000)
     let isOwn =
       request.firstRange(of: Self.ownParameter.utf8) != nil || rest.firstRange(of: OwnRequests.userAgent.utf8) != nil
     guard (200..<300).contains(status) || status == 304, !name.isEmpty, name != [UInt8(ascii: "-")], !isOwn else {
@@ -48,6 +52,7 @@ package struct AccessRecord: Hashable, Sendable {
     }
     meaning = Self.meaning(of: String(decoding: fields[7], as: UTF8.self))
     key = Self.key(name, request: request)
+    if key.array.contains(Self.plus) { keyWithSpaces = Self.keyWithSpaces(name, request: request, besides: key) }
     // Ceph has one operation for an object and for a part of it.
     if meaning == .write, fields[7].reversed().starts(with: "_obj".utf8.reversed()),
       request.firstRange(of: "partNumber=".utf8) != nil
@@ -88,6 +93,15 @@ package struct AccessRecord: Hashable, Sendable {
     let candidates = [PercentEncoding.decoded(once[...]) ?? once, once, Array(field)]
     let path = PercentEncoding.decoded(request.prefix { $0 != UInt8(ascii: "?") }) ?? []
     return Bytes(candidates.first { path.reversed().starts(with: $0.reversed()) } ?? candidates[0])
+  }
+
+  /// Amazon reads a `+` in a URL as a space, and logs it as it came or encoded once more. Other stores mean the sign.
+  private static func keyWithSpaces(_ field: Text, request: Text, besides key: Bytes) -> Bytes? {
+    let isEncoded = !field.contains(plus)
+    if isEncoded, request.contains(UInt8(ascii: "%")), !request.contains(plus) { return nil }
+    let text = (isEncoded ? PercentEncoding.decoded(field) ?? [] : Array(field)).map { $0 == plus ? space : $0 }
+    let other = Self.key(text[...], request: request.map { $0 == plus ? space : $0 }[...])
+    return other == key || other.isEmpty ? nil : other
   }
 
   private static let reads: Set<Substring> = [

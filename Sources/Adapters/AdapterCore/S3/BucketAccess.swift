@@ -19,13 +19,7 @@ package struct BucketAccess: Hashable, Sendable {
     environment: [String: String], credentials: SharedProfiles, config: SharedProfiles, endpoint: String? = nil
   ) throws(BucketFault) {
     func variable(_ name: String) -> String? { environment[name].flatMap { $0.isEmpty ? nil : $0 } }
-    let chooser = ["AWS_DEFAULT_PROFILE", "AWS_PROFILE"].first { variable($0) != nil }
-    let profile = chooser.flatMap(variable) ?? "default"
-    if let chooser, !credentials.has(profile), !config.has(profile) {
-      let files = [credentials.path, config.path].filter { !$0.isEmpty }.joined(separator: " or ")
-      throw .settings(
-        "\(chooser): there is no profile '\(profile)' in \(files.isEmpty ? "~/.aws/credentials" : files)")
-    }
+    let profile = try Self.profile(variable, in: [credentials, config])
     func setting(_ name: String) -> String? { credentials.value(profile, name) ?? config.value(profile, name) }
 
     let services = config.value(profile, "services")
@@ -70,6 +64,19 @@ package struct BucketAccess: Hashable, Sendable {
     authorityFile = variable("AWS_CA_BUNDLE") ?? setting("ca_bundle")
   }
 
+  private static func profile(_ variable: (String) -> String?, in files: [SharedProfiles]) throws(BucketFault) -> String
+  {
+    let given = ["AWS_PROFILE", "AWS_DEFAULT_PROFILE"].compactMap { name in variable(name).map { (name, $0) } }
+    guard let (chooser, profile) = given.first else { return "default" }
+    if let (other, value) = given.last, value != profile {
+      throw .settings(
+        "\(chooser) is '\(profile)' and \(other) is '\(value)', and AWS' own tools disagree on which counts: unset one")
+    }
+    if files.contains(where: { $0.has(profile) }) { return profile }
+    let paths = files.map(\.path).filter { !$0.isEmpty }.joined(separator: " or ")
+    throw .settings("\(chooser): there is no profile '\(profile)' in \(paths.isEmpty ? "~/.aws/credentials" : paths)")
+  }
+
   /// The access after the store has said that the bucket is in another region; nil if that changes nothing.
   package func moved(to region: String) -> BucketAccess? {
     let isName =
@@ -82,7 +89,7 @@ package struct BucketAccess: Hashable, Sendable {
   }
 
   private static func amazon(_ service: String, in region: String) -> String {
-    "https://\(service).\(region).amazonaws.com" + (region.hasPrefix("cn-") ? ".cn" : "")
+    "https://\(service).\(region).\(AmazonDomains.domain(of: region))"
   }
 
   private static func keys(_ profiles: SharedProfiles, _ profile: String) -> KeySource? {
@@ -106,10 +113,10 @@ package struct BucketAccess: Hashable, Sendable {
 
   /// `eu-west-1` of `https://s3.eu-west-1.amazonaws.com`.
   private static func region(ofEndpoint endpoint: String) -> String? {
-    let labels = endpoint.split { "/:".contains($0) }.dropFirst().first?.split(separator: ".") ?? []
+    let labels = endpoint.split { "/:".contains($0) }.dropFirst().first.flatMap(AmazonDomains.labels) ?? []
     // PrivateLink has `vpce` before the domain.
-    let own = labels.prefix { $0 != "amazonaws" }.filter { $0 != "vpce" }
-    guard labels.contains("amazonaws"), own.count >= 2, own.last != "s3" else { return nil }
+    let own = labels.filter { $0 != "vpce" }
+    guard own.count >= 2, own.last != "s3" else { return nil }
     return own.last.map(String.init)
   }
 }

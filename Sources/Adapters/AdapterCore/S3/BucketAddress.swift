@@ -73,8 +73,7 @@ package struct BucketAddress: Hashable, Sendable {
 
   private static func isAmazon(_ host: String) -> Bool {
     // Load balancers and machines of customers are in the same domain.
-    (host.hasSuffix(".amazonaws.com") || host.hasSuffix(".amazonaws.com.cn"))
-      && host.split(separator: ".").contains { $0 == "s3" || $0.hasPrefix("s3-") }
+    AmazonDomains.labels(of: host[...])?.contains { $0 == "s3" || $0.hasPrefix("s3-") } == true
   }
 
   /// A certificate for `*.server` covers one label only, so a bucket with dots stays in the path.

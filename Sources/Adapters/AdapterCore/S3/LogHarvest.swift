@@ -41,12 +41,14 @@ package struct LogHarvest: Sendable {
       // A record cannot be later than its log, whose time is cut to whole seconds, too.
       let time = min(record.atMilliseconds, log.modifiedAtMilliseconds + 1_000)
       if record.bucket == bucket { newestMilliseconds = max(newestMilliseconds, time) }
-      guard record.bucket == bucket, record.meaning != .nothing, record.key.hasPrefix(prefix) else {
+      let keys = [record.key, record.keyWithSpaces].compactMap { $0?.hasPrefix(prefix) == true ? $0 : nil }
+      guard record.bucket == bucket, record.meaning != .nothing, !keys.isEmpty else {
         lines.count(.nothing, of: text)
         continue
       }
-      uses.append(
-        Use(object: record.key, atMilliseconds: time, sizeBytes: record.sizeBytes, isWrite: record.meaning == .write))
+      uses += keys.map {
+        Use(object: $0, atMilliseconds: time, sizeBytes: record.sizeBytes, isWrite: record.meaning == .write)
+      }
       if case .unknown(let operation) = record.meaning {
         complain("the unknown operation \(operation.prefix(Self.maxShownOperationCharacters)) counts as a use")
       } else {

@@ -18,14 +18,24 @@ package struct SharedProfiles: Hashable, Sendable {
     }
     var section: String?
     var parent: String?
+    var last: (name: String, indent: Int)?
     for (index, line) in text.split(omittingEmptySubsequences: false, whereSeparator: \.isNewline).enumerated() {
       let content = Self.trimmed(line)
       if content.isEmpty || content.hasPrefix("#") || content.hasPrefix(";") { continue }
       func fault(_ why: String) -> BucketFault { .settings("\(path), line \(index + 1): \(why)") }
+      // A line that is indented further than its setting continues the value.
+      let indent = line.prefix(while: \.isWhitespace).count
+      if let section, let last, indent > last.indent, parent == nil || !content.contains(where: { "=:".contains($0) }) {
+        let former = sections[section]?[last.name] ?? ""
+        (sections[section, default: [:]][last.name], parent) = (
+          former.isEmpty ? String(content) : "\(former) \(content)", nil
+        )
+        continue
+      }
       if content.hasPrefix("[") {
         guard let end = content.firstIndex(of: "]") else { throw fault("a [ without ]") }
         section = Self.sectionName(content[content.index(after: content.startIndex)..<end])
-        parent = nil
+        (parent, last) = (nil, nil)
         continue
       }
       guard let equals = content.firstIndex(where: { $0 == "=" || $0 == ":" }) else {
@@ -36,12 +46,11 @@ package struct SharedProfiles: Hashable, Sendable {
       let rest = content[content.index(after: equals)...]
       // Quotes and # in a command are the shell's.
       let value = name == "credential_process" ? String(Self.trimmed(rest)) : Self.value(rest)
-      let isBelow = line.first == " " || line.first == "\t"
-      if isBelow, let parent {
+      if indent > last?.indent ?? 0, let parent {
         sections[section, default: [:]]["\(parent).\(name)"] = value
       } else {
         sections[section, default: [:]][name] = value
-        parent = value.isEmpty ? name : nil
+        (parent, last) = (value.isEmpty ? name : nil, (name, indent))
       }
     }
   }

@@ -14,12 +14,19 @@ package enum HTTPDate {
   static func month(_ name: String) -> String? { months.firstIndex(of: name).map { ($0 < 9 ? "0" : "") + "\($0 + 1)" } }
 }
 
-/// Reads `2030-01-31T12:00:00Z`, also with an offset such as `+01:00` in place of the `Z`.
+/// Reads `2030-01-31T12:00:00Z`, also with a space for the `T`, and with `UTC`, `GMT`, `+01:00`, `+0100` or `+01` for the `Z`.
 func zonedMilliseconds(_ text: String) -> Int64? {
-  let zone = Array(text.utf8.suffix(6))
-  guard zone.count == 6, "+-".utf8.contains(zone[0]) else { return TimestampText.milliseconds(text) }
-  guard let local = TimestampText.milliseconds(text.dropLast(6) + "Z"),
-    let offset = TimestampText.milliseconds("1970-01-01T\(text.suffix(5)):00Z")
+  let (date, rest) = (text.prefix(10), text.dropFirst(10))
+  let time = rest.dropFirst().prefix { $0.isNumber || ":.".contains($0) }
+  guard rest.first.map("Tt ".contains) == true, let local = TimestampText.milliseconds("\(date)T\(time)Z") else {
+    return nil
+  }
+  let zone = rest[time.endIndex...].split(separator: " ").first ?? ""
+  if ["Z", "UTC", "GMT"].contains(zone.uppercased()) { return local }
+  let digits = zone.dropFirst().filter { $0 != ":" }
+  guard zone.first == "+" || zone.first == "-",
+    let offset = TimestampText.milliseconds(
+      "1970-01-01T\(digits.prefix(2)):\(digits.count == 2 ? "00" : digits.dropFirst(2)):00Z")
   else { return nil }
-  return zone[0] == UInt8(ascii: "+") ? local - offset : local + offset
+  return zone.first == "+" ? local - offset : local + offset
 }

@@ -59,6 +59,11 @@ package struct HookMapping: Hashable, Sendable {
     return reading == .remark ? nil : shared(meaning(of: reading))
   }
 
+  /// A line about a copy also tells of a use of its source.
+  package func sourceOfCopy(in line: ArraySlice<UInt8>) -> LineMeaning? {
+    MinIOLog.sourceOfCopy(line).map { shared(meaning(of: $0)) }
+  }
+
   /// Takes out reports that belong to another share.
   func shared(_ meaning: LineMeaning) -> LineMeaning {
     guard let share, case .report(let key, _) = meaning, !share.owns(key) else { return meaning }
@@ -100,15 +105,16 @@ package struct HookMapping: Hashable, Sendable {
     switch line.subject {
     case .blob, .description: break
     // The line of a completed upload does not have the object's size.
-    case .upload(hasBegun: true) where line.method == .post && line.status == 200: return .register(EntryRegistration())
+    case .upload(hasBegun: true) where line.method == .post && (200..<300).contains(line.status):
+      return .register(EntryRegistration())
     case .upload, .annotation: return nil
     }
     switch (line.method, line.status) {
     // A copy has no body either, so 0 may not be the blob's size.
-    case (.put, 200), (.put, 201), (.put, 204):
+    case (.put, 200..<300):
       return .register(EntryRegistration(sizeBytes: line.sizeBytes == 0 ? nil : line.sizeBytes))
     case (.get, 200): return line.sizeBytes.flatMap { $0 > 0 ? .read(sizeBytes: $0) : nil } ?? .hit
-    case (.get, 206), (.get, 304), (.head, 200), (.head, 304): return .hit
+    case (.get, 200..<300), (.get, 304), (.head, 200..<300), (.head, 304): return .hit
     // A server may redirect without looking whether it has the blob.
     case (.get, let status), (.head, let status): return [302, 303, 307, 308].contains(status) ? .renew : nil
     case (.delete, 200), (.delete, 202), (.delete, 204): return .evict

@@ -43,8 +43,7 @@ package final class LogWebhook: Sendable {
     var log = LogBatches(mapping, sidecar: sidecar)
     for line in body.split(whereSeparator: { $0 == UInt8(ascii: "\n") || $0 == UInt8(ascii: "\r") }) {
       // MinIO tests a webhook with an empty object.
-      guard !line.elementsEqual("{}".utf8), let meaning = mapping.meaningUnlessRemark(of: line) else { continue }
-      log.add(meaning, of: line)
+      if !line.elementsEqual("{}".utf8) { log.add(mapping.meaningUnlessRemark(of: line), of: line) }
     }
     for batch in log.batches {
       for case .failure(let error) in await sidecar.perform(batch.requests, in: cache, hook: .tail) {
