@@ -49,7 +49,11 @@ struct SidecarPlan {
         description: "--sidecar-tail, --sidecar-strip and --sidecar-format: no --cache is called '\(name)'",
         places: ["sidecar-tail", "sidecar-strip", "sidecar-format"])
     }
-    contents = try Self.contents(settings, policies)
+    var readable = settings
+    for policy in policies where policy.refs.readsFiles && settings.contents[policy.name] == nil {
+      readable.contents[policy.name] = folders[policy.name].map { .folder($0.root) }
+    }
+    contents = try Self.contents(readable, policies)
     var formats: [String: AccessLogFormat] = [:]
     for (cache, text) in settings.formats {
       do throws(AccessLogFormat.Problem) { formats[cache] = try AccessLogFormat(text) } catch {

@@ -22,6 +22,8 @@ extension EvictionDecider {
     while let need = decision.need {
       switch need {
       case .actionsAreRead: decision.take(actionsAreRead: try await actions.areRead(in: cache))
+      // The report may be wrong, and no veto takes back a cascade.
+      case .hasReferences where !reported.isEmpty && rules.hasSubscribers(of: cache): decision.ignoreReferrers()
       case .hasReferences: decision.take(hasReferences: try await store.hasReferences(in: cache))
       case .walk(.referrers(let names)): decision.take(referrers: try await store.referrers(of: names))
       case .walk(.entries(let names)): decision.take(entries: try await store.readable(names, datedBy: basis?.aging))

@@ -10,7 +10,7 @@ final class EvictionDecider: Sendable {
   let context: SidecarContext
   let journal: JournalWriter
   let actions: UnreadActions
-  private let rules: RulesKeeper
+  let rules: RulesKeeper
   private let hearing: HearingKeeper
   private let logger: Logger
   private let queues: EmissionQueues

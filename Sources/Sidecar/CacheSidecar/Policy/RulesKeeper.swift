@@ -22,6 +22,8 @@ package final class RulesKeeper: Sendable {
     self.logger = logger
   }
 
+  func hasSubscribers(of cache: String) -> Bool { !roster.directory.waiters(for: .max, cache: cache).isEmpty }
+
   /// Loads the current rules. Returns the revision at which they were read.
   @discardableResult
   func load() async throws(SidecarStoreError) -> Int64 {

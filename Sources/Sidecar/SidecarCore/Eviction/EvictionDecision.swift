@@ -71,6 +71,7 @@ package struct EvictionDecision: Sendable {
   private var resting: [(stored: StoredEntry, life: Aging.Life)] = []
   private var needed: [StoredEntry] = []
   private var areActionsRead = true
+  private var ignoresReferrers = false
   /// Nil in a cache without references.
   private var walk: ReferrerWalk?
 
@@ -119,6 +120,9 @@ package struct EvictionDecision: Sendable {
     need = open.isEmpty ? nil : .hasReferences
   }
 
+  /// In place of `take(hasReferences:)`. What refers to the entries then goes when their evictions are acknowledged.
+  package mutating func ignoreReferrers() { (ignoresReferrers, need) = (true, nil) }
+
   package mutating func take(hasReferences: Bool) {
     let rules = basis.map { [cache: $0.rules] } ?? [:]
     if hasReferences { walk = ReferrerWalk(open, purpose: purpose, layout: layout, rules: rules, storesUse: storesUse) }
@@ -158,7 +162,7 @@ package struct EvictionDecision: Sendable {
     for place in verdict.evictions.indices {
       verdict.evictions[place].decide(at: wallMilliseconds, storesUse: storesUse)
     }
-    if walk == nil { verdict.guards.append(.isEmpty(.prefix(layout.referrers(of: cache)))) }
+    if walk == nil, !ignoresReferrers { verdict.guards.append(.isEmpty(.prefix(layout.referrers(of: cache)))) }
     guard let basis else { return verdict }
     verdict.guards.append(.isAt(layout.rulesVersion(of: cache), revision: basis.rules.revision))
     if let heard = basis.hearingGuard { verdict.guards.append(heard) }
