@@ -40,7 +40,8 @@ struct Leasehold: AsyncParsableCommand {
     CommandGroup(
       name: "Administration",
       subcommands: [
-        CheckConfigCommand.self, SnapshotCommand.self, VerifyCommand.self, PKICommand.self, CompletionsCommand.self,
+        ClusterCommand.self, CheckConfigCommand.self, SnapshotCommand.self, VerifyCommand.self, PKICommand.self,
+        CompletionsCommand.self,
       ]),
     CommandGroup(name: "Coordination", subcommands: [ElectCommand.self, LockCommand.self, ServiceCommand.self]),
   ]

@@ -1,5 +1,8 @@
 /// Reads the config file. A fault in one setting does not keep the others from being read.
 extension SettingsReader {
+  /// Stands for the folder of the config file in its values.
+  package static let folderVariable = "${CONFIG_DIR}"
+
   func parseFile(_ fileName: String, _ readFile: (String) throws -> String) throws(SettingsError) -> RawSettings {
     let document: YAMLNode?
     do {
@@ -21,6 +24,8 @@ extension SettingsReader {
         settings.note(error, of: name)
       }
     }
+    let folder = fileName.lastIndex(of: "/").map { String(fileName[..<$0]) } ?? "."
+    settings.values = settings.values.mapValues { $0.map { $0.replacing(Self.folderVariable, with: folder) } }
     return settings
   }
 
