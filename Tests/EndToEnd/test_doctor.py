@@ -169,7 +169,7 @@ class Doctor(unittest.TestCase):
         top = Background(self.space, "top", [
             leasehold(), "top", "--api", f"unix:{node.api_path}", "--interval", "0.1"])
         self.addCleanup(top.stop)
-        wait_until(lambda: "c is not heard: /nothing.log: the file does not exist" in top.text(), "the first look")
+        wait_until(lambda: "c is not tracked: /nothing.log: the file does not exist" in top.text(), "the first look")
         node.stop()
         wait_until(lambda: "waiting: " in top.text(), "the wait", log=top.log)
         looks = top.text().count("SUBSCRIBER") + top.text().count("no subscribers")

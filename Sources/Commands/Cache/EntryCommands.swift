@@ -72,7 +72,7 @@ struct HitCommand: AsyncParsableCommand {
     }
     for (what, keys) in refused { for key in keys { print("\(what)  \(key.plainText)") } }
     print(
-      "\(sums["hits"]!) hits: \(sums["renewed"]!) renewed, \(sums["coalesced"]!) within the window, "
+      "\(sums["hits"]!) \(sums["hits"] == 1 ? "hit" : "hits"): \(sums["renewed"]!) renewed, \(sums["coalesced"]!) within the window, "
         + "\(sums["registered"]!) registered")
   }
 }
@@ -102,6 +102,8 @@ struct ShowCommand: AsyncParsableCommand {
     return members.flatMap { member -> [[String]] in
       let name = prefix.isEmpty ? member.name : "\(prefix) \(member.name)"
       switch member.value {
+      case .object where value["counted"] == .bool(false) && ["entries", "bytes"].contains(name):
+        return [[name, "counting"]]
       case .object: return rows(member.value, prefix: name)
       case .array(let values) where values.contains { $0["source"] != nil || $0["subscriber"] != nil }:
         return values.flatMap { rows($0, prefix: name) }
@@ -116,6 +118,8 @@ struct ShowCommand: AsyncParsableCommand {
     switch member.name {
     case "remaining", "idle", "age":
       if let seconds = member.value.seconds { return Figures.duration(seconds: seconds) }
+    case "told":
+      if let seconds = member.value.seconds { return Figures.duration(seconds: seconds) + " ago" }
     case "size":
       if let bytes = member.value.whole { return "\(Figures.count(bytes)) B" }
     case "high", "low", "hard", "free":

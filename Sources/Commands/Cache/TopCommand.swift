@@ -97,7 +97,7 @@ private struct CacheSample {
 
   /// The rate since the last sample; nil for the first one.
   private func rate(_ path: (CacheSample) -> Double, _ last: CacheSample?) -> Double? {
-    last.map { (path(self) - path($0)) / max(0.001, (takenAt - $0.takenAt) / .seconds(1)) }
+    last.map { max(0, path(self) - path($0)) / max(0.001, (takenAt - $0.takenAt) / .seconds(1)) }
   }
 
   private var caches: [JSONValue] {
@@ -112,12 +112,16 @@ private struct CacheSample {
     for cache in caches {
       let name = cache["cache"]?.plainText ?? "?"
       let own = counters[name] ?? Counters()
+      func total(_ what: String, _ state: String, _ text: (Int64) -> String) -> String {
+        cache["counted"] == .bool(false) ? "counting" : text(cache[what]?[state]?.whole ?? 0)
+      }
       table.add([
-        name, cache["policy"]?["ttl"]?.plainText ?? "?", Figures.count(cache["entries"]?["live"]?.whole ?? 0),
-        Figures.bytes(cache["bytes"]?["live"]?.whole ?? 0), Figures.count(cache["entries"]?["evicting"]?.whole ?? 0),
+        name, cache["policy"]?["ttl"]?.plainText ?? "?", total("entries", "live", Figures.count),
+        total("bytes", "live", Figures.bytes), total("entries", "evicting", Figures.count),
         rate({ $0.counters[name]?.hits ?? 0 }, last).map(Figures.rate) ?? "-",
         rate({ $0.counters[name]?.evictions ?? 0 }, last).map(Figures.rate) ?? "-",
-        Figures.count(Int64(own.hits)), Figures.count(Int64(own.evictions)),
+        Figures.count(Int64(own.hits)),
+        status["evictor"] == .bool(false) && own.evictions == 0 ? "elsewhere" : Figures.count(Int64(own.evictions)),
         cache["hearing"]?["state"]?.plainText ?? "-",
       ])
     }
@@ -136,7 +140,7 @@ private struct CacheSample {
       guard case .array(let faults)? = cache["hearing"]?["faults"] else { return [] }
       return faults.map { fault in
         let source = fault["source"]?.plainText ?? "?"
-        return "\(cache["cache"]?.plainText ?? "?") is not heard: \(source): \(fault["reason"]?.plainText ?? "?")"
+        return "\(cache["cache"]?.plainText ?? "?") is not tracked: \(source): \(fault["reason"]?.plainText ?? "?")"
           + " (leasehold doctor says more)"
       }
     }

@@ -78,7 +78,7 @@ struct NodeProgram {
       if !node.takesPart { process.reporter.note(.waiting("waits for other members to confirm its data")) }
       await admission
       try Task.checkCancellation()
-      let sidecar = try await startSidecar(host, node, on: group.any())
+      let sidecar = try await startSidecar(host, node, witnesses, on: group.any())
       status.report(host?.plan)
       let reloading = reloads.map { [reload(node, sidecar, status, on: $0)] } ?? []
       return (sidecar: sidecar, tasks: reloading + [announceReadiness(of: node)])
@@ -134,10 +134,10 @@ struct NodeProgram {
   /// Starts the sidecar while the member already serves etcd's clients. The sidecar needs a quorum, which may take some
   /// time.
   private func startSidecar(
-    _ host: SidecarHost?, _ node: Node, on eventLoop: any EventLoop
+    _ host: SidecarHost?, _ node: Node, _ witnesses: WitnessRound, on eventLoop: any EventLoop
   ) async throws -> SidecarHost.Running? {
     guard var host else { return nil }
-    (host.watch, host.metricsRelay) = (watch, metricsRelay)
+    (host.watch, host.metricsRelay, host.witnesses) = (watch, metricsRelay, witnesses)
     let gate = IdleGate { [weak node] in node?.members.count == 1 }
     node.published.onChange(gate.wake)
     host.clock.gate = gate

@@ -26,6 +26,7 @@ struct SidecarHost {
   var watch: WatchSession?
   /// Set by a node.
   var metricsRelay: SidecarMetricsRelay?
+  var witnesses: WitnessRound?
   var clock = SidecarClock.system
 
   /// All parts that were started, to be stopped together.
@@ -94,7 +95,7 @@ struct SidecarHost {
     let access = access
     let folders = HostedFolders(
       plan, sidecar, eventsPath: settings.eventsPath, dataDirectory: dataDirectory, watch: watch, logger: logger)
-    let beats = beats(on: store, name: name, logger)
+    let beats = beats(on: store, name: name, certificates, logger)
     // Evictions and their delivery give way to callers, who wait for an answer.
     let hub = Task(priority: .utility) { await sidecar.hub.run() }
     var running = Running(
@@ -109,6 +110,7 @@ struct SidecarHost {
         limits: SidecarAccess.limits, folders: FolderAPI(sidecar))
       var checkup = CheckupAPI(sidecar, eventsPath: settings.eventsPath) { await certificates.read() }
       checkup.openURLs = openURLs
+      checkup.cluster = { [witnesses] in (await witnesses?.survey() ?? [], beats.certificatesOfOthers) }
       checkup.shortQueue = shortQueue
       checkup.refusedReload = { reporter.refusedReload }
       let router = SidecarAPI.router(
@@ -139,7 +141,9 @@ struct SidecarHost {
   }
 
   /// The heartbeat that shows this process as a node in `/v1/cluster`.
-  private func beats(on store: any SidecarStore, name: String, _ logger: Logger) -> NodeBeats {
+  private func beats(on store: any SidecarStore, name: String, _ certificates: CertificateFiles, _ logger: Logger)
+    -> NodeBeats
+  {
     let address =
       switch settings.api {
       case .tcp(let host, let port): "\(host):\(port)"
@@ -148,7 +152,8 @@ struct SidecarHost {
     return NodeBeats(
       store: store, layout: layout, name: name, address: address,
       metadata: ["process": ElectCommand.ownName, "version": Version.own],
-      intervalMilliseconds: settings.beatIntervalMilliseconds, clock: clock, logger: logger)
+      intervalMilliseconds: settings.beatIntervalMilliseconds, clock: clock, logger: logger,
+      certificates: { await certificates.read() })
   }
 
   // MARK: API

@@ -1,4 +1,6 @@
 import ClusterNode
+import HostSupport
+import InsightCore
 import LogStorage
 import Logging
 import PeerProtocol
@@ -16,6 +18,8 @@ final class WitnessRound: Sendable {
   private static let reminderInterval = Duration.seconds(30)
   /// How long a member that ends waits until the others have heard why.
   private static let farewellPatience = Duration.seconds(3)
+
+  private static let surveyTimeout = Duration.seconds(3)
 
   private struct Witness {
     var member: ClusterMember
@@ -108,6 +112,40 @@ final class WitnessRound: Sendable {
     } catch {
       access.logger.debug("a member cannot be asked", metadata: ["url": "\(url)", "reason": "\(error)"])
       return nil
+    }
+  }
+
+  /// Asks all members how far they are, for `doctor`. Otherwise only the leader would know.
+  func survey() async -> [Checkup.Member] {
+    let (members, status) = (node.members, node.status)
+    var applied = [status.memberID: status.appliedIndex]
+    await withTaskGroup(of: (NodeID, Testimony?).self) { group in
+      for member in members where member.id != status.memberID {
+        for url in member.peerURLs {
+          group.addTask {
+            (member.id, await within(Self.surveyTimeout) { await self.ask(url, hasLostData: false) } ?? nil)
+          }
+        }
+      }
+      // Early releases do not say how far they are.
+      for await case (let id, let testimony?) in group where testimony.log?.witness ?? id == id {
+        applied[id] = testimony.log?.appliedIndex ?? status.appliedIndex
+      }
+    }
+    // This member's index is from before all answers, so a slow answer makes no other member seem behind.
+    let lag = { (id: NodeID, index: LogIndex) in
+      id == status.memberID
+        ? Int64(applied.values.max() ?? 0) - Int64(self.node.status.appliedIndex)
+        : Int64(status.appliedIndex) - Int64(index)
+    }
+    return members.map { member in
+      let alarms = status.alarms.filter { alarm in
+        (members.first { $0.id == alarm.memberID }?.id ?? status.memberID) == member.id
+      }
+      return Checkup.Member(
+        name: member.name.isEmpty ? hexadecimal(member.id) : member.name, isLearner: member.isLearner,
+        lag: applied[member.id].map { max(0, lag(member.id, $0)) },
+        alarms: alarms.map { $0.kind == .noSpace ? "NOSPACE" : "CORRUPT" })
     }
   }
 

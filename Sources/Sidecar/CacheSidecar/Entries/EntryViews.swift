@@ -158,6 +158,6 @@ extension Sidecar {
   }
 
   package func totals(of cache: SidecarCache) -> (totals: CacheTotals, isExact: Bool) {
-    context.caches.totals.withLock { ($0.totals[cache.name] ?? CacheTotals(), $0.isExact) }
+    context.caches.totals.withLock { ($0.totals[cache.name]?.withoutNegatives ?? CacheTotals(), $0.isExact) }
   }
 }

@@ -47,6 +47,12 @@ final class Evictor: Sendable {
   func open() async throws(SidecarStoreError) {
     let revision = try await currentRevision()
     seenRevision.withLock { $0 = revision }
+    let first = try await context.store.range(RangeQuery(.prefix(context.layout.allRecords), limit: 1))
+    guard first.records.isEmpty else { return }
+    context.caches.totals.withLock { totals in
+      totals.beginCount()
+      totals.finishCount([:], at: first.revision)
+    }
   }
 
   /// Runs until cancelled, which happens when this sidecar becomes the evictor or ceases to be it.

@@ -11,8 +11,6 @@ package final class InsightKeeper: Sendable {
   private struct State {
     var countBegun: Int64 = 0
     var countTook: Int64 = 0
-    /// When a person last looked at a cache.
-    var lookedAt = Int64.min
     /// The journal's last number that the books include.
     var position: UInt64 = 0
   }
@@ -22,7 +20,6 @@ package final class InsightKeeper: Sendable {
   private static let minCountPause: Int64 = 10_000
   /// At least this many entries are counted in a millisecond. The last count may have found far fewer than there are now.
   private static let countedPerMillisecond: Int64 = 1_000
-  private static let lookMilliseconds: Int64 = 60_000
   private static let minuteMilliseconds: Int64 = 60_000
   private static let (saveMinutes, forgetMinutes): (Int64, Int64) = (5, 60)
   private static let pageItems = 1_000
@@ -61,24 +58,17 @@ package final class InsightKeeper: Sendable {
   // MARK: Counts
 
   /// Whether the cache should be counted again after this time: if the counts are worn, or if other sidecars change
-  /// entries and a person looks.
+  /// entries.
   func wantsCount(after passed: Int64) -> Bool {
-    let now = context.clock.monotonicMilliseconds()
     let state = state.withLock { $0 }
     let entries = context.caches.totals.withLock { $0.totals.values.reduce(0) { $0 + $1.liveEntries } }
     let expected = max(state.countTook, entries / Self.countedPerMillisecond)
     guard passed >= max(Self.minCountPause, expected * Self.countShare) else { return false }
-    if state.lookedAt > now - Self.lookMilliseconds, hasCompany { return true }
+    if hasCompany { return true }
     return context.caches.values.contains { $0.insight.update { $0.wantsCount(at: $1) } }
   }
 
   private var hasCompany: Bool { context.caches.values.contains { hearing.account(of: $0).hasCompany } }
-
-  package func noteLook() {
-    context.clock.gate?.wake()
-    let now = context.clock.monotonicMilliseconds()
-    state.withLock { $0.lookedAt = now }
-  }
 
   func beginCount() {
     let now = context.clock.monotonicMilliseconds()

@@ -9,13 +9,13 @@ extension Sidecar {
     let caches = caches.values.sorted { $0.name < $1.name }
     var text = MetricsText()
     text.family("leasehold_cache_entries", "gauge", "Entries by state.")
-    for cache in caches {
+    for cache in caches where self.totals(of: cache).isExact {
       let totals = totals(of: cache).totals
       text.sample([("cache", cache.name), ("state", "live")], totals.liveEntries)
       text.sample([("cache", cache.name), ("state", "evicting")], totals.evictingEntries)
     }
     text.family("leasehold_cache_bytes", "gauge", "Bytes of entries by state.")
-    for cache in caches {
+    for cache in caches where self.totals(of: cache).isExact {
       let totals = totals(of: cache).totals
       text.sample([("cache", cache.name), ("state", "live")], totals.liveBytes)
       text.sample([("cache", cache.name), ("state", "evicting")], totals.evictingBytes)

@@ -1,5 +1,6 @@
 import CoordinationCore
 import HostSupport
+import InsightCore
 import Keyspace
 import Logging
 import Primitives
@@ -15,6 +16,8 @@ package final class NodeBeats: Sendable {
   private static let tickMilliseconds = SidecarClock.tickMilliseconds
   /// The time for which nodes that are down are still shown.
   private static let memoryMilliseconds: Int64 = 86_400_000
+  /// In the metadata: the validity and the file of the certificate that ends first.
+  private static let certificateName = "certificate"
   private static let retryDelay: Int64 = 500
   private static let farewell = Duration.seconds(1)
 
@@ -43,13 +46,16 @@ package final class NodeBeats: Sendable {
   private let givenInterval: Int64
   private let clock: SidecarClock
   private let logger: Logger
+  private let certificates: @Sendable () async -> [Checkup.Certificate]
   private let state = Mutex(State())
 
   /// - Parameter metadata: more information to show about this node.
   package init(
     store: any SidecarStore, layout: StoreLayout, name: String, address: String, metadata: [String: String] = [:],
-    intervalMilliseconds: Int64 = NodeBeats.standardInterval, clock: SidecarClock = .system, logger: Logger
+    intervalMilliseconds: Int64 = NodeBeats.standardInterval, clock: SidecarClock = .system, logger: Logger,
+    certificates: @escaping @Sendable () async -> [Checkup.Certificate] = { [] }
   ) {
+    self.certificates = certificates
     self.store = store
     prefix = layout.allNodes
     self.name = name
@@ -125,6 +131,11 @@ package final class NodeBeats: Sendable {
   private func write(_ lease: LeaseID, _ interval: Int64) async throws {
     var record = record
     record.metadata[NodeRecord.intervalName] = String(interval)
+    if let first = await certificates().filter({ $0.problem == nil }).min(by: {
+      $0.endsMilliseconds < $1.endsMilliseconds
+    }) {
+      record.metadata[Self.certificateName] = "\(first.beginsMilliseconds) \(first.endsMilliseconds) \(first.file)"
+    }
     let put = PutRequest(prefix + Bytes(name), record.bytes, lease: lease)
     let outcomes = try await store.commit([Transition(operations: [.put(put)])])
     guard outcomes.first?.revision != nil else { throw Ended() }
@@ -243,6 +254,17 @@ package final class NodeBeats: Sendable {
   }
 
   // MARK: Showing
+
+  package var certificatesOfOthers: [Checkup.Certificate] {
+    view.nodes.filter { $0.name != name && $0.node.state != .down }.compactMap { name, _, record in
+      guard let parts = record.metadata[Self.certificateName]?.split(separator: " ", maxSplits: 2), parts.count == 3,
+        let begins = Int64(parts[0]), let ends = Int64(parts[1]), min(begins, ends) >= 0
+      else { return nil }
+      var certificate = Checkup.Certificate(file: String(parts[2]), use: "on \(name)")
+      (certificate.beginsMilliseconds, certificate.endsMilliseconds) = (begins, ends)
+      return certificate
+    }
+  }
 
   package var view: View {
     let now = clock.monotonicMilliseconds()

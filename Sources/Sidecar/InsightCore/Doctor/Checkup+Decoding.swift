@@ -26,6 +26,11 @@ extension Checkup {
     }
     self.store.openURLs = store.text("open_urls")?.split(separator: ",").map(String.init) ?? []
     for cache in value.elements("caches") { caches.append(try Cache(cache)) }
+    members = value.elements("members").map { one in
+      Member(
+        name: one.text("name") ?? "", isLearner: one["learner"] == .bool(true),
+        lag: one["lag"].map { _ in one.whole("lag") }, alarms: one.texts("alarms"))
+    }
     certificates = value.elements("certificates").map(Certificate.init)
     strayLines = LineTally(value["stray_lines"])
     refusedReload = value.text("refused_reload")
@@ -44,6 +49,7 @@ extension Checkup.Cache {
     silenceMilliseconds = value.milliseconds("silence")
     keepsWhenDeaf = value["keeps_when_deaf"] != .bool(false)
     liveEntries = value.whole("live")
+    isCounted = value["counted"] != .bool(false)
     for hook in value.elements("hooks") { if let hook = Checkup.Hook(hook) { hooks.append(hook) } }
     toldMilliseconds = value.milliseconds("told")
     heardMilliseconds = value.milliseconds("heard")

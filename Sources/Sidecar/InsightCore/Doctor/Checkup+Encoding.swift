@@ -24,6 +24,16 @@ extension Checkup {
         writer.member("refused", space.refusedCount)
       }
     }
+    writer.array("members") { writer in
+      for member in members {
+        writer.object { writer in
+          writer.member("name", member.name)
+          writer.member("learner", member.isLearner)
+          if let lag = member.lag { writer.member("lag", lag) }
+          writer.member("alarms", texts: member.alarms)
+        }
+      }
+    }
     writer.array("caches") { writer in for cache in caches { writer.object { cache.encode(into: &$0) } } }
     writer.array("certificates") { writer in
       for certificate in certificates { writer.object { certificate.encode(into: &$0) } }
@@ -43,6 +53,7 @@ extension Checkup.Cache {
     writer.member("ttl", secondsOfMilliseconds: ttlMilliseconds)
     if let silenceMilliseconds { writer.member("silence", secondsOfMilliseconds: silenceMilliseconds) }
     writer.member("keeps_when_deaf", keepsWhenDeaf)
+    writer.member("counted", isCounted)
     writer.member("live", liveEntries)
     writer.array("hooks") { writer in for hook in hooks { writer.object { hook.encode(into: &$0) } } }
     if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }

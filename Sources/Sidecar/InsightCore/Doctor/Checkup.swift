@@ -63,6 +63,8 @@ package struct Checkup: Hashable, Sendable {
     package var silenceMilliseconds: Int64?
     /// The policy's `when-deaf`: whether entries stay while usage reports may be missing.
     package var keepsWhenDeaf = true
+    /// False until the entries have been counted after the start.
+    package var isCounted = true
     package var liveEntries: Int64 = 0
     package var hooks: [Hook] = []
     /// Time since a program last reported a use through the HTTP API; nil if none has since the start.
@@ -133,6 +135,19 @@ package struct Checkup: Hashable, Sendable {
     }
   }
 
+  package struct Member: Hashable, Sendable {
+    package var name: String
+    package var isLearner: Bool
+    /// How many log entries it has applied fewer than others; nil if it does not answer.
+    package var lag: Int64?
+    /// With etcd's names.
+    package var alarms: [String]
+
+    package init(name: String, isLearner: Bool = false, lag: Int64?, alarms: [String] = []) {
+      (self.name, self.isLearner, self.lag, self.alarms) = (name, isLearner, lag, alarms)
+    }
+  }
+
   package struct Store: Hashable, Sendable {
     /// How long a linearizable read took, which needs a leader and a quorum.
     package var answerMilliseconds: Int64
@@ -159,6 +174,8 @@ package struct Checkup: Hashable, Sendable {
   /// The event socket's path.
   package var events: String
   package var store: Store
+  /// Empty on an external etcd.
+  package var members: [Member] = []
   package var caches: [Cache] = []
   package var certificates: [Certificate] = []
   /// Lines at the syslog socket that match no cache.

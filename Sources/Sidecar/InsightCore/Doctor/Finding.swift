@@ -11,7 +11,7 @@ package struct Finding: Hashable, Sendable {
 
   package enum Topic: String, Hashable, Sendable, CaseIterable {
     case hearing, lines, actions, janitor, disk, folder, sweeps, aging, size, store, quota, port, certificate, clock
-    case config
+    case config, cluster
   }
 
   package var mark: Mark
@@ -67,6 +67,7 @@ package struct Diagnosis: Hashable, Sendable {
     }
     if let fault = checkup.refusedReload { findings.append(Self.refusedReload(fault)) }
     findings.append(Self.store(checkup.store))
+    findings += ClusterDiagnosis.findings(checkup.members)
     if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }
     findings += checkup.store.openURLs.map(Self.openPort)
     findings += CertificateDiagnosis.findings(certificates + checkup.certificates, at: checkup.wallMilliseconds)

@@ -44,6 +44,7 @@ struct JanitorDiagnosis {
   }
 
   private var owed: String {
+    guard cache.isCounted else { return "the pending evictions are being counted" }
     guard cache.owed > 0 else { return "nothing waits" }
     let time = cache.owedMilliseconds.map { Figures.duration(seconds: Double($0) / 1_000) }
     if cache.owed == 1 { return "1 eviction waits" + (time.map { " for \($0)" } ?? "") }

@@ -16,6 +16,16 @@ package struct CacheTotals: Hashable, Sendable {
 
   package static func hasSizes(unsized: Int64, of entries: Int64) -> Bool { unsized * 10 <= entries }
 
+  /// Between two counts, a sidecar knows only its own changes. It may remove what another one has added.
+  package var withoutNegatives: CacheTotals {
+    var shown = self
+    (shown.liveEntries, shown.evictingEntries) = (max(0, liveEntries), max(0, evictingEntries))
+    (shown.liveBytes, shown.evictingBytes, shown.unsizedEntries) = (
+      max(0, liveBytes), max(0, evictingBytes), max(0, unsizedEntries)
+    )
+    return shown
+  }
+
   package mutating func add(_ record: EntryRecord, _ count: Int64 = 1) {
     switch record.state {
     case .live:

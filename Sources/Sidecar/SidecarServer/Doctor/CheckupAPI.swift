@@ -23,6 +23,8 @@ package struct CheckupAPI: Sendable {
   package var shortQueue: Int?
   /// See `Checkup.refusedReload`.
   package var refusedReload: @Sendable () -> String? = { nil }
+  /// Asks all members, and returns them with the certificates of the others.
+  package var cluster: @Sendable () async -> ([Checkup.Member], [Checkup.Certificate]) = { ([], []) }
   private let oldest: OldestEvictions
   private let begunAtMilliseconds: Int64
   private let begunWallMilliseconds: Int64
@@ -52,9 +54,10 @@ package struct CheckupAPI: Sendable {
     }
   }
 
-  /// `surveys`: also look at the ages of all entries.
+  /// `surveys`: also look at the ages of all entries, and ask the other members.
   package func checkup(surveys: Bool = true) async -> Checkup {
     let clock = sidecar.context.clock
+    async let others = surveys ? cluster() : ([], [])
     var store = await lookAtStore()
     let figures = sidecar.context.store.figures
     (store.space, store.isDiskFull) = (figures.space, figures.isStateBlocked)
@@ -67,14 +70,15 @@ package struct CheckupAPI: Sendable {
     if store.problem == nil { await addTimes(of: &caches) }
     if store.problem == nil, surveys { await addSurveys(of: &caches) }
     let running = clock.monotonicMilliseconds() - begunAtMilliseconds
-    let certificates = await certificates()
+    let (members, theirs) = await others
+    let certificates = await certificates() + theirs
     // Read the clock last, because the caller compares it with its own.
     let wall = clock.wallMilliseconds()
     var checkup = Checkup(
       wallMilliseconds: wall, runningMilliseconds: running,
       clockShiftMilliseconds: wall - begunWallMilliseconds - (clock.monotonicMilliseconds() - begunAtMilliseconds),
       events: eventsPath, store: store)
-    checkup.caches = caches
+    (checkup.caches, checkup.members) = (caches, members)
     checkup.shortQueue = shortQueue
     checkup.refusedReload = refusedReload()
     checkup.certificates = certificates
@@ -112,14 +116,14 @@ package struct CheckupAPI: Sendable {
   private func look(at cache: SidecarCache, _ statistics: [SubscriberStatistics]) -> Checkup.Cache {
     let policy = cache.policy
     let account = sidecar.hearing.account(of: cache)
-    let totals = sidecar.totals(of: cache).totals
+    let (totals, isCounted) = sidecar.totals(of: cache)
     var result = Checkup.Cache(name: cache.name, ttlMilliseconds: policy.ttlMilliseconds)
     result.hearing = sidecar.hearing.knownState(of: cache.name)
     result.deafSidecars = account.others.filter { $0.value == .deaf }.keys.sorted()
     result.goneSidecars = account.others.filter { $0.value == .gone }.keys.sorted()
     result.silenceMilliseconds = policy.silenceMilliseconds
     result.keepsWhenDeaf = policy.keepsWhenDeaf
-    result.liveEntries = totals.liveEntries
+    (result.liveEntries, result.isCounted) = (totals.liveEntries, isCounted)
     result.hooks = hooks(of: cache, account)
     result.toldMilliseconds = account.toldMilliseconds
     result.heardMilliseconds = account.heardMilliseconds

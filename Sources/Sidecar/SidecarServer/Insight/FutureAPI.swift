@@ -18,7 +18,6 @@ struct FutureAPI: Sendable {
   private static let nextCount = 100
 
   func future(_ cache: SidecarCache, _ responder: any HTTPResponder) {
-    sidecar.insight.noteLook()
     responder.answer {
       await answers.response("future \(cache.name)", validFor: Self.validity) { answer(cache) }
     }

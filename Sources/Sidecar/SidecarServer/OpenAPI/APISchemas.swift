@@ -35,7 +35,7 @@ enum APISchemas {
       "Cache",
       object(
         "cache:s applied:TTLEffect? policy:Policy overrides:m pins:i entries:Counts bytes:Counts exact:b without_size:i window_keys:i "
-          + "folder:m? janitors:[Janitor hearing:Hearing")
+          + "counted:b folder:m? janitors:[Janitor hearing:Hearing")
     ),
     (
       "Janitor",
@@ -86,7 +86,7 @@ enum APISchemas {
     (
       "CacheFacts",
       object(
-        "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b live:i hooks:[Hook "
+        "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b counted:b live:i hooks:[Hook "
           + "told:n? heard:n? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
           + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts")
     ),
@@ -102,12 +102,13 @@ enum APISchemas {
     ("TTLEffect", object("shortened:Amount due:Amount")),
     ("ActionFacts", object("refs:bazel|nix? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s begins:s? ends:s? reason:s?")),
+    ("MemberFacts", object("name:s learner:b lag:i? alarms:[s")),
     ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s? disk_full:b?")),
     (
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
-          + "stray_lines:Lines short_queue:i? refused_reload:s?")
+          + "stray_lines:Lines short_queue:i? refused_reload:s? members:[MemberFacts")
     ),
     (
       "Finding",

@@ -27,8 +27,8 @@ function cacheRow({ cache, past, days, findings }) {
   const trouble = worst.length ? element('div', { class: `said ${mark}` }, worst[0].text + andMore(worst)) : '';
   return [
     cell([sign(mark), element('div', {}, name, trouble)], 'head wrap marked'),
-    live.bytes > 0 || live.entries === 0 ? number(bytes(live.bytes), 'size') : unknown(),
-    number(count(live.entries), 'entries'),
+    cache.counted !== false && (live.bytes > 0 || live.entries === 0) ? number(bytes(live.bytes), 'size') : unknown(),
+    number(cache.counted === false ? 'counting' : count(live.entries), 'entries'),
     number(words(past.ttl), 'TTL'), number(unit === 'bytes' ? bytes(freed.bytes) : many(freed.entries, 'entry'), 'freed'),
     rate === null ? unknown() : number(percent(rate), 'hit rate'), cell(trend)];
 }
@@ -44,7 +44,8 @@ export async function showCaches() {
     const lives = caches.map(liveOf);
     const held = amount({ entries: total(lives, 'entries'), bytes: total(lives, 'bytes') });
     const freed = freedIn(rows.flatMap((row) => row.days.slice(-RECENT_DAYS)));
-    say('caches-fact', caches.length === 1 ? `${caches[0].cache} holds ${held}` : `${caches.length} caches hold ${held}`);
+    say('caches-fact', caches.some((cache) => cache.counted === false) ? 'The entries are being counted'
+      : caches.length === 1 ? `${caches[0].cache} holds ${held}` : `${caches.length} caches hold ${held}`);
     say('caches-more', `Freed in the last ${RECENT_DAYS} days: ${freed.entries ? amount(freed) : 'nothing'}.`);
     fill('cache-rows', rows, cacheRow, (row) => row.cache.cache);
   };

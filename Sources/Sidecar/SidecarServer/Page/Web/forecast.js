@@ -172,7 +172,7 @@ export async function showForecast() {
       : future.evicting.entries ? `${amount(future.evicting)} are being evicted`
         + (first.entries ? `, and ${amount(first)} more go in the next ${soon}` : '')
       : first.entries ? `${amount(first)} go in the next ${soon}, unless used` : `No entries go in the next ${soon}`);
-    say('forecast-more', `${route.cache} holds ${amount(future.live)}${pinned}. `
+    say('forecast-more', (future.state === 'counting' ? '' : `${route.cache} holds ${amount(future.live)}${pinned}. `)
       + `Each use keeps an entry for another ${words(future.ttl)}.`);
     setStops();
     showPrefixes();

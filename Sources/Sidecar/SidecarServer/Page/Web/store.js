@@ -5,8 +5,6 @@ import { bars, binEnds, canvas, columnNames } from './charts.js';
 import { $, cell, element, fill, number, say } from './elements.js';
 import { bytes, count, duration, many, percent, timeOf } from './figures.js';
 
-const SILENT_SECONDS = 10;        // A member that was not heard for so long is missing.
-
 const leaderOf = (store) => store.members.find((member) => member.leader);
 
 /** When the leader last heard from a member. The others do not know it. */
@@ -16,9 +14,10 @@ function heard(member, leader) {
 }
 
 export async function showStore() {
-  const store = await api.get('v1/store');
+  const [store, doctor] = await Promise.all([api.get('v1/store'), api.getIfKnown('v1/findings')]);
+  const cluster = (doctor?.findings ?? []).filter((finding) => finding.topic === 'cluster');
   return () => {
-    say('store-fact', storeFact(store));
+    say('store-fact', cluster.find((finding) => finding.mark === 'fault')?.text ?? storeFact(store));
     $('store-inside').hidden = !store.members;
     if (!store.members) {
       const places = store.endpoints ? `${store.endpoints.join(', ')}. ` : '';
@@ -27,7 +26,7 @@ export async function showStore() {
     const share = store.quota > 0 ? ` of ${bytes(store.quota)} (${percent(store.bytes / store.quota)})` : '';
     const place = `Term ${count(store.term)}, revision ${count(store.revision)}`;
     const leader = leaderOf(store);
-    const source = leader && !leader.self ? ` Only ${leader.name}, the leader, knows how far the others are behind.` : '';
+    const source = cluster.filter((finding) => finding.mark !== 'fault').map((finding) => ` Cluster: ${finding.text}.`).join('');
     say('store-more', `${bytes(store.bytes)}${share} are in use. ${place}, ${many(store.leases, 'lease')}.${source}`);
     fill('members', store.members, (member) => [
       cell(member.name + (member.self ? ' (this one)' : ''), 'head'),
@@ -47,8 +46,6 @@ function storeFact(store) {
   if (alarms.length > 0) return `Alarm: ${alarms.join(', ')}`;
   const leader = leaderOf(store);
   if (!leader) return 'No member leads';
-  const missing = store.members.filter((member) => leader.self && !member.self && !(member.heard < SILENT_SECONDS));
-  if (missing.length > 0) return `${leader.name} does not hear ${missing.map((member) => member.name).join(', ')}`;
   return store.members.length === 1 ? `${leader.name} is the only member; no alarm`
     : `${leader.name} leads ${many(store.members.length, 'member')}; no alarm`;
 }

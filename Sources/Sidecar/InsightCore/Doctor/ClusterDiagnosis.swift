@@ -1,0 +1,44 @@
+import SidecarCore
+
+/// Which members are down or far behind, and how many more may fail.
+enum ClusterDiagnosis {
+  /// Under load, members differ by a few hundred entries.
+  private static let maxLagEntries: Int64 = 1_000
+
+  static func findings(_ members: [Checkup.Member]) -> [Finding] {
+    let alarms = members.flatMap { member in member.alarms.map { alarm($0, at: member.name) } }
+    guard members.count > 1 else { return alarms }
+    let lagging = members.filter { $0.lag ?? 0 > maxLagEntries }.map { member in
+      Finding(
+        .note, .cluster, "\(member.name) is \(Figures.count(member.lag ?? 0)) log entries behind",
+        remedy: "if it does not catch up, check its log, its disk and its connection to the leader")
+    }
+    return [quorum(members)] + lagging + alarms
+  }
+
+  private static func quorum(_ members: [Checkup.Member]) -> Finding {
+    let (voters, down) = (members.filter { !$0.isLearner }, members.filter { $0.lag == nil })
+    let spare = voters.count { $0.lag != nil } - (voters.count / 2 + 1)
+    let more = down.isEmpty ? "" : " more"
+    let outlook =
+      spare < 0
+      ? "too few members are left for a quorum"
+      : spare == 0 ? "one\(more) loss stops the cluster" : "\(spare)\(more) may fail"
+    guard !down.isEmpty else {
+      return Finding(spare > 0 ? .well : .note, .cluster, "all \(members.count) members answer; \(outlook)")
+    }
+    return Finding(
+      down.allSatisfy(\.isLearner) ? .note : .fault, .cluster,
+      "\(down.map(\.name).sorted().joined(separator: ", ")) \(down.count == 1 ? "is" : "are") down; \(outlook)",
+      remedy:
+        "start what has stopped, or check the peer port; `etcdctl member remove` and `member add` replace a lost member"
+    )
+  }
+
+  private static func alarm(_ kind: String, at member: String) -> Finding {
+    Finding(
+      .fault, .cluster, "\(member) has raised the alarm \(kind)",
+      remedy: kind == "NOSPACE"
+        ? "raise quota-backend-bytes on that member" : "replace that member, then run `etcdctl alarm disarm`")
+  }
+}
