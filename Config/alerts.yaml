@@ -20,7 +20,7 @@ groups:
         annotations:
           summary: >-
             No use of the cache {{ $labels.cache }} has been reported for half of its TTL, and its entries will expire. If
-            builds use it, run leasehold doctor and mend its hook. If it only rests, add silence=1d to its policy.
+            builds use it, run leasehold doctor and repair the reporting. If it is only idle, add silence=1d to its policy.
 
       - alert: LeaseholdEvictionsUnattended
         expr: >-

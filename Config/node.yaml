@@ -19,7 +19,7 @@ sidecar:
   #strip: [ccache=/cache/]                # what log lines carry before the key
   caches:
     ccache:
-      root: /var/cache/leasehold/ccache   # the node hears what is used in this folder, and deletes the rest
+      root: /var/cache/leasehold/ccache   # the node tracks what is used in this folder, and deletes the rest
       ttl: 7d              # evicted when unused for this long while the cache is in use
       window: 1h           # hits this close to the last renewal write nothing
       jitter: 25           # percent of the TTL over which a mass upload is spread; never shortens

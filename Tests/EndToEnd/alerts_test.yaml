@@ -90,7 +90,7 @@ tests:
             exp_annotations:
               summary: >-
                 No use of the cache c has been reported for half of its TTL, and its entries will expire. If builds use it, run
-                leasehold doctor and mend its hook. If it only rests, add silence=1d to its policy.
+                leasehold doctor and repair the reporting. If it is only idle, add silence=1d to its policy.
 
   - interval: 1m
     input_series:

@@ -167,4 +167,4 @@ class SpaceThatStays(BucketCase):
 
         wait_until(names_both, "both rules", log=janitor.log)
         janitor.stop()
-        self.assertIn("freed 0 bytes in 0 objects", janitor.text())
+        self.assertIn("freed 0 B in 0 objects", janitor.text())

@@ -328,7 +328,7 @@ class MinIO(BehindNginx, unittest.TestCase):
         doctor = [leasehold(), "doctor", "--api", f"unix:{self.node.api_path}"]
         wait_until(lambda: "NoncurrentVersionExpiration" in run(*doctor).stdout, "the rule's name", log=self.janitor.log)
         self.janitor.stop()
-        self.assertIn("freed 0 bytes in 0 objects, 1 deleted, but kept as old versions", self.janitor.text())
+        self.assertIn("freed 0 B in 0 objects, 1 deleted, but kept as old versions", self.janitor.text())
 
     def doctor_with_uploads(self, prefix, own=(), foreign=()):
         """Leaves these uploads unfinished, in the cache's bucket and in another one. They get a MinIO of their own."""

@@ -150,7 +150,7 @@ class Buckets(BucketCase):
             said = run(
                 leasehold(), "janitor", "--cache", "wrong", "--s3", "wrong/cc", "--endpoint", self.store.url, "--events",
                 self.node.events_path, "--dry-run", environment=self.environment()).stdout
-            return said if "would delete 5 objects, 5 bytes" in said else None
+            return said if "would delete 5 objects, 5 B" in said else None
 
         self.assertIn("would delete ab/4 (1 bytes, deleted)", wait_until(shown, "a dry run over all objects"))
         self.assertEqual(len(self.store.keys("wrong")), 6)

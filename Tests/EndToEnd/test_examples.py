@@ -22,11 +22,11 @@ class Examples(unittest.TestCase):
 
     def test_disk_cache(self):
         self.tell("disk-cache", r"36 files registered of 36", r"36 known already", r"6 hits in the cache",
-                  r"all 12 files in use are there", r"freed \d+ bytes in 24 files")
+                  r"all 12 files in use are there", r"freed \S+ \w*B in 24 files")
 
     @unittest.skipUnless(SOAK, "like test_compiler_caches, and half a minute: --soak")
     def test_ccache(self):
-        self.tell("ccache", r"12 files in the folder, 12 entries", r"6 hits of 6", r"freed \d+ bytes in 12 files")
+        self.tell("ccache", r"12 files in the folder, 12 entries", r"6 hits of 6", r"freed \S+ \w*B in 12 files")
 
     def test_redis(self):
         self.tell("redis", r"blob:build-1 blob:build-2",
@@ -34,11 +34,11 @@ class Examples(unittest.TestCase):
 
     @unittest.skipUnless(SOAK, "installs Bazel and takes most of a minute: --soak")
     def test_bazel(self):
-        self.tell("bazel", r"21 remote cache hit", r"6 remote cache hit", r"freed \d+ bytes in \d+ files")
+        self.tell("bazel", r"21 remote cache hit", r"6 remote cache hit", r"freed \S+ \w*B in \d+ files")
 
     @unittest.skipUnless(SOAK, "installs Bazel and buildgrid and takes two minutes: --soak")
     def test_reapi(self):
-        self.tell("reapi", r"17 remote cache hit", r"7 remote cache hit", r"1 local", r"freed \d+ bytes in \d+ files")
+        self.tell("reapi", r"17 remote cache hit", r"7 remote cache hit", r"1 local", r"freed \S+ \w*B in \d+ files")
 
     @unittest.skipUnless(SOAK, "installs Gradle and takes a minute: --soak")
     def test_gradle(self):
@@ -47,7 +47,7 @@ class Examples(unittest.TestCase):
     @unittest.skipUnless(SOAK, "installs rclone and takes half a minute: --soak")
     def test_bucket(self):
         self.tell("bucket", r"20 objects have been unused for nine days", r"has deleted all 20 of them",
-                  r"the 10 of the program in use are there", r"freed \d+ bytes in 30 objects")
+                  r"the 10 of the program in use are there", r"freed \S+ \w*B in 30 objects")
 
 
 class RedisConsumer(unittest.TestCase):

@@ -121,7 +121,7 @@ class Btrfs(Disks):
         self.wait_for_finding("disk", "fault", "snapshots")
         self.assert_no_more_go(needed)
         self.server.stop()
-        self.assertIn("freed 0 bytes", self.server.text())
+        self.assertIn("freed 0 B", self.server.text())
 
     def test_a_nested_subvolume_is_named_and_subvolumes_share_their_space(self):
         self.fill("btrfs")

@@ -217,7 +217,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
         self.open("guides/change-ttl.md")
         self.follow(3)
         self.wait_for("show --json", '"ttl":"3d"')
-        self.assertIn("1 entries", self.shell.paste(self.take("bash"), until="[y/N]"))
+        self.assertIn("1 entry", self.shell.paste(self.take("bash"), until="[y/N]"))
         self.assertIn("applies to all entries", self.shell.press("y\n"))
         self.assertLess(json.loads(self.ask("show object --json"))["remaining"], 4 * 86_400)
         self.assertEqual({}, json.loads(self.ask("show --json"))["overrides"], "the file still decides")

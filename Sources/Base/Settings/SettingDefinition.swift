@@ -66,6 +66,7 @@ package struct SettingsError: Error, Hashable, CustomStringConvertible {
   ///   terminal.
   package init(_ description: String) {
     self.description = description.unicodeScalars.reduce(into: "") { text, scalar in
+      if scalar == "\u{a0}" { return text += "<no-break space>" }
       text += scalar.properties.generalCategory == .control ? scalar.escaped(asASCII: false) : String(scalar)
     }
   }

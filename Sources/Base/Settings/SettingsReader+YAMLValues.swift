@@ -42,8 +42,8 @@ extension SettingsReader {
     switch kind {
     case .flag:
       switch text.lowercased() {
-      case "yes", "y", "on": "true"
-      case "no", "n", "off": "false"
+      case "true", "yes", "y", "on": "true"
+      case "false", "no", "n", "off": "false"
       default: text
       }
     case .integer, .signedInteger, .milliseconds: wholeNumber(text).map { String($0) } ?? text

@@ -53,6 +53,9 @@ package final class YAMLReader {
     let name: String?
     switch event {
     case .text(let text, let isPlain, let anchor):
+      if isPlain, text.hasPrefix("\u{a0}") || text.contains(":\u{a0}") {
+        throw YAMLError(reason: "a no-break space (U+00A0) is not white space in YAML: use a plain space", line: line)
+      }
       node = YAMLNode(content: .text(text, isPlain: isPlain), line: line)
       name = anchor
     case .sequence(let anchor):
@@ -117,6 +120,11 @@ package final class YAMLReader {
     let linesBefore =
       parser.error == YAML_READER_ERROR
       ? bytes.prefix(parser.problem_offset).count { $0 == UInt8(ascii: "\n") } : Int(parser.problem_mark.line)
-    return YAMLError(reason: texts.joined(separator: ", "), line: linesBefore + 1)
+    let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
+    let line = lines.dropFirst(linesBefore).first.map { String(decoding: $0, as: UTF8.self) } ?? ""
+    let hidden = line.contains("\t") ? "a tab" : line.contains("\u{a0}") ? "a no-break space (U+00A0)" : nil
+    return YAMLError(
+      reason: texts.joined(separator: ", ") + (hidden.map { "; the line has \($0): use plain spaces" } ?? ""),
+      line: linesBefore + 1)
   }
 }

@@ -166,6 +166,14 @@ package final class FolderRules: Sendable {
     return entry.membership == nil ? [entry.path.parentPath] : entry.parts.map(\.path.parentPath)
   }
 
+  /// Whether an empty folder or a dangling link at this path of a plain folder may go. An earlier release has kept both.
+  package func dropsDebris(at path: FolderPath, isFolder: Bool) -> Bool {
+    guard settings.adopts, !hasDirectories, settings.layout == "{key}",
+      !settings.predatesProfiles || settings.tools == .on
+    else { return false }
+    return !isFolder || !settings.keepsFolders && !ProgramFiles.contains(path) && !ProgramFiles.contains(path + [slash])
+  }
+
   /// Whether only a profile makes this entry deletable, and nobody has asked for that.
   private func needsConsent(_ key: FolderPath, wasKept: Bool) -> Bool {
     guard settings.tools == .auto else { return false }

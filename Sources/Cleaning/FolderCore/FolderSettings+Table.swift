@@ -66,7 +66,9 @@ extension FolderSettings {
   }
 
   private static func flag(_ name: String, _ help: String, _ field: Field<Bool>) -> Row {
-    row(.init(name, "flag", "false", help), field, forms: "true or false") { Bool($0.lowercased()) }
+    row(.init(name, "flag", "false", help), field, forms: "true or false") {
+      ["yes": true, "on": true, "no": false, "off": false][$0.lowercased()] ?? Bool($0.lowercased())
+    }
   }
 
   private static func list(_ name: String, _ help: String, _ field: Field<[String]>) -> Row {

@@ -57,11 +57,12 @@ package struct EmptiedFolders {
   /// Removes this folder and those above it, as long as they are empty. Returns their number.
   @discardableResult
   package static func remove(_ path: FolderPath, in root: FolderRoot) -> Int {
-    sequence(first: path, next: \.parentPath).prefix { removeIfEmpty($0, in: root) }.count
+    sequence(first: path, next: \.parentPath).prefix { unlink($0, isFolder: true, in: root) }.count
   }
 
-  private static func removeIfEmpty(_ path: FolderPath, in root: FolderRoot) -> Bool {
+  @discardableResult
+  static func unlink(_ path: FolderPath, isFolder: Bool, in root: FolderRoot) -> Bool {
     guard !path.isEmpty, !root.mayBeSign(path), let place = try? root.place(path) else { return false }
-    return withExtendedLifetime(place) { unlinkat(place.folder, place.name, AT_REMOVEDIR) == 0 }
+    return withExtendedLifetime(place) { unlinkat(place.folder, place.name, isFolder ? AT_REMOVEDIR : 0) == 0 }
   }
 }

@@ -17,6 +17,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let obstacle: String?
     var fileCount = 0
     var isChanged = false
+    var isEmpty = true
     private var lastPath: FolderPath
 
     init(listing: FolderListing, path: FolderPath, role: FolderRules.Role, watched: Int32?, obstacle: String?) {
@@ -43,6 +44,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   var visit: Visitor?
   /// Takes folders for other threads, which this walk then skips.
   var queue: WalkQueue?
+  package private(set) var debris: [Debris] = []
   /// Where the last file is. It is valid until the next step.
   private(set) var lastFile: (name: UnsafePointer<CChar>, folder: Int32, status: stat)?
   let root: FolderRoot
@@ -82,6 +84,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       return leave() ?? problem
     }
     guard let name = next else { return leave() }
+    level.isEmpty = false
     let path = level.path(of: name)
     do { return try take(path, name, in: level.listing.descriptor, level.role, level.obstacle) } catch {
       return unreadable(path, error)
@@ -122,6 +125,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     } else {
       entry.protection =
         role.protection ?? (status.isFile ? nil : status.st_mode & S_IFMT == S_IFLNK ? .symbolicLink : .specialFile)
+      if !status.isFile, entry.protection == .symbolicLink, above == .open { noteDebris(path, isFolder: false) }
     }
     if status.isFile, tracker != nil, entry.protection == nil { levels.last?.fileCount += 1 }
     guard case .inEntry(let membership) = role else { return entry }
@@ -193,8 +197,13 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     return nil
   }
 
+  private func noteDebris(_ path: FolderPath, isFolder: Bool) {
+    if rules.dropsDebris(at: path, isFolder: isFolder), let found = Debris(path, in: root) { debris.append(found) }
+  }
+
   private func leave() -> FolderEntry? {
     let level = levels.removeLast()
+    if level.isEmpty, level.role == .open { noteDebris(level.path, isFolder: true) }
     if let watched = level.watched { tracker?.didList(watched, fileCount: level.fileCount) }
     if level.role.tool != nil, levels.last?.role.tool == nil { complete = Array(exchange(&gathered, with: [:]).values) }
     return directory?.path == level.path ? directory.take().flatMap { found($0, as: level.role.membership) } : nil

@@ -36,7 +36,7 @@ struct CopyCommand: AsyncParsableCommand {
       print("{\"copied\":\(copied),\"known\":\(known),\"elsewhere\":\(elsewhere),\"pins\":\(pins)}")
     } else {
       print(
-        "\(Figures.count(Int64(copied))) entries copied, \(Figures.count(Int64(known))) known already, "
+        "\(Figures.count(Int64(copied), "entry")) copied, \(Figures.count(Int64(known))) known already, "
           + "\(Figures.count(Int64(elsewhere))) of other shares left out, \(pins) pins")
     }
   }

@@ -10,7 +10,7 @@ import Wire
 struct DoctorCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor",
-    abstract: "Check hooks, janitors, disks, the store, certificates and clocks, and say what to do.",
+    abstract: "Check the tracking of use, janitors, disks, the cluster, certificates and clocks, and say what to do.",
     discussion: "Ends with 0 when nothing is wrong, and with 1 when there is a cross.")
 
   @OptionGroup var connection: APIOptions

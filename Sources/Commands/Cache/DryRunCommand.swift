@@ -43,7 +43,7 @@ struct DryRunCommand: AsyncParsableCommand {
     }
     if let evicting = summary["evicting"], let count = evicting["entries"]?.whole, count > 0 {
       let size = Figures.bytes(evicting["bytes"]?.whole ?? 0)
-      print("\(Figures.count(count)) entries, \(size) are being evicted, and go as soon as a janitor takes them")
+      print("\(Figures.count(count, "entry")), \(size) are being evicted, and go as soon as a janitor takes them")
     }
     if entries > 0 { options.emit(table) }
     let hidden = entries - (summary["shown"]?.whole ?? entries)
@@ -51,6 +51,6 @@ struct DryRunCommand: AsyncParsableCommand {
       print("… and \(Figures.count(hidden)) more (--limit 0 shows \(Figures.count(Int64(Self.maxLines))))")
     }
     let by = summary["at"]?.plainText ?? at
-    print("\(Figures.count(entries)) entries, \(Figures.bytes(summary["bytes"]?.whole ?? 0)) would go by \(by)")
+    print("\(Figures.count(entries, "entry")), \(Figures.bytes(summary["bytes"]?.whole ?? 0)) would go by \(by)")
   }
 }

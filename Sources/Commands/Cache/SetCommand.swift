@@ -85,6 +85,6 @@ struct SetCommand: AsyncParsableCommand {
   }
 
   private static func words(_ amount: EntryAmount) -> String {
-    "\(Figures.count(amount.entries)) entries (\(Figures.bytes(amount.bytes)))"
+    "\(Figures.count(amount.entries, "entry")) (\(Figures.bytes(amount.bytes)))"
   }
 }

@@ -10,11 +10,11 @@ struct TopCommand: AsyncParsableCommand {
     abstract: "Watch the caches and the nodes: entries, hits, renewals, evictions, subscribers, heartbeats.")
 
   @OptionGroup var connection: APIOptions
-  @Option(help: "Seconds between two looks.")
+  @Option(help: "Seconds between two updates.")
   var interval: Double = 2
-  @Option(help: "Stop after this many looks (0: never).")
+  @Option(help: "Stop after this many updates (0: never).")
   var count: Int = 0
-  @Flag(help: "Print JSON, one object a look.")
+  @Flag(help: "Print JSON, one object for each update.")
   var json = false
 
   func validate() throws {
@@ -128,7 +128,7 @@ private struct CacheSample {
     let renewing = rate({ $0.renewals }, last).map { ", \(Figures.rate($0))/s" } ?? ""
     var lines = table.lines()
     lines.append(
-      "renewals \(Figures.count(Int64(renewals)))\(renewing); lost by hooks \(Figures.count(Int64(lost))); "
+      "renewals \(Figures.count(Int64(renewals)))\(renewing); lost reports \(Figures.count(Int64(lost))); "
         + "waiting for the store \(status["backlog"]?.plainText ?? "-"); journal at "
         + (status["journal"]?["head"]?.plainText ?? "-"))
     return lines + faultLines + subscriberLines + nodeLines

@@ -51,14 +51,14 @@ final class ImportProgress {
     let now = ContinuousClock.now
     guard !isJSON, now - shownAt >= (isTerminal ? Self.barInterval : Self.lineInterval) else { return }
     shownAt = now
-    if isTerminal { drawBar() } else { line("\(Figures.count(Int64(files))) files, \(Figures.bytes(bytes))") }
+    if isTerminal { drawBar() } else { line("\(Figures.count(Int64(files), "file")), \(Figures.bytes(bytes))") }
   }
 
   private var seconds: Double { (ContinuousClock.now - begun) / .seconds(1) }
 
   private func drawBar() {
     let rate = Double(files) / max(seconds, 0.001)
-    var text = "\(Figures.count(Int64(files))) files, \(Figures.bytes(bytes)), \(Figures.rate(rate))/s"
+    var text = "\(Figures.count(Int64(files), "file")), \(Figures.bytes(bytes)), \(Figures.rate(rate))/s"
     if let total, total > 0 {
       let share = min(1, Double(files) / Double(total))
       let full = Int(share * Double(Self.barWidth))
@@ -103,8 +103,8 @@ final class ImportProgress {
     }
     var parts = [
       isDryRun
-        ? "would register up to \(Figures.count(Int64(files))) files, \(Figures.bytes(bytes))"
-        : "\(Figures.count(Int64(registered))) files registered of \(Figures.count(Int64(files))), \(Figures.bytes(bytes))"
+        ? "would register up to \(Figures.count(Int64(files), "file")), \(Figures.bytes(bytes))"
+        : "\(Figures.count(Int64(registered), "file")) registered of \(Figures.count(Int64(files))), \(Figures.bytes(bytes))"
     ]
     for (count, what) in [
       (known, "known already"), (evicting, "being evicted"), (passed.links, "links passed over"),

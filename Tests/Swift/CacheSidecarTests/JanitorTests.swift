@@ -37,7 +37,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     janitor.emptyTrash(now: wallNow() + 61_000)
     #expect(cache.trashed == [])
     #expect(janitor.totals.freedBytes == bytes)
-    #expect(janitor.summary.hasPrefix("freed \(bytes) bytes in 1 files"))
+    #expect(janitor.summary.hasPrefix("freed \(Figures.bytes(Int64(bytes))) in 1 file"))
   }
 
   @Test("A missing file among existing ones is acknowledged")
@@ -192,7 +192,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     #expect(cache.has("a"))
     #expect(!cache.has(".leasehold-trash"))
     #expect(cache.reports.all.contains("would delete a"))
-    #expect(janitor.summary == "would delete 1 files, 5 bytes, 1 refused")
+    #expect(janitor.summary == "would delete 1 file, 5 B, 1 refused")
   }
 
   @Test("The trash of an earlier run is emptied, and its files can be restored until then")
@@ -293,7 +293,7 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
     try await eventually("it ends") { box.result != nil }
     await again.stop()
     #expect(try box.result?.get().freed == 300)
-    #expect(cache.reports.all.contains("freed \(300 * bytes) bytes in 300 files"))
+    #expect(cache.reports.all.contains("freed \(Figures.bytes(Int64(300 * bytes))) in 300 files"))
   }
 
   @Test("A dry run lists the pending evictions and ends")

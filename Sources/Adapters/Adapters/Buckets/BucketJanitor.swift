@@ -204,8 +204,8 @@ struct BucketJanitor: EvictionWorker {
     let totals = sweep.totals
     var parts = [
       options.isDryRun
-        ? "would delete \(totals.deleted) objects, \(totals.deletedBytes) bytes"
-        : "freed \(totals.deletedBytes) bytes in \(totals.deleted) objects"
+        ? "would delete \(Figures.count(totals.deleted, "object")), \(Figures.bytes(totals.deletedBytes))"
+        : "freed \(Figures.bytes(totals.deletedBytes)) in \(Figures.count(totals.deleted, "object"))"
     ]
     for (count, what) in [
       (totals.absent, "absent"), (sweep.openCount, "under way"), (totals.newer, "left alone (newer)"),

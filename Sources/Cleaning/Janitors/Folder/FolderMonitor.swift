@@ -55,6 +55,8 @@ package final class FolderMonitor {
   var isStale = true
   /// Only a scan finds out whether a new hard link is inside the folder.
   var hasNewLinks = false
+  /// What the last scan has found to be older than the TTL.
+  var debris: [Debris] = []
   var status: FolderStatus
   private(set) var result: FolderScan.Result?
   private var root: FolderRoot
@@ -116,6 +118,7 @@ package final class FolderMonitor {
     catchUp()
     for question in host?.link.takeQuestions() ?? [] { question.answer.yield(status.explain(question, layout)) }
     guard followRoot(), now >= notBefore else { return }
+    if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
     do throws(IndexClient.Failure) {
       if isRound { try status.send(to: index, host?.link, at: now) }
       if isRound { collectChanges(at: now) }
@@ -127,6 +130,14 @@ package final class FolderMonitor {
     } catch {
       // The janitor's own connection reports a sidecar that is away, and the sidecar a store that is.
       notBefore = now + Self.retryMilliseconds
+    }
+  }
+
+  /// A link stays while its target can be restored. Only a janitor in the sidecar's process knows the pins.
+  private func removeDebris(sparing trash: TrashQueue) {
+    let rules = host?.link.rules()
+    for one in exchange(&debris, with: []) where rules?.hasPin(atOrBelow: Bytes(one.path)) == false {
+      if one.target.flatMap({ trash.name(of: Bytes($0)) }) == nil { one.remove(from: root) }
     }
   }
 

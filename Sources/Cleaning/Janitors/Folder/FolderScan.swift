@@ -94,6 +94,11 @@ final class FolderScan {
       for _ in 0..<Self.namesPerStep { if let entry = walk.step() { take(entry, rules) } }
       guard walk.isAtEnd else { return }
       folder.endScan()
+      if adopts {
+        monitor.debris = walk.debris.filter {
+          $0.times.changed <= begunAt - rules.policy.ttlMilliseconds(for: Bytes($0.path))
+        }
+      }
       phase = reconciliation.hasMissing ? .forgetting(after: Bytes()) : .done
     case .forgetting(let after):
       let page = try monitor.index.ask(.entries(after: after))

@@ -360,9 +360,13 @@ package struct Janitor: EvictionWorker {
   package var summary: String {
     var parts =
       options.isDryRun
-      ? ["would delete \(totals.moved) files, \(totals.movedBytes) bytes"]
-      : ["freed \(totals.freedBytes - release.unreleasedBytes) bytes in \(totals.freed) files"]
-    if trash.count > 0 { parts.append("\(trash.bytes) bytes in \(trash.count) files wait in the trash") }
+      ? ["would delete \(Figures.count(totals.moved, "file")), \(Figures.bytes(totals.movedBytes))"]
+      : [
+        "freed \(Figures.bytes(totals.freedBytes - release.unreleasedBytes)) in \(Figures.count(totals.freed, "file"))"
+      ]
+    if trash.count > 0 {
+      parts.append("\(Figures.bytes(trash.bytes)) in \(Figures.count(trash.count, "file")) wait in the trash")
+    }
     for (count, what) in [
       (totals.absent, "absent"), (open.count, "not acknowledged (no file of this cache is found)"),
       (totals.newer, "left alone"), (totals.restored, "restored"), (totals.refused, "refused"),

@@ -115,7 +115,7 @@ final class FreeSpaceKeeper: Sendable {
     complaints.note(
       """
       a disk has less free space than size=free asks for, and its caches have nothing left that may go: something else fills \
-      it, or the floor is too high
+      it, or the minimum is too high
       """,
       metadata: ["caches": "\(shortage.neededBytes.keys.sorted().joined(separator: ", "))"])
   }

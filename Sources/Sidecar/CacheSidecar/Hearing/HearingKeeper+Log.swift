@@ -22,14 +22,14 @@ extension HearingKeeper {
     }
     for fault in news {
       logger.error(
-        "a cache is not heard: none of its entries expires until it is",
+        "tracking of use is down: no entry of this cache expires until it works again",
         metadata: [
           "cache": "\(cache)", "source": "\(fault.source)", "reason": "\(fault.fault.reason)",
           "remedy": "\(remedy(fault, of: cache))",
         ])
     }
     for source in mended {
-      logger.info("a cache is heard again", metadata: ["cache": "\(cache)", "source": "\(source)"])
+      logger.info("tracking of use works again", metadata: ["cache": "\(cache)", "source": "\(source)"])
     }
   }
 }

@@ -123,7 +123,7 @@ package final class QuietKeeper: Sendable {
   private func log(_ warning: Warning, _ cache: String) {
     logger.warning(
       """
-      nobody has reported any use of a cache for long, and its entries age: if it is in use, mend its hook; if it is only \
+      nobody has reported any use of a cache for long, and its entries age: if it is in use, repair the reporting; if it is only \
       idle, its policy can keep them
       """,
       metadata: [

@@ -57,7 +57,8 @@ struct AgingDiagnosis {
       .note, cache.name, .aging,
       "\(oldest), and reports were missing for \(Self.words(cache.missingMilliseconds)) since",
       remedy:
-        "entries age only while their cache is heard; if it often rests, a longer silence in its policy lets them age")
+        "entries age only while uses are reported; if the cache is often idle, a longer silence in its policy lets them age"
+    )
   }
 
   private var olderTTL: Finding? {
@@ -73,7 +74,7 @@ struct AgingDiagnosis {
 
   private var marks: Finding? {
     guard let high = cache.highBytes else { return nil }
-    let limit = "the size limit of \(Figures.bytes(high)) cannot work"
+    let limit = "the size limit of \(ByteSizeText.shortText(bytes: high)) cannot work"
     if !cache.hasSizes {
       return Finding(
         .fault, cache.name, .size,
@@ -94,7 +95,7 @@ struct AgingDiagnosis {
         checkup.runningMilliseconds > Self.reportMilliseconds
       else { return nil }
       return Finding(
-        .fault, cache.name, .size, "size=free=\(text) cannot work: no subscriber measures the disk",
+        .fault, cache.name, .size, "size=free=\(floor.shortText) cannot work: no subscriber measures the disk",
         remedy: "run `leasehold janitor` on the cache's folder, or limit the cache by size=high=… instead")
     }
     guard cache.hasSizes, let survey = cache.survey else { return nil }
@@ -104,9 +105,10 @@ struct AgingDiagnosis {
     }
     guard isOutOfReach, cache.owed == 0 else { return nil }
     return Finding(
-      .fault, cache.name, .size, "size=free=\(text) cannot be kept: evicting the whole cache would not free enough",
+      .fault, cache.name, .size,
+      "size=free=\(floor.shortText) cannot be kept: evicting the whole cache would not free enough",
       remedy:
-        "other files fill the disk: remove some, run `leasehold import` if they belong to the cache, or lower the floor"
+        "other files fill the disk: remove some, run `leasehold import` if they belong to the cache, or ask for less free space"
     )
   }
 }

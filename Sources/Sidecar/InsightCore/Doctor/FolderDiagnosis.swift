@@ -32,16 +32,20 @@ struct FolderDiagnosis {
 
   private func contents(_ folder: FolderCensus) -> Finding {
     guard let compared = folder.comparedAtMilliseconds else {
-      return Finding(.well, cache.name, .folder, "\(folder.root): the first comparison with the entries is under way")
+      return Finding(.well, cache.name, .folder, "\(folder.root): the first scan is under way")
     }
     let unknown = folder.entries - folder.known
-    let things = folder.root.hasPrefix("s3://") ? "objects" : folder.hasDirectories ? "directories" : "files"
-    var text = "\(folder.root): \(Figures.count(folder.entries)) \(things)"
+    let thing = folder.root.hasPrefix("s3://") ? "object" : folder.hasDirectories ? "directory" : "file"
+    var text = "\(folder.root): "
+    if folder.adopts, cache.isCounted {
+      text += "\(Figures.count(cache.liveEntries, "entry")) (\(Figures.bytes(cache.liveBytes))) now; "
+    }
+    text += Figures.count(folder.entries, thing)
     text += " (\(Figures.bytes(folder.bytes))), \(Figures.count(folder.known)) known"
     if folder.adopts, unknown > 0 { text += ", \(Figures.count(unknown)) adopted" }
-    text += " when compared \(ago(compared))"
+    text += " at the last scan, \(ago(compared))"
     if folder.absent > 0 {
-      text += "; \(Figures.count(folder.absent)) entries without a file" + (folder.adopts ? " were forgotten" : "")
+      text += "; \(Figures.count(folder.absent, "entry")) without a file" + (folder.adopts ? ", now forgotten" : "")
     }
     if folder.unreadable > 0, folder.notices.isEmpty {
       return Finding(
@@ -66,8 +70,8 @@ struct FolderDiagnosis {
           + "--ignore-times)")
     }
     return folder.sweptAtMilliseconds.map { time in
-      let files = folder.sweptFiles > 0 ? "\(Figures.count(folder.sweptFiles)) files" : "the files"
-      let text = "\(folder.root): a sweep, such as a backup, touched \(files) \(ago(time)); it did not count as use"
+      let files = folder.sweptFiles > 0 ? "\(Figures.count(folder.sweptFiles, "file"))" : "the files"
+      let text = "\(folder.root): a bulk read, such as a backup, touched \(files) \(ago(time)); it did not count as use"
       guard folder.settings["sweeps"] == "auto" else { return Finding(.well, cache.name, .sweeps, text) }
       return Finding(
         .note, cache.name, .sweeps, text,

@@ -30,7 +30,9 @@ struct HearingDiagnosis {
 
   private var sidecars: [Finding] {
     let deaf = cache.deafSidecars.map {
-      Finding(.fault, cache.name, .hearing, "the sidecar \($0) does not hear it", remedy: "run leasehold doctor there")
+      Finding(
+        .fault, cache.name, .hearing, "the sidecar \($0) gets no reports of its use",
+        remedy: "run leasehold doctor there")
     }
     return deaf
       + cache.goneSidecars.map {

@@ -86,7 +86,8 @@ package struct Advisor {
     guard hits >= Self.leastHits, !isEarly else {
       return Advice(
         verdict: .unknown,
-        text: "Too little has been observed: \(Figures.count(hits)) hits in \(Self.text(book.observedMilliseconds)). A "
+        text:
+          "Too little has been observed: \(Figures.count(hits, "hit")) in \(Self.text(book.observedMilliseconds)). A "
           + "TTL of \(present) can be judged after \(Self.leastHits) hits and \(Self.text(needed)).")
     }
     guard sum.total(.expired).entries > 0 else {
@@ -223,7 +224,7 @@ package struct Advisor {
   /// Bytes, or entries if no sizes are known.
   private func amount(_ change: EntryAmount) -> String {
     live.bytes > 0
-      ? Figures.bytes(change.bytes.magnitudeAsInt64) : "\(Figures.count(change.entries.magnitudeAsInt64)) entries"
+      ? Figures.bytes(change.bytes.magnitudeAsInt64) : "\(Figures.count(change.entries.magnitudeAsInt64, "entry"))"
   }
 
   /// `3 %`; with a decimal below ten.

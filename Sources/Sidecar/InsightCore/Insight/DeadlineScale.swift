@@ -9,11 +9,12 @@ package struct DeadlineScale: Hashable, Sendable {
 
   /// Each shown bin is counted in this many parts, because "from now on" moves.
   static let partsPerBin = 16
+  package static let dayMilliseconds: Int64 = 86_400_000
   private static let maxBins: Int64 = 15
   private static let widths: [Int64] =
     [100, 200, 500]
     + [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1_800, 3_600, 7_200, 10_800, 21_600, 43_200].map { $0 * 1_000 }
-    + [1, 2, 3, 7, 14, 30, 61, 91, 182, 365].map { $0 * 86_400_000 }
+    + [1, 2, 3, 7, 14, 30, 61, 91, 182, 365].map { $0 * dayMilliseconds }
 
   package init(_ policy: CachePolicy) {
     let longest =

@@ -205,24 +205,28 @@ package struct DeadlineTally: Sendable {
     /// The others come first.
     package var parts: [Part]
     package var pinned: EntryAmount
+    /// Nil unless the bins are calendar days.
+    package var sinceMidnight: Int64?
   }
 
-  /// The amounts by the time from `now` on. What is due counts with the first bin.
-  package func view(at now: Int64) -> View {
+  /// The amounts by the time from `now` on. What is due counts with the first bin. Bins of whole days begin `sinceMidnight` earlier.
+  package func view(at now: Int64, sinceMidnight: Int64? = nil) -> View {
+    let shift = scale.shownMilliseconds % DeadlineScale.dayMilliseconds == 0 ? sinceMidnight : nil
+    let count = scale.shownCount + (shift == nil ? 0 : 1)
     let parts = series.map { series -> View.Part in
-      var part = View.Part(prefix: series.name, binCount: scale.shownCount)
+      var part = View.Part(prefix: series.name, binCount: count)
       part.total = series.total
       part.later = series.later
       part.bins[0] += series.due
       for bin in first..<end {
         let middle = origin + bin * scale.partMilliseconds + scale.partMilliseconds / 2
-        let shown = Int(max(0, middle - now) / scale.shownMilliseconds)
+        let shown = Int(max(0, middle - now + (shift ?? 0)) / scale.shownMilliseconds)
         let amount = series.bins[Int(bin % Int64(scale.countedParts))]
-        if shown < scale.shownCount { part.bins[shown] += amount } else { part.later += amount }
+        if shown < count { part.bins[shown] += amount } else { part.later += amount }
       }
       return part
     }
-    return View(binMilliseconds: scale.shownMilliseconds, parts: parts, pinned: pinned)
+    return View(binMilliseconds: scale.shownMilliseconds, parts: parts, pinned: pinned, sinceMidnight: shift)
   }
 
   /// What goes if nothing is used any more, without pinned entries; nil if the last deadline is not known. If there are many

@@ -15,7 +15,7 @@ package enum Reporter: UInt8, Hashable, Sendable, CaseIterable {
     case .syslog: "by the access log, over syslog"
     case .tail: "by the access log, from its file"
     case .kernel: "by the kernel"
-    case .comparison: "by a look at the folder"
+    case .comparison: "by a scan of the folder"
     }
   }
 

@@ -78,7 +78,7 @@ struct EntriesAPI: Sendable {
       ForecastAPI(sidecar: sidecar).horizon(cache, request, responder)
     case "future" where target.rest == nil:
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
-      FutureAPI(sidecar: sidecar, answers: answers).future(cache, responder)
+      FutureAPI(sidecar: sidecar, answers: answers).future(cache, request, responder)
     case "advice" where target.rest == nil:
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
       AdviceAPI(sidecar: sidecar, answers: answers).advice(cache, responder)

@@ -85,7 +85,7 @@ struct HitsAPI: Sendable {
     numbers: ["hits", "renewed", "coalesced", "registered"], lists: ["unknown", "evicting"]
   ) { response(to: $0, $1) }
 
-  /// Parses one request per line and skips empty lines.
+  /// Parses one request per line and skips blank lines.
   static func requests(
     in body: ByteBuffer,
     _ request: (_ line: ArraySlice<UInt8>, _ number: Int) throws(BatchProblem) -> (key: Bytes, request: EntryRequest)
@@ -95,14 +95,16 @@ struct HitsAPI: Sendable {
     var number = 0
     var start: Int
     do { start = try ByteOrderMark.count(in: body) } catch { throw BatchProblem(line: 1, detail: error.description) }
+    // A list without any LF may have the line ends of old Macs.
+    let lineEnd = UInt8(ascii: body.dropLast().contains(UInt8(ascii: "\n")) ? "\n" : "\r")
     while start < body.count {
       var end = start
-      while end < body.count, body[end] != UInt8(ascii: "\n") { end += 1 }
+      while end < body.count, body[end] != UInt8(ascii: "\n"), body[end] != lineEnd { end += 1 }
       number += 1
       var line = body[start..<end]
       start = end + 1
       if line.last == UInt8(ascii: "\r") { line = line.dropLast() }
-      if line.isEmpty { continue }
+      if line.allSatisfy({ $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }) { continue }
       guard requests.count < Limits.maxBatchHitLines else {
         throw BatchProblem(
           status: 413, line: number, detail: "at most \(Limits.maxBatchHitLines) lines are allowed in one request")

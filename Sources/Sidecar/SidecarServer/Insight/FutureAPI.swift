@@ -16,24 +16,33 @@ struct FutureAPI: Sendable {
   /// Smaller prefixes count with the others.
   private static let leastShare: Int64 = 100
   private static let nextCount = 100
+  private static let zoneMinutes: ClosedRange<Int64> = -720...840
 
-  func future(_ cache: SidecarCache, _ responder: any HTTPResponder) {
+  func future(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
+    let zone = request.parameter("zone").map { Int64($0) ?? .max }
+    guard Self.zoneMinutes ~= zone ?? 0 else {
+      return responder.respond(.problem(400, "zone: not a valid number of minutes east of UTC", field: "zone"))
+    }
     responder.answer {
-      await answers.response("future \(cache.name)", validFor: Self.validity) { answer(cache) }
+      await answers.response("future \(cache.name) \(zone ?? .max)", validFor: Self.validity) { answer(cache, zone) }
     }
   }
 
-  private func answer(_ cache: SidecarCache) -> HTTPResponse {
+  private func answer(_ cache: SidecarCache, _ zone: Int64?) -> HTTPResponse {
     let (view, next, countedAt, now) = cache.insight.update { book, now in
       book.advance(to: now)
       let tally = book.deadlines.tally
-      return (tally.view(at: now.steady), tally.next.first(Self.nextCount), book.deadlines.countedAt, now)
+      let time = zone.map { (now.wall + $0 * 60_000) % DeadlineScale.dayMilliseconds }
+      return (
+        tally.view(at: now.steady, sinceMidnight: time), tally.next.first(Self.nextCount), book.deadlines.countedAt, now
+      )
     }
     let policy = cache.policy
     var writer = JSONWriter(reserving: 32_768)
     writer.object { writer in
       writer.member("cache", cache.name)
       writer.member("time", timestamp: now.wall)
+      if let time = view.sinceMidnight { writer.member("start", timestamp: now.wall - time) }
       writer.member("state", countedAt == nil ? "counting" : "counted")
       if let countedAt { writer.member("counted", timestamp: now.wall - (now.steady - countedAt)) }
       writer.member("ttl", secondsOfMilliseconds: policy.ttlMilliseconds)

@@ -10,6 +10,7 @@ extension APITable {
     APIOperation(
       "GET", "/v1/caches/{cache}/future",
       "Entries and bytes by the time at which they go if nobody uses them, and the next hundred. Reads nothing.",
+      query: [("zone", "Minutes east of UTC. Bins of days then begin at midnight, at `start`.")],
       [.json(200, "The amounts, in seconds from now.", "Future"), noCache],
       examples: [.init(target: "/v1/caches/c/future", body: "", status: 200)]),
     APIOperation(
@@ -59,7 +60,7 @@ extension APISchemas {
     (
       "Future",
       object(
-        "cache:s time:s state:counting|counted counted:s? ttl:n live:Amount evicting:Amount pinned:Amount width:n "
+        "cache:s time:s start:s? state:counting|counted counted:s? ttl:n live:Amount evicting:Amount pinned:Amount width:n "
           + "bins:[Bucket later:Amount prefixes:[Prefix other:Prefix size:SizeBytes? disks:[Disk next:[NextEntry")
     ),
     ("Option", object("ttl:n hits:i hits_change:n bytes:i bytes_change:i entries_change:i")),

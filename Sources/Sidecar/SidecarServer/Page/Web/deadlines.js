@@ -62,7 +62,7 @@ export function scene({ future, prefix, ttl }, jitter) {
     return { ...bin, goes: bin[unit], before, after: left };
   });
   const show = unit === 'bytes' ? bytes : shortCount;
-  const start = timeOf(future.time);
+  const start = timeOf(future.start ?? future.time);
   return { part, source, unit, show, pinned, later, held, gone, steps, width, start, isMoved: delay !== 0 };
 }
 

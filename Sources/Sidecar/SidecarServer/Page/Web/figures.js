@@ -17,6 +17,13 @@ export function bytes(value) {
   return `${(value / 1024 ** power).toFixed(1)} ${['', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'][power]}`;
 }
 
+/** A limit in decimal units if it was given in these: `100 GB`. */
+export function limit(value) {
+  const power = Math.min(4, Math.floor(Math.log10(value) / 3));
+  const isDecimal = power > 0 && value % (1000 ** power / 10) === 0;
+  return isDecimal ? `${value / 1000 ** power} ${['', 'kB', 'MB', 'GB', 'TB'][power]}` : bytes(value);
+}
+
 /** The two largest units: `6d 23h`, `1h 5m`, `12s`, `0.4s`. */
 export function duration(seconds) {
   if (seconds < 10) return `${Math.max(0, seconds).toFixed(1)}s`;

@@ -6,7 +6,7 @@ import { commandBox, flags, quoted, showCommand, ttlCommand } from './commands.j
 import { limits, prefixes, scene, unitOf } from './deadlines.js';
 import { $, cell, element, fill, fillFirst, number, say, shape } from './elements.js';
 import { amount, bytes, CLOCK, count, DATE, DAY, duration, many, moment, NOTHING, percent } from './figures.js';
-import { shortCount, words } from './figures.js';
+import { limit, shortCount, words } from './figures.js';
 import { key64, keyLink } from './keys.js';
 import { notify } from './notices.js';
 import { route } from './route.js';
@@ -30,7 +30,8 @@ function drawForecast() {
   const titles = steps.map((step, index) => `${time(index)} to ${time(index + 1)}: ${amount(step)}`);
   drawStairs(chart, now, edge, titles);
   bars(chart, 296, 38, steps.map((step) => step.entries), titles, edge);
-  const names = [...binEnds(steps.length, width, start), ...(now.later > 0 ? ['later'] : [])];
+  // Calendar days are named by their noon.
+  const names = [...binEnds(steps.length, width, start - (forecast.future.start ? DAY / 2 : 0)), ...(now.later > 0 ? ['later'] : [])];
   columnNames(chart, 296, names, edge, now.later > 0 ? steps.length : 0);
   showLegend(now);
   fill('bins', steps, (step, index) => [
@@ -61,7 +62,7 @@ function drawStairs(chart, now, edge, titles) {
   // Texts come last, so that no line runs through them.
   lines.forEach((line, index) => {
     const isFar = line.bytes > most;
-    const text = `${isFar ? '↑ ' : ''}${line.text} at ${bytes(line.bytes)}`;
+    const text = `${isFar ? '↑ ' : ''}${line.text} at ${limit(line.bytes)}`;
     const place = isFar ? 12 : y(line.bytes) - 5;
     // Two limits may be at the same height. Then the second name finds room below the line.
     for (const height of index === 0 ? [place] : [place, place + 18, place + 32]) {
@@ -160,18 +161,19 @@ function nextRow(entry) {
 
 export async function showForecast() {
   const [future, advice] = await Promise.all([
-    api.get(cachePath(route.cache, 'future')), api.getIfKnown(cachePath(route.cache, 'advice'))]);
+    api.get(`${cachePath(route.cache, 'future')}?zone=${-new Date().getTimezoneOffset()}`),
+    api.getIfKnown(cachePath(route.cache, 'advice'))]);
   return () => {
     if (forecast.future?.cache !== future.cache) Object.assign(forecast, { prefix: null, ttl: null, stops: [] });
     Object.assign(forecast, { future, options: advice?.options ?? [] });
     if (future.live.entries + future.evicting.entries === 0 && future.state === 'counted') return showNothingYet();
     const first = future.bins[0] ?? NOTHING;
-    const soon = words(future.width).replace(/^1 /, '');
+    const soon = future.start && future.width === DAY ? 'today' : `in the next ${words(future.width).replace(/^1 /, '')}`;
     const pinned = future.pinned.entries ? `, ${count(future.pinned.entries)} of them pinned` : '';
     say('forecast-fact', future.state === 'counting' ? `Counting: ${many(future.live.entries, 'entry')} so far`
       : future.evicting.entries ? `${amount(future.evicting)} are being evicted`
-        + (first.entries ? `, and ${amount(first)} more go in the next ${soon}` : '')
-      : first.entries ? `${amount(first)} go in the next ${soon}, unless used` : `No entries go in the next ${soon}`);
+        + (first.entries ? `, and ${amount(first)} more go ${soon}` : '')
+      : first.entries ? `${amount(first)} go ${soon}, unless used` : `No entries go ${soon}`);
     say('forecast-more', (future.state === 'counting' ? '' : `${route.cache} holds ${amount(future.live)}${pinned}. `)
       + `Each use keeps an entry for another ${words(future.ttl)}.`);
     setStops();
