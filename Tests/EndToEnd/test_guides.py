@@ -83,10 +83,11 @@ class Guides(unittest.TestCase):
     def write(self, path, text):
         self.machine.check(f"printf %s {shlex.quote(text)} >{path}")
 
-    def look(self, shows):
+    def look(self, shows, seconds=20):
         """Repeats a step that changes nothing until it prints what a reader would see a moment later."""
         commands = self.take("bash")
-        wait_until(lambda: re.search(shows, self.shell.paste(commands)), lambda: f"{shows} in {self.shell.paste(commands)}")
+        wait_until(
+            lambda: re.search(shows, self.shell.paste(commands)), lambda: f"{shows} in {self.shell.paste(commands)}", seconds)
 
     def ask(self, arguments):
         done = self.machine.run(f"leasehold {arguments}")
@@ -151,6 +152,27 @@ class Guides(unittest.TestCase):
         self.open("guides/ci.md")
         self.paste("ccache gcc -DOTHER -O2 -x c -c /usr/include/errno.h -o /tmp/other.o")
         self.assertRegex(self.follow(), r"ccache: deleted [12] of")
+
+    def test_ci_engine(self):
+        self.open("guides/ci-engine.md")
+        start = self.take("bash")
+        self.assertEqual(6, len(start.replace("\\\n", "").splitlines()))
+        self.assertRegex(self.shell.paste(start), '"t":"pipeline-cancel".*build-812')
+        for _ in range(2):
+            self.shell.paste(self.take("bash"))
+        self.look(r'(?s)(?=.*pipeline-cancel)(?=.*confirm-timeout)(?=.*"unused").*hello.*m. is down; one more loss', 60)
+        self.paste("test $(ls blobs | wc -l) = 1")
+        self.shell.paste(self.take("bash"))
+
+    def test_a_member_of_a_prepared_cluster_runs_as_the_service(self):
+        said = self.paste("leasehold cluster init localhost localhost localhost --cache blobs --service --dir /tmp/prepared")
+        # Only one member can have the service's paths.
+        self.paste("sed -i -E 's,/(run|var/lib)/leasehold,/tmp/prepared,' /tmp/prepared/m2/leasehold.yaml")
+        self.shell.paste("leasehold node --config-file /tmp/prepared/m2/leasehold.yaml &>/dev/null &")
+        self.addCleanup(self.shell.paste, "kill $!; wait $!")
+        self.addCleanup(self.machine.check, f"rm {SETTINGS}")
+        self.paste(re.search("sudo install.*leasehold-node", said)[0])
+        self.wait_for(f"doctor --api https://localhost:7379 {re.search('--cacert.*client.key', said)[0]}", "m3 is down; one more")
 
     def test_nginx(self):
         self.open("guides/nginx.md")
