@@ -117,9 +117,11 @@ package final class YAMLReader {
   private var problem: YAMLError {
     let parser = parser.pointee
     let texts = [parser.context, parser.problem].compactMap { $0.map { String(cString: $0) } }
+    // libyaml misses a key's colon only when it has reached the next line.
+    let mark = texts.first == "while scanning a simple key" ? parser.context_mark : parser.problem_mark
     let linesBefore =
       parser.error == YAML_READER_ERROR
-      ? bytes.prefix(parser.problem_offset).count { $0 == UInt8(ascii: "\n") } : Int(parser.problem_mark.line)
+      ? bytes.prefix(parser.problem_offset).count { $0 == UInt8(ascii: "\n") } : Int(mark.line)
     let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
     let line = lines.dropFirst(linesBefore).first.map { String(decoding: $0, as: UTF8.self) } ?? ""
     let hidden = line.contains("\t") ? "a tab" : line.contains("\u{a0}") ? "a no-break space (U+00A0)" : nil
