@@ -26,16 +26,15 @@ class Commands(Folder):
         return self.run_as_user(leasehold(), *arguments, prefix=ALONE, check=check)
 
     def test_the_first_screen_of_the_readme_works_as_it_is_typed(self):
-        start, calls = re.findall(r"^```bash\n(.*?)^```$", (REPOSITORY / "README.md").read_text(), re.MULTILINE | re.DOTALL)[:2]
+        once, start, calls = re.findall(r"(?ms)^```bash\n(.*?)^```$", (REPOSITORY / "README.md").read_text())[:3]
         change_folder, hit, subscribe, forget = calls.splitlines()
         del self.environment["XDG_STATE_HOME"]
         (self.folder(self.space / "bin") / "leasehold").symlink_to(leasehold())
         self.environment["PATH"] = f"{self.space}/bin:{self.environment['PATH']}"
         self.root = self.folder(self.home / "build-cache")
         self.write(["ab/cd"])
-        scan, clean, start = start.splitlines()
         self.write([".cache/program/file"], root=self.home)
-        self.assertIn("deleted 0 of 1 entry", self.run_as_user("sh", "-ec", f"{scan}\n{clean}").stdout)
+        self.assertIn("deleted 0 of 1 entry", self.run_as_user("sh", "-ec", once).stdout)
         watch = self.background("sh", "-c", f"exec {start}")
         wait_until(lambda: "watching /" in watch.text(), "the start", log=watch.log)
         self.run_as_user("sh", "-ec", f"{change_folder}\n{hit}")

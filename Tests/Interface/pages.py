@@ -95,8 +95,8 @@ def _use(sidecar, lines, requests, space):
 
 
 def _table(heads, rows):
-    lines = [heads, ["---"] * len(heads), *rows]
-    return "\n".join("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in lines)
+    head, *lines = ("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in [heads, *rows])
+    return "\n".join([head, "|---" * len(heads) + "|", *lines])
 
 
 def _code(lines):
@@ -133,6 +133,12 @@ def _key(names):
     return min(names, key=lambda name: ("." not in name, len(name), name))
 
 
+def _usual_names(flag, command):
+    """The variable and the key that follow from the rule in docs/flags.md."""
+    prefix = "ETCD" if command == "node" and not flag.startswith("sidecar-") else "LEASEHOLD"
+    return f"{prefix}_{flag.upper().replace('-', '_')}", re.sub("^sidecar-", "sidecar.", flag)
+
+
 def _settings(said, command, only=None, but=()):
     flags = promises.parse(said["flags"])
     variables, keys = _meaning(said, "variables", command), _meaning(said, "yaml", command)
@@ -143,10 +149,11 @@ def _settings(said, command, only=None, but=()):
         rows = []
         for name, text in settings:
             default = next(each for each in flags[f"{command} --{name}"] if "default" in each)
+            others = [one for one in [*variables.get(name, [])[:1], _key(keys[name])] if one not in _usual_names(name, command)]
             rows.append([
-                f"`--{name}`", _cell("".join(variables.get(name, [])[:1])), _cell(_key(keys[name])),
+                " ".join(map(_cell, [f"--{name}", *others])),
                 _cell("" if default == "no default" else default.removeprefix("default ")), text])
-        parts += [f"### {title}", _table(["flag", "variable", "key in the file", "default", "meaning"], rows)]
+        parts += [f"### {title}", _table(["setting", "default", "meaning"], rows)]
     return "\n\n".join(parts)
 
 
@@ -187,13 +194,14 @@ def _operations(document):
             parts.append(f"### `{method.upper()} {path}`\n\n{operation['summary']}\n")
             rows = [
                 [f"`?{each['name']}=`", each["description"]] for each in operation.get("parameters", [])
-                if each["in"] == "query"]
+                if each["in"] == "query" and each["name"] != "key64"]
             rows += [
-                ["body", f"{_shape(content)} as `{kind}`"]
+                ["body", _shape(content) + ("" if kind == "application/json" else f" as `{kind}`")]
                 for kind, content in operation.get("requestBody", {}).get("content", {}).items()]
             rows += [
-                [status, text + shapes] for status, text, shapes in _answers(operation) if (status, text) not in common]
-            parts.append(_table(["", ""], rows) + "\n")
+                [status, text + shapes.replace(" [Problem](#shapes)", "")]
+                for status, text, shapes in _answers(operation) if (status, text) not in common]
+            parts.append("".join(f"- {name}: {text}\n" for name, text in rows))
     return "\n".join(parts).rstrip()
 
 
@@ -202,15 +210,19 @@ def _shape(content):
 
 
 def _values(schema):
-    return " or ".join(f'"{word}"' for word in schema.get("enum", [])) or released_servers.type_name(schema)
+    """The words or the shape of a member. Plain types are left to the OpenAPI document."""
+    kind = ", ".join(schema.get("enum", [])) or released_servers.type_name(schema)
+    return "" if kind in ("string", "integer", "number", "boolean") else f" ({kind})"
 
 
 def _shapes(document):
-    rows = []
+    rows, operations = [], _operations(document) + "[Problem]"
     for name, schema in document["components"]["schemas"].items():
+        if f"[{name}]" not in operations:
+            continue
         members = schema.get("properties", {})
         fields = [
-            f"`{field}`{'' if field in schema['required'] else '?'} {_values(inner)}"
+            f"`{field}`{'' if field in schema['required'] else '?'}{_values(inner)}"
             for field, inner in members.items()]
         rows.append([name, ", ".join(fields) or released_servers.type_name(schema)])
     return _table(["shape", "members"], rows)
@@ -223,9 +235,11 @@ def _metrics(exposition):
     kinds = released_servers.metrics(exposition)
     rows = []
     for name, (kind, *labels) in sorted(kinds.items()):
-        shown = ", ".join(f"`{label.removeprefix('by ')}`" for label in labels if label != "by le")
-        rows.append([f"`{name}`", kind, shown, helps[name]])
-    return _table(["metric", "type", "labels", "meaning"], rows)
+        shown = ",".join(label.removeprefix("by ") for label in labels if label != "by le")
+        rows.append([_cell(name + (shown and f"{{{shown}}}")), kind, helps[name]])
+    own = [row for row in rows if row[0].startswith("`leasehold_")]
+    usual = ", ".join(row[0] for row in rows if row not in own)
+    return _table(["metric", "type", "meaning"], own) + (usual and f"\n\nThese have their usual meaning: {usual}.")
 
 
 def differences():

@@ -8,7 +8,7 @@ import TextFormats
 /// The settings that the flags of `watch` have given. They are stored, so that the next start knows which have changed.
 struct WatchFlags {
   private let watch: LocalWatch
-  /// Those of the policy.
+  /// The settings of the policy.
   private let given: [CachePolicy.Setting]
   private let text: String
   let haveChanged: Bool

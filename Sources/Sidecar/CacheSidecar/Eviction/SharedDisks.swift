@@ -5,7 +5,7 @@ import Synchronization
 /// recently used entries of all their caches.
 package final class SharedDisks: Sendable {
   let sidecarCount: Int
-  /// Those that are running.
+  /// The keepers that are running.
   let keepers = Mutex<[FreeSpaceKeeper]>([])
   private let book = Mutex(DiskBook())
   /// One keeper is making room.

@@ -48,7 +48,7 @@ extension Sidecar {
     addJanitors(to: &text)
     text.family("leasehold_journal_head", "gauge", "Last sequence number of the eviction journal.")
     text.sample([], Int64(journal.head))
-    text.family("leasehold_scans_total", "counter", "Scans for evictions that are still owed.")
+    text.family("leasehold_scans_total", "counter", "Scans for pending evictions.")
     text.sample([], Int64(values.scans))
     text.family("leasehold_unreadable_records", "gauge", "Records that the last scan could not read.")
     text.sample([], Int64(values.unreadableKeys))
