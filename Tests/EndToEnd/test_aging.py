@@ -104,8 +104,8 @@ class OldFiles(aging_site.Site):
 
     def test_previews_count_the_eviction_and_all_tell_the_true_last_use(self):
         said = self.command("dry-run", "--cache", "c").stdout.splitlines()
-        self.assertIn("1 entries, 5 B are being evicted", said[0])
-        self.assertIn("1 entries, 5 B would go", said[-1])
+        self.assertIn("1 entry, 5 B are being evicted", said[0])
+        self.assertIn("1 entry, 5 B would go", said[-1])
         self.assertEqual({"entries": 1, "bytes": 5}, self.server.call("GET", "/v1/caches/c/future")[1]["evicting"])
         story = self.why("old")
         self.assertLess(abs(seconds(story["hit"]["time"]) - self.used_at), 60)
@@ -179,7 +179,7 @@ class SizeLimit(aging_site.Site):
     def test_a_limit_that_cannot_work_is_a_fault(self):
         self.begin(ttl="7d", size="high=100")
         self.use(["a", "b"])
-        self.wait_for_finding("size", "fault: the size limit of 100 B cannot work: 2 of 2 entries have no size")
+        self.wait_for_finding("size", "fault: the size limit of 100B cannot work: 2 of 2 entries have no size")
         self.assertEqual(0, self.command("pin", "--cache", "c", "*").returncode)
         self.assertEqual(200, self.register(["a", "b"], size=80))
         self.wait_for_finding("size", "fault", "pins keep 2 entries (160 B)")

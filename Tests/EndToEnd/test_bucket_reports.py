@@ -33,6 +33,15 @@ class Webhook(unittest.TestCase):
         self.assertEqual(200, status, answer)
         return answer
 
+    def test_selects_sources_of_copies_and_every_success_are_uses(self):
+        self.start("/builds/c/")
+        source = {"X-Amz-Copy-Source": "builds/c/a%20b?versionId=1"}
+        self.send(
+            record("SelectObject", "c/selected"), "PUT 202 2 /builds/c/accepted\n", "GET 203 2 /builds/c/proxied\n",
+            record("CopyObject", "c/a b", requestPath="/builds/c/copy", requestHeader=source),
+            record("CopyObjectPart", "c/unfinished", requestHeader={"X-Amz-Copy-Source": "/builds/c/part"}))
+        self.assertEqual({"selected", "accepted", "proxied", "a b", "copy", "part"}, set(self.node.entries("c")))
+
     def test_lines_of_any_format_are_stored_in_their_order_before_the_answer(self):
         self.start("/builds/c/")
         self.assertEqual({"reports": 0, "outside": 0, "unreadable": 0}, self.send("{}"))
@@ -74,7 +83,7 @@ class Comparison(BucketCase):
         janitor = self.janitor("drift", "drift/cc", "--adopt-every", "1h")
         wait_until(lambda: self.sizes("drift") == {"right": 7, "parts": 7, "a b+%2F": 7}, "the comparison", log=janitor.log)
         self.assertGreater(self.node.entries("drift")["a b+%2F"]["remaining"], 3_000, "an old object gets its whole TTL")
-        wait_until(lambda: "s3://drift/cc/: 3 objects (21 B), 2 known, 1 adopted" in doctor(self.node), lambda: doctor(self.node))
+        wait_until(lambda: "now; 3 objects (21 B), 2 known, 1 adopted" in doctor(self.node), lambda: doctor(self.node))
         self.assertEqual(5, len(self.store.keys("drift")))
 
     def test_a_wrong_prefix_adopts_and_forgets_nothing(self):
@@ -182,6 +191,16 @@ class MinIO(unittest.TestCase):
             parts += f"<Part><PartNumber>{number}</PartNumber><ETag>{tag}</ETag></Part>"
         done = self.s3(f"/{key}?uploadId={upload}", "-d", f"<CompleteMultipartUpload>{parts}</CompleteMultipartUpload>")
         self.assertEqual(0, done.returncode, done.stderr)
+
+    def test_a_copy_uses_its_source(self):
+        def idle(key):
+            return json.loads(run("curl", f"{self.cache_url}/entries/{key}").stdout).get("idle", 0)
+
+        self.start("ttl=1h,window=100ms")
+        self.assertEqual(0, self.s3("/c/source", "-X", "PUT", "-d", "blob").returncode)
+        wait_until(lambda: idle("source") > 5, "an idle source")
+        self.assertEqual(0, self.s3("/elsewhere", "-X", "PUT", "-H", "x-amz-copy-source: /builds/c/source").returncode)
+        wait_until(lambda: idle("source") < 5, "the use")
 
     def test_a_size_limit_holds_with_multipart_uploads_and_an_abort_deletes_nothing(self):
         self.start("ttl=1h,window=100ms,size=high=35MiB;low=30MiB;min-age=1s")

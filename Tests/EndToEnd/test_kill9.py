@@ -370,11 +370,12 @@ class Kill9(unittest.TestCase):
         self.assertFalse({key for key in node.entries("c", state="evicting") if key in model.cold})
 
     def kill_while_idle(self, node):
-        """Without load the log contains only occasional records of the lease clock, so a lease gains no more than the time since
-        the last one."""
+        """Without load the log has a record of the lease clock for each 32nd of the time to the nearest deadline. A lease gains
+        no more than the time since the last one."""
         def written():
             return total(node.metrics(), "leasehold_log_written_bytes_total")
 
+        self.assertEqual(0, node.etcdctl("lease", "grant", "60").returncode)
         sizes = [written()]
 
         def is_silent():

@@ -95,7 +95,7 @@ class Views(unittest.TestCase):
 
         def is_the_same():
             """The bins move with time, so both must be of the same moment. The page asks again after some seconds."""
-            future = self.api("/v1/caches/c/future")
+            future = self.api(f"/v1/caches/c/future?zone={time.localtime().tm_gmtoff // 60}")
             expected = [bin["entries"] for bin in future["bins"]]
             self.assertEqual(sum(expected) + future["later"]["entries"], future["live"]["entries"])
             shown = [int(text.replace(",", "")) for text in texts(page, "#bins td:nth-child(3)")]

@@ -5,6 +5,7 @@ because of its version and stays unchanged."""
 import base64
 import contextlib
 import json
+import os
 import re
 import socket
 import time
@@ -314,6 +315,34 @@ class WatchOfThirdRelease(Released):
 
     def test_a_flag_that_has_changed_since_the_release_wins(self):
         self.assertEqual("40d", self.watch("files", "--ttl", "40d").call("GET", "/v1/caches/files")[1]["policy"]["ttl"])
+
+
+@unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
+class Growth(Released):
+    BATCH, BATCHES = 5_000, 300
+
+    def test_the_store_grows_to_a_second_run_of_keys_and_stays_whole(self):
+        node = self.member([*CACHES, "many:ttl=7d"]).start()
+        stored, entries = self.release.expected("keys.json"), set(node.entries("ccache"))
+        for batch in range(self.BATCHES):
+            keys = "".join(f"{number}/{batch}\n" for number in range(self.BATCH))
+            self.assertEqual(200, node.call("POST", "/v1/caches/many/hits", keys)[0])
+        for end in (node.kill, node.stop):
+            end()
+            node.start(120)
+            self.assertEqual(records(stored), self.keys(node, revision=stored["header"]["revision"]))
+            self.assertEqual(entries, set(node.entries("ccache")))
+            wait_until(lambda: node.call("GET", "/v1/caches/many")[1]["entries"]["live"] == self.BATCH * self.BATCHES, "the count")
+        node.stop()
+        self.assertTrue(b"stateLHST\5\0\0\0" in (node.data / "member/state/data.mdb").read_bytes(), "it has several runs")
+
+
+class GrowthOfSecondRelease(Growth):
+    release = released.SECOND
+
+
+class GrowthOfThirdRelease(Growth):
+    release = released.THIRD
 
 
 class OneAtATime:

@@ -22,6 +22,23 @@ import Testing
     #expect(record.atMilliseconds == 86_401_000 && record.meaning == .read)
   }
 
+  @Test("A bucket may have a tenant, and a + may be a space")
+  func spellings() throws {
+    let place = try BucketPlace("builds/c")
+    let table: [(String, Set<Bytes>)] = [
+      ("REST.COPY.OBJECT_GET c/a+b - 200 - - 5", ["c/a+b", "c/a b"]),
+      (#"REST.GET.OBJECT c/a%2Bb "GET /c/a+b HTTP/1.1" 200 - 3 3"#, ["c/a+b", "c/a b"]),
+      (#"REST.GET.OBJECT c/a%252Bb "GET /c/a%2Bb HTTP/1.1" 200 - 3 3"#, ["c/a+b"]),
+    ]
+    for (middle, keys) in table {
+      var harvest = LogHarvest(of: place)
+      harvest.read(
+        Array(Self.line(middle).replacing(" builds ", with: " acme:builds ").utf8),
+        of: StoredObject(key: "log", sizeBytes: 1, modifiedAtMilliseconds: 90_000_000), in: place, isLast: true)
+      #expect(Set(harvest.uses.map(\.object)) == keys, "\(middle)")
+    }
+  }
+
   @Test("Each operation has its meaning")
   func operations() {
     let table: [(AccessRecord.Meaning, String)] = [

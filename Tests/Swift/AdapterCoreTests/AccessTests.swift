@@ -45,6 +45,23 @@ import Testing
     #expect(found.style == .virtual && found.authorityFile == "/etc/ca.pem")
   }
 
+  @Test("Two variables must not name different profiles")
+  func twoProfiles() throws {
+    #expect(try access(["AWS_PROFILE": "ci", "AWS_DEFAULT_PROFILE": "ci"]).region == "auto")
+    #expect(throws: BucketFault.self) { try access(["AWS_PROFILE": "ci", "AWS_DEFAULT_PROFILE": "default"]) }
+  }
+
+  @Test(
+    "Each partition has its domain",
+    arguments: [
+      ("eusc-de-east-1", "amazonaws.eu"), ("cn-north-1", "amazonaws.com.cn"), ("us-iso-east-1", "c2s.ic.gov"),
+    ])
+  func partitions(region: String, domain: String) throws {
+    let endpoint = try access(["AWS_REGION": region]).endpoint
+    #expect(endpoint == "https://s3.\(region).\(domain)")
+    #expect(try BucketAddress(bucket: "b", endpoint: endpoint).authority == "b.s3.\(region).\(domain)")
+  }
+
   @Test("Variables come before files, and the flag before both")
   func precedence() throws {
     var environment = [

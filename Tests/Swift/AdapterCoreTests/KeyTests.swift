@@ -17,6 +17,12 @@ import Testing
     #expect(try access(config).keys == .process(command))
   }
 
+  @Test("Indented lines continue a value")
+  func continued() throws {
+    let config = "note = one\n  two\ncredential_process = keys\r\n\t--team=a\nregion = eu-west-1\n"
+    #expect(try access(config).keys == .process("keys --team=a") && access(config).region == "eu-west-1")
+  }
+
   @Test("A web identity comes from variables or from the profile, and uses the region's STS")
   func identity() throws {
     let variables = ["AWS_WEB_IDENTITY_TOKEN_FILE": "/token", "AWS_ROLE_ARN": "arn:r/x", "AWS_REGION": "eu-west-1"]
@@ -37,7 +43,10 @@ import Testing
 
   @Test(
     "The end of keys may have any offset",
-    arguments: ["1970-01-02T00:00:00Z", "1970-01-02T01:30:00+01:30", "1970-01-01T19:00:00.000-05:00"])
+    arguments: [
+      "1970-01-02T00:00:00Z", "1970-01-02T01:30:00+01:30", "1970-01-01T19:00:00.000-05:00", "1970-01-02T01:30:00+0130",
+      "1970-01-02T01:00:00+01", "1970-01-02 00:00:00+00:00", "1970-01-02T00:00:00UTC", "1970-01-02 00:00:00 UTC",
+    ])
   func expiration(text: String) throws {
     #expect(try BucketCredentials(processOutput: Self.output(text)).expiresAtMilliseconds == 86_400_000)
   }

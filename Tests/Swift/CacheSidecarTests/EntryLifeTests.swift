@@ -318,7 +318,8 @@ import Testing
     for number in 0..<30 { _ = await fixture.register(Bytes("k\(number)"), size: 2) }
     for number in 0..<10 { _ = await fixture.evict(Bytes("k\(number)")) }
     let followed = fixture.sidecar.totals(of: fixture.cache)
-    #expect(followed.totals.liveEntries == 20 && followed.totals.evictingBytes == 20 && !followed.isExact)
+    #expect(followed.totals.liveEntries == 20 && followed.totals.evictingBytes == 20)
+    #expect(followed.isExact, "an empty store needs no count")
     try await fixture.sidecar.scan()
     let counted = fixture.sidecar.totals(of: fixture.cache)
     #expect(counted.totals == followed.totals && counted.isExact)

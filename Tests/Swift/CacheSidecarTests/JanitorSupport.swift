@@ -32,7 +32,7 @@ struct JanitorCache {
 
   func has(_ name: String) -> Bool { FileManager.default.fileExists(atPath: path + "/" + name) }
   /// The files in the trash, without the records of folders.
-  var trashed: [String] { trash.filter { !$0.hasPrefix("folder-") } }
+  var trashed: [String] { trash.filter { !$0.hasPrefix("folder-") && !$0.hasPrefix("paths-") } }
   var trash: [String] { (try? FileManager.default.contentsOfDirectory(atPath: path + "/.leasehold-trash")) ?? [] }
 
   func janitor(

@@ -41,6 +41,16 @@ import TextFormats
     Diagnosis(checkup(change)).findings.filter { $0.mark != .well }
   }
 
+  @Test("Members that are down or far behind are named")
+  func cluster() {
+    func texts(_ lags: [Int64?]) -> [String] {
+      troubles { $0.members = lags.enumerated().map { Checkup.Member(name: "m\($0)", lag: $1) } }.map(\.text)
+    }
+    #expect(texts([0]).isEmpty && texts([0, 300, 0]).isEmpty)
+    #expect(texts([0, 5_000, 0]) == ["m1 is 5,000 log entries behind"])
+    #expect(texts([0, nil, 0, 0, 0]) == ["m1 is down; 1 more may fail"])
+  }
+
   @Test("A cache with reports and a janitor has no findings")
   func well() {
     let diagnosis = Diagnosis(checkup())

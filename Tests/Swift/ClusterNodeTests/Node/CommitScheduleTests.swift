@@ -32,11 +32,11 @@ import Testing
     #expect(milliseconds(schedule, .urgent) == 15_000, "no rest when memory or log are full")
   }
 
-  @Test("The lease clock alone is stored once a minute")
+  @Test("The lease clock alone is stored once an hour")
   func clock() {
     var schedule = CommitSchedule(openedAt: Self.moment(0))
     schedule.noteCommit(from: Self.moment(0), to: Self.moment(500))
-    #expect(milliseconds(schedule, .clockOnly) == 60_500)
+    #expect(milliseconds(schedule, .clockOnly) == 3_600_500)
   }
 
   @Test("A failed commit is repeated every second until it succeeds")
