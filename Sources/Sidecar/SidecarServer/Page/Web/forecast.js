@@ -31,7 +31,8 @@ function drawForecast() {
   drawStairs(chart, now, edge, titles);
   bars(chart, 296, 38, steps.map((step) => step.entries), titles, edge);
   // Calendar days are named by their noon.
-  const names = [...binEnds(steps.length, width, start - (forecast.future.start ? DAY / 2 : 0)), ...(now.later > 0 ? ['later'] : [])];
+  const shift = forecast.future.start ? DAY / 2 : 0;
+  const names = [...binEnds(steps.length, width, start - shift), ...(now.later > 0 ? ['later'] : [])];
   columnNames(chart, 296, names, edge, now.later > 0 ? steps.length : 0);
   showLegend(now);
   fill('bins', steps, (step, index) => [
