@@ -9,11 +9,9 @@ package enum ProgramFiles {
   package static func contains(_ path: FolderPath) -> Bool {
     path.withUnsafeBufferPointer { path in
       var (name, dot) = (path.count, path.count)
-      // Most names are long digests. A dot differs from a slash only in its last bit.
+      // Most names are long digests.
       let raw = UnsafeRawBufferPointer(path)
-      while name >= 16,
-        all(raw.loadUnaligned(fromByteOffset: name - 16, as: SIMD16<UInt8>.self) | 1 .!= UInt8(ascii: "/"))
-      { name -= 16 }
+      while name >= 8, !hasDotOrSlash(raw.loadUnaligned(fromByteOffset: name - 8, as: UInt64.self)) { name -= 8 }
       while name > 0, case let byte = path[name - 1], byte != UInt8(ascii: "/") {
         name -= 1
         if byte == UInt8(ascii: ".") { dot = name }
@@ -43,6 +41,13 @@ package enum ProgramFiles {
       return ends(".lock") || ends(".alive") || ends(".tmp") || ends(".part") || ends(".failed")
         || (dot..<path.count).contains { has(".tmp.", at: $0) }
     }
+  }
+
+  /// Tests eight bytes at once. A dot differs from a slash only in its last bit, so both become a zero byte.
+  private static func hasDotOrSlash(_ bytes: UInt64) -> Bool {
+    let ones: UInt64 = 0x0101_0101_0101_0101
+    let rest = (bytes | ones) ^ (ones &* UInt64(UInt8(ascii: "/")))
+    return (rest &- ones) & ~rest & (ones << 7) != 0
   }
 
   /// Whether the file stays even if it was reported or included. NFS renames a deleted file that is still open.

@@ -20,7 +20,7 @@ package final class FolderMonitor {
   }
 
   private static let roundMilliseconds: Int64 = 200
-  private static let sliceMilliseconds: Int64 = 20
+  private static let sliceMilliseconds: Int64 = 100
   private static let retryMilliseconds: Int64 = 1_000
   private static let refusalMilliseconds: Int64 = 30_000
   /// The sidecar forgets a report that is not repeated in time.
