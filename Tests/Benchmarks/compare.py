@@ -2,7 +2,7 @@
 markdown.
 
 Sections, in their order:
-  clean      `leasehold clean` and `scan` beside find, bfs, systemd-tmpfiles and du; the first part of folder
+  clean      `leasehold clean` and `scan` beside find, bfs, systemd-tmpfiles and du
   folder     `leasehold watch` beside find, tmpreaper and systemd-tmpfiles, on a million files
   requests   put, txn, range, lease grant, keepalive
   callers    put by 100, 1,000 and 10,000 callers

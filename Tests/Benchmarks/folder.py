@@ -26,6 +26,8 @@ PATIENCE_SECONDS = 3_600
 IDLE_SECONDS, QUICK_IDLE_SECONDS = 300, 60
 # A watch has done all that follows from its last work.
 SETTLE_SECONDS = 20
+# It stores its state once more a minute after the start. The idle sample must not multiply that.
+START_SECONDS = 65
 READ_FILES = 20_000
 MIB = 1 << 20
 
@@ -258,7 +260,7 @@ def kept_folder(context, tree, count):
     # With the default window, uses so soon after the adoption would write nothing. The grace would only be waited for.
     with context.own(Watch(context, tree, "--set", "window=1s", "--grace", "0s")) as watch:
         watch.await_adoption()
-        time.sleep(SETTLE_SECONDS)
+        time.sleep(START_SECONDS)
         cpu, wakes, written = watch.idle(QUICK_IDLE_SECONDS if context.quick else IDLE_SECONDS)
         idle = cpu * 86_400
         peak, later = watch.peak_bytes / MIB, watch.memory() / MIB

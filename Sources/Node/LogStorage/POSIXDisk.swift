@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// The real file system.
 package struct POSIXDisk: Disk {
@@ -135,6 +136,10 @@ private final class POSIXFile: DiskFile {
       if !StepwiseSync.writeBack(descriptor, position..<position + count) { throw failure("write", path) }
       position += count
     }
+    // These writes have left large folios in the page cache, and each small record would dirty a whole one. Only a busy log has
+    // larger files, and gains by keeping them. It is a hint, so a failure changes nothing.
+    guard range.upperBound <= Limits.firstWALSegmentBytes, !range.isEmpty else { return }
+    _ = posix_fadvise(descriptor, off_t(range.lowerBound), off_t(range.count), POSIX_FADV_DONTNEED)
   }
 
   func sync() throws(DiskFailure) {

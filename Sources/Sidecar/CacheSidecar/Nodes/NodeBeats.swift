@@ -11,8 +11,9 @@ import Synchronization
 /// session's lease, and writes it again at each beat. `BeatWatch` defines when a node is late or down.
 package final class NodeBeats: Sendable {
   package static let standardInterval: Int64 = 30_000
-  /// Replaces the standard on a node with one member. No program can read its key while it is down.
-  private static let loneInterval: Int64 = 7_200_000
+  /// Replaces the standard on a node with one member. No program can read its key while it is down. A shorter lease would make
+  /// the node store its lease clock more often.
+  private static let loneInterval: Int64 = 28_800_000
   private static let tickMilliseconds = SidecarClock.tickMilliseconds
   /// The time for which nodes that are down are still shown.
   private static let memoryMilliseconds: Int64 = 86_400_000
