@@ -64,7 +64,7 @@ class References(Folder):
 
 class Words(Folder):
     def test_figures_are_current_and_in_the_units_and_days_of_the_user(self):
-        self.watch("--max-size", "100GB", ttl="7d", jitter="13h")
+        self.watch("--max-size", "100GB", ttl="7d", jitter="8%")
         self.write(names("f", 600))
         self.wait_for_finding("folder", "600 entries")
         for command in ("doctor", "show"):
@@ -77,6 +77,20 @@ class Words(Folder):
         self.assertEqual(0, (calendar.timegm(time.strptime(future["start"][:19], "%Y-%m-%dT%H:%M:%S")) + zone * 60) % DAY)
         self.assertEqual([0] * 7 + [600], [day["entries"] for day in future["bins"]][:8])
         self.assertEqual(400, self.server.call("GET", "/v1/caches/c/future?zone=CET")[0])
+
+    def test_a_total_is_right_or_marked_as_not_counted(self):
+        def is_counted():
+            cache = self.server.call("GET", "/v1/caches/c")[1]
+            self.assertTrue(cache["entries"]["live"] == 3 or cache["counted"] is False, cache)
+            self.assertIn(self.server.sidecar_metrics().get('leasehold_cache_entries{cache="c",state="live"}'), (None, 3))
+            self.assertRegex(self.command("top", "--count", "1"), r"(?m)^c +1h +(3|counting) ")
+            return cache["counted"]
+
+        self.node(ttl="1h")
+        self.register(names("k", 3))
+        self.server.kill()
+        self.server.start()
+        self.wait(is_counted, "the count")
 
     def test_a_wrong_size_is_named_with_its_flag(self):
         watch = self.watcher("--max-size", "1,5GB").spawn()
