@@ -16,6 +16,7 @@ CRASH_IMAGES=500 is the long form; CRASH_SEED repeats a run.
 import os
 import random
 import shutil
+import subprocess
 import sys
 import tempfile
 import time
@@ -23,7 +24,7 @@ import unittest
 from collections import Counter
 from pathlib import Path
 
-from crash_images import CREATE, RENAME, SYNC, UNLINK, Disk, read_journal
+from crash_images import CREATE, RENAME, SYNC, UNLINK, Disk, between_records, read_journal
 from etcd_client import EtcdClient, rpc
 from harness import Node, Workspace, one_line, run, wait_until
 from lease_oracle import LeaseOracle
@@ -60,7 +61,7 @@ class Recording:
                 "LD_PRELOAD": str(compiled(space, "record_disk")), "RECORD_ROOT": str(self.root),
                 "RECORD_JOURNAL": str(journal)})
         try:
-            self._play(seconds)
+            self._play(seconds, journal)
         finally:
             self.run.stop()
             self.run.node.kill()
@@ -69,7 +70,7 @@ class Recording:
         self.acknowledged = sorted(
             (operation.end, operation.revision, operation.start) for operation in self.ledger.acknowledged.values())
 
-    def _play(self, seconds):
+    def _play(self, seconds, journal):
         run = self.run.start()
         first = min(self._segments(run))
         for part in range(3):
@@ -80,7 +81,8 @@ class Recording:
                 run.load.bulk.clear()
             if part < 2:
                 killed_at = time.monotonic()
-                run.node.kill()
+                with between_records(journal):
+                    run.node.kill()
                 run.node.start()
                 self.restarts.append((killed_at - 0.01, time.monotonic() + 0.05))
                 run.observe()
@@ -326,6 +328,17 @@ os.mkdir(root + "/folder")
 os.unlink(root + "/b")
 """
 
+RENAMER = """
+import os
+root = os.environ["RECORD_ROOT"]
+if not os.listdir(root):
+    open(root + "/0", "w").close()
+print(flush=True)
+while True:
+    name, = os.listdir(root)
+    os.rename(f"{root}/{name}", f"{root}/{int(name) + 1}")
+"""
+
 
 class Recorder(unittest.TestCase):
     """Tests the recorder and the images with a program of a few lines."""
@@ -356,6 +369,22 @@ class Recorder(unittest.TestCase):
                         self.assertEqual((folder / "image" / file).read_bytes(), b"b" * 1000 + b"c" * 1000)
             self.assertEqual(set(seen), {"torn", "old", "new"})
             self.assertEqual(set(names), {("a",), ("a", "b.tmp"), ("a", "b"), ("a", "b", "folder"), ("a", "folder")})
+
+    def test_a_kill_leaves_no_change_without_its_record(self):
+        with tempfile.TemporaryDirectory() as name:
+            root, journal = Path(name, "disk"), Path(name, "journal")
+            root.mkdir()
+            variables = {"LD_PRELOAD": compiled(Path(name), "record_disk"), "RECORD_ROOT": root, "RECORD_JOURNAL": journal}
+            for _ in range(20):
+                with subprocess.Popen([sys.executable, "-Sc", RENAMER], env=variables, stdout=subprocess.PIPE) as process:
+                    process.stdout.readline()
+                    size = journal.stat().st_size
+                    wait_until(lambda: journal.stat().st_size > size, "a rename")
+                    with between_records(journal):
+                        process.kill()
+                        process.wait()
+            renames = sum(record.kind == RENAME for record in read_journal(journal))
+            self.assertEqual(os.listdir(root), [str(renames)])
 
     def test_images_of_a_storage_engine(self):
         """LMDB alone: data through one descriptor with fdatasync, its meta page through O_DSYNC."""

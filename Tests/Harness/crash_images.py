@@ -10,7 +10,9 @@ The rules are as strict as POSIX permits for a file system:
 `Disk.advance` moves along the journal; `Disk.image` creates the folder of one crash at that position, from a seed.
 """
 
+import contextlib
 import copy
+import fcntl
 import mmap
 import os
 import random
@@ -26,6 +28,15 @@ _CHUNK_BYTES = 1 << 20
 
 class Record:
     __slots__ = ("at", "kind", "is_durable", "inode", "offset", "length", "seconds", "path", "other", "data")
+
+
+@contextlib.contextmanager
+def between_records(journal):
+    """Stops the recorded process before its next change. Kill it in here if another process will continue the journal.
+    A kill at another time can leave a change without its record, or half a record."""
+    with open(journal, "rb") as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
 
 
 def read_journal(path):

@@ -18,6 +18,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/uio.h>
 #include <time.h>
@@ -115,6 +116,18 @@ static uint64_t inode_of(int descriptor) {
   return status.st_ino;
 }
 
+// The mutex keeps other threads out. The lock on the journal keeps a kill out: see `between_records` in crash_images.py.
+static void begin_record(void) {
+  pthread_mutex_lock(&lock);
+  while (flock(journal, LOCK_EX) != 0)
+    if (errno != EINTR) die("flock");
+}
+
+static void end_record(void) {
+  if (flock(journal, LOCK_UN) != 0) die("flock");
+  pthread_mutex_unlock(&lock);
+}
+
 // Appends a record; the lock is held.
 static void note(enum kind kind, uint64_t inode, int durable, uint64_t offset, uint64_t length, const char *path,
                  const char *other, const void *data, size_t bytes) {
@@ -169,7 +182,7 @@ static int track_open(int directory, const char *path, int flags, mode_t mode) {
   start();  // another library's constructor may come before ours
   const char *name = directory == AT_FDCWD ? below_root(path) : NULL;
   if (!name) return REAL(openat)(directory, path, flags, mode);
-  pthread_mutex_lock(&lock);
+  begin_record();
   struct stat status;
   int existed = lstat(path, &status) == 0;
   int descriptor = REAL(openat)(directory, path, flags, mode);
@@ -182,7 +195,7 @@ static int track_open(int directory, const char *path, int flags, mode_t mode) {
     else if (flags & O_TRUNC && status.st_size > 0)
       note(RESIZE, inode_of(descriptor), 0, 0, 0, NULL, NULL, NULL, 0);
   }
-  pthread_mutex_unlock(&lock);
+  end_record();
   errno = saved;
   return descriptor;
 }
@@ -224,11 +237,11 @@ int close(int descriptor) {
 
 #define RECORDED(call, keep)               \
   do {                                     \
-    pthread_mutex_lock(&lock);             \
+    begin_record();                        \
     ssize_t done = (call);                 \
     int saved = errno;                     \
     if (done > 0) { keep; }                \
-    pthread_mutex_unlock(&lock);           \
+    end_record();                          \
     errno = saved;                         \
     return done;                           \
   } while (0)
@@ -283,11 +296,11 @@ ssize_t pwritev64v2(int descriptor, const struct iovec *parts, int count, off_t 
 
 #define RECORDED_IF_ZERO(call, keep)       \
   do {                                     \
-    pthread_mutex_lock(&lock);             \
+    begin_record();                        \
     int result = (call);                   \
     int saved = errno;                     \
     if (result == 0) { keep; }             \
-    pthread_mutex_unlock(&lock);           \
+    end_record();                          \
     errno = saved;                         \
     return result;                         \
   } while (0)
@@ -378,14 +391,14 @@ int mkdirat(int directory, const char *path, mode_t mode) {
 
 static int synced(int descriptor, int (*sync)(int)) {
   if (!is_tracked(descriptor)) return sync(descriptor);
-  pthread_mutex_lock(&lock);
+  begin_record();
   uint64_t begun = journal_bytes;
-  pthread_mutex_unlock(&lock);
+  end_record();
   int result = sync(descriptor), saved = errno;
   if (result == 0) {
-    pthread_mutex_lock(&lock);
+    begin_record();
     note(SYNC, inode_of(descriptor), 0, begun, 0, NULL, NULL, NULL, 0);
-    pthread_mutex_unlock(&lock);
+    end_record();
   }
   errno = saved;
   return result;
