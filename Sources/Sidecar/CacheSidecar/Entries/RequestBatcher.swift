@@ -123,12 +123,17 @@ package final class RequestBatcher: Sendable {
     var renewal: EntryRenewal
   }
 
-  private struct Change {
-    var work: EntryWork
-    var change: EntryChange
-    var outcome: EntryOutcome
-    var lease: LeaseID
-    var terms: LeaseTerms
+  /// A class, because a copy of all its fields costs more than one allocation.
+  private final class Change: Sendable {
+    let work: EntryWork
+    let change: EntryChange
+    let outcome: EntryOutcome
+    let lease: LeaseID
+    let terms: LeaseTerms
+
+    init(work: EntryWork, change: EntryChange, outcome: EntryOutcome, lease: LeaseID, terms: LeaseTerms) {
+      (self.work, self.change, self.outcome, self.lease, self.terms) = (work, change, outcome, lease, terms)
+    }
   }
 
   private struct Plans {
@@ -244,7 +249,7 @@ package final class RequestBatcher: Sendable {
     let now = context.clock.monotonicMilliseconds()
     var lost: [EntryWork] = []
     var uses = UseCollector()
-    // Read by their places, here and below: requests are large, and so expensive to copy.
+    // Read by their places: requests are large, and so expensive to copy.
     for place in renewals.indices {
       let ahead = place + SidecarCache.prefetchDistance
       if ahead < renewals.count { renewals[ahead].work.cache.prefetch(renewals[ahead].work.mark) }
@@ -276,7 +281,7 @@ package final class RequestBatcher: Sendable {
     let issuedAt = context.clock.monotonicMilliseconds()
     let outcomes: [TransitionOutcome]
     do {
-      outcomes = try await context.store.commit(changes.indices.map { changes[$0].change }, needRoom: needRoom)
+      outcomes = try await context.store.commit(changes.map(\.change), needRoom: needRoom)
     } catch {
       for change in changes { finish(change.work, .failure(error)) }
       return []
@@ -284,22 +289,22 @@ package final class RequestBatcher: Sendable {
     let now = context.clock.monotonicMilliseconds()
     var lost: [EntryWork] = []
     var uses = UseCollector()
-    for place in changes.indices {
+    for (place, planned) in changes.enumerated() {
       let ahead = place + SidecarCache.prefetchDistance
       if ahead < changes.count { changes[ahead].work.cache.prefetch(changes[ahead].work.mark) }
       guard let revision = outcomes[place].revision else {
-        lost.append(changes[place].work)
+        lost.append(planned.work)
         continue
       }
-      context.caches.note(changes[place].change, revision: revision)
-      let terms = changes[place].terms
+      context.caches.note(planned.change, revision: revision)
+      let terms = planned.terms
       let lease = RenewedLease(
-        EntryLease(id: changes[place].lease, terms: terms), generation: changes[place].change.after?.generation ?? 0,
+        EntryLease(id: planned.lease, terms: terms), generation: planned.change.after?.generation ?? 0,
         placement: outcomes[place].placements.first, revision: revision, issuedAtMilliseconds: issuedAt)
-      uses.add(changes[place].work, lease, changes[place].change, revision: revision)
+      uses.add(planned.work, lease, planned.change, revision: revision)
       // An adopted entry's lease must not be renewed. It is not remembered, so the next hit looks the entry up.
       finish(
-        changes[place].work, .success(changes[place].outcome), remembering: terms.idleMilliseconds == 0 ? lease : nil,
+        planned.work, .success(planned.outcome), remembering: terms.idleMilliseconds == 0 ? lease : nil,
         at: now)
     }
     uses.report()
