@@ -3,7 +3,7 @@
 import unittest
 
 from folder_site import TRASH, Folder, names
-from harness import leasehold
+from harness import leasehold, wait_until
 
 
 class Undo(Folder):
@@ -16,6 +16,18 @@ class Undo(Folder):
             self.evict(key)
         self.wait_gone(keys)
         return keys
+
+    def test_an_unreadable_list_of_paths_is_named(self):
+        keys = self.delete(self.write(["ab/a"]))
+        self.server.stop()
+        paths, = (self.root / TRASH).glob("paths-*")
+        paths.chmod(0)
+        self.assertIn(f"cannot read {paths}", self.undo("--all", check=False).stderr)
+        self.server.start()
+        wait_until(lambda: f"cannot read {paths}" in self.server.text(), "the message")
+        paths.chmod(0o600)
+        self.undo("--all")
+        self.assertEqual(keys, self.present(keys))
 
     def test_it_lists_the_paths_and_restores_some_or_all_also_after_a_kill(self):
         keys = self.delete(self.write(["ab/a", "ab/b", "cd/e f", "cd/" + "x" * 255, "line\nbreak", "last"]))

@@ -186,7 +186,10 @@ package final class Trash {
   package func remove() throws(SystemError) { _ = try destroy(FolderRules.trashName, in: root.descriptor) }
 
   /// Lists what earlier runs have left. The records are indexed by the name of their first part.
-  package func leftovers() throws(FolderError) -> (items: [TrashQueue.Item], records: [String: TrashRecord]) {
+  /// `report` gets a message for each file of records that cannot be read.
+  package func leftovers(report: (String) -> Void) throws(FolderError) -> (
+    items: [TrashQueue.Item], records: [String: TrashRecord]
+  ) {
     var (items, records): ([TrashQueue.Item], [String: TrashRecord]) = ([], [:])
     do throws(SystemError) {
       let listing = try root.list(Self.path)
@@ -195,9 +198,15 @@ package final class Trash {
           !name.nameBytes.starts(with: EmptiedFolders.recordPrefix.utf8)
         else { continue }
         if name.nameBytes.starts(with: TrashRecord.filePrefix.utf8) {
-          // The items of a file that cannot be read have no known path.
-          for record in (try? index?.adopt(String(cString: name), status)) ?? [] {
-            records[record.parts[0].name] = record
+          let file = String(cString: name)
+          do throws(SystemError) {
+            for record in try index?.adopt(file, status) ?? [] { records[record.parts[0].name] = record }
+          } catch {
+            // A running janitor may have removed it just now.
+            if error.isAbsence { continue }
+            report(
+              "cannot read \(root.shown(Self.path))/\(file): \(error). The entries that it names cannot be restored until this user can read it"
+            )
           }
           continue
         }

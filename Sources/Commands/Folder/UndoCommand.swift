@@ -56,7 +56,7 @@ struct UndoCommand: ParsableCommand {
   private static func entries(in path: String) throws -> [Found] {
     let root = try FolderRoot(path: path)
     let trash = try Trash(in: root)
-    let (items, records) = try trash.leftovers()
+    let (items, records) = try trash.leftovers { Console.complain($0.printable) }
     let sizes = Dictionary(items.map { ($0.name, $0.bytes) }, uniquingKeysWith: max)
     var (latest, unknown): ([FolderPath: Found], _) = ([:], items.count)
     for var item in items {

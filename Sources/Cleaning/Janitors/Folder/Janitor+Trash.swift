@@ -42,7 +42,7 @@ extension Janitor {
   }
 
   mutating func takeLeftovers(of present: Trash) throws(FolderError) {
-    let (items, records) = try present.leftovers()
+    let (items, records) = try present.leftovers(report: report)
     for var item in items {
       // The names of a tool's parts have a dot: see `CacheFolder.trashNames`.
       let record = item.name.contains(".") ? nil : records[item.name]
