@@ -32,11 +32,13 @@ class Debris(Folder):
         going, staying = self.scatter(age=9 * DAY)
         staying.append(self.folder(self.root / "new").name)
         clean = [leasehold(), "clean", self.root, "--exclude", "excluded", "--ignore-atime"]
-        self.run_as_user(*clean, "--dry-run")
+        self.assertIn("dangling links to delete: 2", self.run_as_user(*clean, "--dry-run").stdout)
+        self.assertIn("give --yes", self.run_as_user(*clean, check=False).stderr)
         self.assertEqual(64, self.run_as_user(*clean, "--yes", "--", check=False).returncode, "the command is missing")
         self.assertEqual(going, self.present(going))
-        self.run_as_user(*clean, "--yes")
+        self.assertIn('"deleted_folders_and_links":2,', self.run_as_user(*clean, "--yes", "--json").stdout)
         self.assertEqual(staying, self.present(going + staying))
+        self.assertNotIn("dangling links", self.run_as_user(*clean).stdout)
 
 
 class References(Folder):

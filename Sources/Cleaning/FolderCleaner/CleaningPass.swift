@@ -58,8 +58,10 @@ struct CleaningPass: Sendable {
           guard let entry = walk.step() else { continue }
           take(entry, idle: entry.times.idleMilliseconds(entry.age(.byUse), recording, at: now), folder, walk, &totals)
         }
-        guard mode == .delete, let ttl = choice.ttlMilliseconds else { continue }
-        for debris in walk.debris where debris.times.written <= now - ttl { debris.remove(from: root) }
+        guard mode == .delete || mode == .preview, let ttl = choice.ttlMilliseconds else { continue }
+        for debris in walk.debris where debris.times.written <= now - ttl {
+          if mode == .preview || debris.remove(from: root) { totals.debrisCount += 1 }
+        }
       }
       sum.withLock { [totals] in $0.add(totals) }
     }.run()

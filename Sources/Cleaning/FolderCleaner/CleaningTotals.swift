@@ -32,6 +32,8 @@ package struct CleaningTotals: Sendable {
   /// The part of `going` that is past the TTL, and how many of these entries came into the folder within it.
   package internal(set) var expired = Amount()
   package internal(set) var arrivedCount: Int64 = 0
+  /// The old empty folders and dangling links that have gone, or would go.
+  package internal(set) var debrisCount = 0
   /// The hashes of the keys that were due, and have stayed.
   var refused: Set<UInt64> = []
   /// The space that no deletion can free.
@@ -68,6 +70,7 @@ package struct CleaningTotals: Sendable {
     refused.formUnion(part.refused)
     expired += part.expired
     arrivedCount += part.arrivedCount
+    debrisCount += part.debrisCount
     kept.add(part.kept)
     links.add(part.links)
     order.add(part.order)
@@ -78,6 +81,7 @@ package struct CleaningTotals: Sendable {
   mutating func addDeleted(by earlier: CleaningTotals) {
     expired += earlier.expired
     arrivedCount += earlier.arrivedCount
+    debrisCount += earlier.debrisCount
     for cache in earlier.caches {
       let index = index(of: cache.tool)
       caches[index].all += cache.going

@@ -41,6 +41,7 @@ package final class FolderCleaner {
     for path in found.emptied { EmptiedFolders.remove(path, in: folder.root) }
     found.addDeleted(by: deleted)
     (deleted.caches, deleted.expired, deleted.arrivedCount) = (found.caches, found.expired, found.arrivedCount)
+    deleted.debrisCount = found.debrisCount
     return found
   }
 }

@@ -31,9 +31,10 @@ package struct Debris: Sendable {
     if target == nil { return nil }
   }
 
-  /// Does nothing if it has changed since it was found.
-  package func remove(from root: FolderRoot) {
-    guard Debris(path, in: root)?.times.changed == times.changed else { return }
-    EmptiedFolders.unlink(path, isFolder: target == nil, in: root)
+  /// Does nothing if it has changed since it was found. Returns whether it has gone.
+  @discardableResult
+  package func remove(from root: FolderRoot) -> Bool {
+    Debris(path, in: root)?.times.changed == times.changed
+      && EmptiedFolders.unlink(path, isFolder: target == nil, in: root)
   }
 }

@@ -198,7 +198,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   }
 
   private func noteDebris(_ path: FolderPath, isFolder: Bool) {
-    if rules.dropsDebris(at: path, isFolder: isFolder), let found = Debris(path, in: root) { debris.append(found) }
+    guard !path.isEmpty, rules.dropsDebris(at: path, isFolder: isFolder) else { return }
+    if let found = Debris(path, in: root), !root.mayBeSign(path) { debris.append(found) }
   }
 
   private func leave() -> FolderEntry? {

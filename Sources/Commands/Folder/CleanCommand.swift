@@ -72,7 +72,7 @@ struct CleanCommand: ParsableCommand {
     ProgressLine.show { limits.plan(cleaners) }
     if dryRun || !yes {
       ProgressLine.show { for cleaner in cleaners { cleaner.preview() } }
-      let asks = !dryRun && cleaners.contains { $0.totals.going.entries > 0 }
+      let asks = !dryRun && cleaners.contains { $0.totals.going.entries > 0 || $0.totals.debrisCount > 0 }
       if dryRun || asks {
         (asks && json ? CleanReport(isJSON: false, write: Console.complain) : report).show(cleaners, isDone: false)
       }

@@ -30,10 +30,11 @@ struct CleanReport {
       "  \(reason.sentence(about: root.shown(group.example), count: group.count)); \(reason.explanation.remedy)"
     }
     let busy = totals.busyCount > 0 ? ["  in use at this moment, and kept: \(totals.busyCount)"] : []
+    let debris = "  old empty folders and dangling links \(isDone ? "deleted" : "to delete"): \(totals.debrisCount)"
     let isOneTool = tools.count == 1 && totals.caches.contains { $0.tool?.path.isEmpty == true }
     let sums =
       isOneTool ? tools : ["\(root.path): \(words(totals.going, of: totals.all))"] + tools.sorted().map { "  " + $0 }
-    return sums + kept.sorted() + busy
+    return sums + (totals.debrisCount > 0 ? [debris] : []) + kept.sorted() + busy
   }
 
   private func json(_ cleaner: FolderCleaner, _ isDone: Bool) -> String {
@@ -46,6 +47,7 @@ struct CleanReport {
       writer.member("bytes", totals.all.bytes)
       writer.member("deleted_entries", totals.going.entries)
       writer.member("deleted_bytes", totals.going.bytes)
+      writer.member("deleted_folders_and_links", totals.debrisCount)
       writer.member("in_use", totals.busyCount)
       writer.member("tools", texts: Set(totals.caches.compactMap(\.tool?.profile.name)).sorted())
       writer.array("kept") { writer in
