@@ -31,10 +31,10 @@ func computingTests(_ name: String, _ dependencies: [Target.Dependency], exclude
 }
 
 /// Tests that compare and wait. Optimizing them takes twice as long as all the rest of their compilation, and gains nothing:
-/// the product that they drive is optimized.
+/// the product that they drive is optimized. A separate job for the module would expand their macros a second time.
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
   let target = computingTests(name, dependencies)
-  target.swiftSettings = [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+  target.swiftSettings = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
   return target
 }
 

@@ -2,6 +2,7 @@ import PeerProtocol
 import Primitives
 import Raft
 import StateMachine
+import TestSupport
 
 /// Frames of every type with fields from their whole range: the codec must not depend on plausible values.
 struct RandomFrames {
@@ -23,7 +24,7 @@ struct RandomFrames {
 
   mutating func bytes() -> [UInt8] {
     let count = below(8) == 0 ? below(5_000) : below(20)
-    return (0..<count).map { _ in UInt8.random(in: 0...255, using: &random) }
+    return random.bytes(count: count)
   }
 
   mutating func several<Element>(upTo most: Int, _ make: (inout RandomFrames) -> Element) -> [Element] {

@@ -10,7 +10,8 @@ import StateMachine
 /// code of a real node (the member's core, Raft, the log and its format, the state machine, the lease clock, the
 /// whole sidecar); only threads and sockets are simulated. `Oracle` checks every step, `CacheOracle` the sidecars.
 final class World {
-  enum Happening {
+  /// Indirect, because the queue moves each one many times.
+  indirect enum Happening {
     case deliver(PeerMessage, from: NodeID, to: NodeID)
     case wake(NodeID, life: Int)
     case written(NodeID, life: Int)

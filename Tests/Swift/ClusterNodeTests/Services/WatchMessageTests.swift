@@ -4,6 +4,7 @@ import Foundation
 import Keyspace
 import NIOCore
 import Primitives
+import TestSupport
 import Testing
 import Wire
 
@@ -20,7 +21,7 @@ struct WatchMessageTests {
 
     mutating func bytes() -> Bytes {
       let count = [0, 1, 5, 127, 128, 1_000, 20_000].randomElement(using: &generator)!
-      return Bytes((0..<count).map { _ in UInt8.random(in: 0...255, using: &generator) })
+      return Bytes(generator.bytes(count: count))
     }
 
     mutating func record() -> KeyRecord {

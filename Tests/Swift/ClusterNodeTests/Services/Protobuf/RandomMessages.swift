@@ -2,6 +2,7 @@ import EtcdAPI
 import Keyspace
 import NIOCore
 import Primitives
+import TestSupport
 
 import struct Foundation.Data
 
@@ -18,7 +19,7 @@ struct RandomMessages {
     case 2: return Data(repeating: 7, count: Int.random(in: 120...300, using: &random))
     default:
       let count = Int.random(in: 1...12, using: &random)
-      return Data((0..<count).map { _ in UInt8.random(in: 0...255, using: &random) })
+      return Data(random.bytes(count: count))
     }
   }
 
