@@ -8,6 +8,7 @@ from browser import Chromium
 from folder_site import state_of
 from harness import Background, LineClient, Workspace, free_port, leasehold, run, wait_until
 from page_checks import turn
+from preloads import compiled
 
 HOSTS = ["127.0.0.2", "127.0.0.3", "127.0.0.4"]
 
@@ -55,11 +56,11 @@ class Running(Prepared):
         client = self.folder / "client"
         self.tls = ["--cacert", client / "ca.crt", "--cert", client / "client.crt", "--key", client / "client.key"]
 
-    def start(self):
+    def start(self, *last_variables):
         self.members = [
             self.space.own(Background(self.space, name, [
-                leasehold(), "node", "--config-file", self.folder / name / "leasehold.yaml"]))
-            for name in ("m1", "m2", "m3")]
+                "env", *variables, leasehold(), "node", "--config-file", self.folder / name / "leasehold.yaml"]))
+            for name, variables in (("m1", ()), ("m2", ()), ("m3", last_variables))]
         for place in range(3):
             self.wait_for(place, "all 3 members answer; 1 may fail", "doctor")
             wait_until(lambda: self.ask(place, "ls").returncode == 0, "the sidecar")
@@ -101,6 +102,22 @@ class Running(Prepared):
         page.wait("document.querySelector('#store-fact').innerText.includes('m1 is down')", "the dead member")
         self.members[2].process.kill()
         self.wait_for(1, "m1, m3 are down; too few members", "doctor")
+
+    def test_doctor_names_a_member_that_is_far_behind_until_it_has_caught_up(self):
+        frozen = self.space / "frozen"
+        self.start(f"LD_PRELOAD={compiled(self.space, 'frozen_disk')}", f"FROZEN={frozen}")
+        frozen.touch()
+        # curl takes what follows a colon for the key's password.
+        tls = [*self.tls[:3], str(self.tls[3]).replace(":", r"\:"), *self.tls[4:]]
+
+        def is_behind():
+            # Each put is a log entry. Some fail if m3 is the leader, until another member takes over.
+            run("curl", *tls, "-d", '{"key": "YQ=="}', *[f"https://{HOSTS[0]}:{self.ports[0]}/v3/kv/put"] * 100, timeout=300)
+            return re.search(r"! +cluster +m3 is [\d,]+ log entries behind", self.ask(0, "doctor").stdout)
+
+        wait_until(is_behind, lambda: f"a lag in {self.ask(0, 'doctor')}", 60)
+        frozen.unlink()
+        self.wait_for(0, r"(?s)\A(?!.*entries behind).*all 3 members answer", "doctor")
 
     def test_doctor_names_an_alarm_and_the_certificate_of_another_member(self):
         done = run(leasehold(), "pki", "issue", "--dir", self.folder / "authority", "--name", "member", "--server", "--client",
