@@ -15,6 +15,8 @@ TAR = 'tar -cf - -C "$0" . | wc -c'
 COPY = 'cp -a "$0" "$0.copy"; rm -rf "$0.copy"'
 SCAN = 'grep -r virus "$0"'
 CHOWN = f'chown -R {NOBODY}:{NOBODY} "$0"'
+# A read of fewer files counts as use.
+MIN_SWEPT_FILES = 16
 
 
 @needs_root
@@ -41,7 +43,8 @@ class Swept(Folder):
 
     def assert_keeps_nothing(self, sweep, keys, use=None):
         used, unused, end = keys[::20], [key for key in keys if key not in keys[::20]], time.monotonic() + 1.3 * self.ttl
-        self.live(used, self.sweeping(sweep, lambda: time.monotonic() > end and not self.present(unused)),
+        # Usually all unused files go together. If a sweep comes between their deletions, it may find too few to be recognised.
+        self.live(used, self.sweeping(sweep, lambda: time.monotonic() > end and len(self.present(keys)) < MIN_SWEPT_FILES),
                   lambda: f"the deletion of {len(self.present(unused))} files", use)
 
     def read_in_disorder(self, keys):
@@ -56,7 +59,8 @@ class HeardByTheKernel(Swept):
     def assert_ignored(self, sweep, times):
         self.mount(times)
         self.watch()
-        self.assert_keeps_nothing(sweep, self.fill())
+        self.keys = self.fill()
+        self.assert_keeps_nothing(sweep, self.keys)
         if not self.pace.stood_still:
             self.wait_for_finding("sweeps", "sweep")
 
@@ -72,7 +76,8 @@ class HeardByTheKernel(Swept):
     def test_rsync_keeps_nothing_and_watch_doctor_and_why_say_so(self):
         self.assert_ignored('rsync -a "$0/" "$0.copy"; rm -rf "$0.copy"', "noatime")
         if not self.pace.stood_still:
-            for text in (self.server.text(), self.findings("sweeps"), self.command("why", "a/1")):
+            gone = next(key for key in self.keys if not self.present([key]))
+            for text in (self.server.text(), self.findings("sweeps"), self.command("why", gone)):
                 self.assertIn("sweeps=use", text)
 
     def test_chown_keeps_nothing(self):
