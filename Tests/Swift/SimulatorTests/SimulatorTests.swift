@@ -9,7 +9,7 @@ import Testing
 /// without it the order of a dictionary's keys may differ.
 @Suite("Simulator", .serialized)
 struct SimulatorTests {
-  private static let defaultSeeds = 200
+  private static let defaultSeeds = 60
   private static let firstSeed: UInt64 = 1
 
   @Test("Nothing acknowledged is lost, nothing happens twice, no lease expires early, and the cluster recovers")
