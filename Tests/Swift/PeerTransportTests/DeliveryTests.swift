@@ -79,7 +79,8 @@ import Testing
     var timing = PeerTiming.quick
     timing.urgentSilence = .milliseconds(500)
     timing.bulkSilence = .hours(1)
-    let (one, two) = (try await TestMember.start(1, timing: timing), try await TestMember.start(2, timing: timing))
+    let one = try await TestMember.start(1, timing: timing, advertises: false)
+    let two = try await TestMember.start(2, timing: timing, advertises: false)
     let (toOne, toTwo) = (try await Proxy(to: one.port, plan: []), try await Proxy(to: two.port, plan: []))
     one.transport.setPeers([PeerAddress(id: 2, urls: ["http://127.0.0.1:\(toTwo.port)"])])
     two.transport.setPeers([PeerAddress(id: 1, urls: ["http://127.0.0.1:\(toOne.port)"])])
@@ -100,7 +101,8 @@ import Testing
     var timing = PeerTiming.quick
     timing.urgentSilence = .seconds(3)
     timing.bulkSilence = .hours(1)
-    let (one, two) = (try await TestMember.start(1, timing: timing), try await TestMember.start(2, timing: timing))
+    let one = try await TestMember.start(1, timing: timing, advertises: false)
+    let two = try await TestMember.start(2, timing: timing, advertises: false)
     let (toOne, toTwo) = (try await Proxy(to: one.port, plan: []), try await Proxy(to: two.port, plan: []))
     one.transport.setPeers([PeerAddress(id: 2, urls: ["http://127.0.0.1:\(toTwo.port)"])])
     two.transport.setPeers([PeerAddress(id: 1, urls: ["http://127.0.0.1:\(toOne.port)"])])

@@ -96,20 +96,21 @@ struct TestMember: Sendable {
   var url: String { "\(isSecure ? "https" : "http")://127.0.0.1:\(port)" }
   var address: PeerAddress { PeerAddress(id: id, urls: [url]) }
 
+  /// - Parameter advertises: false if peers must use a proxy. Otherwise they may dial the URL in this member's hello.
   static func start(
     _ id: UInt64, tls: PeerTLS? = nil, port: Int = 0, clusterID: UInt64 = clusterID,
     timing: PeerTiming = .quick, limits: PeerLimits = PeerLimits(), recorder: Recorder = Recorder(),
-    group: any EventLoopGroup = group
+    group: any EventLoopGroup = group, advertises: Bool = true
   ) async throws -> TestMember {
     guard port == 0 else {
-      return try await start(at: port, id, tls: tls, clusterID: clusterID, timing, limits, recorder, group)
+      return try await start(at: port, id, tls: tls, clusterID: clusterID, timing, limits, recorder, group, advertises)
     }
     // The port must be known before the transport exists, because the transport advertises it. Another test may take
     // the port in between, so try again.
     for _ in 0..<20 {
       do {
         return try await start(
-          at: try await freePort(), id, tls: tls, clusterID: clusterID, timing, limits, recorder, group)
+          at: try await freePort(), id, tls: tls, clusterID: clusterID, timing, limits, recorder, group, advertises)
       } catch let error as WireError {
         guard "\(error)".contains("already in use") else { throw error }
       }
@@ -119,11 +120,11 @@ struct TestMember: Sendable {
 
   private static func start(
     at port: Int, _ id: UInt64, tls: PeerTLS?, clusterID: UInt64, _ timing: PeerTiming, _ limits: PeerLimits,
-    _ recorder: Recorder, _ group: any EventLoopGroup
+    _ recorder: Recorder, _ group: any EventLoopGroup, _ advertises: Bool
   ) async throws -> TestMember {
     let url = "\(tls == nil ? "http" : "https")://127.0.0.1:\(port)"
     var configuration = PeerTransportConfiguration(
-      clusterID: clusterID, memberID: id, advertisedURLs: [url], tls: tls)
+      clusterID: clusterID, memberID: id, advertisedURLs: advertises ? [url] : [], tls: tls)
     configuration.timing = timing
     configuration.limits = limits
     let logger = Logger(label: "peer") { _ in RecordingLog(seen: recorder.seen) }
