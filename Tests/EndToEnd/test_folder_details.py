@@ -40,6 +40,20 @@ class Debris(Folder):
         self.assertEqual(staying, self.present(going + staying))
         self.assertNotIn("dangling links", self.run_as_user(*clean).stdout)
 
+    def test_one_that_cannot_be_deleted_is_named(self):
+        empty = self.folder(self.root / "closed/empty")
+        os.utime(empty, (time.time() - 9 * DAY,) * 2)
+        empty.parent.chmod(0o555)
+        self.addCleanup(empty.parent.chmod, 0o755)
+        words = "closed/empty stays because it is an empty folder or a dangling link that cannot be deleted: Permission denied"
+        # Without a flag it must not ask, because nothing would go.
+        for flags in (["--dry-run"], [], ["--yes"]):
+            output = self.run_as_user(leasehold(), "clean", self.root, "--ignore-atime", *flags).stdout
+            self.assertIn(words, output)
+            self.assertNotIn("dangling links", output)
+        self.watch(adopt_every="1s")
+        self.wait_for_finding("folder", words)
+
 
 class References(Folder):
     def test_a_reported_deletion_takes_the_referrers_only_if_it_is_true(self):

@@ -60,7 +60,9 @@ struct CleaningPass: Sendable {
         }
         guard mode == .delete || mode == .preview, let ttl = choice.ttlMilliseconds else { continue }
         for debris in walk.debris where debris.times.written <= now - ttl {
-          if mode == .preview || debris.remove(from: root) { totals.debrisCount += 1 }
+          let goes =
+            mode == .preview ? debris.preview(kept: &totals.kept) : debris.remove(from: root, kept: &totals.kept)
+          if goes { totals.debrisCount += 1 }
         }
       }
       sum.withLock { [totals] in $0.add(totals) }

@@ -29,6 +29,8 @@ package enum KeepReason: Hashable, Sendable {
   case pinned, notDue, opened, written, openSweep, held, linked, toolLock
   case touched(FileTimes.Touch)
   indirect case undeletable(String)
+  /// An empty folder or a dangling link takes next to no space, so this is not a fault.
+  indirect case undeletableDebris(String)
 
   /// The marks of `doctor`.
   package enum Mark: String, Sendable { case well, note, fault }
@@ -48,6 +50,11 @@ package enum KeepReason: Hashable, Sendable {
     case .linked:
       ("it has hard links outside of the folder", .note, "a deletion frees no space until those links are removed")
     case .undeletable(let why): ("it cannot be deleted: \(why)", .fault, "let this user delete it, or exclude it")
+    case .undeletableDebris(let why):
+      (
+        "it is an empty folder or a dangling link that cannot be deleted: \(why)", .note,
+        "change its folder's rights, or exclude it"
+      )
     case .protected(let protection): Self.explanation(of: protection)
     }
   }

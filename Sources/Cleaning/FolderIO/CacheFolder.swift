@@ -164,6 +164,8 @@ package final class CacheFolder {
     return entry.parts.map { "\(name).\(String(pathHash($0.path), radix: 16))" }
   }
 
+  package func remove(_ debris: Debris) { _ = debris.remove(from: root, kept: &kept) }
+
   /// Moves an entry into the trash under `name`, if the verdict permits it.
   package func remove(_ path: FolderPath, _ demand: Demand, as name: String) -> Removal {
     var facts = EntryFacts(FolderEntry(path), demand, now: wallMilliseconds())

@@ -1,5 +1,6 @@
 import FolderCore
 import Glibc
+import SystemCalls
 
 /// An empty folder, or a symbolic link to a missing path in the cache. Neither is an entry. They go when they are older than the TTL.
 package struct Debris: Sendable {
@@ -7,6 +8,8 @@ package struct Debris: Sendable {
   /// Where a link leads; nil for a folder.
   package private(set) var target: FolderPath?
   package let times: FileTimes
+  /// See `FolderEntry.obstacle`.
+  var obstacle: String?
 
   /// Nil for a link that works, or leads out of the folder: its target may be on a disk that is not mounted.
   init?(_ path: FolderPath, in root: FolderRoot) {
@@ -31,10 +34,18 @@ package struct Debris: Sendable {
     if target == nil { return nil }
   }
 
-  /// Does nothing if it has changed since it was found. Returns whether it has gone.
-  @discardableResult
-  package func remove(from root: FolderRoot) -> Bool {
-    Debris(path, in: root)?.times.changed == times.changed
-      && EmptiedFolders.unlink(path, isFolder: target == nil, in: root)
+  /// Returns whether it would go. If not, `kept` gets the reason.
+  package func preview(kept: inout KeptPaths) -> Bool {
+    if let obstacle { kept.note(path, .undeletableDebris(obstacle)) }
+    return obstacle == nil
+  }
+
+  /// Does nothing if it has changed since it was found. Returns whether it has gone. `kept` gets the reason of a failure.
+  package func remove(from root: FolderRoot, kept: inout KeptPaths) -> Bool {
+    guard Debris(path, in: root)?.times.changed == times.changed else { return false }
+    do { return try EmptiedFolders.unlink(path, isFolder: target == nil, in: root) } catch {
+      if !error.isAbsence, error.code != ENOTEMPTY { kept.note(path, .undeletableDebris(error.description)) }
+      return false
+    }
   }
 }

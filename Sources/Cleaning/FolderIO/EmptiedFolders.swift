@@ -1,5 +1,6 @@
 import FolderCore
 import Glibc
+import SystemCalls
 
 /// Removes folders that have become empty because their files were moved into the trash. This happens after the grace
 /// period, when no file can be put back any more. Folders above them that become empty are removed too.
@@ -57,12 +58,15 @@ package struct EmptiedFolders {
   /// Removes this folder and those above it, as long as they are empty. Returns their number.
   @discardableResult
   package static func remove(_ path: FolderPath, in root: FolderRoot) -> Int {
-    sequence(first: path, next: \.parentPath).prefix { unlink($0, isFolder: true, in: root) }.count
+    sequence(first: path, next: \.parentPath).prefix { (try? unlink($0, isFolder: true, in: root)) == true }.count
   }
 
-  @discardableResult
-  static func unlink(_ path: FolderPath, isFolder: Bool, in root: FolderRoot) -> Bool {
-    guard !path.isEmpty, !root.mayBeSign(path), let place = try? root.place(path) else { return false }
-    return withExtendedLifetime(place) { unlinkat(place.folder, place.name, isFolder ? AT_REMOVEDIR : 0) == 0 }
+  /// Returns false for a path that must stay.
+  static func unlink(_ path: FolderPath, isFolder: Bool, in root: FolderRoot) throws(SystemError) -> Bool {
+    guard !path.isEmpty, !root.mayBeSign(path) else { return false }
+    let place = try root.place(path)
+    defer { extendLifetime(place) }
+    guard unlinkat(place.folder, place.name, isFolder ? AT_REMOVEDIR : 0) == 0 else { throw SystemError() }
+    return true
   }
 }

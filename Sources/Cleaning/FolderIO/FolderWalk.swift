@@ -199,7 +199,9 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   private func noteDebris(_ path: FolderPath, isFolder: Bool) {
     guard !path.isEmpty, rules.dropsDebris(at: path, isFolder: isFolder) else { return }
-    if let found = Debris(path, in: root), !root.mayBeSign(path) { debris.append(found) }
+    guard var found = Debris(path, in: root), !root.mayBeSign(path), let place = try? root.place(path) else { return }
+    found.obstacle = withExtendedLifetime(place) { obstacle(in: place.folder) }
+    debris.append(found)
   }
 
   private func leave() -> FolderEntry? {

@@ -137,7 +137,7 @@ package final class FolderMonitor {
   private func removeDebris(sparing trash: TrashQueue) {
     let rules = host?.link.rules()
     for one in exchange(&debris, with: []) where rules?.hasPin(atOrBelow: Bytes(one.path)) == false {
-      if one.target.flatMap({ trash.name(of: Bytes($0)) }) == nil { one.remove(from: root) }
+      if one.target.flatMap({ trash.name(of: Bytes($0)) }) == nil { folder.remove(one) }
     }
   }
 
