@@ -30,11 +30,16 @@ func computingTests(_ name: String, _ dependencies: [Target.Dependency], exclude
   .testTarget(name: name, dependencies: dependencies, path: "Tests/Swift/\(name)", exclude: exclude)
 }
 
-/// Tests that compare and wait. Optimizing them takes twice as long as all the rest of their compilation, and gains nothing:
-/// the product that they drive is optimized. A separate job for the module would expand their macros a second time.
+/// Optimizing takes at least twice as long as the rest of a compilation. A separate job for the module would expand the macros
+/// a second time.
+func unoptimized() -> [SwiftSetting] {
+  [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
+}
+
+/// Tests that spend their time in the product, which is optimized.
 func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
   let target = computingTests(name, dependencies)
-  target.swiftSettings = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
+  target.swiftSettings = unoptimized()
   return target
 }
 
@@ -228,9 +233,9 @@ let package = Package(
       exclude: ["etcd-3.4.23.db"]),
     tests("FolderCoreTests", ["FolderCore", "Primitives"]),
     tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "ToolProfiles"]),
-    computingTests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
+    tests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
     computingTests("LeasesTests", ["Leases", "Primitives"]),
-    computingTests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),
+    tests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),
     tests(
       "NodeCoreTests", ["Keyspace", "LogFormat", "NodeCore", "PeerProtocol", "Primitives", "Raft", "StateMachine"]),
     tests("PKITests", ["PKI"]),
@@ -254,7 +259,7 @@ let package = Package(
         "NodeCore", "NodeTestSupport", "PeerProtocol", "Primitives", "Raft", "SidecarCore", "StateMachine",
         "TestSupport", logging, nioCore, nioEmbedded,
       ]),
-    computingTests("StateMachineTests", ["Keyspace", "Primitives", "StateMachine", "TestSupport"]),
+    tests("StateMachineTests", ["Keyspace", "Primitives", "StateMachine", "TestSupport"]),
     computingTests(
       "StateStorageTests",
       ["Keyspace", "Leases", "LogStorage", "Primitives", "StateMachine", "StateStorage", "TestSupport"]),
@@ -322,12 +327,14 @@ if Context.environment["LEASEHOLD_EXAMPLES"] != nil {
   package.targets += [
     .systemLibrary(
       name: "CHiredis", path: "\(sources)/CHiredis", pkgConfig: "hiredis", providers: [.apt(["libhiredis-dev"])]),
-    .target(name: "RedisTasks", dependencies: ["CHiredis", "Coordination"], path: "\(sources)/RedisTasks"),
+    .target(
+      name: "RedisTasks", dependencies: ["CHiredis", "Coordination"], path: "\(sources)/RedisTasks",
+      swiftSettings: unoptimized()),
     .executableTarget(
       name: "build-engine",
       dependencies: [
         "RedisTasks", "Coordination", "EtcdClient", arguments, logging, nioCore, nioPosix, lifecycle,
         .product(name: "Subprocess", package: "swift-subprocess"),
-      ], path: "\(sources)/build-engine"),
+      ], path: "\(sources)/build-engine", swiftSettings: unoptimized()),
   ]
 }

@@ -104,8 +104,8 @@ struct StyleTests {
 
   @Test("No comment marks unfinished work")
   func noRemarks() throws {
-    // Split, so that this file does not match.
-    let words = try Regex("\\b(" + ["TO" + "DO", "FIX" + "ME", "XX" + "X"].joined(separator: "|") + ")\\b")
+    // The brackets keep this file from matching.
+    let words = try Regex(#"\b(TOD[O]|FIXM[E]|XX[X])\b"#)
     let hints = ["TOD", "FIXM", "XX"]
     for file in SourceTree.texts where !file.path.contains("/Generated/") && file.text.has(anyOf: hints) {
       for (number, line) in file.lines.enumerated() where line.contains(words) {
