@@ -232,7 +232,7 @@ let package = Package(
       "EtcdFileTests", ["BoltFormat", "EtcdFile", "Keyspace", "Primitives", "StateMachine", "TestSupport"],
       exclude: ["etcd-3.4.23.db"]),
     tests("FolderCoreTests", ["FolderCore", "Primitives"]),
-    tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "ToolProfiles"]),
+    tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "TestSupport", "ToolProfiles"]),
     tests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
     computingTests("LeasesTests", ["Leases", "Primitives"]),
     tests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),

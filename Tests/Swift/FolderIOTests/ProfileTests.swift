@@ -1,6 +1,7 @@
 import FolderCore
 import FolderIO
 import Foundation
+import TestSupport
 import Testing
 import ToolProfiles
 
@@ -33,23 +34,35 @@ import ToolProfiles
     Set(keys.keys.filter { faccessat(AT_FDCWD, "\(tree.path)/\($0)", F_OK, AT_SYMLINK_NOFOLLOW) == 0 })
   }
 
+  /// Returns why the entry stays; nil if it has gone. It tries again while a process holds the entry, as the janitor does:
+  /// other tests start processes, and those inherit the descriptors that this test has open at that moment.
+  private func expire(_ path: FolderPath, in folder: CacheFolder, as name: String) async -> Verdict? {
+    var verdict: Verdict?
+    _ = await holdsInTime {
+      let removal = folder.remove(path, Demand(.expired, lastUseMilliseconds: .max), as: name)
+      verdict = if case .stays(let facts) = removal { facts.verdict } else { nil }
+      return verdict != .wait(.held)
+    }
+    return verdict
+  }
+
   /// Deletes every entry, the innermost first, and calls `check` after each.
-  private func clean(_ settings: FolderSettings, check: (String) -> Void = { _ in }) throws {
+  private func clean(_ settings: FolderSettings, check: (String) -> Void = { _ in }) async throws {
     let folder = try CacheFolder(settings)
     try folder.beginDeleting()
     let entries = folder.beginScan().filter { $0.protection == nil }.sorted { $0.path.count > $1.path.count }
     for (number, entry) in entries.enumerated() {
-      _ = folder.remove(entry.path, Demand(.expired, lastUseMilliseconds: .max), as: "\(number)")
+      #expect(await expire(entry.path, in: folder, as: "\(number)") == nil, "\(entry.path.pathText)")
       check(entry.path.pathText)
     }
   }
 
   @Test("Each entry takes exactly its own paths along, and the rest stays for good", arguments: Profile.all.map(\.name))
-  func listing(tool: String) throws {
+  func listing(tool: String) async throws {
     let tree = try Tree(":")
     let keys = try build(tool, in: tree)
     var (left, deleted): (_, Set<String>) = (Set(keys.keys), [])
-    try clean(tree.settings()) { key in
+    try await clean(tree.settings()) { key in
       let gone = left.subtracting(existing(keys, in: tree))
       #expect(gone == Set(keys.filter { $0.value == key }.keys), "\(key)")
       left.subtract(gone)
@@ -106,17 +119,30 @@ import ToolProfiles
   }
 
   @Test("A unit waits while its tool holds a lock, even a shared one above the root")
-  func lock() throws {
+  func lock() async throws {
     let tree = try Tree(Self.cargoHome)
     let folder = try CacheFolder(tree.settings(below: "/c/registry"))
     try folder.beginDeleting()
-    func verdict() -> Verdict? {
-      let removal = folder.remove(Array("src/i/a".utf8), Demand(.expired, lastUseMilliseconds: .max), as: "1")
-      if case .stays(let facts) = removal { return facts.verdict } else { return nil }
-    }
+    let unit = Array("src/i/a".utf8)
     let file = open(tree.path + "/c/.package-cache", O_RDONLY | O_CLOEXEC)
     defer { close(file) }
-    #expect(flock(file, LOCK_SH) == 0 && verdict() == .wait(.toolLock))
-    #expect(flock(file, LOCK_UN) == 0 && verdict() == nil && folder.root.lacks(Array("src/i/a".utf8)))
+    try #require(flock(file, LOCK_SH) == 0)
+    #expect(await expire(unit, in: folder, as: "1") == .wait(.toolLock))
+    try #require(flock(file, LOCK_UN) == 0)
+    #expect(await expire(unit, in: folder, as: "1") == nil)
+    #expect(folder.root.lacks(unit))
+  }
+
+  @Test("A unit waits until a process that has inherited one of its files has ended")
+  func inheritedFile() async throws {
+    let tree = try Tree("\(Self.cargoHome); mkfifo end; exec 9<c/registry/src/i/a/lib.rs; cat end &")
+    let folder = try CacheFolder(tree.settings(below: "/c/registry"))
+    try folder.beginDeleting()
+    let unit = Array("src/i/a".utf8)
+    _ = folder.remove(unit, Demand(.expired, lastUseMilliseconds: .max), as: "1")
+    #expect(!folder.root.lacks(unit))
+    try tree.run(": >end")
+    #expect(await expire(unit, in: folder, as: "1") == nil)
+    #expect(folder.root.lacks(unit))
   }
 }
