@@ -315,8 +315,9 @@ for target in package.targets where target.name == "leasehold" {
   target.linkerSettings = [.unsafeFlags(flags, .when(configuration: .release))]
 }
 
+// All tests are one program, so these settings apply to all. They get the linker and the allocator of the product.
 for target in package.targets where target.name == "StateStorageTests" {
-  target.linkerSettings = [.unsafeFlags(ownSync)]
+  target.linkerSettings = [.unsafeFlags(ownSync + ["-use-ld=lld"]), .linkedLibrary("mimalloc")]
 }
 
 // Examples/BuildEngine is a package of its own. Whoever has built everything here need not build it all again for that one:
