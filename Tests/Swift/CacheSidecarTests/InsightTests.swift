@@ -1,4 +1,5 @@
 import CacheSidecar
+import InsightCore
 import Primitives
 import SidecarCore
 import TestSupport
@@ -46,6 +47,31 @@ import TextFormats
     #expect(next.count == 12 && next.prefix(5).map { $0["key"] } == (4..<9).map { .text("a/\($0)") })
     #expect(next[0]["idle"] == .number(4) && next[0]["remaining"] == .number(7))
     #expect(whole(future["size"]?["high"]) == 1 << 30)
+  }
+
+  @Test("A registration, a renewal and a revival are counted before they are answered")
+  func countsBeforeAnswer() async throws {
+    let fixture = try await EntryFixture()
+    let cache = fixture.cache
+    func answer(to request: EntryRequest) async -> (outcome: EntryOutcome?, entries: Int, hits: Int64) {
+      await withCheckedContinuation { continuation in
+        // Held back, so that the batcher itself calls the completion.
+        fixture.node.holdProposals()
+        fixture.sidecar.batcher.perform([("k", request)], in: cache, by: .http) { results in
+          continuation.resume(
+            returning: cache.insight.update { book, _ in
+              (try? results[0].get(), book.deadlines.tally.next.count, book.totals.total(.hit).entries)
+            })
+        }
+        fixture.node.releaseHeld()
+      }
+    }
+    #expect(await answer(to: .register(EntryRegistration())) == (.registered, 1, 0))
+    fixture.node.advance(milliseconds: 4_000)
+    #expect(await answer(to: .hit) == (.renewed, 1, 1))
+    fixture.node.advance(milliseconds: 12_000)
+    try await fixture.sidecar.scan()
+    #expect(await answer(to: .hit) == (.revived, 1, 2))
   }
 
   @Test("A sidecar that starts late counts what is there, and one that evicts nothing hears of evictions")

@@ -58,25 +58,6 @@ extension RequestBatcher {
   }
 }
 
-extension RequestBatcher {
-  /// With `refs=keep`, only an entry that is new or lives again concerns those that it refers to: they may be about to
-  /// be deleted.
-  func mustTouchRefs(of work: EntryWork, _ result: EntryResult) -> Bool {
-    if work.cache.policy.refs != .keep { return true }
-    return switch result {
-    case .success(.registered), .success(.updated), .success(.revived): true
-    case .success, .failure: false
-    }
-  }
-
-  /// Renews the entries that this one refers to, as a hit on it does.
-  func renewRefs(_ refs: [Bytes], of key: Bytes, in cache: SidecarCache) {
-    touchRefs(
-      of: EntryWork(
-        cache: cache, key: key, mark: KeyMark(key), request: .hit, policyNumber: cache.policyNumber, refs: refs))
-  }
-}
-
 /// Collects the results of one batch.
 private final class EntryCollector: Sendable {
   private struct State {

@@ -246,24 +246,22 @@ package final class RequestBatcher: Sendable {
       for renewal in renewals { finish(renewal.work, .failure(error)) }
       return []
     }
-    let now = context.clock.monotonicMilliseconds()
     var lost: [EntryWork] = []
     var uses = UseCollector()
-    // Read by their places: requests are large, and so expensive to copy.
+    // By their places: requests are large, and so expensive to copy.
+    var leases = [RenewedLease?](repeating: nil, count: renewals.count)
     for place in renewals.indices {
-      let ahead = place + SidecarCache.prefetchDistance
-      if ahead < renewals.count { renewals[ahead].work.cache.prefetch(renewals[ahead].work.mark) }
       switch outcomes[place] {
       case .renewed:
         let lease = renewals[place].renewal.renewed(issuedAtMilliseconds: issuedAt)
         uses.add(renewals[place].work, lease)
-        finish(renewals[place].work, .success(.renewed), remembering: lease, at: now)
+        leases[place] = lease
       case .placed(let placement):
         let renewal = renewals[place].renewal
         let lease = RenewedLease(
           renewal.terms, generation: renewal.generation, placement: placement, issuedAtMilliseconds: issuedAt)
         uses.add(renewals[place].work, lease, revision: placement.revision)
-        finish(renewals[place].work, .success(.renewed), remembering: lease, at: now)
+        leases[place] = lease
       case .gone:
         // The entry is being evicted, or has another lease: look it up.
         var work = renewals[place].work
@@ -273,6 +271,12 @@ package final class RequestBatcher: Sendable {
     }
     uses.report()
     context.metrics.countRenewals(renewals.count - lost.count)
+    let now = context.clock.monotonicMilliseconds()
+    for case (let place, let lease?) in leases.enumerated() {
+      let ahead = place + SidecarCache.prefetchDistance
+      if ahead < renewals.count { renewals[ahead].work.cache.prefetch(renewals[ahead].work.mark) }
+      finish(renewals[place].work, .success(.renewed), remembering: lease, at: now)
+    }
     return lost
   }
 
@@ -286,12 +290,10 @@ package final class RequestBatcher: Sendable {
       for change in changes { finish(change.work, .failure(error)) }
       return []
     }
-    let now = context.clock.monotonicMilliseconds()
     var lost: [EntryWork] = []
     var uses = UseCollector()
+    var leases = [RenewedLease?](repeating: nil, count: changes.count)
     for (place, planned) in changes.enumerated() {
-      let ahead = place + SidecarCache.prefetchDistance
-      if ahead < changes.count { changes[ahead].work.cache.prefetch(changes[ahead].work.mark) }
       guard let revision = outcomes[place].revision else {
         lost.append(planned.work)
         continue
@@ -303,11 +305,15 @@ package final class RequestBatcher: Sendable {
         placement: outcomes[place].placements.first, revision: revision, issuedAtMilliseconds: issuedAt)
       uses.add(planned.work, lease, planned.change, revision: revision)
       // An adopted entry's lease must not be renewed. It is not remembered, so the next hit looks the entry up.
-      finish(
-        planned.work, .success(planned.outcome), remembering: terms.idleMilliseconds == 0 ? lease : nil,
-        at: now)
+      if terms.idleMilliseconds == 0 { leases[place] = lease }
     }
     uses.report()
+    let now = context.clock.monotonicMilliseconds()
+    for (place, planned) in changes.enumerated() where outcomes[place].revision != nil {
+      let ahead = place + SidecarCache.prefetchDistance
+      if ahead < changes.count { changes[ahead].work.cache.prefetch(changes[ahead].work.mark) }
+      finish(planned.work, .success(planned.outcome), remembering: leases[place], at: now)
+    }
     return lost
   }
 
@@ -340,8 +346,12 @@ package final class RequestBatcher: Sendable {
       for revival in revivals { finish(revival.work, .failure(error)) }
       return []
     }
-    var lost: [EntryWork] = []
     var uses = UseCollector()
+    for (revival, done) in zip(revivals, revived) where done != nil {
+      uses.add(revival.work, reviving: revival.candidate, at: context.clock.wallMilliseconds())
+    }
+    uses.report()
+    var lost: [EntryWork] = []
     for (revival, done) in zip(revivals, revived) {
       guard let done else {
         lost.append(revival.work)
@@ -349,51 +359,8 @@ package final class RequestBatcher: Sendable {
       }
       if revival.candidate.isUnread { revival.work.cache.unreadActions.ring() }
       let lease = RenewedLease(revival.candidate, done, issuedAtMilliseconds: issuedAt)
-      uses.add(revival.work, reviving: revival.candidate, at: context.clock.wallMilliseconds())
       finish(revival.work, .success(.revived), remembering: revival.candidate.rest == nil ? lease : nil)
     }
-    uses.report()
     return lost
-  }
-
-  // MARK: The end of a request
-
-  /// `now` is read from the clock when it is nil.
-  private func finish(
-    _ work: EntryWork, _ result: EntryResult, remembering given: RenewedLease? = nil, at now: Int64? = nil
-  ) {
-    let now = now ?? context.clock.monotonicMilliseconds()
-    var lease = given
-    lease?.hasRefs = !work.refs.isEmpty
-    lease?.lacksSize = work.lacksSize
-    lease?.size = work.size
-    lease?.hasOwnTTL = work.hasOwnTTL
-    lease?.reporter = work.hook.reporter
-    if lease != nil, !work.refs.isEmpty, mustTouchRefs(of: work, result) { touchRefs(of: work) }
-    guard let completion = work.completion else {
-      let uncovered = work.cache.finishHit(
-        work.mark, result, remembering: lease, policyNumber: work.policyNumber, at: now)
-      for waiter in uncovered {
-        if hit(work.cache, work.key, completion: { waiter }) { waiter(.success(.coalesced)) }
-      }
-      return
-    }
-    if let lease { work.cache.remember(work.mark, lease, policyNumber: work.policyNumber, at: now) }
-    completion(result)
-  }
-
-  /// A hit on an entry also renews the entries that it refers to. No caller waits for these renewals. If one fails, the
-  /// eviction rules still keep the entry for as long as its referrer. An eviction that is under way is cancelled by its
-  /// first acknowledgement (`AcknowledgementCommitter`).
-  func touchRefs(of work: EntryWork) {
-    let wave = work.wave ?? RefsWave(work.key)
-    for ref in wave.admit(work.refs + work.cache.policy.refs.companions(of: work.key)) {
-      let metrics = context.metrics
-      submit([
-        EntryWork(
-          cache: work.cache, key: ref, mark: KeyMark(ref), request: .touch, policyNumber: work.cache.policyNumber,
-          known: nil, hook: work.hook, completion: { result in metrics.countTouch(result) }, wave: wave)
-      ])
-    }
   }
 }
