@@ -438,6 +438,18 @@ class Crowds(unittest.TestCase):
         consumer.wait_for(keys)
         wait_until(lambda: not self.sidecar.entries("c"), "the last acknowledgement", 90)
 
+    def test_two_uploads_of_an_entry_that_is_being_evicted(self):
+        consumer = Consumer(self, "one", Users(), acknowledges=False).connect(self.sidecar)
+        self.addCleanup(consumer.close)
+        self.assertEqual(self.sidecar.call("POST", "/v1/caches/c/hits", "a\nb\n")[0], 200)
+        consumer.wait_for({"a", "b"})
+        uploads = "".join(f'{{"key":"{key}","size":7,"ttl":"1h"}}\n' for key in "aba")
+        status, answer = self.sidecar.call("POST", "/v1/caches/c/entries", uploads)
+        self.assertEqual(status, 200, answer)
+        for key in "ab":
+            _, entry = self.sidecar.call("GET", f"/v1/caches/c/entries/{key}")
+            self.assertEqual((entry["state"], entry["gen"]), ("live", 2))
+
     def test_a_hundred_new_subscribers(self):
         crowd = [self.sidecar.subscribe(f"new-{number}") for number in range(100)]
         for lines in crowd:

@@ -69,6 +69,25 @@ import Testing
     #expect(fixture.node.renewedLeases == 1)
   }
 
+  @Test("Several requests for one entry in one batch change it once", arguments: [EntryForm.single, .pair])
+  func repeatedKey(_ form: EntryForm) async throws {
+    let fixture = try await EntryFixture(node: VirtualNode(form))
+    let uploads = ["k", "other", "k"].map { (Bytes($0), EntryRequest.register(EntryRegistration(sizeBytes: 7))) }
+    var counts: [Int64] {
+      let totals = fixture.sidecar.totals(of: fixture.cache).totals
+      return [totals.liveEntries, totals.liveBytes, totals.evictingEntries]
+    }
+    #expect(await fixture.perform(uploads) == [.registered, .registered, .coalesced])
+    #expect(counts == [2, 14, 0])
+    let leases = fixture.node.leaseCount
+    #expect(await fixture.perform(uploads.map { ($0.0, .evict) }).allSatisfy { $0 == .evictionStarted })
+    #expect(counts == [0, 0, 2])
+    #expect(await fixture.perform(uploads) == [.revived, .revived, .coalesced])
+    #expect(counts == [2, 14, 0])
+    #expect(try await fixture.journal().count == 4, "one eviction and one cancellation for each entry")
+    #expect(fixture.node.leaseCount == leases)
+  }
+
   @Test("A running sidecar evicts entries whose lease is over", arguments: [EntryForm.single, .pair])
   func running(_ form: EntryForm) async throws {
     let fixture = try await EntryFixture(node: VirtualNode(form))

@@ -20,6 +20,7 @@ import Testing
       let before = lastAccepted
       let running = Task { [fixture] in await fixture.sidecar.run() }
       try await storm(fixture, &random, &lastAccepted)
+      try await checkTotals(fixture)
       fixture.node.advance(milliseconds: .random(in: 0...6_000, using: &random))
       if round % 7 == 3 { fixture.node.breakWatches() }
       try await fixture.sidecar.scan()
@@ -97,11 +98,15 @@ import Testing
         }
       }
     }
+    try await checkTotals(fixture)
+    return fixture.sidecar.journal.head
+  }
+
+  private func checkTotals(_ fixture: EntryFixture) async throws {
     // What a hit has set off may still be on its way to the store.
     try await eventually("the totals are those of the records") {
       try await totals(in: fixture) == fixture.sidecar.totals(of: fixture.cache).totals
     }
-    return fixture.sidecar.journal.head
   }
 
   private func totals(in fixture: EntryFixture) async throws -> CacheTotals {

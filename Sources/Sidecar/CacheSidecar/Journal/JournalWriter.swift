@@ -80,10 +80,15 @@ package final class JournalWriter: Sendable {
     return try await withCheckedContinuation { enqueue(.evict(candidates, guards: guards, $0)) }.get()
   }
 
-  /// Cancels these evictions. Returns nil for each one whose guard failed.
+  /// Cancels these evictions. Returns nil for each one whose guard failed, or whose entry is earlier in the list too:
+  /// a transaction checks all guards before its first change, and etcd refuses one that writes a key twice.
   func revive(_ candidates: [RevivalCandidate]) async throws(SidecarStoreError) -> [Revival?] {
     guard !candidates.isEmpty else { return [] }
-    return try await withCheckedContinuation { enqueue(.revive(candidates, $0)) }.get()
+    var seen: Set<EntryName> = []
+    let isFirst = candidates.map { seen.insert($0.entry).inserted }
+    let distinct = zip(candidates, isFirst).compactMap { $1 ? $0 : nil }
+    var done = try await withCheckedContinuation { enqueue(.revive(distinct, $0)) }.get()[...]
+    return isFirst.map { $0 ? done.removeFirst() : nil }
   }
 
   /// Appends items together with the change that they report. Returns the first sequence number; nil if the change's
