@@ -238,7 +238,7 @@ let package = Package(
     tests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),
     tests(
       "NodeCoreTests", ["Keyspace", "LogFormat", "NodeCore", "PeerProtocol", "Primitives", "Raft", "StateMachine"]),
-    tests("PKITests", ["PKI"]),
+    tests("PKITests", ["PKI", "TestSupport"]),
     tests("PeerProtocolTests", ["PeerProtocol", "Primitives", "Raft", "StateMachine", "TestSupport"]),
     tests(
       "PeerTransportTests",

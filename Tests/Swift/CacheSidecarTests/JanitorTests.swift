@@ -238,12 +238,12 @@ private func wallNow() -> Int64 { Int64(Date().timeIntervalSince1970 * 1_000) }
   /// The digest of `md5sum`, in the place where nginx has the file with levels=1.
   private func md5(_ key: Bytes) -> String {
     let process = Process()
-    let input = Pipe()
-    let output = Pipe()
+    let input = whileNoChildStarts { Pipe() }
+    let output = whileNoChildStarts { Pipe() }
     process.executableURL = URL(fileURLWithPath: "/usr/bin/md5sum")
     process.standardInput = input
     process.standardOutput = output
-    guard (try? process.run()) != nil else { return "" }
+    guard (try? whileNoChildStarts(process.run)) != nil else { return "" }
     input.fileHandleForWriting.write(Data(key.array))
     try? input.fileHandleForWriting.close()
     let name = String(decoding: output.fileHandleForReading.readDataToEndOfFile().prefix(32), as: UTF8.self)

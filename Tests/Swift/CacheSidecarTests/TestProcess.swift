@@ -30,9 +30,6 @@ final class TestProcess: Sendable {
     }
   }
 
-  /// Starts one process at a time: a child that inherits another one's pipes would keep them open.
-  private static let starting = Mutex(())
-
   private let process = Process()
   private let input = Pipe()
   private let pipe = Pipe()
@@ -56,7 +53,7 @@ final class TestProcess: Sendable {
   }
 
   static func start(_ name: String, _ arguments: [String], reads: Bool = true) throws -> TestProcess {
-    try starting.withLock { _ in try TestProcess(name, arguments, reads: reads) }
+    try whileNoChildStarts { try TestProcess(name, arguments, reads: reads) }
   }
 
   deinit { if process.isRunning { process.terminate() } }

@@ -1,5 +1,6 @@
 import Foundation
 import PKI
+import TestSupport
 import Testing
 
 /// A temporary directory, and the `openssl` command line for independent results.
@@ -44,10 +45,10 @@ final class Workshop {
     process.executableURL = URL(fileURLWithPath: "/usr/bin/openssl")
     process.arguments = arguments
     process.currentDirectoryURL = URL(fileURLWithPath: path)
-    let pipe = Pipe()
+    let pipe = whileNoChildStarts { Pipe() }
     process.standardOutput = pipe
     process.standardError = pipe
-    try process.run()
+    try whileNoChildStarts(process.run)
     let output = pipe.fileHandleForReading.readDataToEndOfFile()
     process.waitUntilExit()
     return (process.terminationStatus == 0, String(decoding: output, as: UTF8.self))

@@ -127,7 +127,7 @@ struct Control {
     ]
     process.standardOutput = FileHandle.nullDevice
     process.standardError = FileHandle.nullDevice
-    try process.run()
+    try whileNoChildStarts(process.run)
     let control = Control(port: port, process: process, directory: directory)
     let end = ContinuousClock.now + patience
     while process.isRunning {
@@ -202,11 +202,11 @@ private func run(_ line: String, port: Int, seconds: Int) throws -> Output {
     "ETCDCTL_COMMAND_TIMEOUT": "30s",
   ]
   process.arguments = words
-  let (input, output, errors) = (Pipe(), Pipe(), Pipe())
+  let (input, output, errors) = whileNoChildStarts { (Pipe(), Pipe(), Pipe()) }
   process.standardInput = input
   process.standardOutput = output
   process.standardError = errors
-  try process.run()
+  try whileNoChildStarts(process.run)
   if parts.count == 2 {
     try input.fileHandleForWriting.write(contentsOf: Data(parts[1].replacing("\\n", with: "\n").utf8))
   }

@@ -68,7 +68,7 @@ final class Server {
     let errors = FileHandle(forWritingAtPath: log)!
     _ = try errors.seekToEnd()
     process.standardError = errors
-    try process.run()
+    try whileNoChildStarts(process.run)
     self.process = process
   }
 

@@ -22,11 +22,11 @@ func shell(_ command: String) async throws -> CommandOutput {
     let process = Process()
     process.executableURL = URL(fileURLWithPath: "/bin/sh")
     process.arguments = ["-c", command]
-    let (output, errors) = (Pipe(), Pipe())
+    let (output, errors) = whileNoChildStarts { (Pipe(), Pipe()) }
     process.standardOutput = output
     process.standardError = errors
     process.standardInput = FileHandle.nullDevice
-    try process.run()
+    try whileNoChildStarts(process.run)
     let text = output.fileHandleForReading.readDataToEndOfFile()
     let complaints = errors.fileHandleForReading.readDataToEndOfFile()
     process.waitUntilExit()
