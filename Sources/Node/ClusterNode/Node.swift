@@ -50,8 +50,10 @@ package final class Node: NodeHandle {
     connect: PeerConnector = { _, _ in NoPeers() }
   ) throws(StorageError) {
     self.configuration = configuration
-    directory = try DataDirectory.open(
-      path: configuration.dataDirectory, walDirectory: configuration.walDirectory)
+    let directory = try DataDirectory.open(path: configuration.dataDirectory, walDirectory: configuration.walDirectory)
+    self.directory = directory
+    var hasStarted = false
+    defer { if !hasStarted { directory.close() } }
     identity = directory.recordedIdentity ?? configuration.newIdentity
     var (engine, machine) = try openStore(
       directory.statePath, configuration.engineOptions,
@@ -63,7 +65,7 @@ package final class Node: NodeHandle {
     configuration.progress?.begin(.readingLog, total: directory.logBytes)
     let (log, recovered) = try WriteAheadLog.open(
       directory: directory.memberPath, base: base, options: configuration.logOptions
-    ) { [directory] (log) throws(StorageError) in entries = try Self.entries(of: log, in: directory) }
+    ) { (log) throws(StorageError) in entries = try Self.entries(of: log, in: directory) }
     configuration.progress?.begin(.applyingLog, total: Int64(entries.count))
     self.log = log
     for warning in recovered.warnings { logger.warning("\(warning)") }
@@ -97,6 +99,7 @@ package final class Node: NodeHandle {
       inbox: inbox, applied: applied, store: engine, folder: directory.statePath, logger: logger)
     peers = connect(identity, receiver)
     startLoop(base: base, vote: recovered.vote, entries: entries, origin, logger: logger)
+    hasStarted = true
   }
 
   private static func entries(

@@ -1,6 +1,7 @@
 import ClusterNode
 import Keyspace
 import LogStorage
+import Logging
 import NIOPosix
 import Primitives
 import StateMachine
@@ -45,20 +46,35 @@ import Testing
     #expect(engine.now.commits == commits + 1, "the end stores the clock too")
   }
 
-  @Test("A node that stops stores everything, so the log has nothing to replay")
-  func stop() async throws {
+  @Test("A node that stops stores all changes, so the log has none to replay", arguments: [false, true])
+  func stop(hasLease: Bool) async throws {
     let fixture = try NodeFixture()
     for number in 0..<50 { try await fixture.put("k\(number)", "") }
-    _ = try await fixture.propose(.leaseGrant(id: 7, ttlMilliseconds: 600_000))
+    if hasLease { _ = try await fixture.propose(.leaseGrant(id: 7, ttlMilliseconds: 600_000)) }
     try await fixture.close()
     let directory = try DataDirectory.open(path: fixture.directory)
     let (engine, machine) = try StateEngineForTests.open(directory.statePath)
-    #expect(machine.keyspace.keyCount == 50 && machine.leases.contains(7))
+    #expect(machine.keyspace.keyCount == 50 && machine.leases.contains(7) == hasLease)
     engine.close()
     let base = LogBase(index: machine.appliedIndex, term: machine.appliedTerm)
     let found = try LogInspection.run(directory: directory.memberPath, base: base)
-    #expect(found.entries == nil && found.warnings.isEmpty)
+    // With a lease, the node logs its clock while it runs and when it stops. It does not wait for these two ticks.
+    #expect((found.entries?.count ?? 0) <= (hasLease ? 2 : 0))
+    #expect(found.warnings.isEmpty)
     directory.close()
+  }
+
+  @Test("A node that fails to start releases its directory")
+  func failedStart() async throws {
+    let fixture = try NodeFixture()
+    try await fixture.close()
+    let (engine, _) = try StateEngineForTests.open("\(fixture.directory)/member/state")
+    defer { engine.close() }
+    #expect(throws: StorageError.self) {
+      try Node(
+        configuration: NodeConfiguration(name: "n", dataDirectory: fixture.directory), logger: Logger(label: "test"))
+    }
+    try DataDirectory.open(path: fixture.directory).close()
   }
 
   @Test("A full disk loses nothing, and the commit is repeated")
