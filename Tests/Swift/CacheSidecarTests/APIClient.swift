@@ -3,6 +3,7 @@ import NIOCore
 import NIOPosix
 import SidecarCore
 import SidecarServer
+import TestSupport
 import Testing
 import Wire
 
@@ -68,7 +69,8 @@ extension Sidecar {
     let webhook = LogWebhook(self)
     webhook.use(caches.keys.map { HookMapping(cache: $0) })
     return SidecarAPI.router(
-      self, checkup: checkup ?? CheckupAPI(self, eventsPath: "events.sock"), beats: beats, links: links,
+      self, checkup: checkup ?? CheckupAPI(self, eventsPath: "events.sock", storePatience: patience), beats: beats,
+      links: links,
       webhook: webhook, local: nil)
   }
 }

@@ -3,6 +3,7 @@ import InsightCore
 import Primitives
 import SidecarCore
 import SidecarServer
+import TestSupport
 import Testing
 import Wire
 
@@ -14,7 +15,7 @@ import Wire
   init() async throws {
     let policy = "ttl=1h,window=1s,jitter=0"
     fixture = try await EntryFixture("busy:\(policy)", "c:\(policy)")
-    let checkup = CheckupAPI(fixture.sidecar, eventsPath: "events.sock") {
+    let checkup = CheckupAPI(fixture.sidecar, eventsPath: "events.sock", storePatience: patience) {
       var certificate = Checkup.Certificate(file: #"/etc/"node".crt"#, use: "the client port's")
       certificate.endsMilliseconds = 5_000
       return [certificate]

@@ -3,6 +3,7 @@ import InsightCore
 import Primitives
 import SidecarCore
 import SidecarServer
+import TestSupport
 import Testing
 import TextFormats
 import Wire
@@ -13,7 +14,7 @@ import Wire
 
   private func ask(_ fixture: EntryFixture) async throws -> Checkup {
     var router = HTTPRouter()
-    CheckupAPI(fixture.sidecar, eventsPath: "/run/events.sock").addRoutes(to: &router)
+    CheckupAPI(fixture.sidecar, eventsPath: "/run/events.sock", storePatience: patience).addRoutes(to: &router)
     let answer = try await APIClient(router: router).send("GET", "/v1/doctor")
     #expect(answer.status == 200)
     return try Checkup(try JSONValue(parsing: answer.body.utf8))

@@ -11,12 +11,13 @@ import Wire
 package struct CheckupAPI: Sendable {
   package typealias Certificates = @Sendable () async -> [Checkup.Certificate]
 
-  private static let storePatience = Duration.seconds(2)
   private static let leastPatience = Duration.milliseconds(100)
 
   private let sidecar: Sidecar
   private let eventsPath: String
   private let certificates: Certificates
+  /// How long each question waits for the store.
+  private let storePatience: Duration
   /// See `Checkup.Store.openURLs`.
   package var openURLs: @Sendable () -> [String] = { [] }
   /// See `Checkup.shortQueue`.
@@ -31,11 +32,13 @@ package struct CheckupAPI: Sendable {
 
   /// `certificates` returns the certificates that this process uses, as they are on the disk.
   package init(
-    _ sidecar: Sidecar, eventsPath: String, certificates: @escaping Certificates = { [] }
+    _ sidecar: Sidecar, eventsPath: String, storePatience: Duration = .seconds(2),
+    certificates: @escaping Certificates = { [] }
   ) {
     self.sidecar = sidecar
     self.eventsPath = FileAccess.absolute(eventsPath)
     self.certificates = certificates
+    self.storePatience = storePatience
     oldest = OldestEvictions(context: sidecar.context, journal: sidecar.journal)
     begunAtMilliseconds = sidecar.context.clock.monotonicMilliseconds()
     begunWallMilliseconds = sidecar.context.clock.wallMilliseconds()
@@ -91,7 +94,7 @@ package struct CheckupAPI: Sendable {
   private func lookAtStore() async -> Checkup.Store {
     let context = sidecar.context
     let begun = context.clock.monotonicMilliseconds()
-    let answer = await within(Self.storePatience) { () async -> Result<Void, SidecarStoreError> in
+    let answer = await within(storePatience) { () async -> Result<Void, SidecarStoreError> in
       do throws(SidecarStoreError) {
         _ = try await context.store.get([context.layout.journalHead])
         return .success(())
@@ -103,7 +106,7 @@ package struct CheckupAPI: Sendable {
       switch answer {
       case .success?: nil
       case .failure(let error)?: error.description
-      case nil: "it is silent for \(Self.storePatience)"
+      case nil: "it is silent for \(storePatience)"
       }
     return Checkup.Store(answerMilliseconds: context.clock.monotonicMilliseconds() - begun, problem: problem)
   }
@@ -172,7 +175,7 @@ package struct CheckupAPI: Sendable {
   }
 
   private func addSurveys(of caches: inout [Checkup.Cache]) async {
-    let deadline = ContinuousClock.now + Self.storePatience
+    let deadline = ContinuousClock.now + storePatience
     for index in caches.indices {
       guard let cache = sidecar.caches[caches[index].name] else { continue }
       let found = await within(max(deadline - .now, Self.leastPatience)) { [sidecar] () async -> (AgeSurvey, Int64)? in
@@ -193,7 +196,7 @@ package struct CheckupAPI: Sendable {
   private func addTimes(of caches: inout [Checkup.Cache]) async {
     let owing = caches.filter { $0.owed > 0 }.map(\.name)
     guard !owing.isEmpty else { return }
-    let times = await within(Self.storePatience) { [oldest] () async -> [String: Int64] in
+    let times = await within(storePatience) { [oldest] () async -> [String: Int64] in
       var times: [String: Int64] = [:]
       // The store answered a moment ago. If it has failed since, the next checkup reports it.
       for name in owing { times[name] = try? await oldest.decidedAt(in: name) }
