@@ -43,6 +43,8 @@ package struct DeadlineBook: Sendable {
   private var count: DeadlineCount?
   /// When the last complete count began; nil before the first.
   package private(set) var countedAt: Int64?
+  /// The position of that count. The news of a change that it includes may arrive after its end.
+  private var countedPosition: CountPosition?
   private var dueWhenCounted: Int64 = 0
   /// Very much has changed during the last count, so the amounts may differ a little from those of all entries.
   package private(set) var isRough = false
@@ -63,7 +65,7 @@ package struct DeadlineBook: Sendable {
     tally.advance(to: now)
     count?.advance(to: now)
     for change in changes {
-      tally.apply(change)
+      if countedPosition?.includes(change) != true { tally.apply(change) }
       count?.note(change)
     }
   }
@@ -104,7 +106,8 @@ package struct DeadlineBook: Sendable {
   }
 
   package mutating func finishCount() {
-    guard let count, count.isPlaced else { return }
+    guard let count, let position = count.position else { return }
+    countedPosition = position
     tally = count.finished()
     countedAt = count.begunAt
     isRough = count.isRough

@@ -1,5 +1,19 @@
 import Primitives
 
+/// The revision at which a count reads the cache, and the journal's last number at that revision.
+struct CountPosition: Sendable {
+  var revision: Int64
+  var sequence: UInt64
+
+  func includes(_ change: DeadlineChange) -> Bool {
+    switch change.order {
+    case .revision(let changed): changed <= revision
+    case .sequence(let changed): changed <= sequence
+    case .renewal: false
+    }
+  }
+}
+
 /// A count of a cache that is under way. The entries are read as they were at one revision, page by page in the order of
 /// their keys, while they change. Those that change before their page is counted, or have gone by then, stay apart until
 /// the end, in their latest state.
@@ -17,8 +31,8 @@ struct DeadlineCount: Sendable {
   let begunAt: Int64
   private(set) var isRough = false
   private var tally: DeadlineTally
-  /// The revision at which the cache is read, and the journal's last number at that revision; nil until known.
-  private var position: (revision: Int64, sequence: UInt64)?
+  /// Nil until known.
+  private(set) var position: CountPosition?
   /// Changes from the time before the position was known.
   private var early: [DeadlineChange] = []
   private var open: [Bytes: Open] = [:]
@@ -31,10 +45,8 @@ struct DeadlineCount: Sendable {
     begunAt = now
   }
 
-  var isPlaced: Bool { position != nil }
-
   mutating func place(revision: Int64, sequence: UInt64) {
-    position = (revision, sequence)
+    position = CountPosition(revision: revision, sequence: sequence)
     for change in early { note(change) }
     early = []
   }
@@ -46,11 +58,7 @@ struct DeadlineCount: Sendable {
       if change.order != .renewal { early.append(change) }
       return
     }
-    switch change.order {
-    case .revision(let revision) where revision <= position.revision: return
-    case .sequence(let sequence) where sequence <= position.sequence: return
-    case .revision, .sequence, .renewal: break
-    }
+    if position.includes(change) { return }
     if open[change.key] == nil {
       if change.key.isAtMost(counted) { return tally.apply(change) }
       // The page will have the new deadline, unless it is being read now.

@@ -221,6 +221,31 @@ import Testing
     #expect(amounts(book, model).allSatisfy { $0 == EntryAmount() })
   }
 
+  @Test("A change that a count includes is not counted again when its news comes after the count's end")
+  func newsAfterCount() {
+    var model = Model()
+    let entry = Entry(deadline: model.now + 1_000, size: 10, isPinned: false)
+    for key: Bytes in ["own", "other"] { _ = model.set(key, entry) }
+    let late = [
+      model.set("a", entry), model.set("b", entry), model.set("own", nil), model.set("other", nil, .sequence(7)),
+    ]
+    let next = [model.set("c", entry)]
+    var book = DeadlineBook(scale, at: model.now)
+    book.beginCount(at: model.now)
+    book.placeCount(revision: model.revision - 1, sequence: 7)
+    let page = (["a", "b"] as [Bytes]).map {
+      DeadlineBook.Counted(key: $0, footprint: model.footprint($0)!, usedAt: model.now, isPinned: false)
+    }
+    book.count(page, at: model.now)
+    book.finishCount()
+    for change in late {
+      book.note([change], at: model.now)
+      #expect(book.tally.total == EntryAmount(entries: 2, bytes: 20), "\(change.key)")
+    }
+    book.note(next, at: model.now)
+    #expect(amounts(book, model) == model.amounts(scale))
+  }
+
   @Test("An entry leaves its bin, although its deadline is read a little differently each time")
   func roughDeadlines() throws {
     let short = DeadlineScale(try CachePolicy(flag: "c:ttl=10s,window=1s,jitter=0"))
