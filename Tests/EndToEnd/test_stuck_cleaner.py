@@ -146,9 +146,6 @@ class FullDisk(aging_site.Site):
     def commits(self):
         return total(self.server.metrics(), "etcd_disk_backend_commit_duration_seconds_count")
 
-    def state_bytes(self):
-        return sum(path.stat().st_size for path in (self.server.data / "member" / "state").iterdir())
-
     def segments(self):
         return sorted(path.name for path in (self.server.data / "member" / "wal").glob("*.wal"))
 
@@ -161,18 +158,12 @@ class FullDisk(aging_site.Site):
         filler = os.open(self.disk / "filler", os.O_WRONLY | os.O_CREAT)
         self.addCleanup(os.close, filler)
 
-        def is_compacted(revision):
-            return "compacted" in self.server.etcdctl("get", "k", "--rev", str(revision)).stderr
-
         def has_rolled():
             # Together the old versions are larger than the reserve, and no flag asks for compaction.
-            revision = json.loads(self.server.etcdctl("put", "k", "v", "-w", "json").stdout)["header"]["revision"]
-            commits, size = self.commits(), self.state_bytes()
+            commits = self.commits()
             for _ in range(10):
                 self.assertEqual(200, self.register(keys[:500], labels={"build": f"{next(labels):0200}"}))
             wait_until(lambda: self.commits() > commits, "the stored state", log=self.server.log)
-            # The node keeps its history until the state grows and finds no room. The log may just have freed some.
-            wait_until(lambda: self.state_bytes() == size or self.free() > 0 or is_compacted(revision), "a compaction")
             # Uploads take whatever becomes free.
             with contextlib.suppress(OSError):
                 while os.write(filler, bytes(1 << 16)):
@@ -180,7 +171,7 @@ class FullDisk(aging_site.Site):
             return int(self.segments()[-1].split("-")[0], 16) >= 4
 
         wait_until(has_rolled, "three new files of the log", 120, 0, log=self.server.log)
-        wait_until(lambda: is_compacted(1), "a compaction", log=self.server.log)
+        wait_until(lambda: "compacted" in self.server.etcdctl("get", "k", "--rev", "1").stderr, "a compaction", log=self.server.log)
         self.server.kill()
         self.server.start()
         self.assertEqual(0, self.command("set", "ttl=1s", "--yes").returncode)

@@ -7,6 +7,8 @@ import StateMachine
 /// Keeps the sidecar working at the node's quota. Only what a caller adds is refused there. Renewals, evictions and
 /// acknowledgements go on, and the old versions that they leave are compacted before they fill the node.
 extension NodeStore {
+  private static let admissionPollMilliseconds: Int64 = 50
+
   package var figures: StoreFigures { StoreFigures(space: space, isStateBlocked: node.isStateBlocked) }
 
   private var space: StoreSpace? {
@@ -39,6 +41,7 @@ extension NodeStore {
   }
 
   func proposeWithinQuota(_ commands: [Command]) async throws(SidecarStoreError) -> [CommandResult] {
+    try await admit(bytes: commands.reduce(0) { $0 + $1.approximateBytes })
     let result = await withCheckedContinuation { continuation in
       node.propose(own(commands)) { continuation.resume(returning: $0) }
     }
@@ -47,11 +50,24 @@ extension NodeStore {
     case .failure(let error): throw SidecarStoreError(error)
     case .success(let results):
       if case .refused(.noSpace)? = results.last { break }
-      compaction.withLock { $0.noteRegistrations(bytes: commands.reduce(0) { $0 + $1.approximateBytes }) }
       return results
     }
     refusedCount.add(Int64(commands.count), ordering: .relaxed)
     throw .spaceExceeded
+  }
+
+  /// Returns at once, unless the disk is full and the compactions are behind.
+  private func admit(bytes: Int) async throws(SidecarStoreError) {
+    var waited: Int64 = 0
+    while true {
+      let isDiskFull = node.isDiskFull
+      let isAdmitted = compaction.withLock {
+        $0.admitRegistrations(bytes: bytes, isDiskFull: isDiskFull, waitedMilliseconds: waited)
+      }
+      if isAdmitted { return }
+      do { try await clock.pause(Self.admissionPollMilliseconds) } catch { throw SidecarStoreError(.stopped) }
+      waited += Self.admissionPollMilliseconds
+    }
   }
 
   /// Compacts the keyspace if `QuotaCompaction` says so. `maintain` calls it several times a second.

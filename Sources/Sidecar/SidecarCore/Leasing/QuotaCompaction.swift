@@ -11,6 +11,8 @@ package struct QuotaCompaction: Sendable {
   private static let leftShare: Int64 = 4
   /// A read of an old revision protects it for so many looks, because the next page follows.
   private static let readLooks = 8
+  /// A long read can hold compactions back for minutes, so a registration waits at most this long for one.
+  package static let maxWaitMilliseconds: Int64 = 4_000
 
   private var leftBytes: Int64 = 0
   /// What `leftBytes` was at the last look.
@@ -23,8 +25,16 @@ package struct QuotaCompaction: Sendable {
 
   package mutating func noteChanges(bytes: Int) { leftBytes += Int64(bytes) * Self.leftShare }
 
-  /// A registration may replace a version of its own size.
-  package mutating func noteRegistrations(bytes: Int) { leftBytes += Int64(bytes) }
+  /// Returns false if these registrations must wait for a compaction. Otherwise it counts them, because each may replace a
+  /// version of its own size.
+  ///
+  /// On a full disk, a burst could use up the state's reserve between two looks. No compaction helps after that, because it
+  /// cannot be stored either.
+  package mutating func admitRegistrations(bytes: Int, isDiskFull: Bool, waitedMilliseconds: Int64) -> Bool {
+    if isDiskFull, leftBytes > Self.fullDiskBytes, waitedMilliseconds < Self.maxWaitMilliseconds { return false }
+    leftBytes += Int64(bytes)
+    return true
+  }
 
   package mutating func noteRead(at revision: Int64) { read = (revision, Self.readLooks) }
 
@@ -36,11 +46,10 @@ package struct QuotaCompaction: Sendable {
     let target = min(settledRevision, read?.revision ?? .max)
     defer { (settledRevision, settledBytes) = (revision, leftBytes) }
     read = read.flatMap { $0.looksLeft > 1 ? ($0.revision, $0.looksLeft - 1) : nil }
-    guard leftBytes > room, target > compacted, !isCompacting else { return nil }
-    // A read has held the target back, so the old versions since then are still there.
-    if target < settledRevision { return target }
-    // Changes after the target have left old versions, too.
-    leftBytes = max(leftBytes - settledBytes, target == revision ? 0 : 1)
-    return target
+    guard leftBytes > room, !isCompacting else { return nil }
+    // If a read has held the target back, the old versions since then are still there. Changes after the target have left old
+    // versions, too.
+    if target == settledRevision { leftBytes = max(leftBytes - settledBytes, target == revision ? 0 : 1) }
+    return target > compacted ? target : nil
   }
 }
