@@ -11,6 +11,7 @@ import Wire
 package struct CheckupAPI: Sendable {
   package typealias Certificates = @Sendable () async -> [Checkup.Certificate]
 
+  package static let usualStorePatience = Duration.seconds(2)
   private static let leastPatience = Duration.milliseconds(100)
 
   private let sidecar: Sidecar
@@ -32,7 +33,7 @@ package struct CheckupAPI: Sendable {
 
   /// `certificates` returns the certificates that this process uses, as they are on the disk.
   package init(
-    _ sidecar: Sidecar, eventsPath: String, storePatience: Duration = .seconds(2),
+    _ sidecar: Sidecar, eventsPath: String, storePatience: Duration = usualStorePatience,
     certificates: @escaping Certificates = { [] }
   ) {
     self.sidecar = sidecar
