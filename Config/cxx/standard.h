@@ -1,5 +1,11 @@
 #include <algorithm>
+#include <array>
+#include <atomic>
+#include <bitset>
+#include <limits>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <type_traits>
 #include <utility>
+#include <variant>
