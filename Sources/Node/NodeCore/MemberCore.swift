@@ -89,6 +89,9 @@ package struct MemberCore: ~Copyable, Sendable {
   var isBackgroundStopped = false
   var nextTimeoutCheck: MonotonicTime
   var participation = Participation.full
+  /// An existential makes Swift handle this type by address. Otherwise the compiler's check for copies follows each of its
+  /// nested fields through every method, which takes twice as long as the rest of this module's compilation.
+  private let byAddress: (any Sendable)? = nil
 
   package struct AppliedMark: Sendable {
     var index: LogIndex
