@@ -76,7 +76,7 @@ if [ -n "${LEASEHOLD:-}" ]; then
   leasehold=$LEASEHOLD
 else
   command -v swift >/dev/null || die "Swift 6.2 or later is needed: https://www.swift.org/install"
-  tell "building leasehold: 13 to 21 minutes on two processors the first time, then seconds"
+  tell "building leasehold: 10 to 21 minutes on two processors the first time, then seconds"
   watched_build build Config/compile --product leasehold
   leasehold=$(swift build -c release --show-bin-path)/leasehold
   tell "built $("$leasehold" --version)"
