@@ -317,6 +317,44 @@ class WatchOfThirdRelease(Released):
         self.assertEqual("40d", self.watch("files", "--ttl", "40d").call("GET", "/v1/caches/files")[1]["policy"]["ttl"])
 
 
+class MemberOfFourthRelease(MemberOfSecondRelease):
+    release = released.FOURTH
+
+
+class SnapshotOfFourthRelease(Snapshot):
+    release = released.FOURTH
+
+
+class ThreeMembersOfFourthRelease(ThreeMembers):
+    release = released.FOURTH
+
+
+class WatchOfFourthRelease(WatchOfThirdRelease):
+    release = released.FOURTH
+
+    def watch(self, name, *flags):
+        """The data says that downtime counts, which would make the remaining times depend on the date."""
+        return super().watch(name, "--downtime", "pause", *flags)
+
+    def test_the_trash_knows_the_path_of_its_file(self):
+        done = run(leasehold(), "undo", self.space / "files/aa/10")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertEqual(6, (self.space / "files/aa/10").stat().st_size)
+
+
+class JobsOfFourthRelease(Released):
+    """The cache has three files, and the time at which a job last used each."""
+
+    def test_the_stored_uses_decide_what_the_next_job_deletes(self):
+        self.assertEqual(0, run("tar", "-xf", released.FOURTH.folder / "job.tar.xz", "-C", self.space.path).returncode)
+        cache = self.space / "cache"
+        blobs = sorted(cache.glob("[0-9]*"))
+        self.assertEqual(3, len(blobs))
+        # Without the stored uses, all files would count as used now.
+        done = run(leasehold(), "clean", cache, "--ttl", "1m", "--", "cat", blobs[0])
+        self.assertEqual((0, blobs[:1]), (done.returncode, list(cache.glob("[0-9]*"))), done.stderr)
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -343,6 +381,10 @@ class GrowthOfSecondRelease(Growth):
 
 class GrowthOfThirdRelease(Growth):
     release = released.THIRD
+
+
+class GrowthOfFourthRelease(Growth):
+    release = released.FOURTH
 
 
 class OneAtATime:
