@@ -67,6 +67,7 @@ let package = Package(
   name: "leasehold",
   products: [
     .executable(name: "leasehold", targets: ["leasehold"]),
+    .executable(name: "leasehold-lite", targets: ["leasehold-lite"]),
     .library(name: "EtcdClient", targets: ["EtcdClient"]),
     .library(name: "Coordination", targets: ["Coordination"]),
   ],
@@ -85,6 +86,7 @@ let package = Package(
     pure("Base/Primitives", ["CChecksum", "CPrefetch"]),
     pure("Base/TextFormats", ["Primitives"]),
     shell("Base/SystemCalls", ["CFolders", "Primitives"]),
+    shell("Base/CommandSupport", ["CLinux"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
     shell("Base/Wire", ["CNghttp2", "CZlib", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
     // swift-metrics has a module Metrics, and a program may use both packages.
@@ -159,6 +161,12 @@ let package = Package(
     shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"]),
     shell("Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "SystemCalls"]),
     shell(
+      "Cleaning/FolderCommands",
+      [
+        "CommandSupport", "FolderCleaner", "FolderCore", "FolderIO", "Primitives", "SystemCalls", "TextFormats",
+        "ToolProfiles", arguments,
+      ]),
+    shell(
       "Cleaning/Janitors",
       [
         "DeliveryCore", "FolderCleaner", "FolderCore", "FolderIO", "HostSupport", "Primitives", "SidecarCore",
@@ -176,11 +184,13 @@ let package = Package(
       ]),
 
     .executableTarget(name: "leasehold", dependencies: ["Commands"]),
+    .executableTarget(name: "leasehold-lite", dependencies: ["FolderCommands"]),
     .target(
       name: "Commands",
       dependencies: [
         "AccessLogs", "AdapterCore", "Adapters", "CLinux", "CMimalloc", "CacheSidecar", "ClusterNode",
-        "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "FolderCleaner", "FolderCore",
+        "CommandSupport", "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "FolderCleaner",
+        "FolderCommands", "FolderCore",
         "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",
         "PeerTransport", "Primitives", "Raft", "ServerMetrics",
         "Settings", "SidecarCore", "SidecarServer", "StateMachine", "TextFormats", "ToolProfiles", "Wire", arguments,
@@ -302,15 +312,16 @@ for target in package.targets where target.type != .system && target.type != .pl
     ]
 }
 
-// The release build of the program contains Swift's libraries, so it runs on machines without Swift. The linker takes only what
+// The release build of a program contains Swift's libraries, so it runs on machines without Swift. The linker takes only what
 // is used: without `import Foundation` that is half the size, because language data belongs to Foundation, and not to
 // FoundationEssentials.
-for target in package.targets where target.name == "leasehold" {
+for target in package.targets where ["leasehold", "leasehold-lite"].contains(target.name) {
   let libraries = [
     "_FoundationCShims", "_FoundationCollections", "_FoundationICU", "CoreFoundation", "FoundationInternationalization",
   ]
+  let ofServers = target.name == "leasehold" ? ownSync + ownTimer : []
   let flags =
-    ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ownSync + ownTimer
+    ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ofServers
     + libraries.map { "-l\($0)" }
   target.linkerSettings = [.unsafeFlags(flags, .when(configuration: .release))]
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
-import CLinux
+@_exported import CommandSupport
+import FolderCommands
 import FoundationEssentials
 import Glibc
 
@@ -51,20 +52,11 @@ struct Leasehold: AsyncParsableCommand {
   /// process writes there, except for libdispatch's reports of its own bugs.
   private static func muteSystemLog() { setlogmask((1 << (LOG_WARNING + 1)) - 1) }
 
-  /// Swift's runtime finds the arguments through /proc, and reports none if that fails.
-  static func arguments() throws(CommandFailure) -> [String] {
-    if let first = leasehold_arguments() {
-      return (0...).lazy.map { first[$0] }.prefix { $0 != nil }.compactMap { $0.map { String(cString: $0) } }
-    }
-    guard !CommandLine.arguments.isEmpty else { throw CommandFailure("cannot read the arguments: mount /proc") }
-    return CommandLine.arguments
-  }
-
   static func main() async {
     muteSystemLog()
     do {
       let environment = ProcessInfo.processInfo.environment
-      let arguments = try arguments()
+      let arguments = try Invocation.arguments()
       if let start = CcacheStart(arguments: arguments, environment: environment) {
         return try await start.run()
       }
@@ -78,8 +70,7 @@ struct Leasehold: AsyncParsableCommand {
         try command.run()
       }
     } catch let failure as CommandFailure {
-      Console.complain("Error: \(failure.description.printable)")
-      Glibc.exit(failure.code.rawValue)
+      failure.exit()
     } catch {
       exit(withError: error)
     }

@@ -14,6 +14,8 @@ FILES, QUICK_FILES = 1_000_000, 100_000
 UNUSED_SECONDS = 30 * 86_400
 # The shapes other than the first have this part of the files, to keep the run short.
 OTHER_SHARE = 5
+# Leasehold enters at most 400 levels.
+DEPTHS = (100, 400)
 
 
 def digest(number):
@@ -24,8 +26,8 @@ def sharded(number):
     return f"{(name := digest(number))[:2]}/{name[2:]}"
 
 
-def packaged(number):
-    return f"p{number // 200}/lib/m{number // 50 % 4}/s{number // 10 % 5}/f{number % 10}.js"
+def nested(number):
+    return f"job{number // 200}/out/m{number // 50 % 4}/s{number // 10 % 5}/f{number % 10}.o"
 
 
 def write(root, paths, unused_seconds=0):
@@ -55,7 +57,7 @@ def median(runs):
 
 def short_milliseconds(*command):
     """Without GNU time, whose own start would count."""
-    runs = timeit.repeat(lambda: subprocess.run(command, stdout=subprocess.DEVNULL, check=True), number=1, repeat=51)
+    runs = timeit.repeat(lambda: subprocess.run(command, capture_output=True, check=True), number=1, repeat=51)
     return 1_000 * statistics.median(runs)
 
 
@@ -101,20 +103,32 @@ def bytes_per_ranked_file(context, count):
     return (limited - plain) / count
 
 
+def milliseconds_at_depth(context, depth):
+    """A dry run over a chain of folders, each with one unused file."""
+    root = f"{context.folder}/clean"
+    write(root, ["d/" * level + "f" for level in range(1, depth + 1)], UNUSED_SECONDS)
+    milliseconds = short_milliseconds(context.leasehold, "clean", root, "--dry-run")
+    subprocess.run(["rm", "-r", root], check=True)
+    return milliseconds
+
+
 def run(context, count=None):
     count = count or context.entries or (QUICK_FILES if context.quick else FILES)
     fewer = count // OTHER_SHARE
     print("| files, half due | `find`: s; s of CPU | `bfs` | `systemd-tmpfiles` | `leasehold clean` | `scan` over `du -s` |")
     print("|---|---|---|---|---|---|")
     found = compare(context, "in 256 folders", count, sharded, rounds=3)
-    compare(context, "in one folder", fewer, digest)
-    compare(context, "in a tree of packages", fewer, packaged)
+    flat = compare(context, "in one folder", fewer, digest, rounds=3)
+    compare(context, "in a tree of small folders", fewer, nested)
     if os.access("/proc/sys/vm/drop_caches", os.W_OK):
         compare(context, "in 256 folders, cold", fewer, sharded, is_cold=True)
     os.mkdir(empty := f"{context.folder}/empty")
     print("\n| what | measured | goal | reached |\n|---|---|---|---|")
     for title, limits, figures in [
         ("`clean`: time; CPU, over `find`'s", [(0.65, " ×"), (1.2, " ×")], [found["clean"][n] / found["find"][n] for n in (0, 1)]),
+        ("`clean` of one folder: time, over `find`'s", [(1, " ×")], [flat["clean"][0] / flat["find"][0]]),
+        (f"`clean` of {DEPTHS[1]} nested folders: time, over that of {DEPTHS[0]}", [(DEPTHS[1] / DEPTHS[0], " ×")],
+         [milliseconds_at_depth(context, DEPTHS[1]) / milliseconds_at_depth(context, DEPTHS[0])]),
         ("`scan`, time over `du -s`", [(0.75, " ×")], [found["scan"][0] / found["du"][0]]),
         ("memory: by TTL; more for each file with a size limit", [(40, " MiB"), (64, " B")],
          [found["clean"][2] / (1 << 20), bytes_per_ranked_file(context, fewer)]),

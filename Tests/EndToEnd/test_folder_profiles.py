@@ -20,10 +20,9 @@ def keys(*crates):
 class Profiles(Folder):
     def test_a_cache_that_appears_later_has_one_entry_and_one_event_for_each_unit(self):
         self.watch(ttl="1h")
-        self.write(["other/blob", f"late/{SECRET}"])
-        self.wait_known(["other/blob", f"late/{SECRET}"])
+        self.wait_known(self.write(["other/blob", "late/early"]))
         self.root /= "late"
-        kept = self.write([".package-cache", "bin/tool", *crate("used"), *crate("pinned")]) + [SECRET]
+        kept = self.write([".package-cache", SECRET, "bin/tool", *crate("used"), *crate("pinned")]) + ["early"]
         unused = self.write(crate("unused"))
         units = {f"late/{key}" for key in keys("used", "pinned", "unused")}
         self.wait(lambda: {key for key in self.known() if "registry" in key} == units,
@@ -72,9 +71,10 @@ class Profiles(Folder):
             self.assertEqual(len(units), len(self.present(units)))
         self.wait_gone(units)
 
-    def test_in_the_users_cache_an_unknown_folder_is_never_thinned_out(self):
+    def test_in_the_users_cache_a_tagged_folder_is_one_entry_and_an_unknown_one_is_none(self):
         self.root = self.folder(self.home / ".cache")
-        self.write(["used/stamp", "used/deep/data", "unused/deep/data", "ci/cargo/.package-cache", "huggingface/token"])
+        self.write(["used/stamp", "used/deep/data", "unused/deep/data", "ci/cargo/.package-cache", "huggingface/token", "other/a"])
+        self.tag("used", "unused", "ci")
         self.server = self.watcher("--yes", "--cache", "c", "--data-dir", self.space / "s/leasehold/.cache", ttl="1h").start()
         self.wait_known(["used", "unused"])
 

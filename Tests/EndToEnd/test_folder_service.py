@@ -34,7 +34,7 @@ class Commands(Folder):
         self.root = self.folder(self.home / "build-cache")
         self.write(["ab/cd"])
         self.write([".cache/program/file"], root=self.home)
-        self.assertIn("deleted 0 of 1 entry", self.run_as_user("sh", "-ec", once).stdout)
+        self.assertIn("program stays because nothing shows that it is a cache", self.run_as_user("sh", "-ec", once).stdout)
         watch = self.background("sh", "-c", f"exec {start}")
         wait_until(lambda: "watching /" in watch.text(), "the start", log=watch.log)
         self.run_as_user("sh", "-ec", f"{change_folder}\n{hit}")

@@ -16,6 +16,7 @@ TTL = 3.0
 WINDOW = 0.25
 DAY = 86_400
 TRASH = ".leasehold-trash"
+CACHE_TAG = b"Signature: 8a477f597d28d172789f06886806bc55\n"
 POLICY = {"window": f"{WINDOW * 1000:.0f}ms", "jitter": "0"}
 
 IS_ROOT = os.geteuid() == 0
@@ -221,7 +222,7 @@ class Folder(unittest.TestCase):
 
     def tag(self, *folders):
         for folder in folders:
-            (self.root / self.write([f"{folder}/CACHEDIR.TAG"])[0]).write_text("Signature: 8a477f597d28d172789f06886806bc55\n")
+            (self.root / self.write([f"{folder}/CACHEDIR.TAG"])[0]).write_bytes(CACHE_TAG)
 
     def read(self, key):
         (self.root / key).read_bytes()

@@ -145,6 +145,8 @@ package enum Limits {
   package static let maxEntryRefs = 10_000
   /// The shortest first lease of an adopted entry, however long it has been unused: time for its hits to arrive.
   package static let minAdoptedLeaseMilliseconds: Int64 = 10_000
+  /// The TTL of a cache, and of `leasehold clean`, unless the user gives another.
+  package static let defaultTTLMilliseconds: Int64 = 7 * 86_400_000
   package static let maxSubscriberNameBytes = 128
   package static let eventHeartbeatMilliseconds: Int64 = 15_000
   package static let stalledSubscriberMilliseconds: Int64 = 30_000

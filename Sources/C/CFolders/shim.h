@@ -49,6 +49,25 @@ static inline unsigned int leasehold_project(int folder) {
   return syscall(SYS_ioctl, folder, 0x801c581fUL, attributes) == 0 ? attributes[3] : 0;
 }
 
+/// Whether reading this file leaves its access time as it is, as after `chattr +A`: FS_XFLAG_NOATIME in the same answer.
+static inline int leasehold_hides_reads(int descriptor) {
+  unsigned int attributes[7];
+  return syscall(SYS_ioctl, descriptor, 0x801c581fUL, attributes) == 0 && (attributes[0] & 0x40) != 0;
+}
+
+/// When a file was created, in milliseconds since 1970. -1 if that is not recorded.
+static inline long long leasehold_birth(const char *path) {
+  struct statx status;
+  if (syscall(SYS_statx, -100 /* AT_FDCWD */, path, 0, STATX_BTIME, &status) != 0 || !(status.stx_mask & STATX_BTIME)) return -1;
+  return status.stx_btime.tv_sec * 1000LL + status.stx_btime.tv_nsec / 1000000;
+}
+
+/// Whether some bytes occur in others.
+static inline int leasehold_contains(const void *bytes, size_t count, const void *wanted, size_t wanted_count) {
+  extern void *memmem(const void *, size_t, const void *, size_t);
+  return memmem(bytes, count, wanted, wanted_count) != 0;
+}
+
 /// Gives this thread its own copy of the table of descriptors: unshare with CLONE_FILES. 0, or -1 and errno.
 static inline int leasehold_own_descriptors(void) { return (int)syscall(SYS_unshare, 0x400); }
 

@@ -5,43 +5,67 @@ import SystemCalls
 /// Cleans one folder by the times of its files. It needs no node, writes nothing, and keeps no trash.
 package final class FolderCleaner {
   package let folder: CacheFolder
-  /// The result of the last preview or deletion.
-  package internal(set) var totals = CleaningTotals()
-  var choice = CleaningPass.Choice()
+  /// The result of the last preview, or of all deletions.
+  package private(set) var report = CleaningReport()
+  package var detail = CleaningReport.Detail.totals
+  package internal(set) var retention: Retention
+  /// The entries that a pass has found to be kept by something. A plan for space counts on others in their place.
+  private(set) var refusedKeys: Set<UInt64> = []
   private let progress: CleaningProgress
-  private var links = LinkTable()
-  private var deleted = CleaningTotals()
+  private var hasDeleted = false
+  private var previewedKeys: Set<UInt64> = []
 
   package init(_ settings: FolderSettings, progress: CleaningProgress) throws(FolderError) {
     var settings = settings
     settings.sparesKeptFolders = true
-    (folder, self.progress) = (try CacheFolder(settings), progress)
+    folder = try CacheFolder(settings)
+    retention = folder.root.retention(by: settings)
+    self.progress = progress
   }
 
   /// Whether the times of the files can show a read.
-  package var seesReads: Bool { folder.rules.settings.ignoresTimes || folder.root.mount.recording != .never }
-  package var remainingBytes: Int64 { totals.all.bytes - totals.going.bytes }
+  package var seesReads: Bool { retention.recording != .never }
 
-  package func scan() { totals = run(.scan) }
-  package func preview() { totals = run(.preview) }
-  package func delete() { totals = run(.delete) }
-
-  /// Only a whole walk shows whether hard links are inside the folder, so a walk that has met new ones is repeated.
-  func run(_ mode: CleaningPass.Mode) -> CleaningTotals {
-    let first = pass(mode)
-    return first.hasNewLinks && !progress.isStopped.load(ordering: .relaxed) ? pass(mode) : first
+  /// `awaitsApproval`: `approve` may follow.
+  package func preview(awaitsApproval: Bool = false) {
+    var pass = pass(.preview)
+    pass.collectsKeys = awaitsApproval
+    let findings = pass.run()
+    report = findings.report
+    previewedKeys = findings.deletedKeys
+    refusedKeys.formUnion(findings.refusedKeys)
   }
 
-  private func pass(_ mode: CleaningPass.Mode) -> CleaningTotals {
-    var found = CleaningPass(
-      root: folder.root, settings: folder.rules.settings, links: links, mode: mode, choice: choice, progress: progress
-    ).run()
-    links = found.links
-    guard mode == .delete else { return found }
-    for path in found.emptied { EmptiedFolders.remove(path, in: folder.root) }
-    found.addDeleted(by: deleted)
-    (deleted.caches, deleted.expired, deleted.arrivedCount) = (found.caches, found.expired, found.arrivedCount)
-    deleted.debrisCount = found.debrisCount
-    return found
+  /// From now on, only the entries of the last preview can go.
+  func approve() { retention.approvedKeys = exchange(&previewedKeys, with: []) }
+
+  package func delete() {
+    var findings = pass(.delete).run()
+    for path in findings.emptiedFolders { EmptiedFolders.remove(path, in: folder.root) }
+    if hasDeleted { findings.report.addEarlierPass(report) }
+    report = findings.report
+    refusedKeys.formUnion(findings.refusedKeys)
+    hasDeleted = true
+  }
+
+  /// Orders the entries that may go for space.
+  func rank() -> SpacePlan.Folder {
+    retention.spaceCutoff = nil
+    var pass = pass(.rank)
+    pass.detail = .totals
+    var findings = pass.run()
+    // Only a whole walk shows whether hard links are inside the folder, so the entries that have any need a second one.
+    if !findings.links.blocks.isEmpty, !progress.isStopped {
+      pass.knownLinks = findings.links
+      findings = pass.run()
+    }
+    refusedKeys.formUnion(findings.refusedKeys)
+    return findings.space
+  }
+
+  private func pass(_ mode: CleaningPass.Mode) -> CleaningPass {
+    CleaningPass(
+      root: folder.root, settings: folder.rules.settings, retention: retention, mode: mode, progress: progress,
+      detail: detail, refusedKeys: refusedKeys)
   }
 }

@@ -7,7 +7,7 @@ import SystemCalls
 /// Sees which entries of a folder a command uses, so that the others can go afterwards.
 package final class JobWatch {
   /// Why nothing may be deleted.
-  package struct Doubt: Error, CustomStringConvertible { package let description: String }
+  package struct Failure: Error, CustomStringConvertible { package let description: String }
 
   private static let maxUsesBytes = 1 << 30
 
@@ -24,13 +24,13 @@ package final class JobWatch {
   private var usesFile: String { "\(root.path)/\(JobUses.fileName)" }
 
   /// The settings must count sweeps as use.
-  package init(_ cleaner: FolderCleaner) throws(Doubt) {
+  package init(_ cleaner: FolderCleaner) throws(Failure) {
     let folder = cleaner.folder
     guard folder.root.mount.isLocal || folder.rules.settings.kernel == .on else {
-      throw Doubt(
+      throw Failure(
         description: "it is on \(folder.root.mount.type), where the kernel may miss uses (--set kernel=on trusts it)")
     }
-    do { tracker = try folder.beginTracking() } catch { throw Doubt(description: "inotify cannot be used: \(error)") }
+    do { tracker = try folder.beginTracking() } catch { throw Failure(description: "inotify cannot be used: \(error)") }
     for _ in folder.beginScan() {}
     folder.endScan()
     tracker.catchUp()
@@ -52,40 +52,28 @@ package final class JobWatch {
   }
 
   /// Chooses what is due, after the command has ended. With a TTL, what other jobs have used within it stays too.
-  package func plan(ttlMilliseconds: Int64?) throws(Doubt) {
+  package func plan(ttlMilliseconds: Int64?) throws(Failure) {
     catchUp()
     if tracker.hasOverflowed {
-      throw Doubt(description: "the kernel has dropped events; raise fs.inotify.max_queued_events")
+      throw Failure(description: "the kernel has dropped events; raise fs.inotify.max_queued_events")
     }
     if tracker.unwatchedCount > 0 {
-      throw Doubt(description: "inotify has too few watches; raise fs.inotify.max_user_watches")
+      throw Failure(description: "inotify has too few watches; raise fs.inotify.max_user_watches")
     }
-    guard root.isCurrent else { throw Doubt(description: "the command has replaced the folder") }
+    guard root.isCurrent else { throw Failure(description: "the command has replaced the folder") }
     cleaner.folder.endTracking()
     // A missing or damaged file says that everything was used now.
     let earlier =
       (try? WholeFile.read(usesFile, maxBytes: Self.maxUsesBytes).get()).flatMap(JobUses.init(decoding:)) ?? JobUses()
     let now = wallMilliseconds()
-    var caches: [FolderPath: (isUsed: Bool, due: [UInt64])] = [:]
+    var plan = JobPlan(begunAt: begunAt, now: now, ttlMilliseconds: ttlMilliseconds, earlierUses: earlier)
     for entry in FolderWalk(root, cleaner.folder.rules) where entry.protection == nil {
-      // A tool reads the stamps of its build folder without building, so only the units in it show a use.
-      if entry.membership?.isBuildFolder == true, entry.membership?.isScattered == true { continue }
-      let (name, cache) = (pathHash(entry.path), cache(of: entry))
-      // The kernel does not report a new hard link.
-      let isUsed = used.contains(name) || max(entry.times.changed, entry.times.accessed) >= begunAt
-      let lastUse = isUsed ? now : min(now, earlier.times[name] ?? now)
-      uses.times[name] = lastUse
-      if caches[cache] == nil { caches[cache] = (false, []) }
-      if isUsed { caches[cache]?.isUsed = true }
-      if !isUsed, lastUse <= now - (ttlMilliseconds ?? 0) { caches[cache]?.due.append(name) }
+      plan.add(entry, wasOpened: used.contains(pathHash(entry.path)))
     }
-    unusedCaches = caches.filter { !$0.value.isUsed }.keys.map(root.shown).sorted()
-    cleaner.choice = .init(unused: (Set(caches.values.filter(\.isUsed).flatMap(\.due)), begunAt))
-  }
-
-  /// In `~/.cache`, the folder of an unknown program is a cache of its own.
-  private func cache(of entry: FolderEntry) -> FolderPath {
-    entry.tool?.path ?? (entry.isDirectory && !cleaner.folder.rules.hasDirectories ? entry.path : [])
+    uses = plan.uses
+    unusedCaches = plan.ignoredCaches.map(root.shown).sorted()
+    cleaner.retention = root.retention(by: cleaner.folder.rules.settings, at: now)
+    cleaner.retention.job = plan
   }
 
   /// Writes the last uses into the cache. Returns a description of the error, or nil.

@@ -31,9 +31,15 @@ package struct FileTimes: Hashable, Sendable {
   package var changed: Int64
   /// Whether the access time is later than the last change of the file and its attributes, be it by a nanosecond.
   package var isReadSinceChange: Bool
+  /// When the file got a date from an archive, which says nothing about its use here; otherwise 0.
+  package var unpacked: Int64 = 0
+  /// Reading this file leaves no trace, whatever the mount's options say.
+  package var hidesReads = false
 
   package init(modified: Int64, accessed: Int64, changed: Int64, isReadSinceChange: Bool = false) {
-    (self.modified, self.accessed, self.changed) = (modified, accessed, changed)
+    self.modified = modified
+    self.accessed = accessed
+    self.changed = changed
     self.isReadSinceChange = isReadSinceChange
   }
 
@@ -47,13 +53,10 @@ package struct FileTimes: Hashable, Sendable {
 
   /// The latest moment at which the file may have been read or written; nil if reads leave no trace.
   package func lastUse(_ recording: Recording) -> Int64? {
-    guard recording != .never else { return nil }
+    guard recording != .never, !hidesReads else { return nil }
     return max(written, accessed + (recording == .daily && isReadSinceChange ? Self.dayMilliseconds : 0))
   }
 
-  /// How long the file has been unused. Without a `recording`, reads do not count. A time in the future counts as now.
-  package func idleMilliseconds(_ age: Age, _ recording: Recording?, at now: Int64) -> Int64 {
-    let used = recording.map { lastUse($0) ?? now } ?? written
-    return age == .new ? 0 : max(0, now - (age == .byArrival ? max(used, changed) : used))
-  }
+  /// Whether any read has left a trace.
+  package var showsRead: Bool { isReadSinceChange || accessed > modified }
 }

@@ -32,6 +32,8 @@ package struct FolderEntry: Sendable {
   /// Nil for a plain file.
   package var membership: Membership?
   package var isDirectory = false
+  /// See `place`.
+  package var placeLength: Int32 = 0
   package var times: FileTimes
   /// The length, as `ls -l` shows it.
   package var sizeBytes: Int64 = 0
@@ -73,17 +75,48 @@ package struct FolderEntry: Sendable {
   }
 
   /// The space that deleting only this entry frees.
-  package var ownBytes: Int64 { linked.values.reduce(diskBytes) { $0 - $1.diskBytes } }
+  package var ownBytes: Int64 { details?.linked.values.reduce(diskBytes) { $0 - $1.diskBytes } ?? diskBytes }
 
   package func path(touchedBy touch: FileTimes.Touch) -> FolderPath {
     details?.touched[touch] ?? parts.first?.path ?? path
   }
 
-  /// How old it is when it is first seen. A tool unpacks files with their old times, and links them without a read.
-  package func age(_ usual: FileTimes.Age) -> FileTimes.Age {
-    usual == .byUse
-      && membership?.unit.map { isDirectory && membership?.isBuildFolder != true || $0.isUsedByLinks } == true
-      ? .byArrival : usual
+  /// The folder under which a report lists it: its cache, or the folder that is kept.
+  package var place: FolderPath { tool?.path ?? FolderPath(path.prefix(Int(placeLength))) }
+
+  /// Whether it is in this place, without a copy of the path.
+  func isIn(_ place: FolderPath) -> Bool {
+    guard let tool else { return place.count == placeLength && path.starts(with: place) }
+    return tool.path == place
+  }
+
+  /// Whether it is a build folder with units in it, which a walk returns apart from the rest.
+  package var isScatteredBuildFolder: Bool { membership.map { $0.isBuildFolder && $0.isScattered } ?? false }
+
+  package var hasPointers: Bool { membership?.unit?.pointers != nil }
+
+  /// Whether other entries decide if this one goes, or what its deletion frees. That shows only at the end of a walk.
+  package var dependsOnOthers: Bool {
+    if hasLinks || hasPointers { return true }
+    guard let tool else { return false }
+    return tool.layout.whole != nil && !tool.layout.units.isEmpty
+  }
+
+  /// Whether it is a folder that the walk has not entered, and whose size a report should have.
+  package var isUnmeasuredFolder: Bool {
+    guard isDirectory, inodes == 1 else { return false }
+    switch protection {
+    case .notAUnit, .checkout, .personalFolder, .irreplaceable, .tracked, .unknownCheckout: return true
+    default: return false
+    }
+  }
+
+  /// The last time at which it was unpacked or linked; 0 if its times show neither. A tool unpacks its packages with their old
+  /// dates, and links files without a read.
+  var arrival: Int64 {
+    guard let membership, let unit = membership.unit else { return times.unpacked }
+    let isPackage = isDirectory && !membership.isBuildFolder
+    return isPackage || unit.isUsedByLinks ? times.changed : times.unpacked
   }
 
   /// Adds another part of the same unit.
@@ -114,5 +147,7 @@ package struct FolderEntry: Sendable {
     times.modified = max(times.modified, part.times.written)
     times.accessed = max(times.accessed, part.times.accessed)
     times.changed = max(times.changed, part.times.changed)
+    times.unpacked = max(times.unpacked, part.times.unpacked)
+    times.hidesReads = times.hidesReads || part.times.hidesReads
   }
 }

@@ -6,9 +6,11 @@ package typealias FolderPath = [UInt8]
 package let slash = UInt8(ascii: "/")
 
 /// Stands for a path in tables of millions of files.
-package func pathHash(_ path: FolderPath) -> UInt64 {
+package func pathHash(_ path: FolderPath) -> UInt64 { path.withUnsafeBufferPointer(nameHash) }
+
+package func nameHash(_ name: UnsafeBufferPointer<UInt8>) -> UInt64 {
   var hash = WordHash(seed: 0)
-  path.withUnsafeBytes { hash.mix($0) }
+  hash.mix(UnsafeRawBufferPointer(name))
   return hash.value
 }
 
@@ -22,6 +24,18 @@ extension FolderPath {
   /// Empty for the root, and for what lies in it.
   package var parentPath: FolderPath { FolderPath(self[..<(lastIndex(of: slash) ?? 0)]) }
   package var pathText: String { String(decoding: self, as: UTF8.self) }
+
+  /// Whether this path is the folder, or lies below it. Every path lies below the root.
+  package func isAtOrBelow(_ folder: FolderPath) -> Bool {
+    guard starts(with: folder) else { return false }
+    return folder.isEmpty || count == folder.count || self[folder.count] == slash
+  }
+
+  /// Lends the last name without a copy.
+  package func withLastName<Result>(_ body: (UnsafeBufferPointer<UInt8>) -> Result) -> Result {
+    let start = nameStart
+    return withUnsafeBufferPointer { body(UnsafeBufferPointer(rebasing: $0[start...])) }
+  }
 
   @inlinable package func appending(name: some Collection<UInt8>) -> [UInt8] {
     var path = [UInt8]()

@@ -6,27 +6,11 @@
 /// | `tmp/`, `/tmp/` | everything in a folder with this name: in any place, or only in the root |
 /// | `ab/*.txt` | this path from the root on; `*` does not match a slash |
 package final class FolderRules: Sendable {
-  package enum Role: Equatable, Sendable {
-    /// Its files are entries, or directories below it may be.
-    case open
-    /// As in `~/.cache`: each name in it belongs to another program.
-    case amongPrograms
-    /// Only the build folders below it are entries.
-    case amongSources
-    /// It is in a tool's folder, and may lead to units.
-    case inTool(ToolFolder)
-    /// It is a part of an entry, or lies in one.
-    case inEntry(Membership)
-    case leftOut(Protection)
-
-    package var protection: Protection? { if case .leftOut(let protection) = self { protection } else { nil } }
-    package var tool: ToolFolder? { if case .inTool(let tool) = self { tool } else { nil } }
-    package var membership: Membership? { if case .inEntry(let entry) = self { entry } else { nil } }
-  }
-
   /// Matches a shell pattern, which is the C library's job.
   package typealias Glob = @Sendable (_ pattern: String, _ text: String) -> Bool
 
+  /// A walk has a descriptor open for each level, and a process may usually have 1,024.
+  package static let maxDepth = 400
   package static let trashName = ".leasehold-trash"
   /// Names in the root that begin like this are Leasehold's own.
   package static let ownPrefix = ".leasehold-"
@@ -41,23 +25,37 @@ package final class FolderRules: Sendable {
   ]
 
   package let settings: FolderSettings
+  package let catalog: ProfileCatalog
   /// The names that change the role of a folder above them.
-  package let decisiveNames: Set<ArraySlice<UInt8>>
+  private let decisiveNames: Set<ArraySlice<UInt8>>
   /// Whether `include` also takes files that are excluded, as it does for `leasehold import`.
   private let includeWins: Bool
   package let hasDirectories: Bool
   package let knowsTools: Bool
+  /// Whether Leasehold has to find out what a folder is. Otherwise a unit, a layout or a program's reports say what the entries are.
+  package let classifies: Bool
+  private let programFiles: ProgramFiles
   private let glob: Glob
 
-  package init(_ settings: FolderSettings, includeWins: Bool = false, glob: @escaping Glob) {
-    (self.settings, self.includeWins, self.glob, hasDirectories) = (settings, includeWins, glob, settings.unit != .file)
-    let names = if case .marker(let name) = settings.unit { [name] } else { Self.checkoutMarks }
-    knowsTools = settings.tools != .off && (settings.adopts || settings.unit == .projects) && settings.layout == "{key}"
-    decisiveNames = Set((names + (knowsTools ? ToolFolder.decisiveNames : [])).map { ArraySlice($0.utf8) })
+  package init(
+    _ settings: FolderSettings, catalog: ProfileCatalog = .all, includeWins: Bool = false, glob: @escaping Glob
+  ) {
+    self.settings = settings
+    self.catalog = catalog
+    self.includeWins = includeWins
+    self.glob = glob
+    programFiles = catalog.programFiles.copy()
+    hasDirectories = settings.unit != .file
+    let hasPlainLayout = settings.layout == "{key}"
+    knowsTools = settings.tools != .off && (settings.adopts || settings.unit == .projects) && hasPlainLayout
+    classifies = settings.adopts && hasPlainLayout && !hasDirectories
+    var names = if case .marker(let name) = settings.unit { [name] } else { Self.checkoutMarks }
+    if knowsTools || classifies { names += catalog.decisiveNames }
+    decisiveNames = Set(names.map { ArraySlice($0.utf8) })
   }
 
   /// Threads that share an object slow each other down by its reference count.
-  package func copy() -> FolderRules { FolderRules(settings, includeWins: includeWins, glob: glob) }
+  package func copy() -> FolderRules { FolderRules(settings, catalog: catalog, includeWins: includeWins, glob: glob) }
 
   /// Whether a folder is a checkout or a bare repository. `has` says whether it holds something of a name.
   package static func isCheckout(_ has: (String) -> Bool) -> Bool {
@@ -65,69 +63,41 @@ package final class FolderRules: Sendable {
   }
 
   package static func isSign(_ name: ArraySlice<UInt8>) -> Bool {
-    ToolFolder.decisiveNames.contains(Array(name).pathText)
+    ProfileCatalog.all.decisiveNames.contains(Array(name).pathText)
   }
 
-  /// Why a folder need not even be opened; nil if its content decides.
-  package func protection(ofFolder path: FolderPath, in parent: Role) -> Protection? {
-    guard parent.protection == nil, parent.membership == nil else { return parent.protection }
-    if path.begins(with: Self.leftoverPrefix) { return .leftover }
-    if path.elementsEqual("lost+found".utf8) || path.begins(with: Self.ownPrefix) { return .notAnEntry }
-    if isExcluded(path, isFolder: true) { return .excluded }
-    return (settings.adopts || hasDirectories) && Self.checkoutMarks.contains(FolderPath(path.lastName).pathText)
-      ? .notAnEntry : nil
+  /// Whether a file of this name may change the role of a folder above it when it comes or goes.
+  package func isDecisive(_ name: ArraySlice<UInt8>) -> Bool {
+    if decisiveNames.contains(name) { return true }
+    guard classifies, !settings.hasExplicitUnit else { return false }
+    let kind = name.withUnsafeBufferPointer { self.kind(ofFileNamed: Name($0)) }
+    return kind.isState || kind == .source || kind == .manifest || kind == .stamp
   }
 
-  /// `has` says whether the folder has a sign, such as a name.
-  package func role(ofFolder path: FolderPath, in parent: Role, has: (String) -> Bool) -> Role {
-    if let protection = protection(ofFolder: path, in: parent) { return .leftOut(protection) }
-    if settings.sparesKeptFolders, !path.isEmpty, has(Self.trashName) { return .leftOut(.keptElsewhere) }
-    if let tool = parent.tool { return tool.role(of: path, isFolder: true, has: has) }
-    // Without adoption, a program has reported each file that goes.
-    guard parent.membership == nil, settings.adopts || hasDirectories else { return parent }
-    let plain = plainRole(ofFolder: path, in: parent, has: has)
-    guard knowsTools, plain.protection == nil, let tool = ToolFolder(at: path, has: has) else { return plain }
-    if tool.layout.whole == nil { return role(of: tool) }
-    if Self.isCheckout(has) { return plain }
-    // A build folder goes whole in any case, so the user's own unit may stand.
-    switch settings.unit {
-    case .marker where !path.isEmpty, .depth(path.names.count): return plain
-    default: return role(of: tool)
-    }
+  func kind(ofFileNamed name: Name) -> FileKind {
+    catalog.fileNames.kind(of: name) { programFiles.contains(name: name.bytes) }
   }
 
-  package func role(of tool: ToolFolder) -> Role {
-    if settings.unit == .projects, tool.layout.whole == nil { return .leftOut(.notAnEntry) }
-    return tool.whole.flatMap { $0.isScattered ? nil : .inEntry($0) } ?? .inTool(tool)
-  }
-
-  private func plainRole(ofFolder path: FolderPath, in parent: Role, has: (String) -> Bool) -> Role {
-    switch settings.unit {
-    case .projects: return .amongSources
-    case .marker(let name): return !path.isEmpty && has(name) ? .inEntry(Membership(path)) : .open
-    case .depth(let depth) where depth == path.names.count: return .inEntry(Membership(path))
-    case _ where Self.isCheckout(has): return .leftOut(.checkout)
-    case .file where parent == .amongPrograms: return .inEntry(Membership(path))
-    case .file where knowsTools && ToolFolder.manifests.contains(where: has): return .amongSources
-    case .depth, .file: return parent
-    }
-  }
+  // MARK: Files
 
   /// The role of anything but a folder. Unless it is left out or in an entry, it is an entry by itself.
   package func role(ofFile path: FolderPath, in parent: Role) -> Role {
     switch parent {
     case .leftOut, .inEntry: return parent
     case _ where path.begins(with: Self.ownPrefix): return .leftOut(.notAnEntry)
-    case .open, .amongPrograms: return protection(ofFile: path).map(Role.leftOut) ?? parent
-    case .amongSources:
-      // The manifest stands for all sources in `doctor`.
-      let isNamed = !hasDirectories && ToolFolder.manifests.contains { $0.utf8.elementsEqual(path.lastName) }
-      return .leftOut(isNamed ? .source : .notAnEntry)
+    case .amongSources: return .leftOut(.notAnEntry)
+    case .open: return protection(ofFile: path).map(Role.leftOut) ?? parent
+    case .plain(let plain, _):
+      return (protection(ofFile: path) ?? protection(ofFile: path, in: plain)).map(Role.leftOut) ?? parent
+    case .kept(let kept):
+      // The user's word is about the files in the cache home itself, and not about the programs' folders.
+      if kept == .cacheHome, settings.hasExplicitUnit { return protection(ofFile: path).map(Role.leftOut) ?? parent }
+      return .leftOut(isExcluded(path, isFolder: false) ? .excluded : .doubted(kept.doubt))
     case .inTool(let tool):
       let role = tool.role(of: path, isFolder: false) { _ in false }
       guard role.tool != nil else { return role }
-      return isExcluded(path, isFolder: false)
-        ? .leftOut(.excluded) : needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
+      if isExcluded(path, isFolder: false) { return .leftOut(.excluded) }
+      return needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
     }
   }
 
@@ -138,11 +108,18 @@ package final class FolderRules: Sendable {
       return isTag && path.contains(slash) ? .invalidTag : .notAnEntry
     }
     if isExcluded(path, isFolder: false) { return .excluded }
-    guard ProgramFiles.contains(path) else { return nil }
-    let stays =
-      ProgramFiles.isEssential(path) && !includeWins
-      || settings.adopts && !matches(settings.included, path, isFolder: false)
-    return stays ? .programFile : nil
+    guard programFiles.contains(path) else { return nil }
+    if programFiles.isEssential(path), !includeWins { return .programFile }
+    return settings.adopts && !isIncluded(path) ? .programFile : nil
+  }
+
+  private func protection(ofFile path: FolderPath, in plain: PlainFolder) -> Protection? {
+    let doubt = path.withLastName { bytes -> Doubt? in
+      let name = Name(bytes)
+      return name.hasDigest ? nil : plain.doubt(aboutFile: name, of: kind(ofFileNamed: name))
+    }
+    guard let doubt, !isIncluded(path) else { return nil }
+    return .doubted(doubt)
   }
 
   /// Why this file or folder in a directory entry keeps the whole directory; nil if it does not.
@@ -153,10 +130,12 @@ package final class FolderRules: Sendable {
     if isExcluded(path, isFolder: isFolder) { return .excluded }
     let isCheckout = isFolder && Self.isCheckout(has)
     if isCheckout, !settings.deletesCheckouts, entry.unit?.holdsClones != true { return .holdsCheckout }
-    if entry.tool == nil, hasDirectories { return nil }
-    if entry.tool == nil, isFolder, let tool = ToolFolder(at: path, has: has), tool.layout.whole == nil {
-      return .holdsCache
+    if entry.tool == nil, isFolder {
+      if FolderKind(ofFolder: path) == .personal, !settings.deletesCheckouts { return .holdsPersonalFolder }
+      let isTagged = !hasDirectories
+      if isTagged, knowsTools, ToolFolder(at: path, in: catalog, has: has) != nil { return .holdsCache }
     }
+    if entry.tool == nil, hasDirectories { return nil }
     return needsConsent(entry.key, wasKept: isCheckout || !isOrdinary) ? .needsConsent : nil
   }
 
@@ -171,7 +150,8 @@ package final class FolderRules: Sendable {
     guard settings.adopts, !hasDirectories, settings.layout == "{key}",
       !settings.predatesProfiles || settings.tools == .on
     else { return false }
-    return !isFolder || !settings.keepsFolders && !ProgramFiles.contains(path) && !ProgramFiles.contains(path + [slash])
+    guard isFolder else { return true }
+    return !settings.keepsFolders && !programFiles.contains(path) && !programFiles.contains(path + [slash])
   }
 
   /// Whether only a profile makes this entry deletable, and nobody has asked for that.
@@ -187,8 +167,10 @@ package final class FolderRules: Sendable {
 
   package func isExcluded(_ path: FolderPath, isFolder: Bool) -> Bool {
     guard !settings.excluded.isEmpty, matches(settings.excluded, path, isFolder: isFolder) else { return false }
-    return includeWins ? !isFolder && !matches(settings.included, path, isFolder: false) : true
+    return includeWins ? !isFolder && !isIncluded(path) : true
   }
+
+  private func isIncluded(_ path: FolderPath) -> Bool { matches(settings.included, path, isFolder: false) }
 
   private func matches(_ patterns: [String], _ path: FolderPath, isFolder: Bool) -> Bool {
     guard !patterns.isEmpty else { return false }

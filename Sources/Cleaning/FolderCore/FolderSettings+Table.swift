@@ -9,6 +9,8 @@ extension FolderSettings {
     let take: @Sendable (inout FolderSettings, String) -> Bool
   }
 
+  package static func help(of name: String) -> String { table.first { $0.name == name }?.help ?? "" }
+
   package static let table = rows.map(\.setting)
   package static let names = table.map(\.name)
   private static let intervalMilliseconds: ClosedRange<Int64> = 1_000...3_650 * FileTimes.dayMilliseconds
@@ -17,11 +19,13 @@ extension FolderSettings {
     row(.init("root", "text", "none", "The folder that this process watches and cleans."), \.root) { path($0[...]) },
     flag("dry-run", "Watch, and delete nothing.", \.isDryRun),
     list("exclude", "Names or paths that are never deleted, such as *.keep.", \.excluded),
-    list("include", "Files that may go although they look like the cache program's own, such as *.tmp.", \.included),
+    list(
+      "include", "Files that may go although they look like settings or temporary files, such as *.tmp.", \.included),
     row(
       .init(
         "unit", "text", "file",
-        "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects."),
+        "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects. "
+          + "If it is given, Leasehold does not ask for evidence that an unknown folder is a cache."),
       \.unit,
       forms: "file, projects, depth=N or marker=NAME (examples: depth=1, marker=CACHEDIR.TAG)", Unit.init),
     row(

@@ -58,6 +58,14 @@ package struct FolderSettings: Hashable, Sendable {
 
   package var root: String
   package var unit = Unit.file
+  /// The user has given the unit, and so has said what the entries of an unknown folder are.
+  package var hasExplicitUnit = false
+  /// If there are any, only the entries at and below these paths can go.
+  package var onlyPaths: [FolderPath] = []
+  /// The uses are what one command has opened.
+  package var seesOnlyOpens = false
+  /// Another process watches the folder, and would take each open for a use.
+  package var opensNoEntries = false
   package var layout = "{key}"
   package var excluded: [String] = []
   package var included: [String] = []
@@ -80,6 +88,12 @@ package struct FolderSettings: Hashable, Sendable {
 
   package init(root: String) { self.root = root }
 
+  /// Whether `onlyPaths` covers this entry.
+  package func selects(_ path: FolderPath) -> Bool { onlyPaths.isEmpty || onlyPaths.contains(where: path.isAtOrBelow) }
+
+  /// Whether `onlyPaths` covers anything in this folder.
+  func leads(through folder: FolderPath) -> Bool { selects(folder) || onlyPaths.contains { $0.isAtOrBelow(folder) } }
+
   /// Takes its own from a cache's settings, and ignores the others. A list grows by the new elements.
   package mutating func take(_ settings: [(key: String, value: String)]) throws(Problem) {
     var given: Set<String> = []
@@ -90,6 +104,7 @@ package struct FolderSettings: Hashable, Sendable {
       }
       guard row.take(&self, value) else { throw Problem(name, "\"\(value)\" is not valid; write \(row.forms)") }
     }
+    if given.contains("unit") { hasExplicitUnit = true }
     if unit == .projects, tools == .off { throw Problem("tools", "unit=projects needs the profiles: leave it out") }
     if unit != .file, layout != "{key}" { throw Problem("layout", "directories have no layout: leave it out") }
   }

@@ -1,61 +1,74 @@
-/// The files of ccache, sccache, Gradle and Bazel's disk cache that are not blobs: settings, statistics, locks, and files
-/// that are being written.
-package enum ProgramFiles {
-  /// These folders count only in the root.
-  package static let folders = ["tmp/", "lock/", "gc/"]
-  private static let configurations = ["CACHEDIR.TAG", "ccache.conf", "gc.properties"].map { Array($0.utf8) }
+import ToolProfiles
 
-  /// A walk asks this for every file, so it allocates nothing and shares nothing with other threads.
-  package static func contains(_ path: FolderPath) -> Bool {
-    path.withUnsafeBufferPointer { path in
-      var (name, dot) = (path.count, path.count)
-      // Most names are long digests.
-      let raw = UnsafeRawBufferPointer(path)
-      while name >= 8, !hasDotOrSlash(raw.loadUnaligned(fromByteOffset: name - 8, as: UInt64.self)) { name -= 8 }
-      while name > 0, case let byte = path[name - 1], byte != UInt8(ascii: "/") {
-        name -= 1
-        if byte == UInt8(ascii: ".") { dot = name }
+/// Finds the files that cache programs keep among their blobs: the `ownFiles` of all profiles, and those of the system.
+package struct ProgramFiles: Sendable {
+  /// A name that may begin or end with `*`.
+  private struct Pattern {
+    let text: [UInt8]
+    let mayHaveBefore: Bool
+    let mayHaveAfter: Bool
+
+    init(_ pattern: String) {
+      text = pattern.utf8.filter { $0 != UInt8(ascii: "*") }
+      mayHaveBefore = pattern.hasPrefix("*")
+      mayHaveAfter = pattern.hasSuffix("*")
+    }
+
+    func matches(_ name: UnsafeBufferPointer<UInt8>) -> Bool {
+      let spare = name.count - text.count
+      guard spare >= 0 else { return false }
+      let firstStart = mayHaveAfter ? 0 : spare
+      let lastStart = mayHaveBefore ? spare : 0
+      return stride(from: firstStart, through: lastStart, by: 1).contains { start in
+        text.indices.allSatisfy { text[$0] == name[start + $0] }
       }
-      @inline(__always) func has(_ text: StaticString, at start: Int) -> Bool {
-        start >= 0 && start + text.utf8CodeUnitCount <= path.count
-          && (0..<text.utf8CodeUnitCount).allSatisfy { path[start + $0] == text.utf8Start[$0] }
-      }
-      @inline(__always) func ends(_ text: StaticString) -> Bool { has(text, at: path.count - text.utf8CodeUnitCount) }
-      @inline(__always) func isNamed(_ text: StaticString) -> Bool {
-        path.count - name == text.utf8CodeUnitCount && ends(text)
-      }
-      if has("tmp/", at: 0) || has("lock/", at: 0) || has("gc/", at: 0) || has("lost+found/", at: 0)
-        || has("stats", at: name)
-      {
-        return true
-      }
-      guard dot < path.count else { return false }
-      if isNamed("CACHEDIR.TAG") || isNamed("ccache.conf") || isNamed("gc.properties") || isNamed("cache.properties") {
-        return true
-      }
-      if isNamed(".sccache_check") || isNamed(".cleaned") || has("tmp.", at: name) || has(".sccachetmp", at: name)
-        || has(".nfs", at: name)
-      {
-        return true
-      }
-      return ends(".lock") || ends(".alive") || ends(".tmp") || ends(".part") || ends(".failed")
-        || (dot..<path.count).contains { has(".tmp.", at: $0) }
     }
   }
 
-  /// Tests eight bytes at once. A dot differs from a slash only in its last bit, so both become a zero byte.
-  private static func hasDotOrSlash(_ bytes: UInt64) -> Bool {
-    let ones: UInt64 = 0x0101_0101_0101_0101
-    let rest = (bytes | ones) ^ (ones &* UInt64(UInt8(ascii: "/")))
-    return (rest &- ones) & ~rest & (ones << 7) != 0
+  /// NFS renames a deleted file that is still open.
+  private static let systemFiles = OwnFiles(rootFolders: ["lost+found"], essentialNames: ["CACHEDIR.TAG", ".nfs*"])
+  private static let dot = UInt8(ascii: ".")
+
+  /// The folders that count in the root, each with a slash at its end.
+  package let folders: [String]
+  private let ofProfiles: [OwnFiles]
+  private let folderPaths: [FolderPath]
+  /// Most blobs have no dot in their names, so they are compared only with the few patterns that have none.
+  private let patternsWithoutDot: [Pattern]
+  private let patterns: [Pattern]
+  private let essentialNames: [Pattern]
+  private let essentialPaths: [PathPattern]
+
+  init(_ ofProfiles: [OwnFiles]) {
+    self.ofProfiles = ofProfiles
+    let all = ofProfiles + [Self.systemFiles]
+    folders = Set(all.flatMap(\.rootFolders)).sorted().map { $0 + "/" }
+    folderPaths = folders.map { FolderPath($0.utf8) }
+    patterns = Set(all.flatMap { $0.names + $0.essentialNames }).map(Pattern.init)
+    patternsWithoutDot = patterns.filter { !$0.text.contains(Self.dot) }
+    essentialNames = all.flatMap(\.essentialNames).map(Pattern.init)
+    essentialPaths = all.flatMap(\.essentialPaths)
   }
 
-  /// Whether the file stays even if it was reported or included. NFS renames a deleted file that is still open.
-  static func isEssential(_ path: FolderPath) -> Bool {
-    let name = path.lastName
-    if configurations.contains(where: { $0[...] == name }) || name.starts(with: ".nfs".utf8) { return true }
-    // ccache keeps statistics in the cache's directory and in folders with a name of one hex digit.
-    return name.elementsEqual("stats".utf8)
-      && path.names.dropLast().allSatisfy { $0.count == 1 && Character(UnicodeScalar($0[0])).isHexDigit }
+  /// Shares no memory with this one, for another thread.
+  func copy() -> ProgramFiles { ProgramFiles(ofProfiles) }
+
+  package static var all: ProgramFiles { ProfileCatalog.all.programFiles }
+
+  /// A walk asks this for every file, so it allocates nothing.
+  package func contains(_ path: FolderPath) -> Bool {
+    if folderPaths.contains(where: { path.first == $0.first && path.starts(with: $0) }) { return true }
+    return path.withLastName(contains(name:))
+  }
+
+  func contains(name: UnsafeBufferPointer<UInt8>) -> Bool {
+    let candidates = name.contains(Self.dot) ? patterns : patternsWithoutDot
+    return candidates.contains { $0.matches(name) }
+  }
+
+  /// Whether the file stays even if it was reported or included.
+  func isEssential(_ path: FolderPath) -> Bool {
+    let hasEssentialName = path.withLastName { name in essentialNames.contains { $0.matches(name) } }
+    return hasEssentialName || essentialPaths.contains { $0.matches(path[...]) }
   }
 }

@@ -50,6 +50,19 @@ package struct ProtectedPlaces: Sendable {
       return root == home ? "a home folder" : "above the home folder \(home)"
     }
     if (trees + folders).contains(where: { $0.path(below: root) != nil }) { return "a folder of personal files" }
-    return isTagged ? nil : trees.first { root.path(below: $0) != nil }.map { "among the personal files in \($0)" }
+    let ownPath = FolderPath(root.utf8)
+    if FolderKind(ofFolder: ownPath) == .personal { return "a folder of personal files" }
+    if isTagged { return nil }
+    let tree = trees.first { root.path(below: $0) != nil } ?? Self.personalFolder(above: ownPath)
+    return tree.map { "among the personal files in \($0)" }
+  }
+
+  /// `.ssh` and its like are personal in any place, because the home of a service or of another machine's user is not known.
+  /// A folder in them that is called a cache may be one, as `.kube/cache` is.
+  private static func personalFolder(above root: FolderPath) -> String? {
+    let folders = sequence(first: root, next: \.parentPath).prefix { folder in
+      !folder.isEmpty && !folder.withLastName { Name($0).contains("cache") }
+    }
+    return folders.first { FolderKind(ofFolder: $0) == .personal }?.pathText
   }
 }

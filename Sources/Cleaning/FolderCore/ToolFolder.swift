@@ -34,19 +34,6 @@ package final class Membership: Sendable, Equatable {
 
 /// A folder that a profile has recognised. It may be the root, lie below it, or contain it.
 package final class ToolFolder: Sendable, Equatable {
-  /// The last names of all signs and markers. When one arrives, a folder above it may have become a tool's.
-  static let decisiveNames = Set(
-    (manifests + signs.flatMap(\.paths) + markers).map { Array(Array($0.utf8).lastName).pathText })
-  private static let markers = Profile.all.flatMap(\.layouts).flatMap(\.units).compactMap(\.marker)
-  static let manifests = Array(Set(Profile.all.flatMap(\.manifests)))
-  private static let signs = Profile.all.indices.flatMap { profile in
-    Profile.all[profile].layouts.enumerated().flatMap { layout, one in
-      one.signs.map { (paths: $0, profile: profile, layout: layout) }
-    }
-  }
-
-  private static let firstSigns = Array(Set(signs.map(\.paths[0])))
-
   package let profile: Profile
   package let layout: Layout
   /// Empty if the folder is the root, or contains it.
@@ -55,13 +42,12 @@ package final class ToolFolder: Sendable, Equatable {
   private let rootInside: FolderPath
 
   /// `has` says whether the folder has a sign.
-  package init?(at path: FolderPath, rootInside: FolderPath = [], has: (String) -> Bool) {
-    // Nearly always, no list has even its first sign.
-    guard Self.firstSigns.contains(where: has), let found = Self.signs.first(where: { $0.paths.allSatisfy(has) }) else {
-      return nil
-    }
-    (profile, self.path, self.rootInside) = (Profile.all[found.profile], path, rootInside)
-    layout = profile.layouts[found.layout]
+  package init?(at path: FolderPath, rootInside: FolderPath = [], in catalog: ProfileCatalog, has: (String) -> Bool) {
+    guard let found = catalog.layout(has: has) else { return nil }
+    profile = found.profile
+    layout = found.layout
+    self.path = path
+    self.rootInside = rootInside
   }
 
   package static func == (one: ToolFolder, other: ToolFolder) -> Bool {
@@ -70,6 +56,9 @@ package final class ToolFolder: Sendable, Equatable {
 
   /// The entry that a build folder is. The root itself never goes.
   package var whole: Membership? { path.isEmpty ? nil : layout.whole.map { Membership(path, tool: self, unit: $0) } }
+  /// Whether the profile leaves all of the folder to its tool.
+  package var hasNoEntries: Bool { layout.whole == nil && layout.units.isEmpty }
+  package var hasPointers: Bool { layout.units.contains { $0.pointers != nil } }
   /// Whether its subfolders can be walked and cleaned independently.
   package var isDivisible: Bool { layout.whole == nil && layout.units.allSatisfy(\.standsAlone) }
 
@@ -119,7 +108,7 @@ package final class ToolFolder: Sendable, Equatable {
 
   private func remainder(isFolder: Bool) -> Protection {
     if layout.whole != nil, layout.units.isEmpty { return .partOutside(tool: profile.name) }
-    return .notAUnit(tool: profile.name, cleaner: isFolder ? profile.ownCleaner : nil)
+    return .notAUnit(tool: profile.name, cleaner: isFolder || hasNoEntries ? profile.ownCleaner : nil)
   }
 
   /// Turns a path below the root into one below this folder.

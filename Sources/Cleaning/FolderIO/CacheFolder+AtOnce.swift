@@ -2,24 +2,60 @@ import FolderCore
 import Glibc
 import SystemCalls
 
-/// Deletion without a grace period, while a walk is under way.
+/// Deletion without a grace period, for `clean`. A folder without a trash only finds out what would happen.
 extension CacheFolder {
-  /// Deletes the entry that the walk has just returned, if the verdict permits it. Returns why it stays, or nil.
-  package func removeAtOnce(_ entry: FolderEntry, from walk: FolderWalk, _ demand: Demand) -> KeepReason? {
-    guard entry.membership == nil, let file = walk.lastFile else { return removeParts(of: entry, demand) }
-    var facts = facts(about: entry, demand, checksProcesses: false)
-    openFiles.refresh()
-    facts.isHeld = openFiles.contains(entry.path, file.status, in: root)
+  /// Deletes an entry if the verdict permits it. Returns why it stays, or nil. `walk` is given if it has just returned the entry.
+  package func removeAtOnce(_ entry: FolderEntry, _ request: DeletionRequest, from walk: FolderWalk? = nil)
+    -> KeepReason?
+  {
+    guard entry.membership == nil else {
+      return trash == nil ? reasonToKeepUnit(entry, request) : removeUnit(entry, request)
+    }
+    if let file = walk?.lastFile { return removeFile(entry, request, file.name, in: file.folder, file.status) }
+    do {
+      let place = try root.place(entry.path)
+      defer { extendLifetime(place) }
+      let status = try stat(place.name, in: place.folder)
+      guard status.isFile else { return .written }
+      // The links are those that the walk has found. The times may be newer.
+      var current = entry
+      current.times = root.times(of: status)
+      return removeFile(current, request, place.name, in: place.folder, status)
+    } catch { return error.isAbsence ? nil : .undeletable(error.description) }
+  }
+
+  private func removeFile(
+    _ entry: FolderEntry, _ request: DeletionRequest, _ name: UnsafePointer<CChar>, in folder: Int32, _ status: stat
+  ) -> KeepReason? {
+    var facts = facts(about: entry, request, checksProcesses: false)
+    if !rules.settings.opensNoEntries {
+      openFiles.refresh()
+      facts.isHeld = openFiles.contains(entry.path, status, in: root)
+    }
     if let reason = facts.verdict.reason { return reason }
-    do { try trash?.unlink(file.name, in: file.folder, file.status) } catch {
+    do { try trash?.unlink(name, in: folder, status) } catch {
       if error.code != ENOENT { return .undeletable(error.description) }
     }
     return nil
   }
 
-  private func removeParts(of entry: FolderEntry, _ demand: Demand) -> KeepReason? {
+  /// Asks all that `remove` asks, and changes nothing.
+  private func reasonToKeepUnit(_ entry: FolderEntry, _ request: DeletionRequest) -> KeepReason? {
+    let opensEntries = !rules.settings.opensNoEntries
+    var facts = facts(about: entry, request, checksProcesses: opensEntries)
+    guard opensEntries, facts.verdict.reason == nil else { return facts.verdict.reason }
+    do {
+      if try pointers(to: entry).contains(where: { rules.isExcluded($0, isFolder: false) }) {
+        facts.entry.protection = .excluded
+      }
+      facts.isLockedByTool = try ToolLocks(entry.membership?.locks ?? [], in: root) == nil
+    } catch { facts.entry.obstacle = error.description }
+    return facts.verdict.reason
+  }
+
+  private func removeUnit(_ entry: FolderEntry, _ request: DeletionRequest) -> KeepReason? {
     let name = FolderRules.leftoverPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
-    switch remove(entry.path, demand, as: name) {
+    switch remove(entry.path, request, as: name) {
     case .stays(let facts): return facts.verdict.reason
     case .absent, .unlinked: return nil
     case .moved(let moved): return Self.trashNames(of: moved, name).compactMap { discardLeftover(Array($0.utf8)) }.first

@@ -37,10 +37,14 @@ package final class CacheFolder {
     finder = EntryFinder(root, rules)
   }
 
-  /// For the thread of one walk. It deletes without a trash folder.
-  package init(sharing walk: FolderWalk, links: LinkTable, deletes: Bool) {
-    (root, rules, finder, self.links) = (walk.root, walk.rules, EntryFinder(walk.root, walk.rules), links)
-    (trash, isReported) = (deletes ? Trash(withoutFolderIn: walk.root) : nil, false)
+  /// For one thread of a pass. It deletes without a trash folder.
+  package init(_ root: FolderRoot, _ rules: FolderRules, links: LinkTable, deletes: Bool) {
+    self.root = root
+    self.rules = rules
+    self.links = links
+    finder = EntryFinder(root, rules)
+    trash = deletes ? Trash(withoutFolderIn: root) : nil
+    isReported = false
   }
 
   private static func open(_ settings: FolderSettings) throws(FolderError) -> FolderRoot {
@@ -102,10 +106,10 @@ package final class CacheFolder {
   // MARK: One entry
 
   /// Looking at the processes is expensive. It is done only if `checksProcesses` is set, and nothing else keeps the entry.
-  package func facts(about entry: FolderEntry, _ demand: Demand, checksProcesses: Bool) -> EntryFacts {
-    var facts = EntryFacts(entry, demand, now: wallMilliseconds())
+  package func facts(about entry: FolderEntry, _ request: DeletionRequest, checksProcesses: Bool) -> EntryFacts {
+    var facts = EntryFacts(entry, request, now: wallMilliseconds())
     guard entry.protection == nil else { return facts }
-    if entry.membership != nil, demand.cause != nil, hasPin(entry) { facts.demand.isPinned = true }
+    if entry.membership != nil, request.cause != nil, hasPin(entry) { facts.request.isPinned = true }
     if !failures.isEmpty { facts.entry.obstacle = entry.obstacle ?? failures[pathHash(entry.path)] }
     (facts.ignoresTimes, facts.recordsReads) = (rules.settings.ignoresTimes, root.mount.recording != .never)
     facts.isLinkedOutside = entry.hasLinks && links.isLinkedOutside(entry)
@@ -123,9 +127,9 @@ package final class CacheFolder {
 
   /// Whether a size limit need not try this entry, however long it has been unused.
   package func isStuck(_ entry: FolderEntry) -> Bool {
-    var facts = EntryFacts(entry, Demand(.space, lastUseMilliseconds: .max), now: 0)
+    var facts = EntryFacts(entry, DeletionRequest(.space, lastUseMilliseconds: .max), now: 0)
     facts.isLinkedOutside = links.isLinkedOutside(entry)
-    facts.demand.isPinned = entry.membership != nil && hasPin(entry)
+    facts.request.isPinned = entry.membership != nil && hasPin(entry)
     return facts.verdict != .delete(.space)
   }
 
@@ -157,6 +161,16 @@ package final class CacheFolder {
     do { return try ToolLocks(entry.locks, in: root) == nil } catch { return false }
   }
 
+  /// A build folder goes with the units that are still in it, so each of these is measured again as a whole.
+  package func wholeBuildFolders(among entries: [DueEntry]) -> [DueEntry] {
+    entries.filter(\.entry.isScatteredBuildFolder).compactMap { one in
+      finder.entry(one.entry.path).map { DueEntry($0, one.due) }
+    }
+  }
+
+  /// The files that refer to this entry, and are deleted with it.
+  package func pointers(to entry: FolderEntry) throws(SystemError) -> [FolderPath] { try finder.pointers(to: entry) }
+
   /// The names of an entry's parts in the trash. Only an entry that is one path and needs no lock is found under `name` itself, and
   /// a hit restores it: a tool may have fetched a part of any other again.
   package static func trashNames(of entry: FolderEntry, _ name: String) -> [String] {
@@ -164,11 +178,13 @@ package final class CacheFolder {
     return entry.parts.map { "\(name).\(String(pathHash($0.path), radix: 16))" }
   }
 
-  package func remove(_ debris: Debris) { _ = debris.remove(from: root, kept: &kept) }
+  package func remove(_ debris: Debris) {
+    do { _ = try debris.remove(from: root) } catch { kept.note(debris.path, .undeletableDebris(error.description)) }
+  }
 
   /// Moves an entry into the trash under `name`, if the verdict permits it.
-  package func remove(_ path: FolderPath, _ demand: Demand, as name: String) -> Removal {
-    var facts = EntryFacts(FolderEntry(path), demand, now: wallMilliseconds())
+  package func remove(_ path: FolderPath, _ request: DeletionRequest, as name: String) -> Removal {
+    var facts = EntryFacts(FolderEntry(path), request, now: wallMilliseconds())
     failures[pathHash(path)] = nil
     var removal: Removal
     do { removal = try remove(&facts, as: name) } catch {
@@ -189,14 +205,14 @@ package final class CacheFolder {
       _ = try root.place(facts.entry.path)
       return .absent(isBlocked: false)
     }
-    facts = self.facts(about: entry, facts.demand, checksProcesses: true)
+    facts = self.facts(about: entry, facts.request, checksProcesses: true)
     if entry.membership == nil, entry.protection == nil, entry.times.written > facts.nowMilliseconds {
       // The clock was set back. The file counts as written now, and gets the current time if that is permitted.
       let place = try root.place(entry.path)
       if trash != nil {
         withExtendedLifetime(place) { _ = utimensat(place.folder, place.name, nil, AT_SYMLINK_NOFOLLOW) }
       }
-      (facts.entry.times.modified, facts.demand.lastUseMilliseconds) = (facts.nowMilliseconds, 0)
+      (facts.entry.times.modified, facts.request.lastUseMilliseconds) = (facts.nowMilliseconds, 0)
     }
     guard case .delete = facts.verdict else { return .stays(facts) }
     guard let trash else { return .moved(entry) }
@@ -219,13 +235,13 @@ package final class CacheFolder {
     var isInTrash = false
     let parts = zip(Self.trashNames(of: entry, name), entry.membership == nil ? [entry.path] : entry.parts.map(\.path))
     if rules.settings.graceMilliseconds > 0 {
-      trash.index?.add(TrashRecord(entry, parts: Array(parts), returnsAtHit: facts.demand.cause != .request))
+      trash.index?.add(TrashRecord(entry, parts: Array(parts), returnsAtHit: facts.request.cause != .request))
     }
     for (name, path) in parts {
       tracker?.willMove(path)
       let move = try trash.move(
         root.place(path), to: name, modified: entry.membership == nil ? entry.times.modified : nil)
-      if move == .replaced { facts.demand.cause = .reportedGone }
+      if move == .replaced { facts.request.cause = .reportedGone }
       guard move != .replaced else { return .stays(facts) }
       isInTrash = isInTrash || move == .moved
     }

@@ -5,6 +5,7 @@ import SystemCalls
 /// Finds out whether a folder in a checkout has sources. A build folder has none.
 enum Checkouts {
   private static let maxIndexBytes = 256 << 20
+  private static let minHashDigits = 40
 
   /// Looks at all checkouts above this absolute path. Only git's list of files is understood.
   static func protection(of folder: [UInt8]) -> Protection? {
@@ -32,7 +33,7 @@ enum Checkouts {
     }
   }
 
-  /// Nil if they cannot be read. A new repository has none.
+  /// Nil if they cannot be read. A repository without a commit may have none.
   private static func indexes(of top: String) -> [GitIndex]? {
     var folder = "\(top)/.git"
     // In a worktree, `.git` is a file that names the folder with the index.
@@ -43,9 +44,21 @@ enum Checkouts {
     func read(_ name: String) -> GitIndex? {
       content(of: "\(folder)/\(name)").flatMap { GitIndex($0) }
     }
-    if access("\(folder)/HEAD", F_OK) == 0, access("\(folder)/index", F_OK) != 0 { return [] }
+    if access("\(folder)/HEAD", F_OK) == 0, access("\(folder)/index", F_OK) != 0 { return hasCommit(folder) ? nil : [] }
     guard let index = read("index") else { return nil }
     guard let name = index.sharedName else { return [index] }
     return read(name).map { [index, $0] }
+  }
+
+  /// Whether `HEAD` names a commit, or a branch that exists. If it cannot be read, it may.
+  private static func hasCommit(_ folder: String) -> Bool {
+    let prefix = "ref: "
+    guard let head = content(of: "\(folder)/HEAD")?.pathText else { return true }
+    guard head.hasPrefix(prefix) else { return head.prefix(while: \.isHexDigit).count >= minHashDigits }
+    let branch = head.dropFirst(prefix.count).prefix { !$0.isNewline }
+    // A worktree has its branches in the main repository, and reftable has them in a file of its own format.
+    let places = [String(branch), "commondir", "reftable"]
+    if places.contains(where: { access("\(folder)/\($0)", F_OK) == 0 }) { return true }
+    return content(of: "\(folder)/packed-refs")?.contains(Array(" \(branch)\n".utf8)) == true
   }
 }

@@ -34,18 +34,15 @@ package struct Debris: Sendable {
     if target == nil { return nil }
   }
 
-  /// Returns whether it would go. If not, `kept` gets the reason.
-  package func preview(kept: inout KeptPaths) -> Bool {
-    if let obstacle { kept.note(path, .undeletableDebris(obstacle)) }
-    return obstacle == nil
-  }
+  /// Why it cannot be deleted, as far as that shows without an attempt.
+  package var reasonToKeep: KeepReason? { obstacle.map(KeepReason.undeletableDebris) }
 
-  /// Does nothing if it has changed since it was found. Returns whether it has gone. `kept` gets the reason of a failure.
-  package func remove(from root: FolderRoot, kept: inout KeptPaths) -> Bool {
+  /// Does nothing if it has changed since it was found. Returns whether it has gone.
+  package func remove(from root: FolderRoot) throws(SystemError) -> Bool {
     guard Debris(path, in: root)?.times.changed == times.changed else { return false }
     do { return try EmptiedFolders.unlink(path, isFolder: target == nil, in: root) } catch {
-      if !error.isAbsence, error.code != ENOTEMPTY { kept.note(path, .undeletableDebris(error.description)) }
-      return false
+      if error.isAbsence || error.code == ENOTEMPTY { return false }
+      throw error
     }
   }
 }

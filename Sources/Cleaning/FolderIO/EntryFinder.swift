@@ -7,6 +7,8 @@ package final class EntryFinder {
   private static let reuseMilliseconds: Int64 = 1_000
   /// A search prolongs that by this multiple of its own time.
   private static let reuseShare: Int64 = 10
+  /// The samples of large folders prolong it too, but the roles decide what may go and must not get older than this.
+  private static let maxRoleMilliseconds: Int64 = 5_000
 
   private let root: FolderRoot
   private let rules: FolderRules
@@ -105,8 +107,12 @@ package final class EntryFinder {
 
   private func role(of folder: FolderPath) -> FolderRules.Role {
     if let known = roles[folder] { return known }
-    var role = root.role(
-      of: folder, in: folder.isEmpty ? .open : role(of: folder.parentPath), rules, readsStamps: readsStamps)
+    let above = folder.isEmpty ? .open : role(of: folder.parentPath)
+    let begun = monotonicMilliseconds()
+    var role = root.role(of: folder, in: above, rules, readsStamps: readsStamps)
+    validUntil = min(
+      validUntil + Self.reuseShare * (monotonicMilliseconds() - begun),
+      max(validUntil, begun + Self.maxRoleMilliseconds))
     if role.protection == nil, !folder.isEmpty, let status = try? root.status(folder), status.isFolder,
       root.isMount(folder.cString, in: root.descriptor, status)
     {

@@ -17,7 +17,7 @@ extension stat {
   package var isFile: Bool { st_mode & S_IFMT == S_IFREG }
   package var isFolder: Bool { st_mode & S_IFMT == S_IFDIR }
   var identity: FileIdentity { FileIdentity(device: UInt64(st_dev), inode: UInt64(st_ino)) }
-  var diskBytes: Int64 { Int64(st_blocks) * 512 }
+  package var diskBytes: Int64 { Int64(st_blocks) * 512 }
 
   var times: FileTimes {
     func milliseconds(_ time: timespec) -> Int64 {
@@ -25,9 +25,12 @@ extension stat {
       Int64(min(max(time.tv_sec, -1 << 40), 1 << 40)) * 1_000 + Int64(time.tv_nsec) / 1_000_000
     }
     func isRead(after time: timespec) -> Bool { (st_atim.tv_sec, st_atim.tv_nsec) > (time.tv_sec, time.tv_nsec) }
-    return FileTimes(
+    var times = FileTimes(
       modified: milliseconds(st_mtim), accessed: milliseconds(st_atim), changed: milliseconds(st_ctim),
       isReadSinceChange: isRead(after: st_mtim) && isRead(after: st_ctim))
+    // The kernel records a write to the nanosecond, and a copy keeps that time. Archives have whole seconds.
+    if st_mtim.tv_nsec == 0 { times.unpacked = times.changed }
+    return times
   }
 }
 

@@ -6,16 +6,29 @@ import SystemCalls
 final class FolderListing {
   enum Order {
     case listed
+    /// As listed, with a batch that is large enough to show the end of a small folder.
+    case sample
     /// Within each batch. The disk has its inodes in this order.
     case inodes
     /// All names are one batch.
     case names
   }
 
+  /// The names of one batch, which another thread can take over.
+  final class Batch: @unchecked Sendable {
+    fileprivate var buffers: [UnsafeMutableRawPointer] = []
+    fileprivate var names: [UnsafePointer<CChar>] = []
+
+    deinit { for buffer in buffers { buffer.deallocate() } }
+  }
+
   private static let bufferBytes = 32 << 10
   private static let buffersPerBatch = 32
-  /// The offsets of `d_reclen` and `d_name` in `linux_dirent64`.
-  private static let (lengthOffset, nameOffset) = (16, 19)
+  private static let buffersPerSample = 2
+  /// The offsets of `d_reclen`, `d_type` and `d_name` in `linux_dirent64`.
+  private static let lengthOffset = 16
+  private static let typeOffset = 18
+  private static let nameOffset = 19
 
   let descriptor: Int32
   private let order: Order
@@ -24,7 +37,7 @@ final class FolderListing {
   /// The first bytes of the names.
   private var initials: UInt128 = 0
   private var position = 0
-  private var isAtEnd = false
+  private(set) var isAtEnd = false
 
   /// Closes the descriptor in the end.
   init(_ descriptor: Int32, order: Order = .listed) throws(SystemError) {
@@ -33,9 +46,48 @@ final class FolderListing {
     try readBatch()
   }
 
+  /// Has only the names of a batch that another listing of this folder has read. Closes the descriptor in the end.
+  init(_ descriptor: Int32, takingOver batch: Batch) {
+    self.descriptor = descriptor
+    order = .inodes
+    buffers = exchange(&batch.buffers, with: [])
+    names = exchange(&batch.names, with: [])
+    isAtEnd = true
+  }
+
   deinit {
     for buffer in buffers { buffer.deallocate() }
     close(descriptor)
+  }
+
+  /// Whether `next` has to read more names.
+  var isBetweenBatches: Bool { position == names.count && !isAtEnd }
+
+  /// Reads the next batch for somebody else. The present batch stays with this listing.
+  func takeBatch() throws(SystemError) -> Batch {
+    let batch = Batch()
+    let ownPosition = position
+    func swapBatches() {
+      swap(&buffers, &batch.buffers)
+      swap(&names, &batch.names)
+    }
+    swapBatches()
+    defer {
+      swapBatches()
+      position = ownPosition
+    }
+    try readBatch()
+    return batch
+  }
+
+  /// Calls `body` for each name of the first batch, without using it up. Call it before `next`.
+  func peek(_ body: (_ name: UnsafePointer<CChar>, _ isFolder: Bool) -> Void) {
+    for name in names {
+      let type = Int(name[Self.typeOffset - Self.nameOffset])
+      // Some file systems do not put the type into their listings.
+      let isFolder = type == DT_UNKNOWN ? (try? stat(name, in: descriptor))?.isFolder == true : type == DT_DIR
+      body(name, isFolder)
+    }
   }
 
   /// The name is valid until the next call.
@@ -60,11 +112,15 @@ final class FolderListing {
   private static func bit(_ byte: UInt8) -> UInt128 { 1 << (byte & 127) }
 
   private func readBatch() throws(SystemError) {
-    try read(buffers: order == .names ? .max : order == .listed ? 1 : Self.buffersPerBatch)
     switch order {
-    case .listed: break
-    case .names: names.sort { strcmp($0, $1) < 0 }
-    case .inodes: sortByInodes()
+    case .listed: try read(buffers: 1)
+    case .sample: try read(buffers: Self.buffersPerSample)
+    case .names:
+      try read(buffers: .max)
+      names.sort { strcmp($0, $1) < 0 }
+    case .inodes:
+      try read(buffers: Self.buffersPerBatch)
+      sortByInodes()
     }
   }
 

@@ -18,19 +18,53 @@ extension FolderRoot {
 
   /// All pointers in a tool's folder, by their tokens.
   func find(_ pointers: Unit.Pointers, in tool: ToolFolder) throws(SystemError) -> [[UInt8]: [FolderPath]] {
-    var (found, open): ([[UInt8]: [FolderPath]], [FolderPath]) = ([:], [tool.path])
+    var found: [[UInt8]: [FolderPath]] = [:]
+    try forEachFile(matching: pointers.pattern, in: tool) { path, _ throws(SystemError) in
+      if let (token, paths) = try read(path, pointers) { found[token, default: []] += paths }
+    }
+    return found
+  }
+
+  /// For the token of each file that these lists have, when one of its lists was last read or written.
+  func lastUses(ofFilesListedBy lists: Unit.Pointers, in tool: ToolFolder) throws(SystemError) -> [[UInt8]: Int64] {
+    guard case .digests(let pattern, let prefix, _) = lists else { return [:] }
+    var uses: [[UInt8]: Int64] = [:]
+    try forEachFile(matching: pattern, in: tool) { path, status throws(SystemError) in
+      let lastUse = max(status.times.accessed, status.times.written)
+      for token in Self.tokens(in: try head(of: path, maxBytes: status.st_size), after: prefix) {
+        uses[token] = max(lastUse, uses[token] ?? 0)
+      }
+    }
+    return uses
+  }
+
+  /// A file that disappears meanwhile is skipped.
+  private func forEachFile(
+    matching pattern: PathPattern, in tool: ToolFolder, _ body: (FolderPath, stat) throws(SystemError) -> Void
+  ) throws(SystemError) {
+    var open = [tool.path]
     while let path = open.popLast() {
       do throws(SystemError) {
-        if try status(path).isFolder {
-          guard path == tool.path || pointers.pattern.leads(through: tool.inner(path)) else { continue }
+        let status = try status(path)
+        if status.isFolder {
+          guard path == tool.path || pattern.leads(through: tool.inner(path)) else { continue }
           let listing = try list(path)
           while let name = try listing.next() { open.append(path.appending(name: name.nameBytes)) }
-        } else if pointers.pattern.matches(tool.inner(path)), let (token, paths) = try read(path, pointers) {
-          found[token, default: []] += paths
+        } else if pattern.matches(tool.inner(path)) {
+          try body(path, status)
         }
       } catch { if !error.isAbsence { throw error } }
     }
-    return found
+  }
+
+  /// The beginnings of the digests after this text, in hex.
+  private static func tokens(in content: [UInt8], after prefix: String) -> [[UInt8]] {
+    content.ranges(of: Array(prefix.utf8)).compactMap { range in
+      let letters = Array(content[range.upperBound...].prefix(digestLetters)).pathText
+      return Base64.bytes(of: letters[...])?.array.flatMap {
+        Array((($0 < 16 ? "0" : "") + String($0, radix: 16)).utf8)
+      }
+    }
   }
 
   private func read(_ path: FolderPath, _ pointers: Unit.Pointers) throws(SystemError) -> ([UInt8], [FolderPath])? {
@@ -43,10 +77,7 @@ extension FolderRoot {
       )
     case .digests(_, let prefix, _):
       let content = try head(of: path, maxBytes: Self.maxPointerBytes)
-      guard let start = content.ranges(of: Array(prefix.utf8)).last?.upperBound,
-        let digest = Base64.bytes(of: Array(content[start...].prefix(Self.digestLetters)).pathText[...])
-      else { return nil }
-      return (digest.array.flatMap { Array((($0 < 16 ? "0" : "") + String($0, radix: 16)).utf8) }, [path])
+      return Self.tokens(in: content, after: prefix).last.map { ($0, [path]) }
     }
   }
 }

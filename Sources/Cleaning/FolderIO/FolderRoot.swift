@@ -55,7 +55,7 @@ package final class FolderRoot: Sendable {
       throw FolderError(path: path, reason: describe(errno))
     }
     (self.path, self.descriptor, identity) = (path, descriptor, status.identity)
-    mount = Mount(of: descriptor, device: identity.device)
+    mount = Mount(of: descriptor, at: path, device: identity.device)
   }
 
   deinit { close(descriptor) }
@@ -135,6 +135,7 @@ package final class FolderRoot: Sendable {
       times.changed <= unlink.at
     {
       times.changed = unlink.before
+      times.unpacked = min(times.unpacked, unlink.before)
     }
     return times
   }

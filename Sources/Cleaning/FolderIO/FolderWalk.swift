@@ -8,20 +8,37 @@ import SystemCalls
 package final class FolderWalk: Sequence, IteratorProtocol {
   package typealias Visitor = (FolderPath, stat) -> Void
 
+  /// Where a walk begins.
+  enum Start: Sendable {
+    /// `above` is the role of the folder that holds the path. `sample` is the folder's, if an earlier one has all of it.
+    case path(FolderPath, above: FolderRules.Role, sample: FolderSample? = nil)
+    /// Some of the names in a large folder, which another walk has listed.
+    case names(FolderListing.Batch, in: FolderPath, role: FolderRules.Role)
+  }
+
+  /// A folder that the walk is in.
   private final class Level {
     let listing: FolderListing
     let path: FolderPath
     let role: FolderRules.Role
-    let watched: Int32?
+    /// The number of names in the path.
+    let depth: Int
+    /// The samples of the subfolders that the classification has seen whole.
+    var samples: [FolderSample] = []
+    var watched: Int32?
     /// See `FolderEntry.obstacle`.
-    let obstacle: String?
+    var obstacle: String?
     var fileCount = 0
     var isChanged = false
     var isEmpty = true
+    var readFlag = ReadTraces.Flag.unchecked
     private var lastPath: FolderPath
 
-    init(listing: FolderListing, path: FolderPath, role: FolderRules.Role, watched: Int32?, obstacle: String?) {
-      (self.listing, self.path, self.role, self.watched, self.obstacle) = (listing, path, role, watched, obstacle)
+    init(listing: FolderListing, path: FolderPath, role: FolderRules.Role, depth: Int) {
+      self.listing = listing
+      self.path = path
+      self.role = role
+      self.depth = depth
       lastPath = path.appending(name: [])
     }
 
@@ -33,25 +50,28 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     }
   }
 
-  /// Far below the limit of open files.
-  private static let maxDepth = 256
+  /// A thread that takes a folder over opens each folder above it, so deeper ones stay with their walk.
+  private static let maxSharedDepth = 16
 
   /// If set, the walk is in the order of the names, and begins after this file. The file need not exist any more.
   package var sortedAfter: FolderPath?
+  /// Set for a walk whose entries are judged by their times.
+  package var traces: ReadTraces?
   /// Learns of each folder before it is listed.
   var tracker: UseTracker?
   /// Gets every file and folder of the entries.
   var visit: Visitor?
-  /// Takes folders for other threads, which this walk then skips.
+  /// Takes work for other threads, which this walk then skips.
   var queue: WalkQueue?
   package private(set) var debris: [Debris] = []
   /// Where the last file is. It is valid until the next step.
   private(set) var lastFile: (name: UnsafePointer<CChar>, folder: Int32, status: stat)?
   let root: FolderRoot
   let rules: FolderRules
-  private var start: FolderPath?
-  /// The role of the folder above the start.
+  private var start: Start?
+  /// The role of the folder above the first path.
   private let first: FolderRules.Role
+  private var firstSample: FolderSample?
   private var levels: [Level] = []
   /// The directory entry that the walk is in.
   private var directory: FolderEntry?
@@ -60,8 +80,22 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   private var complete: [FolderEntry] = []
 
   /// `above` is the role of the folder that holds `path`.
-  package init(_ root: FolderRoot, _ rules: FolderRules, from path: FolderPath = [], above: FolderRules.Role = .open) {
-    (self.root, self.rules, start, first) = (root, rules, path, above)
+  package convenience init(
+    _ root: FolderRoot, _ rules: FolderRules, from path: FolderPath = [], above: FolderRules.Role = .open
+  ) {
+    self.init(root, rules, .path(path, above: above))
+  }
+
+  init(_ root: FolderRoot, _ rules: FolderRules, _ start: Start) {
+    self.root = root
+    self.rules = rules
+    self.start = start
+    switch start {
+    case .path(_, let role, let sample):
+      first = role
+      firstSample = sample
+    case .names(_, _, let role): first = role
+    }
   }
 
   package var isAtEnd: Bool { start == nil && levels.isEmpty && complete.isEmpty }
@@ -79,7 +113,10 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     guard complete.isEmpty else { return complete.popLast() }
     guard let level = levels.last else { return start.take().flatMap(begin) }
     let next: UnsafePointer<CChar>?
-    do { next = try level.listing.next() } catch {
+    do {
+      if level.listing.isBetweenBatches { try shareBatches(of: level) }
+      next = try level.listing.next()
+    } catch {
       let problem = unreadable(level.path, error)
       return leave() ?? problem
     }
@@ -91,12 +128,38 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     }
   }
 
-  private func begin(at path: FolderPath) -> FolderEntry? {
-    do {
-      let place = try root.place(path)
-      defer { extendLifetime(place) }
-      return try take(path, place.name, in: place.folder, first, obstacle(in: place.folder))
-    } catch { return unreadable(path, error) }
+  private func begin(_ start: Start) -> FolderEntry? {
+    switch start {
+    case .path(let path, _, _):
+      do {
+        let place = try root.place(path)
+        defer { extendLifetime(place) }
+        return try take(path, place.name, in: place.folder, first, obstacle(in: place.folder))
+      } catch { return unreadable(path, error) }
+    case .names(let batch, let path, let role):
+      do {
+        let listing = FolderListing(try root.open(path, flags: O_DIRECTORY), takingOver: batch)
+        let level = Level(listing: listing, path: path, role: role, depth: path.names.count)
+        level.obstacle = obstacle(in: listing.descriptor)
+        level.isEmpty = false
+        levels.append(level)
+        return nil
+      } catch { return unreadable(path, error) }
+    }
+  }
+
+  /// Whether another thread can take a part of a folder with this role.
+  private func mayShare(in role: FolderRules.Role, depth: Int) -> Bool {
+    let isDivisible = role.tool?.isDivisible ?? true
+    return directory == nil && isDivisible && depth <= Self.maxSharedDepth && sortedAfter == nil
+  }
+
+  /// Gives the next names of a large folder to threads that have no work.
+  private func shareBatches(of level: Level) throws(SystemError) {
+    guard let queue, mayShare(in: level.role, depth: level.depth) else { return }
+    while !level.listing.isAtEnd, queue.hasRoom {
+      queue.add(.names(try level.listing.takeBatch(), in: level.path, role: level.role))
+    }
   }
 
   /// What has disappeared or was replaced in the meantime is not a problem.
@@ -112,24 +175,34 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let status = try stat(name, in: folder)
     if sortedAfter != nil, isBeforeStart(path, isFolder: status.isFolder) { return nil }
     var entry = root.entry(path, status)
-    (entry.obstacle, entry.tool) = (obstacle, above.tool)
+    entry.obstacle = obstacle
+    entry.tool = above.tool
+    entry.placeLength = Int32(above.placeLength(of: path))
     visit?(path, status)
     if status.isFolder { return try enter(entry, status, name, in: folder, above) }
     lastFile = levels.isEmpty ? nil : (name, folder, status)
     let role = rules.role(ofFile: path, in: above)
-    if let membership = role.membership {
+    let membership = role.membership
+    if let membership {
       entry.protection = rules.protection(ofPart: path, of: membership, isFolder: false, isOrdinary: status.isFile) {
         _ in false
       }
       if membership.isReadIdly(path) { entry.times.accessed = 0 }
     } else {
-      entry.protection =
-        role.protection ?? (status.isFile ? nil : status.st_mode & S_IFMT == S_IFLNK ? .symbolicLink : .specialFile)
-      if !status.isFile, entry.protection == .symbolicLink, above == .open { noteDebris(path, isFolder: false) }
+      entry.protection = role.protection ?? Self.protection(byTypeOf: status)
+      if !status.isFile, entry.protection == .symbolicLink, above.isOpenOrPlain { noteDebris(path, isFolder: false) }
     }
-    if status.isFile, tracker != nil, entry.protection == nil { levels.last?.fileCount += 1 }
-    guard case .inEntry(let membership) = role else { return entry }
+    if status.isFile, entry.protection == nil, let level = levels.last {
+      level.fileCount += 1
+      traces?.correct(&entry, membership, name, in: folder, flag: &level.readFlag)
+    }
+    guard let membership else { return entry }
     return found(entry, as: membership)
+  }
+
+  private static func protection(byTypeOf status: stat) -> Protection? {
+    if status.isFile { return nil }
+    return status.st_mode & S_IFMT == S_IFLNK ? .symbolicLink : .specialFile
   }
 
   private func isBeforeStart(_ path: FolderPath, isFolder: Bool) -> Bool {
@@ -143,25 +216,36 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   private func enter(
     _ folder: FolderEntry, _ status: stat, _ name: UnsafePointer<CChar>, in parent: Int32, _ above: FolderRules.Role
   ) throws(SystemError) -> FolderEntry? {
-    var (entry, path) = (folder, folder.path)
-    if directory == nil, !levels.isEmpty, above.tool?.isDivisible != false, queue?.offer(path, above) == true {
+    var entry = folder
+    let path = folder.path
+    let depth = levels.last.map { $0.depth + 1 } ?? path.names.count
+    let sample = levels.isEmpty ? firstSample.take() : levels.last?.samples.first { $0.name[...] == path.lastName }
+    if let queue, !levels.isEmpty, mayShare(in: above, depth: depth), queue.hasRoom {
+      queue.add(.path(path, above: above, sample: sample))
       return nil
     }
     // A folder that is left out by its name is not even watched.
     entry.protection = rules.protection(ofFolder: path, in: above)
     if entry.protection == nil, !path.isEmpty, root.isMount(name, in: parent, status) { entry.protection = .mount }
-    guard entry.protection == nil else { return found(entry) }
-    guard levels.count < Self.maxDepth else { throw SystemError(ENAMETOOLONG) }
+    if entry.protection == nil, depth > FolderRules.maxDepth { entry.protection = .tooDeep }
+    guard entry.protection == nil else { return leftOut(entry) }
     let watched = tracker?.watch(path)
     let listing = try FolderListing(
       root.open(path, name, in: parent, flags: O_DIRECTORY), order: sortedAfter == nil ? .inodes : .names)
-    let role = root.role(of: path, in: above, rules, listing)
+    let memory = FolderProbe.Memory(sample)
+    let role = root.role(of: path, in: above, rules, listing, memory: memory)
     if let watched { tracker?.assign(role, to: watched) }
     entry.protection = role.protection
-    guard entry.protection == nil else { return found(entry) }
-    let obstacle = role.membership == nil ? obstacle(in: listing.descriptor) : nil
-    levels.append(Level(listing: listing, path: path, role: role, watched: watched, obstacle: obstacle))
-    guard let membership = role.membership else { return nil }
+    guard entry.protection == nil else { return leftOut(entry) }
+    let level = Level(listing: listing, path: path, role: role, depth: depth)
+    level.watched = watched
+    level.samples = memory.sample?.subfolders.filter(\.isComplete) ?? []
+    level.obstacle = role.membership == nil ? obstacle(in: listing.descriptor) : nil
+    levels.append(level)
+    guard let membership = role.membership else {
+      if !listing.isAtEnd { try shareBatches(of: level) }
+      return nil
+    }
     entry.protection = rules.protection(
       ofPart: path, of: membership, isFolder: true, isOrdinary: status.st_mode & S_IWUSR != 0
     ) {
@@ -169,8 +253,15 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     }
     // The deletion of the units in a build folder changes the times of its folders.
     if membership.isBuildFolder, membership.isScattered { entry.times = .none }
-    if directory?.add(entry) == nil { directory = entry }
+    if directory == nil { directory = entry } else { directory?.add(entry) }
     return nil
+  }
+
+  /// A folder that the walk does not enter is a place of its own in a report, unless it lies in a tool's folder.
+  private func leftOut(_ folder: FolderEntry) -> FolderEntry? {
+    var entry = folder
+    entry.placeLength = Int32(entry.path.count)
+    return found(entry)
   }
 
   /// Any user may make a dry run, so it ignores the rights if the root itself is closed.
@@ -183,17 +274,29 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   /// Returns it if it is complete. A folder that is left out keeps the other parts of its unit too.
   private func found(_ found: consuming FolderEntry, as membership: Membership? = nil) -> FolderEntry? {
-    guard directory?.add(found) == nil else { return nil }
-    var (entry, membership) = (found, membership)
-    if membership == nil, entry.protection != nil, let tool = (levels.last?.role ?? first).tool, entry.isDirectory {
+    guard directory == nil else {
+      directory?.add(found)
+      return nil
+    }
+    var entry = found
+    var membership = membership
+    let isLeftOutFolder = membership == nil && entry.protection != nil && entry.isDirectory
+    if isLeftOutFolder, let tool = (levels.last?.role ?? first).tool {
       membership = tool.role(of: entry.path, isFolder: true) { root.has($0, in: entry.path) }.membership
     }
     guard let membership else { return entry }
-    (entry.parts, entry.path) = ([(membership.rank, entry.path)], membership.key)
-    (entry.membership, entry.tool) = (membership, membership.tool)
-    if membership.isBuildFolder { (entry.isDirectory, entry.parts) = (true, [(0, membership.key)]) }
+    entry.parts = [(membership.rank, entry.path)]
+    entry.path = membership.key
+    entry.membership = membership
+    entry.tool = membership.tool
+    // Without a unit of the user's, a directory that no profile knows is a tagged cache.
+    entry.placeLength = rules.hasDirectories ? 0 : Int32(entry.path.count)
+    if membership.isBuildFolder {
+      entry.isDirectory = true
+      entry.parts = [(0, membership.key)]
+    }
     guard membership.isScattered, !levels.isEmpty else { return entry }
-    if gathered[entry.path]?.merge(entry) == nil { gathered[entry.path] = entry }
+    if gathered[entry.path] == nil { gathered[entry.path] = entry } else { gathered[entry.path]?.merge(entry) }
     return nil
   }
 
@@ -206,40 +309,9 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   private func leave() -> FolderEntry? {
     let level = levels.removeLast()
-    if level.isEmpty, level.role == .open { noteDebris(level.path, isFolder: true) }
+    if level.isEmpty, level.role.isOpenOrPlain { noteDebris(level.path, isFolder: true) }
     if let watched = level.watched { tracker?.didList(watched, fileCount: level.fileCount) }
     if level.role.tool != nil, levels.last?.role.tool == nil { complete = Array(exchange(&gathered, with: [:]).values) }
     return directory?.path == level.path ? directory.take().flatMap { found($0, as: level.role.membership) } : nil
-  }
-}
-
-extension FolderRoot {
-  /// All that is at or below this path, whatever the rules say of it.
-  package func measure(_ path: FolderPath) -> FolderEntry? {
-    var settings = FolderSettings(root: self.path)
-    (settings.unit, settings.tools) = (.depth(1), .off)
-    return FolderWalk(self, FolderRules(settings), from: path, above: .inEntry(Membership(path))).next()
-  }
-
-  /// One file, or a folder without its content.
-  package func entry(_ path: FolderPath, _ status: stat) -> FolderEntry {
-    var entry = FolderEntry(path, times: times(of: status))
-    (entry.isDirectory, entry.diskBytes) = (status.isFolder, status.diskBytes)
-    // The walk itself lists folders and reads tags, so their times count only as writes.
-    if !status.isFile || path.last == UInt8(ascii: "G") && path.lastName.elementsEqual(FolderRules.cacheTag.utf8) {
-      entry.times = FileTimes(modified: entry.times.written, accessed: 0, changed: entry.times.written)
-    }
-    if !status.isFolder { entry.sizeBytes = Int64(status.st_size) }
-    if status.isFile, status.st_nlink > 1 {
-      entry.linked[status.identity.inode] = .init(
-        links: Int(status.st_nlink), sizeBytes: entry.sizeBytes, diskBytes: status.diskBytes)
-    }
-    return entry
-  }
-}
-
-extension FolderRules {
-  package convenience init(_ settings: FolderSettings, includeWins: Bool = false) {
-    self.init(settings, includeWins: includeWins) { fnmatch($0, $1, 0) == 0 }
   }
 }

@@ -12,6 +12,9 @@ package struct Mount: Sendable {
     btrfs, 0xef53, 0x5846_5342, 0x0102_1994, 0x8584_58f6, 0x794c_7630, 0x2fc1_2fc1, 0xf2f5_2010, 0xca45_1a4e, 0x4d44,
     0x2011_bab0, 0x5346_544e, 0x7366_746e, 0x3153_464a, 0x5265_4973, 0x3434, 0xf15f, 0x2405_1905, 0x482b,
   ]
+  /// Btrfs, XFS, ZFS and bcachefs.
+  private static let cloning: Set<UInt32> = [btrfs, 0x5846_5342, 0x2fc1_2fc1, 0xca45_1a4e]
+  private static let overlayMagic: UInt32 = 0x794c_7630
   /// Linux's ST_NOATIME and ST_RELATIME, which the C library defines for GNU sources only.
   private static let (withoutAccessTimes, relative): (UInt, UInt) = (1_024, 4_096)
   private static let maxTableBytes = 64 << 20
@@ -22,9 +25,11 @@ package struct Mount: Sendable {
   package let pool: String
   /// The device in the tables of /proc. `stat` shows others on btrfs and on overlays.
   let device: UInt64
+  /// Nil on any other file system.
+  let overlay: Overlay?
   private let magic: UInt32
 
-  init(of folder: Int32, device shown: UInt64) {
+  init(of folder: Int32, at path: String, device shown: UInt64) {
     // `36 35 98:0 /a /b rw,noatime shared:1 - ext4 /dev/sda1 rw`
     let id = Self.id(of: folder)
     let words = Self.table("/proc/self/mountinfo")?.first { $0.count > 2 && $0[0] == id } ?? []
@@ -32,6 +37,7 @@ package struct Mount: Sendable {
     device = numbers.count == 2 ? leasehold_device(numbers[0], numbers[1]) : shown
     type = words.drop { $0 != "-" }.dropFirst().first?.uppercased() ?? "an unknown file system"
     magic = leasehold_file_system(folder)
+    overlay = magic == Self.overlayMagic ? Overlay(mountInfo: words, root: resolvedPath(path)) : nil
     let project = leasehold_project(folder)
     pool = String(device, radix: 16) + (project == 0 ? "" : "-\(project)")
     var space = statvfs()
@@ -40,6 +46,8 @@ package struct Mount: Sendable {
   }
 
   package var isLocal: Bool { Self.local.contains(magic) }
+  /// Whether `cp` and others copy a file by sharing its blocks, which changes none of its times.
+  package var mayClone: Bool { Self.cloning.contains(magic) }
   /// Each subvolume numbers its own inodes.
   var repeatsInodes: Bool { magic == Self.btrfs }
 

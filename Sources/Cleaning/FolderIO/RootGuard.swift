@@ -55,21 +55,40 @@ package enum RootGuard {
       + "back: let it delete by itself (--max_size), and only listen to its log\(leftover)"
   }
 
-  /// Whether many programs have their caches in this folder.
-  static func isCacheHome(_ root: String) -> Bool { cacheHomes.contains { realPath($0) == root } }
+  /// Whether many programs have their caches in this folder. A home that /etc/passwd lacks shows by its files.
+  package static func isCacheHome(_ root: String) -> Bool {
+    if cacheHomes.contains(where: { realPath($0) == root }) { return true }
+    guard root.hasSuffix("/.cache") else { return false }
+    return [".profile", ".bashrc", ".zshrc", ".ssh"].contains { access("\(root)/../\($0)", F_OK) == 0 }
+  }
 
-  private static let cacheHomes = homes.map { "\($0)/.cache" } + ["XDG_CACHE_HOME"].compactMap(variable)
+  /// Whether this is a home or a folder of the system, in which the files of many programs lie side by side.
+  static func isSharedPlace(_ folder: String) -> Bool {
+    isCacheHome(folder) || placesAtStart.kind(of: folder, isTagged: true) != nil
+  }
+
+  private static let placesAtStart = places
+
+  private static var cacheHomes: [String] {
+    (["HOME"].compactMap(variable) + accounts.map(\.home)).map { "\($0)/.cache" }
+      + ["XDG_CACHE_HOME"].compactMap(variable)
+  }
 
   private static func variable(_ name: String) -> String? { getenv(name).map { String(cString: $0) } }
   private static func text(_ path: String) -> String {
     (try? WholeFile.read(path, maxBytes: maxFileBytes).get())?.pathText ?? ""
   }
 
+  private static let accounts: [(user: uid_t, home: String)] = text("/etc/passwd").split(separator: "\n").compactMap {
+    line in
+    let fields = line.split(separator: ":", omittingEmptySubsequences: false)
+    guard fields.count > 5, let user = uid_t(fields[2]) else { return nil }
+    return (user, String(fields[5]))
+  }
+
+  /// The homes of people.
   private static var homes: [String] {
-    let others = text("/etc/passwd").split(separator: "\n").compactMap { line -> String? in
-      let fields = line.split(separator: ":", omittingEmptySubsequences: false)
-      return fields.count > 5 && uid_t(fields[2]).map { $0 == 0 || people ~= $0 } == true ? String(fields[5]) : nil
-    }
+    let others = accounts.filter { $0.user == 0 || people ~= $0.user }.map(\.home)
     return (["HOME"].compactMap(variable) + others).compactMap(realPath)
   }
 

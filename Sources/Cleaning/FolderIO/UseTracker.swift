@@ -30,7 +30,7 @@ package final class UseTracker {
     var walk = 0
 
     /// Files in a tool's folder are not counted, because several of them may make one entry.
-    var entryCount: Int { role == .open ? fileCount : role.membership?.key == path ? 1 : 0 }
+    var entryCount: Int { role.isOpenOrPlain ? fileCount : role.membership?.key == path ? 1 : 0 }
   }
 
   /// A use is remembered for longer than an eviction waits in the janitor, because its report may be under way.
@@ -125,7 +125,7 @@ package final class UseTracker {
     guard let former = folders[number]?.fileCount else { return }
     folders[number]?.fileCount = fileCount
     extent.files += fileCount - former
-    if folders[number]?.role == .open { extent.entries += fileCount - former }
+    if folders[number]?.role.isOpenOrPlain == true { extent.entries += fileCount - former }
   }
 
   /// A walk of all folders begins.
@@ -191,9 +191,7 @@ package final class UseTracker {
     let path = folder.path.appending(name: event.name)
     if event.has(IN_OPEN), isOwnOpen(path) { return }
     let isOwn = leaves && own.moves.remove(path) != nil
-    // A new folder may have got its signs before it is watched.
-    let isDecisive = (arrives || leaves || event.has(IN_CLOSE_WRITE)) && rules.decisiveNames.contains(event.name)
-    if isDecisive || isFolder && arrives && rules.knowsTools {
+    if mayChangeRoles(event, in: folder) {
       doubted.formUnion(sequence(first: folder.path, next: \.parentPath).prefix(FolderRoot.signDepth))
     }
     guard folder.role.protection == nil else { return }
@@ -217,6 +215,18 @@ package final class UseTracker {
     }
   }
 
+  private func mayChangeRoles(_ event: KernelEvents.Event, in folder: Folder) -> Bool {
+    let arrives = event.has(IN_CREATE | IN_MOVED_TO)
+    // A new folder may have got its signs before it is watched.
+    if arrives, event.has(IN_ISDIR), rules.knowsTools || rules.classifies { return true }
+    // A script in an empty store looks like a project until the blobs come.
+    if arrives, let kept = folder.role.kept, [.sources, .projects, .besideProjects].contains(kept.doubt.kind) {
+      return true
+    }
+    let changes = arrives || event.has(IN_DELETE | IN_MOVED_FROM | IN_CLOSE_WRITE)
+    return changes && rules.isDecisive(event.name)
+  }
+
   private func leave(_ path: [UInt8], isMoved: Bool, isOwn: Bool) {
     guard let number = numbers[path], let folder = folders[number] else { return }
     if let key = folder.role.membership?.key, !isOwn {
@@ -226,14 +236,23 @@ package final class UseTracker {
     drop(number)
   }
 
-  /// Follows a folder that has become a checkout, an entry or a tool's, or is none of these any more.
+  /// Follows a folder that has become a checkout, an entry, a tool's or somebody's data, or is none of these any more.
   private func review(_ path: FolderPath) {
-    guard let former = numbers[path].flatMap({ folders[$0]?.role }),
-      let above = path.isEmpty ? .open : numbers[path.parentPath].flatMap({ folders[$0]?.role }),
-      root.role(of: path, in: above, rules) != former
+    guard let number = numbers[path], let former = folders[number]?.role,
+      let above = path.isEmpty ? .open : numbers[path.parentPath].flatMap({ folders[$0]?.role })
     else { return }
-    if former.tool == nil { hasLostFolders = true }
-    explore(path)
+    let role = root.role(of: path, in: above, rules)
+    switch (former, role) {
+    case _ where role == former: break
+    case (.kept(let before), .kept(let after)) where before.admitsCaches == after.admitsCaches: assign(role, to: number)
+    case (.plain, .plain):
+      // Only a few strays have become entries, or ceased to be. The other files must not count as written.
+      assign(role, to: number)
+      hasLostFolders = true
+    default:
+      if former.tool == nil { hasLostFolders = true }
+      explore(path)
+    }
   }
 
   /// Watches a new folder, or one with a new role. What is in it by now counts as written.

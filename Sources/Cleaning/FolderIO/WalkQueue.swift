@@ -4,8 +4,15 @@ import FolderCore
 import Glibc
 import Synchronization
 
-/// The folders that wait for a thread. A walk gives folders away while few are waiting, so all threads have work until the end.
+/// The work that waits for a thread. A walk gives folders and batches of names away while little is waiting, so all threads have
+/// work until the end.
 package final class WalkQueue: Sendable {
+  private struct State {
+    var waiting: [FolderWalk.Start] = []
+    /// The waiting work, and that which threads are doing.
+    var unfinishedCount = 0
+  }
+
   /// More threads would only wait for the file system's journal.
   private static let maxThreads = 16
 
@@ -13,18 +20,19 @@ package final class WalkQueue: Sendable {
   private let rules: FolderRules
   private let threads = min(Int(leasehold_processors()), maxThreads)
   private let body: @Sendable (AnyIterator<FolderWalk>) -> Void
-  /// `open` also counts the folders that are being walked.
-  private let state = Mutex<(waiting: [(path: FolderPath, above: FolderRules.Role)], open: Int)>(([], 0))
+  private let state = Mutex(State())
   private let changed = DispatchSemaphore(value: 0)
 
   /// `body` runs once on each thread, and must take all the walks that it is given. It may leave a walk unfinished.
   package init(_ root: FolderRoot, _ rules: FolderRules, body: @escaping @Sendable (AnyIterator<FolderWalk>) -> Void) {
-    (self.root, self.rules, self.body) = (root, rules, body)
+    self.root = root
+    self.rules = rules
+    self.body = body
   }
 
   /// Walks the whole root on all processors.
   package func run() {
-    _ = offer([], .open)
+    add(.path([], above: .open))
     let started = (0..<threads).compactMap { _ -> pthread_t? in
       var thread = pthread_t()
       let code = pthread_create(
@@ -41,31 +49,37 @@ package final class WalkQueue: Sendable {
     withExtendedLifetime(self) { for thread in started { pthread_join(thread, nil) } }
   }
 
-  func offer(_ path: FolderPath, _ above: FolderRules.Role) -> Bool {
+  var hasRoom: Bool { state.withLock { $0.waiting.count < threads } }
+
+  func add(_ start: FolderWalk.Start) {
     state.withLock { state in
-      guard state.waiting.count < threads else { return false }
-      state.waiting.append((path, above))
-      state.open += 1
-      changed.signal()
-      return true
+      state.waiting.append(start)
+      state.unfinishedCount += 1
     }
+    changed.signal()
   }
 
   private func work() {
-    var (rules, finished) = (rules.copy(), 0)
+    let rules = rules.copy()
+    var hasWalk = false
     body(
       AnyIterator { [self] in
-        state.withLock { [finished] state in
-          state.open -= finished
-          if finished > 0, state.open == 0 { for _ in 0..<threads { changed.signal() } }
-        }
+        if hasWalk { finishWalk() }
         changed.wait()
-        guard let (path, above) = state.withLock({ $0.waiting.isEmpty ? nil : $0.waiting.removeFirst() }) else {
-          return nil
-        }
-        let walk = FolderWalk(root, rules, from: path, above: above)
-        (walk.queue, finished) = (self, 1)
+        guard let start = state.withLock({ $0.waiting.isEmpty ? nil : $0.waiting.removeFirst() }) else { return nil }
+        let walk = FolderWalk(root, rules, start)
+        walk.queue = self
+        hasWalk = true
         return walk
       })
+  }
+
+  /// After the last one, all threads wake and find nothing.
+  private func finishWalk() {
+    let wasLast = state.withLock { state in
+      state.unfinishedCount -= 1
+      return state.unfinishedCount == 0
+    }
+    if wasLast { for _ in 0..<threads { changed.signal() } }
   }
 }

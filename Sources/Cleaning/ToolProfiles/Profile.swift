@@ -11,7 +11,30 @@ package struct Profile: Sendable {
   package let summary: String
   /// How the tool itself cleans the large parts that have no unit.
   package var ownCleaner: String?
+  /// The files that the tool keeps among its blobs. They stay in every plain folder, because a tool's remote storage has no signs.
+  package var ownFiles = OwnFiles()
   package let layouts: [Layout]
+}
+
+/// Settings, statistics, locks, and files that are being written.
+package struct OwnFiles: Sendable {
+  /// Names of files. A name may begin or end with `*`.
+  package let names: [String]
+  /// Folders that count only in the root.
+  package let rootFolders: [String]
+  /// The names that stay even if a program has reported them, or the user has included them.
+  package let essentialNames: [String]
+  /// The same for paths from the root on. Their last names must be among `names`.
+  package let essentialPaths: [PathPattern]
+
+  package init(
+    names: [String] = [], rootFolders: [String] = [], essentialNames: [String] = [], essentialPaths: [PathPattern] = []
+  ) {
+    self.names = names
+    self.rootFolders = rootFolders
+    self.essentialNames = essentialNames
+    self.essentialPaths = essentialPaths
+  }
 }
 
 /// One kind of folder of a tool. Where such folders lie inside each other, the outer one counts. If several layouts
@@ -36,13 +59,16 @@ package struct Unit: Sendable {
     /// `{self}` in the text stands for the directory's absolute path.
     case ifFile(String, contains: String)
     case ifOtherThan([String])
+    /// The shell script at this path has more than comments.
+    case ifScriptHasCommands(String)
   }
 
   /// Files that refer to the unit, and that the tool would trust after the unit has gone. They are deleted first.
   package enum Pointers: Sendable {
     /// A symbolic link to the unit's name, and the files that have the link's name with one of these suffixes.
     case besideLinks(PathPattern, suffixes: [String])
-    /// A file whose last digest, in Base64 after this text, is the one that the last `names` of the key spell in hex.
+    /// A file with a digest, in Base64 after this text, that the last `names` of the key spell in hex. In a pointer,
+    /// only the last digest counts.
     case digests(PathPattern, after: String, names: Int)
 
     package var pattern: PathPattern {
@@ -68,6 +94,9 @@ package struct Unit: Sendable {
   package var holdsClones = false
   /// The tool uses these files by linking them, which shows only in their change time.
   package var isUsedByLinks = false
+  /// The tool uses this file by cloning it where it can, which changes none of its times. It then reads a file that lists it,
+  /// so the times of that file count.
+  package var listedBy: Pointers?
   /// Only one unit of a layout may have them.
   package var pointers: Pointers?
 }

@@ -3,6 +3,7 @@ import ArgumentParser
 import HostSupport
 import InsightCore
 import NIOHTTP1
+import Primitives
 import SidecarCore
 import TextFormats
 

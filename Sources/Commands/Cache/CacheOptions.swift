@@ -1,4 +1,5 @@
 import ArgumentParser
+import FolderCommands
 import FoundationEssentials
 import Glibc
 import TextFormats

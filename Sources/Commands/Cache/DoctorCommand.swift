@@ -1,4 +1,5 @@
 import ArgumentParser
+import FolderCommands
 import HostSupport
 import InsightCore
 import NIOCore

@@ -1,5 +1,6 @@
 import ArgumentParser
 import NIOHTTP1
+import Primitives
 import SidecarCore
 import TextFormats
 

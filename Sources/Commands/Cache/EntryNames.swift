@@ -32,6 +32,7 @@ struct EntryNames {
     else { return }
     folder = FolderSettings(root: root)
     try folder?.take(["unit", "layout", "tools"].compactMap { name in facts[name].map { (name, $0.plainText) } })
+    folder?.hasExplicitUnit = facts["unit-given"] != nil
   }
 
   var hasFolder: Bool { folder != nil }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import NIOHTTP1
+import Primitives
 import SidecarCore
 import TextFormats
 

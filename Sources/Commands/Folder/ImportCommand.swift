@@ -1,6 +1,7 @@
 import Adapters
 import ArgumentParser
 import CacheSidecar
+import FolderCommands
 import FolderCore
 import FolderIO
 import Glibc
@@ -34,18 +35,7 @@ struct ImportCommand: AsyncParsableCommand {
   var rate: Int = 20_000
   @Option(help: ArgumentHelp("Save the progress in this file, and continue from there.", valueName: "file"))
   var state: String?
-  @Option(
-    help: ArgumentHelp(
-      "Leave out files of this name, or below folders of it: '*.txt', 'logs/', 'ab/*.txt' (repeatable).",
-      valueName: "glob"))
-  var exclude: [String] = []
-  @Option(
-    help: ArgumentHelp(
-      "Include files of this name although they look like the cache program's own, such as stats* or tmp/ (repeatable).",
-      valueName: "glob"))
-  var include: [String] = []
-  @Flag(help: "The time of the last write counts as the last use, in a bucket too. Reads do not count.")
-  var ignoreAtime = false
+  @OptionGroup var folder: FolderOptions
   @Flag(help: "Say what would be registered, register nothing.")
   var dryRun = false
 
@@ -54,6 +44,9 @@ struct ImportCommand: AsyncParsableCommand {
   func validate() throws {
     try bucket.validate(root: root)
     if rate < 0 { throw ValidationError("--rate must be 0 or more") }
+    if folder.unit.defaultValueDescription != "file" {
+      throw ValidationError("an import registers files, so its only --unit is file; `leasehold watch` has the others")
+    }
   }
 
   mutating func run() async throws {
@@ -72,6 +65,7 @@ struct ImportCommand: AsyncParsableCommand {
     var feed = try feed(store, after: FolderPath(names: after), progress)
     try await register(&feed, owners, position, progress)
     progress.finish(feed.skipped, isInterrupted: stopRequested.load(ordering: .relaxed), isDryRun: dryRun)
+    if let doubt = feed.skipped.doubt { progress.complain(doubt) }
     if let path = feed.skipped.foreign.first, let advice = try JanitorLayout(layout).advice(forPath: path) {
       progress.complain(advice)
     }
@@ -82,14 +76,13 @@ struct ImportCommand: AsyncParsableCommand {
 
   private func feed(_ store: BucketClient?, after: FolderPath, _ progress: ImportProgress) throws -> any ImportFeed {
     var settings = FolderSettings(root: root ?? "")
-    (settings.layout, settings.excluded, settings.included, settings.ignoresTimes) = (
-      layout, exclude, include, ignoreAtime
-    )
+    settings.layout = layout
+    try folder.apply(to: &settings)
     if store == nil { settings.anchorExcludedPaths() }
     let rules = FolderRules(settings, includeWins: true)
     if let store { return try BucketListing(store, rules, after: after.isEmpty ? nil : Bytes(after)) }
     let root = try FolderRoot(path: settings.root)
-    if !ignoreAtime, root.mount.recording == .never {
+    if !folder.ignoresTimes, root.mount.recording == .never {
       progress.complain(
         "\(root.path) is mounted with noatime, so reads leave no trace: all files count as used now (--ignore-atime: when written)"
       )

@@ -117,7 +117,10 @@ final class ImportProgress {
       parts.append("\(Figures.count(Int64(passed.leftOut.count))) left out, not blobs (such as \(first.printable))")
     }
     var text = parts.joined(separator: ", ") + ", in \(Figures.duration(seconds: seconds))"
-    if due > 0 { text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go at once" }
+    if due > 0 {
+      text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go as soon as the window and "
+      text += "the jitter of their leases have passed too"
+    }
     if isInterrupted { text = "interrupted: " + text + "; run it again to continue" }
     if isDryRun { Console.complain(text) } else { line(text) }
   }

@@ -1,6 +1,7 @@
 import Adapters
 import ArgumentParser
 import CacheSidecar
+import FolderCommands
 import FolderCore
 import FolderIO
 import Glibc
@@ -52,23 +53,12 @@ struct JanitorCommand: ParsableCommand {
       "With --s3: report uses from the bucket's server access logs, which the store delivers to this place. The cache's policy "
         + "needs late=2d.", valueName: "bucket[/prefix]"))
   var accessLog: String?
-  @Option(
-    help: "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects.")
-  var unit: String = "file"
-  @Option(
-    help: ArgumentHelp("Never delete this path, or files and folders of this name (repeatable).", valueName: "glob"))
-  var exclude: [String] = []
-  @Option(
-    help: ArgumentHelp(
-      "Adopt files of this name although they look like the cache program's own (repeatable).", valueName: "glob"))
-  var include: [String] = []
+  @OptionGroup var rules: FolderOptions
   @Option(
     help: "With --adopt-every: whether the caches of known tools are cleaned by their own units: auto, on or off.")
   var tools = "auto"
   @Flag(help: "With --unit: a directory may go with the source checkouts in it.")
   var deleteCheckouts = false
-  @Flag(help: "A newer access or change time does not count as use; a newer modification time does.")
-  var ignoreTimes = false
   @Flag(help: "Keep folders that become empty, for a server that does not create folders.")
   var keepFolders = false
   @Flag(help: "The cache was emptied on purpose: the files of its present entries may be absent.")
@@ -91,7 +81,9 @@ struct JanitorCommand: ParsableCommand {
       throw ValidationError("\(store) has neither a trash nor folders: leave out --grace and --keep-folders")
     }
     if exec != nil, adoptEvery != nil { throw ValidationError("--adopt-every needs --root or --s3") }
-    if root == nil, unit != "file" || !(exclude + include).isEmpty || ignoreTimes || deleteCheckouts {
+    let hasPatterns = !rules.exclude.isEmpty || !rules.include.isEmpty
+    if root == nil, rules.unit.defaultValueDescription != "file" || hasPatterns || rules.ignoresTimes || deleteCheckouts
+    {
       throw ValidationError("--unit, --exclude, --include, --delete-checkouts and --ignore-times need --root")
     }
     if root == nil, events.count > 1 {
@@ -133,12 +125,14 @@ struct JanitorCommand: ParsableCommand {
       name, verbose, emptied ? wallMilliseconds() : nil
     )
     var folder = program.folder
-    (folder.layout, folder.excluded, folder.included) = (try JanitorLayout(layout).description, exclude, include)
-    (folder.keepsFolders, folder.ignoresTimes, folder.isDryRun) = (keepFolders, ignoreTimes, dryRun)
-    (folder.deletesCheckouts, folder.adopts) = (deleteCheckouts, adoptEvery != nil)
+    folder.layout = try JanitorLayout(layout).description
+    folder.keepsFolders = keepFolders
+    folder.isDryRun = dryRun
+    folder.deletesCheckouts = deleteCheckouts
+    folder.adopts = adoptEvery != nil
     do {
-      try folder.take(
-        [("grace", grace), ("unit", unit), ("tools", tools)] + (adoptEvery.map { [("adopt-every", $0)] } ?? []))
+      try rules.apply(
+        to: &folder, with: [("grace", grace), ("tools", tools)] + (adoptEvery.map { [("adopt-every", $0)] } ?? []))
     } catch {
       throw CommandFailure("--\(error.field): \(error.detail)")
     }

@@ -1,4 +1,5 @@
 import CacheSidecar
+import FolderCore
 import Janitors
 import NIOHTTP1
 import Primitives
@@ -46,7 +47,8 @@ struct ShareOwners {
   func oldCount(in batch: ImportBatch) -> Int {
     guard let policy = owners.first?.policy else { return 0 }
     return zip(batch.lines, batch.idleMilliseconds).count {
-      $1 >= policy.ttlMilliseconds(for: $0.key) && !policy.refs.mayBeNeeded($0.key)
+      let hasExpired = Retention.hasExpired(idleMilliseconds: $1, ttlMilliseconds: policy.ttlMilliseconds(for: $0.key))
+      return hasExpired && !policy.refs.mayBeNeeded($0.key)
     }
   }
 

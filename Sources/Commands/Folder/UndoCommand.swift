@@ -1,8 +1,10 @@
 import ArgumentParser
+import FolderCommands
 import FolderCore
 import FolderIO
 import Glibc
 import HostSupport
+import Primitives
 import SidecarCore
 
 struct UndoCommand: ParsableCommand {

@@ -37,7 +37,8 @@ struct CacheSetup {
     } catch { throw SidecarPlan.Fault(error) }
     // A rule for tmp/ says that this folder has entries.
     let prefixes = policy.rules.map(\.prefix)
-    folder?.included += ProgramFiles.folders.filter { name in prefixes.contains { $0.hasPrefix(Bytes(name)) } }.map {
+    folder?.included += ProgramFiles.all.folders.filter { name in prefixes.contains { $0.hasPrefix(Bytes(name)) } }.map
+    {
       "/" + $0
     }
     self.folder = folder

@@ -1,4 +1,5 @@
 import CacheSidecar
+import FolderCommands
 import FolderCore
 import FolderIO
 import HostSupport

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CacheSidecar
+import FolderCommands
 import FoundationEssentials
 import PKI
 import Settings

@@ -1,4 +1,5 @@
 import FolderCleaner
+import FolderCommands
 import FolderCore
 import HostSupport
 import Janitors
@@ -27,41 +28,43 @@ enum FirstPass {
     // Where uses may come from other machines, the watch says so and lets nothing expire.
     let cleaners = try folders.compactMap(\.setup.folder).map { try FolderCleaner($0, progress: cleaningProgress) }
       .filter { $0.folder.root.mount.isLocal || $0.folder.rules.settings.kernel == .on }
-    let limits = CleaningLimits(
+    let limits = CleaningRun.Limits(
       ttlMilliseconds: max(policy.ttlMilliseconds, Limits.minAdoptedLeaseMilliseconds),
       maxBytes: policy.size?.highBytes,
-      minFreeBytes: policy.freeSpace?.bytes)
-    var affected: [FolderCleaner] { cleaners.filter { $0.totals.going.entries > 0 } }
+      minFree: policy.freeSpace)
+    let cleaning = CleaningRun(cleaners, limits)
+    var affected: [FolderCleaner] { cleaners.filter { $0.report.deleted.entries > 0 } }
     func show(isDone: Bool) {
       for preview in affected.map({ FolderPreview($0, policy, isDone: isDone) }) {
         for line in [preview.summary] + preview.lines { Console.say(line) }
       }
     }
-    ProgressLine.show { limits.plan(cleaners) }
     if asks {
-      ProgressLine.show { for cleaner in cleaners { cleaner.preview() } }
+      ProgressLine.show { cleaning.preview(awaitsApproval: true) }
       if affected.isEmpty { return [:] }
       show(isDone: false)
       Console.say("These first deletions cannot be undone. With --grace, they go through the trash.")
       Console.say(WatchConsole.question)
       guard WatchConsole.awaitAnswer() else { throw WatchConsole.refusal }
+      cleaning.approve()
     }
-    CleanCommand.stopAtSignals()
-    let isFruitless = ProgressLine.show { limits.delete(cleaners) }
-    if asks { CleanReport(isJSON: false, write: Console.say).show(affected, isDone: true) } else { show(isDone: true) }
-    return Dictionary(
-      uniqueKeysWithValues: affected.map {
-        ($0.folder.root.path, (sentence($0.totals, policy), isFruitless ? $0.totals.going.bytes : 0))
-      })
+    CleaningSignals.handle()
+    ProgressLine.show { cleaning.delete() }
+    if asks { ReportPrinter(.headline, write: Console.say).show(affected, isDone: true) } else { show(isDone: true) }
+    var results: [String: (sentence: String, fruitlessBytes: Int64)] = [:]
+    for cleaner in affected {
+      let fruitlessBytes = cleaning.hasFreedLittle ? cleaner.report.deleted.bytes : 0
+      results[cleaner.folder.root.path] = (sentence(cleaner.report, policy), fruitlessBytes)
+    }
+    return results
   }
 
-  private static func sentence(_ totals: CleaningTotals, _ policy: CachePolicy) -> String {
-    let (time, ttl) = (
-      TimestampText.text(milliseconds: wallMilliseconds()), DurationText.text(milliseconds: policy.ttlMilliseconds)
-    )
-    return
-      "The first pass deleted \(Figures.count(totals.going.entries, "entry")) (\(Figures.bytes(totals.going.bytes))) at \(time): "
-      + "\(Figures.count(totals.expired.entries)) unused for \(ttl), and \(Figures.count(totals.going.entries - totals.expired.entries)) for space. "
+  private static func sentence(_ report: CleaningReport, _ policy: CachePolicy) -> String {
+    let time = TimestampText.text(milliseconds: wallMilliseconds())
+    let ttl = DurationText.text(milliseconds: policy.ttlMilliseconds)
+    let forSpace = report.deleted.entries - report.expired.entries
+    return "The first pass deleted \(report.deleted.text("entry")) at \(time): "
+      + "\(Figures.count(report.expired.entries)) unused for \(ttl), and \(Figures.count(forSpace)) for space. "
       + "It kept no names. If this file existed then, it was one of them."
   }
 }

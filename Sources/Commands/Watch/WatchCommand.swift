@@ -1,5 +1,6 @@
 import ArgumentParser
 import CacheSidecar
+import FolderCommands
 import FolderCore
 import FolderIO
 import Glibc
@@ -20,20 +21,13 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   @Argument(help: ArgumentHelp("The caches' folders. The flags apply to each.", valueName: "dir"))
   var folders: [String]
+  /// Only a TTL that the user has typed replaces an override.
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
   var ttl = Defaulted(standard: DurationText.text(milliseconds: CachePolicy.defaultTTLMilliseconds))
-  @Option(help: ArgumentHelp("Above this size, such as 100GB, delete the least recently used.", valueName: "size"))
-  var maxSize: String?
-  @Option(help: ArgumentHelp("The same while less of the disk is free: 10% or 50GB.", valueName: "size"))
-  var minFree: String?
+  @OptionGroup var space: SpaceOptions
   @Option(help: ArgumentHelp("The same while fewer of the disk's inodes are free: 5%.", valueName: "percent"))
   var minFreeInodes: String?
-  @Option(
-    help: "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects.")
-  var unit = "file"
-  @Option(
-    help: ArgumentHelp("Never delete this path, or files and folders of this name (repeatable).", valueName: "glob"))
-  var exclude: [String] = []
+  @OptionGroup var rules: FolderOptions
   @Option(
     help: ArgumentHelp(
       "How long a deleted entry stays in the trash, where `leasehold undo` restores it.", valueName: "duration"))
@@ -61,15 +55,6 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   enum Downtime: String, ExpressibleByArgument, CaseIterable { case count, pause }
 
-  /// Knows whether the user has typed the value. Only such a TTL replaces an override.
-  struct Defaulted: ExpressibleByArgument {
-    let given: String?
-    let defaultValueDescription: String
-
-    init(standard: String) { (given, defaultValueDescription) = (nil, standard) }
-    init(argument: String) { (given, defaultValueDescription) = (argument, argument) }
-  }
-
   /// A holiday does not empty the cache, but an abandoned folder empties in the end.
   private static let defaultPause: [CachePolicy.Setting] = [("silence", "1d"), ("max-silence", "30d")]
 
@@ -79,7 +64,9 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     if uninstall, install || dryRun {
       throw ValidationError("--uninstall cannot be combined with --install or --dry-run")
     }
-    for (flag, value, example) in [("--max-size", maxSize, "1.5GB"), ("--min-free", minFree, "10% or 1.5GB")] {
+    for (flag, value, example) in [
+      ("--max-size", space.maxSize, "1.5GB"), ("--min-free", space.minFree, "10% or 1.5GB"),
+    ] {
       guard let value, FreeSpaceFloor(text: String(value.prefix { $0 != ";" })) == nil else { continue }
       throw ValidationError("\(flag) '\(value)' is not a valid size (example: \(example))")
     }
@@ -100,8 +87,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       }) {
         throw CommandFailure("\(root) or its data is inside \(outer): name only one of them", code: .usage)
       }
-      let (setup, given) = try setup(of: watch.cache, root: root)
-      return try WatchedFolder(root, watch, setup, given: given + exclude.map { ("exclude", $0) })
+      let (setup, given) = try setup(of: watch, root: root)
+      return try WatchedFolder(root, watch, setup, given: given)
     }
     guard install else { return _ = try await watch(all) }
     try await WatchUnit.install(all, arguments: unitArguments(all)) { try await watch(all) }
@@ -116,7 +103,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let wantsTrash =
       (grace.given != nil || set.contains { $0.hasPrefix("grace=") }) && all[0].setup.folder?.graceMilliseconds != 0
     let passes = try FirstPass.run(wantsTrash ? [] : all.filter(FirstPass.applies), asks: !yes)
-    if cleaningProgress.isStopped.load(ordering: .relaxed) { return false }
+    if cleaningProgress.isStopped { return false }
     if all.allSatisfy(\.hasData) { Allocator.returnFreedMemory() } else { Allocator.keepFreedMemory() }
     let (termination, hangUps) = (await Termination.listen(), await ReloadRequests.listen())
     defer { extendLifetime(hangUps) }
@@ -164,25 +151,29 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   /// This command as it has to be run from another working directory.
   private func unitArguments(_ all: [WatchedFolder]) -> [String] {
     let paths = all.flatMap { folder in
-      let patterns = folder.setup.folder?.excluded.filter { !exclude.contains($0) } ?? []
+      let patterns = folder.setup.folder?.excluded.filter { !rules.exclude.contains($0) } ?? []
       return patterns.compactMap { $0 == "*" ? folder.root : $0.hasPrefix("/") ? folder.root + $0 : nil }
     }
     var options: [(String, String?)] = [
-      ("ttl", ttl.given), ("max-size", maxSize), ("min-free", minFree), ("min-free-inodes", minFreeInodes),
-      ("unit", unit),
+      ("ttl", ttl.given), ("max-size", space.maxSize), ("min-free", space.minFree), ("min-free-inodes", minFreeInodes),
       ("grace", grace.given), ("cache", cache), ("data-dir", dataDir.map(FileAccess.absolute)),
     ]
-    options += (exclude + paths).map { ("exclude", $0) }
+    // See `WatchUnit.hasDefaultAsFlag`.
+    options.append(rules.unit.given == "file" ? ("set", "unit=file") : ("unit", rules.unit.given))
+    options.append(("set", rules.ignoresTimes ? "ignore-times=true" : nil))
+    options += (rules.exclude + paths).map { ("exclude", $0) }
+    options += rules.include.map { ("include", $0) }
     options += set.map { ("set", $0) }
     return ["watch"] + all.map(\.root) + [dryRun ? "--dry-run" : "--yes"]
       + options.compactMap { name, value in value.map { "--\(name)=\($0)" } }
   }
 
   /// The cache's settings, and those among them that the user has given.
-  private func setup(of name: String, root: String) throws -> (CacheSetup, given: [CachePolicy.Setting]) {
-    let size = [("high", maxSize), ("free", minFree), ("free-inodes", minFreeInodes)]
+  private func setup(of watch: LocalWatch, root: String) throws -> (CacheSetup, given: [CachePolicy.Setting]) {
+    let size = [("high", space.maxSize), ("free", space.minFree), ("free-inodes", minFreeInodes)]
       .compactMap { name, value in value.map { "\(name)=\($0)" } }
-    var given: [CachePolicy.Setting] = [("unit", unit), ("grace", grace.defaultValueDescription)]
+    var given: [CachePolicy.Setting] = [("grace", grace.defaultValueDescription)]
+    if let unit = rules.unit.given, !WatchUnit.hasDefaultAsFlag(watch) { given.insert(("unit", unit), at: 0) }
     if let ttl = ttl.given { given.append(("ttl", ttl)) }
     if !size.isEmpty { given.append(("size", size.joined(separator: ";"))) }
     for setting in set {
@@ -194,13 +185,26 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let pause = Self.defaultPause.filter { standard in !given.contains { $0.key == standard.key || $0.key == "silence" }
     }
     var base = FolderSettings(root: root)
-    (base.excluded, base.isDryRun) = (exclude, dryRun)
-    for text in exclude
+    base.isDryRun = dryRun
+    rules.applyPatternsAndTimes(to: &base)
+    for text in rules.exclude
     where folders.count == 1 && text.contains("/") && base.pathBelowRoot(text) == nil && realPath(text) != nil {
       Console.say("\(text) is outside of the folder, so --exclude takes it as a pattern below \(root).")
     }
-    do { return (try CacheSetup(name, given.filter { $0 != ("silence", "off") } + pause, base: base), given) } catch {
-      throw CommandFailure(error.description, code: .usage)
-    }
+    do {
+      let setup = try CacheSetup(watch.cache, given.filter { $0 != ("silence", "off") } + pause, base: base)
+      return (setup, recorded(given))
+    } catch { throw CommandFailure(error.description, code: .usage) }
+  }
+
+  /// The settings as the next start compares them. Earlier releases have recorded the default unit too.
+  private func recorded(_ given: [CachePolicy.Setting]) -> [CachePolicy.Setting] {
+    var settings = given
+    if !given.contains(where: { $0.key == "unit" }) { settings.insert(("unit", "file"), at: 0) }
+    if given.contains(where: { $0 == ("unit", "file") }) { settings.append(("unit-given", "true")) }
+    settings += rules.exclude.map { ("exclude", $0) }
+    settings += rules.include.map { ("include", $0) }
+    if rules.ignoresTimes { settings.append(("ignore-times", "true")) }
+    return settings
   }
 }

@@ -1,4 +1,5 @@
 import CacheSidecar
+import FolderCommands
 import Glibc
 import Janitors
 import Synchronization
@@ -57,13 +58,18 @@ final class WatchConsole: JanitorProgram.Owner {
     }
   }
 
-  func show(_ preview: FolderPreview, isFirst: Bool) {
+  func wantsPreview(isFirst: Bool) -> Bool {
+    if hadFirstPass { return false }
     // A job in the background would be stopped when it reads.
     let hasPerson = isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO))
     // A separate janitor may have kept the folder so far, or the data may be lost. Only a person is asked then.
-    let isNews = isFirst || hasPerson && !hasAgreed && (watch[.agreed] == nil || folder.flags.haveChanged)
-    let lines = hadFirstPass ? [] : [preview.summary] + (isNews ? preview.lines : [])
-    if isNews, preview.deletesAtOnce, !hadFirstPass, !options.yes, !options.dryRun {
+    let hasNewFlags = watch[.agreed] == nil || folder.flags.haveChanged
+    return isFirst || hasPerson && !hasAgreed && hasNewFlags
+  }
+
+  func show(_ preview: FolderPreview, wasWanted: Bool) {
+    let lines = hadFirstPass ? [] : [preview.summary] + (wasWanted ? preview.lines : [])
+    if wasWanted, preview.deletesAtOnce, !options.yes, !options.dryRun {
       return state.withLock { $0 = .waiting(lines) }
     }
     for line in lines { Console.say(line) }

@@ -1,4 +1,5 @@
 import CacheSidecar
+import FolderCommands
 import HostSupport
 import Primitives
 import Settings

@@ -1,4 +1,5 @@
 import CLinux
+import FolderCommands
 import FolderCore
 import FolderIO
 import HostSupport

@@ -1,8 +1,10 @@
+import FolderCommands
 import FolderCore
 import FolderIO
 import FoundationEssentials
 import Glibc
 import HostSupport
+import Primitives
 
 /// The systemd user unit of a `leasehold watch`.
 enum WatchUnit {
@@ -18,6 +20,14 @@ enum WatchUnit {
   /// False without systemd.
   static var isMachineStopping: Bool {
     (try? ChildProcess.output(of: ["systemctl", "is-system-running"]))?.text == "stopping"
+  }
+
+  /// Release 0.4 wrote `--unit=file` into each unit, also where the user had given none. That is not the user's word on the folder.
+  static func hasDefaultAsFlag(_ watch: LocalWatch) -> Bool {
+    let flag = "--unit=file"
+    guard (try? Invocation.arguments())?.contains(flag) == true, let name = watch[.unit] else { return false }
+    let text = try? WholeFile.text("\(folder)/\(name)", maxBytes: Limits.maxConfigFileBytes)
+    return text?.contains(quoted(flag)) == true
   }
 
   /// Replaces the units that these folders have. `confirm` asks the usual questions while none of them runs.

@@ -1,3 +1,4 @@
+import FolderCommands
 import FolderCore
 import FolderIO
 import Glibc

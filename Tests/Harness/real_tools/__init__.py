@@ -12,6 +12,8 @@ class Case:
 
     `old` has about 4 MB that `hot` does not use, and `hot` has a package of 100 files, most of which its command never opens."""
 
+    # The name of the profile that knows the tool.
+    profile = None
     is_in_ci = False
     # The tool's own command, if Leasehold has to leave the unused bytes to it.
     own_cleaner = None

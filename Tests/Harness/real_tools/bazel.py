@@ -43,6 +43,8 @@ def archive_of(files):
 
 
 class Bazel(BuildCase):
+    profile = "Bazel"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

@@ -36,6 +36,7 @@ def crate(name):
 
 
 class Cargo(PackageCase):
+    profile = "cargo"
     # The ends of the names of a project's crates.
     kinds = ("_sys",)
 

@@ -10,6 +10,7 @@ MAIN = '#include <stdio.h>\nint main(void) { for (unsigned i = 0; i < sizeof dat
 
 
 class Ccache(BuildCase):
+    profile = "ccache"
     packages = {"ccache": "ccache", "gcc": "gcc"}
     program = "ccache"
 

@@ -15,6 +15,7 @@ EMPTY_LISTS = "cmake_minimum_required(VERSION 3.20)\nproject(app NONE)\n"
 
 
 class CMakeWithNinja(BuildCase):
+    profile = "CMake"
     flags = ("--unit", "projects")
     packages = {"cmake": "cmake", "ninja": "ninja-build", "gcc": "gcc"}
     generator = "Ninja"

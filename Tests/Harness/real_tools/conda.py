@@ -9,6 +9,7 @@ from real_tools.served_case import PROJECTS, InstallerCase, as_json, as_tar, bel
 
 
 class Conda(InstallerCase):
+    profile = "conda"
     tool, version, place = "conda", "26", ".conda"
 
     def __init__(self, site):

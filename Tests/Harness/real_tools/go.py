@@ -10,6 +10,8 @@ def module(name):
 
 
 class Go(PackageCase):
+    profile = "Go"
+
     def __init__(self, site):
         super().__init__(site)
         self.builds, self.modules = site.home / ".cache/go-build", site.home / "go/pkg/mod"

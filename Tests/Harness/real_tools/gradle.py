@@ -16,6 +16,8 @@ tasks.register("parts", Copy) {
 
 
 class Gradle(BuildCase):
+    profile = "Gradle"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

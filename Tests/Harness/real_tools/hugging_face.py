@@ -16,6 +16,8 @@ print(folder)
 
 
 class HuggingFace(ServedCase):
+    profile = "Hugging Face"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

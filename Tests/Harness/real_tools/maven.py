@@ -27,6 +27,7 @@ def publish(registry, group, name, version, files):
 
 
 class Maven(BuildCase):
+    profile = "Maven"
     packages = {"mvn": "maven"}
 
     def __init__(self, site):

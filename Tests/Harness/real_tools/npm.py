@@ -9,6 +9,8 @@ from real_tools.package_case import PROJECTS, PackageCase, numbered, payload, ta
 
 
 class Npm(PackageCase):
+    profile = "npm"
+
     def __init__(self, site):
         super().__init__(site)
         write(site.home, {".npmrc": f"registry={self.registry.url}\naudit=false\nfund=false\nupdate-notifier=false\n"})

@@ -13,6 +13,8 @@ def wheel(project):
 
 
 class Pip(InstallerCase):
+    profile = "pip"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

@@ -11,6 +11,8 @@ BROWSERS = {"hot": ("firefox", "firefox/firefox"), "old": ("webkit", "pw_run.sh"
 
 
 class Playwright(ServedCase):
+    profile = "Playwright"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

@@ -6,6 +6,8 @@ from real_tools.served_case import PROJECTS, InstallerCase
 
 
 class Pnpm(InstallerCase):
+    profile = "pnpm"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

@@ -17,6 +17,8 @@ def build_wheel(folder, *_, **__):
 
 
 class PreCommit(Pip):
+    profile = "pre-commit"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

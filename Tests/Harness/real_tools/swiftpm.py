@@ -16,6 +16,7 @@ RELEASE = 'cd "$0"; git init -q; git add .; git -c user.name=test -c user.email=
 
 
 class SwiftPM(BuildCase):
+    profile = "SwiftPM"
     flags = ("--unit", "projects")
     packages = {"git": "git"}
 

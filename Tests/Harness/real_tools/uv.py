@@ -8,6 +8,8 @@ from real_tools.package_case import PackageCase, numbered, payload, write, zippe
 
 
 class Uv(PackageCase):
+    profile = "uv"
+
     def __init__(self, site):
         super().__init__(site)
         with shared_cache():

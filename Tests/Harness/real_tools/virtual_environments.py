@@ -7,6 +7,7 @@ from real_tools.pip import Pip
 
 
 class VirtualEnvironments(Pip):
+    profile = "virtual environments"
     place = ".virtualenvs"
 
     def __init__(self, site):

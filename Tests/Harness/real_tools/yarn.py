@@ -6,6 +6,7 @@ from real_tools.served_case import PROJECTS, InstallerCase
 
 
 class YarnClassic(InstallerCase):
+    profile = "Yarn"
     version, place, secret = "1", ".cache/yarn", "v99/unknown"
 
     def __init__(self, site):

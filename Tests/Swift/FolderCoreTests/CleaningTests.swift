@@ -25,12 +25,12 @@ import Testing
   func order(needed: Int64) {
     var order = UseOrder()
     for number in Int64(0)..<5_000 {
-      order.add(
-        FolderEntry(Array("f\(number)".utf8), times: FileTimes(modified: 0, accessed: number % 5, changed: 0)), bytes: 1
-      )
+      let entry = FolderEntry(Array("f\(number)".utf8), times: FileTimes(modified: 0, accessed: number % 5, changed: 0))
+      order.add(UseOrder.Rank(entry), .init(folderBytes: 1))
     }
-    let (rank, taken) = (order.lowestRank { order.bytes(through: $0) >= needed }, min(needed, 5_000))
-    #expect(order.bytes(through: rank) == taken)
+    let rank = order.lowestRank { order.gain(through: $0).folderBytes >= needed }
+    let taken = min(needed, 5_000)
+    #expect(order.gain(through: rank).folderBytes == taken)
     #expect(rank?.usedMilliseconds == (taken == 0 ? nil : (taken - 1) / 1_000))
   }
 }

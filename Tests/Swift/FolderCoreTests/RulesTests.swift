@@ -42,7 +42,8 @@ import Testing
   func checkouts(mark: String) throws {
     let path = Array("x".utf8)
     for unit in ["unit=file", "unit=depth=2"] {
-      #expect(try rules(unit).role(ofFolder: path, in: .open) { $0 == mark } == .leftOut(.checkout))
+      let rules = try rules(unit)
+      #expect(rules.role(ofFolder: path, in: .open, ListedFolder(files: [mark], rules: rules)) == .leftOut(.checkout))
     }
     #expect(
       try rules("unit=depth=1").protection(ofPart: path, of: Membership(path), isFolder: true, isOrdinary: true) {
@@ -62,9 +63,9 @@ import Testing
     let places = ProtectedPlaces(homes: [("/u", userDirs)], variable: { variables[$0] }, resolve: { $0 })
     let refused = [
       "/", "/usr/lib", "/u", "/u/Dokumente", "/u/Documents/tax", "/u/conf/app", "/u/data", "/u/.local/state", "/big",
-      "/big/My Music/a",
+      "/big/My Music/a", "/srv/ci/.ssh", "/srv/ci/.config/app", "/u/.aws", "/u/.kube",
     ]
-    let accepted = ["/u/.cache", "/u/data/pnpm/store", "/u/Documents2", "/srv/c", "/big/cache"]
+    let accepted = ["/u/.cache", "/u/data/pnpm/store", "/u/Documents2", "/srv/c", "/big/cache", "/u/.kube/cache/http"]
     #expect((refused + accepted).filter { places.kind(of: $0, isTagged: false) != nil } == refused)
     #expect(places.kind(of: "/u/Documents/app/target", isTagged: true) == nil)
   }

@@ -21,7 +21,7 @@ import Testing
     Row("unused", nil) { _ in },
     Row("excluded", .keep(.protected(.excluded))) { $0.entry.protection = .excluded },
     Row("a checkout", .keep(.protected(.holdsCheckout))) { $0.entry.protection = .holdsCheckout },
-    Row("pinned after its eviction", .keep(.pinned), .keep(.pinned), nil) { $0.demand.isPinned = true },
+    Row("pinned after its eviction", .keep(.pinned), .keep(.pinned), nil) { $0.request.isPinned = true },
     Row("in a read-only folder", .keep(.undeletable("denied"))) { $0.entry.obstacle = "denied" },
     Row("opened just now", .keep(.opened), .keep(.opened), nil) { $0.hasUnreportedUse = true },
     Row("its report is under way", .keep(.opened), .keep(.opened), nil) { $0.reportedUseMilliseconds = 9 * day },
@@ -54,13 +54,13 @@ import Testing
 
   @Test("Each fact has its verdict, and nothing goes that is not due", arguments: rows)
   func table(_ row: Row) {
-    func verdict(_ cause: Demand.Cause?) -> Verdict {
+    func verdict(_ cause: DeletionRequest.Cause?) -> Verdict {
       let entry = FolderEntry([1], times: FileTimes(modified: Self.day, accessed: Self.day, changed: Self.day))
-      var facts = EntryFacts(entry, Demand(cause, lastUseMilliseconds: Self.day), now: 10 * Self.day)
+      var facts = EntryFacts(entry, DeletionRequest(cause, lastUseMilliseconds: Self.day), now: 10 * Self.day)
       row.change(&facts)
       return facts.verdict
     }
-    for (cause, wanted) in zip([Demand.Cause.expired, .space, .request], row.verdicts) {
+    for (cause, wanted) in zip([DeletionRequest.Cause.expired, .space, .request], row.verdicts) {
       #expect(verdict(cause) == wanted ?? .delete(cause))
     }
     #expect(verdict(nil).reason != nil && verdict(.reportedGone).reason != nil)

@@ -25,7 +25,7 @@ import Testing
       "a": nil, "CVS/blob": nil, "hg": .checkout, "cvs": .checkout, "bare": .checkout, "out": .symbolicLink,
       "pipe": .specialFile,
     ]
-    #expect(try tree.protections() == wanted)
+    #expect(try tree.protections("file") == wanted)
   }
 
   @Test("Only a file with the signature is a cache tag, and a tag does not give up sources")
@@ -50,7 +50,8 @@ import Testing
     let entry = try #require(try tree.walk("depth=1").first)
     #expect(entry.sizeBytes == 5 + 100_000 + 1 << 30 && entry.inodes == 4 && entry.linked.isEmpty)
     #expect((100_000..<200_000).contains(entry.diskBytes))
-    #expect(entry.times.idleMilliseconds(.byUse, .daily, at: entry.times.changed) < FileTimes.dayMilliseconds)
+    #expect(
+      Retention(now: entry.times.changed, recording: .daily).idleMilliseconds(of: entry) < FileTimes.dayMilliseconds)
   }
 
   @Test("Several threads find what one finds, also in a folder of several batches", arguments: ["file", "depth=2"])
@@ -58,7 +59,7 @@ import Testing
     let tree = try Tree(
       """
       for n in $(seq 40); do f $n/a $n/deep/er/b; done; f 7/.git/HEAD; mkdir flat big big/.hg
-      seq -f flat/%0100g 1500 | xargs touch; seq -f big/%0100g 1500 | xargs touch
+      seq -f flat/%0200g 15000 | xargs touch; seq -f big/%0100g 1500 | xargs touch
       """)
     let found = Mutex<[String]>([])
     WalkQueue(try FolderRoot(path: tree.path), FolderRules(try tree.settings(unit))) { walks in
@@ -66,6 +67,13 @@ import Testing
       found.withLock { $0 += paths }
     }.run()
     let (parallel, single) = (found.withLock { $0 }, try tree.walk(unit).map(\.path.pathText))
-    #expect(Set(parallel).symmetricDifference(single) == [] && parallel.count == (unit == "file" ? 1_580 : 41))
+    #expect(Set(parallel).symmetricDifference(single) == [] && parallel.count == (unit == "file" ? 15_080 : 41))
+  }
+
+  @Test("A folder below the deepest level is named at once, and the rest is walked")
+  func depth() throws {
+    let deepest = String(repeating: "d/", count: FolderRules.maxDepth)
+    let tree = try Tree("f top \(deepest)last \(deepest)d/d/lost")
+    #expect(try tree.protections() == ["top": nil, "\(deepest)last": nil, "\(deepest)d": .tooDeep])
   }
 }

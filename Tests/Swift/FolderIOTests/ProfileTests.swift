@@ -39,7 +39,7 @@ import ToolProfiles
   private func expire(_ path: FolderPath, in folder: CacheFolder, as name: String) async -> Verdict? {
     var verdict: Verdict?
     _ = await holdsInTime {
-      let removal = folder.remove(path, Demand(.expired, lastUseMilliseconds: .max), as: name)
+      let removal = folder.remove(path, DeletionRequest(.expired, lastUseMilliseconds: .max), as: name)
       verdict = if case .stays(let facts) = removal { facts.verdict } else { nil }
       return verdict != .wait(.held)
     }
@@ -139,7 +139,7 @@ import ToolProfiles
     let folder = try CacheFolder(tree.settings(below: "/c/registry"))
     try folder.beginDeleting()
     let unit = Array("src/i/a".utf8)
-    _ = folder.remove(unit, Demand(.expired, lastUseMilliseconds: .max), as: "1")
+    _ = folder.remove(unit, DeletionRequest(.expired, lastUseMilliseconds: .max), as: "1")
     #expect(!folder.root.lacks(unit))
     try tree.run(": >end")
     #expect(await expire(unit, in: folder, as: "1") == nil)

@@ -27,7 +27,11 @@ import Testing
 
   @Test(
     "In a checkout that is not understood, only a folder with a cache tag is accepted",
-    arguments: ["mkdir .hg", "mkdir .svn", "mkdir .jj", "f .git/HEAD .git/index", "echo 'gitdir: /gone' >.git"])
+    arguments: [
+      "mkdir .hg", "mkdir .svn", "mkdir .jj", "f .git/HEAD .git/index", "echo 'gitdir: /gone' >.git",
+      "git init -q; git -c user.name=a -c user.email=a@b commit -qm 1 --allow-empty; rm -f .git/index",
+      "git init -q; git -c user.name=a -c user.email=a@b commit -qm 1 --allow-empty; git pack-refs --all; rm -f .git/index",
+    ])
   func unknown(checkout: String) throws {
     let tree = try Tree("\(checkout); f src/main.c; tag target")
     #expect(RootGuard.refusal(of: try tree.settings(below: "/src"))?.contains("cannot be read") == true)

@@ -28,19 +28,19 @@ final class Tree {
     try #require(status == 0, "\(script)")
   }
 
-  func settings(_ unit: String = "file", below: String = "") throws -> FolderSettings {
+  func settings(_ unit: String? = nil, below: String = "") throws -> FolderSettings {
     var settings = FolderSettings(root: path + below)
-    try settings.take([("unit", unit)])
+    try settings.take(unit.map { [("unit", $0)] } ?? [])
     return settings
   }
 
-  func walk(_ unit: String = "file", after: String = "") throws -> [FolderEntry] {
+  func walk(_ unit: String? = nil, after: String = "") throws -> [FolderEntry] {
     let walk = FolderWalk(try FolderRoot(path: path), FolderRules(try settings(unit)))
     walk.sortedAfter = Array(after.utf8)
     return walk.filter { $0.protection != .notAnEntry }
   }
 
-  func protections(_ unit: String = "file") throws -> [String: Protection?] {
+  func protections(_ unit: String? = nil) throws -> [String: Protection?] {
     Dictionary(uniqueKeysWithValues: try walk(unit).map { ($0.path.pathText, $0.protection) })
   }
 }

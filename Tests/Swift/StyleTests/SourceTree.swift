@@ -11,7 +11,9 @@ struct SourceTree {
     /// The line count of `wc`.
     var lineCount: Int { text.utf8.count { $0 == UInt8(ascii: "\n") } }
     /// The target's name, from `Sources/PRODUCT/NAME/…` or `Tests/Swift/NAME/…`. The program and its commands have no product.
-    var target: String { String(path.split(separator: "/")[["leasehold", "Commands"].contains(product) ? 1 : 2]) }
+    var target: String {
+      String(path.split(separator: "/")[["leasehold", "leasehold-lite", "Commands"].contains(product) ? 1 : 2])
+    }
     var product: String { String(path.split(separator: "/")[1]) }
     var isSource: Bool { path.hasPrefix("Sources/") }
   }

@@ -68,6 +68,24 @@ struct WallTests {
       Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"])
   }
 
+  @Test("The small program needs only the folders' own code, and no library but the parser of arguments")
+  func lite() {
+    let targets = Self.reached(from: "leasehold-lite")
+    #expect(
+      targets == [
+        "CommandSupport", "FolderCleaner", "FolderCommands", "FolderCore", "FolderIO", "Primitives", "SystemCalls",
+        "TextFormats",
+        "ToolProfiles",
+      ])
+    let lines = targets.flatMap { Self.sources[$0, default: []] }.flatMap {
+      $0.lines.filter { $0.hasPrefix("import ") }
+    }
+    let others = Set(lines.map { String($0.dropFirst("import ".count)) }).subtracting(targets)
+    let ofToolchain: Set = ["Dispatch", "FoundationEssentials", "Glibc", "Synchronization"]
+    let ownHeaders: Set = ["CChecksum", "CFolders", "CLinux", "CPrefetch"]
+    #expect(others.subtracting(ofToolchain).subtracting(ownHeaders) == ["ArgumentParser", "DequeModule"])
+  }
+
   @Test(
     "A cache's folder is listed in one place, and changed in three",
     arguments: [

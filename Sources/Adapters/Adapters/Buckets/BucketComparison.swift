@@ -99,7 +99,7 @@ struct BucketComparison {
     let entry = reconciliation.match(pathHash(object.key.array))
     let components = client.place.components(of: object.key)
     guard !layout.needsFileHeads, let key = layout.key(of: components, head: { [] }),
-      entry != nil || (!ProgramFiles.contains(FolderPath(names: components)) && index.policy?.owns(key) == true)
+      entry != nil || (!ProgramFiles.all.contains(FolderPath(names: components)) && index.policy?.owns(key) == true)
     else { return nil }
     census.entries += 1
     census.bytes += object.sizeBytes

@@ -109,7 +109,8 @@ struct LogFollower {
     }
     let living = try await clearance.living(among: uses.map(\.use.object))
     let others = uses.map(\.use).filter { use in
-      !living.contains(use.object) && !ProgramFiles.contains(FolderPath(names: client.place.components(of: use.object)))
+      !living.contains(use.object)
+        && !ProgramFiles.all.contains(FolderPath(names: client.place.components(of: use.object)))
     }
     let look = try await client.survey(others.map(\.object))
     let now = wallMilliseconds()

@@ -45,6 +45,8 @@ package final class FolderMonitor {
   let index: IndexClient
   let host: (any JanitorHost)?
   var firstAge = FileTimes.Age.byArrival
+  /// Whether the first scan has to find out what would be deleted at once.
+  var wantsPreview = false
   /// False until the owner has agreed. Such evictions would outlast a "no".
   var mayEvictForSpace = true {
     didSet { host?.link.usage.withLock { $0.isMeasured = mayEvictForSpace && result != nil } }

@@ -8,32 +8,20 @@ import SidecarCore
 /// Reconciles a folder with its entries, in short steps. It reads the entries, walks the folder, and reads the entries again
 /// if some had no file. Only differences go to the sidecar.
 final class FolderScan {
-  struct Amount: CustomStringConvertible {
-    var entries: Int64 = 0
-    var bytes: Int64 = 0
-
-    mutating func add(_ more: Int64) { (entries, bytes) = (entries + 1, bytes + more) }
-    var description: String {
-      "\(Figures.count(entries, "entry")) (\(Figures.bytes(bytes)))"
-    }
-  }
-
   struct Result {
-    /// By the tool's name.
-    var tools: [String: (all: Amount, due: Amount)] = [:]
+    /// Its deletions are filled only for a preview.
+    var report = CleaningReport()
+    var delayed = LeaseForecast.Delayed()
     var entries: Int64 = 0
     var bytes: Int64 = 0
-    /// What the entries count towards the size limit, and the part of it that cannot be freed.
+    /// What the entries count towards the size limit.
     var usedBytes: Int64 = 0
-    var stuckBytes: Int64 = 0
     var inodes: Int64 = 0
     var known: Int64 = 0
     var absent: Int64 = 0
     var unreadable: Int64 = 0
     /// Known entries that only their access or change times have renewed.
     var touched: Int64 = 0
-    /// What the verdict lets go now. `arrived` counts those that came into the folder within their TTL.
-    var due: (entries: Int64, bytes: Int64, arrived: Int64) = (0, 0, 0)
   }
 
   private enum Phase {
@@ -50,22 +38,29 @@ final class FolderScan {
   private(set) var result = Result()
   private unowned let monitor: FolderMonitor
   private let folder: CacheFolder
-  private let age: FileTimes.Age
-  private let begunAt = wallMilliseconds()
+  private let begunAt: Int64
+  private var retention: Retention
+  /// Nil unless somebody waits for a preview.
+  private var forecast: LeaseForecast?
+  /// A folder that stays, while its size is being measured.
+  private var measured: (entry: FolderEntry, walk: FolderWalk)?
   private var phase = Phase.reading(after: Bytes())
   private var reconciliation: Reconciliation
   private var evidence: RootEvidence
   private var liveCount = 0
   /// See `JanitorHost.downSince`; nil after the first scan, and if the times need not be asked.
   private let downSince: Int64?
-  /// A backup has set access times that may hide a read since then.
+  /// A read since then may have left no trace, or a backup may have overwritten it.
   private var hasHiddenReads = false
   /// New entries of several files. They are adopted last, with the newest use among the entries of their files.
   private var adoptions: [FolderPath: FolderNews] = [:]
 
   init(for monitor: FolderMonitor) {
     (self.monitor, folder, evidence) = (monitor, monitor.folder, monitor.program.evidence)
-    age = monitor.result == nil ? monitor.firstAge : .byArrival
+    begunAt = wallMilliseconds()
+    retention = folder.root.retention(by: folder.rules.settings, at: begunAt)
+    retention.age = monitor.result == nil ? monitor.firstAge : .byArrival
+    forecast = monitor.result == nil && monitor.wantsPreview ? LeaseForecast(folder) : nil
     downSince = monitor.result == nil && monitor.host?.wasOff == false ? monitor.host?.downSince : nil
     reconciliation = Reconciliation(expectedEntries: Int(monitor.result?.entries ?? 0))
   }
@@ -89,16 +84,16 @@ final class FolderScan {
       let page = try monitor.index.ask(.entries(after: after))
       for entry in page.entries { expect(entry) }
       guard page.next.isEmpty else { return phase = .reading(after: page.next) }
-      phase = .walking(folder.beginScan(), monitor.host?.link.rules() ?? CacheRules(policy: page.policy))
+      let walk = folder.beginScan()
+      // Later scans need no times from the past, because the kernel has reported each use.
+      if monitor.result == nil { walk.traces = ReadTraces(folder.root, folder.rules.settings, oldBefore: begunAt) }
+      phase = .walking(walk, monitor.host?.link.rules() ?? CacheRules(policy: page.policy))
     case .walking(let walk, let rules):
-      for _ in 0..<Self.namesPerStep { if let entry = walk.step() { take(entry, rules) } }
-      guard walk.isAtEnd else { return }
-      folder.endScan()
-      if adopts {
-        monitor.debris = walk.debris.filter {
-          $0.times.changed <= begunAt - rules.policy.ttlMilliseconds(for: Bytes($0.path))
-        }
+      for _ in 0..<Self.namesPerStep {
+        if measured != nil { measure() } else if let entry = walk.step() { take(entry, rules) }
       }
+      guard walk.isAtEnd, measured == nil else { return }
+      endWalk(walk, rules.policy)
       phase = reconciliation.hasMissing ? .forgetting(after: Bytes()) : .done
     case .forgetting(let after):
       let page = try monitor.index.ask(.entries(after: after))
@@ -107,6 +102,23 @@ final class FolderScan {
     case .done: break
     }
     if isDone { monitor.changes += exchange(&adoptions, with: [:]).values }
+  }
+
+  private func endWalk(_ walk: FolderWalk, _ policy: CachePolicy) {
+    folder.endScan()
+    retention.ttlMilliseconds = policy.ttlMilliseconds
+    if var forecast = forecast.take() {
+      forecast.finish(policy, retention, in: &result.report)
+      result.delayed = forecast.delayed
+    }
+    guard adopts else { return }
+    // Nobody was asked about these, so they age from their arrival.
+    var byArrival = retention
+    byArrival.age = .byArrival
+    monitor.debris = walk.debris.filter { debris in
+      byArrival.ttlMilliseconds = policy.ttlMilliseconds(for: Bytes(debris.path))
+      return byArrival.isDue(emptyFolderOrLink: debris.times)
+    }
   }
 
   private func expect(_ entry: FolderAnswer.Entry) {
@@ -143,25 +155,30 @@ final class FolderScan {
     let known = entry.protection == nil ? reconciliation.match(pathHash(entry.path)) : nil
     // nginx has the key inside the file, which is read only if the key is needed.
     lazy var key = try? monitor.layout.key(at: found.path, in: folder.root)
-    var demand = Demand(known?.isDue == true ? .expired : nil, lastUseMilliseconds: .max)
-    if let known, known.isLive, adopts { demand.lastUseMilliseconds = known.usedUntilMilliseconds }
+    var request = DeletionRequest(known?.isDue == true ? .expired : nil, lastUseMilliseconds: .max)
+    if let known, known.isLive, adopts { request.lastUseMilliseconds = known.usedUntilMilliseconds }
+    var leaseMilliseconds: Int64 = 0
+    retention.ttlMilliseconds = rules.policy.ttlMilliseconds
     if entry.protection == nil, known == nil {
       // In other layouts, a file without a key belongs to the cache's program.
       if key == nil { entry.protection = monitor.layout == .plain ? .longPath : .notAnEntry }
       guard key.map(rules.policy.owns) != false else { return }
-      if let key { demand.cause = adopt(entry, as: key) >= rules.policy.ttlMilliseconds(for: key) ? .expired : nil }
+      if let key {
+        retention.ttlMilliseconds = rules.policy.ttlMilliseconds(for: key)
+        if let due = retention.due(entry) { request = due.request }
+        leaseMilliseconds = adopt(entry, as: key, rules.policy)
+      }
     }
-    if demand.cause != nil, let key { demand.isPinned = rules.isPinned(key) }
-    let isPreview = monitor.host != nil && monitor.result == nil
-    let facts = folder.facts(about: entry, demand, checksProcesses: isPreview && demand.cause != nil)
+    if request.cause != nil, let key { request.isPinned = rules.isPinned(key) }
+    let facts = folder.facts(about: entry, request, checksProcesses: forecast != nil && request.cause != nil)
     folder.scanned(facts)
-    if let protection = entry.protection {
-      return result.unreadable += KeepReason.protected(protection).explanation.mark == .fault ? 1 : 0
-    }
-    count(facts, isKnown: known != nil, rules.policy)
+    if let protection = entry.protection { return leave(entry, protection, rules.policy) }
+    let usedBytes = count(facts.entry, isKnown: known != nil, rules.policy)
+    if forecast != nil { predict(facts, known, bytes: usedBytes, leaseMilliseconds: leaseMilliseconds) }
     if monitor.host != nil, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
     guard adopts, let known, known.isLive else { return }
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
+    if entry.times.hidesReads { hasHiddenReads = true }
     let isUsed = [.written, .touched(.access), .touched(.change)].contains(facts.verdict.reason)
     if let idle = isUsed ? 0 : idleIfReadUnseen(facts), let key {
       monitor.changes.append(FolderNews(key, .touched, idleMilliseconds: idle))
@@ -169,6 +186,45 @@ final class FolderScan {
     if entry.sizeBytes != known.sizeBytes, let key {
       monitor.changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes))
     }
+  }
+
+  /// The size of a folder that stays matters for a preview, and where it may be what keeps a limit out of reach.
+  private func leave(_ entry: FolderEntry, _ protection: Protection, _ policy: CachePolicy) {
+    let reason = KeepReason.protected(protection)
+    if reason.explanation.mark == .fault { result.unreadable += 1 }
+    let hasLimit = policy.ownSize != nil || policy.freeSpace != nil
+    let needsSize = forecast != nil || hasLimit && entry.tool?.hasNoEntries == true
+    if needsSize, entry.isUnmeasuredFolder {
+      measured = (entry, folder.root.measuringWalk(entry.path))
+    } else {
+      result.report.keep(entry, because: reason, retention)
+    }
+  }
+
+  /// Takes one step in the folder that is being measured.
+  private func measure() {
+    guard var entry = measured?.entry, let walk = measured?.walk, let protection = entry.protection else { return }
+    if let whole = walk.step() { entry.diskBytes = whole.diskBytes }
+    guard walk.isAtEnd else { return }
+    result.report.keep(entry, because: .protected(protection), retention)
+    measured = nil
+  }
+
+  /// `leaseMilliseconds` is the first lease of an entry that was not known.
+  private func predict(_ facts: EntryFacts, _ known: Reconciliation.Known?, bytes: Int64, leaseMilliseconds: Int64) {
+    let entry = facts.entry
+    if case .delete = facts.verdict {
+      guard leaseMilliseconds > Limits.minAdoptedLeaseMilliseconds else {
+        let due = Retention.Due(reason: .expired, request: facts.request)
+        forecast?.expire(DueEntry(entry, due), bytes: bytes, retention, in: &result.report)
+        return
+      }
+      forecast?.delay(bytes: bytes, byMilliseconds: leaseMilliseconds)
+    } else if known == nil {
+      result.report.keep(entry, because: retention.reasonNotDue(entry), retention)
+    }
+    let rank = UseOrder.Rank(entry, lastUseMilliseconds: known?.usedUntilMilliseconds)
+    forecast?.keep(bytes: bytes, rank: folder.isStuck(entry) ? nil : rank)
   }
 
   /// Under `relatime`, a read within a day of the last recorded one leaves no trace. If that day reaches into the downtime, the
@@ -182,27 +238,30 @@ final class FolderScan {
     return nil
   }
 
-  /// Returns for how long it has been unused.
-  private func adopt(_ entry: FolderEntry, as key: Bytes) -> Int64 {
-    let recording = folder.rules.settings.ignoresTimes ? nil : folder.root.mount.recording
-    let idle = entry.times.idleMilliseconds(entry.age(age), recording, at: wallMilliseconds())
+  /// Returns the length of its first lease.
+  private func adopt(_ entry: FolderEntry, as key: Bytes, _ policy: CachePolicy) -> Int64 {
+    // A scan may take long, and the sidecar counts the idle time back from the report.
+    let idle = retention.idleMilliseconds(of: entry, at: wallMilliseconds())
     let news = FolderNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)
     if adopts, entry.membership == nil { monitor.changes.append(news) } else if adopts { adoptions[entry.path] = news }
-    return idle
+    guard forecast != nil else { return 0 }
+    var terms = policy.terms(for: key)
+    terms.idleMilliseconds = idle
+    return terms.grantedMilliseconds
   }
 
-  private func count(_ facts: EntryFacts, isKnown: Bool, _ policy: CachePolicy) {
-    let (entry, bytes) = (facts.entry, folder.links.diskBytes(of: facts.entry))
-    let used = monitor.countsLengths(policy) ? min(bytes, entry.sizeBytes) : bytes
-    (result.entries, result.inodes) = (result.entries + 1, result.inodes + entry.inodes)
-    (result.bytes, result.usedBytes) = (result.bytes &+ entry.sizeBytes, result.usedBytes + used)
+  /// Returns what the entry counts towards the size limit.
+  private func count(_ entry: FolderEntry, isKnown: Bool, _ policy: CachePolicy) -> Int64 {
+    let diskBytes = folder.links.diskBytes(of: entry)
+    let usedBytes = monitor.countsLengths(policy) ? min(diskBytes, entry.sizeBytes) : diskBytes
+    result.entries += 1
+    result.inodes += entry.inodes
+    result.bytes &+= entry.sizeBytes
+    result.usedBytes += usedBytes
+    result.report.count(entry, bytes: usedBytes)
     if !folder.links.knows(entry) { monitor.hasNewLinks = true }
-    if isKnown || entry.times.changed > begunAt - (adopts ? 0 : Self.reportMilliseconds) { result.known += 1 }
-    let tool = entry.tool?.profile.name
-    if let tool { result.tools[tool, default: (Amount(), Amount())].all.add(used) }
-    guard case .delete = facts.verdict else { return result.stuckBytes += folder.isStuck(entry) ? used : 0 }
-    if let tool { result.tools[tool]?.due.add(used) }
-    let hasArrived = entry.times.changed > begunAt - policy.ttlMilliseconds
-    result.due = (result.due.entries + 1, result.due.bytes + used, result.due.arrived + (hasArrived ? 1 : 0))
+    let mayBeUnderWay = entry.times.changed > begunAt - (adopts ? 0 : Self.reportMilliseconds)
+    if isKnown || mayBeUnderWay { result.known += 1 }
+    return usedBytes
   }
 }

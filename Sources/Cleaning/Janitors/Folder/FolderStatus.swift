@@ -22,6 +22,9 @@ struct FolderStatus {
   private var scanned: (all: Int64, touched: Int64) = (0, 0)
   private var verdicts: (all: Int64, touched: Int64) = (0, 0)
   private var tools: [Notice] = []
+  private var doubts: [Notice] = []
+  /// What the last scan has found to stay.
+  private var kept = KeptGroups()
   private var said: Set<String> = []
 
   init(_ folder: CacheFolder, report: @escaping (String) -> Void) {
@@ -31,6 +34,7 @@ struct FolderStatus {
     census.settings = [
       "unit": settings.unit.text, "layout": settings.layout, "tools": folder.rules.knowsTools ? "on" : "off",
     ]
+    if settings.hasExplicitUnit, settings.unit == .file { census.settings["unit-given"] = "true" }
     if settings.kernel != .off { census.settings["sweeps"] = settings.sweeps.rawValue }
   }
 
@@ -42,9 +46,27 @@ struct FolderStatus {
     (census.adopts, census.comparedAtMilliseconds, scanned) = (adopts, wallMilliseconds(), (found.known, found.touched))
     (census.entries, census.bytes, census.known) = (found.entries, found.bytes, found.known)
     (census.absent, census.unreadable) = (found.absent, found.unreadable)
-    tools = found.tools.sorted { $0.key < $1.key }.map {
-      Notice("well", "\(census.root): \($0.key) has \($0.value.all)", remedy: "")
+    tools = found.report.amountsByTool.map {
+      Notice("well", "\(census.root): \($0.tool) has \($0.amount.text("entry"))", remedy: "")
     }
+    kept = found.report.kept
+    doubts = doubtedPaths(in: found.report)
+  }
+
+  /// What stays for lack of evidence: the largest folders one by one, and the others in one line.
+  private func doubtedPaths(in report: CleaningReport) -> [Notice] {
+    let text = ReportText(report, root: census.root)
+    let groups = report.kept.byFolder.filter { $0.reason.doubt != nil }
+    let (large, trifles) = ReportText.separateTrifles(of: groups)
+    var notices = large.map { group in
+      let sentence = "\(text.sentence(about: group, naming: text.absolute)); that is \(Figures.bytes(group.bytes))"
+      return Notice("note", sentence, remedy: group.reason.explanation.remedy)
+    }
+    if let first = trifles.first {
+      let sentence = "\(census.root): nothing shows that these are caches, so they stay: \(text.names(of: trifles))"
+      notices.append(Notice("note", sentence, remedy: first.reason.explanation.remedy))
+    }
+    return notices
   }
 
   /// Recent verdicts weigh more.
@@ -62,7 +84,8 @@ struct FolderStatus {
     }
     census.keptByTimes = [scanned, verdicts].map { $1 >= WalkOrder.minFiles && 2 * $1 > $0 ? $1 : 0 }.max() ?? 0
     if census.comparedAtMilliseconds != nil {
-      census.notices = tools + keptPaths + cautions + (link.flatMap(size).map { [$0] } ?? [])
+      let limits = [link.flatMap(size), link.flatMap(limitOutOfReach)].compactMap(\.self)
+      census.notices = tools + doubts + keptPaths + cautions + limits
     }
     for notice in census.notices where notice.mark != "well" {
       sayOnce("\(notice.text); \(notice.remedy)", topic: notice.remedy)
@@ -117,6 +140,26 @@ struct FolderStatus {
       remedy: "choose another limit to count blocks, as du does")
   }
 
+  /// Says so if what stays for lack of evidence, or is left to its tool, defeats a limit.
+  private func limitOutOfReach(_ link: FolderLink) -> Notice? {
+    let policy = link.rules().policy
+    let keptBytes = kept.undecidedBytes
+    let limit: String
+    if let marks = policy.ownSize, kept.defeat(limitBytes: marks.highBytes, entryBytes: link.usedBytes) {
+      limit = "size limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
+    } else if keptBytes >= ReportText.trifleBytes, let floor = policy.freeSpace, let disk = folder.root.space,
+      disk.freeBytes + link.usedBytes < floor.bytes(ofDisk: disk.totalBytes)
+    {
+      limit = "minimum free space of \(floor.shortText)"
+    } else {
+      return nil
+    }
+    return Notice(
+      "fault",
+      "\(census.root): the \(limit) cannot be kept, because \(Figures.bytes(keptBytes)) are not known to be a cache, and stay",
+      remedy: "move that data away or let its own program clean it; if its files are independent, give --unit file")
+  }
+
   /// Why uses may go unreported; nil if the kernel reports all, or none.
   func trackingFault(_ error: SystemError?) -> HearingFault? {
     if let error {
@@ -141,9 +184,9 @@ struct FolderStatus {
   /// What would keep the entry if it expired now, and the reads that have not counted.
   func explain(_ question: FolderLink.Question, _ layout: JanitorLayout) -> [String] {
     var sentences: [String] = []
-    let demand = Demand(.expired, lastUseMilliseconds: question.lastUseMilliseconds)
+    let request = DeletionRequest(.expired, lastUseMilliseconds: question.lastUseMilliseconds)
     if let path = try? layout.path(of: question.key), let entry = folder.finder.entry(path),
-      let reason = folder.facts(about: entry, demand, checksProcesses: true).verdict.reason
+      let reason = folder.facts(about: entry, request, checksProcesses: true).verdict.reason
     {
       sentences.append(reason.sentence(about: folder.root.shown(path)) + ".")
     }

@@ -132,7 +132,7 @@ extension Janitor {
     }
     let walk = FolderWalk(folder.root, folder.rules)
     walk.sortedAfter = []
-    let blob = walk.first { $0.protection == nil && !ProgramFiles.contains($0.path) }
+    let blob = walk.first { $0.protection == nil && !ProgramFiles.all.contains($0.path) }
     text += blob.map { "; a file that is there: \(folder.root.shown($0.path))" } ?? "; the folder is empty"
     return text + ". Nothing is acknowledged until one is found: correct the flags, or mount the disk. If somebody has "
       + "emptied the cache, start the janitor once with --emptied"

@@ -199,10 +199,10 @@ package struct Janitor: EvictionWorker {
     let path: FolderPath
     do { path = try layout.path(of: key) } catch { return refuse(event, error.description, &reply) }
     let busySince = busy.removeValue(forKey: event.sequence)?.since ?? now
-    let demand = Demand(
+    let request = DeletionRequest(
       event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
       isPinned: monitor?.host?.link.rules().isPinned(key) == true)
-    switch folder.remove(path, demand, as: name) {
+    switch folder.remove(path, request, as: name) {
     case .moved(let entry):
       noteFound(key, &reply, now)
       noteMoved(entry, as: name, for: event)
@@ -379,7 +379,7 @@ package struct Janitor: EvictionWorker {
 }
 
 extension EvictEvent {
-  fileprivate var cause: Demand.Cause {
+  fileprivate var cause: DeletionRequest.Cause {
     isDeletedByCache ? .reportedGone : reason == .expired ? .expired : reason == .size ? .space : .request
   }
 }

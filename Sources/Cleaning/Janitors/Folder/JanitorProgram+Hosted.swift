@@ -9,7 +9,9 @@ extension JanitorProgram {
   /// The person who has started `leasehold watch`.
   package protocol Owner: Sendable {
     /// `isFirst`: no janitor has worked in this folder before.
-    func show(_ preview: FolderPreview, isFirst: Bool)
+    func wantsPreview(isFirst: Bool) -> Bool
+    /// If no preview was wanted, only its summary is valid.
+    func show(_ preview: FolderPreview, wasWanted: Bool)
     /// Whether files may be deleted. It is asked again until it says yes, and must not wait.
     func agrees() -> Bool
   }
@@ -37,6 +39,7 @@ extension JanitorProgram {
     let monitor = try FolderMonitor(self, folder, host: host, report: control.report)
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
     if isFirst { monitor.firstAge = owner == nil && !isDryRun ? .new : .byUse }
+    monitor.wantsPreview = owner?.wantsPreview(isFirst: isFirst) ?? false
     defer { monitor.finish() }
     monitor.mayEvictForSpace = owner == nil || isDryRun
     func tick(until isReached: () -> Bool) -> Bool {
@@ -51,7 +54,7 @@ extension JanitorProgram {
     // The trash marks a folder whose first start is over, so it is made only afterwards.
     if isFirst || owner != nil {
       guard tick(until: { monitor.result != nil }), let result = monitor.result else { return }
-      owner?.show(FolderPreview(result, of: folder, host.link.rules().policy), isFirst: isFirst)
+      owner?.show(FolderPreview(result, of: folder, host.link.rules().policy), wasWanted: monitor.wantsPreview)
     }
     guard tick(until: { !isDryRun && owner?.agrees() != false }) else { return }
     monitor.mayEvictForSpace = true

@@ -45,6 +45,8 @@ package struct SkippedFiles {
   package private(set) var foreign: (count: Int, first: String?) = (0, nil)
   /// Files of the cache program's own, checkouts, and what the user has excluded.
   package private(set) var leftOut: (count: Int, first: String?) = (0, nil)
+  /// The first path that was left out for lack of evidence, with the reason and the remedy.
+  package private(set) var doubt: String?
   package private(set) var links = 0
   /// Sockets, devices and other file systems.
   package private(set) var others = 0
@@ -54,6 +56,9 @@ package struct SkippedFiles {
 
   /// Without a protection, the file has no key.
   package mutating func add(_ path: FolderPath, _ protection: Protection?) {
+    if doubt == nil, let protection, case let reason = KeepReason.protected(protection), reason.doubt != nil {
+      doubt = "\(path.pathText) is left out because \(reason.explanation.text); \(reason.explanation.remedy)"
+    }
     switch protection {
     case nil: foreign = (foreign.count + 1, foreign.first ?? path.pathText)
     case .notAnEntry: break

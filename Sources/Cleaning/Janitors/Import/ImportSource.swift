@@ -9,7 +9,7 @@ package struct ImportSource: ImportFeed {
   private let root: FolderRoot
   private let walk: FolderWalk
   private let layout: JanitorLayout
-  private let recording: FileTimes.Recording?
+  private let retention: Retention
   private let report: (String) -> Void
 
   /// `report` gets a line for each folder and file that cannot be read.
@@ -19,7 +19,8 @@ package struct ImportSource: ImportFeed {
     (self.root, self.report, walk, layout) = (
       root, report, FolderWalk(root, rules), try JanitorLayout(rules.settings.layout)
     )
-    recording = rules.settings.ignoresTimes ? nil : root.mount.recording
+    retention = root.retention(by: rules.settings)
+    walk.traces = ReadTraces(root, rules.settings, oldBefore: retention.nowMilliseconds)
     walk.sortedAfter = after
   }
 
@@ -33,8 +34,7 @@ package struct ImportSource: ImportFeed {
         let key = isFile ? try layout.key(at: entry.path, in: root) : nil
         if isFile, key == nil { entry.protection = nil }
         if entry.protection == nil, let key {
-          batch.add(
-            key, sizeBytes: entry.sizeBytes, idleMilliseconds: entry.times.idleMilliseconds(.byUse, recording, at: now))
+          batch.add(key, sizeBytes: entry.sizeBytes, idleMilliseconds: retention.idleMilliseconds(of: entry, at: now))
           continue
         }
       } catch { entry.protection = error.isAbsence ? .notAnEntry : .unreadable(error.description) }

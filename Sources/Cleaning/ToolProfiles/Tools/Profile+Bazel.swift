@@ -5,6 +5,7 @@ extension Profile {
     manifests: ["MODULE.bazel", "WORKSPACE", "WORKSPACE.bazel"],
     summary: "an output base; an install base; a download in the repository cache",
     ownCleaner: "`--repo_contents_cache_gc_max_age`, for unpacked repositories",
+    ownFiles: OwnFiles(rootFolders: ["gc", "tmp"]),
     layouts: [
       // This folder may also be given as `--disk_cache`.
       Layout(

@@ -2,6 +2,10 @@ extension Profile {
   static let ccache = Profile(
     name: "ccache", triedWith: "4.7, 4.14", places: ["$CCACHE_DIR", "$XDG_CACHE_HOME/ccache", "~/.ccache"],
     summary: "a result or a manifest",
+    ownFiles: OwnFiles(
+      names: ["*.alive", "*.lock", "*.tmp", "*.tmp.*", ".cleaned", "stats*", "tmp.*"], rootFolders: ["lock", "tmp"],
+      essentialNames: ["ccache.conf"],
+      essentialPaths: (0...4).map { "\(String(repeating: "{level:1}/", count: $0))stats" }),
     layouts: [Layout(signs: ccacheSigns, units: (2...4).flatMap(ccacheUnits))])
 
   /// Only the local cache has tags one level down. A small one may lack the folder `0`. Under another name it is a plain

@@ -6,6 +6,7 @@ extension Profile {
     manifests: ["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"],
     summary: "a file of the local build cache",
     ownCleaner: "Gradle's daily cleanup, which `settings.caches` in a script in `init.d` adjusts",
+    ownFiles: OwnFiles(names: ["*.failed", "*.lock", "*.part", "cache.properties"], essentialNames: ["gc.properties"]),
     layouts: [
       gradleLayout(in: "caches/build-cache-1/", signs: [["=.gradle"], ["caches/journal-1"], ["caches/modules-2"]]),
       gradleLayout(in: "build-cache-1/", signs: [["modules-2/files-2.1"]]),

@@ -13,7 +13,12 @@ extension Profile {
   /// pnpm downloads a package again if one of its files is missing. It remembers which folders it has made, so empty ones stay.
   /// `links` stays, because projects have symbolic links into it.
   private static func pnpmUnits(in prefix: String) -> [Unit] {
-    ["", "-exec"].map { Unit(parts: ["\(prefix)v10/files/{start:2}/{rest:126}\($0)"], isUsedByLinks: true) }
-      + [Unit(parts: ["\(prefix)v10/index/{start:2}/{package}.json"])]
+    let index: PathPattern = "\(prefix)v10/index/{start:2}/{package}.json"
+    let files = ["", "-exec"].map { ending in
+      Unit(
+        parts: ["\(prefix)v10/files/{start:2}/{rest:126}\(ending)"], isUsedByLinks: true,
+        listedBy: .digests(index, after: #""integrity":"sha512-"#, names: 2))
+    }
+    return files + [Unit(parts: [index])]
   }
 }

@@ -1,10 +1,17 @@
 extension Profile {
   static let virtualEnvironments = Profile(
     name: "virtual environments", triedWith: "Python 3.11", places: ["$WORKON_HOME", "~/.virtualenvs"],
-    manifests: ["pyproject.toml", "setup.py", "requirements.txt"],
-    summary: "a whole environment, unless it also holds sources",
+    // The last two are among virtualenvwrapper's hooks, which lie beside its environments and hold the user's settings.
+    manifests: ["pyproject.toml", "setup.py", "requirements.txt", "premkvirtualenv", "postmkvirtualenv"],
+    summary: "a whole environment, unless it also holds sources or an edited hook",
     // Each start of the environment's Python opens `pyvenv.cfg`.
-    layouts: [Layout(signs: [["pyvenv.cfg"]], whole: Unit(keeps: [.ifOtherThan(installedNames)]))])
+    layouts: [Layout(signs: [["pyvenv.cfg"]], whole: Unit(keeps: [.ifOtherThan(installedNames)] + editedHooks))])
+
+  /// virtualenvwrapper writes these scripts with nothing but comments.
+  private static let editedHooks = [
+    "preactivate", "postactivate", "predeactivate", "postdeactivate", "get_env_details",
+  ]
+  .map { Unit.Keep.ifScriptHasCommands("bin/\($0)") }
 
   /// Anything else may be somebody's work: the project around `python -m venv .`, or editable packages in `src`.
   private static let installedNames = [

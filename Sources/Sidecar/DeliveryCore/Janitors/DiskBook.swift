@@ -104,11 +104,16 @@ package struct DiskBook: Sendable {
     for report in measurements.map(\.report) where report.fits == true {
       if resource == .bytes, report.disk?.isStalled == true { continue }
       guard let floor = floors[report.cache]?.bytes(ofDisk: newest.total), available < floor else { continue }
-      var missing = min(floor + floor / Self.slackShare, newest.total) - available
+      var missing = Self.target(forFloor: floor, ofTotal: newest.total) - available
       if resource == .inodes { missing = (missing - 1) / max(1, report.disk?.inodes?.perEntry ?? 1) + 1 }
       needed[report.cache] = shares[report.cache]?.part(of: missing) ?? missing
     }
     return needed
+  }
+
+  /// What is free after the evictions for a shortage.
+  package static func target(forFloor floor: Int64, ofTotal total: Int64) -> Int64 {
+    min(floor + floor / slackShare, total)
   }
 
   /// Records that entries have been evicted for this shortage, up to these sequence numbers.

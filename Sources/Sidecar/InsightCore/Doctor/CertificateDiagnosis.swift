@@ -1,3 +1,4 @@
+import Primitives
 import SidecarCore
 import TextFormats
 

@@ -1,3 +1,4 @@
+import Primitives
 import SidecarCore
 
 /// Which members are down or far behind, and how many more may fail.

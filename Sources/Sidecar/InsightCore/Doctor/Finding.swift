@@ -1,3 +1,4 @@
+import Primitives
 import SidecarCore
 
 /// One result of `leasehold doctor`.

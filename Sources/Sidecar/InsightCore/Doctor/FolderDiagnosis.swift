@@ -1,4 +1,5 @@
 import DeliveryCore
+import Primitives
 import SidecarCore
 
 /// Whether the entries are what the cache's folder holds, and whether something touches all of it.

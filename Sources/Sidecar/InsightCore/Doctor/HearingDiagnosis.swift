@@ -1,3 +1,4 @@
+import Primitives
 import SidecarCore
 
 /// Whether reports of a cache's use arrive, and if not, why.

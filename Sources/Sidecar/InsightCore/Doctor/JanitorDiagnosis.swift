@@ -1,3 +1,4 @@
+import Primitives
 import SidecarCore
 
 /// Whether evicted entries are deleted, and how much room the disk has.

@@ -77,7 +77,7 @@ package struct CachePolicy: Hashable, Sendable {
   package static let minTTLMilliseconds: Int64 = 1_000
   /// Ten years: longer than any build cache needs, and far from any overflow in milliseconds.
   package static let maxTTLMilliseconds: Int64 = 3_650 * 86_400_000
-  package static let defaultTTLMilliseconds: Int64 = 7 * 86_400_000
+  package static let defaultTTLMilliseconds = Limits.defaultTTLMilliseconds
   package static let defaultMaxWindowMilliseconds: Int64 = 3_600_000
   package static let defaultJitterPercent: Int64 = 25
   package static let defaultChronicleMilliseconds: Int64 = 30 * 86_400_000

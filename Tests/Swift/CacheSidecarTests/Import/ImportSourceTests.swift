@@ -22,6 +22,8 @@ private struct Tree {
     let then = Date().timeIntervalSince1970 - seconds
     times[0].tv_sec = Int(then)
     times[1].tv_sec = Int(then)
+    // A time of whole seconds would be the date of a file that was just unpacked.
+    times[1].tv_usec = 1
     #expect(utimes(url.path, times) == 0)
   }
 

@@ -1,0 +1,96 @@
+import CLinux
+import Glibc
+
+/// A process of another program, started with default signal handling, as a shell does.
+package struct ChildProcess {
+  package let id: pid_t
+
+  /// - Parameters:
+  ///   - path: searched in PATH if it contains no slash.
+  ///   - descriptors: open files for the child in addition to standard input, output and error. The keys are the
+  ///     child's descriptors, the values this process's.
+  ///   - group: the process group that the child joins, 0 for a new one; nil for this process's own.
+  ///   - inheritsHangUp: SIGHUP stays ignored if it is, as under `nohup`.
+  /// - Throws: `CommandFailure`.
+  package init(
+    _ path: String, _ arguments: [String], environment: [String], descriptors: [Int32: Int32] = [:],
+    group: pid_t? = nil, inheritsHangUp: Bool = false
+  ) throws(CommandFailure) {
+    var actions = posix_spawn_file_actions_t()
+    var attributes = posix_spawnattr_t()
+    posix_spawn_file_actions_init(&actions)
+    posix_spawnattr_init(&attributes)
+    defer {
+      posix_spawn_file_actions_destroy(&actions)
+      posix_spawnattr_destroy(&attributes)
+    }
+    for (number, own) in descriptors { posix_spawn_file_actions_adddup2(&actions, own, number) }
+    var all = sigset_t()
+    var none = sigset_t()
+    sigfillset(&all)
+    if inheritsHangUp { sigdelset(&all, SIGHUP) }
+    sigemptyset(&none)
+    posix_spawnattr_setsigdefault(&attributes, &all)
+    posix_spawnattr_setsigmask(&attributes, &none)
+    var flags = POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK
+    if let group {
+      flags |= POSIX_SPAWN_SETPGROUP
+      posix_spawnattr_setpgroup(&attributes, group)
+    }
+    posix_spawnattr_setflags(&attributes, Int16(flags))
+    var started: pid_t = 0
+    let error = Self.withCStrings(arguments) { arguments in
+      Self.withCStrings(environment) { posix_spawnp(&started, path, &actions, &attributes, arguments, $0) }
+    }
+    guard error == 0 else { throw CommandFailure("\(arguments.first ?? path): \(String(cString: strerror(error)))") }
+    id = started
+  }
+
+  /// Runs a command to its end. The output includes standard error.
+  package static func output(of words: [String]) throws(CommandFailure) -> (succeeded: Bool, text: String) {
+    let ends = try pipe()
+    defer { close(ends.read) }
+    let child: ChildProcess
+    do {
+      defer { close(ends.write) }
+      child = try ChildProcess(words[0], words, environment: environment, descriptors: [1: ends.write, 2: ends.write])
+    }
+    var (bytes, buffer, status) = ([UInt8](), [UInt8](repeating: 0, count: Int(PIPE_BUF)), Int32(-1))
+    while case let count = read(ends.read, &buffer, buffer.count), count > 0 { bytes += buffer[..<count] }
+    while waitpid(child.id, &status, 0) < 0, errno == EINTR {}
+    return (status == 0, String(decoding: bytes, as: UTF8.self).split(separator: "\n").joined(separator: " "))
+  }
+
+  /// A pipe whose ends are not inherited by child processes.
+  package static func pipe() throws(CommandFailure) -> (read: Int32, write: Int32) {
+    var ends: [Int32] = [-1, -1]
+    guard Glibc.pipe(&ends) == 0 else { throw CommandFailure("no pipe: \(String(cString: strerror(errno)))") }
+    for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
+    return (ends[0], ends[1])
+  }
+
+  /// The environment of this process, as `NAME=value`.
+  package static var environment: [String] {
+    var all: [String] = []
+    var entry = environ
+    while let text = entry.pointee {
+      all.append(String(cString: text))
+      entry += 1
+    }
+    return all
+  }
+
+  package static func withCStrings<Result>(
+    _ texts: [String], _ body: ([UnsafeMutablePointer<CChar>?]) throws -> Result
+  ) rethrows -> Result {
+    let copies: [UnsafeMutablePointer<CChar>?] = texts.map { strdup($0) }
+    defer { for copy in copies { free(copy) } }
+    return try body(copies + [nil])
+  }
+
+  /// Converts a wait status to a shell's exit code: the process's own, or 128 plus the signal.
+  package static func exitCode(ofStatus status: Int32) -> Int32 {
+    let signal = status & 0x7f
+    return signal == 0 ? (status >> 8) & 0xff : 128 + signal
+  }
+}

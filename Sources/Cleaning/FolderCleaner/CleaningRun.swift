@@ -1,0 +1,99 @@
+import FolderCore
+import FolderIO
+import Glibc
+import Primitives
+
+/// Cleans some folders to the same limits. The size limit is that of each folder. Folders on one disk share the minimum free
+/// space, and the least recently used entries of all of them go first.
+package final class CleaningRun {
+  package struct Limits {
+    package var ttlMilliseconds: Int64?
+    package var maxBytes: Int64?
+    package var minFree: FreeSpaceFloor?
+
+    package init(ttlMilliseconds: Int64?, maxBytes: Int64? = nil, minFree: FreeSpaceFloor? = nil) {
+      self.ttlMilliseconds = ttlMilliseconds
+      self.maxBytes = maxBytes
+      self.minFree = minFree
+    }
+  }
+
+  /// Entries that turn out to be in use leave a gap, which the next round fills.
+  private static let maxRounds = 4
+  /// A disk's own bookkeeping moves its free space a little, so a hundredth more is freed than is missing.
+  private static let slackShare: Int64 = 100
+
+  package let cleaners: [FolderCleaner]
+  package let limits: Limits
+  /// The disk has gained less than half of what was deleted for it.
+  package private(set) var hasFreedLittle = false
+  private var isApproved = false
+
+  package init(_ cleaners: [FolderCleaner], _ limits: Limits) {
+    self.cleaners = cleaners
+    self.limits = limits
+    for cleaner in cleaners {
+      cleaner.retention.ttlMilliseconds = limits.ttlMilliseconds
+      cleaner.retention.maxEntryBytes = limits.maxBytes ?? .max
+    }
+  }
+
+  /// How much free space the folder's disk lacks.
+  package func missingFreeBytes(of cleaner: FolderCleaner) -> Int64 {
+    guard let minFree = limits.minFree, let space = cleaner.folder.root.space else { return 0 }
+    return max(0, minFree.bytes(ofDisk: space.totalBytes) - space.freeBytes)
+  }
+
+  /// Fills the cleaners' reports, and changes nothing. `awaitsApproval`: `approve` may follow.
+  package func preview(awaitsApproval: Bool = false) {
+    inRounds {
+      for cleaner in cleaners { cleaner.preview(awaitsApproval: awaitsApproval) }
+      return true
+    }
+  }
+
+  /// The user has agreed to the preview, so `delete` takes no other entries.
+  package func approve() {
+    isApproved = true
+    for cleaner in cleaners { cleaner.approve() }
+  }
+
+  package func delete() {
+    let missingBefore = cleaners.map(missingFreeBytes)
+    func deleteOnce() -> Bool {
+      for cleaner in cleaners { cleaner.delete() }
+      for cleaner in cleaners where missingFreeBytes(of: cleaner) > 0 { cleaner.folder.root.syncDisk() }
+      hasFreedLittle = zip(cleaners, missingBefore).contains { cleaner, before in
+        let missing = missingFreeBytes(of: cleaner)
+        let gainedBytes = max(0, before - missing)
+        return missing > 0 && 2 * gainedBytes < cleaner.report.deleted.bytes
+      }
+      return !hasFreedLittle
+    }
+    if isApproved { _ = deleteOnce() } else { inRounds(deleteOnce) }
+  }
+
+  /// Plans and runs `body`, and repeats both while entries stay that the plan has counted on. `body` returns false to end that.
+  private func inRounds(_ body: () -> Bool) {
+    for _ in 1...Self.maxRounds {
+      planSpace()
+      let refusedBefore = cleaners.map(\.refusedKeys.count)
+      guard body() else { return }
+      let hasGap = zip(cleaners, refusedBefore).contains { cleaner, before in
+        cleaner.retention.spaceCutoff != nil && cleaner.refusedKeys.count > before
+      }
+      guard hasGap else { return }
+    }
+  }
+
+  /// Only a limit of space needs a walk before the first deletion.
+  private func planSpace() {
+    let sizeLimit = limits.maxBytes.map { SpacePlan.SizeLimit(highBytes: $0, lowBytes: $0) }
+    for sharingDisk in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
+      let missing = missingFreeBytes(of: sharingDisk[0])
+      let plan = SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: missing + missing / Self.slackShare)
+      let cutoffs = plan.isNeeded ? plan.cutoffs(for: sharingDisk.map { $0.rank() }) : sharingDisk.map { _ in nil }
+      for (cleaner, cutoff) in zip(sharingDisk, cutoffs) { cleaner.retention.spaceCutoff = cutoff }
+    }
+  }
+}

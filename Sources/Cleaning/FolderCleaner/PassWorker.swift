@@ -1,0 +1,168 @@
+import FolderCore
+import FolderIO
+import SystemCalls
+
+/// The part of a `CleaningPass` that runs on one thread.
+final class PassWorker {
+  private static let progressSteps = 1_024
+
+  private(set) var findings: CleaningPass.Findings
+  private let pass: CleaningPass
+  private let retention: Retention
+  private let folder: CacheFolder
+  private let traces: ReadTraces
+  private var steps = 0
+
+  init(_ pass: CleaningPass, links: LinkTable, _ findings: CleaningPass.Findings) {
+    self.pass = pass
+    self.findings = findings
+    retention = pass.retention
+    folder = CacheFolder(pass.root, FolderRules(pass.settings), links: links, deletes: pass.mode == .delete)
+    let ranks = pass.mode == .rank || retention.spaceCutoff != nil
+    let ttlBegin = retention.ttlMilliseconds.map { pass.retention.nowMilliseconds - $0 }
+    traces = ReadTraces(pass.root, pass.settings, oldBefore: ranks ? retention.nowMilliseconds : ttlBegin ?? .min)
+  }
+
+  // MARK: The walk
+
+  func run(_ walk: FolderWalk) {
+    walk.traces = traces
+    while let entry = next(of: walk) {
+      if pass.settings.selects(entry.path) { take(entry, from: walk) }
+    }
+    for debris in walk.debris where pass.settings.selects(debris.path) && !pass.progress.isStopped {
+      if retention.isDue(emptyFolderOrLink: debris.times) { delete(debris) }
+    }
+  }
+
+  /// Nil at the end, and after a signal.
+  private func next(of walk: FolderWalk) -> FolderEntry? {
+    while !walk.isAtEnd, !pass.progress.isStopped {
+      steps += 1
+      if steps % Self.progressSteps == 0 { pass.progress.entries.add(Self.progressSteps, ordering: .relaxed) }
+      if let entry = walk.step() { return entry }
+    }
+    return nil
+  }
+
+  private func take(_ entry: FolderEntry, from walk: FolderWalk) {
+    if let protection = entry.protection { return leave(entry, protection) }
+    let ownBytes = entry.ownBytes
+    findings.report.count(entry, bytes: ownBytes)
+    if entry.hasLinks {
+      findings.links.table.add(entry, after: LinkTable())
+      findings.links.blocks.add(entry)
+    }
+    guard let due = retention.due(entry) else {
+      findings.report.keep(entry, because: retention.reasonNotDue(entry), retention)
+      if pass.mode == .rank { rank(entry) }
+      return
+    }
+    if entry.dependsOnOthers { return findings.postponed.append(DueEntry(entry, due)) }
+    guard delete(entry, due, from: walk) else { return }
+    findings.report.delete(
+      entry, because: due.reason, gain: .init(folderBytes: ownBytes, diskBytes: ownBytes), retention)
+  }
+
+  private func leave(_ found: FolderEntry, _ protection: Protection) {
+    var entry = found
+    var reason = KeepReason.protected(protection)
+    if protection == .leftover, pass.mode == .delete {
+      guard let failure = folder.discardLeftover(entry.path) else { return }
+      reason = failure
+    } else if entry.isUnmeasuredFolder, let whole = next(of: pass.root.measuringWalk(entry.path)) {
+      entry.diskBytes = whole.diskBytes
+    }
+    findings.report.keep(entry, because: reason, retention)
+  }
+
+  private func rank(_ entry: FolderEntry) {
+    guard entry.diskBytes > 0 else { return }
+    let gain = (pass.knownLinks?.blocks ?? SharedBlocks()).gain(of: entry)
+    let request = DeletionRequest(.space, lastUseMilliseconds: .max)
+    let reason = folder.facts(about: entry, request, checksProcesses: false).verdict.reason
+    let wasRefused = !pass.refusedKeys.isEmpty && pass.refusedKeys.contains(pathHash(entry.path))
+    if reason == nil, !wasRefused {
+      findings.space.candidates.add(UseOrder.Rank(entry), gain)
+    } else {
+      findings.space.undeletableBytes += gain.folderBytes
+      findings.refusedKeys.insert(pathHash(entry.path))
+    }
+  }
+
+  // MARK: Deletions
+
+  /// Returns whether the entry is gone, or would be. The caller reports that, because it knows the gain.
+  private func delete(_ entry: FolderEntry, _ due: Retention.Due, from walk: FolderWalk? = nil) -> Bool {
+    if let reason = folder.removeAtOnce(entry, due.request, from: walk) {
+      findings.report.keep(entry, because: reason, retention)
+      findings.space.undeletableBytes += findings.links.blocks.gain(of: entry).folderBytes
+      findings.refusedKeys.insert(pathHash(entry.path))
+      return false
+    }
+    if pass.collectsKeys || entry.tool?.hasPointers == true { findings.deletedKeys.insert(pathHash(entry.path)) }
+    guard pass.mode == .delete else { return true }
+    let isInNewFolder = entry.membership != nil || walk?.isFirstChangeInFolder() ?? true
+    if isInNewFolder { findings.emptiedFolders.formUnion(folder.rules.droppableFolders(of: entry)) }
+    return true
+  }
+
+  private func delete(_ debris: Debris) {
+    var reason = debris.reasonToKeep
+    var isGone = reason == nil
+    if pass.mode == .delete, isGone {
+      do { isGone = try debris.remove(from: pass.root) } catch {
+        isGone = false
+        reason = .undeletableDebris(error.description)
+      }
+    }
+    if isGone { findings.report.debrisCount += 1 }
+    if let reason {
+      findings.report.keep(FolderEntry(debris.path, protection: .notAnEntry), because: reason, retention)
+    }
+  }
+
+  // MARK: After the walk
+
+  /// Decides about the postponed entries, with all that the walk has found.
+  func finish() {
+    findings.report.addSharedBlocks(findings.links.blocks)
+    let postponed = exchange(&findings.postponed, with: [])
+    var deleted = delete(folder.wholeBuildFolders(among: postponed))
+    let deletedBuildFolders = Set(deleted.map(\.entry.path))
+    let others = postponed.filter { !$0.entry.isScatteredBuildFolder && !deletedBuildFolders.contains($0.entry.place) }
+    // A file that refers to an entry may be an entry itself, and then it goes first.
+    deleted += delete(others.filter { !$0.entry.hasPointers })
+    deleted += deleteWithPointers(others.filter(\.entry.hasPointers))
+    findings.report.deleteTogether(deleted, found: findings.links.blocks, retention)
+  }
+
+  /// Returns the entries that are gone.
+  private func delete(_ entries: [DueEntry]) -> [DueEntry] {
+    entries.filter { !pass.progress.isStopped && delete($0.entry, $0.due) }
+  }
+
+  /// Returns the entries that are gone. Their sizes include the files that referred to them.
+  private func deleteWithPointers(_ entries: [DueEntry]) -> [DueEntry] {
+    var deleted: [DueEntry] = []
+    var deletedPointers: Set<FolderPath> = []
+    for var one in entries where !pass.progress.isStopped {
+      // If the pointers cannot be read, the deletion fails with that reason.
+      let pointers = pass.settings.opensNoEntries ? [] : (try? folder.pointers(to: one.entry)) ?? []
+      let present = pointers.filter { !isGone($0) }
+      let pointerBytes = present.compactMap { try? pass.root.status($0) }.reduce(0) { $0 + $1.diskBytes }
+      guard delete(one.entry, one.due) else { continue }
+      one.entry.diskBytes += pointerBytes
+      deleted.append(one)
+      deletedPointers.formUnion(present)
+    }
+    findings.report.removeKeptItems(at: deletedPointers)
+    return deleted
+  }
+
+  /// Whether this pass has deleted the path with another entry. In a preview, the path is still there.
+  private func isGone(_ path: FolderPath) -> Bool {
+    let enclosing = sequence(first: path, next: \.parentPath).prefix { !$0.isEmpty }
+    return enclosing.contains { findings.deletedKeys.contains(pathHash($0)) }
+  }
+}

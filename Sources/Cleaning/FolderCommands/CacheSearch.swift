@@ -1,0 +1,188 @@
+import CommandSupport
+import FolderCleaner
+import FolderCore
+import FolderIO
+import Primitives
+
+/// Finds the rows of `scan`. Each is a part of the preview of `clean` with the default TTL.
+struct CacheSearch {
+  struct Row {
+    /// Nil unless a profile knows it.
+    var tool: String?
+    /// What it is, if it is not a tool's.
+    var kind = "unknown"
+    let place: String
+    var entries: Int64 = 0
+    var bytes: Int64 = 0
+    /// What `clean` would free with each of `Cache.idleDays` as its TTL. Nil where nothing can go.
+    var idleBytes: SIMD3<Int64>?
+    var seesReads = true
+    var target: CleanTarget?
+    /// What to do, if there is no target.
+    var advice = ""
+    /// Why it stays.
+    var reason: String?
+    var disk: Disk?
+  }
+
+  struct Disk: Hashable {
+    let pool: String
+    let freeBytes: Int64
+    let totalBytes: Int64
+  }
+
+  /// How Leasehold has come to a root, which decides what it may recommend there.
+  private enum Origin {
+    /// `clean` treats the root as this search does: the user has named it, or it is the cache home.
+    case asInClean
+    /// A profile has the place. If nothing knows its content, nobody has said that it is a cache.
+    case placeOfTool
+    /// A data folder or a hidden folder. A build folder in it may be an installed program.
+    case other
+
+    func recommends(_ cache: CleaningReport.Cache) -> Bool {
+      switch self {
+      case .asInClean: true
+      case .placeOfTool: cache.tool != nil
+      case .other: cache.tool != nil && cache.tool?.layout.whole == nil
+      }
+    }
+  }
+
+  private(set) var rows: [Row] = []
+  private let options: CleaningOptions
+  /// Without it, the search only finds the caches.
+  private let measuresUse: Bool
+
+  init(_ options: CleaningOptions, measuresUse: Bool = true) {
+    self.options = options
+    self.measuresUse = measuresUse
+  }
+
+  mutating func add(named root: String) throws { try add(root, .asInClean, without: []) }
+
+  /// A folder that cannot be scanned is reported, and stops nothing.
+  mutating func addUsualPlaces() throws {
+    let places = UsualPlaces()
+    var roots = places.ofTools.map { ($0, Origin.placeOfTool) } + places.others.map { ($0, Origin.other) }
+    if let cacheHome = places.cacheHome { roots.append((cacheHome, .asInClean)) }
+    for (root, origin) in roots {
+      let inner = places.all.compactMap { $0.path(below: root) }.filter { !$0.isEmpty }
+      do { try add(root, origin, without: inner) } catch let error as FolderError {
+        if origin == .other { addRefused(root, error) } else { Console.complain(error.description.printable) }
+      }
+    }
+  }
+
+  /// `inner` are the folders in it that are roots themselves.
+  private mutating func add(_ root: String, _ origin: Origin, without inner: [String]) throws {
+    let isWatched = FolderKeeper.explanation(for: root) != nil
+    var settings = try options.settings(root: root)
+    settings.isDryRun = true
+    settings.opensNoEntries = isWatched
+    settings.excluded += inner.map { "/" + $0 }
+    let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
+    let limits = CleaningRun.Limits(ttlMilliseconds: measuresUse ? Limits.defaultTTLMilliseconds : nil)
+    ProgressLine.show { CleaningRun([cleaner], limits).preview() }
+    if measuresUse, origin != .other { complain(about: cleaner) }
+    var found = Self.rows(of: cleaner, origin, hasFlags: !options.words.isEmpty)
+    for index in found.indices where isWatched {
+      found[index].target = nil
+      found[index].advice = "Leasehold keeps it already"
+    }
+    rows += found
+    let keptElsewhere = cleaner.report.kept.groups.filter { $0.reason == .protected(.keptElsewhere) }.map(
+      \.place.pathText)
+    let watched = Set(FolderKeeper.watchedFolders(below: root) + keptElsewhere).subtracting(inner)
+    for path in watched.sorted() where !watched.contains(where: { $0 != path && path.path(below: $0) != nil }) {
+      // The folder of a watch may be gone.
+      do { try add("\(root)/\(path)", .asInClean, without: []) } catch is FolderError { continue }
+    }
+  }
+
+  /// A folder such as `.config` is never cleaned, but it is a part of the picture.
+  private mutating func addRefused(_ path: String, _ error: FolderError) {
+    guard measuresUse, let root = try? FolderRoot(path: path), let whole = root.measure([]) else { return }
+    let reasonWithoutAdvice = String(error.reason.prefix { $0 != ":" })
+    rows.append(Row(kind: "other", place: path, bytes: whole.diskBytes, reason: reasonWithoutAdvice, disk: Disk(root)))
+  }
+
+  private func complain(about cleaner: FolderCleaner) {
+    for group in cleaner.report.kept.byReason
+    where group.reason.explanation.mark == .fault || group.reason == .readsLeaveNoTrace {
+      Console.complain(
+        group.reason.sentence(about: cleaner.folder.root.shown(group.example), count: group.count).printable)
+    }
+  }
+
+  // MARK: The rows of one root
+
+  private static func rows(of cleaner: FolderCleaner, _ origin: Origin, hasFlags: Bool) -> [Row] {
+    let root = cleaner.folder.root
+    let report = cleaner.report
+    let recommended = report.caches.filter(origin.recommends)
+    var rows: [FolderPath: Row] = [:]
+    for cache in recommended {
+      var target = target(for: cache, in: root, hasFlags: hasFlags)
+      let inner = recommended.filter { $0.place != cache.place && $0.place.isAtOrBelow(cache.place) }
+      target.excluded = inner.map { root.shown($0.place) }.sorted()
+      rows[cache.place] = Row(
+        tool: cache.tool?.profile.name, kind: cache.place.isEmpty ? "files" : "cache", place: root.shown(cache.place),
+        entries: cache.all.entries, bytes: cache.all.bytes, idleBytes: cache.idleBytes, target: target)
+    }
+    for group in report.kept.groups.sorted(by: { $0.bytes > $1.bytes }) where !group.areEntries {
+      guard group.reason != .protected(.keptElsewhere), group.reason != .protected(.excluded) else { continue }
+      let isPartOfRoot =
+        origin != .asInClean && rows[group.place] == nil && (group.tool == nil || group.tool?.layout.whole != nil)
+      let place = isPartOfRoot ? [] : group.place
+      if rows[place] == nil {
+        rows[place] = row(for: group, at: root.shown(place), describesPlace: group.place == place)
+      }
+      rows[place]?.bytes += group.bytes
+    }
+    for cache in report.caches where !origin.recommends(cache) {
+      rows[[], default: Row(place: root.path)].bytes += cache.all.bytes
+    }
+    return rows.values.filter { $0.entries + $0.bytes > 0 }.map { row in
+      var row = row
+      row.seesReads = cleaner.seesReads
+      row.disk = Disk(root)
+      return row
+    }
+  }
+
+  private static func row(for group: KeptGroups.Group, at place: String, describesPlace: Bool) -> Row {
+    var row = Row(place: place)
+    guard describesPlace else { return row }
+    if let tool = group.tool {
+      row.tool = tool.profile.name
+      row.advice = tool.profile.ownCleaner ?? ""
+      if row.advice.isEmpty { row.reason = "its profile names nothing in it as an entry" }
+      row.idleBytes = SIMD3()
+    } else if group.reason == .protected(.checkout) {
+      row.kind = "sources"
+      row.reason = "it is a checkout; --unit projects finds its build folders"
+    } else if group.isWholeFolder || !group.place.isEmpty {
+      row.kind = group.reason.doubt?.label ?? "other"
+      row.reason = group.reason.explanation.text
+    }
+    return row
+  }
+
+  private static func target(for cache: CleaningReport.Cache, in root: FolderRoot, hasFlags: Bool) -> CleanTarget {
+    if cache.place.isEmpty { return CleanTarget(root: root.path) }
+    // Flags may name paths below the root. And a folder that no profile knows would count as plain if it were named.
+    guard !hasFlags, let tool = cache.tool else { return CleanTarget(root: root.path, only: cache.place.pathText) }
+    guard tool.layout.whole != nil else { return CleanTarget(root: root.shown(cache.place)) }
+    // A root never goes itself.
+    let name = FolderPath(cache.place.lastName).pathText
+    return CleanTarget(root: root.shown(cache.place.parentPath), only: name, isBuildFolder: true)
+  }
+}
+
+extension CacheSearch.Disk {
+  fileprivate init?(_ root: FolderRoot) {
+    guard let space = root.space else { return nil }
+    self.init(pool: root.mount.pool, freeBytes: space.freeBytes, totalBytes: space.totalBytes)
+  }
+}

@@ -1,0 +1,106 @@
+import ArgumentParser
+import CommandSupport
+import FolderCleaner
+import FolderCore
+import FolderIO
+import Glibc
+import Primitives
+
+/// `leasehold clean` by the files' times: the preview, the question, the deletion and the exit code.
+struct CleanDialogue {
+  private let options: CleanCommand
+  private let cleaning: CleaningRun
+
+  init(options: CleanCommand, run: CleaningRun) {
+    self.options = options
+    cleaning = run
+  }
+
+  private var cleaners: [FolderCleaner] { cleaning.cleaners }
+
+  func run() throws {
+    warnOfNoAtime()
+    var resultForm = options.form
+    if options.dryRun || !options.yes {
+      ProgressLine.show { cleaning.preview(awaitsApproval: !options.dryRun) }
+      if options.dryRun { return show(options.form, isDone: false) }
+      guard cleaners.contains(where: \.report.deletesAnything) else { return try finish(resultForm) }
+      try ask()
+      if resultForm == .summary { resultForm = .headline }
+    }
+    CleaningSignals.handle()
+    ProgressLine.show { cleaning.delete() }
+    try finish(resultForm)
+  }
+
+  private func warnOfNoAtime() {
+    for cleaner in cleaners where !cleaner.seesReads {
+      let warning =
+        "\(cleaner.folder.root.path) is mounted with noatime, so its times do not show what is used. Nothing goes for its age, and "
+        + "a limit takes the oldest files. --ignore-atime goes by the last write, and `leasehold watch` sees every use."
+      Console.complain(warning.printable)
+    }
+  }
+
+  private func ask() throws(CommandFailure) {
+    // Standard output is for the one result that a program reads.
+    if options.json {
+      show(.summary, isDone: false, write: Console.complain)
+    } else {
+      show(options.form, isDone: false)
+    }
+    guard Console.asks("Delete them for good?") else {
+      throw CommandFailure("nothing was deleted; answer y, or give --yes to delete without the question")
+    }
+    cleaning.approve()
+  }
+
+  private func show(_ form: ReportPrinter.Form, isDone: Bool, write: @escaping (String) -> Void = Console.say) {
+    ReportPrinter(form, write: write).show(cleaners, isDone: isDone)
+    if cleaners.count > 1, form != .json {
+      let sum = cleaners.reduce(into: CleaningReport.Amount()) { $0 += $1.report.deleted }
+      write("Together: \(isDone ? "deleted" : "would delete") \(sum.text("entry"))")
+    }
+    guard form != .headline else { return }
+    for cleaner in cleaners where cleaner.report.expired.entries > 0 {
+      for warning in cleaner.folder.timeWarnings(after: cleaner.report) {
+        Console.complain("Warning: \(warning.printable)")
+      }
+    }
+  }
+
+  private func finish(_ form: ReportPrinter.Form) throws {
+    show(form, isDone: true)
+    if cleaningProgress.isStopped {
+      Console.complain("interrupted: the caches are valid, and another run continues")
+      throw ExitCode(128 + SIGINT)
+    }
+    if let message = cleaners.lazy.compactMap(limitNotReached).first {
+      throw CommandFailure(message, code: .limitNotReached)
+    }
+    if cleaners.contains(where: \.report.kept.hasFault) { throw ExitCode.failure }
+  }
+
+  private func limitNotReached(by cleaner: FolderCleaner) -> String? {
+    let root = cleaner.folder.root.path
+    let report = cleaner.report
+    let rest = "the rest is in use, protected or linked from elsewhere"
+    if let maxBytes = cleaning.limits.maxBytes {
+      if report.remainingBytes > maxBytes {
+        return "\(root) still has \(Figures.bytes(report.remainingBytes)): \(rest)"
+      }
+      if report.kept.defeat(limitBytes: maxBytes, entryBytes: report.remainingBytes) {
+        let keptBytes = report.kept.undecidedBytes
+        return
+          "\(root) still has \(Figures.bytes(report.remainingBytes + keptBytes)), because \(Figures.bytes(keptBytes)) "
+          + "are not known to be a cache"
+      }
+    }
+    let missingBytes = cleaning.missingFreeBytes(of: cleaner)
+    guard missingBytes > 0 else { return nil }
+    let cause =
+      cleaning.hasFreedLittle
+      ? "the deletions have freed little: look for snapshots and links" : "other files fill it, or \(rest)"
+    return "the disk of \(root) lacks \(Figures.bytes(missingBytes)); \(cause)"
+  }
+}

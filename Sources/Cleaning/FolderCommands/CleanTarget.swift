@@ -1,0 +1,32 @@
+import CommandSupport
+import FolderCore
+
+/// The command that cleans one row of `scan`, and nothing else.
+struct CleanTarget {
+  let root: String
+  /// The path of the cache below the root; nil if the root is the cache.
+  var only: String?
+  var isBuildFolder = false
+  /// The absolute paths of the other rows inside this one.
+  var excluded: [String] = []
+
+  var place: String { only.map { "\(root)/\($0)" } ?? root }
+
+  /// The arguments of `clean`. `flags` are those that `scan` was given.
+  func words(with flags: [String]) -> [String] {
+    var words = [root]
+    // An option's value must not look like a flag.
+    if let only { words += ["--only", only.hasPrefix("-") ? "./\(only)" : only] }
+    if isBuildFolder { words += ["--unit", FolderSettings.Unit.projects.text] }
+    return words + excluded.flatMap { ["--exclude", $0] } + flags
+  }
+
+  /// What `clean` makes of these arguments.
+  func settings(_ options: CleaningOptions) throws(CommandFailure) -> FolderSettings {
+    var settings = try options.settings(root: root)
+    settings.onlyPaths = only.map { [FolderPath($0.utf8)] } ?? []
+    if isBuildFolder { settings.unit = .projects }
+    settings.excluded += excluded.compactMap { $0.path(below: root) }.map { "/" + $0 }
+    return settings
+  }
+}

@@ -1,0 +1,105 @@
+import ArgumentParser
+import CommandSupport
+import FolderCore
+import FolderIO
+
+/// A value that knows whether the user has typed it.
+package struct Defaulted: ExpressibleByArgument, Sendable {
+  package let given: String?
+  package let defaultValueDescription: String
+
+  package init(standard: String) {
+    given = nil
+    defaultValueDescription = standard
+  }
+
+  package init(argument: String) {
+    given = argument
+    defaultValueDescription = argument
+  }
+}
+
+/// What the entries of a folder are, for `scan`, `clean`, `watch`, `janitor` and `import`.
+package struct FolderOptions: ParsableArguments, Sendable {
+  @Option(help: ArgumentHelp(FolderSettings.help(of: "unit")))
+  package var unit = Defaulted(standard: FolderSettings.Unit.file.text)
+  @Option(
+    help: ArgumentHelp("Never delete this path, or files and folders of this name (repeatable).", valueName: "glob"))
+  package var exclude: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "Let files of this name go although they look like settings or temporary files (repeatable).", valueName: "glob"))
+  package var include: [String] = []
+  @Flag(
+    name: [.customLong("ignore-atime"), .customLong("ignore-times")],
+    help: "The last write counts as the last use. Access times, change times and hard links do not count.")
+  package var ignoresTimes = false
+
+  package init() {}
+
+  /// The flags that the user has given.
+  var words: [String] {
+    var words = unit.given.map { ["--unit", $0] } ?? []
+    words += exclude.flatMap { ["--exclude", $0] }
+    words += include.flatMap { ["--include", $0] }
+    return words + (ignoresTimes ? ["--ignore-atime"] : [])
+  }
+
+  /// Sets what the flags say. `others` are further settings by name.
+  package func apply(to settings: inout FolderSettings, with others: [(key: String, value: String)] = [])
+    throws(FolderSettings.Problem)
+  {
+    applyPatternsAndTimes(to: &settings)
+    try settings.take((unit.given.map { [("unit", $0)] } ?? []) + others)
+  }
+
+  /// The same without the unit.
+  package func applyPatternsAndTimes(to settings: inout FolderSettings) {
+    settings.excluded += exclude
+    settings.included += include
+    settings.ignoresTimes = ignoresTimes
+  }
+}
+
+/// The limits of space, for `clean` and `watch`.
+package struct SpaceOptions: ParsableArguments, Sendable {
+  @Option(
+    help: ArgumentHelp("Above this size of a folder, such as 100GB, delete the least recently used.", valueName: "size")
+  )
+  package var maxSize: String?
+  @Option(help: ArgumentHelp("The same while less of the disk is free: 10% or 50GB.", valueName: "size"))
+  package var minFree: String?
+
+  package init() {}
+}
+
+/// `FolderOptions` and `--set`, for `scan` and `clean`.
+struct CleaningOptions: ParsableArguments {
+  private static let names = [
+    "exclude", "include", "tools", "delete-checkouts", "keep-folders", "ignore-times", "kernel",
+  ]
+
+  @OptionGroup var folder: FolderOptions
+  @Option(help: ArgumentHelp("Another setting of a folder, such as tools=off (repeatable).", valueName: "name=value"))
+  var set: [String] = []
+
+  /// The flags that the user has given.
+  var words: [String] { folder.words + set.flatMap { ["--set", $0] } }
+
+  /// The folders of the user's watches are excluded, because only those know their pins.
+  func settings(root: String) throws(CommandFailure) -> FolderSettings {
+    let given = set.map { (key: String($0.prefix { $0 != "=" }), value: String($0.drop { $0 != "=" }.dropFirst())) }
+    if let wrong = given.first(where: { !Self.names.contains($0.key) }) {
+      throw CommandFailure(
+        "--set \(wrong.key) is not known here; known are \(Self.names.joined(separator: ", "))", code: .usage)
+    }
+    var settings = FolderSettings(root: root)
+    do { try folder.apply(to: &settings, with: given) } catch {
+      throw CommandFailure("\(error.field): \(error.detail)", code: .usage)
+    }
+    settings.anchorExcludedPaths()
+    settings.sweeps = .use
+    settings.excluded += FolderKeeper.watchedFolders(below: root).map { "/" + $0 }
+    return settings
+  }
+}

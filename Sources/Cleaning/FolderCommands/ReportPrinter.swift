@@ -1,0 +1,87 @@
+import CommandSupport
+import FolderCleaner
+import FolderCore
+import TextFormats
+
+/// Prints what `clean` would delete, or has deleted.
+package struct ReportPrinter {
+  package enum Form {
+    /// Only the totals, for a result whose preview the user has just read.
+    case headline
+    case summary
+    /// The totals, and then every entry.
+    case list
+    case json
+  }
+
+  private let form: Form
+  private let write: (String) -> Void
+
+  package init(_ form: Form, write: @escaping (String) -> Void) {
+    self.form = form
+    self.write = write
+  }
+
+  package func show(_ cleaners: [FolderCleaner], isDone: Bool) {
+    for cleaner in cleaners {
+      for line in lines(cleaner.report, root: cleaner.folder.root.path, isDone: isDone) { write(line.printable) }
+    }
+  }
+
+  private func lines(_ report: CleaningReport, root: String, isDone: Bool) -> [String] {
+    let text = ReportText(report, root: root)
+    let debris = "  old empty folders and dangling links \(isDone ? "deleted" : "to delete"): \(report.debrisCount)"
+    let debrisLines = report.debrisCount > 0 ? [debris] : []
+    switch form {
+    case .headline: return [text.headline(isDone: isDone)] + debrisLines + text.singlePathLines
+    case .summary: return [text.headline(isDone: isDone)] + text.deletionLines + debrisLines + text.keptLines
+    case .list: return [text.headline(isDone: isDone)] + text.listLines + debrisLines
+    case .json: return [Self.json(report, text, isDone: isDone)]
+    }
+  }
+
+  private static func json(_ report: CleaningReport, _ text: ReportText, isDone: Bool) -> String {
+    var writer = JSONWriter()
+    writer.object { writer in
+      writer.member("root", text.absolute([]))
+      writer.member("dry_run", !isDone)
+      writer.member("entries", report.all.entries)
+      writer.member("bytes", report.all.bytes)
+      writer.member("deleted_entries", report.deleted.entries)
+      writer.member("deleted_bytes", report.deleted.bytes)
+      writer.member("deleted_folders_and_links", report.debrisCount)
+      writer.member("in_use", report.kept.busyCount)
+      let tools = report.caches.map(\.tool) + report.kept.groups.map(\.tool)
+      writer.member("tools", texts: Set(tools.compactMap { $0?.profile.name }).sorted())
+      writer.array("kept") { writer in
+        for group in report.kept.byFolder + report.kept.byReason where group.reason.explanation.mark != nil {
+          write(group, text, to: &writer)
+        }
+      }
+      writer.array("list") { writer in
+        for item in report.list { write(item, text, to: &writer) }
+      }
+    }
+    return writer.bytes.pathText
+  }
+
+  private static func write(_ group: KeptGroups.Group, _ text: ReportText, to writer: inout JSONWriter) {
+    writer.object { writer in
+      writer.member("example", text.absolute(group.isWholeFolder ? group.place : group.example))
+      writer.member("count", group.count)
+      writer.member("bytes", group.bytes)
+      writer.member("reason", group.reason.explanation.text)
+    }
+  }
+
+  private static func write(_ item: CleaningReport.Item, _ text: ReportText, to writer: inout JSONWriter) {
+    writer.object { writer in
+      writer.member("path", text.absolute(item.path))
+      writer.member("action", item.isDeleted ? "delete" : "keep")
+      writer.member("bytes", item.bytes)
+      if let idle = item.idleMilliseconds { writer.member("idle", idle / 1_000) }
+      writer.member("reason", item.reason)
+      if let remedy = item.remedy { writer.member("remedy", remedy) }
+    }
+  }
+}

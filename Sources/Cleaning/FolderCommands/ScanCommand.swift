@@ -1,0 +1,57 @@
+import ArgumentParser
+import CommandSupport
+import FolderCore
+import FolderIO
+import SystemCalls
+import TextFormats
+
+package struct ScanCommand: ParsableCommand {
+  package static let configuration = CommandConfiguration(
+    commandName: "scan", abstract: "Show the size of your caches, and how much of them is unused. It changes nothing.")
+
+  @Argument(
+    help: ArgumentHelp(
+      "The folders (default: the places of known tools, and the cache, data and hidden folders of your home).",
+      valueName: "dir"))
+  var folders: [String] = []
+  @OptionGroup var rules: CleaningOptions
+  @Flag(help: "Print JSON, one object for each row.")
+  var json = false
+
+  package init() {}
+
+  package func run() throws {
+    var search = CacheSearch(rules)
+    var hasFailed = false
+    if folders.isEmpty { try search.addUsualPlaces() }
+    for root in folders.map(resolvedPath) {
+      do { try search.add(named: root) } catch let error as FolderError {
+        Console.complain(error.description.printable)
+        hasFailed = true
+      }
+    }
+    if hasFailed, search.rows.isEmpty {
+      throw CommandFailure("nothing was scanned; without a folder, `scan` finds the usual caches")
+    }
+    let rows = search.rows.sorted { ($1.bytes, $0.place) < ($0.bytes, $1.place) }
+    let table = ScanTable(rows: rows, flags: rules.words, isOfUsualPlaces: folders.isEmpty)
+    for line in json ? rows.map(json) : table.lines { print(line) }
+    if hasFailed { throw ExitCode.failure }
+  }
+
+  private func json(_ row: CacheSearch.Row) -> String {
+    var writer = JSONWriter()
+    writer.object { writer in
+      if let tool = row.tool { writer.member("tool", tool) } else { writer.member("kind", row.kind) }
+      writer.member("place", row.place)
+      writer.member("entries", row.entries)
+      writer.member("bytes", row.bytes)
+      let names: [StaticString] = row.seesReads ? ["unused_7d", "unused_30d", "unused_90d"] : []
+      for (step, name) in names.enumerated() { writer.member(name, row.idleBytes?[step] ?? 0) }
+      writer.member("command", row.target.map { ScanTable.command($0.words(with: rules.words)) } ?? row.advice)
+      if let reason = row.reason { writer.member("reason", reason) }
+      if let disk = row.disk { writer.member("disk_free", disk.freeBytes) }
+    }
+    return writer.bytes.pathText
+  }
+}

@@ -1,0 +1,99 @@
+import CommandSupport
+import FolderCore
+import Glibc
+import Primitives
+import SystemCalls
+
+/// The output of `scan` for people.
+struct ScanTable {
+  private static let barWidth: Int64 = 10
+  /// For what has been unused for 7, 30 and 90 days.
+  private static let shades: [Character] = ["░", "▒", "█"]
+  /// Among the folders that nothing cleans, this many of the largest get a row.
+  private static let maxKeptRows = 15
+
+  /// The largest first.
+  let rows: [CacheSearch.Row]
+  /// The flags that `scan` was given.
+  let flags: [String]
+  let isOfUsualPlaces: Bool
+  private let home = getenv("HOME").map { resolvedPath(String(cString: $0)) }
+
+  init(rows: [CacheSearch.Row], flags: [String], isOfUsualPlaces: Bool) {
+    self.rows = rows
+    self.flags = flags
+    self.isOfUsualPlaces = isOfUsualPlaces
+  }
+
+  var lines: [String] {
+    guard !rows.isEmpty else {
+      return ["No cache was found. `\(Invocation.programName) scan DIR` looks at any other folder."]
+    }
+    var table = TextTable([
+      .left("TOOL"), .left("PLACE"), .right("SIZE"), .right("UNUSED"), .left(""), .left("TO CLEAN"),
+    ])
+    let kept = rows.filter { $0.idleBytes == nil }
+    let large = kept.prefix(Self.maxKeptRows).prefix { $0.bytes >= ReportText.trifleBytes }
+    let trifles = kept.count > large.count + 1 ? kept.dropFirst(large.count) : []
+    let triflePlaces = Set(trifles.map(\.place))
+    for row in rows where !triflePlaces.contains(row.place) { table.add(cells(of: row)) }
+    if !trifles.isEmpty {
+      let size = Figures.bytes(trifles.reduce(0) { $0 + $1.bytes })
+      table.add(["(unknown)", "\(trifles.count) smaller paths", size, "-", "", "kept; --json lists them"])
+    }
+    let hasKnownCache = isOfUsualPlaces && flags.isEmpty && rows.contains { $0.tool != nil && $0.target != nil }
+    let unused = rows.reduce(0) { $0 + ($1.idleBytes?[0] ?? 0) }
+    table.add(["total", "", Figures.bytes(rows.reduce(0) { $0 + $1.bytes }), Figures.bytes(unused), "", ""])
+    let legend = zip(Self.shades, CleaningReport.Cache.idleDays).map { "\($0) \($1) days" }.joined(separator: ", ")
+    let hint = hasKnownCache ? ["`\(Self.command(["--all"]))` cleans the caches of all known tools."] : []
+    let tableLines = table.lines().map { String($0.reversed().drop { $0 == " " }.reversed()) }
+    return tableLines + ["Unused for \(legend)"] + diskLines + hint
+  }
+
+  private func cells(of row: CacheSearch.Row) -> [String] {
+    var unused = ["-", ""]
+    if let idleBytes = row.idleBytes {
+      let bar = (0..<Self.barWidth).map { Self.shade(of: $0, idleBytes: idleBytes, ofBytes: row.bytes) }
+      unused = row.seesReads ? [Figures.bytes(idleBytes[0]), String(bar)] : ["?", "noatime"]
+    }
+    var advice = row.advice.isEmpty ? "kept: \(row.reason ?? "nothing shows that it is a cache")" : row.advice
+    if let target = row.target { advice = Self.command(target.words(with: flags), home: home) }
+    return [row.tool ?? "(\(row.kind))", short(row.place).printable, Figures.bytes(row.bytes)] + unused + [
+      advice.printable
+    ]
+  }
+
+  /// One line for each disk, which its largest row stands for.
+  private var diskLines: [String] {
+    var pools: Set<String> = []
+    return rows.compactMap { row in
+      guard let disk = row.disk, pools.insert(disk.pool).inserted else { return nil }
+      return
+        "The disk of \(short(row.place).printable) has \(Figures.bytes(disk.freeBytes)) free, of \(Figures.bytes(disk.totalBytes))."
+    }
+  }
+
+  private func short(_ path: String) -> String { home.flatMap(path.path(below:)).map { "~/\($0)" } ?? path }
+
+  /// The middle of a cell decides.
+  private static func shade(of cell: Int64, idleBytes: SIMD3<Int64>, ofBytes bytes: Int64) -> Character {
+    let middle: Int64 = (2 * cell + 1) * bytes / (2 * barWidth)
+    return shades.indices.last { idleBytes[$0] > middle }.map { shades[$0] } ?? "·"
+  }
+
+  /// `clean` with these arguments, as a shell takes it. Paths in `home` begin with `~/`.
+  static func command(_ words: [String], home: String? = nil) -> String {
+    let arguments = words.map { word in
+      guard word.hasPrefix("/"), let inner = home.flatMap(word.path(below:)), !inner.isEmpty else {
+        return quoted(word)
+      }
+      return "~/" + quoted(inner)
+    }
+    return ([quoted(Invocation.programName), "clean"] + arguments).joined(separator: " ")
+  }
+
+  private static func quoted(_ word: String) -> String {
+    let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "/._-=+@".contains($0) }
+    return isPlain ? word : "'\(word.replacing("'", with: "'\\''"))'"
+  }
+}

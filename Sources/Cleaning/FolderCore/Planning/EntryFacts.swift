@@ -1,0 +1,99 @@
+/// Why an entry is asked about, and what the index of uses knows of it.
+package struct DeletionRequest: Sendable {
+  package enum Cause: Hashable, Sendable {
+    case expired
+    /// A size limit or the minimum free space.
+    case space
+    /// A person or a program has evicted it, or an entry that it refers to.
+    case request
+    /// Its file was reported as deleted, or has been replaced.
+    case reportedGone
+  }
+
+  /// Nil if the entry is not due.
+  package var cause: Cause?
+  package var lastUseMilliseconds: Int64
+  package var isPinned: Bool
+
+  package init(_ cause: Cause?, lastUseMilliseconds: Int64, isPinned: Bool = false) {
+    self.cause = cause
+    self.lastUseMilliseconds = lastUseMilliseconds
+    self.isPinned = isPinned
+  }
+}
+
+/// All that decides whether an entry that is due may go. Deletions, previews, `why` and `doctor` use `verdict`, and nothing else.
+package struct EntryFacts: Sendable {
+  /// How much later than its last use a file's time may be. An event has whole seconds, file systems round times, and the
+  /// clocks of nodes differ.
+  package static let toleranceMilliseconds: Int64 = 2_000
+  /// A time further ahead would be newer for ever. One that is less ahead may be that of a file server's clock.
+  private static let maxAheadMilliseconds: Int64 = 600_000
+
+  package var entry: FolderEntry
+  package var request: DeletionRequest
+  package var nowMilliseconds: Int64
+  /// The kernel has reported a use that was not passed on yet.
+  package var hasUnreportedUse = false
+  /// The last use that was passed on, if it is recent.
+  package var reportedUseMilliseconds: Int64?
+  /// It was touched by a program that may yet turn out to be a backup.
+  package var isInOpenSweep = false
+  /// The times that a backup or `chown -R` has set.
+  package var sweptTimes: Set<FileTimes.Touch> = []
+  package var ignoresTimes = false
+  /// False under `noatime`.
+  package var recordsReads = true
+  package var isLinkedOutside = false
+  /// A process has it open, mapped or locked, or works in it.
+  package var isHeld = false
+  package var isLockedByTool = false
+
+  package init(_ entry: FolderEntry, _ request: DeletionRequest, now: Int64) {
+    self.entry = entry
+    self.request = request
+    nowMilliseconds = now
+  }
+
+  package var verdict: Verdict {
+    if let protection = entry.protection { return .keep(.protected(protection)) }
+    // The file exists, so the report was wrong, or this is a new one.
+    if request.cause == .reportedGone { return .keep(.written) }
+    let isRequested = request.cause == .request
+    if request.isPinned, !isRequested { return .keep(.pinned) }
+    if let obstacle = entry.obstacle { return .keep(.undeletable(obstacle)) }
+    if isKeptByLinks, !isRequested { return .keep(.linked) }
+    let wasOpened = hasUnreportedUse || reportedUseMilliseconds.map(isNew) == true
+    if wasOpened, !isRequested { return .keep(.opened) }
+    if isNew(entry.times.written) { return .keep(.written) }
+    if isInOpenSweep, !isRequested { return .wait(.openSweep) }
+    if let touch = newTimes.first(where: { !sweptTimes.contains($0) }) { return .keep(.touched(touch)) }
+    if isLockedByTool { return .wait(.toolLock) }
+    // A process can go on reading a deleted file, but cannot go on working in a deleted directory.
+    if isHeld, entry.isDirectory || !isRequested { return .wait(.held) }
+    return request.cause.map(Verdict.delete) ?? .keep(.notDue)
+  }
+
+  /// The access and change times that show a use unless a sweep has set them.
+  package var newTimes: [FileTimes.Touch] {
+    let hasNewTime = isNew(entry.times.accessed) || isNew(entry.times.changed)
+    guard hasNewTime, !ignoresTimes else { return [] }
+    return FileTimes.Touch.allCases.filter { isNew(entry.times[$0]) }
+  }
+
+  /// Deleting such an entry frees nothing, and the kernel does not report a use through the other name. A directory may
+  /// still expire if its times would show that use, because it goes whole. Single files would leave half a package.
+  private var isKeptByLinks: Bool {
+    guard isLinkedOutside else { return false }
+    if request.cause == .space { return true }
+    if ignoresTimes { return false }
+    let timesShowUse = entry.isDirectory && recordsReads && !entry.times.hidesReads
+    return !timesShowUse
+  }
+
+  private func isNew(_ time: Int64) -> Bool {
+    let isAfterLastUse = time - Self.toleranceMilliseconds > request.lastUseMilliseconds
+    let isBelievable = time <= nowMilliseconds + Self.maxAheadMilliseconds
+    return isAfterLastUse && isBelievable
+  }
+}

@@ -1,0 +1,87 @@
+/// Orders entries by the times of their files, and finds out how many of the oldest must go to free some space.
+package struct UseOrder: Sendable {
+  package struct Rank: Comparable, Sendable {
+    package let usedMilliseconds: Int64
+    /// Decides between files of the same time.
+    fileprivate let name: UInt64
+    fileprivate var shuffledName: UInt64 { name.byteSwapped }
+
+    /// `lastUseMilliseconds` is that of the entry's lease, if it has one.
+    package init(_ entry: FolderEntry, lastUseMilliseconds: Int64? = nil) {
+      usedMilliseconds = lastUseMilliseconds ?? max(entry.times.accessed, entry.times.written, entry.arrival)
+      name = pathHash(entry.path)
+    }
+
+    package static func < (one: Rank, other: Rank) -> Bool {
+      (one.usedMilliseconds, one.name) < (other.usedMilliseconds, other.name)
+    }
+  }
+
+  /// What a deletion achieves.
+  package struct Gain: Sendable {
+    /// How much smaller the folder gets.
+    package var folderBytes: Int64
+    /// How much free space the disk gains. It is less if files have links elsewhere.
+    package var diskBytes: Int64
+
+    package init(folderBytes: Int64 = 0, diskBytes: Int64 = 0) {
+      self.folderBytes = folderBytes
+      self.diskBytes = diskBytes
+    }
+
+    package static func += (sum: inout Gain, more: Gain) {
+      sum.folderBytes += more.folderBytes
+      sum.diskBytes += more.diskBytes
+    }
+  }
+
+  private static let chunkEntries = 4_096
+
+  /// Chunks, because an array that grows needs its memory three times for a moment.
+  private var chunks: [[(rank: Rank, gain: Gain)]] = []
+
+  package init() {}
+
+  package mutating func add(_ rank: Rank, _ gain: Gain) {
+    if chunks.last?.count ?? .max >= Self.chunkEntries { chunks.append([]) }
+    chunks[chunks.count - 1].append((rank, gain))
+  }
+
+  package mutating func add(_ other: UseOrder) { chunks += other.chunks }
+
+  /// What the deletion of the entries up to this rank achieves.
+  package func gain(through rank: Rank?) -> Gain {
+    var sum = Gain()
+    guard let rank else { return sum }
+    for chunk in chunks {
+      for entry in chunk where entry.rank <= rank { sum += entry.gain }
+    }
+    return sum
+  }
+
+  /// The hashes of the keys up to this rank.
+  package func keys(through rank: Rank) -> Set<UInt64> {
+    Set(chunks.joined().lazy.filter { $0.rank <= rank }.map(\.rank.name))
+  }
+
+  /// The lowest rank up to which enough is freed, or the highest if none is. Nil if nothing is needed, or nothing is there.
+  package func lowestRank(where isEnough: (Rank?) -> Bool) -> Rank? {
+    if isEnough(nil) { return nil }
+    var tooLow: Rank?
+    var enough: Rank?
+    // A binary search without sorting: the hash of the name picks a random one among the ranks that are left.
+    while let pivot = pivot(above: tooLow, below: enough) {
+      if isEnough(pivot) { enough = pivot } else { tooLow = pivot }
+    }
+    return enough ?? tooLow
+  }
+
+  private func pivot(above low: Rank?, below high: Rank?) -> Rank? {
+    let left = chunks.joined().lazy.map(\.rank).filter { rank in
+      let isAboveLow = low.map { $0 < rank } ?? true
+      let isBelowHigh = high.map { rank < $0 } ?? true
+      return isAboveLow && isBelowHigh
+    }
+    return left.min { $0.shuffledName < $1.shuffledName }
+  }
+}

@@ -1,0 +1,121 @@
+/// The answer to "may this entry go?".
+package enum Verdict: Hashable, Sendable {
+  case keep(KeepReason)
+  /// The reason may end within seconds, so ask again.
+  case wait(KeepReason)
+  case delete(DeletionRequest.Cause)
+
+  package var reason: KeepReason? {
+    switch self {
+    case .keep(let reason), .wait(let reason): reason
+    case .delete: nil
+    }
+  }
+}
+
+/// Why a path is never deleted, whatever its age.
+package enum Protection: Hashable, Sendable {
+  case excluded, programFile, notAnEntry, symbolicLink, specialFile
+  case checkout, holdsCheckout, tracked, unknownCheckout, invalidTag
+  case mount, longPath, tooDeep
+  indirect case unreadable(String)
+  case irreplaceable, holdsCache, needsConsent, leftover, keptElsewhere
+  case personalFolder, holdsPersonalFolder
+  indirect case doubted(Doubt)
+  indirect case notAUnit(tool: String, cleaner: String?)
+  indirect case partOutside(tool: String)
+}
+
+package enum KeepReason: Hashable, Sendable {
+  case protected(Protection)
+  case pinned, notDue, opened, written, openSweep, held, linked, toolLock
+  /// Its times are older than the TTL, but they are not evidence.
+  case justUnpacked, readsLeaveNoTrace
+  case touched(FileTimes.Touch)
+  indirect case undeletable(String)
+  /// An empty folder or a dangling link takes next to no space, so this is not a fault.
+  indirect case undeletableDebris(String)
+
+  /// The marks of `doctor`.
+  package enum Mark: String, Sendable { case well, note, fault }
+
+  /// `text` completes "it stays because …". `doctor` shows the reasons that have a mark.
+  package var explanation: (text: String, mark: Mark?, remedy: String) {
+    switch self {
+    case .pinned: ("it is pinned", nil, "")
+    case .notDue: ("it is not due", nil, "")
+    case .justUnpacked:
+      ("it has old dates from an archive, but was unpacked within the TTL", .note, "it ages from then on")
+    case .readsLeaveNoTrace:
+      (
+        "reading it leaves no trace: it is in a lower layer of an overlay, or has `chattr +A`", .note,
+        "--ignore-atime goes by the last write, and `leasehold watch` sees every use"
+      )
+    case .opened: ("it was used a moment ago", nil, "")
+    case .written: ("it was written after its last reported use", nil, "")
+    case .touched(.access): ("its access time is later than its last reported use", nil, "")
+    case .touched(.change): ("it was linked or changed after its last reported use", nil, "")
+    case .openSweep: ("a build or a backup is reading the folder", nil, "")
+    case .held: ("a process has it open, mapped or locked, or works in it", nil, "")
+    case .toolLock: ("its tool holds a lock", .note, "it goes when the tool has ended")
+    case .linked:
+      ("it has hard links outside of the folder", .note, "a deletion frees no space until those links are removed")
+    case .undeletable(let why): ("it cannot be deleted: \(why)", .fault, "let this user delete it, or exclude it")
+    case .undeletableDebris(let why):
+      (
+        "it is an empty folder or a dangling link that cannot be deleted: \(why)", .note,
+        "change its folder's rights, or exclude it"
+      )
+    case .protected(let protection): Self.explanation(of: protection)
+    }
+  }
+
+  package var doubt: Doubt? { if case .protected(.doubted(let doubt)) = self { doubt } else { nil } }
+
+  /// Whether a report names each folder that stays for this reason, with its size. Otherwise one line stands for all paths.
+  package var isAboutFolder: Bool {
+    switch self {
+    case .protected(.doubted), .protected(.checkout), .protected(.personalFolder), .protected(.notAUnit): true
+    default: false
+    }
+  }
+
+  /// `count` includes the path itself.
+  package func sentence(about path: String, count: Int = 1) -> String {
+    "\(path)\(count > 1 ? " (and \(count - 1) more)" : "") stays because \(explanation.text)"
+  }
+
+  private static func explanation(of protection: Protection) -> (text: String, mark: Mark?, remedy: String) {
+    switch protection {
+    case .notAnEntry: ("it is not an entry by the folder's settings", nil, "")
+    case .excluded: ("it is excluded, or holds an excluded name", .well, "")
+    case .programFile: ("it looks like a file of the cache program's own (see the setting include)", .well, "")
+    case .symbolicLink: ("it is a symbolic link", .well, "")
+    case .specialFile: ("it is a socket, a pipe or a device", .well, "")
+    case .checkout: ("it belongs to a source checkout", .note, "unit=projects cleans the build folders of checkouts")
+    case .holdsCheckout:
+      ("it is or holds a source checkout", .note, "if these are disposable, set delete-checkouts=true")
+    case .tracked: ("git tracks files in it", .note, "remove them from git if they are build output")
+    case .unknownCheckout: ("the list of tracked files of its checkout cannot be read", .note, "clean it yourself")
+    case .invalidTag:
+      ("it is not a valid cache tag", .note, "a tag is a file that begins with \(FolderRules.cacheTagSignature)")
+    case .doubted(let doubt): (doubt.text, .note, doubt.remedy)
+    case .personalFolder: ("a folder of this name holds personal keys or settings", .note, "")
+    case .holdsPersonalFolder:
+      ("it holds a folder such as .ssh or .config", .note, "if these are disposable, set delete-checkouts=true")
+    case .irreplaceable: ("its tool may not be able to fetch or build it again", .well, "")
+    case .holdsCache: ("it holds the cache of a known tool", .note, "clean that cache by its own path")
+    case .needsConsent: ("only its tool's profile makes it deletable", .note, "set tools=on to let it go")
+    case .notAUnit(let tool, nil): ("the profile of \(tool) does not name it as an entry", .well, "")
+    case .notAUnit(let tool, let cleaner?): ("it is left to \(tool) itself", .note, "if it grows large, use \(cleaner)")
+    case .partOutside(let tool):
+      ("it is a part of a larger entry of \(tool)", .note, "name a folder above it, or set tools=off")
+    case .leftover: ("a killed `leasehold clean` has left it", .note, "delete it, or run `leasehold clean --yes` again")
+    case .keptElsewhere: ("`leasehold watch` or a janitor keeps it", .note, "change its limits with `leasehold set`")
+    case .mount: ("it is on another mount or subvolume, or holds one", .note, "give that one a cache of its own")
+    case .longPath: ("its path is too long for a key", .fault, "shorten the path, or exclude it")
+    case .tooDeep: ("it lies more than \(FolderRules.maxDepth) folders deep", .fault, "move it up, or exclude it")
+    case .unreadable(let why): ("it cannot be read: \(why)", .fault, "give this user access, or exclude it")
+    }
+  }
+}

@@ -1,6 +1,0 @@
-enum Version {
-  /// The release that this program is, or will be. docs/formats.md lists the releases.
-  static let own = "0.5.0"
-  /// The version that the etcd API reports. Clients parse it.
-  static let etcdServer = "3.5.21"
-}

@@ -1,0 +1,3 @@
+import FolderCommands
+
+LeaseholdLite.runCommandLine()
