@@ -178,6 +178,9 @@ class AgeOnDisks(Once):
             digest = hashlib.sha512(name.encode())
             index, content = f"v10/index/00/{name}.json", f"v10/files/{digest.hexdigest()[:2]}/{digest.hexdigest()[2:]}"
             files[name] = self.write([index, content])
+            # As pnpm does, the index is written later than the files. That write is no read, which would count for a day.
+            stored = (self.root / content).stat().st_ctime
+            wait_until(lambda stored=stored: time.time() > stored + 0.05, "a later time")
             (self.root / index).write_text(f'{{"integrity":"sha512-{base64.b64encode(digest.digest()).decode()}"}}')
         written = max((self.root / path).stat().st_ctime for path in files["used"] + files["unused"])
         wait_until(lambda: time.time() > written + 1.1, "the end of the TTL")

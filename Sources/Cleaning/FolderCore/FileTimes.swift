@@ -57,6 +57,13 @@ package struct FileTimes: Hashable, Sendable {
     return max(written, accessed + (recording == .daily && isReadSinceChange ? Self.dayMilliseconds : 0))
   }
 
+  /// Counts the last use of another file as a read of this one, if that use is later.
+  package mutating func takeLaterUse(of other: FileTimes, _ recording: Recording) {
+    guard let own = lastUse(recording), let others = other.lastUse(recording), others > own else { return }
+    accessed = max(other.accessed, other.written)
+    isReadSinceChange = other.isReadSinceChange
+  }
+
   /// Whether any read has left a trace.
   package var showsRead: Bool { isReadSinceChange || accessed > modified }
 }

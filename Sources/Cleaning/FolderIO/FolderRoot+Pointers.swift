@@ -25,14 +25,13 @@ extension FolderRoot {
     return found
   }
 
-  /// For the token of each file that these lists have, when one of its lists was last read or written.
-  func lastUses(ofFilesListedBy lists: Unit.Pointers, in tool: ToolFolder) throws(SystemError) -> [[UInt8]: Int64] {
+  /// For the token of each file that these lists have, the times of the list that was used last.
+  func lastUses(ofFilesListedBy lists: Unit.Pointers, in tool: ToolFolder) throws(SystemError) -> [[UInt8]: FileTimes] {
     guard case .digests(let pattern, let prefix, _) = lists else { return [:] }
-    var uses: [[UInt8]: Int64] = [:]
+    var uses: [[UInt8]: FileTimes] = [:]
     try forEachFile(matching: pattern, in: tool) { path, status throws(SystemError) in
-      let lastUse = max(status.times.accessed, status.times.written)
       for token in Self.tokens(in: try head(of: path, maxBytes: status.st_size), after: prefix) {
-        uses[token] = max(lastUse, uses[token] ?? 0)
+        uses[token, default: status.times].takeLaterUse(of: status.times, mount.recording)
       }
     }
     return uses

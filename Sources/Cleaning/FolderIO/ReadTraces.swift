@@ -22,7 +22,7 @@ package final class ReadTraces {
   private let opensFiles: Bool
   private let oldBeforeMilliseconds: Int64
   /// The last use of the files that list a file, by the path of their tool's folder and by the file's token.
-  private var listUses: [FolderPath: [[UInt8]: Int64]] = [:]
+  private var listUses: [FolderPath: [[UInt8]: FileTimes]] = [:]
 
   /// Only files whose last use seems to be before `oldBefore` are checked.
   package init(_ root: FolderRoot, _ settings: FolderSettings, oldBefore: Int64) {
@@ -46,9 +46,8 @@ package final class ReadTraces {
       entry.times.hidesReads = true
       return
     }
-    if let use = uses[FolderRoot.token(of: entry.path, for: lists)], use > entry.times.accessed {
-      entry.times.accessed = use
-      entry.times.isReadSinceChange = true
+    if let list = uses[FolderRoot.token(of: entry.path, for: lists)] {
+      entry.times.takeLaterUse(of: list, root.mount.recording)
     }
   }
 

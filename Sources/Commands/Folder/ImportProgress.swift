@@ -118,8 +118,8 @@ final class ImportProgress {
     }
     var text = parts.joined(separator: ", ") + ", in \(Figures.duration(seconds: seconds))"
     if due > 0 {
-      text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go as soon as the window and "
-      text += "the jitter of their leases have passed too"
+      text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go at once, or as soon as "
+      text += "the window and the jitter of their leases have passed too"
     }
     if isInterrupted { text = "interrupted: " + text + "; run it again to continue" }
     if isDryRun { Console.complain(text) } else { line(text) }
