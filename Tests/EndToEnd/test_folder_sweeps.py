@@ -76,8 +76,9 @@ class HeardByTheKernel(Swept):
     def test_rsync_keeps_nothing_and_watch_doctor_and_why_say_so(self):
         self.assert_ignored('rsync -a "$0/" "$0.copy"; rm -rf "$0.copy"', "noatime")
         if not self.pace.stood_still:
-            gone = next(key for key in self.keys if not self.present([key]))
-            for text in (self.server.text(), self.findings("sweeps"), self.command("why", gone)):
+            # A copy of the last few files counts as their use, so these have another story.
+            stories = "".join(self.command("why", key) for key in self.keys if not self.present([key]))
+            for text in (self.server.text(), self.findings("sweeps"), stories):
                 self.assertIn("sweeps=use", text)
 
     def test_chown_keeps_nothing(self):

@@ -35,6 +35,7 @@ def newcomer_shell(space, user, options=()):
     machine = Machine(space, options=[f"--bind-ro={REPOSITORY}:/original", f"--bind-ro={program}:/program", *options])
     machine.check("""
         mkdir -p /srv/leasehold && cp -r /original/{Config,Examples} /srv/leasehold
+        if getent passwd ada >/dev/null; then userdel ada; fi    # the copy has this machine's users
         useradd --no-log-init --create-home --home-dir /srv/ada --shell /bin/bash ada
         echo 'ada ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ada
         chown -R ada: /srv/leasehold
