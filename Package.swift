@@ -131,6 +131,7 @@ let package = Package(
     pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "TextFormats", collections]),
     pure(
       "Sidecar/InsightCore", ["AccessLogs", "DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
+    pure("Sidecar/AttachmentCore", ["DeliveryCore", "InsightCore", "Primitives", "SidecarCore", collections]),
     shell("Sidecar/HostSupport", ["CFolders", "PKI", "Primitives", "SidecarCore", "SystemCalls", logging]),
     shell(
       "Sidecar/CacheSidecar",
@@ -139,9 +140,16 @@ let package = Package(
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ]),
     shell(
+      "Sidecar/AttachedSidecars",
+      [
+        "AttachmentCore", "CacheSidecar", "HostSupport", "InsightCore", "Keyspace", "Primitives", "ServerMetrics",
+        "SidecarCore", logging,
+      ]),
+    shell(
       "Sidecar/SidecarServer",
       [
-        "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace", "PKI", "Primitives", "ServerMetrics",
+        "AttachedSidecars", "AttachmentCore", "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace",
+        "PKI", "Primitives", "ServerMetrics",
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ], exclude: ["Page/Web"], plugins: ["EmbedPage"]),
     .plugin(name: "EmbedPage", capability: .buildTool(), path: "Sources/Plugins/EmbedPage"),
@@ -188,8 +196,10 @@ let package = Package(
     .target(
       name: "Commands",
       dependencies: [
-        "AccessLogs", "AdapterCore", "Adapters", "CLinux", "CMimalloc", "CacheSidecar", "ClusterNode",
-        "CommandSupport", "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "FolderCleaner",
+        "AccessLogs", "AdapterCore", "Adapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
+        "CacheSidecar", "ClusterNode",
+        "CommandSupport", "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdAPI", "EtcdClient", "EtcdStore",
+        "FolderCleaner",
         "FolderCommands", "FolderCore",
         "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",
         "PeerTransport", "Primitives", "Raft", "ServerMetrics",
@@ -214,7 +224,8 @@ let package = Package(
     tests(
       "CacheSidecarTests",
       [
-        "AdapterCore", "Adapters", "CacheSidecar", "ClusterNode", "DeliveryCore", "EmbeddedStore", "EtcdStore",
+        "AdapterCore", "Adapters", "AttachedSidecars", "AttachmentCore", "CacheSidecar", "ClusterNode", "DeliveryCore",
+        "EmbeddedStore", "EtcdStore",
         "FolderCore", "FolderIO", "HostSupport", "InsightCore", "Janitors", "Keyspace", "LogStorage", "NodeTestSupport",
         "Primitives", "SidecarCore",
         "SidecarServer", "StateMachine", "TestSupport", "TextFormats", "Wire", logging, nioCore, nioPosix,
@@ -259,7 +270,8 @@ let package = Package(
     tests(
       "SidecarCoreTests",
       [
-        "AccessLogs", "CacheSidecar", "DeliveryCore", "InsightCore", "Keyspace", "Primitives", "SidecarCore",
+        "AccessLogs", "AttachmentCore", "CacheSidecar", "DeliveryCore", "InsightCore", "Keyspace", "Primitives",
+        "SidecarCore",
         "TestSupport", "TextFormats",
       ]),
     computingTests(

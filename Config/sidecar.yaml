@@ -1,5 +1,6 @@
 # Settings of leasehold-sidecar.service, for a cache whose leases are in an etcd cluster that exists. It takes the place of
 # leasehold-node:  sudo systemctl disable --now leasehold-node && sudo systemctl enable --now leasehold-sidecar
+# For a Leasehold cluster, `leasehold cluster attach NAME --service` writes this file.
 # All settings are in `man leasehold-sidecar`.
 endpoints: http://127.0.0.1:2379          # of all members: https://a:2379,https://b:2379
 #cacert: /etc/leasehold/pki/ca.crt

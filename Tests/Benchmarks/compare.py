@@ -15,6 +15,7 @@ Sections, in their order:
   cluster    what requests has, on three members of each; some minutes more, so only where --only names it
   scale      time and memory of one and of ten million cache entries; a quarter of an hour, so only where
              --only names it
+  fleet      fifty sidecars that are attached to three members; only where --only names it
   goals      the goals of the product's performance, and whether they are reached; half an hour, so only where --only
              names it
 
@@ -34,6 +35,7 @@ import traceback
 
 import callbacks
 import clean
+import fleet
 import folder as folder_job
 import footprint
 import goals
@@ -52,7 +54,7 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"clean", "folder", "scale", "hits", "callbacks"}
+ALONE = {"clean", "fleet", "folder", "scale", "hits", "callbacks"}
 
 
 def options():
@@ -243,7 +245,7 @@ SECTIONS = {
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
-    "scale": when_named("scale", whole("scale", scale)),
+    "scale": when_named("scale", whole("scale", scale)), "fleet": when_named("fleet", whole("fleet", fleet)),
     "goals": when_named("goals", whole("goals", goals))}
 
 # The targets for the figures of each section.

@@ -39,10 +39,26 @@ class Files(Prepared):
         self.assertIn("nothing was written", self.init(*arguments, code=1))
         self.assertEqual(before, state_of(self.folder))
 
+    def test_spellings_of_one_host_share_its_ports_and_certificates_may_last_long(self):
+        self.init("2001:db8::1", "2001:DB8:0::01", "a.test.", "--cache", "c", "--days", "5000")
+        files = [(self.folder / name / "leasehold.yaml").read_text() for name in ("m1", "m2", "m3")]
+        self.assertEqual(["[2001:db8::1]:2379", "[2001:db8::1]:2389", "a.test:2379"],
+                         [re.search(r'advertise-client-urls: "https://(.*)"', text)[1] for text in files])
+
+    def test_the_folder_of_an_attached_machine_is_valid_and_takes_only_the_caches_of_the_cluster(self):
+        self.init(*HOSTS, "--cache", "c")
+        attach = [leasehold(), "cluster", "attach", "--dir", self.folder]
+        self.assertIn("systemctl enable --now leasehold-sidecar", run(*attach, "a", "--service").stdout)
+        self.assertEqual(0, run(leasehold(), "check-config", self.folder / "a/sidecar.yaml").returncode)
+        self.assertIn("'m1' is taken", run(*attach, "m1").stderr)
+        self.assertIn("no cache typo, only c", run(*attach, "b", "--cache", "typo:root=/srv/cache").stderr)
+        self.assertEqual(["a", "authority", "client", "m1", "m2", "m3"], sorted(path.name for path in self.folder.iterdir()))
+
     def test_wrong_arguments_are_named_and_leave_nothing(self):
         for arguments, said in (
                 ("a b", "three hosts"), ("a b https://c:2380", "leave out scheme"), ("a b localhost", "loopback"),
-                ("x=a x=b c", "'x' is taken"), ("a b c --ports 1,1,2", "twice"), ("a b c --cache d:tll=1d", "tll")):
+                ("x=a x=b c", "'x' is taken"), ("a b c --ports 1,1,2", "twice"), ("a b c --cache d:tll=1d", "tll"),
+                ("a b 0.0.0.0", "address of a machine"), ("a b [::]", "address of a machine"), ("a b 10.0.0.256", "from 0 to 255")):
             self.assertIn(said, self.init(*arguments.split(), "--cache", "c", code=64))
         self.assertEqual([], list(self.space.path.iterdir()))
 

@@ -346,6 +346,7 @@ class Services(OnServer):
             self.listed(), [{"id": "one", "address": "10.0.0.1:80", "metadata": {"weight": "2", "zone": "a=b"}}])
         table = self.call("service", "ls", self.name).stdout
         self.assertEqual(table.splitlines()[1].split(), ["one", "10.0.0.1:80", "weight=2", "zone=a=b"])
+        self.assertIn([self.name, "1"], [line.split() for line in self.call("service", "ls").stdout.splitlines()])
         wait_until(lambda: '"added"' in self.text("watch"), "the watcher's word of it")
         child.terminate()
         self.assertEqual(child.wait(30), 143)

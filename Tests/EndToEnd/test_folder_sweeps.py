@@ -77,7 +77,7 @@ class HeardByTheKernel(Swept):
         self.assert_ignored('rsync -a "$0/" "$0.copy"; rm -rf "$0.copy"', "noatime")
         if not self.pace.stood_still:
             # A copy of the last few files counts as their use, so these have another story.
-            stories = "".join(self.command("why", key) for key in self.keys if not self.present([key]))
+            stories = "".join(self.command("why", key, check=False) for key in self.keys if not self.present([key]))
             for text in (self.server.text(), self.findings("sweeps"), stories):
                 self.assertIn("sweeps=use", text)
 

@@ -158,6 +158,9 @@ class Guides(unittest.TestCase):
         start = self.take("bash")
         self.assertEqual(6, len(start.replace("\\\n", "").splitlines()))
         self.assertRegex(self.shell.paste(start), '"t":"pipeline-cancel".*build-812')
+        attach = self.take("bash")
+        self.assertEqual(2, len(attach.splitlines()))
+        self.shell.paste(attach)
         for _ in range(2):
             self.shell.paste(self.take("bash"))
         self.look(r'(?s)(?=.*pipeline-cancel)(?=.*confirm-timeout)(?=.*"unused").*hello.*m. is down; one more loss', 60)

@@ -140,7 +140,7 @@ class Disks(unittest.TestCase):
         steps = [message for message in self.systemd.messages if "EXTEND_TIMEOUT_USEC" in message]
         self.assertIn("opening the data directory", [message["STATUS"] for message in steps])
 
-    def stall(self, library, **variables):
+    def stall(self, library, value="v", **variables):
         """Starts a node and lets a sync of its log stand still. Returns when the node has noticed it, with the file that keeps
         the disk so."""
         stuck = self.space / "stuck"
@@ -151,7 +151,8 @@ class Disks(unittest.TestCase):
         self.systemd.expect("WATCHDOG", "1")
         before = len(self.node.log.read_text())
         stuck.write_text("fdatasync stuck /member/wal")
-        put = Background(self.space, "put", ["etcdctl", "--endpoints", self.node.endpoint, "put", "k", "v"])
+        put = Background(self.space, "put", [
+            "etcdctl", "--endpoints", self.node.endpoint, "--dial-timeout=5m", "--command-timeout=5m", "put", "k", value])
         self.addCleanup(put.stop)
         wait_until(lambda: re.search("the disk takes long|does not answer", self.node.log.read_text()[before:]),
                    "a word about the silent thread", 60)
@@ -160,7 +161,13 @@ class Disks(unittest.TestCase):
         return stuck
 
     def test_a_thread_that_hangs_starves_the_watchdog(self):
-        stuck = self.stall("failing_disk", FAIL_ARM=True)
+        self.assert_starves(self.stall("failing_disk", FAIL_ARM=True))
+
+    def test_so_does_the_thread_of_the_log_which_gets_the_large_writes(self):
+        self.assert_starves(self.stall("failing_disk", "v" * 120_000, FAIL_ARM=True))
+        self.assertIn("log thread", self.node.log.read_text())
+
+    def assert_starves(self, stuck):
         end = time.monotonic() + 1.5 * WATCHDOG
         while time.monotonic() < end:
             self.systemd.receive(end - time.monotonic())

@@ -17,7 +17,8 @@ import time
 import unittest
 from pathlib import Path
 
-from harness import PKI, REPOSITORY, Workspace, total, wait_until
+import harness
+from harness import PKI, REPOSITORY, Workspace, leasehold, one_line, run, total, wait_until
 from stores import STORES, Cutter, EtcdCluster, HostingCluster, SingleEtcd
 from test_sidecar import answered
 
@@ -648,7 +649,6 @@ class Command(unittest.TestCase):
     """The messages of `leasehold sidecar` when it cannot start."""
 
     def refuse(self, *arguments, environment=None):
-        from harness import leasehold, one_line, run
         program = os.path.abspath(leasehold())
         with tempfile.TemporaryDirectory() as folder:
             result = run("env", "-C", folder, program, "sidecar", *arguments, timeout=20, environment=environment)
@@ -656,10 +656,17 @@ class Command(unittest.TestCase):
         self.assertNotEqual(result.returncode, 0)
         return one_line(result.stderr)
 
+    def test_etcd_has_no_caches_to_attach_to(self):
+        space = Workspace()
+        self.addCleanup(space.close)
+        etcd = space.own(harness.Etcd(space, None, tls=False)).start()
+        said = run(leasehold(), "sidecar", "--endpoints", etcd.endpoint, "--data-dir", space / "sidecar")
+        self.assertEqual(1, said.returncode)
+        self.assertRegex(said.stderr, "no cache is given: .*it is etcd")
+
     def test_refusals_name_the_setting(self):
         cache = ["--cache", "c:ttl=7d"]
         self.assertIn("--endpoints is missing", self.refuse(*cache))
-        self.assertIn("no cache is given", self.refuse("--endpoints", "http://127.0.0.1:1"))
         self.assertIn("--key is missing", self.refuse("--endpoints", "https://a:1", "--cert", "x", *cache))
         self.assertIn("https endpoints", self.refuse("--endpoints", "a:1", "--cacert", "x", *cache))
         self.assertIn("has no password", self.refuse("--endpoints", "a:1", "--user", "root", *cache))

@@ -15,10 +15,11 @@ package struct CertificateAuthority: Sendable {
   static let backdatingSeconds: Int64 = 300
   static let secondsPerDay: Int64 = 86_400
   static let maxValidDays = 36_500
+  package static let usualValidDays = 3_650
 
   /// Creates an authority with a new EC P-256 key and a self-signed certificate. Never overwrites files.
   package static func create(
-    directory: String, name: String, validDays: Int = 3_650, now: Int64 = currentUnixSeconds()
+    directory: String, name: String, validDays: Int = usualValidDays, now: Int64 = currentUnixSeconds()
   ) throws(PKIError) -> CertificateAuthority {
     try checkDays(validDays)
     let certificatePath = "\(directory)/ca.crt"
@@ -64,11 +65,12 @@ package struct CertificateAuthority: Sendable {
   /// - Parameters:
   ///   - name: the common name, also used for the files: letters, digits, `.`, `-`, `_`.
   ///   - subjectAlternativeNames: DNS names and IP addresses. A server needs at least one.
+  ///   - commonName: if it is not `name`.
   ///   - validFrom: seconds since 1970; nil for now.
   ///   - outputDirectory: nil for the authority's directory.
   package func issue(
     name: String, purpose: CertificatePurpose, subjectAlternativeNames: [String] = [], validDays: Int = 365,
-    validFrom: Int64? = nil, outputDirectory: String? = nil
+    commonName: String? = nil, validFrom: Int64? = nil, outputDirectory: String? = nil
   ) throws(PKIError) -> Issued {
     try Self.checkDays(validDays)
     try Self.checkFileName(name)
@@ -78,12 +80,14 @@ package struct CertificateAuthority: Sendable {
     for path in [certificatePath, keyPath] where Files.exists(path) { throw .alreadyExists(path) }
     let start = validFrom ?? currentUnixSeconds() - Self.backdatingSeconds
     let end = (validFrom ?? currentUnixSeconds()) + Int64(validDays) * Self.secondsPerDay
-    guard end <= certificate.notAfter else {
+    // An authority that was made a moment ago for as many days ends a moment earlier.
+    guard end < certificate.notAfter + Self.secondsPerDay else {
       throw .invalidValidity(
         "a certificate for \(validDays) days would outlive its authority, which ends \(utcText(certificate.notAfter))")
     }
     let key = try PrivateKey.generate()
-    let builder = try CertificateBuilder(commonName: name, key: key, notBefore: start, notAfter: end)
+    let builder = try CertificateBuilder(
+      commonName: commonName ?? name, key: key, notBefore: start, notAfter: min(end, certificate.notAfter))
     try builder.add(NID_basic_constraints, "critical,CA:FALSE")
     try builder.add(NID_key_usage, "critical,digitalSignature")
     try builder.add(NID_ext_key_usage, purpose.extendedKeyUsage)
@@ -110,6 +114,11 @@ package struct CertificateAuthority: Sendable {
       throw .malformed(source: revoked.subject, reason: "issued by \(revoked.issuer), not by \(certificate.subject)")
     }
     return try writeRevocationList(adding: revoked, listValidDays: listValidDays, now: now)
+  }
+
+  package func hasRevoked(_ certificate: Certificate) throws(PKIError) -> Bool {
+    guard Files.exists(revocationListPath) else { return false }
+    return try RevocationList.load(revocationListPath).contains { $0.revokes(certificate.pointer) }
   }
 
   /// Signs the revocation list again, so that it does not expire. Creates an empty list if there is none.

@@ -5,7 +5,7 @@ package enum HostAddresses {
   private static let mappedPrefix = "::ffff:"
 
   /// A name in lower case without a final dot. An address in its shortest form, and as IPv4 if it is a mapped one.
-  static func canonical(_ host: String) -> String {
+  package static func canonical(_ host: String) -> String {
     var six = in6_addr()
     var buffer = [CChar](repeating: 0, count: Int(INET6_ADDRSTRLEN))
     guard inet_pton(AF_INET6, host, &six) == 1, inet_ntop(AF_INET6, &six, &buffer, socklen_t(buffer.count)) != nil

@@ -165,6 +165,14 @@ package struct NodeSettings: Sendable {
       if let first = names.first { throw SettingsError("--\(first) needs a cache to serve: give --cache NAME:ttl=7d") }
       return nil
     }
+    return try Sidecar(values, dataDirectory: dataDirectory)
+  }
+}
+
+extension NodeSettings.Sidecar {
+  init(_ values: SettingValues, dataDirectory: String) throws(SettingsError) {
+    typealias Sidecar = NodeSettings.Sidecar
+    typealias CachePath = NodeSettings.CachePath
     let api = try values.given("sidecar-api").map { text throws(SettingsError) in try Sidecar.api(text) }
     var tails: [CachePath] = []
     for tail in values.all("sidecar-tail") {
@@ -180,8 +188,8 @@ package struct NodeSettings: Sendable {
       }
       stripped[parts.count == 2 ? String(parts[0]) : "", default: []].append(String(path))
     }
-    return Sidecar(
-      caches: caches, api: api ?? .unix(path: "\(dataDirectory)/api.sock"), isAPIGiven: api != nil,
+    self.init(
+      caches: values.all("cache"), api: api ?? .unix(path: "\(dataDirectory)/api.sock"), isAPIGiven: api != nil,
       eventsPath: values.given("sidecar-events") ?? "\(dataDirectory)/events.sock",
       syslogPath: values.given("sidecar-syslog"), tails: tails, stripped: stripped, shares: values.all("sidecar-share"),
       prefix: values.text("sidecar-prefix"), cancelPrefix: values.text("sidecar-cancel-prefix"),
@@ -189,9 +197,7 @@ package struct NodeSettings: Sendable {
       access: try Sidecar.Access(values, api: api),
       beatIntervalMilliseconds: try Sidecar.beatInterval(values))
   }
-}
 
-extension NodeSettings.Sidecar {
   static func beatInterval(_ values: SettingValues) throws(SettingsError) -> Int64 {
     let interval = try values.milliseconds("sidecar-beat")
     guard (1_000...3_600_000).contains(interval) else {

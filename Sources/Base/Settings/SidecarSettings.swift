@@ -10,7 +10,9 @@ package struct SidecarSettings: Sendable {
   package var logging: NodeSettings.Logging
   /// TLS choices for the API's port.
   package var tls: NodeSettings.TLSChoices
+  /// Without caches, the sidecar can only attach to a Leasehold cluster.
   package var sidecar: NodeSettings.Sidecar
+  package var isTemporary: Bool
 
   package static let defaultName = "sidecar"
 
@@ -28,10 +30,8 @@ package struct SidecarSettings: Sendable {
     logLevel = try NodeSettings.LogLevel(values)
     logging = try NodeSettings.Logging(values)
     tls = try NodeSettings.TLSChoices(values)
-    guard let sidecar = try NodeSettings.sidecar(values, dataDirectory: dataDirectory) else {
-      throw SettingsError("no cache is given: --cache NAME:ttl=7d")
-    }
-    self.sidecar = sidecar
+    isTemporary = values.flag("temporary")
+    sidecar = try NodeSettings.Sidecar(values, dataDirectory: dataDirectory)
   }
 }
 
@@ -46,7 +46,12 @@ extension SettingDefinition {
   ]
 
   private static let sidecarProcess: [SettingDefinition] = [
-    .init("name", .text, standard: SidecarSettings.defaultName, "Name of this sidecar on the event stream."),
+    .init(
+      "name", .text, standard: SidecarSettings.defaultName,
+      "Name of this sidecar on the event stream. An attached sidecar without it is called after its host."),
+    .init(
+      "temporary", .flag,
+      "For an attached sidecar on a machine that comes and goes: expiry does not pause while it is away."),
     .init("data-dir", .text, standard: "sidecar", "Folder for the event socket and the positions in tailed logs."),
     .init("config-file", .text, "YAML config file. When set, flags and environment variables are ignored."),
   ]

@@ -42,15 +42,19 @@ struct PKICommand: ParsableCommand {
     var days: Int = 365
     @Option(help: "Where to write the files (default: the CA's folder).")
     var out: String?
+    @Option(help: ArgumentHelp(CertificateRole.help, valueName: "role"))
+    var role: CertificateRole?
 
     func validate() throws {
       if !server, !client { throw ValidationError("say what it is for: --server, --client or both") }
+      if role != nil, server { throw ValidationError("--role limits a client: leave out --server") }
     }
 
     func run() throws {
       let purpose: CertificatePurpose = server && client ? .peer : server ? .server : .client
       let issued = try CertificateAuthority.load(directory: dir).issue(
-        name: name, purpose: purpose, subjectAlternativeNames: host, validDays: days, outputDirectory: out)
+        name: name, purpose: purpose, subjectAlternativeNames: host, validDays: days,
+        commonName: role?.commonName(of: name), outputDirectory: out)
       print("wrote \(issued.certificatePath) and \(issued.keyPath)")
     }
   }
@@ -71,12 +75,15 @@ struct PKICommand: ParsableCommand {
 
     func run() throws {
       let authority = try CertificateAuthority.load(directory: dir)
-      guard let cert else {
+      if let cert {
+        let revoked = try Certificate.load(cert)[0]
+        print("wrote \(try authority.revoke(revoked, listValidDays: days)): \(revoked.subject) is revoked")
+      } else {
         print("wrote \(try authority.renewRevocationList(listValidDays: days))")
-        return
       }
-      let revoked = try Certificate.load(cert)[0]
-      print("wrote \(try authority.revoke(revoked, listValidDays: days)): \(revoked.subject) is revoked")
+      for line in try ClusterFolder(ofAuthority: dir)?.distributeRevocations() ?? [ClusterFolder.listIsNotNamed] {
+        print(line)
+      }
     }
   }
 
@@ -91,4 +98,8 @@ struct PKICommand: ParsableCommand {
       for description in try CertificateDescription.inspect(path: file) { print(description.text()) }
     }
   }
+}
+
+extension CertificateRole: ExpressibleByArgument {
+  static let help = "Limit the certificate: a runner reports use and listens; an engine cancels, confirms and listens."
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import CacheSidecar
 import FoundationEssentials
+import HostSupport
 import Logging
 import NIOCore
 import NIOHTTP1
@@ -8,6 +9,7 @@ import NIOPosix
 import PKI
 import Settings
 import SidecarServer
+import TextFormats
 import Wire
 
 /// Serves the sidecar's page on the loopback. Browsers do not open Unix sockets, and know no token files.
@@ -38,7 +40,8 @@ struct OpenCommand: AsyncParsableCommand {
     let server = WireServer(
       group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "open") { _ in SwiftLogNoOpLogHandler() })
     let services = WireServices(
-      http: StatusPage.added(to: PageRelay(client: client, token: token).router), access: HTTPAccess(pages: PageRule()))
+      http: StatusPage.added(to: PageRelay(client: client, token: token, connection).router),
+      access: HTTPAccess(pages: PageRule()))
     let listener: WireServer.Listener
     do { listener = try await server.listen(host: "127.0.0.1", port: port, services: services) } catch {
       throw CommandFailure("\(error)", code: .unavailable)
@@ -56,9 +59,17 @@ private struct PageRelay: Sendable {
   private let tokenDigest: [UInt8]
   /// Where the commands that the page shows reach the sidecar.
   private let address: String
+  /// The flags that these commands need too, as a URL's query has them.
+  private let credentials: String
 
-  init(client: SidecarClient, token: String) {
+  init(client: SidecarClient, token: String, _ options: APIOptions) {
     self.client = client
+    let files = [
+      ("cacert", options.cacert), ("cert", options.cert), ("key", options.key), ("token-file", options.tokenFile),
+    ]
+    credentials = files.compactMap { flag, path in
+      path.map { "\(flag)=\(PercentEncoding.encoded(FileAccess.absolute($0).utf8))" }
+    }.joined(separator: "&")
     tokenDigest = SHA256.digest(of: Array(token.utf8))
     address =
       switch client.server {
@@ -103,6 +114,7 @@ private struct PageRelay: Sendable {
       response = .problem(502, "\(error)")
     }
     response.headers.append(("leasehold-api", address.percentEncodedPath))
+    response.headers.append(("leasehold-flags", credentials))
     return response
   }
 }

@@ -70,15 +70,34 @@ struct ServiceCommand: AsyncParsableCommand {
   }
 
   struct List: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(commandName: "ls", abstract: "List a service's instances.")
+    static let configuration = CommandConfiguration(
+      commandName: "ls", abstract: "List a service's instances, or the services.")
 
     @OptionGroup var place: Place
     @Flag(help: "Print JSON, one object a line.")
     var json = false
-    @Argument(help: "The service's name.")
-    var name: String
+    @Argument(help: "The service's name. Without it, the services that have instances are listed.")
+    var name: String?
+
+    private func listServices() async throws {
+      let keys = try await coordinating {
+        try await EtcdClient.withClient(try place.cluster.settings().clientConfiguration) { client in
+          try await client.range(.prefix(place.prefix)).keyValues.map { $0.key.dropFirst(place.prefix.utf8.count) }
+        }
+      }
+      let names = keys.compactMap { key in
+        key.lastIndex(of: UInt8(ascii: "/")).map { String(decoding: key[..<$0], as: UTF8.self) }
+      }
+      var table = TextTable([.left("SERVICE"), .left("INSTANCES")])
+      for (name, instances) in Dictionary(grouping: names, by: \.self).sorted(by: { $0.key < $1.key }) {
+        let members = [JSONMember("service", .text(name)), JSONMember("instances", .integer(Int64(instances.count)))]
+        if json { print(JSONValue.object(members).jsonText) } else { table.add([name, "\(instances.count)"]) }
+      }
+      if !json { for line in table.lines() { print(line.printable) } }
+    }
 
     func run() async throws {
+      guard let name else { return try await listServices() }
       let prefix = try place.keys(of: name)
       try await coordinating {
         try await EtcdClient.withClient(try place.cluster.settings().clientConfiguration) { client in

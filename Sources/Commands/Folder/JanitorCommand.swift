@@ -86,6 +86,11 @@ struct JanitorCommand: ParsableCommand {
     {
       throw ValidationError("--unit, --exclude, --include, --delete-checkouts and --ignore-times need --root")
     }
+    if let url = events.first(where: { $0.hasPrefix("http://") || $0.hasPrefix("https://") }) {
+      throw ValidationError(
+        "--events \(url) is not a Unix socket: run `leasehold sidecar` on this machine, and name its events.sock; "
+          + "`leasehold cluster attach` prepares it")
+    }
     if root == nil, events.count > 1 {
       throw ValidationError(
         "a janitor with \(exec == nil ? "--s3" : "--exec") serves one event socket: start one for each --events")

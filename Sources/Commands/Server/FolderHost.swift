@@ -16,33 +16,28 @@ final class FolderHost: JanitorHost {
 
   let link: FolderLink
   let wasOff: Bool
-  private let sidecar: Sidecar
+  private let sidecar: any FolderSidecar
   private let own: SidecarCache
   private let settings: FolderSettings
   /// Nil after the first scan.
   private var watch: WatchSession?
 
-  init(_ sidecar: Sidecar, _ cache: SidecarCache, _ link: FolderLink, _ settings: FolderSettings, watch: WatchSession?)
-  {
+  init(
+    _ sidecar: any FolderSidecar, _ cache: SidecarCache, _ link: FolderLink, _ settings: FolderSettings,
+    watch: WatchSession?
+  ) {
     (self.sidecar, own, self.link, self.settings, self.watch, wasOff) = (
       sidecar, cache, link, settings, watch, watch?.wasOff == true
     )
   }
 
-  var downSince: Int64? { watch == nil ? nil : sidecar.hearing.downSince(of: own.name) }
+  var downSince: Int64? { watch == nil ? nil : sidecar.downSince(of: own) }
 
-  func take(_ report: JanitorReport) -> Int64? {
-    sidecar.janitors.take(
-      report, from: sidecar.roster.cursorName(JanitorProgram.subscriber(of: own.name), in: own.name), workedThrough: nil
-    )
-  }
+  func take(_ report: JanitorReport) -> Int64? { sidecar.take(report, of: own) }
 
   func answer(_ request: FolderRequest) throws(IndexClient.Failure) -> FolderAnswer {
     // An idle janitor sends nothing else, and this wakes no other thread.
-    if case .census(let census) = request {
-      sidecar.janitors.take(census, of: own.name)
-      return sidecar.emptyAnswer(about: own)
-    }
+    if case .census(let census) = request { return sidecar.take(census, of: own) }
     let reply = Reply()
     Task { [sidecar, own] in
       let result = await Result(awaiting: { () async throws(SidecarStoreError) in
@@ -60,22 +55,22 @@ final class FolderHost: JanitorHost {
     switch tracking {
     case .state(let fault) where settings.kernel == .off:
       // Without the kernel's reports, the folder is a hook only for as long as it has a fault to show.
-      guard let fault else { return sidecar.hearing.unlisten(cache, source: source) }
-      sidecar.hearing.listen(cache, source: source, prefix: "/", kind: .folder)
-      sidecar.hearing.noteFolder(cache, source: source, fault)
+      guard let fault else { return sidecar.target.ears.unlisten(cache, source: source) }
+      sidecar.target.ears.listen(cache, source: source, prefix: "/", kind: .folder)
+      sidecar.target.ears.noteFolder(cache, source: source, fault)
     case .state(let fault):
-      sidecar.hearing.noteFolder(cache, source: source, fault)
-      sidecar.hearing.noteLog(cache, source: source, isBehind: false)
+      sidecar.target.ears.noteFolder(cache, source: source, fault)
+      sidecar.target.ears.noteLog(cache, source: source, isBehind: false)
     case .uses(let count, let latest):
       let tally = LineTally(
         reports: UInt64(count), idle: 0, outside: 0, unreadable: 0, latestKey: "\(latest)", outsideExample: nil,
         unreadableExample: nil)
-      sidecar.hearing.note(tally, cache, source: source)
+      sidecar.target.ears.note(tally, cache, source: source)
     case .scanned: watch.take()?.endStart()
-    case .caughtUp: sidecar.hearing.noteLog(cache, source: source, hasEverything: true)
+    case .caughtUp: sidecar.target.ears.noteLog(cache, source: source, hasEverything: true)
     case .overflow:
-      sidecar.metrics.countGaps(.kernel, 1)
-      sidecar.hearing.noteLoss(cache, source: source)
+      sidecar.target.metrics.countGaps(.kernel, 1)
+      sidecar.target.ears.noteLoss(cache, source: source)
     }
   }
 }

@@ -23,7 +23,7 @@ final class HostedFolders: Sendable {
     init(_ settings: FolderSettings, _ wakeup: Wakeup?) { (self.settings, self.wakeup) = (settings, wakeup) }
   }
 
-  private let sidecar: Sidecar
+  private let sidecar: any FolderSidecar
   private let eventsPath: String
   private let dataDirectory: String
   private let watch: WatchSession?
@@ -33,7 +33,7 @@ final class HostedFolders: Sendable {
 
   /// Nothing expires in the plan's folders until `take` has started their janitors, and these have watched every folder.
   init(
-    _ plan: SidecarPlan, _ sidecar: Sidecar, eventsPath: String, dataDirectory: String, watch: WatchSession?,
+    _ plan: SidecarPlan, _ sidecar: any FolderSidecar, eventsPath: String, dataDirectory: String, watch: WatchSession?,
     logger: Logger
   ) {
     (self.sidecar, self.eventsPath, self.watch, self.logger) = (sidecar, eventsPath, watch, logger)
@@ -48,9 +48,9 @@ final class HostedFolders: Sendable {
       guard former?.settings != plan.folders[cache] else { continue }
       if let former {
         await end(former)
-        sidecar.hearing.unlisten(cache, source: former.settings.root)
-        sidecar.actions.ownReads.setWatched(cache, false)
-        sidecar.caches[cache]?.folder = nil
+        sidecar.target.ears.unlisten(cache, source: former.settings.root)
+        sidecar.target.ownReads.setWatched(cache, false)
+        sidecar.target.caches[cache]?.folder = nil
       }
       let next = plan.folders[cache].map { start(cache, $0) }
       running.withLock { $0[cache] = next }
@@ -60,7 +60,6 @@ final class HostedFolders: Sendable {
   /// The last uses are still reported.
   func stop() async {
     for one in running.withLock({ $0 }).values { await end(one) }
-    await watch?.console.end(sidecar)
   }
 
   private func end(_ one: Running) async {
@@ -72,20 +71,20 @@ final class HostedFolders: Sendable {
   }
 
   private func listen(_ cache: String, _ settings: FolderSettings) {
-    if let known = sidecar.caches[cache], known.folder == nil {
+    if let known = sidecar.target.caches[cache], known.folder == nil {
       known.folder = FolderLink(
         lengthLimitBytes: lengthLimit(of: known, settings), firstPass: watch?.console.watch[.firstPass]
       ) { [unowned known] in
         known.rules
       } liveBytes: {
-        [unowned known, unowned sidecar] in
-        sidecar.totals(of: known).totals.liveBytes
+        [unowned known, weak self] in
+        self?.sidecar.liveBytes(of: known) ?? 0
       }
     }
     guard settings.kernel != .off else { return }
-    sidecar.hearing.listen(cache, source: settings.root, prefix: "/", kind: .folder)
-    sidecar.hearing.noteLog(cache, source: settings.root, isBehind: true)
-    sidecar.actions.ownReads.setWatched(cache, true)
+    sidecar.target.ears.listen(cache, source: settings.root, prefix: "/", kind: .folder)
+    sidecar.target.ears.noteLog(cache, source: settings.root, isBehind: true)
+    sidecar.target.ownReads.setWatched(cache, true)
   }
 
   /// The size limit that a folder had when a release that counts blocks first found it in use. Counting blocks could evict
@@ -114,13 +113,15 @@ final class HostedFolders: Sendable {
 
   private func start(_ cache: String, _ settings: FolderSettings) -> Running {
     listen(cache, settings)
-    let one = Running(settings, sidecar.caches[cache]?.folder?.wakeup)
+    let one = Running(settings, sidecar.target.caches[cache]?.folder?.wakeup)
     var program = JanitorProgram(cache: cache, root: settings.root, eventSocketPath: eventsPath)
     (program.folder, program.fruitlessBytes) = (settings, watch?.fruitlessBytes ?? 0)
     program.folder.predatesProfiles = predatesProfiles(cache, settings)
+    program.name = sidecar.target.caches[cache].map(sidecar.janitorName)
+    program.expireMilliseconds = sidecar.janitorPatienceMilliseconds
     one.thread.start()
     one.thread.submit { [self, program] state in
-      guard case .active = state, let known = sidecar.caches[cache], let link = known.folder else { return }
+      guard case .active = state, let known = sidecar.target.caches[cache], let link = known.folder else { return }
       let control = JanitorProgram.Control(isStopped: { one.isStopped.load(ordering: .relaxed) }) { line in
         self.watch == nil ? self.logger.info("\(line)", metadata: ["cache": "\(cache)"]) : self.watch?.console.say(line)
       }

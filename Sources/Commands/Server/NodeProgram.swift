@@ -9,7 +9,9 @@ import NIOCore
 import NIOPosix
 import PKI
 import PeerTransport
+import Primitives
 import Settings
+import SidecarServer
 import Wire
 
 /// A running member: the node, etcd's API on its client ports, and the sidecar if caches are configured. Starts the
@@ -22,6 +24,7 @@ struct NodeProgram {
   private static let listingPatience = Duration.seconds(5)
   /// How long the host of a peer URL may be unknown at the first start.
   private static let namePatience = Duration.seconds(30)
+  private static let maxRestoreNoteBytes = 64
   private static let namePause = Duration.seconds(1)
 
   let process: ServiceProcess<NodeSettings>
@@ -74,7 +77,9 @@ struct NodeProgram {
       async let admission: Void = witnesses.run()
       await node.milestones.listing.reached(within: Self.listingPatience)
       try Task.checkCancellation()
-      try await serveClients(node, peers, on: server, tls: tls?.settings, auth)
+      let attachments = try await serveClients(node, peers, on: server, tls: tls?.settings, auth)
+      var host = host
+      host?.attachments = attachments
       if !node.takesPart { process.reporter.note(.waiting("waits for other members to confirm its data")) }
       await admission
       try Task.checkCancellation()
@@ -126,8 +131,11 @@ struct NodeProgram {
     configuration.progress = progress
     process.reporter.follow { .starting(progress.snapshot.text) }
     let node = try Node(configuration: configuration, logger: logger, connect: connect)
-    process.reporter.watch(
-      VitalPart.common(.singleton) + [VitalPart(name: "raft thread") { answer in node.inquire { _ in answer() } }])
+    let threads = [
+      VitalPart(name: "raft thread") { answer in node.inquire { _ in answer() } },
+      VitalPart(name: "log thread") { node.inquireOfLog($0) },
+    ]
+    process.reporter.watch(VitalPart.common(.singleton) + threads)
     return node
   }
 
@@ -138,6 +146,10 @@ struct NodeProgram {
   ) async throws -> SidecarHost.Running? {
     guard var host else { return nil }
     (host.watch, host.metricsRelay, host.witnesses) = (watch, metricsRelay, witnesses)
+    host.restoredRevision = settings.cluster.isForcedNew ? .max : try restoredRevision()
+    if case .tcp(let name, _)? = settings.advertiseClientURLs.first?.address, name != "localhost" {
+      host.publicHost = name.contains(":") ? "[\(name)]" : name
+    }
     let gate = IdleGate { [weak node] in node?.members.count == 1 }
     node.published.onChange(gate.wake)
     host.clock.gate = gate
@@ -149,6 +161,15 @@ struct NodeProgram {
       name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
       logger: logger, reporter: process.reporter,
       openURLs: { [urls = settings.clientURLsWithoutCertificates] in node.auth.isEnabled ? [] : urls })
+  }
+
+  private func restoredRevision() throws -> Int64? {
+    let path = DataDirectory.restoreNotePath(in: settings.dataDirectory)
+    guard realPath(path) != nil else { return nil }
+    guard let revision = Int64(try WholeFile.text(path, maxBytes: Self.maxRestoreNoteBytes).trimmed) else {
+      throw SettingsError("\(path) does not have a revision: restore the snapshot again")
+    }
+    return revision
   }
 
   /// Logs the end of the start when the member has a leader and has caught up.
@@ -217,9 +238,7 @@ struct NodeProgram {
     return configuration
   }
 
-  private func serveClients(
-    _ node: Node, _ peers: PeerTransport?, on server: WireServer, tls: TLSSettings?, _ auth: AuthSettings
-  ) async throws {
+  private func etcdSettings(_ node: Node, _ auth: AuthSettings) -> EtcdSettings {
     var etcd = EtcdSettings()
     etcd.maxRequestBytes = settings.maxRequestBytes
     etcd.maxTxnOperations = settings.maxTransactionOperations
@@ -235,12 +254,27 @@ struct NodeProgram {
       if refusal.untold > 0 { metadata["untold"] = "\(refusal.untold)" }
       logger.warning("request refused", metadata: metadata)
     }
+    return etcd
+  }
+
+  /// Returns the service for attached sidecars; nil without caches.
+  private func serveClients(
+    _ node: Node, _ peers: PeerTransport?, on server: WireServer, tls: TLSSettings?, _ auth: AuthSettings
+  ) async throws -> AttachmentService? {
+    let etcd = etcdSettings(node, auth)
     let metrics = EtcdMetrics()
     node.observe(with: metrics)
     peers?.observe(in: metrics.registry, memberID: node.identity.memberID)
     await CertificateFiles(settings).observe(in: metrics.registry)
     var grpc = GRPCRegistry()
     EtcdServices.register(into: &grpc, node: node, settings: etcd, metrics: metrics)
+    let attachments = settings.hosted.map { sidecar in
+      let access = PrefixAccess(Bytes(sidecar.prefix), node: node, settings: etcd, metrics: metrics)
+      return AttachmentService(
+        prefix: Bytes(sidecar.prefix), logger: logger, hasLeader: { node.status.leaderID != 0 },
+        admission: { access.check(of: $0) })
+    }
+    attachments?.register(into: &grpc)
     grpc = grpc.behind(FirstLeaderGate(node, on: MultiThreadedEventLoopGroup.singleton.any()))
     var http = HTTPRouter()
     EtcdHTTP.register(into: &http, node: node, settings: etcd, metrics: metrics)
@@ -249,6 +283,10 @@ struct NodeProgram {
       methods: grpc.methods, metrics: metrics, isExtensive: settings.hasExtensiveMetrics)
     var clientHTTP = http
     Gateway(grpc: grpc, observer: observer, limits: limits).register(into: &clientHTTP)
+    if settings.clientTLS?.trustedCAFile != nil {
+      grpc = ClientPortRoles.guarding(grpc)
+      clientHTTP = ClientPortRoles.guarding(clientHTTP)
+    }
     var services = WireServices(grpc: grpc, http: clientHTTP, observer: observer, limits: limits)
     if !settings.listenClientHTTPURLs.isEmpty {
       let web = WireServices(http: clientHTTP, limits: limits)
@@ -261,6 +299,7 @@ struct NodeProgram {
       let router = NodePage(settings).added(to: http, isSecure: url.isSecure)
       try await listen(url, WireServices(http: router, limits: limits), on: server, tls: tls)
     }
+    return attachments
   }
 
   /// Listens for clients, which may be browsers.

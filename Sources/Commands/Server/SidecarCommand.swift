@@ -15,7 +15,7 @@ import Wire
 /// `leasehold sidecar`. Its settings are read in the same way as those of `leasehold node`.
 struct SidecarCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "sidecar", abstract: "Run the sidecar alone, on an existing etcd (or Leasehold) cluster.",
+    commandName: "sidecar", abstract: "Attach this machine to a Leasehold cluster, or run the sidecar on an etcd.",
     discussion: "Reaches the cluster by etcdctl's flags and ETCDCTL_* variables; `leasehold sidecar --help` lists all.")
 
   @Argument(parsing: .captureForPassthrough) var arguments: [String] = []
@@ -27,50 +27,78 @@ struct SidecarCommand: AsyncParsableCommand {
   }
 }
 
-/// A sidecar on an external cluster: the client, the store that uses it, and the parts that `SidecarHost` starts.
+/// A sidecar without a node. It attaches to a cluster whose members have a sidecar, and otherwise keeps the entries itself.
 struct SidecarProgram {
   let process: ServiceProcess<SidecarSettings>
+
+  /// A sidecar that has started.
+  private struct Started: Sendable {
+    var reloading: Task<Void, Never>
+    var stop: @Sendable () async -> Void
+  }
 
   private var settings: SidecarSettings { process.configuration.settings }
   private var logger: Logger { process.log.logger }
 
   func run() async throws {
-    let reporter = process.reporter
     guard let host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger) else {
-      preconditionFailure("there is a cache")
+      preconditionFailure("this command always has a sidecar")
     }
     let client = try EtcdClient(
       settings.cluster.clientConfiguration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger)
-    let store = ClusterStore(
-      backend: EtcdClientBackend(client), layout: host.layout,
-      shortestWindowMilliseconds: host.plan.policies.map(\.shortestWindowMilliseconds).min() ?? 0, logger: logger)
     let reloads = await ReloadRequests.listen()
     let termination = await Termination.listen()
-    reporter.watch(VitalPart.common(.singleton))
-    let status = SidecarStatus(store, host.layout, reporter)
+    process.reporter.watch(VitalPart.common(.singleton))
     // Waits for the cluster, which may take some time.
     let start = {
       try makeFolder()
-      let running = try await host.start(
-        on: store, name: settings.name, dataDirectory: settings.dataDirectory,
-        certificates: CertificateFiles(settings), logger: logger, reporter: reporter)
-      logger.info("ready", metadata: ["sidecar": "\(settings.name)"])
-      status.report(host.plan)
-      let reloading = process.reload(on: reloads) { configuration in
-        guard let plan = configuration.plan else { return }
-        try await running.take(plan, logger: logger)
-        status.report(plan)
-      }
-      return (running, reloading)
+      if let started = try await attach(host, reloads) { return started }
+      return try await startOnStore(host, client, reloads)
     }
-    let result = await termination.signalled(starting: start, logger, reporter)
-    if case .success(let (running, reloading)) = result {
-      reloading.cancel()
-      await reloading.value
-      await running.stop()
+    let result = await termination.signalled(starting: start, logger, process.reporter)
+    if case .success(let started) = result {
+      started.reloading.cancel()
+      await started.reloading.value
+      await started.stop()
     }
     await client.close()
     if case .failure(let error) = result, !(error is CancellationError) { throw error }
+  }
+
+  /// Nil if there is nothing to attach to.
+  private func attach(_ host: SidecarHost, _ reloads: ReloadRequests) async throws -> Started? {
+    let program = try AttachedProgram(process, host)
+    do {
+      if try await program.start() {
+        let reloading = process.reload(on: reloads) { if let plan = $0.plan { try program.take(plan) } }
+        return Started(reloading: reloading) { await program.stop() }
+      }
+    } catch {
+      await program.stop()
+      throw error
+    }
+    await program.stop()
+    return nil
+  }
+
+  private func startOnStore(_ host: SidecarHost, _ client: EtcdClient, _ reloads: ReloadRequests) async throws
+    -> Started
+  {
+    let store = ClusterStore(
+      backend: EtcdClientBackend(client), layout: host.layout,
+      shortestWindowMilliseconds: host.plan.policies.map(\.shortestWindowMilliseconds).min() ?? 0, logger: logger)
+    let status = SidecarStatus(store, host.layout, process.reporter)
+    let running = try await host.start(
+      on: store, name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
+      logger: logger, reporter: process.reporter)
+    logger.info("ready", metadata: ["sidecar": "\(settings.name)"])
+    status.report(host.plan)
+    let reloading = process.reload(on: reloads) { configuration in
+      guard let plan = configuration.plan else { return }
+      try await running.take(plan, logger: logger)
+      status.report(plan)
+    }
+    return Started(reloading: reloading) { await running.stop() }
   }
 
   private func makeFolder() throws {

@@ -25,7 +25,7 @@ final class SidecarHooks: Sendable {
   }
 
   let webhook: LogWebhook
-  private let sidecar: Sidecar
+  private let sidecar: any HookTarget
   private let syslog: SyslogHook?
   private let dataDirectory: String
   private let logger: Logger
@@ -33,13 +33,14 @@ final class SidecarHooks: Sendable {
 
   /// Opens the syslog socket.
   init(
-    _ settings: NodeSettings.Sidecar, _ plan: SidecarPlan, _ sidecar: Sidecar, dataDirectory: String, logger: Logger
+    _ settings: NodeSettings.Sidecar, _ plan: SidecarPlan, _ sidecar: any HookTarget, dataDirectory: String,
+    webhook: LogWebhook, logger: Logger
   ) throws {
     self.sidecar = sidecar
     self.dataDirectory = dataDirectory
     self.logger = logger
     let mappings = plan.policies.map { plan.mapping($0.name) }
-    webhook = LogWebhook(sidecar)
+    self.webhook = webhook
     webhook.use(mappings)
     syslog = try settings.syslogPath.map { path in
       try SyslogHook(
@@ -73,7 +74,7 @@ final class SidecarHooks: Sendable {
     }
     // The next reader of a log begins where this one has stopped.
     await end(ended)
-    for tail in ended.keys { sidecar.hearing.unlisten(tail.mapping.cache, source: tail.path) }
+    for tail in ended.keys { sidecar.ears.unlisten(tail.mapping.cache, source: tail.path) }
     for tail in tails where state.withLock({ $0.tails[tail] }) == nil { follow(tail) }
   }
 

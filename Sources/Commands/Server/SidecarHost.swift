@@ -15,24 +15,30 @@ import Wire
 /// HTTP API.
 struct SidecarHost {
   /// How long open requests may take to finish when the sidecar stops.
-  private static let stopGrace = TimeAmount.seconds(2)
+  static let stopGrace = TimeAmount.seconds(2)
   /// The pause between two attempts to read from a store without a quorum.
   private static let retryDelay = Duration.milliseconds(500)
 
   private let settings: NodeSettings.Sidecar
   let plan: SidecarPlan
-  private let access: SidecarAccess
+  let access: SidecarAccess
   /// Set by `leasehold watch`.
   var watch: WatchSession?
   /// Set by a node.
   var metricsRelay: SidecarMetricsRelay?
   var witnesses: WitnessRound?
+  var attachments: AttachmentService?
+  var restoredRevision: Int64?
+  /// How others reach an API that listens on all addresses.
+  var publicHost = ElectCommand.hostName
   var clock = SidecarClock.system
 
   /// All parts that were started, to be stopped together.
   struct Running {
     fileprivate let sidecar: Sidecar
     fileprivate let links: ShareLinks
+    fileprivate let attachments: AttachmentService?
+    fileprivate let watch: WatchSession?
     /// A separate server, so that its connections are not counted with etcd's.
     fileprivate let server: WireServer
     fileprivate var hooks: SidecarHooks?
@@ -53,7 +59,9 @@ struct SidecarHost {
     }
 
     func stop() async {
+      attachments?.stop()
       await folders.stop()
+      await watch?.console.end(sidecar)
       await server.stop(grace: SidecarHost.stopGrace)
       for task in tasks { task.cancel() }
       await hooks?.stop()
@@ -83,6 +91,7 @@ struct SidecarHost {
     setup.cancelPrefix = Bytes(settings.cancelPrefix)
     setup.candidate = candidate
     setup.nodeName = name
+    setup.restoredRevision = restoredRevision
     setup.hearer = Hearer(name: name, host: ElectCommand.hostName, isUnique: local != nil)
     (setup.dataFolder, setup.clock) = (dataDirectory, clock)
     watch?.complete(&setup)
@@ -95,14 +104,16 @@ struct SidecarHost {
     let access = access
     let folders = HostedFolders(
       plan, sidecar, eventsPath: settings.eventsPath, dataDirectory: dataDirectory, watch: watch, logger: logger)
-    let beats = beats(on: store, name: name, certificates, logger)
+    let beats = beats(of: sidecar, name: name, certificates, logger)
     // Evictions and their delivery give way to callers, who wait for an answer.
     let hub = Task(priority: .utility) { await sidecar.hub.run() }
     var running = Running(
-      sidecar: sidecar, links: links, server: server, hooks: nil, folders: folders, access: settings.access,
+      sidecar: sidecar, links: links, attachments: attachments, watch: watch, server: server, hooks: nil,
+      folders: folders, access: settings.access,
       tasks: [hub, Task { await access.follow() }, Task { await beats.run() }])
     do {
-      let hooks = try SidecarHooks(settings, plan, sidecar, dataDirectory: dataDirectory, logger: logger)
+      let hooks = try SidecarHooks(
+        settings, plan, sidecar, dataDirectory: dataDirectory, webhook: LogWebhook(sidecar), logger: logger)
       running.hooks = hooks
       running.tasks.append(Task(priority: .utility) { await sidecar.run() })
       try await EventSocket.listen(
@@ -110,6 +121,8 @@ struct SidecarHost {
         limits: SidecarAccess.limits, folders: FolderAPI(sidecar))
       var checkup = CheckupAPI(sidecar, eventsPath: settings.eventsPath) { await certificates.read() }
       checkup.openURLs = openURLs
+      checkup.nameOfOwner = { beats.name(ofOwner: $0) }
+      if let attachments { checkup.attachments = attachments.attachments }
       checkup.cluster = { [witnesses] in (await witnesses?.survey() ?? [], beats.certificatesOfOthers) }
       checkup.shortQueue = shortQueue
       checkup.refusedReload = { reporter.refusedReload }
@@ -117,6 +130,7 @@ struct SidecarHost {
         sidecar, checkup: checkup, beats: beats, links: links, webhook: hooks.webhook, local: local)
       try await listen(router, on: server, logger)
       metricsRelay?.serve(router)
+      attachments?.serve(sidecar, router)
       await folders.take(plan)
     } catch {
       await running.stop()
@@ -126,7 +140,7 @@ struct SidecarHost {
   }
 
   /// See `Checkup.shortQueue`.
-  private var shortQueue: Int? {
+  var shortQueue: Int? {
     guard settings.syslogPath != nil, let length = SyslogHook.queueLength(upTo: Checkup.enoughDatagrams) else {
       return nil
     }
@@ -141,30 +155,34 @@ struct SidecarHost {
   }
 
   /// The heartbeat that shows this process as a node in `/v1/cluster`.
-  private func beats(on store: any SidecarStore, name: String, _ certificates: CertificateFiles, _ logger: Logger)
+  private func beats(of sidecar: Sidecar, name: String, _ certificates: CertificateFiles, _ logger: Logger)
     -> NodeBeats
   {
     let address =
       switch settings.api {
-      case .tcp(let host, let port): "\(host):\(port)"
+      case .tcp(let host, let port): "\(["0.0.0.0", "::"].contains(host) ? publicHost : host):\(port)"
       case .unix(let path): "unix:\(path)"
       }
     return NodeBeats(
-      store: store, layout: layout, name: name, address: address,
-      metadata: ["process": ElectCommand.ownName, "version": Version.own],
+      store: sidecar.context.store, layout: layout, name: name, address: address,
+      metadata: [
+        "process": ElectCommand.ownName, "version": Version.own,
+        NodeBeats.ownerName: String(sidecar.hub.owner, radix: 16),
+      ],
       intervalMilliseconds: settings.beatIntervalMilliseconds, clock: clock, logger: logger,
       certificates: { await certificates.read() })
   }
 
   // MARK: API
 
-  private func listen(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async throws {
+  func listen(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async throws {
     let api = settings.api
     let limits = SidecarAccess.limits
     switch api {
     case .tcp(let host, let port):
       let services = WireServices(
-        http: StatusPage.added(to: access.gate.guarding(router)), limits: limits, access: access.pages(on: host))
+        http: StatusPage.added(to: access.gate.guarding(RoleGate.guarding(router))), limits: limits,
+        access: access.pages(on: host))
       try await server.listen(host: host, port: port, services: services, tls: access.tls)
     case .unix(let path):
       do {

@@ -12,11 +12,11 @@ import TextFormats
 /// The caches of a configuration: how their entries age, and how log lines about them are read. A running sidecar can
 /// change to another plan.
 struct SidecarPlan {
-  let policies: [CachePolicy]
+  private(set) var policies: [CachePolicy]
   /// The caches that have a root.
-  let folders: [String: FolderSettings]
+  private(set) var folders: [String: FolderSettings]
   /// The access logs to follow.
-  let tails: [NodeSettings.CachePath]
+  private(set) var tails: [NodeSettings.CachePath]
   /// Where the caches with `refs=bazel` or `nix` can be read.
   let contents: [String: CacheContent]
   private let formats: [String: AccessLogFormat]
@@ -44,7 +44,8 @@ struct SidecarPlan {
       policies.append(policy)
     }
     let named = settings.tails.map(\.cache) + settings.stripped.keys + settings.formats.keys
-    for name in named where !name.isEmpty && !policies.contains(where: { $0.name == name }) {
+    // Without caches of its own, a sidecar has the cluster's.
+    for name in named where !name.isEmpty && !policies.isEmpty && !policies.contains(where: { $0.name == name }) {
       throw Fault(
         description: "--sidecar-tail, --sidecar-strip and --sidecar-format: no --cache is called '\(name)'",
         places: ["sidecar-tail", "sidecar-strip", "sidecar-format"])
@@ -75,6 +76,17 @@ struct SidecarPlan {
     self.formats = formats
     tails = settings.tails
     stripped = settings.stripped
+  }
+
+  /// The same hooks and folders for the caches of a cluster. `unknown` are the caches of this plan that the cluster lacks.
+  func attached(to cluster: [CachePolicy]) -> (plan: SidecarPlan, unknown: [String]) {
+    let names = Set(cluster.map(\.name))
+    var plan = self
+    plan.policies = cluster.sorted { $0.name < $1.name }
+    plan.folders = folders.filter { names.contains($0.key) }
+    plan.tails = tails.filter { names.contains($0.cache) }
+    let own = policies.map(\.name) + tails.map(\.cache) + stripped.keys + formats.keys
+    return (plan, Set(own).subtracting(names).subtracting([""]).sorted())
   }
 
   /// Refuses roots that nobody can mean, and those that overlap: one cache would delete what the other keeps.

@@ -192,6 +192,7 @@ final class WitnessRound: Sendable {
     let urls = settings.advertisePeerURLs.map(\.description).joined(separator: ",")
     return "member \(settings.name) (\(id)) has lost data and must not vote: \(finding). Run 'etcdctl member remove "
       + "\(id)' and 'etcdctl member add \(settings.name) --peer-urls=\(urls)', empty \(folders), and start the member "
-      + "with --initial-cluster-state existing"
+      + "with --initial-cluster-state existing, or 'initial-cluster-state: existing' in its config file. For a cluster "
+      + "from 'leasehold cluster init', 'leasehold cluster replace \(settings.name)' prepares all of that"
   }
 }

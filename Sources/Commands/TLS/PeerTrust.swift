@@ -60,6 +60,9 @@ struct PeerTrust {
     case .failure(let error): return .failure(error)
     case .success(let found): peer = found
     }
+    if let role = CertificateRole(commonName: peer.commonName) {
+      return .failure(SettingsError(role.refusal(to: "act as a member")))
+    }
     if case .commonNames(let allowed)? = settings.allowedName, !allowed.contains(peer.commonName ?? "") {
       return .failure(
         SettingsError("the certificate of \(peer.commonName ?? "an unnamed peer") is valid, but not allowed"))

@@ -1,3 +1,4 @@
+import LogStorage
 import NIOCore
 import NodeCore
 import Primitives
@@ -37,6 +38,9 @@ extension Node {
   /// Asks the raft thread, which answers on that thread. There is no answer while it hangs or waits for the disk, and
   /// none after `stop`.
   package func inquire(_ answer: @escaping @Sendable (MemberOutlook) -> Void) { inbox.post(.inquiry(answer)) }
+
+  /// Asks the thread that writes the log. The raft thread leaves large writes to it, and all writes on a slow disk.
+  package func inquireOfLog(_ answer: @escaping @Sendable () -> Void) { log.inquire(answer) }
 
   /// How far the other members are. Only the leader knows it, so the result is empty on the others. Waits for the raft
   /// thread, which does not answer while it hangs, nor after `stop`: then this returns when its task is cancelled.

@@ -75,6 +75,13 @@ package final class DataDirectory: Sendable {
     }
   }
 
+  /// The file with the revision at which the directory was made from a snapshot.
+  package static func restoreNotePath(in path: String) -> String { "\(path)/member/RESTORED" }
+
+  package func noteRestore(revision: Int64) throws(StorageError) {
+    try Self.replaceFile(Self.restoreNotePath(in: path), with: "\(revision)\n")
+  }
+
   /// The size of all log files, to show progress. 0 if they cannot be examined; reading them reports the error.
   package var logBytes: Int64 {
     guard let names = try? POSIXDisk().list(walPath) else { return 0 }

@@ -10,6 +10,8 @@ package final class WriteAheadLog: Sendable {
   private struct Queue {
     var appends: [LogAppend] = []
     var bases: [BaseNote] = []
+    /// See `inquire`.
+    var inquiries: [@Sendable () -> Void] = []
     var isClosed = false
     /// The log thread is asleep and must be woken.
     var isIdle = false
@@ -109,6 +111,12 @@ package final class WriteAheadLog: Sendable {
     return true
   }
 
+  /// Calls `answer` when the log thread has finished its present write, or at once if it is idle. `answer` must not call
+  /// the log.
+  package func inquire(_ answer: @escaping @Sendable () -> Void) {
+    queue.withLock { $0.isIdle ? answer() : $0.inquiries.append(answer) }
+  }
+
   /// Whether everything appended so far is durable, and the log open.
   package var isSettled: Bool { queue.withLock { $0.isSettled } }
 
@@ -183,6 +191,7 @@ package final class WriteAheadLog: Sendable {
   }
 
   private static func nextWork(_ state: inout Queue) -> Work? {
+    while let answer = state.inquiries.popLast() { answer() }
     if state.isEmpty || state.isLent {
       state.isIdle = true
       return state.isClosed && !state.isLent ? .end : nil

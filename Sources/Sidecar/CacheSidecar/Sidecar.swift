@@ -27,6 +27,8 @@ package final class Sidecar: Sendable {
     package var streamTiming = StreamOutlet.Timing()
     package var clock = SidecarClock.system
     package var downtime: Downtime?
+    /// The store's revision when it was last restored, or made a new cluster by force.
+    package var restoredRevision: Int64?
     package var disks = SharedDisks()
 
     package init(policies: [CachePolicy]) { self.policies = policies }
@@ -104,7 +106,7 @@ package final class Sidecar: Sendable {
     wait: (String) async throws -> Void = { throw SidecarStoreError.unavailable($0) }
   ) async throws -> Sidecar {
     let sidecar = Sidecar(setup, store: store, logger: logger)
-    try await whenAvailable(wait, sidecar.load)
+    try await whenAvailable(wait) { () async throws(SidecarStoreError) in try await sidecar.load(setup) }
     return sidecar
   }
 
@@ -120,11 +122,12 @@ package final class Sidecar: Sendable {
     }
   }
 
-  private func load() async throws(SidecarStoreError) {
+  private func load(_ setup: Setup) async throws(SidecarStoreError) {
     try await format.open()
     try await context.store.prepare()
     try await refuseReferences(in: caches.values.map(\.startPolicy))
     try await journal.open()
+    try await journal.openEpoch(restoredRevision: setup.restoredRevision)
     for cache in caches.values { await insight.remember(cache) }
     try await rules.load()
     try await hearing.open()
@@ -213,11 +216,18 @@ package final class Sidecar: Sendable {
 
   // MARK: Requests
 
-  /// Performs requests to one cache concurrently. The results have the order of the requests.
   package func perform(
     _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, hook: HookKind
   ) async -> [EntryResult] {
-    if hook.isObserver, requests.contains(where: { $0.request == .evict }), hasSeveralPlaces(cache) {
+    await perform(requests, in: cache, hook: hook, besideJanitor: nil)
+  }
+
+  /// - Parameter janitor: the subscriber that keeps the folder which the requests are about, if it is another process's.
+  package func perform(
+    _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, hook: HookKind,
+    besideJanitor janitor: String?
+  ) async -> [EntryResult] {
+    if hook.isObserver, requests.contains(where: { $0.request == .evict }), hasSeveralPlaces(cache, with: janitor) {
       // A blob that is gone in one place must not take the other copies along. Its entry stays until it expires.
       var rest = await perform(requests.filter { $0.request != .evict }, in: cache, hook: hook)[...]
       return requests.map { $0.request == .evict ? .success(.known) : rest.removeFirst() }
@@ -228,9 +238,9 @@ package final class Sidecar: Sendable {
   }
 
   /// Whether the cache's blobs are kept in more than one place. Janitors that are away are known only by their names.
-  private func hasSeveralPlaces(_ cache: SidecarCache) -> Bool {
+  private func hasSeveralPlaces(_ cache: SidecarCache, with janitor: String?) -> Bool {
     let roots = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report.root)
-    let named = hub.directory.waiters(for: .max, cache: cache.name).count {
+    let named = hub.directory.waiters(for: .max, cache: cache.name).union(janitor.map { [$0] } ?? []).count {
       $0.hasPrefix("janitor-") && !$0.hasSuffix("-dry-run")
     }
     return cache.policy.scope == .node || Set(roots).count > 1 || named > 1
@@ -243,17 +253,6 @@ package final class Sidecar: Sendable {
   }
 
   package func count(_ results: [EntryResult], cache: SidecarCache, hook: HookKind) {
-    var counts = [UInt64](repeating: 0, count: EntryOutcome.allCases.count)
-    var failures: UInt64 = 0
-    for result in results {
-      switch result {
-      case .success(let outcome): counts[outcome.rawValue] += 1
-      case .failure: failures += 1
-      }
-    }
-    for (outcome, count) in zip(EntryOutcome.allCases, counts) where count > 0 {
-      metrics.countHit(cache: cache.name, hook: hook, outcome: outcome.label, count)
-    }
-    if failures > 0 { metrics.countHit(cache: cache.name, hook: hook, outcome: "failed", failures) }
+    metrics.count(results, cache: cache.name, hook: hook)
   }
 }

@@ -9,7 +9,7 @@ package final class SidecarContext: Sendable {
   package let clock: SidecarClock
   let leaseNumbers: LeaseNumbers
   let metrics = SidecarMetrics()
-  let caches: CacheTable
+  package let caches: CacheTable
   /// Set by `FormatKeeper`: see `EntryPlanner.storesUse`.
   let hasPresentFormat = Atomic(false)
 
@@ -24,7 +24,7 @@ package final class SidecarContext: Sendable {
 
   var storesUse: Bool { hasPresentFormat.load(ordering: .relaxed) }
 
-  func now() async throws(SidecarStoreError) -> StoreMoment {
+  package func now() async throws(SidecarStoreError) -> StoreMoment {
     StoreMoment(store: try await store.leaseTime(), wall: clock.wallMilliseconds())
   }
 

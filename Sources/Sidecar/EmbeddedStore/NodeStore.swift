@@ -46,12 +46,17 @@ package final class NodeStore: SidecarStore {
     return limits
   }
 
+  package func hasLeader() -> Bool { node.status.leaderID != 0 }
+
   /// Reads from a copy, which shares its memory with the state: nothing waits for a long page.
   package func range(_ query: RangeQuery) async throws(SidecarStoreError) -> RangeResult {
     try await barrier()
     if query.revision > 0 { compaction.withLock { $0.noteRead(at: query.revision) } }
     let keyspace = node.read { $0.keyspace }
-    do { return try keyspace.page(query) } catch { throw .refused("range: \(error)") }
+    do { return try keyspace.page(query) } catch {
+      if case .compacted = error { throw .compaction }
+      throw .refused("range: \(error)")
+    }
   }
 
   package func get(_ keys: [Bytes]) async throws(SidecarStoreError) -> [KeyRecord?] {

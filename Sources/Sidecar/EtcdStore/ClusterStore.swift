@@ -11,6 +11,8 @@ import Synchronization
 /// (`SharedLeaseBook`), and a renewal moves the marker to a newer one. Markers contain their own deadlines, which
 /// `OverdueSweeper` enforces.
 package final class ClusterStore: SidecarStore {
+  private static let leaderPatience = Duration.seconds(2)
+
   struct State {
     var book = SharedLeaseBook()
     var estimate = StoreClockEstimate()
@@ -195,12 +197,18 @@ package final class ClusterStore: SidecarStore {
     return Self.times(of: markers, at: storeClock)
   }
 
+  /// Only a leader with a quorum lets a member answer a linearizable read.
+  package func hasLeader() async -> Bool {
+    await within(Self.leaderPatience) { [self] in (try? await get([layout.format])) != nil } ?? false
+  }
+
   package func prepare() async throws(SidecarStoreError) {
     let found = try await get([layout.clock, layout.journalHead])
     guard found[0] != nil || found[1] == nil else {
       throw .refused(
         "the entries under \(layout.prefix) have leases of their own, as the sidecar in a node keeps them: "
-          + "take another --sidecar-prefix")
+          + "to attach to these nodes, upgrade them to 0.5 or later, and use a user that may write there; "
+          + "otherwise take another --sidecar-prefix")
     }
     _ = try await storeClock()
   }

@@ -42,7 +42,7 @@ package enum EtcdFailure: Error, Sendable {
     switch self {
     case .leaseNotFound: .unavailable("a lease has ended meanwhile")
     case .unanswered(let why): .unavailable(why)
-    case .compacted: .unavailable("the revision has been compacted")
+    case .compacted: .compaction
     case .other(let error): error
     }
   }

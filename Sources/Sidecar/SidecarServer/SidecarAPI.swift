@@ -14,6 +14,7 @@ package enum SidecarAPI {
     EntriesAPI(sidecar: sidecar, links: links, webhook: webhook).addRoutes(to: &router)
     EngineAPI(confirmations: sidecar.confirmations, cancels: sidecar.cancels, clock: sidecar.context.clock).addRoutes(
       to: &router)
+    ServicesAPI(store: sidecar.context.store).addRoutes(to: &router)
     StatusAPI(sidecar: sidecar).addRoutes(to: &router, checkup: checkup)
     OpenAPIDocument.addRoute(to: &router)
     StoreAPI(sidecar: sidecar, local: local).addRoutes(to: &router)

@@ -40,7 +40,7 @@ struct StatusAPI: Sendable {
     var writer = JSONWriter(reserving: 1_024)
     writer.object { writer in
       writer.object("journal") { writer in
-        writer.member("epoch", String(sidecar.journal.epoch, radix: 16))
+        writer.member("epoch", String(sidecar.journal.shownEpoch, radix: 16))
         writer.member("first", sidecar.journal.first)
         writer.member("head", sidecar.journal.head)
       }

@@ -8,7 +8,12 @@ import StateMachine
 package protocol StandInNode: NodeHandle {}
 
 extension StandInNode {
-  package var status: NodeStatus { NodeStatus(clusterID: 1, memberID: 1, name: "stand-in") }
+  package var status: NodeStatus {
+    var status = NodeStatus(clusterID: 1, memberID: 1, name: "stand-in")
+    status.leaderID = 1
+    return status
+  }
+
   package var header: (clusterID: UInt64, memberID: UInt64, term: UInt64) { (1, 1, 1) }
   package var isLearner: Bool { false }
   package var isCorrupt: Bool { false }

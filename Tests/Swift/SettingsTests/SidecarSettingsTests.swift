@@ -66,7 +66,6 @@ import Testing
     "Errors name the wrong setting",
     arguments: [
       (["--cache", "c"], "--endpoints is missing"),
-      (["--endpoints", "a:1"], "no cache is given"),
       (["--cache", "c", "--endpoints", "https://a:1", "--key", "k"], "--cert is missing"),
       (["--cache", "c", "--endpoints", "a:1", "--cacert", "k"], "https endpoints"),
       (["--cache", "c", "--endpoints", "a:1", "--user", "u"], "has no password"),

@@ -178,6 +178,7 @@ struct JanitorConnection {
       writer.member(
         "inflight", options.isDryRun ? Subscription.inflightRange.upperBound : janitor.subscription.inflight)
       writer.member("batch", Self.batch)
+      if let time = options.expireMilliseconds { writer.member("expire", DurationText.text(milliseconds: time)) }
     }
     writer.endLine()
     return writer.bytes

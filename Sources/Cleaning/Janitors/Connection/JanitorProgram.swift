@@ -28,6 +28,8 @@ package struct JanitorProgram: Sendable {
   package var eventSocketPath: String
   /// The subscriber's name, if it is not the usual one.
   package var name: String?
+  /// The name ends when the janitor has been away for this long.
+  package var expireMilliseconds: Int64?
   /// The wall time at which the cache was emptied by other means. Entries registered before need not have a file.
   package var emptiedAtMilliseconds: Int64?
   /// Whether this janitor empties the trash of earlier runs.

@@ -24,7 +24,9 @@ extension JanitorProgram {
     while !control.isStopped() {
       do throws(JanitorError) { return try keep(host, owner, control) } catch {
         var remedy = "see that the cache's root is the right folder, and that this user may read and write it"
-        if case .subscription = error { remedy = "stop the other janitor: a cache with a root has its own" }
+        if case .subscription = error {
+          remedy = "stop the other janitor: a cache with a root has its own; if each member has a root, set scope=node"
+        }
         host.note(.state(.folder(reason: error.description, remedy: remedy)))
       }
       let end = monotonicMilliseconds() + Self.retryMilliseconds

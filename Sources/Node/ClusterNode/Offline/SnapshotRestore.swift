@@ -83,8 +83,10 @@ package struct SnapshotRestore {
     }
     try commit(&machine, to: engine)
     try OfflineFailure.wrap { () throws(StorageError) in try engine.sync() }
+    let revision = machine.keyspace.revision
+    try OfflineFailure.wrap { () throws(StorageError) in try directory.noteRestore(revision: revision) }
     return Outcome(
-      identity: identity, revision: machine.keyspace.revision, keyCount: machine.keyspace.keyCount,
+      identity: identity, revision: revision, keyCount: machine.keyspace.keyCount,
       leaseCount: machine.leases.count, alarms: Set(machine.alarms.map(\.kind)), strandedKeys: strandedKeys)
   }
 

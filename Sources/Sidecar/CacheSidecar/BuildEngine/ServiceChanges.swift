@@ -10,7 +10,7 @@ import SidecarCore
 /// same transaction as the journal. No change is therefore reported twice, and a scan finds the changes that no watch
 /// has seen.
 final class ServiceChanges: Sendable {
-  private static let prefix: Bytes = "/services/"
+  private static let prefix = StoreLayout.allServices
   private static let maxRounds = 64
 
   private let context: SidecarContext

@@ -10,10 +10,10 @@ package final class CacheTable: Sendable, Sequence {
   /// The caches that were added later.
   private let rest = AtomicLazyReference<CacheTable>()
 
-  init(_ caches: [String: SidecarCache]) { first = caches }
+  package init(_ caches: [String: SidecarCache]) { first = caches }
 
   /// Call it on one thread at a time, with names that are not in the table.
-  func add(_ caches: [String: SidecarCache]) {
+  package func add(_ caches: [String: SidecarCache]) {
     if let rest = rest.load() { rest.add(caches) } else { _ = rest.storeIfNil(CacheTable(caches)) }
   }
 

@@ -59,7 +59,7 @@ extension RequestBatcher {
 }
 
 /// Collects the results of one batch.
-private final class EntryCollector: Sendable {
+package final class EntryCollector: Sendable {
   private struct State {
     var results: [EntryResult]
     /// The number of missing results, plus one for `setCoalesced`.
@@ -69,12 +69,12 @@ private final class EntryCollector: Sendable {
   private let state: Mutex<State>
   private let completion: @Sendable ([EntryResult]) -> Void
 
-  init(count: Int, completion: @escaping @Sendable ([EntryResult]) -> Void) {
+  package init(count: Int, completion: @escaping @Sendable ([EntryResult]) -> Void) {
     state = Mutex(State(results: Array(repeating: .success(.coalesced), count: count), missing: count + 1))
     self.completion = completion
   }
 
-  func set(_ index: Int, _ result: EntryResult) {
+  package func set(_ index: Int, _ result: EntryResult) {
     let results = state.withLock { state -> [EntryResult]? in
       state.results[index] = result
       state.missing -= 1
@@ -85,7 +85,7 @@ private final class EntryCollector: Sendable {
 
   /// Counts the coalesced requests all at once: their results have this value from the start. Called once, after all
   /// others are submitted.
-  func setCoalesced(_ count: Int) {
+  package func setCoalesced(_ count: Int) {
     let results = state.withLock { state -> [EntryResult]? in
       state.missing -= count + 1
       return state.missing == 0 ? state.results : nil

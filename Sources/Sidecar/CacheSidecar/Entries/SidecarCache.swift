@@ -13,7 +13,7 @@ package typealias EntryCompletion = @Sendable (EntryResult) -> Void
 package final class SidecarCache: Sendable {
   package let name: String
   package let insight: CacheInsight
-  let clock: SidecarClock
+  package let clock: SidecarClock
   /// Rung when an action waits to be read.
   let unreadActions = Bell()
   private let configuredPolicy: Mutex<CachePolicy>
@@ -24,13 +24,21 @@ package final class SidecarCache: Sendable {
   /// The number and the count of `share`, for each request without a lock; 0 without a share.
   private let packedShare: Atomic<UInt64>
   private let shards: [Shard]
+  /// Is told each key whose hits are no longer covered, and nil for all keys. Set once a sidecar has attached.
+  private let revocations = AtomicLazyReference<Revocations>()
+
+  private final class Revocations: Sendable {
+    let tell: @Sendable (Bytes?) -> Void
+
+    init(_ tell: @escaping @Sendable (Bytes?) -> Void) { self.tell = tell }
+  }
 
   private static let shardCount = 16
   /// How many keys ahead a loop calls `prefetch`. Handling so many takes about as long as a load from memory.
   static let prefetchDistance = 4
 
   /// Says what happens with a hit.
-  enum Admission {
+  package enum Admission {
     case coalesced
     /// The completion waits for the renewal that is under way.
     case joined
@@ -63,7 +71,7 @@ package final class SidecarCache: Sendable {
     }
   }
 
-  init(policy: CachePolicy, clock: SidecarClock) {
+  package init(policy: CachePolicy, clock: SidecarClock) {
     name = policy.name
     self.clock = clock
     insight = CacheInsight(policy, clock: clock)
@@ -102,7 +110,7 @@ package final class SidecarCache: Sendable {
   package var policy: CachePolicy { currentRules.withLock { $0.policy } }
   /// Counts the policies that have been in force. A lease is remembered only if this number is still the one from
   /// before the entry was read. Otherwise hits on a hot key would go on renewing by an old policy.
-  var policyNumber: Int { policyCount.load(ordering: .acquiring) }
+  package var policyNumber: Int { policyCount.load(ordering: .acquiring) }
   func aging(at now: StoreMoment) -> Aging { Aging(policy, heard.withLock { $0 }, at: now) }
 
   /// A gap that has ended moves the deadlines of entries.
@@ -117,7 +125,7 @@ package final class SidecarCache: Sendable {
   /// Takes rules from the store, and ignores those that are older than the current ones. Returns whether the policy has
   /// changed.
   @discardableResult
-  func take(_ rules: CacheRules) -> Bool {
+  package func take(_ rules: CacheRules) -> Bool {
     let changesLeases = currentRules.withLock { current -> Bool in
       guard rules.revision >= current.revision else { return false }
       defer { current = rules }
@@ -135,10 +143,20 @@ package final class SidecarCache: Sendable {
 
   /// Forgets all leases, so that the next hit on each key looks it up. Renewals that are under way are not remembered
   /// either.
-  func forgetAll() {
+  package func forgetAll() {
     policyCount.add(1, ordering: .releasing)
     let memoryMilliseconds = policy.memoryMilliseconds
     for shard in shards { shard.state.withLock { $0.coalescer.forgetAll(memoryMilliseconds: memoryMilliseconds) } }
+    revocations.load()?.tell(nil)
+  }
+
+  /// Only the first call has an effect.
+  package func onRevocation(_ tell: @escaping @Sendable (Bytes?) -> Void) {
+    _ = revocations.storeIfNil(Revocations(tell))
+  }
+
+  package func cover(of key: KeyMark, at now: Int64) -> RenewedLease? {
+    shard(key).state.withLock { $0.coalescer.cover(of: key, at: now) }
   }
 
   package func entry(_ key: Bytes) -> EntryName { EntryName(cache: name, key: key) }
@@ -148,7 +166,7 @@ package final class SidecarCache: Sendable {
   /// Begins to load what is known of this key. A loop calls it `prefetchDistance` keys ahead.
   func prefetch(_ key: KeyMark) { shard(key).state.withLock { $0.coalescer.prefetch(key) } }
 
-  func admitHit(
+  package func admitHit(
     _ key: KeyMark, tellsSize: Bool, at now: Int64, completion: () -> EntryCompletion
   ) -> Admission {
     shard(key).state.withLock { state in
@@ -170,7 +188,7 @@ package final class SidecarCache: Sendable {
   /// Ends the renewal of this key and passes the result to the waiting callers. A hit that came too long after the
   /// renewal was issued is not covered by it: the completions of such hits are returned, and the caller treats them as
   /// new hits.
-  func finishHit(
+  package func finishHit(
     _ key: KeyMark, _ result: EntryResult, remembering lease: RenewedLease?, policyNumber number: Int, at now: Int64
   ) -> [EntryCompletion] {
     let waiters = shard(key).state.withLock { state in
@@ -191,24 +209,33 @@ package final class SidecarCache: Sendable {
     return uncovered
   }
 
-  func remember(_ key: KeyMark, _ lease: RenewedLease, policyNumber number: Int, at now: Int64) {
+  package func remember(_ key: KeyMark, _ lease: RenewedLease, policyNumber number: Int, at now: Int64) {
     shard(key).state.withLock { state in
       if number == policyNumber { state.coalescer.remember(key, lease, at: now) }
     }
   }
 
-  func forget(_ key: Bytes, revision: Int64, at now: Int64) {
-    let mark = KeyMark(key)
-    shard(mark).state.withLock { $0.coalescer.forget(mark, revision: revision, at: now) }
+  package func forget(_ key: Bytes, revision: Int64, at now: Int64) {
+    revoke(key, at: now) { $0.forget($1, revision: revision, at: now) }
   }
 
   func drop(_ key: Bytes, revision: Int64, at now: Int64) {
+    revoke(key, at: now) { $0.drop($1, revision: revision, at: now) }
+  }
+
+  private func revoke(_ key: Bytes, at now: Int64, _ change: (inout HitCoalescer, KeyMark) -> Void) {
     let mark = KeyMark(key)
-    shard(mark).state.withLock { $0.coalescer.drop(mark, revision: revision, at: now) }
+    let wasCovered = shard(mark).state.withLock { state in
+      defer { change(&state.coalescer, mark) }
+      return revocations.load() != nil && state.coalescer.cover(of: mark, at: now) != nil
+    }
+    if wasCovered { revocations.load()?.tell(key) }
   }
 
   /// Frees the memory of old renewals, also in a cache that is not hit.
-  func forgetOld(at now: Int64) { for shard in shards { shard.state.withLock { $0.coalescer.forgetOld(at: now) } } }
+  package func forgetOld(at now: Int64) {
+    for shard in shards { shard.state.withLock { $0.coalescer.forgetOld(at: now) } }
+  }
 
   func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
     shard(key).state.withLock { $0.coalescer.isFresh(key, markerRevision: markerRevision, at: now) }

@@ -12,13 +12,15 @@ import Synchronization
 /// record, and the previous one sees this and closes its connection.
 package final class EventHub: Sendable {
   /// The maximum number of subscribers. Each has a record and a state in memory.
-  package static let maxSubscribers = 1_000
+  package static let maxSubscribers = 4_000
   private static let sweepMilliseconds: Int64 = 5_000
 
   let context: SidecarContext
   let journal: JournalWriter
   let roster: SubscriberRoster
   package let timing: StreamOutlet.Timing
+  package let leaderWatch: LeaderWatch
+  private let expiringNames: ExpiringNames
   private let committer: AcknowledgementCommitter
   private let janitors: JanitorReports
   private let logger: Logger
@@ -33,6 +35,8 @@ package final class EventHub: Sendable {
     self.timing = timing
     self.logger = logger
     failures = FailureLog(logger)
+    leaderWatch = LeaderWatch(context: context)
+    expiringNames = ExpiringNames(context: context)
   }
 
   /// Serves subscribers until cancelled.
@@ -41,21 +45,24 @@ package final class EventHub: Sendable {
       group.addTask { await self.committer.run() }
       group.addTask { await self.followDirectory() }
       group.addTask { await self.sweep() }
+      group.addTask { await self.leaderWatch.run() }
+      group.addTask { await self.endAbsentNames() }
     }
     services.withLock { $0 = [:] }
   }
 
   /// Returns the subscriber that belongs to a consumer of this name on this node. If it is not known, the directory is
   /// read again, because the consumer may just have subscribed at another sidecar.
-  package func serviceOfConsumer(_ name: String) async throws(OpFailure) -> SubscriberService {
-    if let service = knownServiceOfConsumer(name) { return service }
+  package func serviceOfConsumer(_ name: String, at sidecar: String? = nil) async throws(OpFailure) -> SubscriberService
+  {
+    if let service = knownServiceOfConsumer(name, at: sidecar) { return service }
     _ = try await asking { () async throws(SidecarStoreError) in try await self.readDirectory() }
-    if let service = knownServiceOfConsumer(name) { return service }
+    if let service = knownServiceOfConsumer(name, at: sidecar) { return service }
     throw OpFailure(.nosub, "there is no subscriber \(name)")
   }
 
-  private func knownServiceOfConsumer(_ name: String) -> SubscriberService? {
-    serviceIfKnown(name) ?? serviceIfKnown(roster.localName(name))
+  private func knownServiceOfConsumer(_ name: String, at sidecar: String?) -> SubscriberService? {
+    serviceIfKnown(name) ?? serviceIfKnown(roster.localName(name, at: sidecar))
   }
 
   /// Reads the journal's head if an acknowledged event is newer: another sidecar may just have delivered it.
@@ -95,6 +102,9 @@ package final class EventHub: Sendable {
     record.owner != 0 && record.owner != committer.owner
   }
 
+  /// The number by which the records of subscribers name this process.
+  package var owner: UInt64 { committer.owner }
+
   package func newConnection() -> UInt64 { connections.add(1, ordering: .relaxed).newValue }
 
   // MARK: subscribers by name
@@ -120,12 +130,13 @@ package final class EventHub: Sendable {
   /// Returns the subscriber that this subscription names. A new name gets a record, which is committed before this
   /// returns. From then on evictions wait for it.
   package func service(for subscription: Subscription) async throws(OpFailure) -> SubscriberService {
-    let name = roster.cursorName(subscription.name, in: subscription.cache)
+    let name = roster.cursorName(subscription.name, in: subscription.cache, at: subscription.attachedSidecar)
     guard Subscription.isValidName(name) else {
       throw OpFailure(
         .nosub, "\(name) is not a valid name for a cursor: a node's name has only letters, digits and . _ - : @")
     }
-    if let record = directory.records[name] {
+    let known = directory.records[name]
+    if let record = known {
       // A cursor counts the events outside its scope as passed, so another scope would never receive them.
       guard record.scope == subscription.scope else {
         throw OpFailure(
@@ -141,7 +152,33 @@ package final class EventHub: Sendable {
         owner: committer.owner)
       try await commit { .create(name: name, record, $0) }
     }
-    return try await claim(name)
+    let service = try await claim(name)
+    try await asking { () async throws(SidecarStoreError) in
+      try await self.expiringNames.note(name, expiresAfter: subscription.expireMilliseconds, isNew: known == nil)
+    }
+    return service
+  }
+
+  /// The same subscription with a warning if this sidecar does not have its cache. Another sidecar may have it.
+  package func checked(_ subscription: Subscription) -> Subscription {
+    guard let cache = subscription.cache, context.caches[cache] == nil else { return subscription }
+    var checked = subscription
+    let names = context.caches.keys.sorted().joined(separator: ", ")
+    checked.warnings.append("no cache is called \(cache.prefix(40)), so no events may come; configured: \(names)")
+    return checked
+  }
+
+  func isConnectedHere(_ name: String) async -> Bool {
+    await services.withLock { $0[name] }?.statistics.isConnected ?? false
+  }
+
+  /// Forgets a name that has been away for its `expire`.
+  func end(_ name: String) async throws(OpFailure) {
+    guard directory.records[name] != nil else { return }
+    try await commit { .forget(name: name, $0) }
+    await dropService(name)
+    roster.changes.ring()
+    logger.info("a subscriber has been away for its expire=, and is forgotten", metadata: ["subscriber": "\(name)"])
   }
 
   /// Makes this sidecar serve the name. The previous connection ends, here or at another sidecar.
@@ -239,6 +276,12 @@ package final class EventHub: Sendable {
     }
   }
 
+  private func endAbsentNames() async {
+    await context.clock.retrying("names of subscribers do not expire", logger) {
+      try await expiringNames.run(for: self)
+    }
+  }
+
   /// One of several sidecars is enough to trim the journal, so the evictor does it.
   private func sweep() async {
     var sweeper = JournalSweeper(committer)
@@ -255,6 +298,7 @@ extension SubscriberScope {
   fileprivate var text: String {
     switch self {
     case .allCaches: "all caches"
+    case .noCache: "events without evictions"
     case .cache(let name): "the cache \(name)"
     }
   }

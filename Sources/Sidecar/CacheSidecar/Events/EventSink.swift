@@ -187,6 +187,7 @@ package final class PollSink: EventSink {
     case nothing
     /// Closed by the subscriber's service, with its last message.
     case closed([UInt8])
+    case noLeader
   }
 
   private struct State {

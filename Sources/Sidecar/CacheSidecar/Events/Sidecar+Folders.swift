@@ -22,10 +22,7 @@ extension Sidecar {
         guard let stored, let record = try? EntryRecord(decoding: stored.value), record.state == .live else { continue }
         answer.entries.append(FolderAnswer.Entry(key, isLive: true, sizeBytes: record.sizeBytes))
       }
-    case .report(let news):
-      try await take(news.filter { !$0.isFromKernel && !$0.isFromLog }, of: cache, hook: .comparison)
-      try await take(news.filter(\.isFromLog), of: cache, hook: .tail)
-      try await take(news.filter(\.isFromKernel), of: cache, hook: .kernel)
+    case .report(let news): try await take(news, of: cache)
     case .census(let census): janitors.take(census, of: cache.name)
     case .log(let round):
       metrics.countLines(round.lines, cache: cache.name, hook: .tail)
@@ -55,20 +52,5 @@ extension Sidecar {
     }
     answer.entries += evicting
     if page.more, let last = page.records.last.flatMap({ context.layout.entry(of: $0.key) }) { answer.next = last.key }
-  }
-
-  /// Fails only if the store does not answer. A later comparison adopts what the store has refused at its quota.
-  private func take(_ news: [FolderNews], of cache: SidecarCache, hook: HookKind) async throws(SidecarStoreError) {
-    let policy = cache.policy
-    let requests = news.compactMap { news -> (key: Bytes, request: EntryRequest)? in
-      guard policy.owns(news.key) else { return nil }
-      return news.kind == .opened && actions.ownReads.claims(cache.name, news.key, .hit)
-        ? nil : (news.key, news.request)
-    }
-    if requests.isEmpty { return }
-    for case .failure(let error) in await perform(requests, in: cache, hook: hook) {
-      if case .unavailable = error { throw error }
-      metrics.countLost(hook, 1)
-    }
   }
 }

@@ -9,7 +9,7 @@ package final class SubscriberRoster: Sendable {
   /// Rung when evictions may have fewer subscribers to wait for.
   package let changes = Bell()
   /// The name of this node.
-  let node: String
+  package let node: String
   private let context: SidecarContext
   private let journal: JournalWriter
   private let committed = Mutex(SubscriberDirectory())
@@ -33,12 +33,13 @@ package final class SubscriberRoster: Sendable {
     changes.ring()
   }
 
-  /// The name under which a consumer's cursor is kept. With `scope=node`, each node has its own.
-  package func cursorName(_ name: String, in cache: String?) -> String {
-    cache.flatMap { context.caches[$0] }?.policy.scope == .node ? localName(name) : name
+  /// The name under which a consumer's cursor is kept. With `scope=node`, each node has its own, and so has each
+  /// attached sidecar.
+  package func cursorName(_ name: String, in cache: String?, at attachedSidecar: String? = nil) -> String {
+    cache.flatMap { context.caches[$0] }?.policy.scope == .node ? localName(name, at: attachedSidecar) : name
   }
 
-  func localName(_ name: String) -> String { "\(name)@\(node)" }
+  func localName(_ name: String, at attachedSidecar: String?) -> String { "\(name)@\(attachedSidecar ?? node)" }
 
   // MARK: Changes
 

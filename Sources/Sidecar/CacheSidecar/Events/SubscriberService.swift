@@ -69,7 +69,8 @@ package actor SubscriberService {
       return sink.close(after: bytes)
     }
     sinks[connection] = sink
-    process(.attached(connection: connection, subscription, kind, node: committer.roster.node, journal.bounds))
+    let node = subscription.attachedSidecar ?? committer.roster.node
+    process(.attached(connection: connection, subscription, kind, node: node, journal.bounds))
   }
 
   /// Answers with live entries. Each call continues after the last entry of the previous one, through the whole cache.

@@ -1,3 +1,4 @@
+import HostSupport
 import Keyspace
 import Logging
 import Primitives
@@ -11,6 +12,8 @@ import Synchronization
 /// One sidecar under each prefix is elected as the evictor. The others only watch: they learn which entries have ended
 /// and what was appended to the journal.
 final class Evictor: Sendable {
+  private static let quietScanAttempts = 5
+
   private let context: SidecarContext
   private let journal: JournalWriter
   private let decider: EvictionDecider
@@ -86,7 +89,7 @@ final class Evictor: Sendable {
         }
       }
       repeat {
-        try await scan(evicting: isEvictor)
+        try await scanDespiteCompactions(evicting: isEvictor)
         // Wait for the first of two events: the watch fails, or the next scan is due.
         group.addTask { try await self.waitForNextScan(isEvictor: isEvictor) }
         try await group.next()
@@ -173,6 +176,20 @@ final class Evictor: Sendable {
   }
 
   // MARK: Scan
+
+  /// A scan reads at one revision, which any client may compact meanwhile. Then only the scan begins again, while the
+  /// watch and the evictions go on.
+  private func scanDespiteCompactions(evicting: Bool) async throws {
+    for attempt in 1... {
+      do throws(SidecarStoreError) { return try await scan(evicting: evicting) } catch {
+        guard error == .compaction else { throw error }
+      }
+      if attempt == Self.quietScanAttempts {
+        logger.warning("entries are not counted, because the store compacts sooner than a scan ends: keep more history")
+      }
+      try await context.clock.pause(SidecarClock.tickMilliseconds)
+    }
+  }
 
   /// Reads all records at one revision, recounts the totals and deadlines, and evicts the entries that are due.
   func scan(evicting: Bool = true) async throws(SidecarStoreError) {

@@ -13,7 +13,9 @@ package struct HearingAccount {
   var aloneMilliseconds: Int64 = 0
 
   /// Whether other sidecars use the same store. Their renewals show only in a count or a walk.
-  var hasCompany: Bool { others.values.contains { $0 == .hears || $0 == .deaf } }
+  package var hasCompany: Bool {
+    others.contains { !AttachedHearing.isAttached($0.key) && [.hears, .deaf].contains($0.value) }
+  }
 }
 
 extension SidecarMetrics.Values {
@@ -29,7 +31,7 @@ extension SidecarMetrics.Values {
     var told: UInt64 = 0
     // A single call that is coalesced is counted only in its shard.
     var coalesced: UInt64 = 0
-    for (labels, count) in hits where labels.cache == cache.name {
+    for (labels, count) in hits where labels.cache == cache.name && labels.hook != .attached {
       if labels.outcome == EntryOutcome.coalesced.label { coalesced += count }
       if labels.hook == .http || labels.hook == .batch && !registrations.contains(labels.outcome) { told += count }
     }

@@ -8,7 +8,7 @@ import Synchronization
 /// Tracks whether the hits of each cache reach the sidecars. Hooks report the lines that they read and the faults that
 /// keep them from reading. The keeper logs the faults and writes this sidecar's record and the cache's gaps to the store,
 /// where the evictor reads them.
-package final class HearingKeeper: Sendable {
+package final class HearingKeeper: HookEars {
   /// A fault as the log and the status show it.
   package struct Fault: Hashable, Sendable {
     package var source: String
@@ -69,40 +69,14 @@ package final class HearingKeeper: Sendable {
 
   // MARK: Reports by hooks
 
-  /// Called when a hook begins to listen for a cache. `source` is the path of its log, socket or folder.
-  package func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind = .log) {
+  package var clock: SidecarClock { context.clock }
+
+  package func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind) {
     let checksum = CRC32C.checksum(Array("\(source) \(prefix)".utf8))
     states.withLock { states in
       let hasHeard = states[cache]?.state?.record.settingsChecksum == checksum
       states[cache]?.ears[source] = HookEar(prefix: prefix, kind: kind, hasHeard: hasHeard)
     }
-  }
-
-  /// Called when a hook has ended. Its faults count no longer.
-  package func unlisten(_ cache: String, source: String) { change(cache, source) { $0 = nil } }
-
-  package func note(_ lines: LineTally, _ cache: String, source: String) {
-    let now = context.clock.monotonicMilliseconds()
-    change(cache, source) { $0?.note(lines, at: now) }
-  }
-
-  package func noteLog(_ cache: String, source: String, _ fault: HearingFault.LogFault?) {
-    change(cache, source) { $0?.noteLog(fault) }
-  }
-
-  package func noteFolder(_ cache: String, source: String, _ fault: HearingFault?) {
-    change(cache, source) { $0?.noteFolder(fault) }
-  }
-
-  /// `isBehind`: the log has lines that have waited for this sidecar.
-  package func noteLog(_ cache: String, source: String, isBehind: Bool) {
-    let now = context.clock.monotonicMilliseconds()
-    change(cache, source) { $0?.noteLog(isBehind: isBehind, at: now) }
-  }
-
-  /// See `HookEar.hasEverything`.
-  package func noteLog(_ cache: String, source: String, hasEverything: Bool) {
-    change(cache, source) { $0?.noteLog(hasEverything: hasEverything) }
   }
 
   /// Called when a janitor has looked at a store's access log. It counts as a hook from then on.
@@ -115,15 +89,10 @@ package final class HearingKeeper: Sendable {
     context.clock.gate?.wake()
   }
 
-  package func noteLoss(_ cache: String, source: String) {
-    let now = context.clock.monotonicMilliseconds()
-    change(cache, source) { $0?.noteLoss(at: now) }
-  }
-
   /// Called when a program has reported uploads over the HTTP API.
   package func noteUploads(_ cache: String) { states.withLock { $0[cache]?.uploadCount += 1 } }
 
-  private func change(_ cache: String, _ source: String, _ body: (inout HookEar?) -> Void) {
+  package func change(_ cache: String, _ source: String, _ body: (inout HookEar?) -> Void) {
     let hasChanged = states.withLock { states in
       var ear = states[cache]?.ears[source]
       body(&ear)
@@ -150,8 +119,7 @@ package final class HearingKeeper: Sendable {
 
   /// Says how to repair the fault. If permissions are the cause, it checks those of the file.
   package func remedy(_ fault: Fault, of cache: String) -> String {
-    if case .log(.notPermitted) = fault.fault, let remedy = FileAccess.remedy(fault.source, .read) { return remedy }
-    return fault.fault.remedy(for: context.caches.count > 1 ? cache : nil)
+    fault.fault.remedy(at: fault.source, for: context.caches.count > 1 ? cache : nil)
   }
 
   /// The last known state over all sidecars, including this sidecar's current faults.
@@ -169,7 +137,7 @@ package final class HearingKeeper: Sendable {
     account.heardMilliseconds = others.reportedAtMilliseconds.map { max(0, looked.leaseTime - $0 + now - looked.now) }
     others.records[name] = nil
     account.others = others.presences(cache.policy, at: looked.leaseTime)
-    account.aloneMilliseconds = others.absenceMilliseconds(at: looked.leaseTime)
+    account.aloneMilliseconds = others.withoutAttached.absenceMilliseconds(at: looked.leaseTime)
     return account
   }
 
@@ -233,7 +201,7 @@ package final class HearingKeeper: Sendable {
     let now = try await context.store.leaseTime()
     var names: Set<String> = []
     for cache in context.caches.keys {
-      let records = try await reading(of: cache, at: now).hearing.records
+      let records = try await reading(of: cache, at: now).hearing.withoutAttached.records
       names.formUnion(records.filter { now - $0.value.aliveAtMilliseconds <= time }.keys)
     }
     return names.subtracting([name])
@@ -321,7 +289,9 @@ package final class HearingKeeper: Sendable {
   ) -> Bool {
     guard var state = own.state else { return false }
     let (time, monotonic) = (now.storeMilliseconds, context.clock.monotonicMilliseconds())
-    let hasCompany = known.presences(policy, at: time).contains { $0.key != name && $0.value != .removed }
+    let hasCompany = known.withoutAttached.presences(policy, at: time).contains {
+      $0.key != name && $0.value != .removed
+    }
     let hasReports = reportCount != own.reportCount
     state.reachedStore(at: time, steady: monotonic, wasCutOff: own.isCutOff)
     if state.update(own.hooks(at: monotonic), policy, hasCompany: hasCompany, at: time) { own.hasNews = true }

@@ -29,7 +29,7 @@ extension HookKind {
   var reporter: Reporter {
     switch self {
     case .http: .http
-    case .batch: .batch
+    case .batch, .attached: .batch
     case .syslog: .syslog
     case .tail: .tail
     case .kernel: .kernel

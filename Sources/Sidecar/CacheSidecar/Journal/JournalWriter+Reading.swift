@@ -11,7 +11,7 @@ extension JournalWriter {
   /// The first sequence number that is still kept.
   package var first: UInt64 { state.withLock { $0.index.head.first } }
 
-  var bounds: JournalBounds { JournalBounds(epoch: epoch, first: first, head: head) }
+  var bounds: JournalBounds { JournalBounds(epoch: shownEpoch, first: first, head: head) }
 
   /// Reports evictions that were delivered to a subscriber for the first time, for measurements.
   package func delivered(_ sequences: [UInt64]) { lag.delivered(sequences) }

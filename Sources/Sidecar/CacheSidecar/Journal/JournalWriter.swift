@@ -31,6 +31,8 @@ package final class JournalWriter: Sendable {
     var lastReader = 0
     /// The numbers that this process has written. `InsightKeeper` follows the others.
     var ownSequences = SequenceSet()
+    /// See `shownEpoch`; nil if the store was never restored.
+    var epochSinceRestore: UInt32?
   }
 
   /// The maximum number of revivals in one transaction. Each needs up to three operations, and etcd allows 128 in total. Their

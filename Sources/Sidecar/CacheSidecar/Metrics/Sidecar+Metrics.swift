@@ -20,21 +20,7 @@ extension Sidecar {
       text.sample([("cache", cache.name), ("state", "live")], totals.liveBytes)
       text.sample([("cache", cache.name), ("state", "evicting")], totals.evictingBytes)
     }
-    text.family("leasehold_hits_total", "counter", "Reported hits and registrations, by outcome.")
-    var hits = values.hits
-    for cache in caches {
-      // A single call that is coalesced is counted only in its shard. Batches and hooks count theirs here as well.
-      let counted = hits.filter { $0.key.cache == cache.name && $0.key.outcome == EntryOutcome.coalesced.label }
-        .reduce(0) { $0 + $1.value }
-      let labels = SidecarMetrics.HitLabels(
-        cache: cache.name, hook: .http, outcome: EntryOutcome.coalesced.label)
-      hits[labels, default: 0] += max(cache.coalescedCount, counted) - counted
-    }
-    for (labels, count) in hits.sorted(by: { $0.key < $1.key }) {
-      text.sample(
-        [("cache", labels.cache), ("hook", labels.hook.rawValue), ("outcome", labels.outcome)], Int64(count))
-    }
-    Self.addHooks(values, to: &text)
+    values.addReports(of: caches, to: &text)
     text.family("leasehold_renewals_total", "counter", "Leases renewed.")
     text.sample([], Int64(values.renewals))
     text.family("leasehold_evictions_total", "counter", "Evictions decided.")
@@ -61,7 +47,7 @@ extension Sidecar {
     return text.text
   }
 
-  private static func addHooks(_ values: SidecarMetrics.Values, to text: inout MetricsText) {
+  fileprivate static func addHooks(_ values: SidecarMetrics.Values, to text: inout MetricsText) {
     text.family("leasehold_hook_lost_total", "counter", "Lines that a lossy hook dropped.")
     for hook in HookKind.allCases {
       text.sample([("hook", hook.rawValue)], Int64(values.lostByHook[hook] ?? 0))
@@ -173,5 +159,27 @@ extension Sidecar {
     for (cache, histogram) in values.idle.sorted(by: { $0.key < $1.key }) {
       text.histogram(idle, [("cache", cache)], histogram)
     }
+  }
+}
+
+extension SidecarMetrics.Values {
+  /// The families that an attached sidecar has too.
+  package func addReports(of caches: [SidecarCache], to text: inout MetricsText) {
+    text.family("leasehold_hits_total", "counter", "Reported hits and registrations, by outcome.")
+    var hits = self.hits
+    for cache in caches {
+      // A single call that is coalesced is counted only in its shard. Batches and hooks count theirs here as well.
+      let own = hits.filter { $0.key.cache == cache.name && $0.key.hook != .attached }
+      let counted = own.filter { $0.key.outcome == EntryOutcome.coalesced.label }
+        .reduce(0) { $0 + $1.value }
+      let labels = SidecarMetrics.HitLabels(
+        cache: cache.name, hook: .http, outcome: EntryOutcome.coalesced.label)
+      hits[labels, default: 0] += max(cache.coalescedCount, counted) - counted
+    }
+    for (labels, count) in hits.sorted(by: { $0.key < $1.key }) {
+      text.sample(
+        [("cache", labels.cache), ("hook", labels.hook.rawValue), ("outcome", labels.outcome)], Int64(count))
+    }
+    Sidecar.addHooks(self, to: &text)
   }
 }

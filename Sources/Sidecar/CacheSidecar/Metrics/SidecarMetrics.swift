@@ -10,9 +10,11 @@ package enum HookKind: String, Hashable, Sendable, CaseIterable {
   case tail
   case kernel
   case comparison
+  /// Only for the hits that attached sidecars have coalesced.
+  case attached
 
   /// Whether it tells what has happened in the cache. Over HTTP, programs also say what is to happen.
-  var isObserver: Bool { self != .http && self != .batch }
+  package var isObserver: Bool { self != .http && self != .batch }
 }
 
 /// The entry half's counters, behind one short lock. Coalesced hits of single HTTP calls are counted where they are
@@ -75,6 +77,21 @@ package final class SidecarMetrics: Sendable {
 
   package func countHit(cache: String, hook: HookKind, outcome: String, _ count: UInt64 = 1) {
     values.withLock { $0.hits[HitLabels(cache: cache, hook: hook, outcome: outcome), default: 0] += count }
+  }
+
+  package func count(_ results: [EntryResult], cache: String, hook: HookKind) {
+    var counts = [UInt64](repeating: 0, count: EntryOutcome.allCases.count)
+    var failures: UInt64 = 0
+    for result in results {
+      switch result {
+      case .success(let outcome): counts[outcome.rawValue] += 1
+      case .failure: failures += 1
+      }
+    }
+    for (outcome, count) in zip(EntryOutcome.allCases, counts) where count > 0 {
+      countHit(cache: cache, hook: hook, outcome: outcome.label, count)
+    }
+    if failures > 0 { countHit(cache: cache, hook: hook, outcome: "failed", failures) }
   }
 
   package func countLost(_ hook: HookKind, _ count: UInt64) {

@@ -19,6 +19,8 @@ package final class NodeBeats: Sendable {
   private static let memoryMilliseconds: Int64 = 86_400_000
   /// In the metadata: the validity and the file of the certificate that ends first.
   private static let certificateName = "certificate"
+  /// In the metadata: the process's `EventHub.owner`, in hex.
+  package static let ownerName = "hub"
   private static let retryDelay: Int64 = 500
   private static let farewell = Duration.seconds(1)
 
@@ -265,6 +267,11 @@ package final class NodeBeats: Sendable {
       (certificate.beginsMilliseconds, certificate.endsMilliseconds) = (begins, ends)
       return certificate
     }
+  }
+
+  /// The name of the running sidecar that has this `EventHub.owner`.
+  package func name(ofOwner owner: UInt64) -> String? {
+    view.nodes.first { $0.node.state != .down && $0.record.metadata[Self.ownerName] == String(owner, radix: 16) }?.name
   }
 
   package var view: View {

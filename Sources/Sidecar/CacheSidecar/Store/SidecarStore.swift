@@ -16,6 +16,8 @@ package protocol SidecarStore: Sendable {
   func prepare() async throws(SidecarStoreError)
   /// Does the store's background work on every sidecar, until cancelled or until something fails.
   func maintain() async throws
+  /// Whether this process is in contact with a leader. It answers within two seconds.
+  func hasLeader() async -> Bool
 
   // MARK: Reads
 
@@ -144,11 +146,14 @@ package struct WatchBatch: Sendable {
   }
 }
 
-package enum SidecarStoreError: Error, Sendable, CustomStringConvertible {
+package enum SidecarStoreError: Error, Equatable, Sendable, CustomStringConvertible {
   /// The outcome is unknown (time-out, connection lost). Idempotent work may be repeated.
   case unavailable(String)
   case refused(String)
   case spaceExceeded
+
+  /// A read has asked for a revision that the store has compacted.
+  package static let compaction = SidecarStoreError.unavailable("the revision has been compacted")
 
   package var description: String {
     switch self {

@@ -38,6 +38,11 @@ package enum EventExamples {
       ("batch", "9", "9", { $0.batch = 9 }), ("ackwait", "9s", #""9s""#, { $0.ackWaitMilliseconds = 9_000 }),
       ("from", "now", #""now""#, { $0.start = .now }), ("from", "oldest", #""oldest""#, { $0.start = .oldest }),
       ("services", "true", "true", { $0.wantsServices = true }),
+      (
+        "kinds", "service,confirm-timeout", #""service,confirm-timeout""#,
+        { $0.chosenKinds = [.service, .confirmTimeout] }
+      ),
+      ("expire", "9s", #""9s""#, { $0.expireMilliseconds = 9_000 }),
     ]
     let plain = SubscriberOp.subscribe(Subscription(name: "me"))
     var several = Subscription(name: "me")

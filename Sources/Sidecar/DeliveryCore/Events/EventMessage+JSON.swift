@@ -16,11 +16,13 @@ extension EventMessage {
     }
   }
 
-  package var line: String {
+  package var bytes: [UInt8] {
     var bytes: [UInt8] = []
     encodeLines(into: &bytes)
-    return String(decoding: bytes, as: UTF8.self)
+    return bytes
   }
+
+  package var line: String { String(decoding: bytes, as: UTF8.self) }
 
   private func encodeFields(into writer: inout JSONWriter) {
     switch self {
@@ -33,6 +35,7 @@ extension EventMessage {
       writer.member("head", hello.head)
       writer.member("acked", hello.acknowledged)
       writer.member("caps", texts: hello.capabilities)
+      if !hello.warnings.isEmpty { writer.member("warnings", texts: hello.warnings) }
     case .evict(let event):
       writer.member("t", "evict")
       event.encodeFields(into: &writer)

@@ -25,6 +25,7 @@ package enum EventMessage: Hashable, Sendable {
     /// The subscriber's floor.
     package var acknowledged: UInt64
     package var capabilities = ["batch", "nak", "keep", "cancel"]
+    package var warnings: [String] = []
 
     package init(node: String, epoch: UInt32, first: UInt64, head: UInt64, acknowledged: UInt64) {
       self.node = node

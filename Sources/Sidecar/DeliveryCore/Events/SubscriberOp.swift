@@ -23,6 +23,10 @@ package enum SubscriberOp: Hashable, Sendable {
   /// Delivers parked events again.
   case kick
 
+  package var setsTTL: Bool {
+    if case .keep(_, ttlMilliseconds: .some) = self { true } else { false }
+  }
+
   /// The last event that this op settles.
   package var lastSettled: UInt64? {
     switch self {
@@ -51,6 +55,7 @@ package struct Subscription: Hashable, Sendable {
   package static let inflightRange = 1...65_536
   package static let batchRange = 1...1_000
   package static let ackWaitMillisecondsRange: ClosedRange<Int64> = 100...604_800_000
+  package static let expireMillisecondsRange: ClosedRange<Int64> = 1_000...31_536_000_000
 
   package var name: String
   package var cache: String?
@@ -63,10 +68,26 @@ package struct Subscription: Hashable, Sendable {
   package var start = Start.oldest
   /// Also report when instances of services come and go.
   package var wantsServices = false
+  /// Nil: the usual kinds.
+  package var chosenKinds: Set<EventKind>?
+  /// The name ends when it has been away for this long.
+  package var expireMilliseconds: Int64?
+  /// What seems to be mistyped. `hello` has these sentences.
+  package var warnings: [String] = []
+  /// The attached sidecar at which the subscriber is connected; nil if it is connected to this process.
+  package var attachedSidecar: String?
 
   package init(name: String) { self.name = name }
 
-  package var scope: SubscriberScope { cache.map { .cache($0) } ?? .allCaches }
+  package var kinds: Set<EventKind> {
+    guard cache == nil else { return [.evict] }
+    return (chosenKinds ?? EventKind.usual).union(wantsServices ? [.service] : [])
+  }
+
+  package var scope: SubscriberScope {
+    if let cache { return .cache(cache) }
+    return kinds.contains(.evict) ? .allCaches : .noCache
+  }
 
   /// Letters, digits and `. _ - : @`, at most `Limits.maxSubscriberNameBytes`. The name becomes part of a store key and
   /// a metric label.

@@ -63,11 +63,17 @@ package struct SubscriberCursor: Hashable, Sendable {
 package enum SubscriberScope: Hashable, Sendable {
   case allCaches
   case cache(String)
+  /// The scope of a listener, which gets only the events of a CI engine.
+  case noCache
+
+  /// `noCache` is stored as this cache. No cache can have the name, so releases without listeners read the record right.
+  fileprivate static let impossibleCache = "/"
 
   package func includes(_ cache: String) -> Bool {
     switch self {
     case .allCaches: true
     case .cache(let only): only == cache
+    case .noCache: false
     }
   }
 }
@@ -110,6 +116,9 @@ package struct SubscriberRecord: Hashable, Sendable {
     case .cache(let name):
       writer.writeByte(1)
       writer.writeText(name)
+    case .noCache:
+      writer.writeByte(1)
+      writer.writeText(SubscriberScope.impossibleCache)
     }
     writer.writeVarint(start)
     cursor.encode(into: &writer)
@@ -128,7 +137,9 @@ package struct SubscriberRecord: Hashable, Sendable {
     let at = reader.offset
     switch try reader.readByte() {
     case 0: scope = .allCaches
-    case 1: scope = .cache(try reader.readText())
+    case 1:
+      let cache = try reader.readText()
+      scope = cache == SubscriberScope.impossibleCache ? .noCache : .cache(cache)
     default: throw .malformed(offset: at, "an unknown scope")
     }
     start = try reader.readVarint()

@@ -110,8 +110,7 @@ extension SubscriberState {
     switch reading.item {
     case .evict(let entry, _, _, _, _, _, _): reading.isDue && scope.includes(entry.cache)
     case .cancel(let entry, _, _): scope.includes(entry.cache)
-    case .notice(.service): scope == .allCaches && wantsServices
-    case .notice: scope == .allCaches
+    case .notice(let notice): kinds.contains(EventKind(notice))
     }
   }
 

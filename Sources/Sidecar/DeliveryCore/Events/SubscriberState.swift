@@ -127,7 +127,7 @@ package struct SubscriberState: Sendable {
   var calledBack = SequenceSet()
   var lastAckWaitMilliseconds: Int64 = 60_000
   /// Set by the last connection.
-  var wantsServices = false
+  var kinds: Set<EventKind>
   var redelivered: UInt64 = 0
   var generator: SeededGenerator
 
@@ -135,6 +135,7 @@ package struct SubscriberState: Sendable {
     self.name = name
     self.bounds = bounds
     scope = record.scope
+    kinds = if case .cache = record.scope { [.evict] } else { EventKind.usual }
     cursor = record.cursor
     parked = record.parked
     readPosition = record.cursor.floor + 1
@@ -216,15 +217,13 @@ package struct SubscriberState: Sendable {
       connection: connection, kind: kind, inflight: subscription.inflight, batch: subscription.batch,
       ackWaitMilliseconds: subscription.ackWaitMilliseconds, allowance: allowance)
     lastAckWaitMilliseconds = subscription.ackWaitMilliseconds
-    wantsServices = subscription.wantsServices
+    kinds = subscription.kinds
     self.bounds = bounds
     guard kind == .stream else { return skipTrimmed(at: now, into: &actions) }
-    actions.append(
-      .send(
-        connection: connection,
-        .hello(
-          EventMessage.Hello(
-            node: node, epoch: bounds.epoch, first: bounds.first, head: bounds.head, acknowledged: cursor.floor))))
+    var hello = EventMessage.Hello(
+      node: node, epoch: bounds.epoch, first: bounds.first, head: bounds.head, acknowledged: cursor.floor)
+    hello.warnings = subscription.warnings
+    actions.append(.send(connection: connection, .hello(hello)))
     skipTrimmed(at: now, into: &actions)
     for (sequence, event) in tracked {
       switch event.phase {

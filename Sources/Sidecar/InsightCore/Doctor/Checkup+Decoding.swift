@@ -36,6 +36,11 @@ extension Checkup {
     refusedReload = value.text("refused_reload")
     self.store.isDiskFull = store["disk_full"] == .bool(true)
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
+    guard let found = value["listeners"] else { return }
+    listeners.count = found.whole("count")
+    listeners.connectedHere = found.whole("connected_here")
+    listeners.farBehind = found.whole("far_behind")
+    listeners.slowest = found.text("slowest")
   }
 }
 
@@ -101,6 +106,7 @@ extension Checkup.Subscriber {
   fileprivate init(_ value: JSONValue) throws(Checkup.Problem) {
     self.init(name: value.text("name") ?? "", isConnected: value["connected"] == .bool(true))
     isElsewhere = value["elsewhere"] == .bool(true)
+    sidecar = value.text("sidecar")
     parked = Int(value.whole("parked"))
     guard let report = value["janitor"] else { return }
     do throws(OpFailure) { janitor = try JanitorReport(fields: report) } catch {

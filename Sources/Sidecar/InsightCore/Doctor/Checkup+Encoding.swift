@@ -41,6 +41,13 @@ extension Checkup {
     writer.object("stray_lines") { strayLines.encode(into: &$0) }
     if let refusedReload { writer.member("refused_reload", refusedReload) }
     if let shortQueue { writer.member("short_queue", shortQueue) }
+    guard listeners.count > 0 else { return }
+    writer.object("listeners") { writer in
+      writer.member("count", listeners.count)
+      writer.member("connected_here", listeners.connectedHere)
+      writer.member("far_behind", listeners.farBehind)
+      if let slowest = listeners.slowest { writer.member("slowest", slowest) }
+    }
   }
 }
 
@@ -110,6 +117,7 @@ extension Checkup.Subscriber {
     writer.member("name", name)
     writer.member("connected", isConnected)
     writer.member("elsewhere", isElsewhere)
+    if let sidecar { writer.member("sidecar", sidecar) }
     writer.member("parked", parked)
     if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }
   }

@@ -43,6 +43,8 @@ package struct Checkup: Hashable, Sendable {
     package var isConnected: Bool
     /// Its last connection was to another sidecar. Only that sidecar knows whether it is still connected.
     package var isElsewhere = false
+    /// The name of that other sidecar, if it is known to run.
+    package var sidecar: String?
     package var parked = 0
     package var janitor: JanitorReport?
 
@@ -184,6 +186,7 @@ package struct Checkup: Hashable, Sendable {
   package var shortQueue: Int?
   /// Why the last reload of the configuration was refused.
   package var refusedReload: String?
+  package var listeners = Listeners()
 
   package static let enoughDatagrams = 128
 

@@ -12,7 +12,7 @@ package struct Finding: Hashable, Sendable {
 
   package enum Topic: String, Hashable, Sendable, CaseIterable {
     case hearing, lines, actions, janitor, disk, folder, sweeps, aging, size, store, quota, port, certificate, clock
-    case config, cluster
+    case config, cluster, listeners
   }
 
   package var mark: Mark
@@ -66,6 +66,7 @@ package struct Diagnosis: Hashable, Sendable {
     if checkup.caches.contains(where: { $0.hooks.contains { $0.kind == .socket } }) {
       findings += HearingDiagnosis.strays(checkup.strayLines) + HearingDiagnosis.queue(checkup)
     }
+    if let listeners = checkup.listeners.finding { findings.append(listeners) }
     if let fault = checkup.refusedReload { findings.append(Self.refusedReload(fault)) }
     findings.append(Self.store(checkup.store))
     findings += ClusterDiagnosis.findings(checkup.members)

@@ -32,15 +32,25 @@ struct HearingDiagnosis {
   private var sidecars: [Finding] {
     let deaf = cache.deafSidecars.map {
       Finding(
-        .fault, cache.name, .hearing, "the sidecar \($0) gets no reports of its use",
+        .fault, cache.name, .hearing, "the sidecar \(AttachedHearing.sidecar($0) ?? $0) gets no reports of its use",
         remedy: "run leasehold doctor there")
     }
-    return deaf
-      + cache.goneSidecars.map {
-        Finding(
-          .note, cache.name, .hearing, "the sidecar \($0) has stopped, so the uses that are reported to it are missing",
-          remedy: "start it again; if it was removed, entries age again after a day at the latest")
-      }
+    return deaf + cache.goneSidecars.map(gone)
+  }
+
+  private func gone(_ hearer: String) -> Finding {
+    guard let name = AttachedHearing.sidecar(hearer) else {
+      return Finding(
+        .note, cache.name, .hearing,
+        "the sidecar \(hearer) has stopped, so the uses that are reported to it are missing",
+        remedy: "start it again; if it was removed, entries age again after a day at the latest, or after "
+          + "`leasehold cluster remove \(hearer.prefix { $0 != "@" })`")
+    }
+    return Finding(
+      .note, cache.name, .hearing,
+      "the sidecar \(name) is not attached, so the uses that are reported to it are missing",
+      remedy: "entries do not expire until it is back, for a day at most; `leasehold cluster remove \(name)` ends "
+        + "the wait, and nothing waits for a sidecar with --temporary")
   }
 
   // MARK: Without a fault

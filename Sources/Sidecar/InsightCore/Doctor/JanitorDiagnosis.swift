@@ -90,9 +90,10 @@ struct JanitorDiagnosis {
 
   private func absent(_ subscriber: Checkup.Subscriber) -> Finding {
     if subscriber.isElsewhere {
-      return Finding(
-        .note, cache.name, .janitor, "\(subscriber.name) has connected to another sidecar; \(owed)",
-        remedy: "run leasehold doctor there")
+      let text = "\(subscriber.name) has connected to \(subscriber.sidecar ?? "another sidecar"); \(owed)"
+      let isSlow = cache.owed > 0 && cache.owedMilliseconds ?? 0 > Self.slowMilliseconds
+      if subscriber.sidecar != nil, !isSlow { return Finding(.well, cache.name, .janitor, text) }
+      return Finding(.note, cache.name, .janitor, text, remedy: "run leasehold doctor there")
     }
     return Finding(
       .fault, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",

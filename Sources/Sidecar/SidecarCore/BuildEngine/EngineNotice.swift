@@ -1,8 +1,8 @@
 import Primitives
 import TextFormats
 
-/// Events for CI engines other than evictions. They go through the same journal and cursors, and only to subscribers of
-/// all caches.
+/// Events for CI engines other than evictions. They go through the same journal and cursors, and not to the
+/// subscribers of one cache.
 package enum EngineNotice: Hashable, Sendable {
   case pipelineCancel(id: String, by: String, note: String)
   case confirmTimeout(id: String, afterMilliseconds: Int64)

@@ -140,6 +140,12 @@ package struct HitCoalescer: Sendable {
     return known.markerRevision == markerRevision && now <= known.freshUntilMilliseconds
   }
 
+  /// The renewal that covers a hit on this key now. Asking is not a hit.
+  package func cover(of key: KeyMark, at now: Int64) -> RenewedLease? {
+    guard case .renewed(let lease) = knowledge(of: key), lease.covers(hitAtMilliseconds: now) else { return nil }
+    return lease
+  }
+
   /// The time of the last coalesced hit, for as long as its renewal is remembered.
   package func lastHit(_ key: KeyMark) -> Int64? { current.lastHit(key) ?? previous.lastHit(key) }
 

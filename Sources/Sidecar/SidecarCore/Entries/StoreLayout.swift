@@ -22,6 +22,8 @@ import Primitives
 /// | `t/SERVICE/ID` | the create revision of the instance's key when it was last reported as up | none |
 /// | `s/NAME` | a subscriber: its acknowledged floor and what it has acknowledged above it | none |
 /// | `s/` | the roster: written whenever a subscriber is added, so that no eviction is settled without it | none |
+/// | `y/NAME` | when a subscriber with `expire=` ends: `NameExpiry` | none |
+/// | `z` | after a restore, the epoch that subscribers are told, in hex | none |
 /// | `format` | the version of this layout, if it is not 1 | none |
 /// | `e/NAME` | a candidate in the evictor's election; since version 3, its name in `q/` | its session's |
 /// | `q/CACHE/SIDECAR` | whether this sidecar receives the cache's usage reports: `HearingRecord` | none |
@@ -84,6 +86,9 @@ package struct StoreLayout: Hashable, Sendable {
   package func subscriber(_ name: String) -> Bytes { prefix + "s/" + Bytes(name) }
   /// Stored as a subscriber with an empty name, so that a watch on all subscribers includes it.
   package var roster: Bytes { allSubscribers }
+  package var allNameExpiries: Bytes { prefix + "y/" }
+  package func nameExpiry(_ name: String) -> Bytes { allNameExpiries + Bytes(name) }
+  package var shownEpoch: Bytes { prefix + "z" }
   package func candidate(_ name: String) -> Bytes { prefix + "e/" + Bytes(name) }
   package var clock: Bytes { prefix + "c" }
   package func sharedLease(_ lease: LeaseID) -> Bytes { prefix + "b/" + Self.hex16(UInt64(bitPattern: lease)) }
@@ -91,13 +96,16 @@ package struct StoreLayout: Hashable, Sendable {
   package var allJournalChunks: Bytes { prefix + "j/" }
   package var allSubscribers: Bytes { prefix + "s/" }
   package var allCandidates: Bytes { prefix + "e/" }
-  package func hearing(of cache: String) -> Bytes { prefix + "q/" + Bytes(cache) + "/" }
+  package var allHearing: Bytes { prefix + "q/" }
+  package func hearing(of cache: String) -> Bytes { allHearing + Bytes(cache) + "/" }
   package func hearing(of cache: String, by sidecar: String) -> Bytes { hearing(of: cache) + Bytes(sidecar) }
   /// Written together with each record whose content has changed, but not with mere signs of life. Stored as the record
   /// of a sidecar with an empty name.
   package func hearingNews(of cache: String) -> Bytes { hearing(of: cache) }
   package func hearingHistory(of cache: String) -> Bytes { prefix + "w/" + Bytes(cache) + "/" }
   package func checkedTTLs(of cache: String) -> Bytes { hearingHistory(of: cache) + "ttl" }
+  /// The instances of services, as `SERVICE/ID`. They are not below the prefix.
+  package static let allServices: Bytes = "/services/"
   package var allNodes: Bytes { prefix + "nodes/" }
   package var allSharedLeases: Bytes { prefix + "b/" }
   package func records(of cache: String) -> Bytes { prefix + "r/" + Bytes(cache) + "/" }

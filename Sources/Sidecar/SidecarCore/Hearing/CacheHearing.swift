@@ -64,8 +64,11 @@ package struct CacheHearing: Hashable, Sendable {
 
   package init(_ records: [String: HearingRecord]) { self.records = records }
 
+  /// The records of the sidecars that use the store themselves, without those that are attached to a member.
+  package var withoutAttached: CacheHearing { CacheHearing(records.filter { !AttachedHearing.isAttached($0.key) }) }
+
   package func state(_ policy: CachePolicy, at now: Int64) -> State {
-    if records.values.contains(where: { isDeaf($0, policy, at: now) }) { return .deaf }
+    if records.contains(where: { Patience($0.key, policy).isDeaf($0.value, at: now) }) { return .deaf }
     return silence(policy, at: now)?.until == now ? .silent : .hears
   }
 
@@ -77,12 +80,13 @@ package struct CacheHearing: Hashable, Sendable {
     var history = stored ?? HearingHistory()
     var open: [Int64] = []
     if let pause = silence(policy, at: now) { pause.until == now ? open.append(pause.from) : history.add(gap: pause) }
-    for record in records.values where policy.keepsWhenDeaf {
+    for (name, record) in records where policy.keepsWhenDeaf {
+      let patience = Patience(name, policy)
       let since = record.isDeaf ? record.unheardUntilMilliseconds : record.aliveAtMilliseconds
-      if isDeaf(record, policy, at: now) {
+      if patience.isDeaf(record, at: now) {
         open.append(since)
-      } else if !isRunning(record, at: now) {
-        let awaited = awaitedMilliseconds(policy) > Self.runningMilliseconds ? awaitedMilliseconds(policy) : 0
+      } else if !patience.isRunning(record, at: now) {
+        let awaited = patience.awaitedMilliseconds > patience.runningMilliseconds ? patience.awaitedMilliseconds : 0
         history.add(gap: .init(from: since, until: record.aliveAtMilliseconds + awaited))
       }
       if stored == nil, !record.isDeaf, case let end = record.unheardUntilMilliseconds, end > 0 {
@@ -103,12 +107,16 @@ package struct CacheHearing: Hashable, Sendable {
   }
 
   package func presences(_ policy: CachePolicy, at now: Int64) -> [String: Presence] {
-    records.mapValues { record in
-      switch (isRunning(record, at: now), isDeaf(record, policy, at: now)) {
-      case (true, let isDeaf): isDeaf ? .deaf : .hears
-      case (false, let isAwaited): isAwaited ? .gone : .removed
-      }
+    var presences: [String: Presence] = [:]
+    for (name, record) in records {
+      let patience = Patience(name, policy)
+      presences[name] =
+        switch (patience.isRunning(record, at: now), patience.isDeaf(record, at: now)) {
+        case (true, let isDeaf): isDeaf ? .deaf : .hears
+        case (false, let isAwaited): isAwaited ? .gone : .removed
+        }
     }
+    return presences
   }
 
   /// For how long certainly none of these sidecars has been running; the longest time if there are none.
@@ -122,17 +130,32 @@ package struct CacheHearing: Hashable, Sendable {
     records.values.filter { $0.settingsChecksum != 0 }.map(\.reportedAtMilliseconds).max()
   }
 
-  /// A sidecar that has stopped counts as deaf, because its hooks have stopped with it.
-  private func isDeaf(_ record: HearingRecord, _ policy: CachePolicy, at now: Int64) -> Bool {
-    isRunning(record, at: now) ? record.isDeaf : now - record.aliveAtMilliseconds <= awaitedMilliseconds(policy)
-  }
+  /// How long a sidecar's record may be old.
+  struct Patience {
+    /// Up to this age, the sidecar counts as running.
+    let runningMilliseconds: Int64
+    /// Up to this age, the sidecar may come back.
+    let awaitedMilliseconds: Int64
 
-  private func isRunning(_ record: HearingRecord, at now: Int64) -> Bool {
-    now - record.aliveAtMilliseconds <= Self.runningMilliseconds
-  }
+    /// An attached sidecar may be cut off while its cache serves on, so it is missed soon and awaited long.
+    init(_ name: String, _ policy: CachePolicy) {
+      if AttachedHearing.isAttached(name) {
+        runningMilliseconds = 3 * policy.hearingBeatMilliseconds + AttachedHearing.slackMilliseconds
+        awaitedMilliseconds = CacheHearing.maxAbsenceMilliseconds
+      } else {
+        runningMilliseconds = CacheHearing.runningMilliseconds
+        awaitedMilliseconds = min(policy.ttlMilliseconds, CacheHearing.maxAbsenceMilliseconds)
+      }
+    }
 
-  private func awaitedMilliseconds(_ policy: CachePolicy) -> Int64 {
-    min(policy.ttlMilliseconds, Self.maxAbsenceMilliseconds)
+    func isRunning(_ record: HearingRecord, at now: Int64) -> Bool {
+      now - record.aliveAtMilliseconds <= runningMilliseconds
+    }
+
+    /// A sidecar that has stopped counts as deaf, because its hooks have stopped with it.
+    func isDeaf(_ record: HearingRecord, at now: Int64) -> Bool {
+      isRunning(record, at: now) ? record.isDeaf : now - record.aliveAtMilliseconds <= awaitedMilliseconds
+    }
   }
 
   /// The time since the last report for which `silence` has stopped the aging. It ends now unless `max-silence` has ended it.

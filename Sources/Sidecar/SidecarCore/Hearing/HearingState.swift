@@ -45,8 +45,9 @@ package struct HearingState: Hashable, Sendable {
     if own == nil { record.reportedAtMilliseconds = hearing.quietSinceMilliseconds ?? time }
     if record.isDeaf { faultSince = record.unheardUntilMilliseconds }
     // Without other sidecars, the store's clock has stopped with this one, at the latest when its next record was due.
-    let hasOthers = hearing.presences(policy, at: time).contains { $0.key != name && $0.value != .removed }
-    let latest = hearing.records.values.max { $0.aliveAtMilliseconds < $1.aliveAtMilliseconds }
+    let peers = hearing.withoutAttached
+    let hasOthers = peers.presences(policy, at: time).contains { $0.key != name && $0.value != .removed }
+    let latest = peers.records.values.max { $0.aliveAtMilliseconds < $1.aliveAtMilliseconds }
     if let last = own ?? (hasOthers ? nil : latest) {
       let (passed, real) = (time - last.aliveAtMilliseconds, now.wallMilliseconds - last.aliveWallMilliseconds)
       let stopped = min(max(0, real - passed), CachePolicy.maxTTLMilliseconds)

@@ -1,3 +1,4 @@
+import AttachedSidecars
 import InsightCore
 import ServerMetrics
 
@@ -12,6 +13,8 @@ extension CheckupAPI {
       .set(checkup.store.problem == nil ? 1 : 0)
     registry.gauge("leasehold_store_answer_seconds", "How long this read took.")
       .set(Double(checkup.store.answerMilliseconds) / 1_000)
+    registry.gauge("leasehold_attached_sidecars", "Sidecars on other machines that are attached to this member.")
+      .set(Double(attachments.count))
     return registry.exposition()
   }
 

@@ -1,3 +1,4 @@
+import AttachedSidecars
 import CacheSidecar
 import DeliveryCore
 import HostSupport
@@ -27,6 +28,9 @@ package struct CheckupAPI: Sendable {
   package var refusedReload: @Sendable () -> String? = { nil }
   /// Asks all members, and returns them with the certificates of the others.
   package var cluster: @Sendable () async -> ([Checkup.Member], [Checkup.Certificate]) = { ([], []) }
+  /// See `NodeBeats.name(ofOwner:)`.
+  package var nameOfOwner: @Sendable (UInt64) -> String? = { _ in nil }
+  package var attachments = Attachments()
   private let oldest: OldestEvictions
   private let begunAtMilliseconds: Int64
   private let begunWallMilliseconds: Int64
@@ -84,11 +88,24 @@ package struct CheckupAPI: Sendable {
       events: eventsPath, store: store)
     (checkup.caches, checkup.members) = (caches, members)
     checkup.shortQueue = shortQueue
+    checkup.listeners = listeners(among: subscribers)
     checkup.refusedReload = refusedReload()
     checkup.certificates = certificates
     checkup.strayLines =
       sidecar.metrics.snapshot.lines[SidecarMetrics.LineLabels(cache: "", hook: .syslog)] ?? LineTally()
     return checkup
+  }
+
+  private func listeners(among subscribers: [SubscriberStatistics]) -> Checkup.Listeners {
+    let records = sidecar.hub.directory.records
+    let all = subscribers.filter { records[$0.name]?.scope == .noCache }
+    let farBehind = all.filter { $0.lag > Checkup.Listeners.farBehindEvents }
+    var listeners = Checkup.Listeners()
+    listeners.count = Int64(all.count)
+    listeners.connectedHere = Int64(all.count(where: \.isConnected))
+    listeners.farBehind = Int64(farBehind.count)
+    listeners.slowest = farBehind.max { $0.lag < $1.lag }?.name
+    return listeners
   }
 
   /// A linearizable read: only a leader with a quorum answers it.
@@ -128,11 +145,10 @@ package struct CheckupAPI: Sendable {
     result.silenceMilliseconds = policy.silenceMilliseconds
     result.keepsWhenDeaf = policy.keepsWhenDeaf
     (result.liveEntries, result.isCounted) = (totals.liveEntries, isCounted)
-    result.hooks = hooks(of: cache, account)
+    result.hooks = hooks(of: cache, account) + attachments.hooks(of: cache.name)
     result.toldMilliseconds = account.toldMilliseconds
     result.heardMilliseconds = account.heardMilliseconds
-    let hasOthers = account.others.values.contains { $0 == .hears || $0 == .deaf }
-    result.subscribers = subscribers(of: cache, statistics, hasOtherSidecars: hasOthers)
+    result.subscribers = subscribers(of: cache, statistics, hasOtherSidecars: account.hasCompany)
     result.folders = sidecar.janitors.folders(of: cache.name)
     result.owed = totals.evictingEntries
     result.freeSpace = policy.freeSpace?.text
@@ -169,6 +185,7 @@ package struct CheckupAPI: Sendable {
       var subscriber = Checkup.Subscriber(name: name, isConnected: known?.isConnected ?? false)
       subscriber.isElsewhere =
         hasOtherSidecars && directory.records[name].map(sidecar.hub.isServedElsewhere) ?? false
+      if subscriber.isElsewhere { subscriber.sidecar = directory.records[name].flatMap { nameOfOwner($0.owner) } }
       subscriber.parked = known?.parked ?? 0
       subscriber.janitor = reports.first { $0.subscriber == name }?.measurement.report
       return subscriber

@@ -22,7 +22,7 @@ struct EntriesAPI: Sendable {
   }
 
   /// The parts of a path below `root`.
-  private struct Target {
+  struct Target {
     var cache: String
     /// `hit`, `hits`, `entries`; empty for the cache itself.
     var resource: Substring
@@ -130,15 +130,16 @@ struct EntriesAPI: Sendable {
     responder.respond(response)
   }
 
+  static func key(of request: HTTPRequest, _ path: Substring?) throws(KeyEncoding.Problem) -> Bytes {
+    if !request.query.isEmpty, let key64 = request.parameter("key64") { return try KeyEncoding.key(fromBase64: key64) }
+    return try KeyEncoding.key(fromPath: path ?? "")
+  }
+
   func withKey(
     _ request: HTTPRequest, _ path: Substring?, _ responder: any HTTPResponder, _ body: (Bytes) -> Void
   ) {
     do throws(KeyEncoding.Problem) {
-      if !request.query.isEmpty, let key64 = request.parameter("key64") {
-        body(try KeyEncoding.key(fromBase64: key64))
-      } else {
-        body(try KeyEncoding.key(fromPath: path ?? ""))
-      }
+      body(try Self.key(of: request, path))
     } catch {
       responder.respond(.problem(error == .tooLong ? 414 : 400, error.description, field: "key"))
     }
@@ -163,7 +164,7 @@ struct EntriesAPI: Sendable {
     let registration: EntryRegistration
     do throws(RegistrationProblem) {
       registration = try EntryRegistration(body: request.body)
-      try registration.check(for: cache)
+      try registration.check(for: cache, by: request.role)
     } catch {
       responder.respond(.problem(error.status, error.detail, field: error.field))
       return

@@ -1,5 +1,6 @@
 import CacheSidecar
 import NIOCore
+import PKI
 import Primitives
 import SidecarCore
 import TextFormats
@@ -51,8 +52,11 @@ extension EntryRegistration {
     }
   }
 
-  /// Refuses references in a cache whose keys are divided.
-  func check(for cache: SidecarCache) throws(RegistrationProblem) {
+  /// Refuses references in a cache whose keys are divided, and a TTL from a certificate with a role.
+  func check(for cache: SidecarCache, by role: CertificateRole?) throws(RegistrationProblem) {
+    if let role, ttlMilliseconds != nil {
+      throw RegistrationProblem(status: 403, field: "ttl", detail: role.refusal(to: "set a TTL"))
+    }
     guard let share = cache.share, refs?.isEmpty == false else { return }
     throw RegistrationProblem(
       field: "refs",

@@ -1,5 +1,6 @@
 import CacheSidecar
 import NIOCore
+import PKI
 import Primitives
 import SidecarCore
 import TextFormats
@@ -25,7 +26,7 @@ struct HitsAPI: Sendable {
     if isCoalesced { responder.respond(.noContent) }
   }
 
-  private static func response(to result: EntryResult, _ key: Bytes, _ cache: SidecarCache) -> HTTPResponse {
+  static func response(to result: EntryResult, _ key: Bytes, _ cache: SidecarCache) -> HTTPResponse {
     switch result {
     case .success(.coalesced), .success(.renewed), .success(.revived), .success(.updated),
       .success(.known):
@@ -56,9 +57,9 @@ struct HitsAPI: Sendable {
     var lines: [ArraySlice<UInt8>] = []
     let share = cache.share
     do throws(BatchProblem) {
-      requests = try Self.requests(in: request.body) { line, number throws(BatchProblem) in
+      requests = try Self.requests(in: request) { line, number throws(BatchProblem) in
         if share != nil { lines.append(line) }
-        return try Self.request(in: line, number, cache)
+        return try Self.request(in: line, number, cache, by: request.role)
       }
     } catch {
       responder.respond(.problem(error.status, "line \(error.line): \(error.detail)", field: "body"))
@@ -85,16 +86,20 @@ struct HitsAPI: Sendable {
     numbers: ["hits", "renewed", "coalesced", "registered"], lists: ["unknown", "evicting"]
   ) { response(to: $0, $1) }
 
-  /// Parses one request per line and skips blank lines.
+  /// Parses one request per line and skips blank lines. The elements of a JSON array count as lines.
   static func requests(
-    in body: ByteBuffer,
+    in received: HTTPRequest,
     _ request: (_ line: ArraySlice<UInt8>, _ number: Int) throws(BatchProblem) -> (key: Bytes, request: EntryRequest)
   ) throws(BatchProblem) -> [(key: Bytes, request: EntryRequest)] {
-    let body = Array(body.readableBytesView)
+    let body = Array(received.body.readableBytesView)
     var requests: [(key: Bytes, request: EntryRequest)] = []
     var number = 0
     var start: Int
     do { start = try ByteOrderMark.count(in: body) } catch { throw BatchProblem(line: 1, detail: error.description) }
+    if let lines = try elements(of: body[start...], contentType: received.header("content-type")) {
+      for (place, line) in lines.enumerated() { requests.append(try request(line[...], place + 1)) }
+      return requests
+    }
     // A list without any LF may have the line ends of old Macs.
     let lineEnd = UInt8(ascii: body.dropLast().contains(UInt8(ascii: "\n")) ? "\n" : "\r")
     while start < body.count {
@@ -114,8 +119,38 @@ struct HitsAPI: Sendable {
     return requests
   }
 
-  private static func request(
-    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache
+  /// The elements of a JSON array, each as an object on one line; nil if the body is a list of lines. A key may begin
+  /// with `[`, but what looks like JSON is never taken for a key.
+  private static func elements(of body: ArraySlice<UInt8>, contentType: String?) throws(BatchProblem) -> [[UInt8]]? {
+    let start = String(decoding: body.lazy.filter { !" \t\r\n".utf8.contains($0) }.prefix(2), as: UTF8.self)
+    let isCalledJSON = contentType?.lowercased().hasPrefix("application/json") == true
+    if isCalledJSON, start.hasPrefix("\"") {
+      throw BatchProblem(line: 1, detail: "a JSON text is not a list of keys: send an array, or one key per line")
+    }
+    guard start.hasPrefix("[") else { return nil }
+    let value: JSONValue
+    do { value = try JSONValue(parsing: body, maxBytes: Limits.maxHTTPBodyBytes) } catch {
+      guard isCalledJSON || ["[\"", "[{", "['"].contains(start) else { return nil }
+      throw BatchProblem(line: 1, detail: "not a valid JSON array: \(error.description)")
+    }
+    guard case .array(let elements) = value else { return nil }
+    guard elements.count <= Limits.maxBatchHitLines else {
+      throw BatchProblem(
+        status: 413, line: 1, detail: "at most \(Limits.maxBatchHitLines) keys are allowed in one request")
+    }
+    var lines: [[UInt8]] = []
+    for (place, element) in elements.enumerated() {
+      switch element {
+      case .text: lines.append(Array(#"{"key":\#(element.jsonText)}"#.utf8))
+      case .object: lines.append(Array(element.jsonText.utf8))
+      default: throw BatchProblem(line: place + 1, detail: "this element of the array is neither a text nor an object")
+      }
+    }
+    return lines
+  }
+
+  static func request(
+    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache, by role: CertificateRole?
   ) throws(BatchProblem) -> (key: Bytes, request: EntryRequest) {
     do throws(KeyEncoding.Problem) {
       guard line.first == UInt8(ascii: "{") else {
@@ -126,7 +161,7 @@ struct HitsAPI: Sendable {
     } catch {
       throw BatchProblem(status: error == .tooLong ? 414 : 400, line: number, detail: error.description)
     }
-    let (key, attributes) = try registration(in: line, number, cache)
+    let (key, attributes) = try registration(in: line, number, cache, by: role)
     // Attributes are accepted only if the policy lets a hit register an entry.
     let isPlain = attributes == EntryRegistration() || cache.policy.registration == .explicit
     return (key, isPlain ? .hit : .register(attributes))
@@ -134,11 +169,14 @@ struct HitsAPI: Sendable {
 
   /// Parses `{"key":…}` or `{"key64":…}`, with the fields of a registration.
   static func registration(
-    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache
+    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache, by role: CertificateRole?
   ) throws(BatchProblem) -> (key: Bytes, attributes: EntryRegistration) {
     let value: JSONValue
     do { value = try JSONValue(parsing: line, maxBytes: Limits.maxHTTPBodyBytes) } catch {
       throw BatchProblem(line: number, detail: "not valid JSON: \(error.description)")
+    }
+    guard value["key"] != nil || value["key64"] != nil else {
+      throw BatchProblem(line: number, detail: #"the key is missing: send {"key":"KEY"}, or an array of keys"#)
     }
     let key: Bytes
     do throws(KeyEncoding.Problem) {
@@ -152,14 +190,14 @@ struct HitsAPI: Sendable {
     }
     do throws(RegistrationProblem) {
       let attributes = try EntryRegistration(fields: value, ignoring: ["key", "key64"])
-      try attributes.check(for: cache)
+      try attributes.check(for: cache, by: role)
       return (key, attributes)
     } catch {
       throw BatchProblem(status: error.status, line: number, detail: error.detail)
     }
   }
 
-  private static func response(
+  static func response(
     to requests: [(key: Bytes, request: EntryRequest)], _ results: [EntryResult]
   ) -> HTTPResponse {
     var renewed = 0

@@ -16,9 +16,9 @@ struct RegistrationsAPI: Sendable {
     var lines: [ArraySlice<UInt8>] = []
     let share = cache.share
     do throws(HitsAPI.BatchProblem) {
-      requests = try HitsAPI.requests(in: request.body) { line, number throws(HitsAPI.BatchProblem) in
+      requests = try HitsAPI.requests(in: request) { line, number throws(HitsAPI.BatchProblem) in
         if share != nil { lines.append(line) }
-        let (key, attributes) = try HitsAPI.registration(in: line, number, cache)
+        let (key, attributes) = try HitsAPI.registration(in: line, number, cache, by: request.role)
         return (key, .register(attributes))
       }
       if let share {

@@ -23,8 +23,12 @@ package enum EventSocket {
 
   /// Installs only the line form, at the end of a channel's pipeline. Must be called on the channel's event loop.
   package static func installLines(_ hub: EventHub, on channel: any Channel) throws {
+    try installLines(on: channel) { HubConnection(hub, $0, on: $1, done: $2) }
+  }
+
+  static func installLines(on channel: any Channel, _ makeReceiver: @escaping EventLineHandler.MakeReceiver) throws {
     // Lines are read only as fast as they are processed.
     try channel.syncOptions?.setOption(ChannelOptions.autoRead, value: false)
-    try channel.pipeline.syncOperations.addHandler(EventLineHandler(hub: hub))
+    try channel.pipeline.syncOperations.addHandler(EventLineHandler(makeReceiver))
   }
 }

@@ -17,13 +17,13 @@ final class HookFeeder: Sendable {
     var isRunning = false
   }
 
-  private let sidecar: Sidecar
+  private let sidecar: any HookTarget
   private let hook: HookKind
   private let source: String
   private let state = Mutex(State())
 
   /// `source` is the hook's name in `HearingKeeper`.
-  init(sidecar: Sidecar, hook: HookKind, source: String) {
+  init(sidecar: any HookTarget, hook: HookKind, source: String) {
     self.sidecar = sidecar
     self.hook = hook
     self.source = source
@@ -36,7 +36,7 @@ final class HookFeeder: Sendable {
     var lookups: [String: Lookups] = [:]
     let (dropped, mustStart) = state.withLock { state in
       var dropped: [String: UInt64] = [:]
-      for line in lines where !sidecar.actions.ownReads.claims(line.cache, line.key, line.request) {
+      for line in lines where !sidecar.ownReads.claims(line.cache, line.key, line.request) {
         if Lookups.isHit(line.request) { lookups[line.cache, default: Lookups()].hits += 1 }
         guard state.lineCount < Limits.maxHookBacklogLines else {
           dropped[line.cache, default: 0] += 1
@@ -55,7 +55,7 @@ final class HookFeeder: Sendable {
 
   private func noteLoss(_ cache: String, _ count: UInt64) {
     sidecar.metrics.countLost(hook, count)
-    sidecar.hearing.noteLoss(cache, source: source)
+    sidecar.ears.noteLoss(cache, source: source)
   }
 
   private static func add(

@@ -9,9 +9,9 @@ struct LogBatches {
   var tally = LineTally()
   private(set) var lookups = Lookups()
   private let mapping: HookMapping
-  private let sidecar: Sidecar
+  private let sidecar: any HookTarget
 
-  init(_ mapping: HookMapping, sidecar: Sidecar) { (self.mapping, self.sidecar) = (mapping, sidecar) }
+  init(_ mapping: HookMapping, sidecar: any HookTarget) { (self.mapping, self.sidecar) = (mapping, sidecar) }
 
   /// Without a meaning, the line is not counted.
   mutating func add(_ meaning: LineMeaning?, of line: ArraySlice<UInt8>) {
@@ -19,7 +19,7 @@ struct LogBatches {
     guard let meaning else { return }
     tally.count(meaning, of: line)
     if Lookups.isMiss(line, meaning, mapping) { lookups.misses += 1 }
-    guard case .report(let key, let request) = meaning, !sidecar.actions.ownReads.claims(mapping.cache, key, request)
+    guard case .report(let key, let request) = meaning, !sidecar.ownReads.claims(mapping.cache, key, request)
     else { return }
     if Lookups.isHit(request) { lookups.hits += 1 }
     add(key, request)

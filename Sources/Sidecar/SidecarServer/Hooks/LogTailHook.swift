@@ -10,7 +10,7 @@ import SidecarCore
 package struct LogTailHook: Sendable {
   private let tail: LogTail
   private let mapping: HookMapping
-  private let sidecar: Sidecar
+  private let sidecar: any HookTarget
   private let threads: NIOThreadPool
   private let path: String
   private let logger: Logger
@@ -24,7 +24,7 @@ package struct LogTailHook: Sendable {
 
   /// `statePath` is the file for the position. Its folder must exist. `threads` read the log.
   package init(
-    path: String, statePath: String, mapping: HookMapping, startsAtBeginning: Bool = false, sidecar: Sidecar,
+    path: String, statePath: String, mapping: HookMapping, startsAtBeginning: Bool = false, sidecar: any HookTarget,
     threads: NIOThreadPool = .singleton, logger: Logger
   ) {
     tail = LogTail(path: path, statePath: statePath, startsAtBeginning: startsAtBeginning)
@@ -40,10 +40,10 @@ package struct LogTailHook: Sendable {
   /// Determines where reading begins, so that no line written after this call is missed. Must be called before the node
   /// reports that it is ready. If the log cannot be followed yet, the node starts anyway, and `run` tries again.
   package func begin() {
-    sidecar.hearing.listen(mapping.cache, source: path, prefix: mapping.prefixText)
-    sidecar.hearing.noteLog(mapping.cache, source: path, isBehind: true)
-    do { sidecar.hearing.noteLog(mapping.cache, source: path, hasEverything: try tail.begin()) } catch { report(error) }
-    sidecar.hearing.noteLog(mapping.cache, source: path, tail.fault())
+    sidecar.ears.listen(mapping.cache, source: path, prefix: mapping.prefixText)
+    sidecar.ears.noteLog(mapping.cache, source: path, isBehind: true)
+    do { sidecar.ears.noteLog(mapping.cache, source: path, hasEverything: try tail.begin()) } catch { report(error) }
+    sidecar.ears.noteLog(mapping.cache, source: path, tail.fault())
   }
 
   private func report(_ error: any Error) {
@@ -58,7 +58,7 @@ package struct LogTailHook: Sendable {
       compression by one rotation)
       """, metadata: ["path": "\(path)", "files": "\(files)"])
     sidecar.metrics.countGaps(.tail, UInt64(files))
-    sidecar.hearing.noteLog(mapping.cache, source: path, hasEverything: false)
+    sidecar.ears.noteLog(mapping.cache, source: path, hasEverything: false)
   }
 
   /// Runs until the task is cancelled.
@@ -75,8 +75,8 @@ package struct LogTailHook: Sendable {
           // With an older position, a restart only reads lines twice.
           try await threads.runIfActive { do { try tail.save(chunk) } catch { report(error) } }
         } else {
-          sidecar.hearing.noteLog(mapping.cache, source: path, try await threads.runIfActive { tail.fault() })
-          sidecar.hearing.noteLog(mapping.cache, source: path, isBehind: false)
+          sidecar.ears.noteLog(mapping.cache, source: path, try await threads.runIfActive { tail.fault() })
+          sidecar.ears.noteLog(mapping.cache, source: path, isBehind: false)
           try await poll.pause()
         }
       } catch is CancellationError {
@@ -100,7 +100,7 @@ package struct LogTailHook: Sendable {
     }
     for batch in log.batches { await perform(batch, in: cache) }
     sidecar.metrics.countLines(log.tally, cache: mapping.cache, hook: .tail)
-    sidecar.hearing.note(log.tally, mapping.cache, source: path)
+    sidecar.ears.note(log.tally, mapping.cache, source: path)
     sidecar.note(log.lookups, of: mapping.cache)
   }
 
@@ -126,7 +126,7 @@ package struct LogTailHook: Sendable {
       }
       open = failed
       guard let reason else { return }
-      sidecar.hearing.noteLog(mapping.cache, source: path, isBehind: true)
+      sidecar.ears.noteLog(mapping.cache, source: path, isBehind: true)
       waits.note("log tail: the store does not take hits", metadata: ["path": "\(path)", "error": "\(reason)"])
       do { try await Task.sleep(for: .milliseconds(backoff.nextMilliseconds())) } catch { return }
     }

@@ -16,17 +16,17 @@ package final class LogWebhook: Sendable {
 
   static let source = "the webhook"
 
-  private let sidecar: Sidecar
+  private let sidecar: any HookTarget
   private let targets = Mutex<[String: Target]>([:])
 
-  package init(_ sidecar: Sidecar) { self.sidecar = sidecar }
+  package init(_ sidecar: any HookTarget) { self.sidecar = sidecar }
 
   /// Sets how the lines of these caches are read. Other caches keep their settings.
   package func use(_ mappings: [HookMapping]) {
     targets.withLock { targets in
       for mapping in mappings where targets[mapping.cache]?.mapping != mapping {
         targets[mapping.cache] = Target(mapping: mapping)
-        sidecar.hearing.unlisten(mapping.cache, source: Self.source)
+        sidecar.ears.unlisten(mapping.cache, source: Self.source)
       }
     }
   }
@@ -64,10 +64,10 @@ package final class LogWebhook: Sendable {
     targets.withLock { targets in
       guard let target = targets[mapping.cache], target.mapping == mapping else { return }
       if !target.isListening {
-        sidecar.hearing.listen(mapping.cache, source: Self.source, prefix: mapping.prefixText)
+        sidecar.ears.listen(mapping.cache, source: Self.source, prefix: mapping.prefixText)
         targets[mapping.cache]?.isListening = true
       }
-      sidecar.hearing.note(tally, mapping.cache, source: Self.source)
+      sidecar.ears.note(tally, mapping.cache, source: Self.source)
     }
   }
 }

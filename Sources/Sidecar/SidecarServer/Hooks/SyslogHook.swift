@@ -28,7 +28,7 @@ package final class SyslogHook: Sendable {
   private let path: String
   private let descriptor: Int32
   private let routes: Mutex<(router: HookRouter, mappings: [HookMapping])>
-  private let sidecar: Sidecar
+  private let sidecar: any HookTarget
   private let feeder: HookFeeder
   private let logger: Logger
   private let threads = NIOThreadPool(numberOfThreads: 1)
@@ -40,7 +40,7 @@ package final class SyslogHook: Sendable {
   /// Binds the socket. A socket file without a listener is replaced. `mode` determines who may report hits and
   /// deletions.
   package init(
-    path: String, mappings: [HookMapping], sidecar: Sidecar, mode: mode_t = 0o660, logger: Logger
+    path: String, mappings: [HookMapping], sidecar: any HookTarget, mode: mode_t = 0o660, logger: Logger
   ) throws(Failure) {
     try Self.check(mappings, path, sidecar)
     self.path = path
@@ -52,14 +52,14 @@ package final class SyslogHook: Sendable {
     for mapping in mappings { listen(mapping) }
   }
 
-  private static func check(_ mappings: [HookMapping], _ path: String, _ sidecar: Sidecar) throws(Failure) {
+  private static func check(_ mappings: [HookMapping], _ path: String, _ sidecar: any HookTarget) throws(Failure) {
     for mapping in mappings where sidecar.caches[mapping.cache] == nil {
       throw Failure(description: "syslog socket \(path): no cache is called \"\(mapping.cache)\"")
     }
   }
 
   private func listen(_ mapping: HookMapping) {
-    sidecar.hearing.listen(mapping.cache, source: path, prefix: mapping.prefixText, kind: .socket)
+    sidecar.ears.listen(mapping.cache, source: path, prefix: mapping.prefixText, kind: .socket)
   }
 
   /// Replaces the mappings while the hook reads. `changed` are those that are new or different.
@@ -116,10 +116,9 @@ package final class SyslogHook: Sendable {
       for (cache, counts) in misses { sidecar.note(counts, of: cache) }
       for (cache, tally) in harvest.tallies {
         sidecar.metrics.countLines(tally, cache: cache, hook: .syslog)
-        sidecar.hearing.note(tally, cache, source: path)
+        sidecar.ears.note(tally, cache, source: path)
       }
-      for (tag, line) in harvest.unclaimed where reminders.isDue(tag, at: sidecar.context.clock.monotonicMilliseconds())
-      {
+      for (tag, line) in harvest.unclaimed where reminders.isDue(tag, at: sidecar.ears.clock.monotonicMilliseconds()) {
         warn(of: tag, line)
       }
       if !harvest.reports.isEmpty { feeder.offer(harvest.reports) }

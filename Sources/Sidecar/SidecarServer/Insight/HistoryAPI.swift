@@ -46,10 +46,3 @@ struct HistoryAPI: Sendable {
     writer.member("misses", day.lookups.misses)
   }
 }
-
-extension Sidecar {
-  /// Enters what a hook has read in a cache's access log.
-  func note(_ lookups: Lookups, of cache: String) {
-    if lookups != Lookups() { caches[cache]?.insight.update { $0.note(lookups, at: $1) } }
-  }
-}

@@ -55,6 +55,7 @@ package struct APIOperation: Sendable {
     "key": "The entry's key: the rest of the path, percent-encoded UTF-8. Any other bytes go as ?key64=.",
     "pin": "A key, or a prefix followed by *.",
     "name": "Name of a subscriber.",
+    "service": "Name of a service.",
     "id": "An ID that the caller chooses, percent-encoded.",
   ]
 

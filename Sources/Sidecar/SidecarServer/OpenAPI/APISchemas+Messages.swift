@@ -11,7 +11,7 @@ extension APISchemas {
     "seq:i cache:s key:s? key64:s? gen:i why:\(reasons) size:i idle:i registered:s used:s try:i gone:b?"
 
   private static let kinds: [(name: String, word: String, members: String)] = [
-    ("HelloMessage", "hello", "v:i node:s epoch:s first:i head:i acked:i caps:[s"),
+    ("HelloMessage", "hello", "v:i node:s epoch:s first:i head:i acked:i caps:[s warnings:[s?"),
     ("EvictMessage", "evict", eviction),
     ("EvictBatchMessage", "evict", "items:[EvictItem"),
     ("CancelMessage", "cancel", "seq:i of:i cache:s key:s? key64:s? gen:i"),

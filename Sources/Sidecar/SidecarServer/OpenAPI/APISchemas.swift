@@ -67,6 +67,9 @@ enum APISchemas {
     ("Subscribers", object("subscribers:[Subscriber")),
     ("Journal", object("epoch:s first:i head:i")),
     ("Status", object("journal:Journal evictor:b backlog:i caches:[Cache")),
+    ("Instance", object("address:s metadata:m? ttl:s?")),
+    ("ListedInstance", object("service:s id:s address:s metadata:m")),
+    ("Instances", object("instances:[ListedInstance")),
     ("Node", object("name:s address:s state:up|late|down in_state:n last_beat:n beat:n metadata:m")),
     ("Cluster", object("stale:b nodes:[Node")),
     (
@@ -76,7 +79,7 @@ enum APISchemas {
       )
     ),
     ("Hook", object("kind:log|socket|folder source:s prefix:s lines:Lines heard:n? fault:Fault?")),
-    ("Consumer", object("name:s connected:b elsewhere:b parked:i janitor:JanitorReport?")),
+    ("Consumer", object("name:s connected:b elsewhere:b sidecar:s? parked:i janitor:JanitorReport?")),
     (
       "JanitorReport",
       object(
@@ -102,13 +105,14 @@ enum APISchemas {
     ("TTLEffect", object("shortened:Amount due:Amount")),
     ("ActionFacts", object("refs:bazel|nix? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s begins:s? ends:s? reason:s?")),
+    ("ListenerFacts", object("count:i connected_here:i far_behind:i slowest:s?")),
     ("MemberFacts", object("name:s learner:b lag:i? alarms:[s")),
     ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s? disk_full:b?")),
     (
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
-          + "stray_lines:Lines short_queue:i? refused_reload:s? members:[MemberFacts")
+          + "stray_lines:Lines short_queue:i? refused_reload:s? members:[MemberFacts listeners:ListenerFacts?")
     ),
     (
       "Finding",

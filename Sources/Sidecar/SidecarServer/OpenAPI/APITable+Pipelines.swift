@@ -49,6 +49,22 @@ extension APITable {
       "DELETE", "/v1/confirmations/{id}", "Deletes a confirmation that has ended.",
       [.empty(204, "Deleted."), bad, unknown, .problem(409, "It is open.")] + store,
       examples: [.init(target: "/v1/confirmations/deploy-17", body: "", status: 204)]),
+    APIOperation(
+      "PUT", "/v1/services/{service}/{id}",
+      "Registers an instance of a service, or renews it. Repeat it within `ttl`, which is 15s unless the first call gives it.",
+      body: (json, "Instance"), [.json(201, "Registered.", "Outcome"), .empty(204, "Renewed."), bad] + store,
+      examples: [
+        .init(target: "/v1/services/master/m1", body: #"{"address":"10.0.0.1:80","ttl":"1h"}"#, status: 201),
+        .init(target: "/v1/services/master/m1", body: #"{"address":"10.0.0.1:80","ttl":"1h"}"#, status: 204),
+        .init(target: "/v1/services/master/m1", body: "{}", status: 400),
+      ]),
+    APIOperation(
+      "GET", "/v1/services", "The instances of all services.", [.json(200, "The instances.", "Instances")] + store,
+      examples: [.init(target: "/v1/services", body: "", status: 200)]),
+    APIOperation(
+      "DELETE", "/v1/services/{service}/{id}", "Ends an instance of a service at once.",
+      [.empty(204, "It is not registered any more."), bad] + store,
+      examples: [.init(target: "/v1/services/master/m1", body: "", status: 204)]),
   ]
 
   static let events: [APIOperation] = [
@@ -59,6 +75,8 @@ extension APITable {
         ("inflight", "Maximum number of unacknowledged events."), ("batch", "Maximum number of events per line."),
         ("ackwait", "Time after which an unanswered event is sent again."), ("from", "oldest or now, for a new name."),
         ("services", "true: also send `service` messages."),
+        ("kinds", "Only these kinds of events, with commas. Without `evict`, evictions do not wait for the name."),
+        ("expire", "The name ends when it has been away for this long."),
         ("limit", "Maximum number of events in the answer."), ("wait", "How long to wait for the first event."),
       ],
       [

@@ -139,7 +139,8 @@ package enum APITable {
         .init(target: "/v1/caches/c/hit/ac/1", body: "", status: 410),
       ]),
     APIOperation(
-      "POST", "/v1/caches/{cache}/hits", "Many hits, one key or one JSON object per line.",
+      "POST", "/v1/caches/{cache}/hits",
+      "Many hits: one key or JSON object per line, or a JSON array of them. At most 100,000, and 8 MiB.",
       body: ("application/x-ndjson", "Hit"),
       [
         .json(200, "Counts by outcome.", "Hits"), bad, noCache,

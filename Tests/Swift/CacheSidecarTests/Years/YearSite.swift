@@ -1,3 +1,4 @@
+import AttachedSidecars
 import CacheSidecar
 import EmbeddedStore
 import EtcdStore
@@ -28,6 +29,8 @@ final class YearSite {
   let followsLog: Bool
   /// The first one evicts. Nil while it is stopped.
   private(set) var sidecars: [Sidecar?]
+  /// For each sidecar, those that are attached to it.
+  let attachments = [Attachments(), Attachments()]
   /// The last sidecar cannot read its reports.
   var isDeaf = false { didSet { noteFault() } }
 

@@ -38,6 +38,19 @@ import Testing
     #expect(needed.allSatisfy { counts[$0] != nil }, "\(setup): \(counts)")
   }
 
+  @Test("Through an attached sidecar, with partitions and restarts, what is used stays and what is unused goes")
+  func attached() async throws {
+    for seed in Self.seeds {
+      let year = try AttachedYear(seed: seed)
+      do { try await year.run() } catch { Issue.record("seed \(seed): \(error)") }
+      let counts = year.model.counts
+      print(
+        "years: an attached sidecar: \(counts.sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }.joined(separator: ", "))"
+      )
+      #expect(Set(counts.keys) == ["coalesced", "expired", "move", "partition", "restart", "revival"])
+    }
+  }
+
   @Test(
     "The model finds a fault that is put back",
     arguments: zip(VirtualNode.Fault.allCases, ["stays too long", "over its space quota", "is refused"]))

@@ -12,6 +12,8 @@ export class Problem extends Error {
 }
 
 export const api = {
+  /** The flags that commands need for access, as pairs of name and file. */
+  credentials: [],
   /** Where commands reach the sidecar, if the server says so, as `leasehold open` does. */
   address: null,
   token: null,
@@ -27,6 +29,7 @@ export const api = {
     }
     const address = answer.headers.get('leasehold-api');
     if (address) this.address = decodeURIComponent(address);
+    if (address) this.credentials = [...new URLSearchParams(answer.headers.get('leasehold-flags') ?? '')];
     let body;
     try {
       body = await answer.json();

@@ -28,9 +28,11 @@ function apiAddress() {
   return `${isSecure ? 'https://' : ''}${location.hostname}:${location.port || (isSecure ? 443 : 80)}`;
 }
 
+const written = (pairs) => pairs.map(([flag, file]) => ` --${flag} ${quoted(file)}`).join('');
+
 export function flags() {
   const address = apiAddress();
-  return ` --cache ${quoted(route.cache)}${address ? ` --api ${quoted(address)}` : ''}`;
+  return ` --cache ${quoted(route.cache)}${address ? ` --api ${quoted(address)}` : ''}${written(api.credentials)}`;
 }
 
 export function pinCommand(entry) {
@@ -41,7 +43,8 @@ export function pinCommand(entry) {
     if (address.startsWith('unix:')) {
       return `curl --unix-socket ${quoted(address.slice(5))} -X PUT ${quoted(`http://s${path}`)}`;
     }
-    return `curl -X PUT ${quoted((address.startsWith('https://') ? '' : 'http://') + address + path)}`;
+    const tls = written(api.credentials.filter(([flag]) => flag !== 'token-file'));
+    return `curl${tls} -X PUT ${quoted((address.startsWith('https://') ? '' : 'http://') + address + path)}`;
   }
   const exact = entry.key.endsWith('*') ? ' --exact' : '';
   if (entry.key.startsWith('-')) return `leasehold pin${flags()}${exact} -- ${quoted(entry.key)}`;

@@ -1,14 +1,14 @@
 import ArgumentParser
 import FoundationEssentials
-import Glibc
 import HostSupport
 import PKI
 
 struct ClusterCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cluster", abstract: "Prepare a cluster with mutual TLS.", subcommands: [Init.self])
+    commandName: "cluster", abstract: "Prepare a cluster with mutual TLS, change it, and attach further machines.",
+    subcommands: [Init.self, Attach.self, Add.self, Replace.self, Remove.self, Renew.self])
 
-  struct Init: ParsableCommand {
+  struct Init: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "init", abstract: "Write a folder with certificates and a config file for each member.",
       discussion: "It also writes the folders client and authority. It never overwrites anything.")
@@ -23,48 +23,46 @@ struct ClusterCommand: ParsableCommand {
     var dir = "cluster"
 
     @Option(help: "The ports for etcd's clients, peers and the sidecar. A further member on one host adds 10.")
-    var ports = "2379,2380,7379"
+    var ports = MemberPlace.Ports.usual
 
-    @Option(help: "Days until the certificates expire.")
-    var days = 365
+    @OptionGroup var validity: DaysOption
 
     @Flag(help: "Put data and socket where the package's service has them.")
     var service = false
 
-    func run() throws {
+    func run() async throws {
       let plan = try ClusterPlan(hosts: hosts, caches: cache, ports: ports, isForService: service)
       let target = resolvedPath(dir)
       guard (try? FileManager.default.contentsOfDirectory(atPath: target))?.isEmpty ?? (realPath(target) == nil) else {
         throw CommandFailure("\(dir) exists, and nothing was written: name a new folder with --dir")
       }
-      // All appears at once, or nothing.
-      let draft = "\(target).\(plan.token)"
-      do {
-        try write(plan, to: draft)
-        guard rename(draft, target) == 0 else { throw CommandFailure("\(dir) cannot be made: \(describe(errno))") }
-      } catch {
-        if realPath(draft) != nil { try FileManager.default.removeItem(atPath: draft) }
-        throw error
-      }
+      try await ClusterFolder.make(target) { try write(plan, to: $0) }
       for line in plan.instructions(in: dir) { Console.say(line) }
     }
 
     private func write(_ plan: ClusterPlan, to folder: String) throws {
-      func save(_ bytes: [UInt8], _ path: String) throws {
-        if let reason = WholeFile.replace("\(folder)/\(path)", with: bytes) { throw CommandFailure(reason) }
-      }
+      let days = validity.days
       let authority = try CertificateAuthority.create(
-        directory: "\(folder)/authority", name: "Leasehold CA \(plan.token)")
+        directory: "\(folder)/authority", name: "Leasehold CA \(plan.token)",
+        validDays: max(days, CertificateAuthority.usualValidDays))
+      try authority.renewRevocationList(listValidDays: days)
       _ = try authority.issue(name: "client", purpose: .client, validDays: days, outputDirectory: "\(folder)/client")
-      try save(authority.certificate.pem, "client/ca.crt")
+      try ClusterFolder.save(authority.certificate.pem, as: "\(folder)/client/ca.crt")
       for member in plan.members {
-        _ = try authority.issue(
-          name: "member", purpose: .peer,
-          subjectAlternativeNames: Set([member.host, "localhost", "127.0.0.1"]).sorted(),
-          validDays: days, outputDirectory: "\(folder)/\(member.name)")
-        try save(authority.certificate.pem, "\(member.name)/ca.crt")
-        try save(Array(plan.configuration(of: member).utf8), "\(member.name)/leasehold.yaml")
+        let own = "\(folder)/\(member.name)"
+        try ClusterFolder.equip(member, in: own, by: authority, days: days)
+        try ClusterFolder.save(Array(plan.configuration(of: member).utf8), as: "\(own)/\(ClusterFolder.memberFile)")
       }
     }
+  }
+
+  struct FolderOption: ParsableArguments {
+    @Option(help: "The folder that `leasehold cluster init` has made.")
+    var dir = "cluster"
+  }
+
+  struct DaysOption: ParsableArguments {
+    @Option(help: "Days until the certificates expire.")
+    var days = 365
   }
 }

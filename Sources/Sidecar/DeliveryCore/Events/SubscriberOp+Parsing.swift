@@ -66,9 +66,12 @@ private struct JSONOpParser {
       case .text(let value): try builder.set(field, value)
       case .integer(let value): try builder.set(field, String(value))
       case .bool(let value): try builder.set(field, String(value))
+      case .array(let elements) where field == "kinds":
+        try builder.set(field, elements.map { $0.jsonText.filter { $0 != "\"" } }.joined(separator: ","))
       default: throw OpFailure(.badjson, "\(field): neither a text nor a number nor true or false")
       }
     }
+    if case .object(let members) = fields { builder.warn(ofUnknown: members.map(\.name), besides: ["op"]) }
     return try builder.build()
   }
 
@@ -203,7 +206,7 @@ private struct ShortOpParser {
     return .acknowledge(.only(sequences), blobIsGone: isGone)
   }
 
-  /// `sub NAME [cache=C] [inflight=N] [batch=N] [ackwait=60s] [from=now] [services=true]`.
+  /// `sub NAME [FIELD=VALUE]…`.
   private func subscription() throws(OpFailure) -> Subscription {
     guard words.count >= 2 else { throw failure("a name is missing") }
     var builder = SubscriptionBuilder(name: String(words[1]), code: .unknownOp)
@@ -216,63 +219,5 @@ private struct ShortOpParser {
       try builder.set(String(parts[0]), String(parts[1]))
     }
     return try builder.build()
-  }
-}
-
-/// Checks the fields of a subscription in any notation: JSON, short form, HTTP query.
-package struct SubscriptionBuilder {
-  package static let fields = ["cache", "inflight", "batch", "ackwait", "from", "services"]
-
-  private var subscription: Subscription
-  private let code: EventErrorCode
-
-  /// `code` is the error code for a wrong field.
-  package init(name: String, code: EventErrorCode) {
-    subscription = Subscription(name: name)
-    self.code = code
-  }
-
-  package mutating func set(_ field: String, _ value: String) throws(OpFailure) {
-    switch field {
-    case "cache":
-      guard !value.isEmpty, !value.contains("/") else { throw OpFailure(code, "cache: no name of a cache") }
-      subscription.cache = value
-    case "inflight": subscription.inflight = try number(field, value, Subscription.inflightRange)
-    case "batch": subscription.batch = try number(field, value, 0...Subscription.batchRange.upperBound)
-    case "ackwait":
-      guard let wait = DurationText.milliseconds(value), Subscription.ackWaitMillisecondsRange.contains(wait) else {
-        throw OpFailure(code, "ackwait: not a valid duration from 100ms to 7d")
-      }
-      subscription.ackWaitMilliseconds = wait
-    case "from":
-      switch value {
-      case "oldest": subscription.start = .oldest
-      case "now": subscription.start = .now
-      default: throw OpFailure(code, "from: neither oldest nor now")
-      }
-    case "services":
-      guard let wanted = Bool(value) else { throw OpFailure(code, "services: neither true nor false") }
-      subscription.wantsServices = wanted
-    default: break
-    }
-  }
-
-  package func build() throws(OpFailure) -> Subscription {
-    guard Subscription.isValidName(subscription.name) else {
-      throw OpFailure(code, "name: 1 to \(Limits.maxSubscriberNameBytes) letters, digits and . _ - : @")
-    }
-    guard !subscription.wantsServices || subscription.cache == nil else {
-      throw OpFailure(code, "services: only subscribers to all caches can receive them")
-    }
-    var result = subscription
-    result.batch = max(result.batch, 1)
-    return result
-  }
-
-  private func number(_ field: String, _ text: String, _ range: ClosedRange<Int>) throws(OpFailure) -> Int {
-    guard let value = Int(text), range.contains(value) else {
-      throw OpFailure(code, "\(field): no number from \(range.lowerBound) to \(range.upperBound)")
-    }
-    return value
   }
 }

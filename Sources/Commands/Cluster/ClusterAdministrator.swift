@@ -1,0 +1,113 @@
+import EtcdAPI
+import EtcdClient
+import FoundationEssentials
+import NIOCore
+import Primitives
+import SidecarCore
+
+/// Changes a running cluster with the client's certificate of its folder.
+struct ClusterAdministrator {
+  /// A cluster refuses changes until its members have been connected for five seconds.
+  private static let healthPatience = Duration.seconds(15)
+  private static let healthPause = Duration.milliseconds(250)
+
+  private let client: EtcdClient
+  private let layout: StoreLayout
+
+  /// `user` is `NAME:PASSWORD`, for a cluster with users.
+  static func with<Value>(
+    _ cluster: ClusterFolder, user: String?, _ body: (ClusterAdministrator) async throws -> Value
+  ) async throws -> Value {
+    let files = "\(cluster.path)/client"
+    let flags = [
+      "--endpoints=\(cluster.endpoints)", "--cacert=\(files)/ca.crt", "--cert=\(files)/client.crt",
+      "--key=\(files)/client.key",
+    ]
+    let settings = try ClusterOptions.parse(flags + (user.map { ["--user=\($0)"] } ?? [])).settings()
+    let layout = cluster.prefix.map { StoreLayout(prefix: Bytes($0)) } ?? StoreLayout()
+    do {
+      return try await EtcdClient.withClient(settings.clientConfiguration) {
+        try await body(ClusterAdministrator(client: $0, layout: layout))
+      }
+    } catch let error as EtcdError {
+      throw CommandFailure(error)
+    }
+  }
+
+  /// A member that has never started has no name yet.
+  func member(at place: MemberPlace) async throws -> EtcdClient.Member? {
+    try await client.members().first {
+      $0.name == place.name || $0.name.isEmpty && $0.peerURLs == [place.url(place.ports.peer)]
+    }
+  }
+
+  func member(named name: String) async throws -> EtcdClient.Member? {
+    try await client.members().first { $0.name == name }
+  }
+
+  /// Returns the new member's ID and its `initial-cluster`. It may be called again after a failure.
+  func add(_ place: MemberPlace, to cluster: ClusterFolder) async throws -> (id: UInt64, initialCluster: String) {
+    let url = place.url(place.ports.peer)
+    if try await member(at: place)?.name.isEmpty != true {
+      var request = EtcdMemberAddRequest()
+      request.peerUrls = [url]
+      try await change("MemberAdd", request.wireBuffer)
+    }
+    let places = cluster.members.map(\.place) + [place]
+    let members = try await client.members()
+    let entries = members.flatMap { member in
+      let known = places.last { member.peerURLs.contains($0.url($0.ports.peer)) }?.name
+      let name = member.name.isEmpty ? known ?? String(member.id, radix: 16) : member.name
+      return member.peerURLs.map { "\(name)=\($0)" }
+    }
+    guard let added = members.first(where: { $0.peerURLs == [url] }) else {
+      throw CommandFailure("the cluster does not list \(url) after adding it: try again")
+    }
+    return (added.id, entries.sorted().joined(separator: ","))
+  }
+
+  func remove(_ member: EtcdClient.Member) async throws {
+    var request = EtcdMemberRemoveRequest()
+    request.id = member.id
+    do { try await change("MemberRemove", request.wireBuffer) } catch {
+      // A member that has removed itself may not answer any more.
+      guard try await !client.members().contains(where: { $0.id == member.id }) else { throw error }
+    }
+  }
+
+  private func change(_ method: String, _ request: ByteBuffer) async throws {
+    let end = ContinuousClock.now + Self.healthPatience
+    while true {
+      do {
+        _ = try await client.unary("/etcdserverpb.Cluster/\(method)", Array(request.readableBytesView))
+        return
+      } catch {
+        guard error.description.contains("unhealthy cluster") else { throw error }
+        guard .now < end else {
+          throw CommandFailure(
+            "the cluster takes no change while a member is down: start that one, or replace it first")
+        }
+        try await Task.sleep(for: Self.healthPause)
+      }
+    }
+  }
+
+  /// Deletes what makes the cluster wait for a sidecar: its records of hearing, and the subscribers `…@NAME`. Returns
+  /// whether there were records, and the subscribers.
+  func stopWaiting(for name: String) async throws -> (wasAwaited: Bool, subscribers: [String]) {
+    let hearers = try await keys(below: layout.allHearing).filter { key in
+      let hearer = key.split(separator: "/").last ?? ""
+      return hearer == AttachedHearing.hearer(name) || hearer.hasPrefix("\(name)@")
+    }
+    let subscribers = try await keys(below: layout.allSubscribers).filter { $0.hasSuffix("@\(name)") }
+    for key in hearers + subscribers { _ = try await client.delete(key) }
+    return (
+      !hearers.isEmpty,
+      subscribers.map { String(decoding: $0.utf8.dropFirst(layout.allSubscribers.count), as: UTF8.self) }
+    )
+  }
+
+  private func keys(below prefix: Bytes) async throws -> [String] {
+    try await client.range(.prefix(prefix.array)).keyValues.map { String(decoding: $0.key, as: UTF8.self) }
+  }
+}

@@ -1,0 +1,164 @@
+import ArgumentParser
+import Glibc
+import HostSupport
+import Settings
+
+/// The commands that change the members of a running cluster, and their folders.
+extension ClusterCommand {
+  struct UserOption: ParsableArguments {
+    @Option(help: "For a cluster with users: root:PASSWORD.")
+    var user: String?
+  }
+
+  struct Add: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "add", abstract: "Add a member to the running cluster, and write its folder.",
+      discussion: "Its config file is a copy of the first member's, with its own name and addresses.")
+
+    @Argument(help: ArgumentHelp("The member's host name or address, or NAME=HOST.", valueName: "host"))
+    var host: String
+
+    @Option(help: "The ports for etcd's clients, peers and the sidecar (default: those of the first member).")
+    var ports: String?
+
+    @OptionGroup var folder: FolderOption
+    @OptionGroup var validity: DaysOption
+    @OptionGroup var access: UserOption
+
+    func run() async throws {
+      let cluster = try ClusterFolder(folder.dir)
+      let first = cluster.members[0]
+      let place = try MemberPlace.parse(
+        host[...], ports: try ports.map(MemberPlace.Ports.init) ?? first.place.ports,
+        beside: cluster.members.map(\.place), takenNames: cluster.names)
+      try await ClusterFolder.make("\(cluster.path)/\(place.name)") { draft in
+        try ClusterFolder.equip(place, in: draft, by: try cluster.authority(), days: validity.days)
+        let joining = try await ClusterAdministrator.with(cluster, user: access.user) {
+          try await $0.add(place, to: cluster)
+        }
+        try first.write(for: place, joining, in: draft)
+      }
+      try ClusterCommand.report("Added \(place.name).", place, like: first, in: folder.dir)
+    }
+  }
+
+  struct Replace: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "replace", abstract: "Replace a member that has lost its disk, and write its folder again.",
+      discussion: "The new member has a new data directory, and gets the data from the others.")
+
+    @Argument(help: ArgumentHelp("The member's name, or NAME=HOST if it moves to another machine.", valueName: "name"))
+    var member: String
+
+    @OptionGroup var folder: FolderOption
+    @OptionGroup var validity: DaysOption
+    @OptionGroup var access: UserOption
+
+    func run() async throws {
+      let cluster = try ClusterFolder(folder.dir)
+      let name = member.prefix { $0 != "=" }
+      guard let former = cluster.members.first(where: { $0.place.name == name }) else {
+        let names = cluster.members.map(\.place.name).joined(separator: ", ")
+        throw MemberPlace.usage("\(folder.dir) has no member \(name), only \(names)")
+      }
+      let others = cluster.members.map(\.place).filter { $0.name != name }
+      let place =
+        member.contains("=")
+        ? try MemberPlace.parse(member[...], ports: former.place.ports, beside: others) : former.place
+      let own = "\(cluster.path)/\(name)"
+      try ClusterFolder.equip(place, in: own, by: try cluster.authority(), days: validity.days)
+      let joining = try await ClusterAdministrator.with(cluster, user: access.user) { administrator in
+        if let lost = try await administrator.member(at: former.place) { try await administrator.remove(lost) }
+        return try await administrator.add(place, to: cluster)
+      }
+      try former.write(for: place, joining, in: own)
+      try ClusterCommand.report(
+        "Replaced \(name); its former data directory is not used any more.", place, like: former, in: folder.dir)
+    }
+  }
+
+  struct Remove: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "remove", abstract: "Remove a member or an attached machine for good.",
+      discussion: "Expiry does not pause for it any longer, and evictions do not wait for the subscribers …@NAME.")
+
+    @Argument(help: "The name of the member or the sidecar.")
+    var name: String
+
+    @OptionGroup var folder: FolderOption
+    @OptionGroup var access: UserOption
+
+    func run() async throws {
+      let cluster = try ClusterFolder(folder.dir)
+      let place = cluster.members.first { $0.place.name == name }?.place
+      guard place == nil || cluster.members.count > 1 else { throw MemberPlace.usage("\(name) is the last member") }
+      let wasMember = try await ClusterAdministrator.with(cluster, user: access.user) { administrator in
+        let member =
+          if let place { try await administrator.member(at: place) } else {
+            try await administrator.member(named: name)
+          }
+        if let member { try await administrator.remove(member) }
+        return member != nil
+      }
+      if place != nil { try retireFolder() }
+      let rest = try ClusterFolder(folder.dir)
+      let ended = try await ClusterAdministrator.with(rest, user: access.user) { try await $0.stopWaiting(for: name) }
+      guard wasMember || ended.wasAwaited || !ended.subscribers.isEmpty || cluster.names.contains(name) else {
+        throw CommandFailure("the cluster has no member \(name), and waits for no sidecar of that name")
+      }
+      Console.say(
+        wasMember ? "Removed the member \(name), which stops by itself." : "Nothing waits for \(name) any longer.")
+      if !ended.subscribers.isEmpty {
+        Console.say("Forgot the subscribers \(ended.subscribers.joined(separator: ", ")).")
+      }
+      for line in try rest.updateSidecars() { Console.say(line) }
+      for file in ["member", "client"].map({ "\(folder.dir)/\(name)/\($0).crt" }) where realPath(file) != nil {
+        Console.say(
+          "Its certificate stays valid until: leasehold pki revoke --dir \(folder.dir)/authority --cert \(file)")
+      }
+    }
+
+    /// The folder may have the member's data, so only its config file gets another name.
+    private func retireFolder() throws {
+      let file = "\(folder.dir)/\(name)/\(ClusterFolder.memberFile)"
+      guard rename(file, file + ".removed") == 0 else {
+        throw CommandFailure("\(file) cannot be renamed: \(describe(errno))")
+      }
+    }
+  }
+
+  private static func report(_ news: String, _ place: MemberPlace, like model: ClusterFolder.Member, in folder: String)
+    throws
+  {
+    Console.say("\(news) Copy \(folder)/\(place.name) to its machine, and start it there:")
+    Console.say(ClusterFolder.start(of: place, in: folder, isForService: model.isForService))
+    for line in try ClusterFolder(folder).updateSidecars() { Console.say(line) }
+  }
+}
+
+extension ClusterFolder.Member {
+  /// Stands before the member's ID in the name of its data directory.
+  private static let idMark = "-member-"
+
+  /// Writes this member's config file, changed for one that joins.
+  fileprivate func write(for joiner: MemberPlace, _ joining: (id: UInt64, initialCluster: String), in folder: String)
+    throws
+  {
+    var text = text
+    let data = text.value(of: "data-dir") ?? "\(SettingsReader.folderVariable)/data"
+    let base = data.firstRange(of: Self.idMark).map { data[..<$0.lowerBound] } ?? data[...]
+    text.set("name", joiner.name)
+    text.set("data-dir", base + Self.idMark + String(joining.id, radix: 16))
+    text.set("initial-cluster", joining.initialCluster)
+    text.set("initial-cluster-state", "existing")
+    if joiner.host != place.host || joiner.ports != place.ports {
+      let listening = joiner.listeningHost
+      text.set("listen-peer-urls", "https://\(listening):\(joiner.ports.peer)")
+      text.set("initial-advertise-peer-urls", joiner.url(joiner.ports.peer))
+      text.set("listen-client-urls", "https://\(listening):\(joiner.ports.client)")
+      text.set("advertise-client-urls", joiner.url(joiner.ports.client))
+      if hasAPIPort { text.set("api", "\(listening):\(joiner.ports.api)", in: "sidecar") }
+    }
+    try ClusterFolder.save(Array(text.text.utf8), as: "\(folder)/\(ClusterFolder.memberFile)")
+  }
+}

@@ -1,0 +1,93 @@
+import FolderCore
+import Settings
+import SidecarCore
+
+/// The members of a new cluster, and their config files.
+struct ClusterPlan {
+  /// Keeps the members of two clusters apart.
+  let token = String(UInt32.random(in: 0 ... .max), radix: 16)
+  private(set) var members: [MemberPlace] = []
+  private var caches: [String: String] = [:]
+  private let isForService: Bool
+
+  init(hosts: [String], caches flags: [String], ports text: String, isForService: Bool) throws {
+    self.isForService = isForService
+    let ports = try MemberPlace.Ports(text)
+    for word in hosts.flatMap({ $0.split(separator: ",") }) {
+      members.append(try MemberPlace.parse(word, ports: ports, beside: members))
+    }
+    guard members.count >= 3 else {
+      throw MemberPlace.usage("a cluster needs three members to survive the loss of one: name three hosts")
+    }
+    for flag in flags { try add(cache: flag) }
+  }
+
+  private mutating func add(cache flag: String) throws {
+    let setup: CacheSetup
+    do { setup = try CacheSetup(flag: flag) } catch { throw MemberPlace.usage(error.description) }
+    guard setup.folder == nil, !setup.policy.refs.readsFiles else {
+      throw MemberPlace.usage(
+        "--cache \(flag): root, refs=bazel and refs=nix need a folder: give a root to `leasehold cluster attach`, "
+          + "and add refs to the config files afterwards")
+    }
+    let name = setup.policy.name
+    guard caches.updateValue(try ConfigText.line(ofCache: flag), forKey: name) == nil else {
+      throw MemberPlace.usage("--cache '\(name)' is given twice")
+    }
+  }
+
+  func configuration(of member: MemberPlace) -> String {
+    let (here, ports) = (SettingsReader.folderVariable, member.ports)
+    let listening = member.listeningHost
+    let files = """
+      cert-file: \(here)/member.crt
+        key-file: \(here)/member.key
+        trusted-ca-file: \(here)/ca.crt
+        crl-file: \(here)/ca.crl
+      """
+    return """
+      # leasehold node --config-file leasehold.yaml
+      # \(here) is the folder of this file.
+      name: "\(member.name)"
+      data-dir: \(isForService ? "/var/lib/leasehold/cluster-\(token)" : "\(here)/data")
+      initial-cluster: "\(members.map { "\($0.name)=\($0.url($0.ports.peer))" }.joined(separator: ","))"
+      initial-cluster-token: "\(token)"
+      listen-peer-urls: "https://\(listening):\(ports.peer)"
+      initial-advertise-peer-urls: "\(member.url(ports.peer))"
+      listen-client-urls: "https://\(listening):\(ports.client)"
+      advertise-client-urls: "\(member.url(ports.client))"
+      auto-compaction-retention: 1h
+      # A revocation list that nobody has signed again must not stop the cluster.
+      crl-check: listed
+
+      client-transport-security:
+        \(files)
+        client-cert-auth: true
+
+      peer-transport-security:
+        \(files)
+        client-cert-auth: true
+        # Only a certificate with this name makes a peer, from whichever address it connects.
+        allowed-cn: member
+        skip-client-san-verification: true
+
+      sidecar:
+        api: "\(listening):\(ports.api)"
+        events: \(isForService ? LocalSidecar.eventSocket : "\(here)/events.sock")
+        \(files)
+        caches:
+      \(caches.values.sorted().joined(separator: "\n"))
+
+      """
+  }
+
+  func instructions(in folder: String) -> [String] {
+    let starts = members.map { ClusterFolder.start(of: $0, in: folder, isForService: isForService) }
+    return ["Wrote \(folder). Copy each member's folder to its machine, and start it there:"] + starts + [
+      "The sidecars answer at \(members.map { $0.url($0.ports.api) }.joined(separator: " ")). For curl and leasehold, add:",
+      "  --cacert \(folder)/client/ca.crt --cert \(folder)/client/client.crt --key \(folder)/client/client.key",
+      "`leasehold cluster attach NAME` makes a folder for a further machine.",
+      "Keep \(folder)/authority away from the members: its key issues all certificates.",
+    ]
+  }
+}

@@ -1,0 +1,47 @@
+import SidecarCore
+import TextFormats
+
+/// A config file that `leasehold cluster` has written. Changing a value keeps all that the user has added.
+struct ConfigText {
+  private var lines: [Substring]
+
+  init(_ text: String) {
+    lines = text.replacing("\r\n", with: "\n").split(separator: "\n", omittingEmptySubsequences: false)
+  }
+
+  var text: String { lines.joined(separator: "\n") }
+
+  /// A `--cache` as a line below `sidecar.caches`.
+  static func line(ofCache flag: String) throws -> String {
+    let (name, settings) = try CachePolicy.settings(ofFlag: flag)
+    let fields = settings.map { "\($0.key): \(JSONValue.text($0.value).jsonText)" }.joined(separator: ", ")
+    return "    \"\(name)\": {\(fields)}"
+  }
+
+  /// The value of a key at the top, as it is written.
+  func value(of key: String) -> String? {
+    guard let place = place(of: key, in: nil) else { return nil }
+    let text = lines[place].dropFirst(key.count + 1).drop { $0 == " " }
+    if let quote = text.first, "\"'".contains(quote) { return String(text.dropFirst().prefix { $0 != quote }) }
+    return String(text.firstRange(of: " #").map { text[..<$0.lowerBound] } ?? text).trimmed
+  }
+
+  /// Sets a key at the top, or in one of the file's sections.
+  mutating func set(_ key: String, _ value: String, in section: String? = nil) {
+    let line = "\(key): \(JSONValue.text(value).jsonText)"
+    if let place = place(of: key, in: section) {
+      lines[place] = lines[place].prefix { $0 == " " } + line
+    } else if let section, let start = place(of: section, in: nil) {
+      lines.insert("  " + line[...], at: start + 1)
+    } else {
+      lines.insert(line[...], at: (place(of: "name", in: nil) ?? -1) + 1)
+    }
+  }
+
+  private func place(of key: String, in section: String?) -> Int? {
+    guard let section else { return lines.firstIndex { $0.hasPrefix("\(key):") } }
+    guard let start = place(of: section, in: nil) else { return nil }
+    let body = lines[(start + 1)...].prefix { $0.isEmpty || $0.hasPrefix(" ") || $0.hasPrefix("#") }
+    return body.firstIndex { $0.drop { $0 == " " }.hasPrefix("\(key):") }
+  }
+}

@@ -1,0 +1,201 @@
+import AttachedSidecars
+import AttachmentCore
+import CacheSidecar
+import DeliveryCore
+import EtcdClient
+import HostSupport
+import Logging
+import NIOCore
+import NIOPosix
+import PKI
+import Primitives
+import Settings
+import SidecarServer
+import Synchronization
+import Wire
+
+/// `leasehold sidecar` on a Leasehold cluster: the link to a member, and the sockets, hooks and folders of this machine.
+final class AttachedProgram: Sendable {
+  private struct Parts {
+    var hooks: SidecarHooks
+    var folders: HostedFolders
+  }
+
+  private let settings: SidecarSettings
+  private let host: SidecarHost
+  private let reporter: ServiceReporter
+  private let logger: Logger
+  private let sidecar: AttachedSidecar
+  private let link: NIOLoopBoundBox<MemberLink>
+  private let api: AttachedAPI
+  private let server: WireServer
+  private let parts = Mutex<Parts?>(nil)
+  private let tasks = Mutex<[Task<Void, Never>]>([])
+  /// The plan of the configuration. The caches and their policies are the cluster's.
+  private let ownPlan: Mutex<SidecarPlan>
+  private let changes = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+
+  init(_ process: ServiceProcess<SidecarSettings>, _ host: SidecarHost) throws {
+    let settings = process.configuration.settings
+    let logger = process.log.logger
+    self.settings = settings
+    self.host = host
+    self.logger = logger
+    reporter = process.reporter
+    ownPlan = Mutex(host.plan)
+    let name = settings.name == SidecarSettings.defaultName ? Self.ownName(settings.dataDirectory) : settings.name
+    var hello = Uplink.Hello(name: name, prefix: host.layout.prefix)
+    hello.isTemporary = settings.isTemporary
+    hello.roots = host.plan.folders.keys.sorted()
+    let sidecar = AttachedSidecar(hello, clock: .system, logger: logger)
+    self.sidecar = sidecar
+    // One thread for the link and all listeners, so that nothing between them needs a lock or a wake-up.
+    let eventLoop = MultiThreadedEventLoopGroup.singleton.any()
+    let dialer = MemberDialer(try settings.cluster.clientConfiguration, logger: logger)
+    link = NIOLoopBoundBox.makeBoxSendingValue(
+      MemberLink(sidecar, endpoints: dialer.endpoints, on: eventLoop, logger: logger) {
+        dialer.dial($0, on: eventLoop, changed: $1)
+      }, eventLoop: eventLoop)
+    server = WireServer(group: eventLoop, logger: logger)
+    var api = AttachedAPI(sidecar, link: link, webhook: LogWebhook(sidecar))
+    api.completeCheckup = { [reporter, shortQueue = host.shortQueue] theirs in
+      var checkup = theirs
+      checkup.events = FileAccess.absolute(settings.sidecar.eventsPath)
+      checkup.certificates += await CertificateFiles(settings).read()
+      checkup.shortQueue = shortQueue
+      checkup.refusedReload = reporter.refusedReload
+      return checkup
+    }
+    self.api = api
+  }
+
+  /// A name that lasts, and that no other sidecar has: one that shared it would hide this sidecar's absence. Containers and
+  /// cloned machines may have the same host name.
+  private static func ownName(_ dataDirectory: String) -> String {
+    let machine = (try? WholeFile.text("/etc/machine-id", maxBytes: Limits.maxConfigFileBytes)) ?? ""
+    let mark = CRC32C.checksum(Array((machine + resolvedPath(dataDirectory)).utf8))
+    return "\(ElectCommand.hostName)-\(String(mark, radix: 16))"
+  }
+
+  /// Waits for the cluster, and starts everything. Returns false if the sidecar has caches of its own, and the cluster has
+  /// no sidecar to attach to. `stop` must follow in every case.
+  func start() async throws -> Bool {
+    let mustAttach = host.plan.policies.isEmpty
+    // Its sockets can say meanwhile that the cluster does not answer.
+    if mustAttach { try await listen() }
+    reporter.follow { [sidecar] in
+      sidecar.problem.map { .waiting($0) }
+        ?? .serving("attached; serves \(sidecar.caches.keys.sorted().joined(separator: ", "))")
+    }
+    switch try await firstAnswer() {
+    case .attached: break
+    case .nothingToAttachTo(let reasons):
+      guard mustAttach else { return false }
+      throw SettingsError("no cache is given: --cache NAME:ttl=7d. The cluster has none to attach to (\(reasons))")
+    case .refused(let reasons):
+      let refusal = "the cluster does not let this sidecar attach (\(reasons))"
+      if mustAttach { throw SettingsError(refusal) }
+      // The store says what is wrong with the user, or that the prefix belongs to the members.
+      logger.warning("\(refusal)")
+      return false
+    }
+    if !mustAttach { try await listen() }
+    try await startParts()
+    logger.info("ready", metadata: ["sidecar": "\(sidecar.name)"])
+    return true
+  }
+
+  private func firstAnswer() async throws -> MemberLink.Start {
+    let (answers, answer) = AsyncStream<MemberLink.Start>.makeStream()
+    link.eventLoop.execute { [link, reporter] in
+      link.value.onChange = { reporter.look() }
+      link.value.start { answer.yield($0) }
+    }
+    for await start in answers { return start }
+    throw CancellationError()
+  }
+
+  private func listen() async throws {
+    guard Subscription.isValidName(sidecar.name) else {
+      throw SettingsError("--name '\(sidecar.name)': an attached sidecar's name has only letters, digits and . _ - : @")
+    }
+    try await api.listenForEvents(
+      on: server, path: settings.sidecar.eventsPath, mode: settings.sidecar.access.socketMode,
+      limits: SidecarAccess.limits)
+    try await host.listen(api.router, on: server, logger)
+    tasks.withLock { $0.append(Task { [access = host.access] in await access.follow() }) }
+  }
+
+  // MARK: Hooks and folders
+
+  private func startParts() async throws {
+    let (plan, unknown) = currentPlan
+    if let first = unknown.first { throw SettingsError(lack(of: first, in: plan)) }
+    warnOfIgnoredSettings()
+    let folders = HostedFolders(
+      plan, AttachedFolders(sidecar: sidecar, api: api), eventsPath: settings.sidecar.eventsPath,
+      dataDirectory: settings.dataDirectory, watch: nil, logger: logger)
+    let hooks = try SidecarHooks(
+      settings.sidecar, plan, sidecar, dataDirectory: settings.dataDirectory, webhook: api.webhook, logger: logger)
+    parts.withLock { $0 = Parts(hooks: hooks, folders: folders) }
+    await folders.take(plan)
+    let newCaches = Task { [sidecar, changes] in for await _ in sidecar.cacheChanges { changes.continuation.yield() } }
+    let following = Task { for await _ in changes.stream { await follow(hooks, folders) } }
+    tasks.withLock { $0 += [newCaches, following] }
+  }
+
+  private var currentPlan: (plan: SidecarPlan, unknown: [String]) {
+    ownPlan.withLock { $0 }.attached(to: sidecar.caches.values.map(\.policy))
+  }
+
+  private func lack(of cache: String, in plan: SidecarPlan) -> String {
+    if plan.policies.isEmpty { return CertificateRole.engine.refusal(to: "report the use of the cache \(cache)") }
+    return "the cluster has no cache \(cache), only \(plan.summary): correct the name, or add the cache to the members"
+  }
+
+  private func warnOfIgnoredSettings() {
+    for own in ownPlan.withLock({ $0.policies }) {
+      guard let cluster = sidecar.caches[own.name]?.policy else { continue }
+      let ignored = own.given.filter { $0.key != "subscribers" && cluster.given[$0.key] != $0.value }.keys.sorted()
+      guard !ignored.isEmpty else { continue }
+      logger.warning(
+        "the cluster's policy applies, and these settings are ignored; `leasehold set` changes it",
+        metadata: ["cache": "\(own.name)", "settings": "\(ignored.joined(separator: ", "))"])
+    }
+  }
+
+  /// Takes a configuration that was read again.
+  func take(_ plan: SidecarPlan) throws {
+    let (attached, unknown) = plan.attached(to: sidecar.caches.values.map(\.policy))
+    if let first = unknown.first { throw SettingsError(lack(of: first, in: attached)) }
+    guard Set(plan.folders.keys).isSubset(of: host.plan.folders.keys) else {
+      throw SettingsError("an attached sidecar takes a further root only after a restart")
+    }
+    ownPlan.withLock { $0 = plan }
+    warnOfIgnoredSettings()
+    changes.continuation.yield()
+  }
+
+  private func follow(_ hooks: SidecarHooks, _ folders: HostedFolders) async {
+    let plan = currentPlan.plan
+    do { try await hooks.take(plan) } catch { logger.error("the hooks keep their former settings: \(error)") }
+    await folders.take(plan)
+  }
+
+  func stop() async {
+    for task in tasks.withLock({ $0 }) {
+      task.cancel()
+      await task.value
+    }
+    let parts = parts.withLock { $0 }
+    await parts?.folders.stop()
+    await server.stop(grace: SidecarHost.stopGrace)
+    await parts?.hooks.stop()
+    await withCheckedContinuation { continuation in
+      link.eventLoop.execute { [link] in
+        link.value.stop()
+        continuation.resume()
+      }
+    }
+  }
+}

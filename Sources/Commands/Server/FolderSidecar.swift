@@ -1,0 +1,101 @@
+import AttachedSidecars
+import CacheSidecar
+import DeliveryCore
+import Janitors
+import NIOCore
+import Primitives
+import SidecarCore
+import SidecarServer
+import TextFormats
+import Wire
+
+/// What the janitor of a `root` needs of the sidecar in its process.
+protocol FolderSidecar: Sendable {
+  var target: any HookTarget { get }
+  /// How long evictions wait for the janitor when it is away; nil: until it is forgotten.
+  var janitorPatienceMilliseconds: Int64? { get }
+
+  /// The name with which the janitor subscribes.
+  func janitorName(of cache: SidecarCache) -> String
+  func liveBytes(of cache: SidecarCache) -> Int64
+  /// See `JanitorHost.downSince`.
+  func downSince(of cache: SidecarCache) -> Int64?
+  /// Returns the bytes that the policy keeps free. Must not wait.
+  func take(_ report: JanitorReport, of cache: SidecarCache) -> Int64?
+  /// Must not wait.
+  func take(_ census: FolderCensus, of cache: SidecarCache) -> FolderAnswer
+  func answer(_ request: FolderRequest, about cache: SidecarCache) async throws(SidecarStoreError) -> FolderAnswer
+}
+
+extension Sidecar: FolderSidecar {
+  var target: any HookTarget { self }
+  var janitorPatienceMilliseconds: Int64? { nil }
+
+  func janitorName(of cache: SidecarCache) -> String { JanitorProgram.subscriber(of: cache.name) }
+  func liveBytes(of cache: SidecarCache) -> Int64 { totals(of: cache).totals.liveBytes }
+  func downSince(of cache: SidecarCache) -> Int64? { hearing.downSince(of: cache.name) }
+
+  func take(_ report: JanitorReport, of cache: SidecarCache) -> Int64? {
+    janitors.take(report, from: roster.cursorName(janitorName(of: cache), in: cache.name), workedThrough: nil)
+  }
+
+  func take(_ census: FolderCensus, of cache: SidecarCache) -> FolderAnswer {
+    janitors.take(census, of: cache.name)
+    return emptyAnswer(about: cache)
+  }
+}
+
+/// An attached sidecar coalesces the uses in its folders, and asks its member about the entries.
+struct AttachedFolders: FolderSidecar {
+  private static let temporaryPatienceMilliseconds: Int64 = 3_600_000
+
+  let sidecar: AttachedSidecar
+  let api: AttachedAPI
+
+  var target: any HookTarget { sidecar }
+  var janitorPatienceMilliseconds: Int64? { sidecar.hello.isTemporary ? Self.temporaryPatienceMilliseconds : nil }
+
+  /// With `scope=node`, the member adds the sidecar's name itself.
+  func janitorName(of cache: SidecarCache) -> String {
+    cache.policy.scope == .node
+      ? JanitorProgram.subscriber(of: cache.name) : Attachment.janitor(of: cache.name, at: sidecar.name)
+  }
+
+  func liveBytes(of cache: SidecarCache) -> Int64 { sidecar.liveBytes(of: cache.name) }
+  func downSince(of cache: SidecarCache) -> Int64? { nil }
+
+  func take(_ report: JanitorReport, of cache: SidecarCache) -> Int64? {
+    var writer = JSONWriter()
+    writer.object { writer in
+      writer.member("op", "stat")
+      writer.object("janitor") { report.encode(into: &$0) }
+    }
+    tell(post("/v1/ack", "name", janitorName(of: cache), writer.bytes))
+    return report.disk.flatMap { cache.policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
+  }
+
+  func take(_ census: FolderCensus, of cache: SidecarCache) -> FolderAnswer {
+    tell(post(FolderRequest.path, "cache", cache.name, FolderRequest.census(census).encoded()))
+    return FolderAnswer(cache.policy, isReported: true)
+  }
+
+  func answer(_ request: FolderRequest, about cache: SidecarCache) async throws(SidecarStoreError) -> FolderAnswer {
+    if case .report(let news) = request {
+      try await sidecar.take(news, of: cache)
+      return FolderAnswer(cache.policy, isReported: true)
+    }
+    let response = await api.answer(to: post(FolderRequest.path, "cache", cache.name, request.encoded()))
+    guard response.status == 200 else { throw .unavailable(String(buffer: response.body).trimmed) }
+    do { return try FolderAnswer(decoding: Array(response.body.readableBytesView)) } catch {
+      throw .refused("the member's answer cannot be read: \(error)")
+    }
+  }
+
+  private func post(_ path: String, _ parameter: String, _ value: String, _ body: [UInt8]) -> HTTPRequest {
+    let query = "\(parameter)=\(PercentEncoding.encoded(value.utf8))"
+    return HTTPRequest(method: "POST", path: path, query: query, body: ByteBuffer(bytes: body))
+  }
+
+  /// For what the janitor repeats every few seconds, so that a lost one does not matter.
+  private func tell(_ request: HTTPRequest) { Task { _ = await api.answer(to: request) } }
+}

@@ -1,0 +1,143 @@
+import AttachmentCore
+import CacheSidecar
+import InsightCore
+import Logging
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// A member's side of the session with one attached sidecar. It performs the sidecar's reports, tells it which hits it may
+/// coalesce, and records that it is heard.
+package final class Attachment: Sendable {
+  /// What identifies a cache's rules.
+  private struct RulesVersion: Equatable {
+    var policyNumber: Int
+    var revision: Int64
+  }
+
+  private struct State {
+    var mayReport = false
+    var sentRules: [String: RulesVersion] = [:]
+    var hooks: [String: [Checkup.Hook]] = [:]
+    /// The caches in which the sidecar may be coalescing hits.
+    var coveredCaches: Set<String> = []
+  }
+
+  package let hello: Uplink.Hello
+  private let sidecar: Sidecar
+  private let attachments: Attachments
+  private let hearing: AttachedRecords
+  /// Is called under the lock of `state`, so that a revocation cannot overtake the cover that it takes back.
+  private let send: @Sendable (Downlink) -> Void
+  private let state = Mutex(State())
+
+  /// - Parameter send: must keep the order of its calls, and must not call back.
+  package init(
+    _ hello: Uplink.Hello, to sidecar: Sidecar, among attachments: Attachments, logger: Logger,
+    send: @escaping @Sendable (Downlink) -> Void
+  ) {
+    self.hello = hello
+    self.sidecar = sidecar
+    self.attachments = attachments
+    self.send = send
+    hearing = AttachedRecords(hello, sidecar.context, logger: logger)
+  }
+
+  /// The name of the janitor that an attached sidecar runs for a root. Each sidecar has its own.
+  package static func janitor(of cache: String, at sidecar: String) -> String { "janitor-\(cache)@\(sidecar)" }
+
+  /// - Parameter mayReport: a sidecar that may not report uses learns of no caches, and so passes every request on.
+  package func begin(ticket: String, mayReport: Bool = true) {
+    state.withLock { $0.mayReport = mayReport }
+    attachments.add(self)
+    sendRules()
+    state.withLock { _ in send(.welcome(member: sidecar.roster.node, ticket: ticket)) }
+    beat()
+  }
+
+  package func end() { attachments.remove(self) }
+
+  /// Must be called only while the member has a leader.
+  package func beat() {
+    sendRules()
+    var liveBytes: [String: Int64] = [:]
+    for name in hello.roots { liveBytes[name] = sidecar.caches[name].map { sidecar.totals(of: $0).totals.liveBytes } }
+    state.withLock { _ in send(.beat(liveBytes: liveBytes)) }
+  }
+
+  private func sendRules() {
+    guard state.withLock({ $0.mayReport }) else { return }
+    for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {
+      let policyNumber = cache.policyNumber
+      let rules = cache.rules
+      let version = RulesVersion(policyNumber: policyNumber, revision: rules.revision)
+      state.withLock { state in
+        guard state.sentRules.updateValue(version, forKey: cache.name) != version else { return }
+        attachments.follow(cache)
+        send(.rules(rules.policy, pins: hello.roots.contains(cache.name) ? rules.pins.all : []))
+      }
+    }
+  }
+
+  func revoke(_ key: Bytes?, of cache: String) {
+    state.withLock { if $0.coveredCaches.contains(cache) { send(.forget(cache: cache, key: key)) } }
+  }
+
+  func hooks(of cache: String) -> [Checkup.Hook] { state.withLock { $0.hooks[cache] ?? [] } }
+
+  // MARK: The sidecar's messages
+
+  package func take(_ message: Uplink) async {
+    guard state.withLock({ $0.mayReport }) else { return }
+    switch message {
+    case .hello: break
+    case .perform(let batch): await perform(batch)
+    case .beat(let caches):
+      for news in caches { note(news) }
+      await hearing.take(caches)
+    }
+  }
+
+  private func note(_ news: Uplink.CacheNews) {
+    guard sidecar.caches[news.cache] != nil else { return }
+    if news.coalescedCount > 0 {
+      sidecar.metrics.countHit(
+        cache: news.cache, hook: .attached, outcome: EntryOutcome.coalesced.label, news.coalescedCount)
+      sidecar.context.clock.gate?.wake()
+    }
+    sidecar.note(news.lookups, of: news.cache)
+    var hooks = news.hooks
+    for place in hooks.indices { hooks[place].source += " on \(hello.name)" }
+    state.withLock { $0.hooks[news.cache] = hooks }
+  }
+
+  private func perform(_ batch: Uplink.Batch) async {
+    guard let cache = sidecar.caches[batch.cache] else {
+      let refusal = Downlink.Outcome.refused("the member \(sidecar.roster.node) has no cache \(batch.cache)")
+      return state.withLock { _ in send(.outcomes(batch: batch.number, batch.keys.map { _ in refusal })) }
+    }
+    let hook = HookKind(rawValue: batch.hook) ?? .batch
+    // The cache's log also shows the member's own downloads.
+    let isUse = zip(batch.keys, batch.requests).map { !hook.isObserver || !sidecar.ownReads.claims(cache.name, $0, $1) }
+    let uses = batch.keys.indices.filter { isUse[$0] }.map { (key: batch.keys[$0], request: batch.requests[$0]) }
+    let janitor = hello.roots.contains(cache.name) ? Self.janitor(of: cache.name, at: hello.name) : nil
+    var performed = await sidecar.perform(uses, in: cache, hook: hook, besideJanitor: janitor)[...]
+    let results = isUse.map { $0 ? performed.removeFirst() : .success(.known) }
+    state.withLock { state in
+      state.coveredCaches.insert(cache.name)
+      let now = cache.clock.monotonicMilliseconds()
+      let outcomes = zip(batch.keys, results).map { Self.outcome($1, cache.cover(of: KeyMark($0), at: now), at: now) }
+      send(.outcomes(batch: batch.number, outcomes))
+    }
+  }
+
+  private static func outcome(_ result: EntryResult, _ lease: RenewedLease?, at now: Int64) -> Downlink.Outcome {
+    switch result {
+    case .success(let outcome):
+      .done(outcome, lease.map { .init(milliseconds: $0.freshUntilMilliseconds - now, lacksSize: $0.lacksSize) })
+    case .failure(.unavailable(let why)): .unavailable(why)
+    case .failure(.refused(let why)): .refused(why)
+    case .failure(.spaceExceeded): .spaceExceeded
+    }
+  }
+}

@@ -1,0 +1,30 @@
+import CacheSidecar
+import InsightCore
+import Primitives
+import Synchronization
+
+/// The sidecars that are attached to this member.
+package final class Attachments: Sendable {
+  private let all = Mutex<[ObjectIdentifier: Attachment]>([:])
+
+  package init() {}
+
+  package var count: Int { all.withLock { $0.count } }
+
+  func add(_ attachment: Attachment) { all.withLock { $0[ObjectIdentifier(attachment)] = attachment } }
+
+  func remove(_ attachment: Attachment) { all.withLock { $0[ObjectIdentifier(attachment)] = nil } }
+
+  /// Passes on from now on which hits of this cache are no longer covered.
+  func follow(_ cache: SidecarCache) {
+    cache.onRevocation { [weak self, name = cache.name] key in
+      for attachment in self?.all.withLock({ Array($0.values) }) ?? [] { attachment.revoke(key, of: name) }
+    }
+  }
+
+  /// Their hooks for one cache, each with the name of its sidecar.
+  package func hooks(of cache: String) -> [Checkup.Hook] {
+    let attachments = all.withLock { Array($0.values) }.sorted { $0.hello.name < $1.hello.name }
+    return attachments.flatMap { $0.hooks(of: cache) }
+  }
+}

@@ -1,0 +1,152 @@
+import AttachedSidecars
+import CacheSidecar
+import DeliveryCore
+import InsightCore
+import NIOCore
+import Primitives
+import ServerMetrics
+import SidecarCore
+import TextFormats
+import Wire
+
+/// The API and the event socket of an attached sidecar. It answers hits, health and metrics itself, and passes the rest
+/// to its member. Its listeners must run on the link's event loop.
+package struct AttachedAPI: Sendable {
+  private let sidecar: AttachedSidecar
+  private let link: NIOLoopBoundBox<MemberLink>
+  package let webhook: LogWebhook
+  /// Adds what only this process knows to the member's checkup.
+  package var completeCheckup: @Sendable (Checkup) async -> Checkup = { $0 }
+
+  package init(_ sidecar: AttachedSidecar, link: NIOLoopBoundBox<MemberLink>, webhook: LogWebhook) {
+    self.sidecar = sidecar
+    self.link = link
+    self.webhook = webhook
+  }
+
+  package var router: HTTPRouter {
+    var router = eventRouter
+    for method in ["GET", "POST", "PUT", "DELETE"] {
+      router.onPrefix(method, "/v1/") { relay($0, $1) }
+      router.onPrefix(method, EntriesAPI.root) { handleCache($0, $1) }
+    }
+    router.on("GET", "/v1/doctor") { request, responder in responder.answer { await checkup(request) } }
+    router.on("GET", "/health") { _, responder in
+      let problem = sidecar.problem
+      let text = "{\"health\":\"\(problem == nil)\",\"reason\":\(JSONValue.text(problem ?? "").jsonText)}\n"
+      responder.respond(.json(text.utf8, status: problem == nil ? 200 : 503))
+    }
+    router.on("GET", "/metrics") { _, responder in
+      responder.respond(
+        HTTPResponse(status: 200, contentType: MetricsText.contentType, body: ByteBuffer(string: sidecar.metricsText()))
+      )
+    }
+    OpenAPIDocument.addRoute(to: &router)
+    return router
+  }
+
+  private var eventRouter: HTTPRouter {
+    var router = HTTPRouter()
+    router.on("GET", "/v1/events") { events($0, $1) }
+    router.on("POST", "/v1/ack") { relay($0, $1) }
+    return router
+  }
+
+  package func listenForEvents(on server: WireServer, path: String, mode: UInt16, limits: WireLimits) async throws {
+    var router = eventRouter
+    router.on("POST", FolderRequest.path) { relay($0, $1) }
+    try await server.listenUnix(path: path, mode: mode, services: WireServices(http: router, limits: limits)) {
+      channel in
+      try EventSocket.installLines(on: channel) { transport, _, done in
+        RelayedSubscriber(link.value, transport, done: done)
+      }
+    }
+  }
+
+  /// Asks the member from any thread.
+  package func answer(to request: HTTPRequest) async -> HTTPResponse {
+    await withCheckedContinuation { continuation in
+      link.eventLoop.execute { RequestRelay.send(request, by: link.value) { continuation.resume(returning: $0) } }
+    }
+  }
+
+  private func relay(_ request: HTTPRequest, _ responder: any HTTPResponder) {
+    RequestRelay.send(request, by: link.value) { responder.respond($0) }
+  }
+
+  private func events(_ request: HTTPRequest, _ responder: any HTTPResponder) {
+    guard request.asksForEventStream else { return relay(request, responder) }
+    do { _ = try EventHTTP.subscription(in: request) } catch { return responder.respond(.problem(400, error.message)) }
+    RelayedEventStream.serve(request, responder, by: link.value)
+  }
+
+  private func checkup(_ request: HTTPRequest) async -> HTTPResponse {
+    let response = await answer(to: request)
+    guard response.status == 200,
+      let value = try? JSONValue(parsing: response.body.readableBytesView, maxBytes: .max),
+      let theirs = try? Checkup(value)
+    else { return response }
+    let checkup = await completeCheckup(theirs)
+    var writer = JSONWriter(reserving: 4_096)
+    writer.object { checkup.encode(into: &$0) }
+    writer.endLine()
+    return .json(writer.bytes)
+  }
+
+  // MARK: Reports of use
+
+  /// The member answers all that is wrong with a request, and all requests for a cache that is divided into shares.
+  private func handleCache(_ request: HTTPRequest, _ responder: any HTTPResponder) {
+    let target = EntriesAPI.Target(request.path)
+    guard request.method == "POST" || request.method == "PUT", let cache = sidecar.caches[target.cache] else {
+      return relay(request, responder)
+    }
+    if request.method == "POST" {
+      switch target.resource {
+      case "hit": if cache.share == nil, hit(cache, target.rest, request, responder) { return }
+      case "hits" where target.rest == nil: if cache.share == nil, hits(cache, request, responder) { return }
+      case "log" where target.rest == nil: return webhook.take(cache, request, responder)
+      default: break
+      }
+    }
+    if ["hit", "hits", "entries"].contains(target.resource) { sidecar.noteUse(of: cache.name) }
+    relay(request, responder)
+  }
+
+  /// Returns false if the member has to answer.
+  private func hit(
+    _ cache: SidecarCache, _ path: Substring?, _ request: HTTPRequest, _ responder: any HTTPResponder
+  ) -> Bool {
+    guard let key = try? EntriesAPI.key(of: request, path) else { return false }
+    let isCoalesced = sidecar.hit(cache, key) {
+      let respond = Self.responding(responder)
+      return { [sidecar] result in
+        sidecar.metrics.count([result], cache: cache.name, hook: .http)
+        respond(HitsAPI.response(to: result, key, cache))
+      }
+    }
+    if isCoalesced { responder.respond(.noContent) }
+    return true
+  }
+
+  /// Returns false if the member has to answer.
+  private func hits(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) -> Bool {
+    let parsed = try? HitsAPI.requests(in: request) { line, number throws(HitsAPI.BatchProblem) in
+      try HitsAPI.request(in: line, number, cache, by: request.role)
+    }
+    guard let requests = parsed, !requests.isEmpty, requests.allSatisfy({ $0.request == .hit }) else { return false }
+    let respond = Self.responding(responder)
+    sidecar.perform(requests, in: cache, hook: .batch) { respond(HitsAPI.response(to: requests, $0)) }
+    return true
+  }
+
+  /// Lets any thread answer.
+  private static func responding(_ responder: any HTTPResponder) -> @Sendable (HTTPResponse) -> Void {
+    let eventLoop = responder.eventLoop
+    let bound = NIOLoopBound(responder, eventLoop: eventLoop)
+    return { response in
+      if eventLoop.inEventLoop { return bound.value.respond(response) }
+      eventLoop.execute { bound.value.respond(response) }
+    }
+  }
+}

@@ -1,0 +1,97 @@
+import AttachedSidecars
+import AttachmentCore
+import CacheSidecar
+import DeliveryCore
+import NIOCore
+import PKI
+import Primitives
+import Wire
+
+/// A member's end of `AttachmentProtocol.session`.
+final class SessionCall: GRPCHandler {
+  /// A sidecar that does not take so much is dropped.
+  private static let maxPendingBytes = 64 << 20
+
+  private let call: any GRPCCall
+  private let service: AttachmentService
+  private let refusal: @Sendable () -> GRPCStatus?
+  private var open: (attachment: Attachment, ticket: String)?
+  private var beats: Scheduled<Void>?
+  private var heardAt: NIODeadline
+
+  init(_ call: any GRPCCall, _ service: AttachmentService, refusal: @escaping @Sendable () -> GRPCStatus?) {
+    self.call = call
+    self.service = service
+    self.refusal = refusal
+    heardAt = call.eventLoop.now
+    scheduleBeat()
+  }
+
+  func receive(_ bytes: ByteBuffer) {
+    heardAt = call.eventLoop.now
+    let message: Uplink?
+    do { message = try Uplink(decoding: Array(bytes.readableBytesView)) } catch {
+      return end(GRPCStatus(.invalidArgument, "not a valid message of a sidecar: \(error)"))
+    }
+    guard let message, !call.isOver else { return }
+    if let attachment = open?.attachment {
+      Task { await attachment.take(message) }
+    } else if case .hello(let hello) = message {
+      begin(hello)
+    }
+  }
+
+  private func begin(_ hello: Uplink.Hello) {
+    guard hello.prefix == service.prefix else {
+      return end(GRPCStatus(.unimplemented, "its sidecar has the prefix \(service.prefix)"))
+    }
+    if let refusal = refusal() { return end(refusal) }
+    guard Subscription.isValidName(hello.name) else {
+      return end(GRPCStatus(.invalidArgument, "its --name may have only letters, digits and . _ - : @"))
+    }
+    guard let sidecar = service.current?.sidecar else {
+      return end(GRPCStatus(.unavailable, "its sidecar is not running"))
+    }
+    guard service.hasLeader() else { return end(GRPCStatus(.unavailable, "it has no leader")) }
+    let loop = call.eventLoop
+    let bound = NIOLoopBound(call, eventLoop: loop)
+    let attachment = Attachment(hello, to: sidecar, among: service.attachments, logger: service.logger) { message in
+      loop.execute { bound.value.send(ByteBuffer(bytes: message.encoded())) }
+    }
+    let ticket = service.open(AttachmentService.Session(sidecar: hello.name, commonName: call.peerCommonName))
+    open = (attachment, ticket)
+    attachment.begin(ticket: ticket, mayReport: CertificateRole(commonName: call.peerCommonName) != .engine)
+  }
+
+  private func scheduleBeat() {
+    let interval = TimeAmount.milliseconds(AttachmentProtocol.beatMilliseconds)
+    beats = call.eventLoop.assumeIsolated().scheduleTask(in: interval) { self.beat() }
+  }
+
+  private func beat() {
+    let isSilent = call.eventLoop.now - heardAt > .milliseconds(AttachmentProtocol.abandonMilliseconds)
+    if isSilent || call.pendingBytes > Self.maxPendingBytes {
+      return end(GRPCStatus(.unavailable, "the sidecar does not answer"))
+    }
+    if let attachment = open?.attachment {
+      if let refusal = refusal() { return end(refusal) }
+      guard service.current != nil else { return end(GRPCStatus(.unavailable, "it is stopping")) }
+      if service.hasLeader() { attachment.beat() }
+    }
+    scheduleBeat()
+  }
+
+  private func end(_ status: GRPCStatus) {
+    call.finish(status)
+    cancelled()
+  }
+
+  func halfClosed() { end(.ok) }
+
+  func cancelled() {
+    beats?.cancel()
+    guard let (attachment, ticket) = open.take() else { return }
+    attachment.end()
+    service.close(ticket: ticket)
+  }
+}
