@@ -46,9 +46,6 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 /// LMDB must find the program's own `fdatasync` (`StepwiseSync`) before the C library's.
 let ownSync = ["-Xlinker", "--export-dynamic-symbol=fdatasync"]
 
-/// See `Sources/leasehold/main.swift`.
-let ownTimer = ["-Xlinker", "--wrap=dispatch_source_set_timer"]
-
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
@@ -85,7 +82,7 @@ let package = Package(
     // What everything may use
     pure("Base/Primitives", ["CChecksum", "CPrefetch"]),
     pure("Base/TextFormats", ["Primitives"]),
-    shell("Base/SystemCalls", ["CFolders", "Primitives"]),
+    shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/CommandSupport", ["CLinux"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
     shell("Base/Wire", ["CNghttp2", "CZlib", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
@@ -148,8 +145,8 @@ let package = Package(
     shell(
       "Sidecar/SidecarServer",
       [
-        "AttachedSidecars", "AttachmentCore", "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace",
-        "PKI", "Primitives", "ServerMetrics",
+        "AttachedSidecars", "AttachmentCore", "CLinux", "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore",
+        "Keyspace", "PKI", "Primitives", "ServerMetrics",
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ], exclude: ["Page/Web"], plugins: ["EmbedPage"]),
     .plugin(name: "EmbedPage", capability: .buildTool(), path: "Sources/Plugins/EmbedPage"),
@@ -331,7 +328,7 @@ for target in package.targets where ["leasehold", "leasehold-lite"].contains(tar
   let libraries = [
     "_FoundationCShims", "_FoundationCollections", "_FoundationICU", "CoreFoundation", "FoundationInternationalization",
   ]
-  let ofServers = target.name == "leasehold" ? ownSync + ownTimer : []
+  let ofServers = target.name == "leasehold" ? ownSync : []
   let flags =
     ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ofServers
     + libraries.map { "-l\($0)" }

@@ -5,7 +5,11 @@ import FoundationEssentials
 import Glibc
 
 /// Runs the command that the arguments of the process name.
-package func runCommandLine() async { await Leasehold.main() }
+@MainActor package func runCommandLine() async {
+  Invocation.noteBlockedSignals()
+  Allocator.exitWhenMemoryRunsOut()
+  await Leasehold.main()
+}
 
 struct Leasehold: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
@@ -63,16 +67,12 @@ struct Leasehold: AsyncParsableCommand {
       var words = Array(arguments.dropFirst())
       // These commands list their settings themselves.
       if words == ["help", "node"] || words == ["help", "sidecar"] { words = [words[1], "--help"] }
-      var command = try parseAsRoot(words)
+      var command = try parseSuggesting(words)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {
         try command.run()
       }
-    } catch let failure as CommandFailure {
-      failure.exit()
-    } catch {
-      exit(withError: error)
-    }
+    } catch { exitPrinting(error) }
   }
 }

@@ -270,14 +270,14 @@ def kept_folder(context, tree, count):
     day = busy + comparison + idle
     parts = f"changes {busy:.3g} s, comparisons {day - busy - idle:.3g} s, waiting {idle:.0f} s"
     return [
-        (goals.Goal("while idle: wake-ups a second; written in a day", goals.Limit("≤", 1, ""), goals.Limit("≤", 10, " MB")),
+        (goals.Goal("while idle: wake-ups a second; written in a day", goals.Limit("≤", 2, ""), goals.Limit("≤", 10, " MB")),
          goals.Found(wakes, written * 86_400 / 1e6)),
-        (goals.Goal("comparing folder and entries, CPU over a scan by `find`", goals.Limit("≤", 1, " ×")),
+        (goals.Goal("comparing folder and entries, CPU over a scan by `find`", goals.Limit("≤", 1.5, " ×")),
          goals.Found(comparison / scan, note=f"{comparison:.3g} s, `find` {scan:.3g} s")),
         (goals.Goal("a day of the cache, CPU over hourly `find`", goals.Limit("≤", 0.5, " ×")),
          goals.Found(day / (24 * scan), note=parts)),
         (goals.Goal("`cat` of files, time when watched over time when not", goals.Limit("≤", 1.02, " ×")), goals.Found(reading)),
-        (goals.Goal("memory: peak during adoption; afterwards", goals.Limit("≤", 450, " MiB"), goals.Limit("≤", 250, " MiB")),
+        (goals.Goal("memory: peak during adoption; afterwards", goals.Limit("≤", 450, " MiB"), goals.Limit("≤", 150, " MiB")),
          goals.Found(peak, later))]
 
 

@@ -90,7 +90,7 @@ class ByTimes(Once):
         self.clean("--yes")
         self.assertEqual(keys[:1], self.present(keys))
         self.root /= "inner"
-        self.assertIn("kept by `leasehold watch`", self.clean("--yes", code=1))
+        self.assertIn("is not being watched: start it again", self.clean("--yes", code=1))
         self.assertIn("kept by a janitor", self.clean("--yes", code=1, environment={"XDG_STATE_HOME": "/nonexistent"}))
 
     def test_a_kill_leaves_whole_parts_and_the_next_run_removes_the_rest(self):
@@ -139,7 +139,7 @@ class OnDisks(Once):
         self.run_as_user("sh", "-c", 'cat /dev/zero >>"$0"', top / "filler", check=False)
         self.root = top / "cargo"
         self.assertIn("other files fill it", self.clean("--min-free", "50%", "--yes", code=5))
-        self.assertEqual(new[:1], self.present(new))
+        self.assertEqual(new, self.present(new), "a minimum that is out of reach spares what is new")
 
     def test_under_noatime_nothing_goes_for_its_age_unless_it_is_told_to(self):
         self.mount("noatime")
@@ -183,10 +183,10 @@ class AroundAJob(Once):
         done = subprocess.run([*ORDINARY, leasehold(), "clean", ".", "--", "sh", "-c", script], input="text",
                               cwd=self.root, env=self.environment, text=True, capture_output=True, timeout=patient(60))
         self.assertEqual((7, "text", "error"), (done.returncode, done.stdout, done.stderr.split()[0]))
-        self.job(": <a; kill -9 $$", code=137)
+        self.job(": <a; kill -9 $$", code=-signal.SIGKILL)
         self.job("true")
         self.job(": <a", "--dry-run")
-        self.clean("--", "no-such-command", code=127)
+        self.clean("--", "no-such-command", code=127, environment={"PATH": "/usr/bin"})
         self.assertEqual(self.keys, self.present(self.keys))
 
     def test_a_signal_reaches_the_command_and_nothing_is_deleted_after_it(self):

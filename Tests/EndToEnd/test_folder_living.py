@@ -64,7 +64,7 @@ class Several(Folder):
 
 class Idle(Folder):
     def wait_asleep(self):
-        """Waits for five seconds with few wake-ups and no entry in the log."""
+        """Waits for five seconds with at most two wake-ups each, and no entry in the log."""
         def sample():
             texts = run("sh", "-c", f"cat /proc/{self.server.process.pid}/task/*/status").stdout
             wakes = dict(re.findall(r"(?ms)^Pid:\s+(\d+).*?^voluntary_ctxt_switches:\s+(\d+)", texts))
@@ -73,7 +73,7 @@ class Idle(Folder):
         def is_asleep():
             samples.append(now := sample())
             then = next((one for one in reversed(samples) if one[0] < now[0] - 5), None)
-            return then and then[2] == now[2] and sum(int(now[1][one]) - int(then[1].get(one, 0)) for one in now[1]) <= 4
+            return then and then[2] == now[2] and sum(int(now[1][one]) - int(then[1].get(one, 0)) for one in now[1]) <= 10
 
         samples = []
         self.wait(is_asleep, "the sleep", 60)

@@ -77,7 +77,7 @@ class Rules(Folder):
 
         self.watch(ttl="7d")
         self.command("set", "ttl=4s", "size=free=1%", "--yes")
-        self.assertRegex(restart(ttl="7d"), "TTL 4s, no size limit, minimum free space 1%.*set size=free=1% ttl=4s` overrides")
+        self.assertRegex(restart(ttl="7d"), "TTL 4s, minimum free space 1%.*set size=free=1% ttl=4s` overrides")
         self.assertRegex(restart(ttl="30d"), r"replaces `leasehold set ttl=4s`.\n.*TTL 30d.*set size=free=1%` overrides")
         text = restart("--max-size", "100GB", ttl="3d")
         self.assertRegex(text, "keep their longer TTL.*\n.*TTL 3d, size limit 100GB")

@@ -209,7 +209,8 @@ class GraceOfWatch(Grace, Folder):
         self.server.kill()
         self.server.start()
         self.wait(lambda: not self.trash(), "an empty trash")
-        self.assertEqual(([], set()), (self.present(["ab/cd"]), self.known()))
+        self.wait_known([])
+        self.assertEqual([], self.present(["ab/cd"]))
 
 
 class GraceOfJanitor(Grace, Folder):

@@ -31,6 +31,12 @@ def faketime_library():
     return found[0] if found else None
 
 
+def days_ahead(days):
+    """The words that run a command with a later date. Files keep getting the real one."""
+    variables = {"LD_PRELOAD": faketime_library(), "FAKETIME": f"+{days}d", "DONT_FAKE_MONOTONIC": 1, "NO_FAKE_STAT": 1}
+    return ["env", *(f"{name}={value}" for name, value in (variables | KEEPS_MEMORY).items())]
+
+
 def sweep_faketime():
     """Removes leftovers of libfaketime. When a process is killed, two names with its PID remain in /dev/shm, and libfaketime
     refuses to run in the next process with this PID. After thousands of tests that happens regularly."""

@@ -10,11 +10,10 @@ package struct ChildProcess {
   ///   - descriptors: open files for the child in addition to standard input, output and error. The keys are the
   ///     child's descriptors, the values this process's.
   ///   - group: the process group that the child joins, 0 for a new one; nil for this process's own.
-  ///   - inheritsHangUp: SIGHUP stays ignored if it is, as under `nohup`.
   /// - Throws: `CommandFailure`.
   package init(
     _ path: String, _ arguments: [String], environment: [String], descriptors: [Int32: Int32] = [:],
-    group: pid_t? = nil, inheritsHangUp: Bool = false
+    group: pid_t? = nil
   ) throws(CommandFailure) {
     var actions = posix_spawn_file_actions_t()
     var attributes = posix_spawnattr_t()
@@ -28,7 +27,6 @@ package struct ChildProcess {
     var all = sigset_t()
     var none = sigset_t()
     sigfillset(&all)
-    if inheritsHangUp { sigdelset(&all, SIGHUP) }
     sigemptyset(&none)
     posix_spawnattr_setsigdefault(&attributes, &all)
     posix_spawnattr_setsigmask(&attributes, &none)

@@ -1,14 +1,40 @@
 import CLinux
+import Synchronization
 
 /// How this process was started.
 package enum Invocation {
-  /// Swift's runtime finds the arguments through /proc, and reports none if that fails.
+  private static let maskAtStart = Mutex(sigset_t())
+
+  /// Must be called on the main thread, because other threads block other signals.
+  package static func noteBlockedSignals() { _ = maskAtStart.withLock { pthread_sigmask(SIG_BLOCK, nil, &$0) } }
+
+  /// The signals that the caller has blocked.
+  static var blockedSignals: sigset_t { maskAtStart.withLock { $0 } }
+
+  /// Bytes that are not UTF-8 become U+FFFD.
   package static func arguments() throws(CommandFailure) -> [String] {
-    if let first = leasehold_arguments() {
-      return (0...).lazy.map { first[$0] }.prefix { $0 != nil }.compactMap { $0.map { String(cString: $0) } }
+    try rawArguments().map { String(decoding: $0, as: UTF8.self) }
+  }
+
+  /// Swift's runtime finds the arguments through /proc, and reports none if that fails.
+  package static func rawArguments() throws(CommandFailure) -> [[UInt8]] {
+    guard let first = leasehold_arguments() else {
+      guard !CommandLine.arguments.isEmpty else { throw CommandFailure("cannot read the arguments: mount /proc") }
+      return CommandLine.arguments.map { Array($0.utf8) }
     }
-    guard !CommandLine.arguments.isEmpty else { throw CommandFailure("cannot read the arguments: mount /proc") }
-    return CommandLine.arguments
+    let texts = (0...).lazy.map { first[$0] }.prefix { $0 != nil }.compactMap(\.self)
+    return texts.map { text in (0...).lazy.map { UInt8(truncatingIfNeeded: text[$0]) }.prefix { $0 != 0 }.map(\.self) }
+  }
+
+  /// The bytes of a path that was derived from an argument. Each name that is not UTF-8 is as the user has typed it.
+  package static func typedBytes(of path: String) -> [UInt8] {
+    guard path.unicodeScalars.contains("\u{fffd}") else { return Array(path.utf8) }
+    let slash = UInt8(ascii: "/")
+    let typedNames = ((try? rawArguments()) ?? []).flatMap { $0.split(separator: slash) }
+    let names = Array(path.utf8).split(separator: slash, omittingEmptySubsequences: false).map { name in
+      typedNames.first { String(decoding: $0, as: UTF8.self).utf8.elementsEqual(name) } ?? name
+    }
+    return Array(names.joined(separator: [slash]))
   }
 
   /// The name of the program, for the commands that it recommends.

@@ -1,14 +1,23 @@
 extension String {
-  /// Shows control characters as `\x1b`, so that the text cannot control the terminal.
+  /// Shows control characters as `\x1b`, and those that change the direction of text as `\u202e`. So the text can neither control
+  /// the terminal nor pass for another text.
   package var printable: String {
-    guard unicodeScalars.contains(where: { $0.properties.generalCategory == .control }) else { return self }
+    guard unicodeScalars.contains(where: Self.needsEscape) else { return self }
     return unicodeScalars.reduce(into: "") { text, scalar in
-      if scalar.properties.generalCategory == .control {
-        let digits = String(scalar.value, radix: 16)
-        text += "\\x" + (digits.count == 1 ? "0" : "") + digits
-      } else {
-        text.unicodeScalars.append(scalar)
-      }
+      guard Self.needsEscape(scalar) else { return text.unicodeScalars.append(scalar) }
+      let digits = String(scalar.value, radix: 16)
+      let isByte = scalar.value <= UInt8.max
+      text += (isByte ? "\\x" : "\\u") + String(repeating: "0", count: (isByte ? 2 : 4) - digits.count) + digits
     }
+  }
+
+  private static func needsEscape(_ scalar: Unicode.Scalar) -> Bool {
+    scalar.properties.generalCategory == .control || scalar.properties.isBidiControl
+  }
+
+  /// The text as one word for a shell.
+  package var shellWord: String {
+    let isPlain = !isEmpty && allSatisfy { $0.isLetter || $0.isNumber || "/._-=+@%,:".contains($0) }
+    return isPlain ? self : "'\(replacing("'", with: "'\\''"))'"
   }
 }

@@ -11,6 +11,9 @@ package struct FreeSpaceFloor: Hashable, Sendable {
     case percent(Int64)
   }
 
+  /// While the minimum cannot be reached, entries that were used within this time are kept. A running build needs them.
+  package static let sparedMilliseconds: Int64 = 600_000
+
   package var amount: Amount
   package var minAgeMilliseconds: Int64
 

@@ -78,3 +78,14 @@ static inline int leasehold_processors(void) {
   for (long word = 0; word < bytes / (long)sizeof *mask; word++) count += __builtin_popcountl(mask[word]);
   return count > 0 ? count : 1;
 }
+
+/// A number that stays with a file system whichever device it is on, or 0 if it has none.
+static inline unsigned int leasehold_file_system_id(int descriptor) {
+  struct statfs status;
+  if (fstatfs(descriptor, &status) != 0) return 0;
+  // XFS puts its device into f_fsid. Its UUID is at byte 64 of the answer to XFS_IOC_FSGEOMETRY_V1.
+  unsigned int geometry[28];
+  if (status.f_type == 0x58465342) return syscall(SYS_ioctl, descriptor, 0x80705864UL, geometry) == 0 ? geometry[16] : 0;
+  // A device's number fills only the first half. On btrfs, the second half differs for each subvolume.
+  return status.f_fsid.__val[1] == 0 ? 0 : (unsigned int)status.f_fsid.__val[0];
+}

@@ -1,6 +1,8 @@
+#include <errno.h>
 #include <linux/stat.h>
 #include <signal.h>
 #include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <time.h>
@@ -45,4 +47,54 @@ static inline char **leasehold_arguments(void) {
 /// FALLOC_FL_KEEP_SIZE. 0, or -1 and errno.
 static inline int leasehold_reserve(int descriptor, long offset, long count) {
   return (int)syscall(SYS_fallocate, descriptor, 1, offset, count);
+}
+
+/// The user of the process at the other end of a Unix socket, or -1.
+static inline long leasehold_peer_user(int socket) {
+  unsigned int credentials[3];
+  socklen_t bytes = sizeof credentials;
+  return getsockopt(socket, SOL_SOCKET, 17 /* SO_PEERCRED */, credentials, &bytes) == 0 ? (long)credentials[1] : -1;
+}
+
+// Swift has no fork, because its runtime cannot be used in the child.
+
+/// Starts a program as `env` does, with these signals ignored and blocked. It is killed when the calling thread ends. If it cannot
+/// be executed, the child writes errno as one byte to `failures`. The child's ID, or -1 and errno.
+static inline int leasehold_start_program(char *const *arguments, const sigset_t *ignored, const sigset_t *blocked, int failures) {
+  sigset_t all, own;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &own);
+  int child = fork();
+  if (child == 0) {
+    for (int number = 1; number < NSIG; number++) signal(number, sigismember(ignored, number) == 1 ? SIG_IGN : SIG_DFL);
+    leasehold_signal_at_parent_death(SIGKILL);
+    sigprocmask(SIG_SETMASK, blocked, NULL);
+    execvp(arguments[0], arguments);
+    unsigned char code = (unsigned char)errno;
+    _exit(write(failures, &code, 1) == 1 ? 126 : 127);
+  }
+  pthread_sigmask(SIG_SETMASK, &own, NULL);
+  return child;
+}
+
+/// Starts a process that only writes the number of each signal that it gets as one byte to `reports`. It is killed when the calling
+/// thread ends. The child's ID, or -1 and errno.
+static inline int leasehold_start_signal_witness(int reports) {
+  sigset_t all, own;
+  sigfillset(&all);
+  pthread_sigmask(SIG_SETMASK, &all, &own);
+  int parent = getpid(), child = fork();
+  if (child == 0) {
+    leasehold_signal_at_parent_death(SIGKILL);
+    // `pkill leasehold` must not look like a signal to the whole group.
+    leasehold_name_thread("signal-witness");
+    while (getppid() == parent) {
+      int number = sigwaitinfo(&all, NULL);
+      unsigned char byte = (unsigned char)number;
+      if (number > 0 && write(reports, &byte, 1) != 1) break;
+    }
+    _exit(0);
+  }
+  pthread_sigmask(SIG_SETMASK, &own, NULL);
+  return child;
 }

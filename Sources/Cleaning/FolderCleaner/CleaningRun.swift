@@ -27,6 +27,8 @@ package final class CleaningRun {
   package let limits: Limits
   /// The disk has gained less than half of what was deleted for it.
   package private(set) var hasFreedLittle = false
+  /// The disks whose minimum free space the last plan cannot reach.
+  package private(set) var shortfalls: [Shortfall] = []
   private var isApproved = false
 
   package init(_ cleaners: [FolderCleaner], _ limits: Limits) {
@@ -89,11 +91,17 @@ package final class CleaningRun {
   /// Only a limit of space needs a walk before the first deletion.
   private func planSpace() {
     let sizeLimit = limits.maxBytes.map { SpacePlan.SizeLimit(highBytes: $0, lowBytes: $0) }
+    shortfalls = []
     for sharingDisk in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
-      let missing = missingFreeBytes(of: sharingDisk[0])
-      let plan = SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: missing + missing / Self.slackShare)
-      let cutoffs = plan.isNeeded ? plan.cutoffs(for: sharingDisk.map { $0.rank() }) : sharingDisk.map { _ in nil }
-      for (cleaner, cutoff) in zip(sharingDisk, cutoffs) { cleaner.retention.spaceCutoff = cutoff }
+      let first = sharingDisk[0]
+      let missing = missingFreeBytes(of: first)
+      let plan = SpacePlan(
+        sizeLimit: sizeLimit, missingFreeBytes: missing + missing / Self.slackShare,
+        now: first.retention.nowMilliseconds)
+      let folders = sharingDisk.map { plan.isNeeded ? $0.rank() : SpacePlan.Folder() }
+      for (cleaner, cutoff) in zip(sharingDisk, plan.cutoffs(for: folders)) { cleaner.retention.spaceCutoff = cutoff }
+      let shortfall = Shortfall(onDiskOf: first.folder.root.path, bytes: plan.unreachableBytes(for: folders))
+      if let shortfall { shortfalls.append(shortfall) }
     }
   }
 }

@@ -30,6 +30,7 @@ final class PassWorker {
     while let entry = next(of: walk) {
       if pass.settings.selects(entry.path) { take(entry, from: walk) }
     }
+    findings.report.matchedPatterns.formUnion(walk.matchedPatterns)
     for debris in walk.debris where pass.settings.selects(debris.path) && !pass.progress.isStopped {
       if retention.isDue(emptyFolderOrLink: debris.times) { delete(debris) }
     }

@@ -14,6 +14,8 @@ struct CacheSearch {
     let place: String
     var entries: Int64 = 0
     var bytes: Int64 = 0
+    /// The part of `bytes` that the tool's profile does not name as entries, such as a layout that it does not know.
+    var unlistedBytes: Int64 = 0
     /// What `clean` would free with each of `Cache.idleDays` as its TTL. Nil where nothing can go.
     var idleBytes: SIMD3<Int64>?
     var seesReads = true
@@ -23,6 +25,9 @@ struct CacheSearch {
     /// Why it stays.
     var reason: String?
     var disk: Disk?
+
+    /// Most of it is not made of entries, so nobody knows how much of it is unused.
+    var isMostlyUnlisted: Bool { 2 * unlistedBytes > bytes }
   }
 
   struct Disk: Hashable {
@@ -76,19 +81,19 @@ struct CacheSearch {
 
   /// `inner` are the folders in it that are roots themselves.
   private mutating func add(_ root: String, _ origin: Origin, without inner: [String]) throws {
-    let isWatched = FolderKeeper.explanation(for: root) != nil
+    let keeper = FolderKeeper(of: root)
     var settings = try options.settings(root: root)
     settings.isDryRun = true
-    settings.opensNoEntries = isWatched
+    settings.opensNoEntries = keeper != nil
     settings.excluded += inner.map { "/" + $0 }
     let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
     let limits = CleaningRun.Limits(ttlMilliseconds: measuresUse ? Limits.defaultTTLMilliseconds : nil)
     ProgressLine.show { CleaningRun([cleaner], limits).preview() }
     if measuresUse, origin != .other { complain(about: cleaner) }
     var found = Self.rows(of: cleaner, origin, hasFlags: !options.words.isEmpty)
-    for index in found.indices where isWatched {
+    for index in found.indices where keeper != nil {
       found[index].target = nil
-      found[index].advice = "Leasehold keeps it already"
+      found[index].advice = keeper?.advice ?? ""
     }
     rows += found
     let keptElsewhere = cleaner.report.kept.groups.filter { $0.reason == .protected(.keptElsewhere) }.map(
@@ -139,6 +144,7 @@ struct CacheSearch {
         rows[place] = row(for: group, at: root.shown(place), describesPlace: group.place == place)
       }
       rows[place]?.bytes += group.bytes
+      if case .protected(.notAUnit) = group.reason { rows[place]?.unlistedBytes += group.bytes }
     }
     for cache in report.caches where !origin.recommends(cache) {
       rows[[], default: Row(place: root.path)].bytes += cache.all.bytes
@@ -158,6 +164,7 @@ struct CacheSearch {
       row.tool = tool.profile.name
       row.advice = tool.profile.ownCleaner ?? ""
       if row.advice.isEmpty { row.reason = "its profile names nothing in it as an entry" }
+      if case .protected(.irreplaceable(let reason)) = group.reason { row.reason = reason }
       row.idleBytes = SIMD3()
     } else if group.reason == .protected(.checkout) {
       row.kind = "sources"

@@ -16,11 +16,11 @@ package struct CleanCommand: ParsableCommand {
       cannot be undone. The exit code is 5 if a limit was not reached, and 1 if something could not be read or deleted.
 
       With a command after --, it runs that command, and then deletes what the command has not used, without a question. The exit \
-      code is the command's.
+      code is the command's. For a job of many steps, give --begin before the steps and --end after them.
       """)
 
   @Argument(help: ArgumentHelp("The caches' folders.", valueName: "dir"))
-  var folders: [String] = []
+  var arguments: [String] = []
   @Flag(help: "Clean the caches of known tools that `scan` finds.")
   var all = false
   @Option(
@@ -40,24 +40,56 @@ package struct CleanCommand: ParsableCommand {
   var list = false
   @Flag(help: "Print JSON, one object for each folder.")
   var json = false
-  /// A flag after `--` goes to the job.
-  @Argument(parsing: .postTerminator, help: "A job whose uses decide, after --.")
-  var command: [String] = []
+  @Flag(name: [.short, .long], help: "Print only questions, warnings and errors.")
+  var quiet = false
+  @Flag(help: "Record in the background what the next steps of a job use.")
+  var begin = false
+  @Flag(help: "Delete what has not been used since --begin, without a question.")
+  var end = false
+  @Option(
+    help: ArgumentHelp("With --begin: stop recording if no --end has come after this time.", valueName: "duration"))
+  var timeout = Defaulted(standard: "6h")
+  /// `--begin` starts the `JobRecorder` with it.
+  @Flag(help: .private)
+  var record = false
+  // ArgumentParser's debug build refuses a second list, so there the job's words follow the folders in the first.
+  #if DEBUG
+    var folders: [String] { arguments.dropLast(command.count) }
+  #else
+    @Argument(parsing: .postTerminator, help: ArgumentHelp("A job whose uses decide, after --.", valueName: "command"))
+    var commandWords: [String] = []
+    var folders: [String] { arguments }
+  #endif
+
+  /// The threads of a walk reserve this much.
+  static let addressSpaceMiB = 512
+  static let minOpenFiles = 32
 
   package init() {}
+
+  /// The job's words as they were given, which need not be UTF-8.
+  var command: [[UInt8]] {
+    Array(((try? Invocation.rawArguments()) ?? []).drop { !$0.elementsEqual("--".utf8) }.dropFirst())
+  }
+
+  private var isJob: Bool { !command.isEmpty || begin || end || record }
 
   package func validate() throws {
     if command.isEmpty, (try? Invocation.arguments())?.last == "--" {
       throw ValidationError("no command follows --: name one, or leave -- out to clean by the files' times")
     }
-    if !command.isEmpty, space.maxSize != nil || space.minFree != nil {
+    if [!command.isEmpty, begin, end].count(where: \.self) > 1 {
+      throw ValidationError("give only one of --begin, --end and a command")
+    }
+    if timeout.given != nil, !begin { throw ValidationError("--timeout belongs to --begin: leave it out") }
+    if isJob, space.maxSize != nil || space.minFree != nil {
       throw ValidationError(
-        "with a command, its uses decide: give --max-size and --min-free to a separate `leasehold clean`")
+        "in a job, its uses decide: give --max-size and --min-free to a separate `leasehold clean`")
     }
     if folders.isEmpty, !all { throw ValidationError("name a folder, or give --all for the caches of known tools") }
     let choosesEntries = !folders.isEmpty || !only.isEmpty || rules.folder.unit.given != nil
-    if all, choosesEntries || !command.isEmpty {
-      throw ValidationError("--all finds the caches by itself: leave out the folders, --only, --unit and the command")
+    if all, choosesEntries || isJob {
+      throw ValidationError("--all finds the caches by itself: leave out the folders, --only, --unit and the job")
     }
     if !only.isEmpty, folders.count > 1 {
       throw ValidationError("--only is a path in one folder: name only that folder")
@@ -65,33 +97,81 @@ package struct CleanCommand: ParsableCommand {
   }
 
   package func run() throws {
-    let ttl = try Self.value("--ttl", ttl, "7d") { DurationText.milliseconds($0).flatMap { $0 > 0 ? $0 : nil } }
-    guard command.isEmpty else { return try CleanJob(options: self, ttlMilliseconds: ttl).run() }
+    let ttl = try ttlMilliseconds()
+    guard !isJob else { return try runJob() }
+    try Self.checkProcessLimits()
     let maxBytes = try Self.value("--max-size", space.maxSize, "100GB") { ByteSizeText.bytes($0) }
     let minFree = try Self.value("--min-free", space.minFree, "10% or 50GB", FreeSpaceFloor.init(text:))
     let defaultTTL = maxBytes == nil && minFree == nil ? Limits.defaultTTLMilliseconds : nil
     let limits = CleaningRun.Limits(ttlMilliseconds: ttl ?? defaultTTL, maxBytes: maxBytes, minFree: minFree)
-    let cleaners = try all ? cleanersOfKnownCaches() : cleaners(of: folders)
+    if folders.contains("") { throw CommandFailure("the name of a folder is empty", code: .usage) }
+    let missing = roots.filter { realPath($0) == nil }
+    let present = missing == roots ? roots : roots.filter { !missing.contains($0) }
+    let cleaners = try all ? cleanersOfKnownCaches() : cleaners(of: present)
     if cleaners.isEmpty { return Console.complain("No cache of a known tool was found.") }
+    for root in missing { Console.complain("Error: \(root.printable) cannot be found; the other folders are cleaned") }
     try CleanDialogue(options: self, run: CleaningRun(cleaners, limits)).run()
+    if !missing.isEmpty { throw ExitCode.failure }
   }
 
-  var form: ReportPrinter.Form { json ? .json : list ? .list : .summary }
+  private func runJob() throws {
+    // A mistake in the flags is not a problem of one folder.
+    _ = try rules.settings(root: "/")
+    let job = CleanJob(options: self)
+    if begin { return try job.begin() }
+    if end { return try job.end() }
+    guard record else { return try job.wrapCommand() }
+    var recorder = JobRecorder(self)
+    try recorder.run()
+  }
+
+  static func checkProcessLimits() throws(CommandFailure) {
+    try ProcessLimits.require(addressSpaceMiB: addressSpaceMiB)
+    try ProcessLimits.require(openFiles: minOpenFiles)
+  }
+
+  var form: ReportPrinter.Form { json ? .json : list ? .list : quiet ? .faults : .summary }
+
+  /// The folders without links in their paths, and each only once.
+  var roots: [String] {
+    folders.filter { !$0.isEmpty }.map(resolvedPath).reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
+  }
+
+  /// The flags that `--begin` keeps for `--end`.
+  var flagsOfRecorder: [String] {
+    let values = rules.folder.exclude.map { "--exclude=\($0)" } + only.map { "--only=\($0)" }
+    return rules.flagsOfEntries + values + (ttl.map { ["--ttl=\($0)"] } ?? []) + (dryRun ? ["--dry-run"] : [])
+  }
+
+  func ttlMilliseconds() throws -> Int64? { try Self.value("--ttl", ttl, "7d", Self.positiveDuration) }
+
+  func timeoutMilliseconds() throws -> Int64 {
+    try Self.value("--timeout", timeout.defaultValueDescription, "6h", Self.positiveDuration) ?? 0
+  }
+
+  private static func positiveDuration(_ text: String) -> Int64? {
+    DurationText.milliseconds(text).flatMap { $0 > 0 ? $0 : nil }
+  }
 
   /// Checks all folders before anything is deleted.
-  func cleaners(of folders: [String]) throws -> [FolderCleaner] {
-    let roots = folders.map(resolvedPath)
-    return try roots.indices.filter { roots.firstIndex(of: roots[$0]) == $0 }.map { index in
-      let root = roots[index]
-      if folders[index].isEmpty { throw CommandFailure("the name of a folder is empty", code: .usage) }
-      if let outer = roots.first(where: { $0 != root && root.path(below: $0) != nil }) {
-        throw CommandFailure("\(root) is inside \(outer): name only one of them", code: .usage)
-      }
-      if let reason = FolderKeeper.explanation(for: root) { throw CommandFailure(reason) }
-      var settings = try rules.settings(root: root)
-      settings.onlyPaths = try only.map { try Self.path($0, in: settings) }
-      return try cleaner(settings)
+  private func cleaners(of roots: [String]) throws -> [FolderCleaner] {
+    try roots.map { root in
+      try Self.refuseNesting(of: root, in: roots)
+      return try cleaner(of: root)
     }
+  }
+
+  static func refuseNesting(of root: String, in roots: [String]) throws(CommandFailure) {
+    guard let outer = roots.first(where: { $0 != root && root.path(below: $0) != nil }) else { return }
+    throw CommandFailure("\(root) is inside \(outer): name only one of them", code: .usage)
+  }
+
+  func cleaner(of root: String) throws -> FolderCleaner {
+    if isJob { try Self.checkProcessLimits() }
+    if let keeper = FolderKeeper(of: root) { throw CommandFailure(keeper.refusal(toClean: root)) }
+    var settings = try rules.settings(root: root)
+    settings.onlyPaths = try only.map { try Self.path($0, in: settings) }
+    return try cleaner(settings)
   }
 
   private func cleanersOfKnownCaches() throws -> [FolderCleaner] {
@@ -104,7 +184,7 @@ package struct CleanCommand: ParsableCommand {
   private func cleaner(_ settings: FolderSettings) throws -> FolderCleaner {
     var settings = settings
     settings.isDryRun = dryRun
-    settings.seesOnlyOpens = !command.isEmpty
+    settings.seesOnlyOpens = isJob
     let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
     cleaner.detail = list ? .everything : json ? .decisions : .totals
     return cleaner

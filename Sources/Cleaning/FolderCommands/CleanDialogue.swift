@@ -23,7 +23,7 @@ struct CleanDialogue {
     var resultForm = options.form
     if options.dryRun || !options.yes {
       ProgressLine.show { cleaning.preview(awaitsApproval: !options.dryRun) }
-      if options.dryRun { return show(options.form, isDone: false) }
+      if options.dryRun { return show(options.form == .faults ? .summary : options.form, isDone: false) }
       guard cleaners.contains(where: \.report.deletesAnything) else { return try finish(resultForm) }
       try ask()
       if resultForm == .summary { resultForm = .headline }
@@ -47,7 +47,7 @@ struct CleanDialogue {
     if options.json {
       show(.summary, isDone: false, write: Console.complain)
     } else {
-      show(options.form, isDone: false)
+      show(options.list ? .list : .summary, isDone: false)
     }
     guard Console.asks("Delete them for good?") else {
       throw CommandFailure("nothing was deleted; answer y, or give --yes to delete without the question")
@@ -57,7 +57,7 @@ struct CleanDialogue {
 
   private func show(_ form: ReportPrinter.Form, isDone: Bool, write: @escaping (String) -> Void = Console.say) {
     ReportPrinter(form, write: write).show(cleaners, isDone: isDone)
-    if cleaners.count > 1, form != .json {
+    if cleaners.count > 1, form != .json, form != .faults {
       let sum = cleaners.reduce(into: CleaningReport.Amount()) { $0 += $1.report.deleted }
       write("Together: \(isDone ? "deleted" : "would delete") \(sum.text("entry"))")
     }
@@ -67,6 +67,9 @@ struct CleanDialogue {
         Console.complain("Warning: \(warning.printable)")
       }
     }
+    for warning in options.rules.folder.warningsOfIdlePatterns(after: cleaners) { Console.complain(warning.printable) }
+    guard !isDone else { return }
+    for shortfall in cleaning.shortfalls { Console.complain("Warning: \(shortfall.sentence.printable)") }
   }
 
   private func finish(_ form: ReportPrinter.Form) throws {
@@ -100,7 +103,8 @@ struct CleanDialogue {
     guard missingBytes > 0 else { return nil }
     let cause =
       cleaning.hasFreedLittle
-      ? "the deletions have freed little: look for snapshots and links" : "other files fill it, or \(rest)"
+      ? "the deletions have freed little: look for snapshots and links"
+      : "other files fill it, or \(rest), or was used in the last minutes"
     return "the disk of \(root) lacks \(Figures.bytes(missingBytes)); \(cause)"
   }
 }

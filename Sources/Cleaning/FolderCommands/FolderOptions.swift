@@ -1,5 +1,6 @@
 import ArgumentParser
 import CommandSupport
+import FolderCleaner
 import FolderCore
 import FolderIO
 
@@ -45,6 +46,21 @@ package struct FolderOptions: ParsableArguments, Sendable {
     return words + (ignoresTimes ? ["--ignore-atime"] : [])
   }
 
+  /// A warning for each `--exclude` that has protected nothing in any of these folders.
+  package func warningsOfIdlePatterns(in folders: [(settings: FolderSettings, matched: Set<String>)]) -> [String] {
+    let idle = exclude.filter { text in
+      folders.allSatisfy { $0.matched.isDisjoint(with: $0.settings.patterns(ofExclusion: text)) }
+    }
+    return (folders.isEmpty ? [] : idle).map {
+      "Warning: --exclude \($0.shellWord) matches nothing that could be deleted. A name such as `app` matches at any depth, "
+        + "and a path such as `src/app` begins in the cache's folder."
+    }
+  }
+
+  package func warningsOfIdlePatterns(after cleaners: [FolderCleaner]) -> [String] {
+    warningsOfIdlePatterns(in: cleaners.map { ($0.folder.rules.settings, $0.report.matchedPatterns) })
+  }
+
   /// Sets what the flags say. `others` are further settings by name.
   package func apply(to settings: inout FolderSettings, with others: [(key: String, value: String)] = [])
     throws(FolderSettings.Problem)
@@ -85,6 +101,13 @@ struct CleaningOptions: ParsableArguments {
 
   /// The flags that the user has given.
   var words: [String] { folder.words + set.flatMap { ["--set", $0] } }
+
+  /// The flags that decide what the entries are, each as one word.
+  var flagsOfEntries: [String] {
+    let values =
+      [folder.unit.given.map { "--unit=\($0)" }].compactMap(\.self) + folder.include.map { "--include=\($0)" }
+    return values + set.map { "--set=\($0)" } + (folder.ignoresTimes ? ["--ignore-atime"] : [])
+  }
 
   /// The folders of the user's watches are excluded, because only those know their pins.
   func settings(root: String) throws(CommandFailure) -> FolderSettings {

@@ -11,13 +11,10 @@ package struct LeaseholdLite: ParsableCommand {
 
   /// Runs the command that the arguments of the process name.
   package static func runCommandLine() {
+    Invocation.noteBlockedSignals()
     do {
-      var command = try parseAsRoot(Array(Invocation.arguments().dropFirst()))
+      var command = try parseSuggesting(Array(Invocation.arguments().dropFirst()))
       try command.run()
-    } catch let failure as CommandFailure {
-      failure.exit()
-    } catch {
-      exit(withError: error)
-    }
+    } catch { exitPrinting(error) }
   }
 }

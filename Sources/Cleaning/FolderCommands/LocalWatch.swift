@@ -12,6 +12,8 @@ package struct LocalWatch: Sendable {
     case root, identity
     /// Exists once the user has agreed to deletions.
     case agreed
+    /// The `Mount.identity` on which the user has agreed to them.
+    case fileSystem = "file-system"
     case flags = "leasehold.yaml"
     /// A sentence for `why`.
     case firstPass = "first-pass"
@@ -41,6 +43,22 @@ package struct LocalWatch: Sendable {
   package var apiPath: String { "\(dataDirectory)/api.sock" }
   package var address: String { "unix:\(apiPath)" }
   package var root: String? { self[.root] }
+
+  package var isRunning: Bool { (try? LocalSocket.connected(to: apiPath).descriptor) != nil }
+
+  /// Says that it has stopped, and what to type.
+  package var absence: String {
+    let start = self[.unit].map { "systemctl --user start \($0.shellWord)" } ?? command
+    return "\(root ?? cache) is not being watched: start it again with `\(start)`"
+  }
+
+  /// The command of its last start.
+  package var command: String {
+    (["leasehold", "watch", root ?? cache] + (storedSettings?.flags ?? [])).map(\.shellWord).joined(separator: " ")
+  }
+
+  /// Nil before the first start.
+  package var storedSettings: WatchSettings? { self[.flags].map(WatchSettings.init(stored:)) }
 
   package func path(_ file: File) -> String { "\(dataDirectory)/\(file.rawValue)" }
   package subscript(file: File) -> String? { try? WholeFile.text(path(file), maxBytes: Limits.maxConfigFileBytes) }

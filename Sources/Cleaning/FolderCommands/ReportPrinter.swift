@@ -8,6 +8,8 @@ package struct ReportPrinter {
   package enum Form {
     /// Only the totals, for a result whose preview the user has just read.
     case headline
+    /// Only what could not be read or deleted.
+    case faults
     case summary
     /// The totals, and then every entry.
     case list
@@ -34,6 +36,7 @@ package struct ReportPrinter {
     let debrisLines = report.debrisCount > 0 ? [debris] : []
     switch form {
     case .headline: return [text.headline(isDone: isDone)] + debrisLines + text.singlePathLines
+    case .faults: return report.kept.hasFault ? text.singlePathLines : []
     case .summary: return [text.headline(isDone: isDone)] + text.deletionLines + debrisLines + text.keptLines
     case .list: return [text.headline(isDone: isDone)] + text.listLines + debrisLines
     case .json: return [Self.json(report, text, isDone: isDone)]

@@ -21,6 +21,7 @@ package struct ScanCommand: ParsableCommand {
   package init() {}
 
   package func run() throws {
+    try CleanCommand.checkProcessLimits()
     var search = CacheSearch(rules)
     var hasFailed = false
     if folders.isEmpty { try search.addUsualPlaces() }

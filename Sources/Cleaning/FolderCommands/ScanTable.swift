@@ -55,9 +55,13 @@ struct ScanTable {
     if let idleBytes = row.idleBytes {
       let bar = (0..<Self.barWidth).map { Self.shade(of: $0, idleBytes: idleBytes, ofBytes: row.bytes) }
       unused = row.seesReads ? [Figures.bytes(idleBytes[0]), String(bar)] : ["?", "noatime"]
+      if row.isMostlyUnlisted, idleBytes[0] == 0 { unused = ["?", ""] }
     }
     var advice = row.advice.isEmpty ? "kept: \(row.reason ?? "nothing shows that it is a cache")" : row.advice
     if let target = row.target { advice = Self.command(target.words(with: flags), home: home) }
+    if row.target != nil, row.isMostlyUnlisted, row.unlistedBytes >= ReportText.trifleBytes {
+      advice += "  # its profile does not know \(Figures.bytes(row.unlistedBytes)) of it"
+    }
     return [row.tool ?? "(\(row.kind))", short(row.place).printable, Figures.bytes(row.bytes)] + unused + [
       advice.printable
     ]
@@ -85,15 +89,10 @@ struct ScanTable {
   static func command(_ words: [String], home: String? = nil) -> String {
     let arguments = words.map { word in
       guard word.hasPrefix("/"), let inner = home.flatMap(word.path(below:)), !inner.isEmpty else {
-        return quoted(word)
+        return word.shellWord
       }
-      return "~/" + quoted(inner)
+      return "~/" + inner.shellWord
     }
-    return ([quoted(Invocation.programName), "clean"] + arguments).joined(separator: " ")
-  }
-
-  private static func quoted(_ word: String) -> String {
-    let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "/._-=+@".contains($0) }
-    return isPlain ? word : "'\(word.replacing("'", with: "'\\''"))'"
+    return ([Invocation.programName.shellWord, "clean"] + arguments).joined(separator: " ")
   }
 }

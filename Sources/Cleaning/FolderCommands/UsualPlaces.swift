@@ -7,8 +7,9 @@ import ToolProfiles
 /// The folders that `scan` looks at when the user names none. All exist, and have no link in their paths.
 struct UsualPlaces {
   private static let defaults: [Substring: String] = [
-    "$XDG_CACHE_HOME": "~/.cache", "$XDG_DATA_HOME": "~/.local/share",
+    "$XDG_CACHE_HOME": "~/.cache", "$XDG_DATA_HOME": "~/.local/share", "$XDG_CONFIG_HOME": "~/.config",
   ]
+  private static let maxSettingsBytes = 1 << 20
 
   let cacheHome: String?
   /// The places of the profiles, without those inside the cache home or inside another.
@@ -17,8 +18,9 @@ struct UsualPlaces {
   let others: [String]
 
   init() {
-    let cacheHome = Self.expand("$XDG_CACHE_HOME")
-    let all = Set(Profile.all.flatMap(\.places).compactMap(Self.expand))
+    let cacheHome = Self.expand("$XDG_CACHE_HOME").first
+    let configured = Profile.all.flatMap(\.placeSettings).flatMap(Self.places)
+    let all = Set((Profile.all.flatMap(\.places) + configured).flatMap(Self.expand))
     let ofTools = all.filter { place in
       let isInCacheHome = cacheHome.flatMap(place.path(below:)) != nil
       return !isInCacheHome && !all.contains { $0 != place && place.path(below: $0) != nil }
@@ -34,18 +36,32 @@ struct UsualPlaces {
 
   var all: [String] { ofTools + others + [cacheHome].compactMap(\.self) }
 
-  /// Nil if the variable is not set, or the folder does not exist.
-  private static func expand(_ place: String) -> String? {
+  /// The existing paths that a place stands for. A variable may have a list, or one path with a comma in it.
+  private static func expand(_ place: String) -> [String] {
     let first = place.prefix { $0 != "/" }
-    guard first == "~" || first.hasPrefix("$") else { return realPath(place) }
-    let value = getenv(first == "~" ? "HOME" : String(first.dropFirst())).map { String(cString: $0) }
-    let start = value?.isEmpty == false ? value : defaults[first].flatMap(expand)
-    return start.flatMap { realPath($0 + place.dropFirst(first.count)) }
+    guard first == "~" || first.hasPrefix("$") else {
+      return place.hasPrefix("/") ? [realPath(place)].compactMap(\.self) : []
+    }
+    let name = first == "~" ? "HOME" : String(first.filter { !"${}".contains($0) })
+    let value = getenv(name).map { String(cString: $0) } ?? ""
+    let starts = value.isEmpty ? defaults[first].map(expand) ?? [] : members(ofList: value)
+    return starts.compactMap { realPath($0 + place.dropFirst(first.count)) }
+  }
+
+  private static func members(ofList text: String) -> [String] {
+    realPath(text) != nil ? [text] : text.split { $0 == ":" || $0 == "," }.map(String.init)
+  }
+
+  /// The places that the tool's settings name. A file that cannot be read names none, as the tool would tell its user.
+  private static func places(by setting: PlaceSetting) -> [String] {
+    let texts = setting.files.flatMap(expand).compactMap { try? WholeFile.text($0, maxBytes: maxSettingsBytes) }
+    let lines = texts.flatMap { $0.split(whereSeparator: \.isNewline) }
+    return lines.compactMap { setting.value(in: $0) }.flatMap(members(ofList:)).map { $0 + setting.suffix }
   }
 
   /// A link may lead anywhere, so it is not followed.
   private static func subfolders(of place: String) -> [(name: String, path: String)] {
-    guard let path = expand(place), let root = try? FolderRoot(path: path) else { return [] }
+    guard let path = expand(place).first, let root = try? FolderRoot(path: path) else { return [] }
     let names = root.names(in: []).filter { (try? root.status($0))?.isFolder == true }
     return names.map { ($0.pathText, root.shown($0)) }
   }

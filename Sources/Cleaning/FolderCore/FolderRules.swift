@@ -97,7 +97,8 @@ package final class FolderRules: Sendable {
       let role = tool.role(of: path, isFolder: false) { _ in false }
       guard role.tool != nil else { return role }
       if isExcluded(path, isFolder: false) { return .leftOut(.excluded) }
-      return needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
+      let unit = awaitsRecentUnits ? tool.part(at: tool.inner(path), isFolder: false) { _ in false }?.unit : nil
+      return unit?.isRecent == true || needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
     }
   }
 
@@ -136,6 +137,7 @@ package final class FolderRules: Sendable {
       if isTagged, knowsTools, ToolFolder(at: path, in: catalog, has: has) != nil { return .holdsCache }
     }
     if entry.tool == nil, hasDirectories { return nil }
+    if awaitsRecentUnits, entry.unit?.isRecent == true { return .needsConsent }
     return needsConsent(entry.key, wasKept: isCheckout || !isOrdinary) ? .needsConsent : nil
   }
 
@@ -154,6 +156,10 @@ package final class FolderRules: Sendable {
     return !settings.keepsFolders && !programFiles.contains(path) && !programFiles.contains(path + [slash])
   }
 
+  private var awaitsRecentUnits: Bool {
+    settings.tools == .auto && (settings.predatesRecentUnits || settings.predatesProfiles)
+  }
+
   /// Whether only a profile makes this entry deletable, and nobody has asked for that.
   private func needsConsent(_ key: FolderPath, wasKept: Bool) -> Bool {
     guard settings.tools == .auto else { return false }
@@ -168,6 +174,11 @@ package final class FolderRules: Sendable {
   package func isExcluded(_ path: FolderPath, isFolder: Bool) -> Bool {
     guard !settings.excluded.isEmpty, matches(settings.excluded, path, isFolder: isFolder) else { return false }
     return includeWins ? !isFolder && !isIncluded(path) : true
+  }
+
+  /// The patterns of `exclude` that match this path.
+  package func exclusions(of path: FolderPath, isFolder: Bool) -> [String] {
+    settings.excluded.filter { matches([$0], path, isFolder: isFolder) }
   }
 
   private func isIncluded(_ path: FolderPath) -> Bool { matches(settings.included, path, isFolder: false) }

@@ -79,6 +79,8 @@ package struct FolderSettings: Hashable, Sendable {
   package var tools = Tools.auto
   /// The folder may have been kept by a release without profiles.
   package var predatesProfiles = false
+  /// The same for a release without the units that are marked as recent.
+  package var predatesRecentUnits = false
   package var ignoresTimes = false
   /// Leaves out the folders below the root that have a trash, because their pins are not known here.
   package var sparesKeptFolders = false

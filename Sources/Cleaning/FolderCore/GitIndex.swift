@@ -7,6 +7,10 @@ package struct GitIndex {
   private static let hashSizes = [20, 32]
 
   private var paths: [FolderPath] = []
+  /// The lengths of the files when git has last looked at them.
+  private var sizes: [UInt32] = []
+  /// Whether `git add` has changed it since the last checkout or commit.
+  package private(set) var hasStagedChanges = false
   /// The file beside a split index that has its other paths.
   package private(set) var sharedName: String?
 
@@ -17,6 +21,8 @@ package struct GitIndex {
     else { return nil }
     self = index
   }
+
+  package var sizesByPath: [FolderPath: UInt32] { Dictionary(zip(paths, sizes)) { first, _ in first } }
 
   /// Whether git tracks this folder or something below it. A sparse index has whole folders, with a slash at the end.
   package func tracks(below folder: FolderPath) -> Bool {
@@ -33,7 +39,9 @@ package struct GitIndex {
     let (version, count) = (try number(4), try number(4))
     try require((2...4).contains(version))
     for _ in 0..<count {
-      let start = try take(Self.statusBytes + hashBytes).startIndex
+      let start = try take(Self.statusBytes - 4).startIndex
+      sizes.append(UInt32(try number(4)))
+      _ = try take(hashBytes)
       let flags = try number(2)
       if flags & 0x4000 != 0 { _ = try take(2) }
       var path: FolderPath = []
@@ -52,6 +60,8 @@ package struct GitIndex {
       let (name, content) = (String(decoding: try take(4), as: UTF8.self), try take(number(4)))
       // An extension with a capital letter is optional.
       try require(name.first?.isUppercase == true || name == "link" || name == "sdir")
+      // The cached tree of the top folder has the count -1 when it is out of date.
+      if name == "TREE" { hasStagedChanges = content.starts(with: "\0-1".utf8) }
       guard name == "link", content.prefix(hashBytes).contains(where: { $0 != 0 }) else { continue }
       sharedName =
         "sharedindex." + content.prefix(hashBytes).map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()

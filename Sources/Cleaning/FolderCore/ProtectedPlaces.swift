@@ -57,6 +57,15 @@ package struct ProtectedPlaces: Sendable {
     return tree.map { "among the personal files in \($0)" }
   }
 
+  /// Whether programs are installed here, with the packages and environments that they need.
+  package func isAmongPrograms(_ path: String) -> Bool {
+    let inHome = homes.lazy.compactMap(path.path(below:)).first
+    let names = (inHome ?? path).lowercased().split(separator: "/").dropLast()
+    if names.contains(where: { $0.contains("cache") || $0.hasSuffix("virtualenvs") }) { return false }
+    guard let first = names.first, !first.hasSuffix("envs") else { return false }
+    return inHome == nil ? ["opt", "usr", "snap"].contains(first) : first.hasPrefix(".") || first == "applications"
+  }
+
   /// `.ssh` and its like are personal in any place, because the home of a service or of another machine's user is not known.
   /// A folder in them that is called a cache may be one, as `.kube/cache` is.
   private static func personalFolder(above root: FolderPath) -> String? {

@@ -24,11 +24,11 @@ package final class Membership: Sendable, Equatable {
     unit?.idleReads.contains { path.suffix($0.utf8.count).elementsEqual($0.utf8) } == true
   }
 
-  /// The lock files. They may be above the root.
+  /// The lock files. They may be above the root, and their last names may have a `*`.
   package var locks: [FolderPath] {
     guard let tool, let unit else { return [] }
     let captures = unit.keyPattern?.captures(in: tool.inner(key)) ?? [:]
-    return unit.locks.map { tool.outer($0.filled(with: captures).path) }
+    return unit.locks.map { tool.outer($0.starred(with: captures)) }
   }
 }
 
@@ -40,6 +40,8 @@ package final class ToolFolder: Sendable, Equatable {
   package let path: FolderPath
   /// The root's path in this folder, if it lies inside.
   private let rootInside: FolderPath
+  /// Why only the units of this build folder can go; nil if all of it can.
+  private let reasonToKeepRest: String?
 
   /// `has` says whether the folder has a sign.
   package init?(at path: FolderPath, rootInside: FolderPath = [], in catalog: ProfileCatalog, has: (String) -> Bool) {
@@ -48,14 +50,27 @@ package final class ToolFolder: Sendable, Equatable {
     layout = found.layout
     self.path = path
     self.rootInside = rootInside
+    reasonToKeepRest = nil
   }
 
+  private init(_ other: ToolFolder, reasonToKeepRest: String) {
+    profile = other.profile
+    layout = other.layout
+    path = other.path
+    rootInside = other.rootInside
+    self.reasonToKeepRest = reasonToKeepRest
+  }
+
+  package func keepingAllButUnits(because reason: String) -> ToolFolder { ToolFolder(self, reasonToKeepRest: reason) }
+
   package static func == (one: ToolFolder, other: ToolFolder) -> Bool {
-    one.path == other.path && one.layout.signs == other.layout.signs
+    one.path == other.path && one.layout.signs == other.layout.signs && one.reasonToKeepRest == other.reasonToKeepRest
   }
 
   /// The entry that a build folder is. The root itself never goes.
-  package var whole: Membership? { path.isEmpty ? nil : layout.whole.map { Membership(path, tool: self, unit: $0) } }
+  package var whole: Membership? {
+    path.isEmpty || reasonToKeepRest != nil ? nil : layout.whole.map { Membership(path, tool: self, unit: $0) }
+  }
   /// Whether the profile leaves all of the folder to its tool.
   package var hasNoEntries: Bool { layout.whole == nil && layout.units.isEmpty }
   package var hasPointers: Bool { layout.units.contains { $0.pointers != nil } }
@@ -107,6 +122,7 @@ package final class ToolFolder: Sendable, Equatable {
   }
 
   private func remainder(isFolder: Bool) -> Protection {
+    if let reasonToKeepRest { return .irreplaceable(reasonToKeepRest) }
     if layout.whole != nil, layout.units.isEmpty { return .partOutside(tool: profile.name) }
     return .notAUnit(tool: profile.name, cleaner: isFolder || hasNoEntries ? profile.ownCleaner : nil)
   }

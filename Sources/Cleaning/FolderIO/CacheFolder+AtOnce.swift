@@ -54,17 +54,15 @@ extension CacheFolder {
   }
 
   private func removeUnit(_ entry: FolderEntry, _ request: DeletionRequest) -> KeepReason? {
-    let name = FolderRules.leftoverPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
-    switch remove(entry.path, request, as: name) {
-    case .stays(let facts): return facts.verdict.reason
-    case .absent, .unlinked: return nil
-    case .moved(let moved): return Self.trashNames(of: moved, name).compactMap { discardLeftover(Array($0.utf8)) }.first
-    }
+    guard case .stays(let facts) = remove(entry.path, request, as: "") else { return nil }
+    return facts.verdict.reason
   }
 
   /// Deletes a directory that was renamed for its deletion. Returns why it stays, or nil.
   package func discardLeftover(_ path: FolderPath) -> KeepReason? {
-    do { _ = try trash?.discard(path.pathText) } catch { return .undeletable(error.reason) }
+    do { try trash?.discardLeftover(path.pathText) } catch {
+      return error.isAbsence ? nil : .undeletable(error.description)
+    }
     return nil
   }
 }

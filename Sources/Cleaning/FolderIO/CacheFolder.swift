@@ -24,6 +24,10 @@ package final class CacheFolder {
   package var isReported = true
   /// Whether a pin covers a part of an entry.
   package var hasPin: (FolderEntry) -> Bool = { _ in false }
+  /// Says why another directory that has taken the root's path must not be cleaned; nil if it may.
+  package var objection: (FolderRoot) -> FolderError? = { _ in nil }
+  /// False for `clean`, which deletes in place.
+  private var wantsTrashFolder = false
   private var scan: (links: LinkTable, kept: KeptPaths)?
   var openFiles = OpenFiles()
   private var pastSweeps = PastSweeps()
@@ -52,8 +56,23 @@ package final class CacheFolder {
     return try FolderRoot(path: settings.root)
   }
 
-  /// Makes the trash, without which nothing is deleted.
-  package func beginDeleting() throws(FolderError) { if !rules.settings.isDryRun { trash = try Trash(in: root) } }
+  /// Nothing is deleted before this call. It makes the trash, which also marks the folder as kept.
+  package func beginDeleting() throws(FolderError) {
+    guard !rules.settings.isDryRun else { return }
+    wantsTrashFolder = true
+    trash = try Trash(in: root)
+    try trash?.makeFolder()
+  }
+
+  /// Makes a trash that another program has removed again, once the folder is in use and nobody is emptying it.
+  package func restoreTrash() {
+    guard let trash, !trash.hasFolder, let tracker, tracker.extent.files > 0, tracker.isCalm else { return }
+    // The next deletion tries again, and reports its own failure.
+    do { try trash.makeFolder() } catch { return }
+  }
+
+  /// Whether another program is deleting the files. A deletion or a new name in the trash could make that program fail.
+  package var isBeingEmptied: Bool { tracker?.isBeingEmptied == true }
 
   /// The next scan watches the folders.
   @discardableResult
@@ -72,10 +91,12 @@ package final class CacheFolder {
   /// Opens the root or the trash again if another directory has taken its path.
   package func reopenIfReplaced() throws(FolderError) {
     if !root.isCurrent {
-      root = try Self.open(rules.settings)
+      let replacement = try Self.open(rules.settings)
+      if let error = objection(replacement) { throw error }
+      root = replacement
       (tracker, links, finder) = (nil, LinkTable(), EntryFinder(root, rules))
     }
-    if let trash, trash.root !== root || !trash.exists { try beginDeleting() }
+    if let trash, trash.root !== root || !trash.isCurrent { self.trash = try Trash(in: root) }
   }
 
   package var lastSweep: SweepFilter.Sweep? {
@@ -125,6 +146,8 @@ package final class CacheFolder {
     return facts
   }
 
+  package var hasFailedDeletions: Bool { !failures.isEmpty }
+
   /// Whether a size limit need not try this entry, however long it has been unused.
   package func isStuck(_ entry: FolderEntry) -> Bool {
     var facts = EntryFacts(entry, DeletionRequest(.space, lastUseMilliseconds: .max), now: 0)
@@ -147,6 +170,7 @@ package final class CacheFolder {
   private func isHeld(_ entry: FolderEntry) -> Bool {
     let isWorkplace = entry.membership.map { $0.tool == nil || $0.isBuildFolder } == true
     openFiles.refresh(isUrgent: isWorkplace && trash != nil)
+    if openFiles.hasProgram(needing: entry, in: root) { return true }
     let files = openFiles
     guard entry.membership != nil else {
       return (try? root.status(entry.path)).map { files.contains(entry.path, $0, in: root) } ?? false
@@ -231,6 +255,18 @@ package final class CacheFolder {
       defer { extendLifetime(place) }
       try trash.unlink(place.name, in: place.folder, stat(place.name, in: place.folder))
       if !rules.droppableFolders(of: entry).isEmpty { EmptiedFolders.remove(pointer.parentPath, in: root) }
+    }
+    return try move(entry, to: trash, as: name, &facts)
+  }
+
+  private func move(_ entry: FolderEntry, to trash: Trash, as name: String, _ facts: inout EntryFacts)
+    throws(SystemError) -> Removal
+  {
+    if wantsTrashFolder {
+      do { try trash.makeFolder() } catch {
+        facts.entry.obstacle = error.description
+        return .stays(facts)
+      }
     }
     var isInTrash = false
     let parts = zip(Self.trashNames(of: entry, name), entry.membership == nil ? [entry.path] : entry.parts.map(\.path))

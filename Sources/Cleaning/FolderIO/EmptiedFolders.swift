@@ -18,11 +18,11 @@ package struct EmptiedFolders {
   /// Takes over the records of earlier runs.
   package init(in trash: Trash) {
     self.trash = trash
-    guard let listing = try? trash.root.list(Trash.path) else { return }
+    guard let folder = trash.folder, let listing = try? trash.root.list(Trash.path) else { return }
     var target = [CChar](repeating: 0, count: Int(PATH_MAX))
     while let name = try? listing.next() {
-      guard name.nameBytes.starts(with: Self.recordPrefix.utf8), let status = try? stat(name, in: trash.descriptor),
-        case let count = readlinkat(trash.descriptor, name, &target, Int(PATH_MAX)), count > 0
+      guard name.nameBytes.starts(with: Self.recordPrefix.utf8), let status = try? stat(name, in: folder),
+        case let count = readlinkat(folder, name, &target, Int(PATH_MAX)), count > 0
       else { continue }
       folders[target[..<count].map { UInt8(truncatingIfNeeded: $0) }] = (String(cString: name), status.times.changed)
     }
@@ -36,7 +36,8 @@ package struct EmptiedFolders {
     looked.earliest = min(looked.earliest, now)
     let record = folders[path]?.record ?? Self.recordPrefix + String(pathHash(path), radix: 16)
     // If the record cannot be written (the path is too long, the disk is full), only this run knows about the folder.
-    if folders.updateValue((record, now), forKey: path) == nil { _ = symlinkat(path.cString, trash.descriptor, record) }
+    let isNew = folders.updateValue((record, now), forKey: path) == nil
+    if isNew, let folder = trash.folder { _ = symlinkat(path.cString, folder, record) }
   }
 
   /// Removes the empty folders whose grace period is over. Returns their number.
@@ -48,7 +49,7 @@ package struct EmptiedFolders {
       folders[path]?.movedAt = min(now, folder.movedAt)
       guard now - folder.movedAt >= graceMilliseconds else { continue }
       count += Self.remove(path, in: trash.root)
-      unlinkat(trash.descriptor, folder.record, 0)
+      if let records = trash.folder { unlinkat(records, folder.record, 0) }
       folders[path] = nil
     }
     looked = (now, folders.values.reduce(now) { min($0, $1.movedAt) })

@@ -8,6 +8,8 @@ struct FileIdentity: Hashable {
 }
 
 extension stat {
+  private static let maxAheadMilliseconds = 365 * FileTimes.dayMilliseconds
+
   /// Follows no link.
   init(_ name: UnsafePointer<CChar>, in folder: Int32) throws(SystemError) {
     self.init()
@@ -28,6 +30,13 @@ extension stat {
     var times = FileTimes(
       modified: milliseconds(st_mtim), accessed: milliseconds(st_atim), changed: milliseconds(st_ctim),
       isReadSinceChange: isRead(after: st_mtim) && isRead(after: st_ctim))
+    // Bazel dates its files ten years ahead. A read would have replaced that time.
+    if times.accessed - Self.maxAheadMilliseconds > times.changed,
+      times.accessed - Self.maxAheadMilliseconds > wallMilliseconds()
+    {
+      times.accessed = times.changed
+      times.isReadSinceChange = false
+    }
     // The kernel records a write to the nanosecond, and a copy keeps that time. Archives have whole seconds.
     if st_mtim.tv_nsec == 0 { times.unpacked = times.changed }
     return times

@@ -100,7 +100,9 @@ final class FolderListing {
 
   /// False if the folder certainly lacks the first name of this sign. It spares a system call. Call it before `next`.
   func mayHave(_ path: String) -> Bool {
-    guard isAtEnd, let first = path.utf8.first, first != UInt8(ascii: "=") else { return true }
+    guard isAtEnd, let first = path.utf8.first, first != UInt8(ascii: "="), first != UInt8(ascii: "*") else {
+      return true
+    }
     if first == UInt8(ascii: "."), path.hasPrefix("../") { return true }
     guard initials & Self.bit(first) != 0 else { return false }
     return path.withCString { wanted in

@@ -5,8 +5,7 @@ import ToolProfiles
 
 /// Gives the rules what they have to know of a folder's content.
 extension FolderRoot {
-  private static let maxStampBytes = 4 << 20
-  private static let maxScriptBytes = 64 << 10
+  static let star = UInt8(ascii: "*")
   /// How far below its folder a sign may lie.
   static let signDepth = 4
   /// How far above the root the index of a store is looked for.
@@ -14,21 +13,35 @@ extension FolderRoot {
 
   /// Whether a folder has this sign: see `Layout.signs`. A cache tag counts only if it is valid.
   func has(_ sign: String, in folder: FolderPath) -> Bool {
+    if sign.hasPrefix("../=") { return has(String(sign.dropFirst("../".count)), in: folder.appending(name: "..".utf8)) }
     if sign.utf8.first == UInt8(ascii: "=") {
       let isBelow = !folder.isEmpty && folder.last != UInt8(ascii: ".")
-      if isBelow, folder.count - folder.nameStart != sign.utf8.count - 1 { return false }
-      return (isBelow ? folder : Array(resolvedPath(shown(folder)).utf8)).lastName.elementsEqual(sign.utf8.dropFirst())
+      return Self.name(
+        isBelow ? folder.lastName : Array(resolvedPath(shown(folder)).utf8).lastName, fits: sign.utf8.dropFirst())
     }
-    if let star = sign.utf8.firstIndex(of: UInt8(ascii: "*")) {
-      let rest = sign.utf8[star...].dropFirst()
-      return names(in: folder).contains {
-        $0.starts(with: sign.utf8[..<star]) && !lacks(folder.appending(name: $0) + rest)
-      }
-    }
+    if sign.utf8.contains(Self.star) { return !paths(matching: FolderPath(sign.utf8), in: folder).isEmpty }
     let (path, signature) = (folder.appending(name: sign.utf8), FolderRules.cacheTagSignature.utf8)
     guard let status = try? stat(path.cString, in: descriptor) else { return false }
     return sign != FolderRules.cacheTag
       || status.isFile && (try? head(of: path, maxBytes: signature.count))?.elementsEqual(signature) == true
+  }
+
+  /// The existing paths of this pattern, each of whose names may have one `*`.
+  func paths(matching pattern: FolderPath, in folder: FolderPath) -> [FolderPath] {
+    let candidates = pattern.names.reduce([folder]) { folders, name in
+      guard name.contains(Self.star) else { return folders.map { $0.appending(name: name) } }
+      return folders.flatMap { folder in
+        names(in: folder).filter { Self.name($0[...], fits: name) }.map(folder.appending)
+      }
+    }
+    return candidates.filter { !lacks($0) }
+  }
+
+  static func name(_ name: ArraySlice<UInt8>, fits pattern: some Collection<UInt8>) -> Bool {
+    guard let star = pattern.firstIndex(of: Self.star) else { return name.elementsEqual(pattern) }
+    let ending = pattern[star...].dropFirst()
+    return name.count >= pattern.count - 1 && name.starts(with: pattern[..<star])
+      && name.suffix(ending.count).elementsEqual(ending)
   }
 
   /// Whether a tool's folder above this one may be recognised by it.
@@ -58,11 +71,14 @@ extension FolderRoot {
     if folder.isEmpty, role.protection == nil { role = roleOfRoot(own: role, probe) }
     switch role {
     case _ where role == above || !readsStamps: return role
-    case .inTool(let tool): return tool.layout.whole.flatMap { veto(folder, $0, isInSources: true) } ?? role
+    case .inTool(let tool): return tool.path == folder ? roleOfBuildFolder(tool) ?? role : role
     case .inEntry(let entry) where entry.key == folder || !entry.isBuildFolder:
       let isAtDepth = if case .depth = rules.settings.unit { true } else { false }
       let isMarked = entry.tool == nil && !isAtDepth
-      return veto(folder, entry.unit, isInSources: entry.isBuildFolder || isMarked) ?? role
+      let keeps = entry.unit.map { UnitProbe(root: self, folder: folder, unit: $0) }
+      if let reason = keeps?.reasonToKeep ?? keeps?.missingSource { return .leftOut(.irreplaceable(reason)) }
+      return (entry.isBuildFolder || isMarked ? protectionBySources(of: folder) : nil).map(FolderRules.Role.leftOut)
+        ?? role
     default: return role
     }
   }
@@ -86,8 +102,9 @@ extension FolderRoot {
       let tool = ToolFolder(at: [], rootInside: inside, in: rules.catalog) { has($0, in: ancestor(depth)) }
       guard let tool else { continue }
       // A project may be its own build folder.
-      if let whole = tool.layout.whole, own.tool != nil || veto(ancestor(depth), whole, isInSources: false) != nil {
-        continue
+      if let whole = tool.layout.whole {
+        let probe = UnitProbe(root: self, folder: ancestor(depth), unit: whole)
+        if own.tool != nil || probe.mayBeProject(hasUnits: !tool.layout.units.isEmpty) { continue }
       }
       let isInUnit = (depth..<names.count).contains { last in
         tool.part(at: FolderPath(names: Array(names[depth...last]))[...], isFolder: true) {
@@ -121,37 +138,16 @@ extension FolderRoot {
     FolderPath(names: Array(repeating: Array("..".utf8), count: levels))
   }
 
-  /// Leaves out a directory that cannot be fetched or built again.
-  private func veto(_ folder: FolderPath, _ unit: Unit?, isInSources: Bool) -> FolderRules.Role? {
-    if unit?.keeps.contains(where: { holds($0, in: folder) }) == true { return .leftOut(.irreplaceable) }
-    guard isInSources, !folder.isEmpty else { return nil }
-    return Checkouts.protection(of: resolvedPath(path).utf8 + [slash] + folder).map(FolderRules.Role.leftOut)
+  /// The role of a build folder that has units, or is the root. Nil if it can be deleted whole.
+  private func roleOfBuildFolder(_ tool: ToolFolder) -> FolderRules.Role? {
+    guard let whole = tool.layout.whole, !tool.path.isEmpty else { return nil }
+    let probe = UnitProbe(root: self, folder: tool.path, unit: whole)
+    if let protection = protectionBySources(of: tool.path) { return .leftOut(protection) }
+    if let reason = probe.missingSource { return .leftOut(.irreplaceable(reason)) }
+    return probe.reasonToKeep.map { .inTool(tool.keepingAllButUnits(because: $0)) }
   }
 
-  private func holds(_ keep: Unit.Keep, in folder: FolderPath) -> Bool {
-    switch keep {
-    case .ifHas(let name): return has(name, in: folder)
-    case .ifOtherThan(let known): return names(in: folder).contains { !known.contains($0.pathText) }
-    case .ifScriptHasCommands(let name):
-      do {
-        return Self.hasCommands(try head(of: folder.appending(name: name.utf8), maxBytes: Self.maxScriptBytes))
-      } catch {
-        return !error.isAbsence
-      }
-    case .ifFile(let name, let text):
-      let content: [UInt8]
-      do { content = try head(of: folder.appending(name: name.utf8), maxBytes: Self.maxStampBytes) } catch {
-        return !error.isAbsence
-      }
-      let texts = Set([shown(folder), resolvedPath(shown(folder))].map { text.replacing("{self}", with: $0) })
-      return texts.contains { content.filter { $0 != UInt8(ascii: "\r") }.contains(Array($0.utf8)) }
-    }
-  }
-
-  private static func hasCommands(_ script: [UInt8]) -> Bool {
-    script.split(separator: UInt8(ascii: "\n")).contains { line in
-      let first = line.first { $0 > UInt8(ascii: " ") }
-      return first != nil && first != UInt8(ascii: "#")
-    }
+  private func protectionBySources(of folder: FolderPath) -> Protection? {
+    folder.isEmpty ? nil : Checkouts.protection(of: resolvedPath(path).utf8 + [slash] + folder)
   }
 }

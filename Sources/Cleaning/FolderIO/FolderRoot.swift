@@ -7,6 +7,14 @@ import SystemCalls
 package struct FolderError: Error, CustomStringConvertible {
   package let path: String
   package let reason: String
+  /// Nil unless the usual advice for a folder that cannot be opened would be wrong.
+  package let remedy: String?
+
+  package init(path: String, reason: String, remedy: String? = nil) {
+    self.path = path
+    self.reason = reason
+    self.remedy = remedy
+  }
 
   package var description: String { "\(path): \(reason)" }
 }
@@ -52,7 +60,9 @@ package final class FolderRoot: Sendable {
     let descriptor = Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     var status = stat()
     guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
-      throw FolderError(path: path, reason: describe(errno))
+      let isNotText = errno == ENOENT && path.unicodeScalars.contains("\u{fffd}")
+      throw FolderError(
+        path: path, reason: isNotText ? "its path is not valid UTF-8: rename that folder" : describe(errno))
     }
     (self.path, self.descriptor, identity) = (path, descriptor, status.identity)
     mount = Mount(of: descriptor, at: path, device: identity.device)
@@ -149,6 +159,18 @@ package final class FolderRoot: Sendable {
       if own.unlinks.count >= Self.maxUnlinks { own.unlinks = [:] }
       own.unlinks[status.identity.inode] = unlink
     }
+  }
+
+  /// Gives a file of Leasehold's to those who may write to the root, so that their `du`, `tar` and `rm -rf` work. Where the system
+  /// refuses that, the file stays as it is.
+  func shareWithWriters(_ file: Int32, ownerMode: mode_t) {
+    guard let model = try? status([]) else { return }
+    if fchown(file, model.st_uid, model.st_gid) != 0 { fchown(file, .max, model.st_gid) }
+    let groupMode = model.st_mode & S_IWGRP == 0 ? 0 : ownerMode >> 3
+    let othersMode = model.st_mode & S_IWOTH == 0 ? 0 : ownerMode >> 6
+    // In a folder such as /tmp, the users do not trust each other.
+    let isSticky = model.st_mode & S_ISVTX != 0
+    fchmod(file, isSticky ? ownerMode : ownerMode | groupMode | othersMode)
   }
 
   package var space: statvfs? {

@@ -14,14 +14,17 @@ extension FolderSettings {
     return "\(resolvedPath(String(text[..<name.startIndex])))/\(name)".path(below: root) ?? target
   }
 
-  /// Adds what each `exclude` means as a path: an absolute one, or one from the working directory or from the root. Every
-  /// reading protects its files.
+  /// Adds what each `exclude` means as a path. Every reading protects its files.
   package mutating func anchorExcludedPaths() {
-    for text in excluded where text.contains("/") || text == "." || text == ".." {
-      let paths = [text, "\(root)/\(text)"].flatMap { [pathBelowRoot($0), pathBelowRoot($0, followsLink: true)] }
-      for case let path? in paths where !excluded.contains("/" + path) {
-        excluded.append(path.isEmpty ? "*" : "/" + path)
-      }
+    for pattern in excluded.flatMap(patterns(ofExclusion:)) where !excluded.contains(pattern) {
+      excluded.append(pattern)
     }
+  }
+
+  /// The text itself, and what it means as a path: an absolute one, or one from the working directory or from the root.
+  package func patterns(ofExclusion text: String) -> [String] {
+    guard text.contains("/") || text == "." || text == ".." else { return [text] }
+    let paths = [text, "\(root)/\(text)"].flatMap { [pathBelowRoot($0), pathBelowRoot($0, followsLink: true)] }
+    return [text] + paths.compactMap(\.self).map { $0.isEmpty ? "*" : "/" + $0 }
   }
 }

@@ -64,6 +64,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   /// Takes work for other threads, which this walk then skips.
   var queue: WalkQueue?
   package private(set) var debris: [Debris] = []
+  /// The patterns of `exclude` that have protected something.
+  package private(set) var matchedPatterns: Set<String> = []
   /// Where the last file is. It is valid until the next step.
   private(set) var lastFile: (name: UnsafePointer<CChar>, folder: Int32, status: stat)?
   let root: FolderRoot
@@ -192,6 +194,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       entry.protection = role.protection ?? Self.protection(byTypeOf: status)
       if !status.isFile, entry.protection == .symbolicLink, above.isOpenOrPlain { noteDebris(path, isFolder: false) }
     }
+    noteExclusion(of: entry)
     if status.isFile, entry.protection == nil, let level = levels.last {
       level.fileCount += 1
       traces?.correct(&entry, membership, name, in: folder, flag: &level.readFlag)
@@ -251,6 +254,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     ) {
       listing.mayHave($0) && root.has($0, in: path)
     }
+    noteExclusion(of: entry)
     // The deletion of the units in a build folder changes the times of its folders.
     if membership.isBuildFolder, membership.isScattered { entry.times = .none }
     if directory == nil { directory = entry } else { directory?.add(entry) }
@@ -261,7 +265,13 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   private func leftOut(_ folder: FolderEntry) -> FolderEntry? {
     var entry = folder
     entry.placeLength = Int32(entry.path.count)
+    noteExclusion(of: entry)
     return found(entry)
+  }
+
+  private func noteExclusion(of entry: FolderEntry) {
+    guard case .excluded? = entry.protection else { return }
+    matchedPatterns.formUnion(rules.exclusions(of: entry.path, isFolder: entry.isDirectory))
   }
 
   /// Any user may make a dry run, so it ignores the rights if the root itself is closed.

@@ -23,6 +23,8 @@ package struct Mount: Sendable {
   package let recording: FileTimes.Recording
   /// The same for all folders that share their free space. Subvolumes do, and projects with quotas do not.
   package let pool: String
+  /// Stays the same after a reboot, unless the file system is in memory.
+  package let identity: String
   /// The device in the tables of /proc. `stat` shows others on btrfs and on overlays.
   let device: UInt64
   /// Nil on any other file system.
@@ -43,6 +45,16 @@ package struct Mount: Sendable {
     var space = statvfs()
     let flags = fstatvfs(folder, &space) == 0 ? UInt(space.f_flag) : 0
     recording = flags & Self.withoutAccessTimes != 0 ? .never : flags & Self.relative != 0 ? .daily : .always
+    let source = words.drop { $0 != "-" }.dropFirst(2).first ?? ""
+    identity = "\(type) " + Self.name(of: folder, magic: magic, source: source, totalBytes: space.totalBytes)
+  }
+
+  private static func name(of folder: Int32, magic: UInt32, source: String, totalBytes: Int64) -> String {
+    // Each start of a container has another overlay.
+    if magic == overlayMagic { return "of a container" }
+    guard local.contains(magic) else { return source }
+    let id = leasehold_file_system_id(folder)
+    return id == 0 ? "of \(totalBytes) bytes" : String(id, radix: 16)
   }
 
   package var isLocal: Bool { Self.local.contains(magic) }

@@ -26,6 +26,9 @@ package struct OpenFiles {
   /// The tables of these two name the device of the mount.
   private var locked: Set<FileIdentity> = []
   private var mapped: Set<FileIdentity> = []
+  private var processIDs: [Int32] = []
+  /// They are read when a directory first needs them.
+  private var programs: [RunningProgram]?
 
   /// Reads the tables again after a second, or after fifty times as long as that has taken.
   mutating func refresh(isUrgent: Bool = false) {
@@ -46,11 +49,25 @@ package struct OpenFiles {
       guard let number = Int32(String(cString: name)), number != getpid(),
         let descriptors = try? FolderListing(open("/proc/\(number)/fd", FolderRoot.folderFlags))
       else { continue }
+      processIDs.append(number)
       for link in ["../cwd", "../root", "../exe"] { add(link, in: descriptors.descriptor) }
       while let link = try? descriptors.next() { add(link, in: descriptors.descriptor) }
       // `7f00-7f01 r--p 00000000 fe:00 1234 /path`
       let lines = (Mount.table("/proc/\(number)/maps") ?? []).filter { $0.count > 5 }
       mapped.formUnion(Set(lines.map { "\($0[3]):\($0[4])" }).compactMap(Self.identity(numbers:)))
+    }
+  }
+
+  /// Whether a process was started from this directory, or is an interpreter in its project.
+  mutating func hasProgram(needing entry: FolderEntry, in root: FolderRoot) -> Bool {
+    guard entry.isDirectory, let membership = entry.membership else { return false }
+    let running = programs ?? processIDs.compactMap(RunningProgram.init)
+    programs = running
+    let base = resolvedPath(root.path)
+    return entry.parts.contains { part in
+      let folder = "\(base)/\(part.path.pathText)"
+      let project = membership.isBuildFolder ? FolderPath(folder.utf8).parentPath.pathText : nil
+      return running.contains { $0.needs(folder, of: project, interpreters: membership.unit?.interpreters ?? []) }
     }
   }
 

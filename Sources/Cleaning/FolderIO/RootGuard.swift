@@ -67,6 +67,8 @@ package enum RootGuard {
     isCacheHome(folder) || placesAtStart.kind(of: folder, isTagged: true) != nil
   }
 
+  static func isAmongPrograms(_ path: String) -> Bool { placesAtStart.isAmongPrograms(path) }
+
   private static let placesAtStart = places
 
   private static var cacheHomes: [String] {

@@ -11,7 +11,7 @@ final class ToolLocks {
 
   /// Nil if one of them is taken. A tool that has not made its lock file does not hold it.
   init?(_ paths: [FolderPath], in root: FolderRoot) throws(SystemError) {
-    for path in paths {
+    for path in paths.flatMap({ $0.contains(FolderRoot.star) ? root.paths(matching: $0, in: []) : [$0] }) {
       do { files.append(try root.open(path)) } catch { if error.isAbsence { continue } else { throw error } }
       guard files.last.map(Self.take) == true else { return nil }
     }

@@ -3,7 +3,8 @@ import FolderCore
 import Glibc
 import SystemCalls
 
-/// The folder in which deleted entries wait for the end of their grace period.
+/// The folder in which deleted entries wait for the end of their grace period. Without that folder, they are deleted in place,
+/// which needs no free block.
 package final class Trash {
   package enum Restoration: Hashable, Sendable {
     case restored
@@ -31,28 +32,46 @@ package final class Trash {
   /// Nil without a folder.
   package private(set) var index: TrashIndex?
   let root: FolderRoot
-  let descriptor: Int32
+  /// Nil without a folder.
+  private(set) var folder: Int32?
 
-  /// Creates the folder if it is missing.
-  package init(in root: FolderRoot) throws(FolderError) {
-    let exists = mkdirat(root.descriptor, FolderRules.trashName, 0o700) == 0 || errno == EEXIST
-    let descriptor = exists ? openat(root.descriptor, FolderRules.trashName, FolderRoot.folderFlags) : -1
-    guard descriptor >= 0 else {
-      let reason =
-        describe(errno) + (errno == EROFS ? "; under systemd, add ReadWritePaths=\(root.path) to the unit" : "")
-      throw FolderError(path: root.shown(Self.path), reason: reason)
-    }
-    (self.root, self.descriptor, index) = (root, descriptor, TrashIndex(root, folder: descriptor))
+  init(withoutFolderIn root: FolderRoot) { self.root = root }
+
+  /// Opens the folder if it exists.
+  package convenience init(in root: FolderRoot) throws(FolderError) {
+    self.init(withoutFolderIn: root)
+    if !root.lacks(Self.path) { try openFolder() }
   }
 
-  /// Needs no free block: files are unlinked at once, and directories are renamed into the root itself.
-  init(withoutFolderIn root: FolderRoot) { (self.root, descriptor) = (root, root.descriptor) }
+  deinit { if let folder { close(folder) } }
 
-  deinit { if hasFolder { close(descriptor) } }
+  package var hasFolder: Bool { folder != nil }
+  /// Calls on a missing folder fail with EBADF.
+  private var descriptor: Int32 { folder ?? -1 }
 
-  private var hasFolder: Bool { descriptor != root.descriptor }
+  /// False if another program has removed the folder, or has made it.
+  var isCurrent: Bool { hasFolder ? (try? stat(".", in: descriptor))?.st_nlink ?? 0 > 0 : root.lacks(Self.path) }
 
-  var exists: Bool { (try? stat(".", in: descriptor))?.st_nlink ?? 0 > 0 }
+  /// Does nothing on a full disk.
+  package func makeFolder() throws(FolderError) {
+    guard !hasFolder else { return }
+    if mkdirat(root.descriptor, FolderRules.trashName, S_IRWXU) == 0 || errno == EEXIST { return try openFolder() }
+    guard errno == ENOSPC || errno == EDQUOT else { throw failure(errno) }
+  }
+
+  private func openFolder() throws(FolderError) {
+    let opened = openat(root.descriptor, FolderRules.trashName, FolderRoot.folderFlags)
+    guard opened >= 0 else { throw failure(errno) }
+    folder = opened
+    index = TrashIndex(root, folder: opened)
+    // Whoever may write to the root can rename any folder in it, and must not gain its content by that.
+    if root.names(in: Self.path).isEmpty { root.shareWithWriters(opened, ownerMode: S_IRWXU) }
+  }
+
+  private func failure(_ code: Int32) -> FolderError {
+    let remedy = code == EROFS ? "; under systemd, add ReadWritePaths=\(root.path) to the unit" : ""
+    return FolderError(path: root.shown(Self.path), reason: describe(code) + remedy)
+  }
 
   package func has(_ name: String) -> Bool { (try? stat(name, in: descriptor)) != nil }
 
@@ -61,22 +80,16 @@ package final class Trash {
     defer { extendLifetime(place) }
     let status = try stat(place.name, in: place.folder)
     if let modified, !status.isFile || modified != status.times.modified { return .replaced }
-    guard hasFolder || status.isFolder else {
-      try unlink(place.name, in: place.folder, status)
-      return .unlinked
-    }
     // Moving a directory writes its `..`.
     if status.isFolder, status.st_mode & S_IWUSR == 0 { allowWrites(place.name, in: place.folder, status) }
-    guard renameat(place.folder, place.name, descriptor, name) == 0 else {
-      // The trash may need another block for the name. Within one mount, EXDEV means another project's quota, or a directory
-      // in a lower layer of an overlay.
-      let error = SystemError()
-      let isSameMount = error.code == EXDEV && Mount.id(of: place.folder).map { $0 == Mount.id(of: descriptor) } == true
-      guard isSameMount || error.code == ENOSPC || error.code == EDQUOT else { throw error }
+    guard hasFolder else {
+      try deleteInPlace(place, status)
+      return .unlinked
+    }
+    guard try rename(place, to: name, in: descriptor) else {
       _ = try destroy(place.name, in: place.folder)
       return .unlinked
     }
-    guard hasFolder else { return .moved }
     root.didUnlink(status)
     // An overlay may give a file of a lower layer another device and inode when it is moved.
     let moved = try stat(name, in: descriptor)
@@ -85,6 +98,31 @@ package final class Trash {
     // If yet another file is there, that is the newest one.
     if try putBack(name, at: place) == .replaced { _ = try destroy(name, in: descriptor) }
     return .replaced
+  }
+
+  /// A directory is renamed first, so that its tool never sees a part of it.
+  private func deleteInPlace(_ place: FolderRoot.Place, _ status: stat) throws(SystemError) {
+    guard status.isFolder else { return try unlink(place.name, in: place.folder, status) }
+    let name = FolderRules.leftoverPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
+    if try rename(place, to: name, in: root.descriptor) {
+      try discardLeftover(name)
+    } else {
+      _ = try destroy(place.name, in: place.folder)
+    }
+  }
+
+  /// Deletes a directory in the root that was renamed for its deletion.
+  func discardLeftover(_ name: String) throws(SystemError) { _ = try destroy(name, in: root.descriptor) }
+
+  /// Returns false if it can only be deleted where it is.
+  private func rename(_ place: FolderRoot.Place, to name: String, in folder: Int32) throws(SystemError) -> Bool {
+    if renameat(place.folder, place.name, folder, name) == 0 { return true }
+    // The folder may need another block for the name. Within one mount, EXDEV means another project's quota, or a directory
+    // in a lower layer of an overlay.
+    let error = SystemError()
+    let isSameMount = error.code == EXDEV && Mount.id(of: place.folder).map { $0 == Mount.id(of: folder) } == true
+    guard isSameMount || error.code == ENOSPC || error.code == EDQUOT else { throw error }
+    return false
   }
 
   /// Never replaces another file. Folders on the way may have been removed, and get the rights of the root.
@@ -120,8 +158,9 @@ package final class Trash {
 
   /// Returns the bytes of the blocks that were unlinked; nil if nothing of this name is there, because it has been restored.
   package func discard(_ name: String) throws(FolderError) -> Int64? {
+    guard hasFolder else { return nil }
     var name = name
-    if hasFolder, !name.hasSuffix(Self.partialSuffix), (try? stat(name, in: descriptor))?.isFolder != false,
+    if !name.hasSuffix(Self.partialSuffix), (try? stat(name, in: descriptor))?.isFolder != false,
       renameat(descriptor, name, descriptor, name + Self.partialSuffix) == 0 || errno == ENOENT
     {
       name += Self.partialSuffix
@@ -191,6 +230,7 @@ package final class Trash {
     items: [TrashQueue.Item], records: [String: TrashRecord]
   ) {
     var (items, records): ([TrashQueue.Item], [String: TrashRecord]) = ([], [:])
+    guard hasFolder else { return (items, records) }
     do throws(SystemError) {
       let listing = try root.list(Self.path)
       while let name = try listing.next() {

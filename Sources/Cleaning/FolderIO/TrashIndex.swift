@@ -28,7 +28,9 @@ package final class TrashIndex {
     if current == nil {
       let name = TrashRecord.filePrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
       let descriptor = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-      if descriptor >= 0 { current = (name, descriptor, 0) }
+      guard descriptor >= 0 else { return }
+      root.shareWithWriters(descriptor, ownerMode: S_IRUSR | S_IWUSR)
+      current = (name, descriptor, 0)
     }
     guard let file = current else { return }
     let count = max(0, write(file.descriptor, bytes, bytes.count))

@@ -35,6 +35,9 @@ package final class UseTracker {
 
   /// A use is remembered for longer than an eviction waits in the janitor, because its report may be under way.
   private static let memoryMilliseconds: Int64 = 30_000
+  /// `rm -rf` and its like pause for less than this between two files.
+  private static let emptyingMilliseconds: Int64 = 1_000
+  private static let calmMilliseconds: Int64 = 3_000
 
   package var filter = SweepFilter(quietMilliseconds: 0)
   /// Events were lost.
@@ -59,6 +62,10 @@ package final class UseTracker {
   private var folders: [Int32: Folder] = [:]
   private var numbers: [FolderPath: Int32] = [:]
   private var walk = 0
+  /// When another program has last deleted a file, unless one was created since. A build does both.
+  private var emptiedAt: Int64?
+  /// When another program has last deleted something or listed the root, as `rm -rf` does first.
+  private var disturbedAt = monotonicMilliseconds()
   /// The folders whose role may have changed.
   private var doubted: Set<FolderPath> = []
   /// What this process has done itself since the last `catchUp`.
@@ -69,6 +76,9 @@ package final class UseTracker {
     let countsPassing = events.reportsPassing()
     root.own.withLock { ($0.opens, $0.countsPassing) = ([:], countsPassing) }
   }
+
+  var isBeingEmptied: Bool { emptiedAt.map { monotonicMilliseconds() - $0 < Self.emptyingMilliseconds } ?? false }
+  var isCalm: Bool { monotonicMilliseconds() - disturbedAt >= Self.calmMilliseconds }
 
   /// Returns what has happened since the last call.
   package func takeChanges() -> [Bytes: Change] {
@@ -162,7 +172,9 @@ package final class UseTracker {
       guard let folder = folders[event.folder] else { return }
       if event.has(IN_IGNORED) { return drop(event.folder) }
       guard event.name.isEmpty else { return take(event, in: folder, &uses, &arrived) }
-      guard event.has(IN_OPEN), rules.settings.sweeps != .use, !isOwnOpen(folder.path) else { return }
+      guard event.has(IN_OPEN), !isOwnOpen(folder.path) else { return }
+      if folder.path.isEmpty { disturbedAt = monotonicMilliseconds() }
+      guard rules.settings.sweeps != .use else { return }
       filter.listed(event.folder, isRoot: folder.path.isEmpty, extent, at: event.atMilliseconds, uses: &uses)
     }
     own = ([:], [])
@@ -191,6 +203,9 @@ package final class UseTracker {
     let path = folder.path.appending(name: event.name)
     if event.has(IN_OPEN), isOwnOpen(path) { return }
     let isOwn = leaves && own.moves.remove(path) != nil
+    if event.has(IN_CREATE) { emptiedAt = nil }
+    if event.has(IN_DELETE), !isOwn { disturbedAt = monotonicMilliseconds() }
+    if event.has(IN_DELETE), !isOwn, !isFolder { emptiedAt = disturbedAt }
     if mayChangeRoles(event, in: folder) {
       doubted.formUnion(sequence(first: folder.path, next: \.parentPath).prefix(FolderRoot.signDepth))
     }

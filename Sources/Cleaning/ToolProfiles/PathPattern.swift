@@ -77,6 +77,16 @@ package struct PathPattern: Sendable, ExpressibleByStringInterpolation {
     return (path, true)
   }
 
+  /// The path with a `*` for each wildcard that has no value.
+  package func starred(with captures: Captures) -> [UInt8] {
+    tokens.flatMap { token -> [UInt8] in
+      switch token {
+      case .literal(let bytes): bytes
+      case .wildcard(let name, _, _, _): name.flatMap { captures[$0] }.map(Array.init) ?? [Self.star]
+      }
+    }
+  }
+
   /// Each wildcard takes as little as it can.
   private func match(
     _ path: ArraySlice<UInt8>, from index: Int, isPrefix: Bool, _ capture: (String, ArraySlice<UInt8>) -> Void

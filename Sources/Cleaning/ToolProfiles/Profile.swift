@@ -3,8 +3,11 @@ package struct Profile: Sendable {
   package let name: String
   /// The versions that the profile was tried with.
   package let triedWith: String
-  /// The usual places, such as `$CARGO_HOME` and `~/.cargo`. `$XDG_CACHE_HOME` and `$XDG_DATA_HOME` have their defaults.
+  /// The usual places, such as `$CARGO_HOME` and `~/.cargo`. `$XDG_CACHE_HOME` and `$XDG_DATA_HOME` have their defaults, as has
+  /// `$XDG_CONFIG_HOME`. A variable may list several folders, with colons or commas between them.
   package var places: [String] = []
+  /// Further places that the tool's settings files name.
+  package var placeSettings: [PlaceSetting] = []
   /// A folder with such a file is a project. Its sources stay even without version control.
   package var manifests: [String] = []
   /// What goes as one entry, for the manual.
@@ -14,6 +17,16 @@ package struct Profile: Sendable {
   /// The files that the tool keeps among its blobs. They stay in every plain folder, because a tool's remote storage has no signs.
   package var ownFiles = OwnFiles()
   package let layouts: [Layout]
+}
+
+/// A line of a settings file that moves a folder, such as `cache=/srv/npm`, `cache-dir = "~/uv"` or `<localRepository>/m2<…`.
+package struct PlaceSetting: Sendable {
+  /// Written like `Profile.places`.
+  package let files: [String]
+  /// What stands before the value, apart from spaces, quotes, `=` and `:`.
+  package let key: String
+  /// The tool's folder below the value, such as `/pkg/mod`.
+  package var suffix = ""
 }
 
 /// Settings, statistics, locks, and files that are being written.
@@ -40,12 +53,13 @@ package struct OwnFiles: Sendable {
 /// One kind of folder of a tool. Where such folders lie inside each other, the outer one counts. If several layouts
 /// fit one folder, the first counts.
 package struct Layout: Sendable {
-  /// The folder is recognised if all paths of one of these lists exist. A path may begin with `../`, and its first name may end
-  /// with `*`, which should not be the first path of its list. `=NAME` asks for the folder's own name. No cleaning may remove
-  /// the signs, because the rest would then be taken for plain files.
+  /// The folder is recognised if all paths of one of these lists exist. A path may begin with `../`, and each of its names may
+  /// have one `*`. That costs a listing, so it should not be the first path of its list. `=NAME` asks for the folder's own name, and
+  /// `../=NAME` for its parent's. No cleaning may remove the signs, because the rest would then be taken for plain files.
   package let signs: [[String]]
   package var units: [Unit] = []
-  /// Set for a build folder, which is an entry itself and goes whole. Its `parts` are not used.
+  /// Set for a build folder, which is an entry itself and goes whole. Its `parts` are not used. If one of its `keeps` holds, the
+  /// `units` in it can still go.
   package var whole: Unit?
   /// Whether the tool copes with the removal of a folder that has become empty, at any moment.
   package var dropsEmptyFolders = false
@@ -58,9 +72,30 @@ package struct Unit: Sendable {
     case ifHas(String)
     /// `{self}` in the text stands for the directory's absolute path.
     case ifFile(String, contains: String)
+    /// It has none of these signs.
+    case unlessHas([String])
+    /// It has a name that fits none of these patterns. A pattern may go on below the name, as `*/.cargo-lock` does.
     case ifOtherThan([String])
+    /// It has a name of this pattern that the other file does not mention.
+    case ifUnlisted(String, in: String)
+    /// It has a name that is older than this file, which the tool writes only at its first run, and that fits none of the patterns.
+    case ifOlderThan(String, except: [String])
+    /// A git clone at a path of this pattern has edits, new files or commits of its own.
+    case ifCloneChanged(String)
+    /// It lies among installed programs: in /opt, or in a home's `Applications` or hidden folders, unless these are caches.
+    case ifInstalled
     /// The shell script at this path has more than comments.
     case ifScriptHasCommands(String)
+  }
+
+  /// What shows that a unit can be made again.
+  package enum Source: Sendable {
+    /// See `Layout.signs`.
+    case sign(String)
+    /// A file of this pattern has an absolute path after this text, and that path exists.
+    case pathIn(String, after: String)
+    /// It lies in a folder that is called a cache.
+    case inCache
   }
 
   /// Files that refer to the unit, and that the tool would trust after the unit has gone. They are deleted first.
@@ -86,8 +121,16 @@ package struct Unit: Sendable {
   /// A directory is a part only if it holds this path.
   package var marker: String?
   /// The tool's lock files, with captures of the key. They are locked by flock and fcntl during the deletion if they exist.
+  /// A last name with `*` means all such files.
   package var locks: [PathPattern] = []
   package var keeps: [Keep] = []
+  /// If there are any, a directory stays whole unless one of them is found.
+  package var sources: [Source] = []
+  /// The beginnings of the names of programs that load its files late and keep none open, such as `python`. A directory stays
+  /// while one of them works in its project or runs a script of it. It always stays while a process runs that was started from it.
+  package var interpreters: [String] = []
+  /// Release 0.4 kept these paths, so a folder that it has watched needs `tools=on` for them.
+  package var isRecent = false
   /// The ends of paths that the tool reads without using the unit.
   package var idleReads: [String] = []
   /// The checkouts in it are clones that the tool makes again.

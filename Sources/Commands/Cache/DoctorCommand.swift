@@ -11,7 +11,7 @@ import Wire
 struct DoctorCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor",
-    abstract: "Check the tracking of use, janitors, disks, the cluster, certificates and clocks, and say what to do.",
+    abstract: "Check that uses are seen and deletions work, and say what to do.",
     discussion: "Ends with 0 when nothing is wrong, and with 1 when there is a cross.")
 
   @OptionGroup var connection: APIOptions
@@ -39,6 +39,10 @@ struct DoctorCommand: AsyncParsableCommand {
       Finding(
         .fault, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched",
         remedy: "see `systemctl --user status \($0[.unit] ?? "")`")
+    }
+    let ended = asksAll ? LocalWatch.all.filter { $0.root != nil && $0[.unit] == nil && !names.contains($0.cache) } : []
+    findings += ended.map {
+      Finding(.note, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched", remedy: "run `\($0.command)`")
     }
     // With several watches, the facts are those of the working directory's, or of the first.
     let place = (try? LocalWatch.find(cache: nil)).flatMap { names.firstIndex(of: $0.cache) } ?? 0

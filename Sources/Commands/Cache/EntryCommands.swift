@@ -1,4 +1,5 @@
 import ArgumentParser
+import Glibc
 import NIOHTTP1
 import Primitives
 import SidecarCore
@@ -79,7 +80,7 @@ struct HitCommand: AsyncParsableCommand {
 
 struct ShowCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "show", abstract: "Show one entry, or a cache's policy and totals.")
+    commandName: "show", abstract: "Show one entry, or a cache's settings and totals.")
 
   @OptionGroup var options: CacheOptions
   @Argument(help: "An entry's key; without one the cache itself is shown.")
@@ -88,12 +89,22 @@ struct ShowCommand: AsyncParsableCommand {
   mutating func run() async throws {
     let names = try await EntryNames(&options, for: key)
     if case .key(let meant)? = try key.map({ try names.target($0) }) { key = meant }
-    let path = try options.path(key.map { "/entries/\($0.percentEncodedPath)" } ?? "")
+    let path = try options.path(
+      key.map { EntryNames.path(of: Bytes(Invocation.typedBytes(of: $0)), in: "entries") } ?? "")
     let value = try JSONValue.answer(try await options.client().succeed(.GET, path).body)
     if options.json { return print(value.jsonText) }
     var table = TextTable([.left(""), .left("")])
-    for row in Self.rows(value, prefix: "") { table.add(row) }
+    let rows = Self.rows(value, prefix: "")
+    // Scripts read every row.
+    let isBrief = key == nil && names.hasFolder && isatty(STDOUT_FILENO) == 1
+    for row in rows where !isBrief || Self.isEssential(row[0]) { table.add(row.map(\.printable)) }
     for line in table.lines(hasHead: false) { print(line) }
+    if isBrief { print("`leasehold doctor` says whether all is well, and --json has every detail.") }
+  }
+
+  private static func isEssential(_ row: String) -> Bool {
+    let whole = ["cache", "folder root", "policy ttl", "entries live", "bytes live"]
+    return whole.contains(row) || ["policy size", "overrides", "pins"].contains(where: row.hasPrefix)
   }
 
   /// One row for each member. Members of nested objects have the outer name in front.
@@ -153,7 +164,7 @@ struct EvictCommand: AsyncParsableCommand {
 
 struct ListCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "ls", abstract: "List a cache's entries, or the subscribers of the eviction stream.")
+    commandName: "ls", abstract: "List the entries, and when they expire.")
 
   @OptionGroup var options: CacheOptions
 
@@ -193,7 +204,7 @@ struct ListCommand: AsyncParsableCommand {
       table.add([
         Self.state(of: entry), entry["gen"]?.plainText ?? "?", time("remaining"), time("idle"),
         Figures.bytes(entry["size"]?.whole ?? 0),
-        entry["key"]?.plainText ?? entry["key64"].map { "base64:" + $0.plainText } ?? "?",
+        entry["key"]?.plainText.printable ?? entry["key64"].map { "base64:" + $0.plainText } ?? "?",
       ])
     }
     for line in table.lines(hasHead: hasHead) { print(line) }

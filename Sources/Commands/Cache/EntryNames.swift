@@ -42,7 +42,7 @@ struct EntryNames {
     let hasStar = allowsStar && argument.hasSuffix("*")
     let asKey = hasStar ? Target.prefix(String(argument.dropLast())) : .key(argument)
     guard let folder, let path = try path(of: argument, in: folder) else { return asKey }
-    let isFolder = access("\(folder.root)/\(path)/", F_OK) == 0 || argument.hasSuffix("/")
+    let isFolder = Self.isFolder("\(folder.root)/\(path)") || argument.hasSuffix("/")
     guard folder.layout == "{key}" else {
       let key =
         isFolder || hasStar
@@ -54,12 +54,16 @@ struct EntryNames {
       return key?.text.map(Target.key) ?? asKey
     }
     // Without access to the folder, a pin on the path still protects the entry that it lies in.
-    let inner = hasStar ? Array(path.utf8).parentPath : Array(path.utf8)
+    let inner = hasStar ? Invocation.typedBytes(of: path).parentPath : Invocation.typedBytes(of: path)
     let finder = try? EntryFinder(FolderRoot(path: folder.root), FolderRules(folder), readsStamps: false)
     if let key = finder?.key(of: inner)?.pathText {
       return key == path ? .key(path) : .part(of: key)
     }
     return hasStar ? .prefix(String(path.dropLast())) : isFolder ? .prefix(path.isEmpty ? "" : path + "/") : .key(path)
+  }
+
+  private static func isFolder(_ path: String) -> Bool {
+    access(Invocation.typedBytes(of: path + "/").map { CChar(truncatingIfNeeded: $0) } + [0], F_OK) == 0
   }
 
   private static func isExplicit(_ argument: String) -> Bool {
@@ -95,7 +99,7 @@ struct EntryNames {
     case .part(let key) where forEviction:
       throw CommandFailure(
         "\(argument) is a part of the entry \(key), which goes only whole: name that entry", code: .usage)
-    case .key(let key), .part(let key): return [Bytes(key)]
+    case .key(let key), .part(let key): return [Bytes(Invocation.typedBytes(of: key))]
     case .prefix(let prefix):
       let keys = try await keys(withPrefix: prefix, sparesPins: forEviction)
       guard keys.isEmpty else { return keys }
@@ -116,7 +120,10 @@ struct EntryNames {
 
   func keys(withPrefix prefix: String, sparesPins: Bool = false) async throws -> [Bytes] {
     var keys: [Bytes] = []
-    try await options.pages(client, query: prefix.isEmpty ? "" : "&prefix=\(prefix.percentEncodedPath)") { entries in
+    // The API takes only text as a prefix.
+    let text = String(prefix.unicodeScalars.prefix { $0 != "\u{fffd}" })
+    try await options.pages(client, query: text.isEmpty ? "" : "&prefix=\(text.percentEncodedPath)") {
+      entries in
       keys += entries.filter { !sparesPins || $0["pinned"] != .bool(true) }.compactMap { entry in
         if case .text(let key)? = entry["key"] {
           Bytes(key)
@@ -125,12 +132,17 @@ struct EntryNames {
         }
       }
     }
-    return keys
+    let typed = Bytes(Invocation.typedBytes(of: prefix))
+    return keys.filter { $0.hasPrefix(typed) }
   }
 
   /// Sends a request about one entry.
   func succeed(_ method: HTTPMethod, _ resource: String, _ key: Bytes) async throws -> SidecarClient.Answer {
-    try await client.succeed(
-      method, options.path("/\(resource)/\(PercentEncoding.encoded(key.array, keepsSlashes: true))"))
+    try await client.succeed(method, options.path(Self.path(of: key, in: resource)))
+  }
+
+  static func path(of key: Bytes, in resource: String) -> String {
+    guard let text = key.text else { return "/\(resource)/?key64=\(Base64.text(of: key).percentEncodedPath)" }
+    return "/\(resource)/\(text.percentEncodedPath)"
   }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CacheSidecar
+import FolderCommands
 import FoundationEssentials
 import HostSupport
 import Logging
@@ -16,11 +17,11 @@ import Wire
 struct OpenCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "open",
-    abstract: "Show the sidecar's page: serve it to browsers on this machine and print its address.",
+    abstract: "Show in a browser what is deleted when: serve that page, and print its address.",
     discussion: "Runs until it is interrupted. The address holds a secret, because other users reach this port too.")
 
   @OptionGroup var connection: APIOptions
-  @Option(help: "The cache, if you run several `leasehold watch`.")
+  @Option(help: "Show only this cache (default: all folders that you watch).")
   var cache: String?
   @Option(help: "The port on 127.0.0.1 (0: a free one).")
   var port = 0
@@ -32,7 +33,10 @@ struct OpenCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let client = try connection.client(for: cache)
+    let showsAll = !connection.isGiven && (try? CacheOptions.name(cache)) == nil
+    let watches = showsAll ? LocalWatch.all.filter(\.isRunning) : []
+    let several = watches.count > 1 ? try WatchGroup(watches, connection) : nil
+    let client = try connection.client(for: several == nil ? cache : watches[0].cache)
     _ = try await client.succeed(.GET, "/v1/caches")
     let termination = await Termination.listen()
     let token = [UInt64.random(in: 0...UInt64.max), UInt64.random(in: 0...UInt64.max)]
@@ -40,7 +44,7 @@ struct OpenCommand: AsyncParsableCommand {
     let server = WireServer(
       group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "open") { _ in SwiftLogNoOpLogHandler() })
     let services = WireServices(
-      http: StatusPage.added(to: PageRelay(client: client, token: token, connection).router),
+      http: StatusPage.added(to: PageRelay(client: client, watches: several, token: token, connection).router),
       access: HTTPAccess(pages: PageRule()))
     let listener: WireServer.Listener
     do { listener = try await server.listen(host: "127.0.0.1", port: port, services: services) } catch {
@@ -56,13 +60,16 @@ struct OpenCommand: AsyncParsableCommand {
 /// Passes the page's questions on to the sidecar, with the command's own credentials. It passes only requests that read.
 private struct PageRelay: Sendable {
   private let client: SidecarClient
+  /// Takes the place of `client`.
+  private let watches: WatchGroup?
   private let tokenDigest: [UInt8]
   /// Where the commands that the page shows reach the sidecar.
   private let address: String
   /// The flags that these commands need too, as a URL's query has them.
   private let credentials: String
 
-  init(client: SidecarClient, token: String, _ options: APIOptions) {
+  init(client: SidecarClient, watches: WatchGroup?, token: String, _ options: APIOptions) {
+    self.watches = watches
     self.client = client
     let files = [
       ("cacert", options.cacert), ("cert", options.cert), ("key", options.key), ("token-file", options.tokenFile),
@@ -107,12 +114,15 @@ private struct PageRelay: Sendable {
   private func answer(_ target: String) async -> HTTPResponse {
     var response: HTTPResponse
     do {
-      let answer = try await client.send(.GET, target)
+      let answer = if let watches { try await watches.get(target) } else { try await client.send(.GET, target) }
       // Otherwise the page would ask for a token, but the sidecar does not accept the command's.
       response = .json(answer.body.utf8, status: answer.status == 401 ? 502 : answer.status)
     } catch {
       response = .problem(502, "\(error)")
     }
+    // Commands find a watch by its cache's name, but curl needs the socket of the cache that the page shows.
+    let address = watches == nil ? address : watches?.address(for: target)
+    guard let address else { return response }
     response.headers.append(("leasehold-api", address.percentEncodedPath))
     response.headers.append(("leasehold-flags", credentials))
     return response

@@ -22,10 +22,12 @@ struct PinCommand: AsyncParsableCommand {
       _ = try await names.client.succeed(.PUT, options.path(place.path(text, isPrefix: isPrefix)))
       options.say("pinned", key: text + (isPrefix ? "*" : ""))
       guard names.hasFolder, !options.json else { continue }
-      let count = try await names.keys(withPrefix: text).count { isPrefix || $0 == Bytes(text) }
+      let count = try await names.keys(withPrefix: text).count {
+        isPrefix || $0.array == Invocation.typedBytes(of: text)
+      }
       // Scripts compare the standard output.
-      Console.complain(
-        "\(text.printable)\(isPrefix ? "*" : "") covers \(count) \(count == 1 ? "entry" : "entries") now")
+      let line = "\(text.printable)\(isPrefix ? "*" : "") covers \(Figures.count(count, "entry")) now"
+      Console.complain(count > 0 ? line : "Warning: \(line), so it protects nothing yet; `leasehold ls` shows the keys")
     }
   }
 
@@ -77,7 +79,10 @@ struct PinPlace: ParsableArguments {
   }
 
   func path(_ text: String, isPrefix: Bool) -> String {
-    if !isPrefix, text.hasSuffix("*") { return "/pins?key64=\(Base64.text(of: Bytes(text)))" }
+    let bytes = Bytes(Invocation.typedBytes(of: text))
+    if bytes.text == nil || !isPrefix && text.hasSuffix("*") {
+      return "/pins?\(isPrefix ? "prefix64" : "key64")=\(Base64.text(of: bytes).percentEncodedPath)"
+    }
     return "/pins/" + (isPrefix ? text + "*" : text).percentEncodedPath
   }
 }

@@ -8,10 +8,10 @@ import Wire
 
 struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "set", abstract: "Change the policy of a cache, and apply its TTL to the entries that exist.",
+    commandName: "set", abstract: "Change the TTL or a limit of a running cache.",
     discussion: """
-      If entries get a shorter TTL, it shows how many become due and asks first. The settings override the configuration on \
-      all sidecars, also after a restart.
+      If entries get a shorter TTL, it shows how many become due and asks first. The settings override the flags and the \
+      configuration, also after a restart and on all machines of a cluster.
       """)
 
   @OptionGroup var options: CacheOptions

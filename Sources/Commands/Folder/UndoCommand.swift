@@ -6,6 +6,7 @@ import Glibc
 import HostSupport
 import Primitives
 import SidecarCore
+import TextFormats
 
 struct UndoCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
@@ -24,6 +25,9 @@ struct UndoCommand: ParsableCommand {
   @Flag(help: "Only list what these paths would restore.")
   var list = false
 
+  @Flag(help: "Print JSON, one object for each entry.")
+  var json = false
+
   private typealias Found = (trash: Trash, record: TrashRecord, path: String, item: TrashQueue.Item)
 
   func run() throws {
@@ -41,7 +45,7 @@ struct UndoCommand: ParsableCommand {
     }
     let places = Array(wanted.joined())
     let found = entries.filter { paths.isEmpty || Self.matches($0, places) }
-    guard !found.isEmpty else { return Console.say("The trash is empty.") }
+    guard !found.isEmpty else { return json ? () : Console.say("The trash is empty.") }
     if list || paths.isEmpty && !all { show(found) } else { try restore(found) }
   }
 
@@ -75,7 +79,20 @@ struct UndoCommand: ParsableCommand {
     return latest.values.sorted { $0.path < $1.path }
   }
 
+  private func printJSON(_ found: Found, outcome: String, reason: String? = nil) {
+    var writer = JSONWriter()
+    writer.object { writer in
+      writer.member("path", found.path)
+      writer.member("bytes", found.item.bytes)
+      writer.member("deleted", timestamp: found.item.movedAtMilliseconds)
+      writer.member("outcome", outcome)
+      if let reason { writer.member("reason", reason) }
+    }
+    print(writer.bytes.pathText)
+  }
+
   private func show(_ found: [Found]) {
+    if json { return found.forEach { printJSON($0, outcome: "listed") } }
     var table = TextTable([.right("DELETED"), .right("SIZE"), .left("PATH")])
     for (_, _, path, item) in found {
       let seconds = Double(wallMilliseconds() - item.movedAtMilliseconds) / 1_000
@@ -87,13 +104,16 @@ struct UndoCommand: ParsableCommand {
 
   private func restore(_ found: [Found]) throws {
     var failures = 0
-    for (trash, record, path, _) in found {
+    for one in found {
+      let (trash, record, path, _) = one
       let reason: String?
       do {
         reason =
           [.replaced: "a newer file is there", .notInTrash: "its grace has just ended"][try trash.restore(record)]
       } catch { reason = error.code == EBUSY ? "its tool holds a lock, so try again" : error.description }
-      if let reason {
+      if json {
+        printJSON(one, outcome: reason == nil ? "restored" : "failed", reason: reason)
+      } else if let reason {
         Console.complain("not restored: \(path.printable): \(reason)")
       } else {
         Console.say("restored \(path)")

@@ -35,6 +35,8 @@ final class FolderHost: JanitorHost {
 
   func take(_ report: JanitorReport) -> Int64? { sidecar.take(report, of: own) }
 
+  func forEachKey(_ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { sidecar.forEachKey(of: own, body) }
+
   func answer(_ request: FolderRequest) throws(IndexClient.Failure) -> FolderAnswer {
     // An idle janitor sends nothing else, and this wakes no other thread.
     if case .census(let census) = request { return sidecar.take(census, of: own) }

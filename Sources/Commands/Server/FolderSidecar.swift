@@ -22,6 +22,8 @@ protocol FolderSidecar: Sendable {
   func downSince(of cache: SidecarCache) -> Int64?
   /// Returns the bytes that the policy keeps free. Must not wait.
   func take(_ report: JanitorReport, of cache: SidecarCache) -> Int64?
+  /// See `JanitorHost.forEachKey`.
+  func forEachKey(of cache: SidecarCache, _ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64?
   /// Must not wait.
   func take(_ census: FolderCensus, of cache: SidecarCache) -> FolderAnswer
   func answer(_ request: FolderRequest, about cache: SidecarCache) async throws(SidecarStoreError) -> FolderAnswer
@@ -63,6 +65,7 @@ struct AttachedFolders: FolderSidecar {
 
   func liveBytes(of cache: SidecarCache) -> Int64 { sidecar.liveBytes(of: cache.name) }
   func downSince(of cache: SidecarCache) -> Int64? { nil }
+  func forEachKey(of cache: SidecarCache, _ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { nil }
 
   func take(_ report: JanitorReport, of cache: SidecarCache) -> Int64? {
     var writer = JSONWriter()

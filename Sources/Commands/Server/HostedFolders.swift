@@ -101,14 +101,19 @@ final class HostedFolders: Sendable {
     return kept
   }
 
-  /// An empty file marks a folder that was first kept with profiles.
-  private func predatesProfiles(_ cache: String, _ settings: FolderSettings) -> Bool {
+  /// A file tells with which profiles a folder was first kept. It is missing for release 0.3, and empty for 0.4.
+  private func noteProfiles(of cache: String, in settings: inout FolderSettings) {
     let file = "\(dataDirectory)/profiles-\(cache)"
-    guard !RootGuard.hasBeenKept(settings.root) else { return realPath(file) == nil }
-    if let reason = WholeFile.replace(file, with: []) {
+    let present = "0.5"
+    if let stored = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes) {
+      settings.predatesProfiles = false
+      settings.predatesRecentUnits = stored != present
+      return
+    }
+    settings.predatesProfiles = RootGuard.hasBeenKept(settings.root)
+    if !settings.predatesProfiles, let reason = WholeFile.replace(file, with: Array(present.utf8)) {
       logger.warning("the next start may need tools=on", metadata: ["reason": "\(reason)"])
     }
-    return false
   }
 
   private func start(_ cache: String, _ settings: FolderSettings) -> Running {
@@ -116,7 +121,7 @@ final class HostedFolders: Sendable {
     let one = Running(settings, sidecar.target.caches[cache]?.folder?.wakeup)
     var program = JanitorProgram(cache: cache, root: settings.root, eventSocketPath: eventsPath)
     (program.folder, program.fruitlessBytes) = (settings, watch?.fruitlessBytes ?? 0)
-    program.folder.predatesProfiles = predatesProfiles(cache, settings)
+    noteProfiles(of: cache, in: &program.folder)
     program.name = sidecar.target.caches[cache].map(sidecar.janitorName)
     program.expireMilliseconds = sidecar.janitorPatienceMilliseconds
     one.thread.start()

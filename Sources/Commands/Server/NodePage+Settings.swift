@@ -29,16 +29,3 @@ extension NodePage.Sidecar {
     path.hasPrefix("/") ? path : FileManager.default.currentDirectoryPath + "/" + path
   }
 }
-
-extension String {
-  /// The text as one word of a POSIX shell.
-  fileprivate var shellWord: String {
-    let isPlain =
-      !isEmpty
-      && utf8.allSatisfy { byte in
-        let character = Character(UnicodeScalar(byte))
-        return character.isASCII && (character.isLetter || character.isNumber || "@%+:,./_=-".contains(character))
-      }
-    return isPlain ? self : "'\(quotedForShell)'"
-  }
-}

@@ -95,6 +95,7 @@ struct NodeLogHandler: LogHandler {
   let label: String
   let outputs: LogOutputs
   let format: NodeSettings.Logging.Format
+  let isForPeople: Bool
   /// One level for all loggers, so that it can change while the process runs.
   var logLevel: Logger.Level {
     get { outputs.level }
@@ -102,7 +103,8 @@ struct NodeLogHandler: LogHandler {
   }
   var metadata = Logger.Metadata()
 
-  init(_ label: String, _ outputs: LogOutputs, _ format: NodeSettings.Logging.Format) {
+  init(_ label: String, _ outputs: LogOutputs, _ format: NodeSettings.Logging.Format, isForPeople: Bool) {
+    self.isForPeople = isForPeople
     self.label = label
     self.outputs = outputs
     self.format = format
@@ -118,6 +120,7 @@ struct NodeLogHandler: LogHandler {
     let texts = fields.map { ($0.key, "\($0.value)") }
     let time = Self.time()
     switch format {
+    case .console where isForPeople: outputs.write(forPeople(event, texts))
     case .console: outputs.write(console(event, time, texts))
     case .json: outputs.write(json(event, time, texts))
     }
@@ -127,6 +130,11 @@ struct NodeLogHandler: LogHandler {
     var line = "\(time) \(event.level) \(label):"
     for (name, value) in fields { line += " \(name)=\(Self.oneLine(value))" }
     return line + " \(Self.oneLine("\(event.message)"))\n"
+  }
+
+  private func forPeople(_ event: LogEvent, _ fields: [(String, String)]) -> String {
+    let details = fields.map { "  \($0): \($1.printable)\n" }
+    return "\(event.level.rawValue): \("\(event.message)".printable)\n" + details.joined()
   }
 
   /// Uses zap's levels and field names.

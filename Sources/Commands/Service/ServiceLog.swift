@@ -6,11 +6,12 @@ struct ServiceLog: Sendable {
   let logger: Logger
   let outputs: LogOutputs
 
-  /// Opens the outputs. Call it once in a process.
-  init(_ level: NodeSettings.LogLevel, _ logging: NodeSettings.Logging) throws(SettingsError) {
+  /// Opens the outputs. Call it once in a process. With `isForPeople`, each message is a sentence with its details below it.
+  init(_ level: NodeSettings.LogLevel, _ logging: NodeSettings.Logging, isForPeople: Bool = false) throws(SettingsError)
+  {
     let outputs = try LogOutputs(logging.outputs)
     let format = logging.format
-    LoggingSystem.bootstrap { NodeLogHandler($0, outputs, format) }
+    LoggingSystem.bootstrap { NodeLogHandler($0, outputs, format, isForPeople: isForPeople) }
     outputs.level = level.forLogger
     self.outputs = outputs
     logger = Logger(label: "leasehold")

@@ -22,10 +22,10 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
   }
 
   static func run(
-    _ configuration: Configuration<Settings>, from arguments: [String]?,
+    _ configuration: Configuration<Settings>, from arguments: [String]?, isForPeople: Bool = false,
     _ body: (ServiceProcess<Settings>) async throws -> Void
   ) async throws {
-    let log = try ServiceLog(configuration.settings.logLevel, configuration.settings.logging)
+    let log = try ServiceLog(configuration.settings.logLevel, configuration.settings.logging, isForPeople: isForPeople)
     for warning in configuration.raw.warnings { log.logger.warning("\(warning)") }
     signal(SIGPIPE, SIG_IGN)
     try await ServiceReporter.report(logger: log.logger) { reporter in

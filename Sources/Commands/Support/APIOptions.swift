@@ -39,8 +39,15 @@ struct APIOptions: ParsableArguments {
   /// `cache` chooses among the user's watches.
   func client(for cache: String? = nil, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
     let given = api.last ?? ProcessInfo.processInfo.environment["LEASEHOLD_API"]
-    let address = try given ?? LocalWatch.find(cache: try? CacheOptions.name(cache))?.address ?? LocalSidecar.find()
-    return try client(at: address, limits: limits)
+    let name = try? CacheOptions.name(cache)
+    if let address = try given ?? LocalWatch.find(cache: name)?.address {
+      return try client(at: address, limits: limits)
+    }
+    let address = LocalSidecar.find()
+    var client = try client(at: address, limits: limits)
+    let hasWatches = LocalWatch.all.contains { $0.root != nil }
+    if hasWatches || address == LocalSidecar.address { client.absence = LocalWatch.absence(ofCache: name) }
+    return client
   }
 
   func client(at address: String, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {

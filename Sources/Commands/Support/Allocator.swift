@@ -1,4 +1,5 @@
 import CMimalloc
+import Glibc
 
 /// mimalloc replaces glibc's allocator when it is linked. Requests are allocated on one thread and freed on another,
 /// which causes lock contention and fragmentation in glibc's arenas. Measured in alternating runs, mimalloc needs a
@@ -16,6 +17,18 @@ enum Allocator {
   /// Gives freed memory back at once, for a process that waits nearly all the time. After any delay, mimalloc does so only
   /// when the same thread allocates again.
   static func returnFreedMemory() { mi_option_set_default(purgeDelay, 0) }
+
+  /// Otherwise the process would crash wherever the memory was needed.
+  static func exitWhenMemoryRunsOut() {
+    mi_register_error(
+      { code, _ in
+        guard code == ENOMEM else { return }
+        let message: StaticString =
+          "Error: the system gives this process no more memory; see `ulimit -v` and `ulimit -d`\n"
+        _ = write(STDERR_FILENO, message.utf8Start, message.utf8CodeUnitCount)
+        _exit(CommandFailure.Code.failed.rawValue)
+      }, nil)
+  }
 
   /// This call keeps the linker from omitting the library.
   static var description: String {

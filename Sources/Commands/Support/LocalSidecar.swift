@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import HostSupport
 
 /// The sidecar that commands ask when none is named.
 enum LocalSidecar {
@@ -21,13 +22,7 @@ enum LocalSidecar {
   }
 
   /// Whether a program listens on this Unix socket.
-  static func accepts(path: String) -> Bool {
-    var address = sockaddr_un()
-    address.sun_family = sa_family_t(AF_UNIX)
-    guard path.utf8.count < MemoryLayout.size(ofValue: address.sun_path) else { return false }
-    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: path.utf8) }
-    return accepts(address, family: AF_UNIX)
-  }
+  private static func accepts(path: String) -> Bool { (try? LocalSocket.connected(to: path).descriptor) != nil }
 
   /// Also true for users who may not look into its folder, so that they learn that permission is missing.
   private static var hasSocket: Bool { access(socket, F_OK) == 0 || errno == EACCES }
@@ -37,17 +32,12 @@ enum LocalSidecar {
     address.sin_family = sa_family_t(AF_INET)
     address.sin_port = port.bigEndian
     address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
-    return accepts(address, family: AF_INET)
-  }
-
-  /// Whether a connection to this `sockaddr` can be made.
-  private static func accepts<Address>(_ address: Address, family: Int32) -> Bool {
-    let descriptor = Glibc.socket(family, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
+    let descriptor = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { return false }
     defer { close(descriptor) }
     return withUnsafePointer(to: address) {
       $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-        connect(descriptor, $0, socklen_t(MemoryLayout<Address>.size)) == 0
+        connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
       }
     }
   }

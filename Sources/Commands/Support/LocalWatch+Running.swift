@@ -3,17 +3,30 @@ import FolderCore
 import HostSupport
 
 extension LocalWatch {
-  var isRunning: Bool { LocalSidecar.accepts(path: apiPath) }
-
   /// The running watch of this cache. Without a name: the only one, or the one of this path, or of the working directory.
   static func find(cache: String?, path: String? = nil) throws(CommandFailure) -> LocalWatch? {
     let running = all.filter { (cache == nil || $0.cache == cache) && $0.isRunning }
+    if !running.isEmpty, let path, path.hasPrefix("/"), let own = all.first(where: { $0.covers(path) }), !own.isRunning
+    {
+      throw CommandFailure(own.absence, code: .unavailable)
+    }
     guard running.count > 1 else { return running.first }
-    for here in [resolvedPath(path ?? "."), resolvedPath(".")] {
-      if let own = running.first(where: { $0.root.flatMap(here.path(below:)) != nil }) { return own }
+    for here in [path ?? ".", "."] {
+      if let own = running.first(where: { $0.covers(here) }) { return own }
     }
     let caches = running.map(\.cache).joined(separator: ", ")
     throw CommandFailure(
       "several folders are watched: choose one with --cache or LEASEHOLD_CACHE (\(caches))", code: .usage)
+  }
+
+  private func covers(_ path: String) -> Bool { root.flatMap(resolvedPath(path).path(below:)) != nil }
+
+  /// What a user has to know who has named no server, if none answers either.
+  static func absence(ofCache cache: String?) -> String {
+    let stopped = all.filter { (cache == nil || $0.cache == cache) && $0.root != nil }
+    guard stopped.isEmpty else { return stopped.map(\.absence).joined(separator: "; ") }
+    return
+      "\(cache.map { "no folder called \($0)" } ?? "no folder") is being watched: start with `leasehold watch DIR`. "
+      + "For a server, give its address with --api"
   }
 }

@@ -27,6 +27,8 @@ struct SidecarClient: Sendable {
 
   private static let maxAnswerBytes = 256 * 1024 * 1024
 
+  /// Replaces the message for a refused connection, if the address was only a guess.
+  var absence: String?
   private let web: WebClient
   private let isSecure: Bool
   private let headers: [(name: String, value: String)]
@@ -104,6 +106,7 @@ struct SidecarClient: Sendable {
       if code == EACCES { return CommandFailure(deniedAt: path) }
       reason = FailureText.reason(code)
     }
+    if let absence { return CommandFailure(absence, code: .unavailable) }
     let remedy =
       shown == "unix:\(LocalSidecar.socket)"
       ? "see `systemctl status leasehold-node`, or name another one with --api"

@@ -21,31 +21,36 @@ enum FirstPass {
       && (policy.size?.minAgeMilliseconds ?? policy.freeSpace?.minAgeMilliseconds ?? 0) == 0
   }
 
+  static func limits(of policy: CachePolicy) -> CleaningRun.Limits {
+    CleaningRun.Limits(
+      ttlMilliseconds: max(policy.ttlMilliseconds, Limits.minAdoptedLeaseMilliseconds),
+      maxBytes: policy.size?.highBytes,
+      minFree: policy.freeSpace)
+  }
+
   /// All folders have the same policy. Returns a sentence for `why` about each in which something was deleted, by root.
-  static func run(_ folders: [WatchedFolder], asks: Bool) throws -> [String: (sentence: String, fruitlessBytes: Int64)]
-  {
+  static func run(_ folders: [WatchedFolder], asks: Bool, patterns: PatternCheck) throws -> [String: (
+    sentence: String, fruitlessBytes: Int64
+  )] {
     guard let policy = folders.first?.setup.policy else { return [:] }
     // Where uses may come from other machines, the watch says so and lets nothing expire.
     let cleaners = try folders.compactMap(\.setup.folder).map { try FolderCleaner($0, progress: cleaningProgress) }
       .filter { $0.folder.root.mount.isLocal || $0.folder.rules.settings.kernel == .on }
-    let limits = CleaningRun.Limits(
-      ttlMilliseconds: max(policy.ttlMilliseconds, Limits.minAdoptedLeaseMilliseconds),
-      maxBytes: policy.size?.highBytes,
-      minFree: policy.freeSpace)
-    let cleaning = CleaningRun(cleaners, limits)
+    let cleaning = CleaningRun(cleaners, limits(of: policy))
     var affected: [FolderCleaner] { cleaners.filter { $0.report.deleted.entries > 0 } }
     func show(isDone: Bool) {
       for preview in affected.map({ FolderPreview($0, policy, isDone: isDone) }) {
         for line in [preview.summary] + preview.lines { Console.say(line) }
       }
+      if !affected.isEmpty { for shortfall in cleaning.shortfalls { Console.say(shortfall.sentence) } }
+      for cleaner in cleaners { patterns.add(cleaner.folder.rules.settings, matched: cleaner.report.matchedPatterns) }
     }
     if asks {
       ProgressLine.show { cleaning.preview(awaitsApproval: true) }
       if affected.isEmpty { return [:] }
       show(isDone: false)
       Console.say("These first deletions cannot be undone. With --grace, they go through the trash.")
-      Console.say(WatchConsole.question)
-      guard WatchConsole.awaitAnswer() else { throw WatchConsole.refusal }
+      guard WatchConsole.ask(WatchConsole.question) else { throw WatchConsole.refusal }
       cleaning.approve()
     }
     CleaningSignals.handle()

@@ -53,16 +53,25 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   @Flag(help: "Remove the unit, the data and the trash of these folders. Their files stay.")
   var uninstall = false
 
+  @Flag(help: "Another disk is at the path of a watched folder: show what would be deleted on it, and ask.")
+  var agree = false
+
   enum Downtime: String, ExpressibleByArgument, CaseIterable { case count, pause }
 
   /// A holiday does not empty the cache, but an abandoned folder empties in the end.
   private static let defaultPause: [CachePolicy.Setting] = [("silence", "1d"), ("max-silence", "30d")]
+  /// What a node needs for itself, and for each folder. LMDB reserves most of the address space.
+  private static let openFiles = (base: 32, perFolder: 48)
+  private static let addressSpaceMiB = (base: 1_024, perFolder: 1_024)
 
   func validate() throws {
     if cache != nil, folders.count > 1 { throw ValidationError("--cache names one folder: leave it out") }
     if folders.contains("") { throw ValidationError("the name of a folder is empty") }
     if uninstall, install || dryRun {
       throw ValidationError("--uninstall cannot be combined with --install or --dry-run")
+    }
+    if agree, install || uninstall || dryRun {
+      throw ValidationError("--agree changes no flag: leave out --install, --uninstall and --dry-run")
     }
     for (flag, value, example) in [
       ("--max-size", space.maxSize, "1.5GB"), ("--min-free", space.minFree, "10% or 1.5GB"),
@@ -76,12 +85,13 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   }
 
   func run() async throws {
-    let roots = folders.map(resolvedPath).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
+    let roots = try presentRoots()
     let watches = try WatchPlaces(cache: cache, dataDirectory: dataDir).watches(of: roots)
     if uninstall { return try WatchUnit.uninstall(Array(zip(roots, watches))) }
+    if agree { return try zip(roots, watches).forEach(askForConsent) }
     let all = try zip(roots, watches).map { root, watch in
       // A known folder that is missing for now must not stop the others.
-      if roots.count == 1 || watch.root != root { _ = try FolderRoot(path: root) }
+      if roots.count == 1 || watch.root != root { try Self.checkPresence(of: root) }
       if let outer = roots.first(where: {
         $0 != root && (root.path(below: $0) ?? watch.dataDirectory.path(below: $0)) != nil
       }) {
@@ -90,8 +100,41 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       let (setup, given) = try setup(of: watch, root: root)
       return try WatchedFolder(root, watch, setup, given: given)
     }
+    try ProcessLimits.require(openFiles: Self.openFiles.base + all.count * Self.openFiles.perFolder, raises: true)
+    try ProcessLimits.require(addressSpaceMiB: Self.addressSpaceMiB.base + all.count * Self.addressSpaceMiB.perFolder)
     guard install else { return _ = try await watch(all) }
     try await WatchUnit.install(all, arguments: unitArguments(all)) { try await watch(all) }
+  }
+
+  /// A new folder that does not exist is left out, if there are others and no unit would lose it.
+  private func presentRoots() throws -> [String] {
+    let roots = folders.map(resolvedPath).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
+    let watches = try WatchPlaces(cache: cache, dataDirectory: dataDir).watches(of: roots)
+    let missing = zip(roots, watches).filter { realPath($0) == nil && $1.root != $0 }.map(\.0)
+    guard missing.count < roots.count, !install, !uninstall else { return roots }
+    for root in missing { Console.complain("Warning: \(root.printable) does not exist, and is not watched") }
+    return roots.filter { !missing.contains($0) }
+  }
+
+  private static func checkPresence(of root: String) throws {
+    do { _ = try FolderRoot(path: root) } catch {
+      guard error.reason == describe(ENOENT) else { throw error }
+      throw CommandFailure("\(error); mount its disk, or make it with `mkdir -p \(root.shellWord)`")
+    }
+  }
+
+  /// The preview has the flags of the watch, which may be running.
+  private func askForConsent(root: String, watch: LocalWatch) throws {
+    guard watch.root == root, let flags = watch.storedSettings?.flags else {
+      throw CommandFailure(
+        "\(root) has no data in \(watch.dataDirectory): check the folder and --data-dir", code: .unknown)
+    }
+    try Self.checkPresence(of: root)
+    let (setup, given) = try Self.parse([root] + flags).setup(of: watch, root: root)
+    let folder = try WatchedFolder(root, watch, setup, given: given)
+    guard folder.objection != nil else { return Console.say("You have agreed to \(root) already.") }
+    try folder.consent.ask(about: folder, agreesAtOnce: yes)
+    Console.say(watch.isRunning ? "The watch of \(root) goes on." : watch.absence)
   }
 
   /// Runs until a signal comes, or with `--install` until all questions are answered. Returns whether all have had a yes.
@@ -99,10 +142,18 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     if let busy = all.first(where: \.watch.isRunning) {
       throw CommandFailure("\(busy.root) is being watched already; `leasehold doctor` shows how")
     }
-    let configurations = try all.map { try $0.configuration() }
+    try FlagChanges.show(of: all, asks: !yes && !dryRun)
+    for folder in all where !dryRun {
+      guard let objection = folder.objection else { continue }
+      // `--yes` may stand in a unit since before the disk was changed, so that watch pauses.
+      if !yes { try folder.consent.ask(about: folder, agreesAtOnce: false) }
+      if yes, install { throw CommandFailure("\(objection); \(objection.remedy ?? "")") }
+    }
+    let patterns = PatternCheck(rules, folderCount: all.count)
+    let configurations = try all.map { try $0.configuration(logLevel: install ? "error" : "warn") }
     let wantsTrash =
       (grace.given != nil || set.contains { $0.hasPrefix("grace=") }) && all[0].setup.folder?.graceMilliseconds != 0
-    let passes = try FirstPass.run(wantsTrash ? [] : all.filter(FirstPass.applies), asks: !yes)
+    let passes = try FirstPass.run(wantsTrash ? [] : all.filter(FirstPass.applies), asks: !yes, patterns: patterns)
     if cleaningProgress.isStopped { return false }
     if all.allSatisfy(\.hasData) { Allocator.returnFreedMemory() } else { Allocator.keepFreedMemory() }
     let (termination, hangUps) = (await Termination.listen(), await ReloadRequests.listen())
@@ -112,7 +163,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let sessions = try all.map { folder in
       try folder.prepare(downtime: downtime)
       if let sentence = passes[folder.root]?.sentence { folder.watch.note(.firstPass, sentence) }
-      let console = WatchConsole(folder, self, hadFirstPass: passes[folder.root] != nil) { [install] agrees in
+      let console = WatchConsole(folder, self, hadFirstPass: passes[folder.root] != nil, patterns: patterns) {
+        [install] agrees in
         if !agrees || install && open.subtract(1, ordering: .relaxed).newValue == 0 { termination.request() }
       }
       return WatchSession(
@@ -131,7 +183,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   private static func run(_ nodes: [(Configuration<NodeSettings>, WatchSession)], until termination: Termination)
     async throws
   {
-    try await ServiceProcess<NodeSettings>.run(nodes[0].0, from: nil) { first in
+    try await ServiceProcess<NodeSettings>.run(nodes[0].0, from: nil, isForPeople: true) { first in
       try await withThrowingTaskGroup(of: Void.self) { group in
         for (configuration, session) in nodes {
           let process = ServiceProcess(

@@ -1,5 +1,7 @@
 import CacheSidecar
 import FolderCommands
+import FolderCore
+import FolderIO
 import Glibc
 import Janitors
 import Synchronization
@@ -26,27 +28,45 @@ final class WatchConsole: JanitorProgram.Owner {
   private let folder: WatchedFolder
   private let options: WatchCommand
   private let hadFirstPass: Bool
+  private let patterns: PatternCheck
   private let decided: @Sendable (_ agrees: Bool) -> Void
   private let state = Mutex(State.scanning)
   /// What `leasehold set` had stored before this start.
   private let overrides = Mutex<[String: String]?>(nil)
 
   init(
-    _ folder: WatchedFolder, _ options: WatchCommand, hadFirstPass: Bool, decided: @escaping @Sendable (Bool) -> Void
+    _ folder: WatchedFolder, _ options: WatchCommand, hadFirstPass: Bool, patterns: PatternCheck,
+    decided: @escaping @Sendable (Bool) -> Void
   ) {
-    (self.folder, self.options, self.hadFirstPass, self.decided) = (folder, options, hadFirstPass, decided)
+    self.folder = folder
+    self.options = options
+    self.hadFirstPass = hadFirstPass
+    self.patterns = patterns
+    self.decided = decided
   }
 
   var hasAgreed: Bool { state.withLock { if case .agreed = $0 { true } else { false } } }
   var isWithoutYes: Bool { !hasAgreed && state.withLock { if case .scanning = $0 { false } else { true } } }
 
-  func say(_ line: String) { Console.say(options.folders.count > 1 ? "\(watch.cache): \(line)" : line) }
+  func say(_ line: String) {
+    // `--install` runs only until the questions are answered, and the unit has the log.
+    if options.install, hasAgreed { return }
+    Console.say(options.folders.count > 1 ? "\(watch.cache): \(line)" : line)
+  }
+
+  func objection(to root: FolderRoot) -> FolderError? {
+    guard !options.dryRun else { return nil }
+    if let objection = folder.consent.objection(to: root) { return objection }
+    if hasAgreed { folder.consent.record(root) }
+    return nil
+  }
 
   /// Called when the stored rules are known, before anything is evicted.
   func begin(_ sidecar: Sidecar) async throws {
     guard let cache = sidecar.caches[watch.cache] else { return }
     let former = cache.rules.overrides
     for line in try await folder.flags.apply(to: cache, of: sidecar) + [cache.rules.summary] { say(line) }
+    if !options.rules.exclude.isEmpty { say("Excluded: \(options.rules.exclude.joined(separator: ", "))") }
     if cache.rules.overrides != former { overrides.withLock { $0 = former } }
   }
 
@@ -60,15 +80,15 @@ final class WatchConsole: JanitorProgram.Owner {
 
   func wantsPreview(isFirst: Bool) -> Bool {
     if hadFirstPass { return false }
-    // A job in the background would be stopped when it reads.
-    let hasPerson = isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO))
     // A separate janitor may have kept the folder so far, or the data may be lost. Only a person is asked then.
     let hasNewFlags = watch[.agreed] == nil || folder.flags.haveChanged
-    return isFirst || hasPerson && !hasAgreed && hasNewFlags
+    return isFirst || Self.hasPerson && !hasAgreed && hasNewFlags
   }
 
   func show(_ preview: FolderPreview, wasWanted: Bool) {
-    let lines = hadFirstPass ? [] : [preview.summary] + (wasWanted ? preview.lines : [])
+    let details = preview.lines + (preview.shortfall.map { [$0.sentence] } ?? [])
+    let lines = hadFirstPass ? [] : [preview.summary] + (wasWanted ? details : [])
+    patterns.add(preview.settings, matched: preview.matchedPatterns)
     if wasWanted, preview.deletesAtOnce, !options.yes, !options.dryRun {
       return state.withLock { $0 = .waiting(lines) }
     }
@@ -79,8 +99,10 @@ final class WatchConsole: JanitorProgram.Owner {
 
   private func announce() {
     if !options.dryRun { watch.note(.agreed, "") }
+    if !options.dryRun, let root = try? FolderRoot(path: folder.root) { folder.consent.record(root) }
     // After a dry run, the same flags are still new.
     if !options.dryRun || watch[.flags] == nil { folder.flags.store() }
+    guard !options.install else { return decided(true) }
     let flags = options.dataDir != nil ? " --api \(watch.address) --cache \(watch.cache)" : ""
     let mode = options.dryRun ? " as a dry run, which deletes nothing" : ""
     Console.say(
@@ -105,7 +127,11 @@ final class WatchConsole: JanitorProgram.Owner {
     return hasAgreed
   }
 
-  static func awaitAnswer() -> Bool {
+  /// A job in the background would be stopped when it reads.
+  static var hasPerson: Bool { isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO)) }
+
+  static func ask(_ question: String) -> Bool {
+    Console.say(question)
     var typed: [UInt8] = []
     return answer(&typed, waitMilliseconds: -1) == true
   }

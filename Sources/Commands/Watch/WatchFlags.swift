@@ -13,6 +13,9 @@ struct WatchFlags {
   private let given: [CachePolicy.Setting]
   private let text: String
   let haveChanged: Bool
+  /// The flags of the last start that this one lacks or gives another value, and the new ones.
+  let dropped: [[String]]
+  let added: [[String]]
 
   init(_ watch: LocalWatch, _ settings: [CachePolicy.Setting]) {
     func fields(_ settings: [CachePolicy.Setting]) -> String {
@@ -23,6 +26,10 @@ struct WatchFlags {
       "# The flags of the last `leasehold watch`.\ncaches:\n  \"\(watch.cache)\": {\(fields(given))}\n"
       + "# \(fields(settings.filter { !CachePolicy.knownSettings.contains($0.key) }))\n"
     haveChanged = watch[.flags] != text
+    let present = WatchSettings(settings).flagGroups
+    let former = watch[.agreed] == nil ? present : watch.storedSettings?.flagGroups ?? present
+    dropped = former.filter { !present.contains($0) }
+    added = present.filter { !former.contains($0) }
   }
 
   /// As the value of a `--cache`.

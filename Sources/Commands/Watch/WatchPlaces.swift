@@ -65,7 +65,18 @@ struct WatchPlaces {
   /// The last names of the path, with what a cache's name may have.
   private static func name(_ root: String, parts: Int = 1) -> String {
     let last = root.split(separator: "/").suffix(parts).map { $0.drop { $0 == "." } }.joined(separator: "-")
-    let name = last.map { $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0)) ? $0 : "_" }
-    return name.isEmpty ? "cache" : String(name.prefix(CachePolicy.maxNameBytes))
+    let name = String(last.map(plainLetter).prefix(CachePolicy.maxNameBytes))
+    return name.contains { $0.isLetter || $0.isNumber } ? name : "cache"
+  }
+
+  /// A letter loses its accent, and any other character that a name may not have becomes `_`.
+  private static func plainLetter(_ character: Character) -> Character {
+    if character.isASCII {
+      return character.isLetter || character.isNumber || ".-".contains(character) ? character : "_"
+    }
+    // `LATIN SMALL LETTER E WITH ACUTE`
+    let words = character.unicodeScalars.first?.properties.name?.split(separator: " ") ?? []
+    guard words.count > 3, words[0] == "LATIN", words[3].count == 1 else { return "_" }
+    return Character(words[1] == "SMALL" ? words[3].lowercased() : String(words[3]))
   }
 }

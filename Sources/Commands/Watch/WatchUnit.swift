@@ -113,11 +113,12 @@ enum WatchUnit {
   /// Refuses a unit that also watches other folders.
   private static func units(of watches: [LocalWatch]) throws -> [String] {
     let units = Set(watches.compactMap { $0[.unit] }).filter { realPath("\(folder)/\($0)") != nil }
-    for other in LocalWatch.all(in: Array(watches[0].dataDirectory.utf8).parentPath.pathText) {
-      guard let unit = other[.unit], units.contains(unit), let root = other.root,
-        !watches.contains(where: { $0.root == root })
-      else { continue }
-      throw CommandFailure("\(unit) also watches \(root): name all its folders", code: .usage)
+    let others = LocalWatch.all(in: Array(watches[0].dataDirectory.utf8).parentPath.pathText).filter { other in
+      other[.unit].map(units.contains) == true && !watches.contains { $0.root == other.root }
+    }
+    let roots = others.compactMap(\.root).map(\.shellWord).joined(separator: " ")
+    if let unit = others.first?[.unit] {
+      throw CommandFailure("\(unit) also watches \(roots): name all its folders", code: .usage)
     }
     return units.sorted()
   }
@@ -136,13 +137,26 @@ enum WatchUnit {
     if !succeeded { throw CommandFailure("`\(command.joined(separator: " "))` has failed: \(text)") }
   }
 
+  /// The path by which the program was started. A link is kept, because an upgrade may remove the version that it leads to.
+  private static var programPath: String {
+    let own = resolvedPath("/proc/self/exe")
+    let typed = (try? Invocation.arguments())?.first ?? own
+    let folders = (environment["PATH"] ?? "").split(separator: ":")
+    let candidates = typed.contains("/") ? [typed] : folders.map { "\($0)/\(typed)" }
+    return candidates.first { realPath($0) == own }.map(FileAccess.absolute) ?? own
+  }
+
   private static func text(_ arguments: [String]) -> String {
     // These decide where the data is, and which folders are personal.
     let variables = ["HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME", "XDG_DATA_HOME"].compactMap {
       name in
       environment[name].map { quoted("\(name)=\($0)") }
     }
-    let words = [resolvedPath("/proc/self/exe")] + arguments.map { $0.replacing("$", with: "$$") }
+    let program = programPath
+    // systemd refuses these characters in the name of the program, but not in its arguments.
+    let needsShell = program.unicodeScalars.contains { $0 < " " || "'\"\\*?[\u{7f}".unicodeScalars.contains($0) }
+    let command = (needsShell ? ["/bin/sh", "-c", #"exec "$0" "$@""#] : []) + [program] + arguments
+    let words = command.prefix(1) + command.dropFirst().map { $0.replacing("$", with: "$$") }
     return """
       # Written by `leasehold watch --install`. Run that again to change it.
       [Unit]

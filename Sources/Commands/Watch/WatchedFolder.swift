@@ -19,6 +19,7 @@ struct WatchedFolder {
   let watch: LocalWatch
   let setup: CacheSetup
   let flags: WatchFlags
+  let consent: WatchConsent
   let hasData: Bool
   /// Neither a watch nor a janitor has ever had this folder.
   let isNew: Bool
@@ -34,9 +35,14 @@ struct WatchedFolder {
       throw CommandFailure("\(root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
     }
     (self.root, self.watch, self.setup, flags) = (root, watch, setup, WatchFlags(watch, given))
+    let isInUsualPlace = LocalWatch.usualPlace.map { "\($0)/\(watch.cache)" } == watch.dataDirectory
+    consent = WatchConsent(watch: watch, dataFlag: isInUsualPlace ? "" : " --data-dir \(watch.dataDirectory.shellWord)")
     hasData = DataDirectory.isEstablished(at: watch.dataDirectory)
     isNew = !hasData && !RootGuard.hasBeenKept(root)
   }
+
+  /// Nil unless the folder is on a file system to which the user has not agreed.
+  var objection: FolderError? { (try? FolderRoot(path: root)).flatMap(consent.objection) }
 
   /// Makes the data directory. `downtime` is the flag, which later starts remember.
   func prepare(downtime: WatchCommand.Downtime?) throws {
@@ -54,9 +60,21 @@ struct WatchedFolder {
     if let former = watch.root, former != root {
       Console.say("\(former) has moved to \(root), and keeps its leases and pins.")
     }
+    if !hasData { warnOfLostPins() }
     try watch.write(.root, root)
     if realPath(root) != nil { watch.note(.identity, WatchPlaces.identity(of: root)) }
     if let downtime = downtime ?? (isNew ? .count : nil) { try watch.write(.downtime, downtime.rawValue) }
+  }
+
+  /// A folder that was moved to another file system and renamed cannot be told from a new one.
+  private func warnOfLostPins() {
+    guard !isNew else { return }
+    for other in LocalWatch.all where other.cache != watch.cache {
+      guard let former = other.root, realPath(former) == nil else { continue }
+      Console.say(
+        "Warning: \(root) was watched before, but starts without pins. If it is the former \(former), stop this command and "
+          + "give --cache \(other.cache) to keep them.")
+    }
   }
 
   var countsDowntime: Bool { watch[.downtime] == WatchCommand.Downtime.count.rawValue && setup.folder?.kernel != .off }
@@ -68,10 +86,11 @@ struct WatchedFolder {
     return uptime <= Self.maxBootMilliseconds && shutdown.map { $0 < wallMilliseconds() - uptime } == true
   }
 
-  func configuration() throws -> Configuration<NodeSettings> {
+  func configuration(logLevel: String) throws -> Configuration<NodeSettings> {
     var (node, data) = (RawSettings(), watch.dataDirectory)
     node.values = [
-      "name": ["watch"], "data-dir": [data], "listen-client-urls": ["unix://\(data)/etcd.sock"], "log-level": ["warn"],
+      "name": ["watch"], "data-dir": [data], "listen-client-urls": ["unix://\(data)/etcd.sock"],
+      "log-level": [logLevel],
       "auto-compaction-retention": ["1h"], "sidecar-api": [watch.address], "cache": [watch.cache],
     ]
     return try Configuration(node, caches: [setup])

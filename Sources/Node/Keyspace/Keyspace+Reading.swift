@@ -20,6 +20,11 @@ extension Keyspace {
     return isTooLarge ? nil : result
   }
 
+  /// Visits the present keys of a range with the revisions of their last changes, until `body` returns false. It reads no record.
+  package func forEachKey(in range: KeyRange, _ body: (_ key: Bytes, _ modRevision: Int64) -> Bool) {
+    index.forEach(in: range) { key, history in !history.isAlive || body(key, history.latest.main) }
+  }
+
   /// Whether the range may have keys now. False only if that is certain after a few keys: deleted ones stay in the index
   /// until they are compacted.
   package func mayHaveKeys(in range: KeyRange) -> Bool {

@@ -17,7 +17,7 @@ package enum AttachmentProtocol {
   package static let maxOpenLines = 512
 
   /// A member that has a leader sends a beat at this interval, and the sidecar answers it.
-  package static let beatMilliseconds: Int64 = 1_000
+  package static let beatMilliseconds: Int64 = 1_250
   /// Without a beat for this long, the sidecar moves to another member.
   package static let silenceMilliseconds: Int64 = 2_500
   /// For this long after the last beat, requests and subscribers wait for another member. Then they are told.

@@ -10,7 +10,7 @@ import Synchronization
 
 /// Uses the node in this process as the sidecar's store. Each entry has a lease of its own, whose deadline survives
 /// restarts and changes of the leader. Renewing an entry renews its lease.
-package final class NodeStore: SidecarStore {
+package final class NodeStore: SidecarStore, KeyIndexStore {
   package let layout: StoreLayout
   let node: any NodeHandle
   let eventLoop: any EventLoop
@@ -47,6 +47,12 @@ package final class NodeStore: SidecarStore {
   }
 
   package func hasLeader() -> Bool { node.status.leaderID != 0 }
+
+  package func forEachKey(in range: KeyRange, _ body: (_ key: Bytes, _ modRevision: Int64) -> Bool) -> Int64 {
+    let keyspace = node.read { $0.keyspace }
+    keyspace.forEachKey(in: range, body)
+    return keyspace.revision
+  }
 
   /// Reads from a copy, which shares its memory with the state: nothing waits for a long page.
   package func range(_ query: RangeQuery) async throws(SidecarStoreError) -> RangeResult {

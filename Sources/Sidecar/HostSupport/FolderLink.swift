@@ -15,6 +15,8 @@ package final class FolderLink: Sendable {
   package let wakeup = Wakeup()
   /// What the first start has deleted without a lease, as a sentence.
   package let firstPass: String?
+  /// See `FillRate`.
+  package let isHurried = Atomic(false)
   package let usage: Mutex<DiskUsage>
   package let rules: @Sendable () -> CacheRules
   private let liveBytes: @Sendable () -> Int64

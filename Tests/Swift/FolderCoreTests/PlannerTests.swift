@@ -99,8 +99,10 @@ import Testing
     var earlier = JobUses()
     for entry in entries where entry.path.pathText != "unrecorded" { earlier.times[pathHash(entry.path)] = Self.day }
     earlier.times[pathHash(entries[1].path)] = 99 * Self.day
-    var plan = JobPlan(begunAt: Self.now - 1, now: Self.now, ttlMilliseconds: 7 * Self.day, earlierUses: earlier)
-    for entry in entries { plan.add(entry, wasOpened: entry.path.pathText == "used") }
+    var record = JobRecord(begunAtMilliseconds: Self.now - 1)
+    record.usedKeys = [pathHash(entries[0].path)]
+    var plan = JobPlan(record, now: Self.now, ttlMilliseconds: 7 * Self.day, earlierUses: earlier)
+    for entry in entries { plan.add(entry) }
     var retention = Retention(now: Self.now, recording: .daily)
     retention.job = plan
     #expect(entries.filter { retention.due($0) != nil }.map(\.path.pathText) == ["unused"])
@@ -138,7 +140,7 @@ import Testing
       return folder
     }
     let sizeLimit = limits.high.map { SpacePlan.SizeLimit(highBytes: $0, lowBytes: limits.low ?? $0) }
-    let cutoffs = SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: limits.missing).cutoffs(for: folders)
+    let cutoffs = SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: limits.missing, now: Self.now).cutoffs(for: folders)
     let going = zip(ranks, cutoffs).map { ranks, cutoff in ranks.count { rank in cutoff.map { rank <= $0 } ?? false } }
     #expect(going == limits.going)
   }

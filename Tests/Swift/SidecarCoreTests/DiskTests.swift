@@ -207,6 +207,24 @@ import TextFormats
     #expect(try self.plan(["c": 100], young).isTooLittle)
   }
 
+  @Test("For a minimum that is out of reach, what was used in the last minutes stays")
+  func outOfReach() throws {
+    let entries = [("old", 601_000), ("new", 599_000)].map { ("c", entry(Bytes($0), 0, size: 10, age: Int64($1))) }
+    #expect(try plan(["c": 21], entries).victims.map(\.key) == ["old"])
+    #expect(try plan(["c": 20], entries).victims.map(\.key) == ["old", "new"])
+  }
+
+  @Test("A disk that will be full within seconds is looked at more often, until it has been calm for as long")
+  func fillRate() {
+    var rate = FillRate()
+    for (seconds, free, isHurried) in [
+      (0, 200, false), (1, 190, false), (2, 140, true), (9, 140, true), (11, 139, false),
+    ] {
+      rate.measured(freeBytes: Int64(free) << 20, at: Int64(seconds) * 1_000)
+      #expect(rate.isHurried(at: Int64(seconds) * 1_000) == isHurried, "\(seconds)")
+    }
+  }
+
   @Test("Entries without a size are evicted a few at a time")
   func unknownSizes() throws {
     let entries = (0..<100).map { ("c", entry(Bytes("k\($0 + 100)"), Int64($0), size: 0)) }

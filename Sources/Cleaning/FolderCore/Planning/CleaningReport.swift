@@ -79,6 +79,8 @@ package struct CleaningReport: Sendable {
   package private(set) var copiedCount: Int64 = 0
   /// The old empty folders and dangling links that are deleted.
   package var debrisCount = 0
+  /// The patterns of `exclude` that have protected something.
+  package var matchedPatterns: Set<String> = []
   /// Whether the access time of any entry shows a read.
   package private(set) var showsReads = false
   private(set) var largest: [Item] = []
@@ -219,6 +221,7 @@ package struct CleaningReport: Sendable {
     for cache in part.caches { caches[index(of: cache.place, tool: cache.tool)].all += cache.all }
     addDeletions(of: part)
     kept.add(part.kept)
+    matchedPatterns.formUnion(part.matchedPatterns)
     items += part.items.filter { !$0.isDeleted }
     showsReads = showsReads || part.showsReads
   }

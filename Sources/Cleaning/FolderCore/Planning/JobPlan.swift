@@ -1,12 +1,21 @@
-/// The entries that a command has not used. With a TTL, what other jobs have used within it stays too.
+/// What the kernel has reported during a job.
+package struct JobRecord: Sendable {
+  /// Every file time from here on is the job's, and every earlier one is older.
+  package let begunAtMilliseconds: Int64
+  /// The hashes of the keys.
+  package var usedKeys: Set<UInt64> = []
+
+  package init(begunAtMilliseconds: Int64) { self.begunAtMilliseconds = begunAtMilliseconds }
+}
+
+/// The entries that a job has not used. With a TTL, what other jobs have used within it stays too.
 package struct JobPlan: Sendable {
   private struct Cache {
     var isUsed = false
     var unusedKeys: Set<UInt64> = []
   }
 
-  /// Every file time from here on is the command's, and every earlier one is older.
-  package let begunAtMilliseconds: Int64
+  let job: JobRecord
   /// The last uses, for the next job.
   package private(set) var uses = JobUses()
   private let nowMilliseconds: Int64
@@ -14,21 +23,20 @@ package struct JobPlan: Sendable {
   private let earlierUses: JobUses
   private var caches: [FolderPath: Cache] = [:]
 
-  package init(begunAt: Int64, now: Int64, ttlMilliseconds: Int64?, earlierUses: JobUses) {
-    begunAtMilliseconds = begunAt
+  package init(_ job: JobRecord, now: Int64, ttlMilliseconds: Int64?, earlierUses: JobUses) {
+    self.job = job
     nowMilliseconds = now
     self.ttlMilliseconds = ttlMilliseconds ?? 0
-    self.earlierUses = earlierUses
+    self.earlierUses = earlierUses.shorteningPause(before: job.begunAtMilliseconds)
   }
 
-  /// `wasOpened`: the kernel has reported a use.
-  package mutating func add(_ entry: FolderEntry, wasOpened: Bool) {
+  package mutating func add(_ entry: FolderEntry) {
     // A tool reads the stamps of its build folder without building, so only the units in it show a use.
     if entry.isScatteredBuildFolder { return }
     let key = pathHash(entry.path)
     // The kernel does not report a new hard link.
-    let wasTouched = max(entry.times.changed, entry.times.accessed) >= begunAtMilliseconds
-    let isUsed = wasOpened || wasTouched
+    let wasTouched = max(entry.times.changed, entry.times.accessed) >= job.begunAtMilliseconds
+    let isUsed = wasTouched || job.usedKeys.contains(key)
     // An entry that the earlier jobs have not recorded counts as used now.
     let earlierUse = min(nowMilliseconds, earlierUses.times[key] ?? nowMilliseconds)
     let lastUse = isUsed ? nowMilliseconds : earlierUse
@@ -43,7 +51,7 @@ package struct JobPlan: Sendable {
     }
   }
 
-  /// The caches of which the command has used nothing. They stay whole, because they may be those of another job.
+  /// The caches of which the job has used nothing. They stay whole, because they may be those of another job.
   package var ignoredCaches: [FolderPath] { caches.filter { !$0.value.isUsed }.map(\.key) }
 
   func isUnused(_ entry: FolderEntry) -> Bool {

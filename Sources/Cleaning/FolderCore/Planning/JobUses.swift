@@ -7,6 +7,8 @@ package struct JobUses: Equatable, Sendable {
   package static let fileName = FolderRules.ownPrefix + "uses"
   private static let head = Array("LHJU".utf8) + [1]
   private static let checksumBytes = 4
+  /// As under `watch`, a holiday does not empty the cache.
+  private static let maxPauseMilliseconds = FileTimes.dayMilliseconds
 
   /// Milliseconds since 1970, by the hash of the key.
   package var times: [UInt64: Int64] = [:]
@@ -24,6 +26,16 @@ package struct JobUses: Equatable, Sendable {
       guard let name = try? reader.readFixed(UInt64.self), let time = try? reader.readSigned() else { return nil }
       times[name] = time
     }
+  }
+
+  /// The same uses as if the last one had been at most a day before this time.
+  func shorteningPause(before time: Int64) -> JobUses {
+    guard let latest = times.values.max() else { return self }
+    let (pause, overflows) = time.subtractingReportingOverflow(latest)
+    guard !overflows, pause > Self.maxPauseMilliseconds else { return self }
+    var shifted = self
+    shifted.times = times.mapValues { $0 + (pause - Self.maxPauseMilliseconds) }
+    return shifted
   }
 
   package func encoded() -> [UInt8] {

@@ -19,6 +19,15 @@ package struct KeptGroups: Sendable {
 
     package var bytes: Int64 { linkedBytes.values.reduce(ownBytes, +) }
 
+    /// Whether a short preview names it. The small files that a tool keeps beside its entries are not worth a line.
+    var isWorthNaming: Bool {
+      switch reason {
+      case .protected(.irreplaceable): true
+      case .protected(.notAUnit) where bytes >= ReportText.trifleBytes: true
+      default: reason.explanation.mark != .well
+      }
+    }
+
     fileprivate mutating func offerExample(_ path: FolderPath, bytes: Int64) {
       let isBetter = bytes == exampleBytes ? path.lexicographicallyPrecedes(example) : bytes > exampleBytes
       guard isBetter else { return }
@@ -91,6 +100,7 @@ package struct KeptGroups: Sendable {
     switch reason {
     case .protected(.doubted(let doubt)): doubt.kind != .personalFile && doubt.kind != .strayFile
     case .protected(.notAUnit): entry.tool?.hasNoEntries == true
+    case .protected(.irreplaceable): entry.tool == nil
     default: reason.isAboutFolder
     }
   }

@@ -98,10 +98,10 @@ package struct ReportText {
   }
 
   private var folderLines: [String] {
-    let (large, trifles) = Self.separateTrifles(of: report.kept.byFolder.filter { $0.reason.explanation.mark != .well })
+    let (large, trifles) = Self.separateTrifles(of: report.kept.byFolder.filter(\.isWorthNaming))
     var lines = large.map { group in
       let sentence = sentence(about: group, naming: relative)
-      let hasOwnRemedy = group.tool != nil
+      let hasOwnRemedy = group.tool != nil && !group.reason.explanation.remedy.isEmpty
       return line(
         Figures.bytes(group.bytes), "kept", hasOwnRemedy ? "\(sentence); \(group.reason.explanation.remedy)" : sentence)
     }

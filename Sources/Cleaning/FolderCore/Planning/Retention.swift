@@ -74,8 +74,9 @@ package struct Retention: Sendable {
       let lastUse = max(lastSeen, spaceCutoff.usedMilliseconds)
       return Due(reason: .leastRecentlyUsed, request: DeletionRequest(.space, lastUseMilliseconds: lastUse))
     }
-    if let job, job.isUnused(entry) {
-      return Due(reason: .unusedByJob, request: DeletionRequest(.expired, lastUseMilliseconds: job.begunAtMilliseconds))
+    if let plan = job, plan.isUnused(entry) {
+      let request = DeletionRequest(.expired, lastUseMilliseconds: plan.job.begunAtMilliseconds)
+      return Due(reason: .unusedByJob, request: request)
     }
     return nil
   }

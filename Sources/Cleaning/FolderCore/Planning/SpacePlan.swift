@@ -1,3 +1,5 @@
+import Primitives
+
 /// Answers "what goes for space?" for the folders on one disk. Each has its own size limit, and all share the minimum free space.
 package struct SpacePlan: Sendable {
   /// A folder as it is after the deletion of the entries that are due for other reasons.
@@ -27,21 +29,37 @@ package struct SpacePlan: Sendable {
 
   private let sizeLimit: SizeLimit?
   private let missingFreeBytes: Int64
+  private let nowMilliseconds: Int64
 
-  package init(sizeLimit: SizeLimit?, missingFreeBytes: Int64) {
+  package init(sizeLimit: SizeLimit?, missingFreeBytes: Int64, now: Int64) {
     self.sizeLimit = sizeLimit
     self.missingFreeBytes = missingFreeBytes
+    nowMilliseconds = now
   }
 
   /// Whether anything may have to go for space.
   package var isNeeded: Bool { sizeLimit != nil || missingFreeBytes > 0 }
 
+  /// How much the disk would still lack without all entries that can be deleted.
+  package func unreachableBytes(for folders: [Folder]) -> Int64 {
+    let freedBytes = folders.reduce(0) { $0 + $1.freedBytes + $1.candidates.gain(through: .last(at: .max)).diskBytes }
+    return max(0, missingFreeBytes - freedBytes)
+  }
+
   /// For each folder, the rank up to which its entries go; nil if none has to.
   package func cutoffs(for folders: [Folder]) -> [UseOrder.Rank?] {
     let sizeCutoffs = folders.map(cutoffForSize)
+    let diskCutoff = cutoffForDisk(of: folders, after: sizeCutoffs)
+    return sizeCutoffs.map { Self.later($0, diskCutoff) }
+  }
+
+  private func cutoffForDisk(of folders: [Folder], after sizeCutoffs: [UseOrder.Rank?]) -> UseOrder.Rank? {
+    guard unreachableBytes(for: folders) == 0 else {
+      return .last(at: nowMilliseconds - FreeSpaceFloor.sparedMilliseconds)
+    }
     var everything = UseOrder()
     for folder in folders { everything.add(folder.candidates) }
-    let diskCutoff = everything.lowestRank { cutoff in
+    return everything.lowestRank { cutoff in
       var freedBytes: Int64 = 0
       for (folder, sizeCutoff) in zip(folders, sizeCutoffs) {
         freedBytes += folder.freedBytes
@@ -49,7 +67,6 @@ package struct SpacePlan: Sendable {
       }
       return freedBytes >= missingFreeBytes
     }
-    return sizeCutoffs.map { Self.later($0, diskCutoff) }
   }
 
   private func cutoffForSize(of folder: Folder) -> UseOrder.Rank? {
@@ -65,5 +82,24 @@ package struct SpacePlan: Sendable {
 
   private static func later(_ one: UseOrder.Rank?, _ other: UseOrder.Rank?) -> UseOrder.Rank? {
     [one, other].compactMap(\.self).max()
+  }
+}
+
+/// A minimum of free space that the deletion of all entries would not reach.
+package struct Shortfall: Sendable {
+  private let root: String
+  private let bytes: Int64
+
+  /// Nil if nothing is lacking.
+  package init?(onDiskOf root: String, bytes: Int64) {
+    guard bytes > 0 else { return nil }
+    self.root = root
+    self.bytes = bytes
+  }
+
+  package var sentence: String {
+    "The minimum free space cannot be reached: other files fill the disk of \(root), which would still lack "
+      + "\(Figures.bytes(bytes)). Only what was used in the last \(FreeSpaceFloor.sparedMilliseconds / 60_000) minutes is kept. "
+      + "Lower --min-free, or make room."
   }
 }

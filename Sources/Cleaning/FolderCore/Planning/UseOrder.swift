@@ -12,6 +12,14 @@ package struct UseOrder: Sendable {
       name = pathHash(entry.path)
     }
 
+    private init(usedMilliseconds: Int64, name: UInt64) {
+      self.usedMilliseconds = usedMilliseconds
+      self.name = name
+    }
+
+    /// The highest rank of an entry that was last used at this time.
+    static func last(at milliseconds: Int64) -> Rank { Rank(usedMilliseconds: milliseconds, name: .max) }
+
     package static func < (one: Rank, other: Rank) -> Bool {
       (one.usedMilliseconds, one.name) < (other.usedMilliseconds, other.name)
     }

@@ -19,7 +19,9 @@ package enum Protection: Hashable, Sendable {
   case checkout, holdsCheckout, tracked, unknownCheckout, invalidTag
   case mount, longPath, tooDeep
   indirect case unreadable(String)
-  case irreplaceable, holdsCache, needsConsent, leftover, keptElsewhere
+  /// With the reason: see `Unit.Keep`.
+  indirect case irreplaceable(String)
+  case holdsCache, needsConsent, leftover, keptElsewhere
   case personalFolder, holdsPersonalFolder
   indirect case doubted(Doubt)
   indirect case notAUnit(tool: String, cleaner: String?)
@@ -56,7 +58,7 @@ package enum KeepReason: Hashable, Sendable {
     case .touched(.access): ("its access time is later than its last reported use", nil, "")
     case .touched(.change): ("it was linked or changed after its last reported use", nil, "")
     case .openSweep: ("a build or a backup is reading the folder", nil, "")
-    case .held: ("a process has it open, mapped or locked, or works in it", nil, "")
+    case .held: ("a process has it open, mapped or locked, works in it, or runs with it", nil, "")
     case .toolLock: ("its tool holds a lock", .note, "it goes when the tool has ended")
     case .linked:
       ("it has hard links outside of the folder", .note, "a deletion frees no space until those links are removed")
@@ -76,6 +78,7 @@ package enum KeepReason: Hashable, Sendable {
   package var isAboutFolder: Bool {
     switch self {
     case .protected(.doubted), .protected(.checkout), .protected(.personalFolder), .protected(.notAUnit): true
+    case .protected(.irreplaceable): true
     default: false
     }
   }
@@ -103,7 +106,7 @@ package enum KeepReason: Hashable, Sendable {
     case .personalFolder: ("a folder of this name holds personal keys or settings", .note, "")
     case .holdsPersonalFolder:
       ("it holds a folder such as .ssh or .config", .note, "if these are disposable, set delete-checkouts=true")
-    case .irreplaceable: ("its tool may not be able to fetch or build it again", .well, "")
+    case .irreplaceable(let reason): (reason, .well, "")
     case .holdsCache: ("it holds the cache of a known tool", .note, "clean that cache by its own path")
     case .needsConsent: ("only its tool's profile makes it deletable", .note, "set tools=on to let it go")
     case .notAUnit(let tool, nil): ("the profile of \(tool) does not name it as an entry", .well, "")

@@ -9,6 +9,8 @@ package protocol EvictionWorker {
   var isBusy: Bool { get }
   /// Work waits that should not be slowed down by waiting for messages.
   var hasUrgentWork: Bool { get }
+  /// The disk is about to be full, so the calls have to come more often.
+  var isHurried: Bool { get }
   /// How long the next calls can wait unless a message or a signal comes; nil if they cannot.
   var sleep: (wakeup: Wakeup, milliseconds: Int64)? { get }
   var totals: Janitor.Totals { get }
@@ -30,5 +32,6 @@ package protocol EvictionWorker {
 
 extension EvictionWorker {
   package var hasUrgentWork: Bool { false }
+  package var isHurried: Bool { false }
   package var sleep: (wakeup: Wakeup, milliseconds: Int64)? { nil }
 }

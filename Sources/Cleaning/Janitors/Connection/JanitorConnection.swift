@@ -2,6 +2,7 @@ import DeliveryCore
 import Glibc
 import HostSupport
 import Primitives
+import SidecarCore
 import TextFormats
 import Wire
 
@@ -206,25 +207,11 @@ struct JanitorConnection {
   }
 
   private func connect() -> Result<Int32, ConnectFailure> {
-    let descriptor = socket(AF_UNIX, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-    guard descriptor >= 0 else { return .failure(ConnectFailure(reason: describe(errno))) }
-    var address = sockaddr_un()
-    address.sun_family = sa_family_t(AF_UNIX)
-    withUnsafeMutableBytes(of: &address.sun_path) { $0.copyBytes(from: options.eventSocketPath.utf8) }
-    let result = withUnsafePointer(to: &address) {
-      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-        systemConnect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_un>.size))
-      }
+    do { return .success(try LocalSocket.connected(to: options.eventSocketPath).takeDescriptor()) } catch {
+      let remedy = error.code == EACCES ? FileAccess.remedy(options.eventSocketPath, .write) : nil
+      let reason = FailureText.reason(error.code) + (remedy.map { ": \($0)" } ?? "")
+      return .failure(ConnectFailure(reason: reason, isPermissionDenied: error.code == EACCES))
     }
-    guard result == 0 else {
-      let code = errno
-      close(descriptor)
-      let remedy = code == EACCES ? FileAccess.remedy(options.eventSocketPath, .write) : nil
-      return .failure(
-        ConnectFailure(
-          reason: FailureText.reason(code) + (remedy.map { ": \($0)" } ?? ""), isPermissionDenied: code == EACCES))
-    }
-    return .success(descriptor)
   }
 
   private enum Received {
@@ -240,7 +227,8 @@ struct JanitorConnection {
       return .quiet
     }
     var waiting = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-    let ready = poll(&waiting, 1, janitor.hasUrgentWork ? 0 : Int32(Self.pollMilliseconds))
+    let pause = janitor.isHurried ? FillRate.hurriedMilliseconds : Self.pollMilliseconds
+    let ready = poll(&waiting, 1, janitor.hasUrgentWork ? 0 : Int32(pause))
     guard ready > 0 else { return ready == 0 || errno == EINTR ? .quiet : .closed(describe(errno)) }
     var buffer = [UInt8](repeating: 0, count: 64 * 1024)
     let count = recv(descriptor, &buffer, buffer.count, 0)
@@ -285,5 +273,4 @@ struct LineBuffer {
   }
 }
 
-private let systemConnect = connect
 private let systemSend = send

@@ -11,6 +11,9 @@ package protocol JanitorHost {
 
   func note(_ tracking: FolderMonitor.Tracking)
   func answer(_ request: FolderRequest) throws(IndexClient.Failure) -> FolderAnswer
+  /// Visits the keys of the entries with the revisions of their last changes, until `body` returns false. It reads no record, and
+  /// takes a tenth of a second for a million keys. Returns the store's revision; nil if the store is not in this process.
+  func forEachKey(_ body: (_ key: UnsafeBufferPointer<UInt8>, _ modRevision: Int64) -> Bool) -> Int64?
   /// Returns the bytes that the policy keeps free.
   func take(_ report: JanitorReport) -> Int64?
 }

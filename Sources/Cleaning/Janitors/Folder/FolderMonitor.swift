@@ -4,6 +4,7 @@ import FolderIO
 import HostSupport
 import Primitives
 import SidecarCore
+import Synchronization
 
 /// Keeps the sidecar's entries like the folder: it passes on what the kernel reports, and runs the scans. It works on the
 /// janitor's thread, between evictions, so each decision knows the latest uses.
@@ -45,6 +46,9 @@ package final class FolderMonitor {
   let index: IndexClient
   let host: (any JanitorHost)?
   var firstAge = FileTimes.Age.byArrival
+  /// The same for the later scans. Where nobody can agree to the deletions on another disk, its files count as new.
+  private(set) var laterAge = FileTimes.Age.byArrival
+  var hasOwner = false
   /// Whether the first scan has to find out what would be deleted at once.
   var wantsPreview = false
   /// False until the owner has agreed. Such evictions would outlast a "no".
@@ -61,6 +65,7 @@ package final class FolderMonitor {
   var debris: [Debris] = []
   var status: FolderStatus
   private(set) var result: FolderScan.Result?
+  private var lastBegin: KnownKeys.Moment?
   private var root: FolderRoot
   /// An urgent scan runs at full speed, any other takes a tenth of the time.
   private var running: (scan: FolderScan, isUrgent: Bool, begunAt: Int64)?
@@ -73,6 +78,7 @@ package final class FolderMonitor {
   private var isUpToDate = false
   private var fault: HearingFault??
   private var trackingError: SystemError?
+  private var fillRate = FillRate()
 
   init(
     _ program: JanitorProgram, _ folder: CacheFolder, host: (any JanitorHost)? = nil, report: @escaping (String) -> Void
@@ -102,6 +108,17 @@ package final class FolderMonitor {
   /// Whether `tick` should be called again at once.
   var hasUrgentWork: Bool { running?.isUrgent == true && monotonicMilliseconds() >= notBefore }
 
+  var isHurried: Bool { fillRate.isHurried(at: monotonicMilliseconds()) }
+
+  /// Looks how fast the disk fills, if a limit can do anything about that.
+  func watchFilling() {
+    guard let policy = index.policy, policy.ownSize != nil || policy.freeSpace != nil, let space = root.space else {
+      return
+    }
+    fillRate.measured(freeBytes: space.freeBytes, at: monotonicMilliseconds())
+    host?.link.isHurried.store(isHurried, ordering: .relaxed)
+  }
+
   /// How long `tick` can wait unless the link's wake-up comes; nil while there is work.
   var idleMilliseconds: Int64? {
     guard running == nil, changes.isEmpty, unmeasured.isEmpty, folder.tracker?.hasChanges != true, isUpToDate else {
@@ -113,7 +130,7 @@ package final class FolderMonitor {
 
   /// Must be called several times a second, or after `idleMilliseconds`. An entry whose file waits in `trash` is restored, and not forgotten.
   func tick(trash: TrashQueue = TrashQueue(), at now: Int64 = monotonicMilliseconds()) {
-    let isRound = now - roundAt >= Self.roundMilliseconds
+    let isRound = now - roundAt >= (isHurried ? FillRate.hurriedMilliseconds : Self.roundMilliseconds)
     isUpToDate = isRound
     guard isRound || hasUrgentWork else { return }
     if isRound { roundAt = now }
@@ -179,10 +196,16 @@ package final class FolderMonitor {
   private func followRoot() -> Bool {
     do { try folder.reopenIfReplaced() } catch {
       (running, isStale) = (nil, true)
-      tell(.folder(reason: error.description, remedy: "create the folder again, or mount its disk"))
+      tell(.folder(reason: error.description, remedy: error.remedy ?? "create the folder again, or mount its disk"))
       return false
     }
-    if root !== folder.root { (root, running, lastScan, isStale) = (folder.root, nil, nil, true) }
+    guard root !== folder.root else { return true }
+    let isOtherDisk = root.mount.identity != folder.root.mount.identity && !RootGuard.hasBeenKept(root.path)
+    laterAge = isOtherDisk && !hasOwner ? .new : .byArrival
+    root = folder.root
+    running = nil
+    lastScan = nil
+    isStale = true
     return true
   }
 
@@ -286,7 +309,9 @@ package final class FolderMonitor {
       }
       let blockBytes = min(Int64(root.space?.f_frsize ?? 1), DiskUsage.maxBlockBytes)
       host?.link.usage.withLock { $0.blockBytes = max(1, blockBytes) }
-      running = (FolderScan(for: self), program.folder.adopts && (isStale || result == nil), now)
+      let hasHeardAll = !isStale && !lacksWatches && folder.tracker != nil && program.folder.adopts && layout == .plain
+      let scan = FolderScan(for: self, after: hasHeardAll ? lastBegin : nil)
+      running = (scan, program.folder.adopts && (isStale || result == nil), now)
       (isStale, hasNewLinks) = (false, false)
     }
     guard let (scan, isUrgent, begunAt) = running else { return }
@@ -303,6 +328,8 @@ package final class FolderMonitor {
     if isPreliminary { return isStale = true }
     if scan.hasCaughtUp { host?.note(.caughtUp) }
     result = scan.result
+    laterAge = .byArrival
+    lastBegin = scan.begin
     status.note(scan.result, adopts: scan.adopts)
     host?.link.usage.withLock {
       ($0.isMeasured, $0.extraBytes) = (mayEvictForSpace, scan.result.usedBytes &- scan.result.bytes)

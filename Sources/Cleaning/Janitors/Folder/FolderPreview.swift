@@ -10,6 +10,10 @@ package struct FolderPreview: Sendable {
   package private(set) var lines: [String] = []
   /// Whether the user has to be asked.
   package let deletesAtOnce: Bool
+  package private(set) var shortfall: Shortfall?
+  package let settings: FolderSettings
+  /// The patterns of `exclude` that have protected something.
+  package let matchedPatterns: Set<String>
 
   /// By a pass of `clean`. `isDone`: it has deleted already.
   package init(_ cleaner: FolderCleaner, _ policy: CachePolicy, isDone: Bool) {
@@ -19,12 +23,14 @@ package struct FolderPreview: Sendable {
   /// By a scan, whose entries go through leases.
   init(_ found: FolderScan.Result, of folder: CacheFolder, _ policy: CachePolicy) {
     self.init(found.report, folder, policy, leases: found.delayed, verb: "would")
+    shortfall = found.shortfall
   }
 
   private init(
     _ report: CleaningReport, _ folder: CacheFolder, _ policy: CachePolicy, leases: LeaseForecast.Delayed?, verb: String
   ) {
-    let settings = folder.rules.settings
+    settings = folder.rules.settings
+    matchedPatterns = report.matchedPatterns
     let hasUnits = report.caches.contains { $0.tool != nil || !$0.place.isEmpty }
     let noun = hasUnits ? "entry" : folder.rules.hasDirectories ? "directory" : "file"
     summary = "\(settings.root): \(report.all.text(noun))"

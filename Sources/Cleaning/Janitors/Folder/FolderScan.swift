@@ -6,12 +6,13 @@ import Primitives
 import SidecarCore
 
 /// Reconciles a folder with its entries, in short steps. It reads the entries, walks the folder, and reads the entries again
-/// if some had no file. Only differences go to the sidecar.
+/// if some had no file. Only differences go to the sidecar. With `KnownKeys`, it reads only the entries that may differ.
 final class FolderScan {
   struct Result {
     /// Its deletions are filled only for a preview.
     var report = CleaningReport()
     var delayed = LeaseForecast.Delayed()
+    var shortfall: Shortfall?
     var entries: Int64 = 0
     var bytes: Int64 = 0
     /// What the entries count towards the size limit.
@@ -28,6 +29,7 @@ final class FolderScan {
     case reading(after: Bytes)
     case walking(FolderWalk, CacheRules)
     case forgetting(after: Bytes)
+    case forgettingKeys(ArraySlice<Bytes>)
     case done
   }
 
@@ -36,6 +38,8 @@ final class FolderScan {
   private static let reportMilliseconds: Int64 = 5_000
 
   private(set) var result = Result()
+  /// Nil if the store is not in this process.
+  let begin: KnownKeys.Moment?
   private unowned let monitor: FolderMonitor
   private let folder: CacheFolder
   private let begunAt: Int64
@@ -46,6 +50,11 @@ final class FolderScan {
   private var measured: (entry: FolderEntry, walk: FolderWalk)?
   private var phase = Phase.reading(after: Bytes())
   private var reconciliation: Reconciliation
+  private var knownKeys: KnownKeys?
+  /// What the walk has found of the `knownKeys` whose records have to be read.
+  private var changedEntries: [FolderEntry] = []
+  /// An entry that was stuck may be free now without a change of its own.
+  private let weighsAll: Bool
   private var evidence: RootEvidence
   private var liveCount = 0
   /// See `JanitorHost.downSince`; nil after the first scan, and if the times need not be asked.
@@ -55,14 +64,23 @@ final class FolderScan {
   /// New entries of several files. They are adopted last, with the newest use among the entries of their files.
   private var adoptions: [FolderPath: FolderNews] = [:]
 
-  init(for monitor: FolderMonitor) {
+  /// `earlier` is the last scan, if the kernel has reported everything since.
+  init(for monitor: FolderMonitor, after earlier: KnownKeys.Moment?) {
     (self.monitor, folder, evidence) = (monitor, monitor.folder, monitor.program.evidence)
     begunAt = wallMilliseconds()
     retention = folder.root.retention(by: folder.rules.settings, at: begunAt)
-    retention.age = monitor.result == nil ? monitor.firstAge : .byArrival
+    retention.age = monitor.result == nil ? monitor.firstAge : monitor.laterAge
     forecast = monitor.result == nil && monitor.wantsPreview ? LeaseForecast(folder) : nil
     downSince = monitor.result == nil && monitor.host?.wasOff == false ? monitor.host?.downSince : nil
-    reconciliation = Reconciliation(expectedEntries: Int(monitor.result?.entries ?? 0))
+    begin = monitor.host?.forEachKey { _, _ in false }.map { [begunAt] in .init(revision: $0, wallMilliseconds: begunAt)
+    }
+    weighsAll = monitor.host?.link.usage.withLock { $0.hasStuckEntries } == true
+    let expectedEntries = Int(monitor.result?.entries ?? 0)
+    if let earlier, let host = monitor.host, host.link.rules().policy.share == nil {
+      knownKeys = KnownKeys(in: host, since: earlier, expectedEntries: expectedEntries)
+    }
+    reconciliation = Reconciliation(expectedEntries: knownKeys == nil ? expectedEntries : 0)
+    if knownKeys != nil, let rules = monitor.host?.link.rules() { phase = .walking(folder.beginScan(), rules) }
   }
 
   var isDone: Bool { if case .done = phase { true } else { false } }
@@ -90,11 +108,18 @@ final class FolderScan {
       phase = .walking(walk, monitor.host?.link.rules() ?? CacheRules(policy: page.policy))
     case .walking(let walk, let rules):
       for _ in 0..<Self.namesPerStep {
-        if measured != nil { measure() } else if let entry = walk.step() { take(entry, rules) }
+        if measured != nil { measure() } else if let entry = walk.step() { sort(entry, rules) }
       }
-      guard walk.isAtEnd, measured == nil else { return }
+      let isAtEnd = walk.isAtEnd && measured == nil
+      if isAtEnd || changedEntries.count >= Self.namesPerStep { try takeChangedEntries(rules) }
+      guard isAtEnd else { return }
       endWalk(walk, rules.policy)
-      phase = reconciliation.hasMissing ? .forgetting(after: Bytes()) : .done
+      phase = phaseAfterWalk
+    case .forgettingKeys(let keys):
+      let page = try monitor.index.ask(.entriesWithKeys(Array(keys.prefix(Self.namesPerStep))))
+      for entry in page.entries { expect(entry) }
+      for entry in page.entries where entry.isLive { forgetIfAbsent(entry) }
+      phase = keys.count > Self.namesPerStep ? .forgettingKeys(keys.dropFirst(Self.namesPerStep)) : .done
     case .forgetting(let after):
       let page = try monitor.index.ask(.entries(after: after))
       for entry in page.entries where entry.isLive { forgetIfAbsent(entry) }
@@ -104,12 +129,45 @@ final class FolderScan {
     if isDone { monitor.changes += exchange(&adoptions, with: [:]).values }
   }
 
+  private var phaseAfterWalk: Phase {
+    guard let knownKeys, let host = monitor.host else {
+      return reconciliation.hasMissing ? .forgetting(after: Bytes()) : .done
+    }
+    let missing = knownKeys.missing(in: host)
+    return missing.isEmpty ? .done : .forgettingKeys(missing[...])
+  }
+
+  private func sort(_ entry: FolderEntry, _ rules: CacheRules) {
+    switch entry.protection == nil ? knownKeys?.match(entry) : nil {
+    case nil, .unknown: take(entry, rules)
+    case .changed: changedEntries.append(entry)
+    case .unchanged:
+      _ = count(entry, isKnown: true, rules.policy)
+      if weighsAll { monitor.weigh(Bytes(entry.path), entry) }
+      guard folder.hasFailedDeletions else { return }
+      folder.scanned(
+        folder.facts(about: entry, DeletionRequest(nil, lastUseMilliseconds: .max), checksProcesses: false))
+    }
+  }
+
+  private func takeChangedEntries(_ rules: CacheRules) throws(IndexClient.Failure) {
+    guard !changedEntries.isEmpty else { return }
+    let keys = changedEntries.map { Bytes($0.path) }
+    let page = try monitor.index.ask(.entriesWithKeys(keys))
+    // An entry that has ended since the walk has no file any more, and must not be adopted again.
+    for key in keys { expect(FolderAnswer.Entry(key, isLive: false, sizeBytes: 0)) }
+    for entry in page.entries { expect(entry) }
+    for entry in exchange(&changedEntries, with: []) { take(entry, rules) }
+  }
+
   private func endWalk(_ walk: FolderWalk, _ policy: CachePolicy) {
     folder.endScan()
+    result.report.matchedPatterns = walk.matchedPatterns
     retention.ttlMilliseconds = policy.ttlMilliseconds
     if var forecast = forecast.take() {
       forecast.finish(policy, retention, in: &result.report)
       result.delayed = forecast.delayed
+      result.shortfall = forecast.shortfall
     }
     guard adopts else { return }
     // Nobody was asked about these, so they age from their arrival.
@@ -253,7 +311,8 @@ final class FolderScan {
   /// Returns what the entry counts towards the size limit.
   private func count(_ entry: FolderEntry, isKnown: Bool, _ policy: CachePolicy) -> Int64 {
     let diskBytes = folder.links.diskBytes(of: entry)
-    let usedBytes = monitor.countsLengths(policy) ? min(diskBytes, entry.sizeBytes) : diskBytes
+    let countsLengths = diskBytes > entry.sizeBytes && policy.size != nil && monitor.countsLengths(policy)
+    let usedBytes = countsLengths ? entry.sizeBytes : diskBytes
     result.entries += 1
     result.inodes += entry.inodes
     result.bytes &+= entry.sizeBytes

@@ -103,7 +103,11 @@ struct FolderStatus {
       groups.append((.undeletable(first.value), first.key, failures.count))
     }
     return groups.sorted { $0.1 < $1.1 }.map { reason, path, count in
-      Notice(
+      // Beside entries, every tool keeps some files of its own.
+      if case .protected(.notAUnit(_, .some)) = reason, census.entries > 0 {
+        return Notice("well", "\(reason.sentence(about: path, count: count)); \(reason.explanation.remedy)", remedy: "")
+      }
+      return Notice(
         (reason.explanation.mark ?? .note).rawValue, reason.sentence(about: path, count: count),
         remedy: reason.explanation.remedy)
     }

@@ -3,6 +3,7 @@ import FolderCore
 import FolderIO
 import HostSupport
 import Primitives
+import SidecarCore
 
 /// Finds out whether the janitor's directory is the cache's. Until this is known, events wait without an answer, so
 /// that no eviction is lost. They continue as soon as a file of the cache is found.
@@ -22,7 +23,8 @@ extension Janitor {
     guard !options.isDryRun, conversation.isSubscribed else { return [] }
     var reply = JanitorReply()
     lookAgain(&reply, now)
-    if conversation.isDue(conversation.toldAt, JanitorConversation.reportMilliseconds, at: now) {
+    let interval = isHurried ? FillRate.hurriedMilliseconds : JanitorConversation.reportMilliseconds
+    if conversation.isDue(conversation.toldAt, interval, at: now) {
       if followRoot() == nil, let key = openEntryWithFile { noteProof(key, &reply, now) }
       if !open.isEmpty, evidence.fits(at: now) { reconsider(&reply, now) }
       tell(&reply, now)

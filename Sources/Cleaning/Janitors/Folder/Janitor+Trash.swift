@@ -21,7 +21,7 @@ extension Janitor {
   /// Unlinks what has been in the trash for the grace period, and removes the folders that are empty since then. While a
   /// limit is exceeded, the oldest files get no grace. `now` is in milliseconds since 1970.
   package mutating func emptyTrash(now: Int64) {
-    guard !options.isDryRun else { return }
+    guard !options.isDryRun, !folder.isBeingEmptied else { return }
     let grace = options.folder.graceMilliseconds
     if release.unreleasedBytes > 0, let disk {
       release.measured(freeBytes: disk.freeBytes, at: monotonicMilliseconds())

@@ -95,6 +95,7 @@ package struct Janitor: EvictionWorker {
   }
 
   package var hasUrgentWork: Bool { hasDueTrash || monitor?.hasUrgentWork == true }
+  package var isHurried: Bool { monitor?.isHurried == true }
 
   package var sleep: (wakeup: Wakeup, milliseconds: Int64)? {
     guard isSettled, let monitor, let link = monitor.host?.link, var time = monitor.idleMilliseconds else { return nil }
@@ -109,7 +110,8 @@ package struct Janitor: EvictionWorker {
 
   /// The sidecar is in this process, knows how far the janitor has come, and needs no room on the disk.
   var isSettled: Bool {
-    guard let link = monitor?.host?.link, open.isEmpty, busy.isEmpty, conversation.reportsSinceEvent > 1 else {
+    guard let link = monitor?.host?.link, !isHurried, open.isEmpty, busy.isEmpty, conversation.reportsSinceEvent > 1
+    else {
       return false
     }
     return evidence.state != .misses && disk?.isShort(under: link.rules().policy) != true
@@ -117,7 +119,9 @@ package struct Janitor: EvictionWorker {
 
   package mutating func keepHouse(now: Int64) {
     monitor?.tick(trash: trash)
+    monitor?.watchFilling()
     emptyTrash(now: now)
+    folder.restoreTrash()
   }
 
   /// Continues in another directory if that has taken the place of the opened one. Returns nil if the folder can be used.
@@ -199,6 +203,7 @@ package struct Janitor: EvictionWorker {
     let path: FolderPath
     do { path = try layout.path(of: key) } catch { return refuse(event, error.description, &reply) }
     let busySince = busy.removeValue(forKey: event.sequence)?.since ?? now
+    if folder.isBeingEmptied, !event.isDeletedByCache { return busy[event.sequence] = (event, now, nil) }
     let request = DeletionRequest(
       event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
       isPinned: monitor?.host?.link.rules().isPinned(key) == true)

@@ -14,6 +14,8 @@ extension JanitorProgram {
     func show(_ preview: FolderPreview, wasWanted: Bool)
     /// Whether files may be deleted. It is asked again until it says yes, and must not wait.
     func agrees() -> Bool
+    /// Says why the folder that is at the path now is not the one that the owner has agreed to; nil if it is.
+    func objection(to root: FolderRoot) -> FolderError?
   }
 
   private static let pollMilliseconds: Int64 = 200
@@ -22,7 +24,11 @@ extension JanitorProgram {
   /// After an error it starts again, and nothing expires meanwhile.
   package func run(in host: any JanitorHost, owner: (any Owner)?, _ control: Control) {
     while !control.isStopped() {
-      do throws(JanitorError) { return try keep(host, owner, control) } catch {
+      do throws(JanitorError) {
+        let folder = try openFolder()
+        guard let objection = owner?.objection(to: folder.root) else { return try keep(folder, host, owner, control) }
+        host.note(.state(.folder(reason: objection.description, remedy: objection.remedy ?? "")))
+      } catch {
         var remedy = "see that the cache's root is the right folder, and that this user may read and write it"
         if case .subscription = error {
           remedy = "stop the other janitor: a cache with a root has its own; if each member has a root, set scope=node"
@@ -36,11 +42,15 @@ extension JanitorProgram {
     }
   }
 
-  private func keep(_ host: any JanitorHost, _ owner: (any Owner)?, _ control: Control) throws(JanitorError) {
-    let (isFirst, folder) = (!RootGuard.hasBeenKept(folder.root), try openFolder())
+  private func keep(_ folder: CacheFolder, _ host: any JanitorHost, _ owner: (any Owner)?, _ control: Control)
+    throws(JanitorError)
+  {
+    let isFirst = !RootGuard.hasBeenKept(folder.root.path)
+    if let owner { folder.objection = owner.objection }
     let monitor = try FolderMonitor(self, folder, host: host, report: control.report)
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
     if isFirst { monitor.firstAge = owner == nil && !isDryRun ? .new : .byUse }
+    monitor.hasOwner = owner != nil
     monitor.wantsPreview = owner?.wantsPreview(isFirst: isFirst) ?? false
     defer { monitor.finish() }
     monitor.mayEvictForSpace = owner == nil || isDryRun

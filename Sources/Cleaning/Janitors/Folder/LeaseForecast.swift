@@ -14,6 +14,8 @@ struct LeaseForecast {
   }
 
   private(set) var delayed = Delayed()
+  /// What this folder alone cannot free.
+  private(set) var shortfall: Shortfall?
   private let folder: CacheFolder
   private var space = SpacePlan.Folder()
   private var blocks = SharedBlocks()
@@ -55,7 +57,11 @@ struct LeaseForecast {
     let others = postponed.filter { !$0.entry.isScatteredBuildFolder && !wholePlaces.contains($0.entry.place) }
     report.deleteTogether(buildFolders + others, found: blocks, retention)
     space.freedBytes = report.deleted.bytes
-    guard let cutoff = spacePlan(policy).cutoffs(for: [space])[0] else { return }
+    let plan = spacePlan(policy, at: retention.nowMilliseconds)
+    let missing = folder.root.space.map { (policy.freeSpace?.bytes(ofDisk: $0.totalBytes) ?? 0) - $0.freeBytes } ?? 0
+    let planWithoutSlack = SpacePlan(sizeLimit: nil, missingFreeBytes: missing, now: retention.nowMilliseconds)
+    shortfall = Shortfall(onDiskOf: folder.root.path, bytes: planWithoutSlack.unreachableBytes(for: [space]))
+    guard let cutoff = plan.cutoffs(for: [space])[0] else { return }
     // The scan has kept only the hashes of the keys, so another walk finds their names.
     let keys = space.candidates.keys(through: cutoff)
     for entry in FolderWalk(folder.root, folder.rules) where keys.contains(pathHash(entry.path)) {
@@ -65,12 +71,12 @@ struct LeaseForecast {
     }
   }
 
-  private func spacePlan(_ policy: CachePolicy) -> SpacePlan {
+  private func spacePlan(_ policy: CachePolicy, at now: Int64) -> SpacePlan {
     let sizeLimit = policy.ownSize.map { SpacePlan.SizeLimit(highBytes: $0.highBytes, lowBytes: $0.lowBytes) }
     guard let disk = folder.root.space, let floor = policy.freeSpace?.bytes(ofDisk: disk.totalBytes),
       disk.freeBytes < floor
-    else { return SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: 0) }
+    else { return SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: 0, now: now) }
     let target = DiskBook.target(forFloor: floor, ofTotal: disk.totalBytes)
-    return SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: target - disk.freeBytes)
+    return SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: target - disk.freeBytes, now: now)
   }
 }

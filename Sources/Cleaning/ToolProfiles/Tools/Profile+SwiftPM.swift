@@ -8,7 +8,11 @@ extension Profile {
         signs: [["workspace-state.json", "build.db"], ["workspace-state.json", "checkouts"]],
         whole: Unit(
           locks: ["build.db"],
-          keeps: [.ifHas("Package.swift"), .ifHas(".git"), .ifFile("workspace-state.json", contains: "\"edited\"")],
+          keeps: [
+            .ifHas("Package.swift"), .ifHas(".git"), .ifFile("workspace-state.json", contains: "\"edited\""),
+            .ifCloneChanged("checkouts/*"),
+          ],
+          sources: [.sign("../Package.swift"), .inCache],
           holdsClones: true)),
       // The shared cache stays, because its locks lie in the `TMPDIR` of each build.
       Layout(signs: [["=org.swift.swiftpm"]]),

@@ -22,6 +22,9 @@ extension Sidecar {
         guard let stored, let record = try? EntryRecord(decoding: stored.value), record.state == .live else { continue }
         answer.entries.append(FolderAnswer.Entry(key, isLive: true, sizeBytes: record.sizeBytes))
       }
+    case .entriesWithKeys(let keys):
+      let records = try await context.store.get(keys.map { context.layout.record(cache.entry($0)) })
+      try await add(records.compactMap(\.self), of: cache, to: &answer)
     case .report(let news): try await take(news, of: cache)
     case .census(let census): janitors.take(census, of: cache.name)
     case .log(let round):
@@ -37,9 +40,16 @@ extension Sidecar {
     let all = KeyRange.prefix(context.layout.records(of: cache.name))
     guard let range = key.isEmpty ? all : all.after(context.layout.record(cache.entry(key))) else { return }
     let page = try await context.store.range(RangeQuery(range, limit: Int64(FolderRequest.maxKeys)))
+    try await add(page.records, of: cache, to: &answer)
+    if page.more, let last = page.records.last.flatMap({ context.layout.entry(of: $0.key) }) { answer.next = last.key }
+  }
+
+  private func add(_ records: [KeyRecord], of cache: SidecarCache, to answer: inout FolderAnswer)
+    async throws(SidecarStoreError)
+  {
     let (aging, rules) = (try await context.aging(of: cache), cache.rules)
     var evicting: [FolderAnswer.Entry] = []
-    try await context.visit(page.records, of: cache, aging, at: context.clock.monotonicMilliseconds()) { key, record in
+    try await context.visit(records, of: cache, aging, at: context.clock.monotonicMilliseconds()) { key, record in
       evicting.append(FolderAnswer.Entry(key, isLive: false, sizeBytes: record.sizeBytes, isDue: true))
     } _: { entry in
       let used = entry.record.lastUse.map { $0.at.wallMilliseconds + $0.windowMilliseconds } ?? 0
@@ -51,6 +61,14 @@ extension Sidecar {
           isDue: isOld && !rules.isPinned(entry.key)))
     }
     answer.entries += evicting
-    if page.more, let last = page.records.last.flatMap({ context.layout.entry(of: $0.key) }) { answer.next = last.key }
+  }
+
+  /// See `JanitorHost.forEachKey`.
+  package func forEachKey(of cache: SidecarCache, _ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? {
+    let prefix = context.layout.records(of: cache.name)
+    let prefixBytes = prefix.count
+    return (context.store as? any KeyIndexStore)?.forEachKey(in: .prefix(prefix)) { key, modRevision in
+      key.array.withUnsafeBufferPointer { body(UnsafeBufferPointer(rebasing: $0[prefixBytes...]), modRevision) }
+    }
   }
 }

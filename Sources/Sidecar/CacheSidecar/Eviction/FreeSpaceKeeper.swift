@@ -40,7 +40,7 @@ final class FreeSpaceKeeper: Sendable {
     disks.keepers.withLock { $0.append(self) }
     defer { disks.keepers.withLock { $0.removeAll { $0 === self } } }
     while true {
-      try await context.clock.pauseUntilTick()
+      try await context.clock.pause(beforeLimitsOf: context.caches.values)
       let floors = context.caches.all.compactMapValues { $0.policy.freeSpace ?? $0.policy.freeInodes }
       if floors.isEmpty { continue }
       remind(floors, &unmeasuredSince)

@@ -45,7 +45,7 @@ final class SizeKeeper: Sendable {
     // The next evictor sets the alarms on its own sidecar.
     defer { for name in context.caches.keys { _ = context.metrics.setSizeAlarm(name, false) } }
     while true {
-      try await context.clock.pauseUntilTick()
+      try await context.clock.pause(beforeLimitsOf: context.caches.values)
       try await look()
     }
   }

@@ -163,3 +163,9 @@ package enum SidecarStoreError: Error, Equatable, Sendable, CustomStringConverti
     }
   }
 }
+
+/// A store whose keys are in this process's memory.
+package protocol KeyIndexStore {
+  /// Visits the keys of a range until `body` returns false. Returns the revision of what it has seen.
+  func forEachKey(in range: KeyRange, _ body: (_ key: Bytes, _ modRevision: Int64) -> Bool) -> Int64
+}

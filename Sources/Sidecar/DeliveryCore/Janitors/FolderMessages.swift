@@ -60,6 +60,8 @@ package enum FolderRequest: Hashable, Sendable {
   case report([FolderNews])
   case census(FolderCensus)
   case log(LogRound)
+  /// The entries that have these keys. Only a janitor in the sidecar's process asks this.
+  case entriesWithKeys([Bytes])
 
   package static let path = "/v1/folder"
   /// The most keys in a request or an answer.
@@ -92,6 +94,9 @@ package enum FolderRequest: Hashable, Sendable {
     case .log(let round):
       writer.writeByte(4)
       round.encode(into: &writer)
+    case .entriesWithKeys(let keys):
+      writer.writeByte(5)
+      for key in keys { writer.writeBytes(key) }
     }
     return writer.bytes
   }
@@ -108,6 +113,7 @@ package enum FolderRequest: Hashable, Sendable {
       guard let census = json.flatMap(FolderCensus.init) else { throw .malformed(offset: 2, "not a valid census") }
       self = .census(census)
     case 4: self = .log(try LogRound(from: &reader))
+    case 5: self = .entriesWithKeys(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
     default: throw .malformed(offset: 1, "an unknown kind of request")
     }
     try reader.finish()

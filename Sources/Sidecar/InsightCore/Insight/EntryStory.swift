@@ -163,7 +163,7 @@ extension EntryStory {
       switch end.reason {
       case .expired: "it had not been used for \(idle ?? "its TTL")"
       case .size: "the cache or its disk was too full\(idle.map { "; it had not been used for \($0)" } ?? "")"
-      case .deleted: "it was deleted"
+      case .deleted: "it was deleted with `leasehold evict`, over the API, or by another program"
       case .cascade: "an entry that it refers to was deleted"
       }
     return "Evicted \(time(end.at)), because \(reason)."

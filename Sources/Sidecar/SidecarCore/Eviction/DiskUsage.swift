@@ -27,6 +27,9 @@ package struct DiskUsage: Sendable {
     if isStuck { stuck.insert(hash) } else { stuck.remove(hash) }
   }
 
+  var isOfFolder: Bool { blockBytes > 1 }
+  package var hasStuckEntries: Bool { !stuck.isEmpty }
+
   func isStuck(_ key: Bytes) -> Bool { !stuck.isEmpty && stuck.contains(key.hashValue) }
 
   /// What the entry counts towards this limit. Without a limit, it is the space on the disk.

@@ -17,7 +17,7 @@ package struct FreeSpaceSelection: Sendable {
     package var victims: [Victim] = []
     /// Some victims were used within the policy's minimum age.
     package var takesYoung = false
-    /// Even all candidates together do not free enough.
+    /// Even all candidates together do not free enough. Those that were used in the last minutes are then not victims.
     package var isTooLittle = false
   }
 
@@ -47,6 +47,8 @@ package struct FreeSpaceSelection: Sendable {
       return
     }
     let bytes = resource == .inodes ? 1 : usage.bytes(of: entry.key, sizeBytes: entry.record.sizeBytes)
+    // In a folder, a size of 0 is not an unknown one.
+    if bytes == 0, usage.isOfFolder { return }
     let choice = SizeSelection.Choice(entry, sizeBytes: bytes)
     let minAge = resource.floor(of: candidates.rules.policy)?.minAgeMilliseconds ?? 0
     if choice.idleMilliseconds >= minAge {
@@ -66,6 +68,7 @@ package struct FreeSpaceSelection: Sendable {
     take(inOrder(\.young), &plan, &freed, &unsized)
     plan.takesYoung = plan.victims.count > oldCount
     plan.isTooLittle = unsized == 0 && caches.values.contains { $0.neededBytes > freed }
+    if plan.isTooLittle { plan.victims.removeAll { $0.idleMilliseconds < FreeSpaceFloor.sparedMilliseconds } }
     return plan
   }
 

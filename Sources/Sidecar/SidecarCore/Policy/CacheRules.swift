@@ -15,13 +15,17 @@ package struct CacheRules: Hashable, Sendable {
   /// The TTL, the limits and the overrides in force, for people.
   package var summary: String {
     var parts = ["TTL \(DurationText.text(milliseconds: policy.ttlMilliseconds))"]
-    parts.append(policy.size.map { "size limit \(ByteSizeText.shortText(bytes: $0.highBytes))" } ?? "no size limit")
+    if let size = policy.size { parts.append("size limit \(ByteSizeText.shortText(bytes: size.highBytes))") }
     if let floor = policy.freeSpace { parts.append("minimum free space \(floor.shortText)") }
     if let floor = policy.freeInodes { parts.append("minimum free inodes \(floor.shortText)") }
-    parts += policy.settings.filter { ["rules", "silence", "max-silence"].contains($0.key) }.map {
-      "\($0.key)=\($0.value)"
+    if parts.count == 1 { parts.append("no size limit") }
+    let settings = Dictionary(policy.settings.map { ($0.key, $0.value) }) { first, _ in first }
+    if let rules = settings["rules"] { parts.append("rules \(rules)") }
+    var text = "In force: \(parts.joined(separator: ", "))."
+    if let silence = settings["silence"] {
+      let end = settings["max-silence"].map { ", unless it lasts for more than \($0)" } ?? ""
+      text += " A time without any use counts as at most \(silence)\(end)."
     }
-    let text = "In force: \(parts.joined(separator: ", "))."
     guard let first = overrides.keys.min() else { return text }
     let all = overrides.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: " ")
     return

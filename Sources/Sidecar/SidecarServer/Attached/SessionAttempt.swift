@@ -28,7 +28,7 @@ final class SessionAttempt: GRPCCallReceiver {
   private let eventLoop: any EventLoop
   private var connection: GRPCClientConnection?
   private var send: AttachedSidecar.Send?
-  private var silence: Scheduled<Void>?
+  private var silence: SilenceTimer?
   private var welcomeLimit: Scheduled<Void>?
   private var heardAt: NIODeadline
 
@@ -58,7 +58,7 @@ final class SessionAttempt: GRPCCallReceiver {
     onEnd = nil
     onWelcome = nil
     send = nil
-    silence?.cancel()
+    silence = nil
     welcomeLimit?.cancel()
     connection.take()?.close("the session has ended")
   }
@@ -68,15 +68,16 @@ final class SessionAttempt: GRPCCallReceiver {
     let bound = NIOLoopBound(call, eventLoop: eventLoop)
     send = { [eventLoop] message in eventLoop.execute { bound.value.send(ByteBuffer(bytes: message.encoded())) } }
     send?(.hello(sidecar.hello))
+    silence = SilenceTimer(milliseconds: AttachmentProtocol.silenceMilliseconds, on: eventLoop) { [self] in
+      end(.notNow, "it does not answer, or has no leader")
+    }
+    if silence == nil { return end(.unreachable, "this process has too many open files") }
     expectBeat()
   }
 
   private func expectBeat() {
     heardAt = eventLoop.now
-    silence?.cancel()
-    silence = eventLoop.assumeIsolated().scheduleTask(in: .milliseconds(AttachmentProtocol.silenceMilliseconds)) {
-      self.end(.notNow, "it does not answer, or has no leader")
-    }
+    silence?.restart()
   }
 
   func received(_ bytes: ByteBuffer) {

@@ -1,0 +1,51 @@
+import FolderCleaner
+import FolderCommands
+import FolderCore
+import FolderIO
+import Janitors
+
+/// The user has agreed to deletions on one file system. Another disk at the same path may hold anything.
+struct WatchConsent: Sendable {
+  private static let inMemory = ["TMPFS ", "RAMFS "]
+
+  let watch: LocalWatch
+  /// The flag that another command needs to find this watch.
+  let dataFlag: String
+
+  /// Nil if this folder may be cleaned.
+  func objection(to root: FolderRoot) -> FolderError? {
+    guard let agreed = watch[.fileSystem], !covers(root, agreedOn: agreed) else { return nil }
+    return FolderError(
+      path: root.path,
+      reason: "it is on another file system than the one that you have agreed to, so nothing is deleted",
+      remedy: "mount the right disk, or see what would be deleted here with "
+        + "`leasehold watch \(root.path.shellWord)\(dataFlag) --agree`")
+  }
+
+  private func covers(_ root: FolderRoot, agreedOn agreed: String) -> Bool {
+    let present = root.mount.identity
+    // The trash comes along when the folder is moved or restored.
+    if present == agreed || RootGuard.hasBeenKept(root.path) { return true }
+    let areInMemory = [agreed, present].allSatisfy { Self.inMemory.contains(where: $0.hasPrefix) }
+    return areInMemory && root.hasOnlyNewFiles
+  }
+
+  func record(_ root: FolderRoot) { watch.note(.fileSystem, root.mount.identity) }
+
+  /// Shows what would be deleted in the folder as it is now, and asks. A running watch then goes on by itself.
+  func ask(about folder: WatchedFolder, agreesAtOnce: Bool) throws {
+    guard let settings = folder.setup.folder else { return }
+    let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
+    let cleaning = CleaningRun([cleaner], FirstPass.limits(of: folder.setup.policy))
+    ProgressLine.show { cleaning.preview() }
+    let preview = FolderPreview(cleaner, folder.setup.policy, isDone: false)
+    Console.say("\(folder.root) is on another file system than the one that you have agreed to.")
+    for line in [preview.summary] + preview.lines + cleaning.shortfalls.map(\.sentence) { Console.say(line) }
+    guard agreesAtOnce || WatchConsole.ask("Keep this folder clean from now on? [y/N]") else {
+      throw CommandFailure("nothing was deleted; answer y, or mount the right disk")
+    }
+    try watch.write(.fileSystem, cleaner.folder.root.mount.identity)
+    // With a trash, the watch does not take this for a first start, and does not ask again.
+    try Trash(in: cleaner.folder.root).makeFolder()
+  }
+}
