@@ -2,6 +2,9 @@ extension Profile {
   /// The folder of `--disk_cache` has no layout, because its files are plain blobs.
   static let bazel = Profile(
     name: "Bazel", triedWith: "9", places: ["$XDG_CACHE_HOME/bazel"],
+    placeSettings: ["startup --output_user_root", "build --repository_cache", "common --repository_cache"].map {
+      PlaceSetting(files: ["~/.bazelrc", "/etc/bazel.bazelrc"], key: $0)
+    },
     manifests: ["MODULE.bazel", "WORKSPACE", "WORKSPACE.bazel"],
     summary: "an output base; an install base; a download in the repository cache",
     ownCleaner: "`--repo_contents_cache_gc_max_age`, for unpacked repositories",
@@ -14,7 +17,7 @@ extension Profile {
       // `--output_user_root`
       Layout(signs: [["install", "cache/repos/v1"]], units: bazelUnits(in: "")),
       // `--repository_cache`
-      Layout(signs: [["content_addressable/sha256"]], units: [bazelDownload(in: "")]),
+      Layout(signs: bazelHashes.map { ["content_addressable/\($0.name)"] }, units: bazelDownloads(in: "")),
       // `--output_base`
       Layout(
         signs: [["DO_NOT_BUILD_HERE", "execroot"]],
@@ -32,12 +35,18 @@ extension Profile {
       // Each command opens the marker, and a server holds the lock for as long as it runs.
       Unit(
         parts: ["\(prefix)install/{base:32}/"], marker: "install_base_key", locks: ["\(prefix)install/{base:32}.lock"]),
-      bazelDownload(in: "\(prefix)cache/repos/v1/"),
-    ]
+    ] + bazelDownloads(in: "\(prefix)cache/repos/v1/")
   }
 
+  /// A download lies under the kind of checksum that its rule has given.
+  private static let bazelHashes: [(name: String, digits: Int)] = [
+    ("sha256", 64), ("sha1", 40), ("sha384", 96), ("sha512", 128), ("blake3", 64),
+  ]
+
   /// The folder `contents` beside the downloads stays, because output bases have symbolic links into it.
-  private static func bazelDownload(in prefix: String) -> Unit {
-    Unit(parts: ["\(prefix)content_addressable/sha256/{hash:64}/"])
+  private static func bazelDownloads(in prefix: String) -> [Unit] {
+    bazelHashes.map { name, digits in
+      Unit(parts: ["\(prefix)content_addressable/\(name)/{hash:\(digits)}/"], isRecent: name != "sha256")
+    }
   }
 }

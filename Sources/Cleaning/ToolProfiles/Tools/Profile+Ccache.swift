@@ -1,6 +1,13 @@
 extension Profile {
   static let ccache = Profile(
     name: "ccache", triedWith: "4.7, 4.14", places: ["$CCACHE_DIR", "$XDG_CACHE_HOME/ccache", "~/.ccache"],
+    placeSettings: [
+      PlaceSetting(
+        files: [
+          "$CCACHE_CONFIGPATH", "$XDG_CONFIG_HOME/ccache/ccache.conf", "~/.ccache/ccache.conf", "/etc/ccache.conf",
+        ],
+        key: "cache_dir")
+    ],
     summary: "a result or a manifest",
     ownFiles: OwnFiles(
       names: ["*.alive", "*.lock", "*.tmp", "*.tmp.*", ".cleaned", "stats*", "tmp.*"], rootFolders: ["lock", "tmp"],

@@ -1,8 +1,11 @@
 extension Profile {
   static let npm = Profile(
-    name: "npm", triedWith: "10.8", places: ["$npm_config_cache", "$NPM_CONFIG_CACHE", "~/.npm"],
+    name: "npm", triedWith: "6.14, 10.8", places: ["$npm_config_cache", "$NPM_CONFIG_CACHE", "~/.npm"],
+    placeSettings: [
+      PlaceSetting(files: ["~/.npmrc", "$npm_config_userconfig", "$NPM_CONFIG_USERCONFIG"], key: "cache")
+    ],
     manifests: ["package.json"],
-    summary: "a file of the cache; an installation of `npx`; all of `node_modules`, also from pnpm and Yarn",
+    summary: "a file of the cache; an installation of `npx`; all of `node_modules`, also from pnpm, Yarn and Bun",
     layouts: [
       // Nearly every file has a folder of its own, which npm makes before each write.
       Layout(
@@ -13,8 +16,31 @@ extension Profile {
       Layout(
         signs: [".package-lock.json", ".modules.yaml", ".yarn-integrity", ".yarn-state.yml"].map {
           ["=node_modules", $0, "../package.json"]
-        }, whole: Unit()),
+        }, whole: Unit(keeps: [.ifInstalled], interpreters: nodeInterpreters)),
+      // npm 6 and Bun leave no file of their own in it, and no installer does in a member of a workspace.
+      Layout(
+        signs: [["=node_modules", "../package.json"]],
+        whole: Unit(
+          keeps: [.ifInstalled] + linkedMembers, sources: nodeLockFiles, interpreters: nodeInterpreters, isRecent: true)
+      ),
     ])
+
+  private static let nodeInterpreters = ["node", "bun", "deno"]
+  /// Where the top of a workspace is, seen from a member's `node_modules`.
+  private static let workspaceTops = ["../..", "../../.."]
+
+  /// A lock file shows that an installer has worked here. A published package may have a `yarn.lock` or an
+  /// `npm-shrinkwrap.json`, so these do not count beside the folder.
+  private static let nodeLockFiles: [Unit.Source] = {
+    let names = ["package-lock.json", "bun.lock", "bun.lockb"]
+    let ofWorkspaces = workspaceTops.flatMap { top in (names + ["yarn.lock", "pnpm-lock.yaml"]).map { "\(top)/\($0)" } }
+    return (names.map { "../\($0)" } + ofWorkspaces).map { .sign($0) }
+  }()
+
+  /// Such a member has only symbolic links into the top's folder, and following a link leaves no trace of the use.
+  private static let linkedMembers: [Unit.Keep] = workspaceTops.flatMap { top in
+    [".pnpm", ".bun", ".store"].map { .ifHas("\(top)/node_modules/\($0)") }
+  }
 
   private static func npmFiles(in prefix: String) -> [Unit] {
     [

@@ -1,6 +1,10 @@
 extension Profile {
   static let pip = Profile(
     name: "pip", triedWith: "23.0, 26.3", places: ["$PIP_CACHE_DIR", "$XDG_CACHE_HOME/pip"],
+    placeSettings: ["cache-dir", "cache_dir"].map {
+      PlaceSetting(
+        files: ["$PIP_CONFIG_FILE", "$XDG_CONFIG_HOME/pip/pip.conf", "~/.pip/pip.conf", "/etc/pip.conf"], key: $0)
+    },
     summary: "a download with its headers; a wheel that pip has built",
     layouts: [
       Layout(

@@ -1,7 +1,13 @@
 extension Profile {
   static let yarn = Profile(
     name: "Yarn", triedWith: "1.22, 4.13",
-    places: ["$YARN_CACHE_FOLDER", "$XDG_CACHE_HOME/yarn", "$YARN_GLOBAL_FOLDER", "~/.yarn"],
+    places: [
+      "$YARN_CACHE_FOLDER", "$XDG_CACHE_HOME/yarn", "$YARN_GLOBAL_FOLDER", "~/.yarn", "$XDG_DATA_HOME/yarn/berry",
+    ],
+    placeSettings: [
+      PlaceSetting(files: ["~/.yarnrc"], key: "cache-folder"),
+      PlaceSetting(files: ["~/.yarnrc.yml"], key: "globalFolder"),
+    ],
     manifests: ["package.json"],
     summary: "a package of the global cache; a Plug'n'Play project then needs `yarn install`",
     layouts: [
@@ -15,6 +21,8 @@ extension Profile {
   private static func yarnUnits(in prefix: String) -> [Unit] {
     [
       Unit(parts: ["\(prefix)cache/{package}-npm-{version}.zip"]),
+      // Yarn patches some packages by itself, such as TypeScript, and makes the copy again from the original.
+      Unit(parts: ["\(prefix)cache/{package}-patch-{hash}.zip"], isRecent: true),
       Unit(parts: ["\(prefix)metadata/npm/{package**}.json"]),
     ]
   }
