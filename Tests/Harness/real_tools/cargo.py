@@ -4,7 +4,11 @@ import hashlib
 import json
 import re
 
+import conda_forge
+from real_tools import shared_cache
 from real_tools.package_case import PROJECTS, PackageCase, numbered, payload, tarred, write
+
+NEWEST = "rust=1.96"
 
 BUILD_SCRIPT = """
 use std::process::Command;
@@ -39,6 +43,8 @@ class Cargo(PackageCase):
     profile = "cargo"
     # The ends of the names of a project's crates.
     kinds = ("_sys",)
+    # The package of conda-forge that takes the place of Debian's.
+    toolchain = None
 
     def __init__(self, site):
         super().__init__(site)
@@ -47,6 +53,9 @@ class Cargo(PackageCase):
         # rustup's programs find no toolchain in the new home.
         folders = self.variables["PATH"].split(":")
         self.variables["PATH"] = ":".join(folder for folder in folders if not folder.endswith("cargo/bin"))
+        if self.toolchain:
+            with shared_cache():
+                self.variables["PATH"] = f"{conda_forge.installed(self.toolchain)}/bin:/usr/bin:/bin"
         write(self.index, {"config.json": json.dumps({"dl": self.registry.url})})
         self.settings = write(self.home, {
             "config.toml": f'[source.crates-io]\nreplace-with = "local"\n[source.local]\nregistry = "file://{self.index}"\n',
@@ -66,11 +75,14 @@ class Cargo(PackageCase):
         write(self.index, {f"{name[:2]}/{name[2:4]}/{name}": json.dumps(line) + "\n"})
         return {f"/{name}/1.0.0/download": archive}
 
+    def dependency(self, name):
+        return f'{name}.git = "file://{self.site.space / name}"' if name.endswith("_git") else f'{name} = "1"'
+
     def make(self, project, names):
         if not self._published.issuperset(names):
             self.publish(names)
             self.commit(self.index)
-        lines = [f'{name}.git = "file://{self.site.space / name}"' if name.endswith("_git") else f'{name} = "1"' for name in names]
+        lines = [self.dependency(name) for name in names]
         total = "".join(f" + {name}::sum()" for name in names)
         # The sum is a test, so the data is in no final program. Those stay in a `target` that is in use.
         return write(self.projects / project, {
@@ -129,4 +141,65 @@ class CargoTarget(Cargo):
         self.secrets = [self.root / "debug/hot"]
 
 
-CASES = [CargoHome, CargoProjects, CargoTarget]
+class CargoNewestHome(CargoHome):
+    is_in_ci, toolchain = False, NEWEST
+
+
+class CargoNewLayout(CargoTarget):
+    """Each fingerprint has one folder with its files. This version needs a flag for that, and later ones do it by default."""
+
+    is_in_ci, toolchain = False, NEWEST
+
+    def __init__(self, site):
+        super().__init__(site)
+        self.variables |= {"RUSTC_BOOTSTRAP": "1", "CARGO_UNSTABLE_BUILD_DIR_NEW_LAYOUT": "true"}
+
+
+class CargoBuildDir(CargoNewestHome):
+    """All but the final programs lies in cargo's home."""
+
+    def __init__(self, site):
+        super().__init__(site)
+        self.variables["CARGO_BUILD_BUILD_DIR"] = "{cargo-cache-home}/build/{workspace-path-hash}"
+
+
+class CargoUntagged(CargoProjects):
+    """An editor has made each `target`, so it has no tag. `old` has a key in it."""
+
+    is_in_ci, toolchain = False, NEWEST
+
+    def __init__(self, site):
+        super().__init__(site)
+        self.variables["CARGO_CACHE_RUSTC_INFO"] = "0"
+        write(self.projects, {f"{project}/target/flycheck0/stdout": "" for project in PROJECTS})
+        self.secrets += write(self.projects, {"old/target/deploy/program-keypair.json": "stand-in"})
+
+
+class CargoRevisions(Cargo):
+    """One repository has a revision for `hot`, and two earlier ones for `old`. Those are large only when checked out."""
+
+    is_in_ci = False
+    revisions = {"old": ["first", "second"], "hot": ["hot"]}
+
+    def __init__(self, site):
+        self.repository, self.commits = site.space / "repository", {}
+        super().__init__(site)
+        self.root, self.secrets = self.home, self.settings
+
+    def crates(self, project):
+        return self.revisions[project]
+
+    def publish(self, _):
+        if self.commits:
+            return
+        for project, names in self.revisions.items():
+            for name in names:
+                write(self.repository, crate(name) | {"filler": bytes(10_000_000 if project == "old" else 0)})
+                self.commit(self.repository)
+                self.commits[name] = self.run(self.repository, "git", "rev-parse", "HEAD").stdout.strip()
+
+    def dependency(self, name):
+        return f'{name} = {{ git = "file://{self.repository}", rev = "{self.commits[name]}" }}'
+
+
+CASES = [CargoHome, CargoProjects, CargoTarget, CargoNewestHome, CargoNewLayout, CargoBuildDir, CargoUntagged, CargoRevisions]

@@ -5,6 +5,8 @@ import hashlib
 import json
 import shutil
 
+import conda_forge
+from real_tools import shared_cache
 from real_tools.package_case import PROJECTS, PackageCase, numbered, payload, tarred, write
 
 
@@ -72,9 +74,14 @@ class NpmProjects(Npm):
     """Only `hot` is under version control."""
 
     flags = ("--unit", "projects")
+    # The package of conda-forge that has the installer, unless that is the system's.
+    installer, toolchain = ["npm", "install"], None
 
     def __init__(self, site):
         super().__init__(site)
+        if self.toolchain:
+            with shared_cache():
+                self.variables["PATH"] = f"{conda_forge.installed(self.toolchain)}/bin:/usr/bin:/bin"
         self.root = self.projects
         self.secrets = [path for project in PROJECTS for path in self.make(project, [project])]
         self.commit(self.projects / "hot")
@@ -83,7 +90,7 @@ class NpmProjects(Npm):
         folder = self.projects / project
         is_installed = (folder / "node_modules").exists()
         if not is_installed:
-            self.run(folder, "npm", "install")
+            self.run(folder, *self.installer)
         self.run(folder, f"node_modules/.bin/{project}")
         return [] if is_installed else [project]
 
@@ -92,4 +99,47 @@ class NpmProjects(Npm):
         self.check_payload(project, self.projects / project / "node_modules" / project)
 
 
-CASES = [NpmCache, NpmProjects]
+class NpmOldProjects(NpmProjects):
+    """npm 6 leaves no file of its own in `node_modules`."""
+
+    is_in_ci, toolchain = False, "nodejs=14"
+
+
+class BunProjects(NpmProjects):
+    """Neither does Bun. It copies here, because hard links to its cache would keep the space."""
+
+    is_in_ci, installer, toolchain = False, ["bun", "install", "--backend=copyfile"], "bun=1.3"
+
+    def __init__(self, site):
+        super().__init__(site)
+        self.variables["DO_NOT_TRACK"] = "1"
+
+
+class NpmWorkspaces(Npm):
+    """Each project is a workspace. Its package lies in a member's own `node_modules`, because the top has another of that name."""
+
+    is_in_ci = False
+    flags = ("--unit", "projects")
+
+    def __init__(self, site):
+        super().__init__(site)
+        self.root = self.projects
+        for project in PROJECTS:
+            self.secrets += self.make(f"{project}/packages/member", [project]) + write(self.projects / project, {
+                "package.json": json.dumps({"workspaces": ["packages/*"], "dependencies": {project: "file:other"}}),
+                "other/package.json": json.dumps({"name": project, "version": "2.0.0"})})
+
+    def use(self, project):
+        packages = self.projects / project / "packages/member/node_modules"
+        is_installed = packages.exists()
+        if not is_installed:
+            self.run(self.projects / project, "npm", "install")
+        self.run(self.projects, "node", packages / project)
+        return [] if is_installed else [project]
+
+    def verify(self, project):
+        self.use(project)
+        self.check_payload(project, self.projects / project / "packages/member/node_modules" / project)
+
+
+CASES = [NpmCache, NpmProjects, NpmOldProjects, BunProjects, NpmWorkspaces]
