@@ -1,0 +1,40 @@
+extension Profile {
+  static let dotNet = Profile(
+    name: "dotnet", triedWith: "8.0, 10.0",
+    summary: "all of `obj`; in `bin`, the assemblies of one configuration and framework",
+    layouts: [
+      // With `UseArtifactsOutput`, this folder is `artifacts/obj/PROJECT`, and only the record of the restore names the project.
+      Layout(
+        signs: [["project.assets.json", "project.nuget.cache"]],
+        whole: Unit(
+          keeps: [.ifOtherThan(dotNetIntermediates)],
+          sources: [.sign("../*proj"), .pathIn("project.nuget.cache", after: #""projectFilePath": ""#)],
+          isRecent: true)),
+      dotNetBin(
+        signs: ["Debug", "Release"].flatMap {
+          [["=bin", "\($0)/net*/*.deps.json"], ["=bin", "\($0)/net*/linux-*/*.deps.json"]]
+        },
+        outputs: ["Debug", "Release"].flatMap { ["\($0)/net{framework}", "\($0)/net{framework}/linux-{machine}"] },
+        source: "../*proj"),
+      dotNetBin(
+        signs: [["=bin", "../=artifacts", "*/*/*.deps.json"]], outputs: ["{project}/{configuration}"],
+        source: "../../Directory.Build.props"),
+    ])
+
+  private static let dotNetIntermediates = [
+    "project.assets.json", "project.nuget.cache", "*.nuget.dgspec.json", "*.nuget.g.props", "*.nuget.g.targets",
+    "Debug", "Release", "debug", "debug_*", "release", "release_*", "*/*/*.FileListAbsolute.txt", "*/Debug",
+    "*/Release", "staticwebassets.pack.sentinel", "*.EntityFrameworkCore.targets", "project.packagespec.json",
+    "rider.project.*",
+  ]
+
+  /// `bin` never goes whole, because programs keep their databases, logs and settings beside their assemblies. The next build
+  /// copies what is missing.
+  private static func dotNetBin(signs: [[String]], outputs: [String], source: String) -> Layout {
+    let units = outputs.map {
+      Unit(parts: ["\($0)/*.dll", "\($0)/*.pdb", "\($0)/runtimes/"], key: "\($0)/assemblies", isRecent: true)
+    }
+    return Layout(
+      signs: signs, units: units, whole: Unit(keeps: [.ifOtherThan([])], sources: [.sign(source)], isRecent: true))
+  }
+}

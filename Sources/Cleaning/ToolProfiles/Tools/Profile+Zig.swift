@@ -1,0 +1,17 @@
+extension Profile {
+  /// Zig trusts a manifest in `h` without looking for its output in `o`, so a cache can only go whole.
+  static let zig = Profile(
+    name: "Zig", triedWith: "0.12, 0.17", places: ["$ZIG_GLOBAL_CACHE_DIR", "$XDG_CACHE_HOME/zig"],
+    manifests: ["build.zig"], summary: "all of `.zig-cache`, or all of the global cache",
+    layouts: [
+      // The name has had its dot since 0.13.
+      Layout(
+        signs: [["=.zig-cache", "h"], ["=zig-cache", "h"]],
+        whole: Unit(keeps: [zigForeignNames], sources: [.sign("../build.zig")], isRecent: true)),
+      Layout(
+        signs: [["h/timestamp", "o"], ["=zig", "h", "o"]], whole: Unit(keeps: [zigForeignNames], isRecent: true)),
+    ])
+
+  /// `f` is missing on purpose: it has the inputs that the fuzzer has found.
+  private static let zigForeignNames = Unit.Keep.ifOtherThan(["b", "c", "h", "o", "p", "tmp", "v", "z"])
+}
