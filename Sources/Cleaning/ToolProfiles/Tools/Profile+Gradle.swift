@@ -1,20 +1,68 @@
 extension Profile {
-  /// Dependencies and compiled scripts are not units. A warm daemon uses them without opening them, and holds `modules-2.lock`
-  /// between builds.
+  /// Dependencies and compiled scripts are not units. A warm daemon uses them without opening them, and no lock shows that it
+  /// runs: it gives up `modules-2.lock` when another Gradle asks for it.
   static let gradle = Profile(
-    name: "Gradle", triedWith: "9.3", places: ["$GRADLE_USER_HOME", "~/.gradle"],
-    manifests: ["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"],
-    summary: "a file of the local build cache",
+    name: "Gradle", triedWith: "8.9, 9.3", places: ["$GRADLE_USER_HOME", "~/.gradle"], manifests: gradleScripts,
+    summary: "a file of the local build cache; a distribution of the wrapper; a project's `build` or `.gradle`",
     ownCleaner: "Gradle's daily cleanup, which `settings.caches` in a script in `init.d` adjusts",
     ownFiles: OwnFiles(names: ["*.failed", "*.lock", "*.part", "cache.properties"], essentialNames: ["gc.properties"]),
     layouts: [
-      gradleLayout(in: "caches/build-cache-1/", signs: [["=.gradle"], ["caches/journal-1"], ["caches/modules-2"]]),
-      gradleLayout(in: "build-cache-1/", signs: [["modules-2/files-2.1"]]),
-      gradleLayout(in: "", signs: [["=build-cache-1"]]),
+      // CI jobs often make the project's `.gradle` the user's home too. Then it counts as a home.
+      Layout(signs: [["caches/journal-1"], ["caches/modules-2"]], units: gradleHomeUnits),
+      Layout(
+        signs: [["=.gradle", "buildOutputCleanup"]],
+        whole: Unit(
+          keeps: [.ifOtherThan(gradleProjectState)],
+          sources: gradleScripts.map { .sign("../\($0)") }, isRecent: true)),
+      Layout(signs: [["=.gradle"]], units: gradleHomeUnits),
+      Layout(signs: [["modules-2/files-2.1"]], units: [gradleBuildCache(in: "build-cache-1/")]),
+      Layout(signs: [["=build-cache-1"]], units: [gradleBuildCache(in: "")]),
+      // Only the mapping of a released Android app can decode its crash reports. A subproject needs no script of its own.
+      Layout(
+        signs: gradleBuildSigns.map { ["=build", $0] },
+        whole: Unit(
+          locks: ["../\(gradleBuildLock)", "../../\(gradleBuildLock)"],
+          keeps: [.ifOtherThan(gradleOutputs), .ifHas("outputs/mapping"), .ifInstalled],
+          sources: ["../*.gradle.kts", "../build.gradle", "../settings.gradle", "../../settings.gradle*"].map {
+            .sign($0)
+          }, interpreters: ["java"], isRecent: true)),
     ])
 
-  private static func gradleLayout(in prefix: String, signs: [[String]]) -> Layout {
-    // Gradle holds the lock between finding a file and reading it, and releases it after the build.
-    Layout(signs: signs, units: [Unit(parts: ["\(prefix){hash:32}"], locks: ["\(prefix)build-cache-1.lock"])])
+  private static let gradleScripts = ["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"]
+
+  private static let gradleHomeUnits = [
+    gradleBuildCache(in: "caches/build-cache-1/"),
+    // The wrapper downloads a missing distribution again, and a daemon keeps the jars of its own open. Settings in a
+    // distribution may be the user's.
+    Unit(
+      parts: ["wrapper/dists/{name}/{hash}/"], locks: ["wrapper/dists/{name}/{hash}/*.lck"],
+      keeps: ["*/init.d/*.gradle", "*/init.d/*.kts", "*/gradle.properties"].map { .ifHas($0) }, isRecent: true),
+  ]
+
+  private static let gradleProjectState = [
+    "*/fileHashes", "*/gc.properties", "buildOutputCleanup", "checksums", "configuration-cache", "file-system.probe",
+    "kotlin", "noVersion", "workspace-id.txt*",
+  ]
+
+  private static let gradleBuildSigns = [
+    "classes/java", "classes/kotlin", "classes/groovy", "classes/scala", "tmp/jar/MANIFEST.MF",
+    "intermediates/incremental", "reports/problems/problems-report.html",
+  ]
+
+  /// What Gradle's own plugins and those of Kotlin, Android and Spring Boot write. `install` is missing on purpose: a program
+  /// that was started there may have its data there.
+  private static let gradleOutputs = [
+    "classes", "resources", "generated", "tmp", "libs", "distributions", "scripts", "docs", "reports", "test-results",
+    "jacoco", "publications", "pluginDescriptors", "pluginUnderTestMetadata", "generated-sources", "kotlin",
+    "kotlin-dsl", "kotlinToolingMetadata", "kspCaches", "snapshot", "intermediates", "outputs", ".transforms",
+    "resolvedMainClassName",
+  ]
+
+  /// A build holds this lock until it ends.
+  private static let gradleBuildLock = ".gradle/buildOutputCleanup/buildOutputCleanup.lock"
+
+  /// Gradle holds the lock between finding a file and reading it, and releases it after the build.
+  private static func gradleBuildCache(in prefix: String) -> Unit {
+    Unit(parts: ["\(prefix){hash:32}"], locks: ["\(prefix)build-cache-1.lock"])
   }
 }

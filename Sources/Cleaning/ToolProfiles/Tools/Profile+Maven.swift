@@ -1,23 +1,48 @@
 extension Profile {
   static let maven = Profile(
-    name: "Maven", triedWith: "3.8", places: ["~/.m2"], manifests: ["pom.xml"],
-    summary: "one version of an artifact, unless `mvn install` put it there",
+    name: "Maven", triedWith: "3.8, 3.9", places: ["~/.m2"],
+    placeSettings: [PlaceSetting(files: ["~/.m2/settings.xml"], key: "<localRepository>")], manifests: ["pom.xml"],
+    summary: "one version of an artifact, unless it was installed or copied there; all of `target`",
     layouts: [
-      mavenLayout(in: "repository/", signs: [["=.m2"], ["repository/\(mavenPlugin)"]]),
-      mavenLayout(in: "", signs: [[mavenPlugin]]),
+      mavenLayout(in: "repository/", signs: [["=.m2"]] + mavenPlugins.map { ["repository/\($0)"] }),
+      mavenLayout(in: "", signs: mavenPlugins.map { [$0] }),
+      // Java opens a class file only when it first needs the class.
+      Layout(
+        signs: [["=target", "maven-status"], ["=target", "maven-archiver"], ["=target", "classes", "../pom.xml"]],
+        whole: Unit(
+          keeps: [.ifOtherThan(mavenOutputs), .ifInstalled], sources: [.sign("../pom.xml")], interpreters: ["java"],
+          isRecent: true)),
     ])
 
   /// A repository has no file of its own. Nearly every build fetches this plugin, and its folder outlives its versions.
-  private static let mavenPlugin = "org/apache/maven/plugins/maven-resources-plugin"
+  /// A split repository has its downloads in `cached`, perhaps sorted by their origin and into releases and snapshots.
+  private static let mavenPlugins = ["", "cached/", "cached/*/", "cached/*/*/"].map {
+    $0 + "org/apache/maven/plugins/maven-resources-plugin"
+  }
+
+  /// What Maven's own plugins and the most common others write.
+  private static let mavenOutputs = [
+    "classes", "test-classes", "generated-sources", "generated-test-sources", "generated-resources", "maven-status",
+    "maven-archiver", "maven-shared-archive-resources", ".plxarc", "archive-tmp", "antrun", "dependency",
+    "dependency-maven-plugin-markers", "surefire", "surefire-reports", "failsafe-reports", "site", "reports", "apidocs",
+    "javadoc-bundle-options", "maven-javadoc-plugin-stale-data.txt", "checkstyle-*", "jacoco*.exec", "kotlin-ic",
+    "project-local-repo", "consumer-*.pom", "*.jar", "*.war", "*.ear", "*.original", "*/WEB-INF",
+  ]
 
   private static func mavenLayout(in prefix: String, signs: [[String]]) -> Layout {
-    Layout(
+    // The marker has a line `FILE>REPOSITORY=` for each file. An installed file has no repository, and Maven takes a file
+    // without a line for an installed one. That also keeps a downloaded snapshot, of which Maven makes an unlisted copy.
+    let marker = "_remote.repositories"
+    let copies = ["jar", "pom", "war", "aar", "zip"].map { Unit.Keep.ifUnlisted("*.\($0)", in: marker) }
+    return Layout(
       signs: signs,
       units: [
-        // The marker has a line `FILE>REPOSITORY=` for each file. An installed file has no repository.
+        // A lock's name has the group with dots, which the path does not give. So each lock of this version number counts.
+        // The files exist only with `aether.named.file-lock.deleteLockFiles=false`.
         Unit(
-          parts: ["\(prefix){group**}/{artifact}/{version}/"], marker: "_remote.repositories",
-          keeps: [.ifFile("_remote.repositories", contains: ">="), .ifHas("maven-metadata-local.xml")])
+          parts: ["\(prefix){group**}/{artifact}/{version}/"], marker: marker,
+          locks: ["\(prefix).locks/*~{version}.lock"],
+          keeps: [.ifFile(marker, contains: ">="), .ifHas("maven-metadata-local.xml")] + copies)
       ])
   }
 }
