@@ -165,10 +165,12 @@ let package = Package(
     pure("Cleaning/FolderCore", ["Primitives", "ToolProfiles", collections]),
     shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"]),
     shell("Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "SystemCalls"]),
+    shell("Cleaning/EngineAPI", ["SystemCalls", "TextFormats"]),
     shell(
       "Cleaning/FolderCommands",
       [
-        "CommandSupport", "FolderCleaner", "FolderCore", "FolderIO", "Primitives", "SystemCalls", "TextFormats",
+        "CommandSupport", "EngineAPI", "FolderCleaner", "FolderCore", "FolderIO", "Primitives", "SystemCalls",
+        "TextFormats",
         "ToolProfiles", arguments,
       ]),
     shell(
@@ -179,12 +181,13 @@ let package = Package(
         nioCore, nioPosix,
       ]),
 
-    // S3, ccache and remote execution
+    // S3, container engines, ccache and remote execution
     pure("Adapters/AdapterCore", ["DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
     shell(
       "Adapters/Adapters",
       [
-        "AdapterCore", "CFolders", "DeliveryCore", "FolderCore", "FolderIO", "HostSupport", "Janitors", "PKI",
+        "AdapterCore", "CFolders", "DeliveryCore", "EngineAPI", "FolderCore", "FolderIO", "HostSupport", "Janitors",
+        "PKI",
         "Primitives", "SidecarCore", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
 
@@ -195,7 +198,8 @@ let package = Package(
       dependencies: [
         "AccessLogs", "AdapterCore", "Adapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
         "CacheSidecar", "ClusterNode",
-        "CommandSupport", "Coordination", "DeliveryCore", "EmbeddedStore", "EtcdAPI", "EtcdClient", "EtcdStore",
+        "CommandSupport", "Coordination", "DeliveryCore", "EmbeddedStore", "EngineAPI", "EtcdAPI", "EtcdClient",
+        "EtcdStore",
         "FolderCleaner",
         "FolderCommands", "FolderCore",
         "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",
@@ -229,7 +233,7 @@ let package = Package(
       ]),
     tests(
       "AdapterCoreTests",
-      ["AdapterCore", "DeliveryCore", "FolderCore", "PKI", "Primitives", "SidecarCore", "TestSupport"]),
+      ["AdapterCore", "DeliveryCore", "FolderCore", "PKI", "Primitives", "SidecarCore", "TestSupport", "TextFormats"]),
     tests(
       "ClusterNodeTests",
       [

@@ -4,6 +4,7 @@ markdown.
 Sections, in their order:
   clean      `leasehold clean` and `scan` beside find, bfs, systemd-tmpfiles and du
   folder     `leasehold watch` beside find, tmpreaper and systemd-tmpfiles, on a million files
+  engine     `leasehold watch --engine` beside `docker system df`, on a thousand images; only where --only names it
   requests   put, txn, range, lease grant, keepalive
   callers    put by 100, 1,000 and 10,000 callers
   leases     grants with a key, renewals
@@ -35,6 +36,7 @@ import traceback
 
 import callbacks
 import clean
+import engine
 import fleet
 import folder as folder_job
 import footprint
@@ -54,7 +56,7 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"clean", "fleet", "folder", "scale", "hits", "callbacks"}
+ALONE = {"clean", "engine", "fleet", "folder", "scale", "hits", "callbacks"}
 
 
 def options():
@@ -241,7 +243,7 @@ def cluster(context):
 
 SECTIONS = {
     "clean": when_named("clean", whole("clean", clean)),
-    "folder": whole("folder", folder_job),
+    "folder": whole("folder", folder_job), "engine": when_named("engine", whole("engine", engine)),
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
@@ -274,7 +276,7 @@ WIRES = {None: ", cleartext", "mutual": ", mutual TLS", "server": ", TLS without
 
 def setting(context):
     """How many members are measured, and how they are reached."""
-    if context.names in (["clean"], ["folder"], ["scale"]):
+    if context.names in (["clean"], ["engine"], ["folder"], ["scale"]):
         return "One process"
     if context.names == ["goals"]:
         return "One member or three, in cleartext or by mutual TLS, as the rows say"

@@ -68,6 +68,7 @@ def _tables(said):
         "cache-settings": _cache_settings(said, "A cache"),
         "tools": _table(["tool", "tried with", "one entry"], [line.split("\t") for line in said["tools"]]),
         "folder-settings": _cache_settings(said, "A cache with a folder"),
+        "engine-settings": _cache_settings(said, "A cache with a container engine"),
         "node-settings": _settings(said, "node", but=SHOWN_AS_REASONS),
         "sidecar-settings": _settings(said, "sidecar", only=["Process", "Access to the cluster"]),
         "ignored-settings": _reasons(said, "Accepted without effect"),

@@ -15,12 +15,22 @@ package struct ScanCommand: ParsableCommand {
       valueName: "dir"))
   var folders: [String] = []
   @OptionGroup var rules: CleaningOptions
+  @Option(
+    help: ArgumentHelp(
+      "Ask this container engine for its space: docker, podman or unix://PATH. Folders are then scanned only if you name them.",
+      valueName: "address"))
+  var engine: String?
   @Flag(help: "Print JSON, one object for each row.")
   var json = false
 
   package init() {}
 
   package func run() throws {
+    if let engine {
+      let scan = try EngineScan(engine)
+      for line in json ? scan.jsonLines : scan.lines { print(line) }
+      if folders.isEmpty { return }
+    }
     try CleanCommand.checkProcessLimits()
     var search = CacheSearch(rules)
     var hasFailed = false
@@ -36,7 +46,9 @@ package struct ScanCommand: ParsableCommand {
     }
     let rows = search.rows.sorted { ($1.bytes, $0.place) < ($0.bytes, $1.place) }
     let table = ScanTable(rows: rows, flags: rules.words, isOfUsualPlaces: folders.isEmpty)
-    for line in json ? rows.map(json) : table.lines { print(line) }
+    let hints =
+      engine == nil ? EngineScan.hints(tools: rows.compactMap(\.tool), looksAtUsualPlaces: folders.isEmpty) : []
+    for line in json ? rows.map(json) : table.lines + hints { print(line) }
     if hasFailed { throw ExitCode.failure }
   }
 

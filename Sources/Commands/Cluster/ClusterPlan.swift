@@ -25,7 +25,7 @@ struct ClusterPlan {
   private mutating func add(cache flag: String) throws {
     let setup: CacheSetup
     do { setup = try CacheSetup(flag: flag) } catch { throw MemberPlace.usage(error.description) }
-    guard setup.folder == nil, !setup.policy.refs.readsFiles else {
+    guard setup.store == nil, !setup.policy.refs.readsFiles else {
       throw MemberPlace.usage(
         "--cache \(flag): root, refs=bazel and refs=nix need a folder: give a root to `leasehold cluster attach`, "
           + "and add refs to the config files afterwards")

@@ -1,4 +1,5 @@
 import AccessLogs
+import AdapterCore
 import ArgumentParser
 import CacheSidecar
 import DeliveryCore
@@ -26,7 +27,9 @@ struct InterfaceCommand: ParsableCommand {
     printSettings(of: "sidecar", SettingDefinition.sidecarCommand) { !$0.hasPrefix("ETCD_") }
     // The variables that `ClusterOptions` reads.
     for definition in SettingDefinition.clusterAccess { printVariable(of: "elect, lock and service", definition) }
-    for setting in CachePolicy.knownSettings + FolderSettings.names { say("yaml", "sidecar.caches.NAME.\(setting)") }
+    for setting in CachePolicy.knownSettings + FolderSettings.names + EngineSettings.names {
+      say("yaml", "sidecar.caches.NAME.\(setting)")
+    }
     for (title, settings) in CacheSetup.groups {
       for each in settings {
         print("cache-settings", title, each.name, each.kind, each.standard, each.help, separator: "\t")

@@ -46,7 +46,7 @@ final class AttachedProgram: Sendable {
     let name = settings.name == SidecarSettings.defaultName ? Self.ownName(settings.dataDirectory) : settings.name
     var hello = Uplink.Hello(name: name, prefix: host.layout.prefix)
     hello.isTemporary = settings.isTemporary
-    hello.roots = host.plan.folders.keys.sorted()
+    hello.roots = host.plan.stores.keys.sorted()
     let sidecar = AttachedSidecar(hello, clock: .system, logger: logger)
     self.sidecar = sidecar
     // One thread for the link and all listeners, so that nothing between them needs a lock or a wake-up.
@@ -168,7 +168,7 @@ final class AttachedProgram: Sendable {
   func take(_ plan: SidecarPlan) throws {
     let (attached, unknown) = plan.attached(to: sidecar.caches.values.map(\.policy))
     if let first = unknown.first { throw SettingsError(lack(of: first, in: attached)) }
-    guard Set(plan.folders.keys).isSubset(of: host.plan.folders.keys) else {
+    guard Set(plan.stores.keys).isSubset(of: host.plan.stores.keys) else {
       throw SettingsError("an attached sidecar takes a further root only after a restart")
     }
     ownPlan.withLock { $0 = plan }

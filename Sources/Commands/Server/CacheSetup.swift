@@ -1,3 +1,5 @@
+import AdapterCore
+import EngineAPI
 import FolderCore
 import FolderIO
 import HostSupport
@@ -9,11 +11,15 @@ import SidecarCore
 struct CacheSetup {
   static let groups = [
     (title: "A cache", settings: CachePolicy.table), (title: "A cache with a folder", settings: FolderSettings.table),
+    (title: "A cache with a container engine", settings: EngineSettings.table),
   ]
   static let forms = "Write them as --cache NAME:ttl=7d,size=100GB, or below sidecar.caches.NAME in the config file."
 
   private(set) var policy: CachePolicy
-  let folder: FolderSettings?
+  /// Nil if no janitor of this process keeps the cache.
+  let store: HostedStore?
+
+  var folder: FolderSettings? { if case .folder(let settings) = store { settings } else { nil } }
 
   init(flag: String) throws(SidecarPlan.Fault) {
     let (name, settings): (String, [CachePolicy.Setting])
@@ -23,15 +29,17 @@ struct CacheSetup {
 
   /// Divides the settings between the policy and the folder. `base` has the values that the folder begins with.
   init(_ name: String, _ settings: [CachePolicy.Setting], base: FolderSettings? = nil) throws(SidecarPlan.Fault) {
+    let engine = try Self.engine(among: settings, of: name)
     var folder: FolderSettings?
-    do { folder = try Self.folder(among: settings, base) } catch {
+    do { folder = engine == nil ? try Self.folder(among: settings, base) : nil } catch {
       throw SidecarPlan.Fault(cache: name, field: error.field, error.detail)
     }
     do {
-      policy = try CachePolicy(name: name, settings: settings.filter { !FolderSettings.names.contains($0.key) })
+      let ofStore = FolderSettings.names + EngineSettings.names
+      policy = try CachePolicy(name: name, settings: settings.filter { !ofStore.contains($0.key) })
       // Otherwise another subscriber could end an eviction before the janitor has first connected.
       let janitor = JanitorProgram.subscriber(of: name)
-      if folder?.isDryRun == false, !policy.subscribers.contains(janitor) {
+      if (engine?.isDryRun ?? folder?.isDryRun) == false, !policy.subscribers.contains(janitor) {
         policy = try policy.overlaid(by: ["subscribers": (policy.subscribers + [janitor]).joined(separator: "+")])
       }
     } catch { throw SidecarPlan.Fault(error) }
@@ -41,7 +49,25 @@ struct CacheSetup {
     {
       "/" + $0
     }
-    self.folder = folder
+    store = engine ?? folder.map(HostedStore.folder)
+  }
+
+  private static func engine(among settings: [CachePolicy.Setting], of cache: String) throws(SidecarPlan.Fault)
+    -> HostedStore?
+  {
+    guard let first = settings.first(where: { EngineSettings.names.contains($0.key) }) else { return nil }
+    var engine = EngineSettings()
+    do { try engine.take(settings) } catch { throw .init(cache: cache, field: error.field, error.detail) }
+    guard settings.contains(where: { $0.key == "engine" }) else {
+      throw .init(cache: cache, field: first.key, "needs a container engine: give engine")
+    }
+    let ofFolders = FolderSettings.names.filter { !EngineSettings.sharedNames.contains($0) }
+    if let other = settings.first(where: { ofFolders.contains($0.key) }) {
+      throw .init(cache: cache, field: other.key, "is a setting of a folder: give the engine a cache of its own")
+    }
+    do { return .engine(try EngineAddress(engine.address), engine) } catch {
+      throw .init(cache: cache, field: "engine", error.description)
+    }
   }
 
   private static func folder(among settings: [CachePolicy.Setting], _ base: FolderSettings?) throws(FolderSettings

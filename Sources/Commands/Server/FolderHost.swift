@@ -1,7 +1,6 @@
 import CacheSidecar
 import DeliveryCore
 import Dispatch
-import FolderCore
 import HostSupport
 import Janitors
 import SidecarCore
@@ -18,17 +17,20 @@ final class FolderHost: JanitorHost {
   let wasOff: Bool
   private let sidecar: any FolderSidecar
   private let own: SidecarCache
-  private let settings: FolderSettings
+  private let store: HostedStore
   /// Nil after the first scan.
   private var watch: WatchSession?
 
   init(
-    _ sidecar: any FolderSidecar, _ cache: SidecarCache, _ link: FolderLink, _ settings: FolderSettings,
+    _ sidecar: any FolderSidecar, _ cache: SidecarCache, _ link: FolderLink, _ store: HostedStore,
     watch: WatchSession?
   ) {
-    (self.sidecar, own, self.link, self.settings, self.watch, wasOff) = (
-      sidecar, cache, link, settings, watch, watch?.wasOff == true
-    )
+    self.sidecar = sidecar
+    own = cache
+    self.link = link
+    self.store = store
+    self.watch = watch
+    wasOff = watch?.wasOff == true
   }
 
   var downSince: Int64? { watch == nil ? nil : sidecar.downSince(of: own) }
@@ -53,9 +55,9 @@ final class FolderHost: JanitorHost {
   }
 
   func note(_ tracking: FolderMonitor.Tracking) {
-    let (cache, source) = (own.name, settings.root)
+    let (cache, source) = (own.name, store.source)
     switch tracking {
-    case .state(let fault) where settings.kernel == .off:
+    case .state(let fault) where !store.isHeard:
       // Without the kernel's reports, the folder is a hook only for as long as it has a fault to show.
       guard let fault else { return sidecar.target.ears.unlisten(cache, source: source) }
       sidecar.target.ears.listen(cache, source: source, prefix: "/", kind: .folder)

@@ -1,3 +1,4 @@
+import Adapters
 import CacheSidecar
 import FolderCommands
 import FolderCore
@@ -10,17 +11,20 @@ import Primitives
 import SidecarCore
 import Synchronization
 
-/// The janitors of the caches that have a root, each on a thread of this process. They can change to another plan while the
+/// The janitors of the caches that have a root or an engine, each on a thread of this process. They can change to another plan while the
 /// sidecar runs.
 final class HostedFolders: Sendable {
   private final class Running: Sendable {
-    let settings: FolderSettings
+    let store: HostedStore
     let thread = NIOThreadPool(numberOfThreads: 1)
     let isStopped = Atomic(false)
 
     let wakeup: Wakeup?
 
-    init(_ settings: FolderSettings, _ wakeup: Wakeup?) { (self.settings, self.wakeup) = (settings, wakeup) }
+    init(_ store: HostedStore, _ wakeup: Wakeup?) {
+      self.store = store
+      self.wakeup = wakeup
+    }
   }
 
   private let sidecar: any FolderSidecar
@@ -38,21 +42,21 @@ final class HostedFolders: Sendable {
   ) {
     (self.sidecar, self.eventsPath, self.watch, self.logger) = (sidecar, eventsPath, watch, logger)
     self.dataDirectory = dataDirectory
-    for (cache, settings) in plan.folders { listen(cache, settings) }
+    for (cache, store) in plan.stores { listen(cache, store) }
   }
 
   /// Caches that the plan does not have stay as they are. Call it when the event socket is open, and not concurrently.
   func take(_ plan: SidecarPlan) async {
     for cache in plan.policies.map(\.name) {
       let former = running.withLock { $0[cache] }
-      guard former?.settings != plan.folders[cache] else { continue }
+      guard former?.store != plan.stores[cache] else { continue }
       if let former {
         await end(former)
-        sidecar.target.ears.unlisten(cache, source: former.settings.root)
+        sidecar.target.ears.unlisten(cache, source: former.store.source)
         sidecar.target.ownReads.setWatched(cache, false)
         sidecar.target.caches[cache]?.folder = nil
       }
-      let next = plan.folders[cache].map { start(cache, $0) }
+      let next = plan.stores[cache].map { start(cache, $0) }
       running.withLock { $0[cache] = next }
     }
   }
@@ -70,10 +74,10 @@ final class HostedFolders: Sendable {
     }
   }
 
-  private func listen(_ cache: String, _ settings: FolderSettings) {
+  private func listen(_ cache: String, _ store: HostedStore) {
     if let known = sidecar.target.caches[cache], known.folder == nil {
       known.folder = FolderLink(
-        lengthLimitBytes: lengthLimit(of: known, settings), firstPass: watch?.console.watch[.firstPass]
+        lengthLimitBytes: lengthLimit(of: known, store), firstPass: watch?.console.watch[.firstPass]
       ) { [unowned known] in
         known.rules
       } liveBytes: {
@@ -81,15 +85,16 @@ final class HostedFolders: Sendable {
         self?.sidecar.liveBytes(of: known) ?? 0
       }
     }
-    guard settings.kernel != .off else { return }
-    sidecar.target.ears.listen(cache, source: settings.root, prefix: "/", kind: .folder)
-    sidecar.target.ears.noteLog(cache, source: settings.root, isBehind: true)
+    guard store.isHeard else { return }
+    sidecar.target.ears.listen(cache, source: store.source, prefix: "/", kind: .folder)
+    sidecar.target.ears.noteLog(cache, source: store.source, isBehind: true)
     sidecar.target.ownReads.setWatched(cache, true)
   }
 
   /// The size limit that a folder had when a release that counts blocks first found it in use. Counting blocks could evict
   /// most of such a cache at once. The file is empty for a folder that began with blocks, or has had another limit since.
-  private func lengthLimit(of cache: SidecarCache, _ settings: FolderSettings) -> Int64? {
+  private func lengthLimit(of cache: SidecarCache, _ store: HostedStore) -> Int64? {
+    guard case .folder(let settings) = store else { return nil }
     let (file, limit) = ("\(dataDirectory)/length-limit-\(cache.name)", cache.policy.ownSize?.highBytes)
     let stored = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes)
     let kept = stored.map { Int64($0) == limit } ?? RootGuard.hasBeenKept(settings.root) ? limit : nil
@@ -116,12 +121,15 @@ final class HostedFolders: Sendable {
     }
   }
 
-  private func start(_ cache: String, _ settings: FolderSettings) -> Running {
-    listen(cache, settings)
-    let one = Running(settings, sidecar.target.caches[cache]?.folder?.wakeup)
-    var program = JanitorProgram(cache: cache, root: settings.root, eventSocketPath: eventsPath)
-    (program.folder, program.fruitlessBytes) = (settings, watch?.fruitlessBytes ?? 0)
-    noteProfiles(of: cache, in: &program.folder)
+  private func start(_ cache: String, _ store: HostedStore) -> Running {
+    listen(cache, store)
+    let one = Running(store, sidecar.target.caches[cache]?.folder?.wakeup)
+    var program = JanitorProgram(cache: cache, root: store.source, eventSocketPath: eventsPath)
+    if case .folder(let settings) = store {
+      program.folder = settings
+      program.fruitlessBytes = watch?.fruitlessBytes ?? 0
+      noteProfiles(of: cache, in: &program.folder)
+    }
     program.name = sidecar.target.caches[cache].map(sidecar.janitorName)
     program.expireMilliseconds = sidecar.janitorPatienceMilliseconds
     one.thread.start()
@@ -130,7 +138,12 @@ final class HostedFolders: Sendable {
       let control = JanitorProgram.Control(isStopped: { one.isStopped.load(ordering: .relaxed) }) { line in
         self.watch == nil ? self.logger.info("\(line)", metadata: ["cache": "\(cache)"]) : self.watch?.console.say(line)
       }
-      program.run(in: FolderHost(sidecar, known, link, settings, watch: watch), owner: watch?.console, control)
+      let host = FolderHost(sidecar, known, link, store, watch: watch)
+      switch store {
+      case .folder: program.run(in: host, owner: watch?.console, control)
+      case .engine(let address, let settings):
+        program.run(engine: address, settings, in: host, owner: watch?.console, control)
+      }
     }
     return one
   }

@@ -13,8 +13,8 @@ import TextFormats
 /// change to another plan.
 struct SidecarPlan {
   private(set) var policies: [CachePolicy]
-  /// The caches that have a root.
-  private(set) var folders: [String: FolderSettings]
+  /// The caches that have a root or an engine.
+  private(set) var stores: [String: HostedStore]
   /// The access logs to follow.
   private(set) var tails: [NodeSettings.CachePath]
   /// Where the caches with `refs=bazel` or `nix` can be read.
@@ -33,11 +33,15 @@ struct SidecarPlan {
   /// `given` replaces the caches of the settings.
   init(_ settings: NodeSettings.Sidecar, caches given: [CacheSetup]? = nil) throws(Fault) {
     var policies: [CachePolicy] = []
-    var folders: [String: FolderSettings] = [:]
+    var stores: [String: HostedStore] = [:]
     let caches = if let given { given } else { try settings.caches.map(CacheSetup.init(flag:)) }
     for cache in caches {
       let policy = cache.policy
-      folders[policy.name] = cache.folder
+      if case .engine(let address, _) = cache.store, stores.values.contains(where: { $0.source == address.description })
+      {
+        throw Fault(cache: policy.name, field: "engine", "another cache has \(address) already: keep one of them")
+      }
+      stores[policy.name] = cache.store
       if policies.contains(where: { $0.name == policy.name }) {
         throw Fault(description: "--cache '\(policy.name)' is given twice", places: ["cache \(policy.name)"])
       }
@@ -52,7 +56,7 @@ struct SidecarPlan {
     }
     var readable = settings
     for policy in policies where policy.refs.readsFiles && settings.contents[policy.name] == nil {
-      readable.contents[policy.name] = folders[policy.name].map { .folder($0.root) }
+      readable.contents[policy.name] = caches.first { $0.policy.name == policy.name }?.folder.map { .folder($0.root) }
     }
     contents = try Self.contents(readable, policies)
     var formats: [String: AccessLogFormat] = [:]
@@ -72,10 +76,15 @@ struct SidecarPlan {
     }
     self.shares = shares
     self.policies = policies
-    self.folders = folders
+    self.stores = stores
     self.formats = formats
     tails = settings.tails
     stripped = settings.stripped
+  }
+
+  /// The caches that have a root.
+  var folders: [String: FolderSettings] {
+    stores.compactMapValues { if case .folder(let settings) = $0 { settings } else { nil } }
   }
 
   /// The same hooks and folders for the caches of a cluster. `unknown` are the caches of this plan that the cluster lacks.
@@ -83,7 +92,7 @@ struct SidecarPlan {
     let names = Set(cluster.map(\.name))
     var plan = self
     plan.policies = cluster.sorted { $0.name < $1.name }
-    plan.folders = folders.filter { names.contains($0.key) }
+    plan.stores = stores.filter { names.contains($0.key) }
     plan.tails = tails.filter { names.contains($0.cache) }
     let own = policies.map(\.name) + tails.map(\.cache) + stripped.keys + formats.keys
     return (plan, Set(own).subtracting(names).subtracting([""]).sorted())

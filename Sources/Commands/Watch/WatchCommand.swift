@@ -1,5 +1,7 @@
+import AdapterCore
 import ArgumentParser
 import CacheSidecar
+import EngineAPI
 import FolderCommands
 import FolderCore
 import FolderIO
@@ -10,17 +12,25 @@ import Settings
 import SidecarCore
 import Synchronization
 
-/// `leasehold watch`: for each folder, a node with one cache that has a root.
+/// `leasehold watch`: for each folder or engine, a node with one cache.
 struct WatchCommand: AsyncParsableCommand, Sendable {
   static let configuration = CommandConfiguration(
-    commandName: "watch", abstract: "Keep folders clean: what is used stays, and what is unused goes.",
+    commandName: "watch",
+    abstract: "Keep folders and container images clean: what is used stays, and what is unused goes.",
     discussion: """
       The kernel reports which files are used. The first start shows what would go at once, and asks. While it runs, ls, why, \
       doctor, open and the other commands find it by themselves.
       """)
 
   @Argument(help: ArgumentHelp("The caches' folders. The flags apply to each.", valueName: "dir"))
-  var folders: [String]
+  var folders: [String] = []
+  @Option(
+    help: ArgumentHelp(
+      "Keep the images and the build cache of this container engine: docker, podman or unix://PATH (repeatable).",
+      valueName: "address"))
+  var engine: [String] = []
+  @Option(help: ArgumentHelp("Let the engine's volumes of this name go too (repeatable).", valueName: "glob"))
+  var volumes: [String] = []
   /// Only a TTL that the user has typed replaces an override.
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
   var ttl = Defaulted(standard: DurationText.text(milliseconds: CachePolicy.defaultTTLMilliseconds))
@@ -64,8 +74,21 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   private static let openFiles = (base: 32, perFolder: 48)
   private static let addressSpaceMiB = (base: 1_024, perFolder: 1_024)
 
+  /// The folders and the engines, as they were typed. The address of a socket may stand among the folders.
+  var places: [String] { folders + engine }
+  var hasEngine: Bool { !engine.isEmpty || folders.contains(where: Self.isEngine) }
+
+  static func isEngine(_ root: String) -> Bool { root.hasPrefix(EngineAddress.scheme) }
+
   func validate() throws {
-    if cache != nil, folders.count > 1 { throw ValidationError("--cache names one folder: leave it out") }
+    if places.isEmpty {
+      throw ValidationError("Missing expected argument '<dir> ...': name a folder, or give --engine")
+    }
+    if !volumes.isEmpty, !hasEngine { throw ValidationError("--volumes needs --engine") }
+    if grace.given != nil, places.allSatisfy({ engine.contains($0) || Self.isEngine($0) }) {
+      throw ValidationError("--grace needs a folder: an engine has no trash")
+    }
+    if cache != nil, places.count > 1 { throw ValidationError("--cache names one folder: leave it out") }
     if folders.contains("") { throw ValidationError("the name of a folder is empty") }
     if uninstall, install || dryRun {
       throw ValidationError("--uninstall cannot be combined with --install or --dry-run")
@@ -88,8 +111,9 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let roots = try presentRoots()
     let watches = try WatchPlaces(cache: cache, dataDirectory: dataDir).watches(of: roots)
     if uninstall { return try WatchUnit.uninstall(Array(zip(roots, watches))) }
-    if agree { return try zip(roots, watches).forEach(askForConsent) }
+    if agree { return try zip(roots, watches).filter { !Self.isEngine($0.0) }.forEach(askForConsent) }
     let all = try zip(roots, watches).map { root, watch in
+      if Self.isEngine(root) { return try watchedEngine(root, watch) }
       // A known folder that is missing for now must not stop the others.
       if roots.count == 1 || watch.root != root { try Self.checkPresence(of: root) }
       if let outer = roots.first(where: {
@@ -108,9 +132,11 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   /// A new folder that does not exist is left out, if there are others and no unit would lose it.
   private func presentRoots() throws -> [String] {
-    let roots = folders.map(resolvedPath).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
+    let engines = try (folders.filter(Self.isEngine) + engine).map { try EngineAddress(flag: $0).description }
+    let paths = folders.filter { !Self.isEngine($0) }.map(resolvedPath)
+    let roots = (paths + engines).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
     let watches = try WatchPlaces(cache: cache, dataDirectory: dataDir).watches(of: roots)
-    let missing = zip(roots, watches).filter { realPath($0) == nil && $1.root != $0 }.map(\.0)
+    let missing = zip(roots, watches).filter { paths.contains($0) && realPath($0) == nil && $1.root != $0 }.map(\.0)
     guard missing.count < roots.count, !install, !uninstall else { return roots }
     for root in missing { Console.complain("Warning: \(root.printable) does not exist, and is not watched") }
     return roots.filter { !missing.contains($0) }
@@ -215,13 +241,14 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     options.append(("set", rules.ignoresTimes ? "ignore-times=true" : nil))
     options += (rules.exclude + paths).map { ("exclude", $0) }
     options += rules.include.map { ("include", $0) }
+    options += volumes.map { ("volumes", $0) }
     options += set.map { ("set", $0) }
     return ["watch"] + all.map(\.root) + [dryRun ? "--dry-run" : "--yes"]
       + options.compactMap { name, value in value.map { "--\(name)=\($0)" } }
   }
 
-  /// The cache's settings, and those among them that the user has given.
-  private func setup(of watch: LocalWatch, root: String) throws -> (CacheSetup, given: [CachePolicy.Setting]) {
+  /// The settings that the user has typed.
+  private func givenSettings(for watch: LocalWatch) throws -> [CachePolicy.Setting] {
     let size = [("high", space.maxSize), ("free", space.minFree), ("free-inodes", minFreeInodes)]
       .compactMap { name, value in value.map { "\(name)=\($0)" } }
     var given: [CachePolicy.Setting] = [("grace", grace.defaultValueDescription)]
@@ -230,21 +257,50 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     if !size.isEmpty { given.append(("size", size.joined(separator: ";"))) }
     for setting in set {
       let (name, value) = (String(setting.prefix { $0 != "=" }), String(setting.drop { $0 != "=" }.dropFirst()))
-      guard name != "root", name != "dry-run" else { throw CommandFailure("--set cannot change \(name)", code: .usage) }
-      given.removeAll { $0.key == name && !["size", "exclude", "include"].contains(name) }
+      guard !["root", "dry-run", "engine"].contains(name) else {
+        throw CommandFailure("--set cannot change \(name)", code: .usage)
+      }
+      given.removeAll { $0.key == name && !["size", "exclude", "include", "volumes"].contains(name) }
       given.append((name, value))
     }
-    let pause = Self.defaultPause.filter { standard in !given.contains { $0.key == standard.key || $0.key == "silence" }
+    return given + volumes.map { ("volumes", $0) }
+  }
+
+  /// Adds the pause of a cache that rests, unless the user has said otherwise.
+  private static func withPause(_ given: [CachePolicy.Setting]) -> [CachePolicy.Setting] {
+    let pause = defaultPause.filter { standard in !given.contains { $0.key == standard.key || $0.key == "silence" } }
+    return given.filter { $0 != ("silence", "off") } + pause
+  }
+
+  /// The flags of folders do not apply. An engine that is known may be away for now, as after a boot.
+  private func watchedEngine(_ root: String, _ watch: LocalWatch) throws -> WatchedFolder {
+    let address = try EngineAddress(flag: root)
+    if watch[.agreed] == nil {
+      do { _ = try EngineClient(address) } catch { throw CommandFailure(error, at: address) }
     }
+    let ofFolders = FolderSettings.names.filter { !EngineSettings.sharedNames.contains($0) }
+    var given = try givenSettings(for: watch).filter { !ofFolders.contains($0.key) }
+    given += rules.exclude.map { ("exclude", $0) }
+    let own: [CachePolicy.Setting] = [("engine", root), ("dry-run", String(dryRun))]
+    let setup: CacheSetup
+    do {
+      setup = try CacheSetup(watch.cache, Self.withPause(given) + own)
+    } catch { throw CommandFailure(error.description, code: .usage) }
+    return try WatchedFolder(root, watch, setup, given: given)
+  }
+
+  /// The cache's settings, and those among them that the user has given.
+  private func setup(of watch: LocalWatch, root: String) throws -> (CacheSetup, given: [CachePolicy.Setting]) {
+    let given = try givenSettings(for: watch).filter { !hasEngine || !EngineSettings.names.contains($0.key) }
     var base = FolderSettings(root: root)
     base.isDryRun = dryRun
     rules.applyPatternsAndTimes(to: &base)
     for text in rules.exclude
-    where folders.count == 1 && text.contains("/") && base.pathBelowRoot(text) == nil && realPath(text) != nil {
+    where places.count == 1 && text.contains("/") && base.pathBelowRoot(text) == nil && realPath(text) != nil {
       Console.say("\(text) is outside of the folder, so --exclude takes it as a pattern below \(root).")
     }
     do {
-      let setup = try CacheSetup(watch.cache, given.filter { $0 != ("silence", "off") } + pause, base: base)
+      let setup = try CacheSetup(watch.cache, Self.withPause(given), base: base)
       return (setup, recorded(given))
     } catch { throw CommandFailure(error.description, code: .usage) }
   }

@@ -1,3 +1,4 @@
+import Adapters
 import CacheSidecar
 import FolderCommands
 import FolderCore
@@ -7,7 +8,7 @@ import Janitors
 import Synchronization
 
 /// What `leasehold watch` tells and asks about one folder. The folder is watched while the question is open.
-final class WatchConsole: JanitorProgram.Owner {
+final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   private enum State {
     case scanning
     /// These lines wait until no other folder's question is open.
@@ -19,6 +20,7 @@ final class WatchConsole: JanitorProgram.Owner {
   }
 
   static let question = "Delete them, and keep the folder clean from now on? [y/N]"
+  private static let engineQuestion = "Remove what is unused from this engine from now on? [y/N]"
   static let refusal = CommandFailure(
     "nothing was deleted; answer y, give --yes to delete without the question, or try --dry-run")
   private static let maxAnswerBytes = 256
@@ -51,7 +53,7 @@ final class WatchConsole: JanitorProgram.Owner {
   func say(_ line: String) {
     // `--install` runs only until the questions are answered, and the unit has the log.
     if options.install, hasAgreed { return }
-    Console.say(options.folders.count > 1 ? "\(watch.cache): \(line)" : line)
+    Console.say(options.places.count > 1 ? "\(watch.cache): \(line)" : line)
   }
 
   func objection(to root: FolderRoot) -> FolderError? {
@@ -89,7 +91,18 @@ final class WatchConsole: JanitorProgram.Owner {
     let details = preview.lines + (preview.shortfall.map { [$0.sentence] } ?? [])
     let lines = hadFirstPass ? [] : [preview.summary] + (wasWanted ? details : [])
     patterns.add(preview.settings, matched: preview.matchedPatterns)
-    if wasWanted, preview.deletesAtOnce, !options.yes, !options.dryRun {
+    show(lines, asks: wasWanted && preview.deletesAtOnce)
+  }
+
+  var wantsEnginePreview: Bool { wantsPreview(isFirst: watch[.agreed] == nil) }
+
+  func show(_ preview: EnginePreview, wasWanted: Bool) {
+    patterns.add(FolderSettings(root: folder.root), matched: preview.matchedPatterns)
+    show(([preview.summary] + preview.lines).map(\.printable), asks: wasWanted && preview.deletes)
+  }
+
+  private func show(_ lines: [String], asks: Bool) {
+    if asks, !options.yes, !options.dryRun {
       return state.withLock { $0 = .waiting(lines) }
     }
     for line in lines { Console.say(line) }
@@ -114,7 +127,7 @@ final class WatchConsole: JanitorProgram.Owner {
   func agrees() -> Bool {
     state.withLock { state in
       if case .waiting(let lines) = state, !Self.isAsking.exchange(true, ordering: .acquiring) {
-        for line in lines + [Self.question] { Console.say(line) }
+        for line in lines + [folder.engine == nil ? Self.question : Self.engineQuestion] { Console.say(line) }
         state = .asking([])
       }
       guard case .asking(var typed) = state else { return }

@@ -1,4 +1,5 @@
 import CLinux
+import EngineAPI
 import FolderCommands
 import FolderCore
 import FolderIO
@@ -64,7 +65,10 @@ struct WatchPlaces {
 
   /// The last names of the path, with what a cache's name may have.
   private static func name(_ root: String, parts: Int = 1) -> String {
-    let last = root.split(separator: "/").suffix(parts).map { $0.drop { $0 == "." } }.joined(separator: "-")
+    let isSocket = root.hasPrefix(EngineAddress.scheme) && root.hasSuffix(".sock")
+    let last = root.dropLast(isSocket ? ".sock".count : 0).split(separator: "/").suffix(parts).map {
+      $0.drop { $0 == "." }
+    }.joined(separator: "-")
     let name = String(last.map(plainLetter).prefix(CachePolicy.maxNameBytes))
     return name.contains { $0.isLetter || $0.isNumber } ? name : "cache"
   }

@@ -1,3 +1,4 @@
+import EngineAPI
 import FolderCommands
 import FolderCore
 import FolderIO
@@ -93,7 +94,11 @@ enum WatchUnit {
         }
       }
       try removeData(of: watch)
-      Console.say("removed the data and the trash of \(root); its files stay")
+      let isEngine = root.hasPrefix(EngineAddress.scheme)
+      Console.say(
+        isEngine
+          ? "removed the data of \(root); its images stay" : "removed the data and the trash of \(root); its files stay"
+      )
     }
   }
 

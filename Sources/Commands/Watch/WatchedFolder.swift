@@ -1,3 +1,4 @@
+import EngineAPI
 import FolderCommands
 import FolderCore
 import FolderIO
@@ -7,7 +8,7 @@ import LogStorage
 import Settings
 import SidecarCore
 
-/// One folder of a `leasehold watch`. Each has a node and a data directory of its own, so it keeps its leases and pins in whichever
+/// One folder or engine of a `leasehold watch`. Each has a node and a data directory of its own, so it keeps its leases and pins in whichever
 /// company it is watched.
 struct WatchedFolder {
   /// What a new node writes at once.
@@ -26,8 +27,8 @@ struct WatchedFolder {
 
   /// Changes nothing. `given` are the settings that the user has typed.
   init(_ root: String, _ watch: LocalWatch, _ setup: CacheSetup, given: [CachePolicy.Setting]) throws {
-    if let reason = RootGuard.refusal(of: root, dataDirectory: watch.dataDirectory)
-      ?? setup.folder.flatMap(RootGuard.refusal)
+    if let folder = setup.folder,
+      let reason = RootGuard.refusal(of: root, dataDirectory: watch.dataDirectory) ?? RootGuard.refusal(of: folder)
     {
       throw CommandFailure("\(root): \(reason)")
     }
@@ -40,6 +41,8 @@ struct WatchedFolder {
     hasData = DataDirectory.isEstablished(at: watch.dataDirectory)
     isNew = !hasData && !RootGuard.hasBeenKept(root)
   }
+
+  var engine: EngineAddress? { if case .engine(let address, _) = setup.store { address } else { nil } }
 
   /// Nil unless the folder is on a file system to which the user has not agreed.
   var objection: FolderError? { (try? FolderRoot(path: root)).flatMap(consent.objection) }
@@ -77,7 +80,11 @@ struct WatchedFolder {
     }
   }
 
-  var countsDowntime: Bool { watch[.downtime] == WatchCommand.Downtime.count.rawValue && setup.folder?.kernel != .off }
+  /// An engine cannot show what was used while nothing watched.
+  var countsDowntime: Bool {
+    guard let folder = setup.folder else { return false }
+    return watch[.downtime] == WatchCommand.Downtime.count.rawValue && folder.kernel != .off
+  }
 
   /// Whether the last process ended with the machine, and this one has started with it. It answers only once.
   func takeShutdown() throws -> Bool {

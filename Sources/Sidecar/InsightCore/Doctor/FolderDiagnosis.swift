@@ -36,7 +36,8 @@ struct FolderDiagnosis {
       return Finding(.well, cache.name, .folder, "\(folder.root): the first scan is under way")
     }
     let unknown = folder.entries - folder.known
-    let thing = folder.root.hasPrefix("s3://") ? "object" : folder.hasDirectories ? "directory" : "file"
+    let ofFolder = folder.hasDirectories ? "directory" : "file"
+    let thing = folder.root.hasPrefix("s3://") ? "object" : folder.root.namesEngine ? "item" : ofFolder
     var text = "\(folder.root): "
     if folder.adopts, cache.isCounted {
       text += "\(Figures.count(cache.liveEntries, "entry")) (\(Figures.bytes(cache.liveBytes))) now; "
@@ -80,4 +81,9 @@ struct FolderDiagnosis {
           "if that was a build, set sweeps=use, or its files will go; if it was a backup, nothing needs to be done")
     }
   }
+}
+
+extension String {
+  /// Whether this root of a janitor, or source of a hook, is the socket of a container engine.
+  package var namesEngine: Bool { hasPrefix("unix://") }
 }

@@ -81,15 +81,22 @@ struct HearingDiagnosis {
     if let latest, latest.heardMilliseconds == heard {
       let key = latest.lines.latestKey.map { "\($0) was used" } ?? "heard"
       return Finding(
-        .well, cache.name, .hearing, "\(key) \(ago), says \(latest.kind == .folder ? "the kernel" : latest.source)")
+        .well, cache.name, .hearing,
+        "\(key) \(ago), says \(latest.kind == .folder ? Self.reporter(of: latest) : latest.source)")
     }
     if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
     let place = isHere ? "by the HTTP API" : "before this sidecar began, or at another one"
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
   }
 
+  private static func reporter(of hook: Checkup.Hook) -> String {
+    hook.source.namesEngine ? "the engine" : "the kernel"
+  }
+
   private func unused(_ folder: Checkup.Hook) -> Finding {
-    Finding(.well, cache.name, .hearing, "the kernel reports uses in \(folder.source); there was none since the start")
+    Finding(
+      .well, cache.name, .hearing,
+      "\(Self.reporter(of: folder)) reports uses in \(folder.source); there was none since the start")
   }
 
   private var nothingYet: Finding {

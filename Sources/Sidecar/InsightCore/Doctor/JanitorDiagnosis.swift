@@ -75,7 +75,8 @@ struct JanitorDiagnosis {
     }
     var text = "\(subscriber.name) is connected; \(owed)"
     if let janitor = subscriber.janitor, janitor.found + janitor.absent > 0 {
-      text += "; \(Figures.count(janitor.found, "file")) found, \(Figures.count(janitor.absent)) absent"
+      text +=
+        "; \(Figures.count(janitor.found, janitor.root.namesEngine ? "item" : "file")) found, \(Figures.count(janitor.absent)) absent"
     }
     if subscriber.parked > 0 {
       return Finding(

@@ -32,7 +32,13 @@ struct WhyAPI: Sendable {
     let since = search?.rememberedSince ?? now
     let lastUse = [story.used?.at, story.registered?.at].compactMap(\.self).max() ?? now
     let decision = await cache.folder?.explain(key, lastUseMilliseconds: lastUse) ?? []
-    let text = story.state == .unknown && !decision.isEmpty ? [] : story.sentences(at: now, rememberedSince: since)
+    var text = story.state == .unknown && !decision.isEmpty ? [] : story.sentences(at: now, rememberedSince: since)
+    // The chronicle stores the reports of an engine as those of a folder.
+    if sidecar.hearing.ears(of: cache.name).keys.contains(where: \.namesEngine) {
+      text = text.map {
+        $0.replacing("by the kernel", with: "by the engine").replacing("of the folder", with: "of the engine")
+      }
+    }
     let first = story.state == .unknown && decision.isEmpty ? cache.folder?.firstPass : nil
     return Self.encoded(story, cache.name, key, text: text + decision + (first.map { [$0] } ?? []), since: since)
   }

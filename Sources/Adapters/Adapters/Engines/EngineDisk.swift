@@ -1,0 +1,41 @@
+import DeliveryCore
+import EngineAPI
+import FolderIO
+import Glibc
+import HostSupport
+
+/// The disk that has an engine's images. Measuring it needs no right to the engine's folder.
+struct EngineDisk {
+  private static let containerdFolder = "/var/lib/containerd"
+  /// An image has an unknown number of inodes, so a shortage of them evicts one at a time.
+  private static let inodesPerEntry: Int64 = 1 << 30
+
+  let path: String
+  /// See `Mount.pool`.
+  private let pool: String
+
+  /// Nil if the disk is not known for certain. Evictions for the wrong disk would never end.
+  init?(_ store: EngineClient.Store, given: String?) {
+    guard let path = given ?? store.folder, let device = Self.device(of: path) else { return nil }
+    if given == nil, store.isContainerd, Self.device(of: Self.containerdFolder) ?? device != device { return nil }
+    self.path = path
+    let places = [path, resolvedPath(path + "/..")].filter { Self.device(of: $0) == device }
+    pool = places.lazy.compactMap { try? FolderRoot(path: $0) }.first?.mount.pool ?? String(device, radix: 16)
+  }
+
+  private static func device(of path: String) -> UInt64? {
+    var status = stat()
+    return stat(path, &status) == 0 ? UInt64(status.st_dev) : nil
+  }
+
+  func measure() -> JanitorReport.Disk? {
+    var space = statvfs()
+    guard statvfs(path, &space) == 0 else { return nil }
+    var disk = JanitorReport.Disk(id: pool, freeBytes: space.freeBytes, totalBytes: space.totalBytes, trashBytes: 0)
+    guard space.f_files > 0 else { return disk }
+    disk.inodes = JanitorReport.Inodes(
+      free: Int64(clamping: space.f_favail), total: Int64(clamping: space.f_files), trash: 0,
+      perEntry: Self.inodesPerEntry)
+    return disk
+  }
+}

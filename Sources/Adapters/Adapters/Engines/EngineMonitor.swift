@@ -1,0 +1,343 @@
+import AdapterCore
+import DeliveryCore
+import EngineAPI
+import Glibc
+import HostSupport
+import Janitors
+import Primitives
+import SidecarCore
+
+/// Keeps the sidecar's entries like the engine's images. It works on the janitor's thread, so each decision knows the latest uses.
+/// While it has no connection, the sidecar counts a gap.
+final class EngineMonitor {
+  /// A connection to the engine, from its greeting to its first failure.
+  struct Session {
+    let client: EngineClient
+    let events: EngineEvents
+    let store: EngineClient.Store
+    let disk: EngineDisk?
+    /// Nil once the old events have arrived.
+    var replay: EventReplay?
+  }
+
+  enum Failure: Error {
+    case engine(EngineFailure)
+    case sidecar(IndexClient.Failure)
+  }
+
+  private static let retryMilliseconds: Int64 = 2_000
+  private static let roundMilliseconds: Int64 = 200
+  /// The pause after the lists were read, as a multiple of the time that it took.
+  private static let restShare: Int64 = 4
+  private static let rescanMilliseconds: ClosedRange<Int64> = 1_000...3_600_000
+  /// The sidecar forgets a census that is not repeated in time.
+  private static let censusMilliseconds = DiskBook.freshMilliseconds / 2
+
+  let address: EngineAddress
+  let host: any JanitorHost
+  let control: JanitorProgram.Control
+  var ledger: EngineLedger
+  private(set) var session: Session?
+  var status: EngineStatus
+  var pruning: PruneSchedule
+  /// False until the owner has agreed. Such evictions would outlast a "no".
+  var mayEvictForSpace = false
+  /// What the engine has refused to remove, with its reason. The next rescan forgets it.
+  var refusals: [EngineLedger.Thing: String] = [:] {
+    didSet { marksDueAt = 0 }
+  }
+  private var details: [String: EngineClient.Details] = [:]
+  private var volumeBytes: [String: Int64] = [:]
+  private var waitingEvents: [EngineEvent] = []
+  private var unsentNews: [FolderNews] = []
+  private var stuckKeys: Set<String> = []
+  /// The revision of the rules whose pins `stuckKeys` has.
+  private var markedRevision: Int64?
+  /// Wall times.
+  private var heardUntil: Int64?
+  private var marksDueAt: Int64 = 0
+  /// Times on the monotonic clock.
+  private var retryAt: Int64 = 0
+  private var listsDueAt: Int64 = 0
+  private var lastRescan: (endedAt: Int64, tookMilliseconds: Int64)?
+  private var censusSent: (census: FolderCensus, at: Int64)?
+
+  init(_ address: EngineAddress, _ settings: EngineSettings, host: any JanitorHost, _ control: JanitorProgram.Control) {
+    self.address = address
+    self.host = host
+    self.control = control
+    ledger = EngineLedger(settings) { fnmatch($0, $1, 0) == 0 }
+    status = EngineStatus(address, settings)
+    pruning = PruneSchedule(holdMilliseconds: settings.holdMilliseconds)
+  }
+
+  var policy: CachePolicy { host.link.rules().policy }
+  /// Whether every use up to the last `catchUp` is known.
+  var isHearing: Bool { session != nil && session?.replay == nil }
+
+  /// It follows the TTL, which `leasehold set` may change.
+  private var rescanAt: Int64 {
+    guard let lastRescan else { return 0 }
+    let bounds = Self.rescanMilliseconds
+    let interval = min(max(policy.ttlMilliseconds / 2, bounds.lowerBound), bounds.upperBound)
+    return lastRescan.endedAt + max(interval, Self.restShare * lastRescan.tookMilliseconds)
+  }
+
+  /// How long `tick` can wait unless the link's wake-up comes.
+  var idleMilliseconds: Int64 {
+    let now = monotonicMilliseconds()
+    if now < retryAt { return retryAt - now }
+    guard isHearing else { return Self.roundMilliseconds }
+    let lists = waitingEvents.isEmpty ? rescanAt : min(rescanAt, listsDueAt)
+    let census = (censusSent?.at ?? now) + Self.censusMilliseconds
+    return max(1, min(min(lists, census) - now, marksDueAt - wallMilliseconds()))
+  }
+
+  func tick() {
+    if monotonicMilliseconds() >= retryAt {
+      attempt { () throws(Failure) in
+        if session == nil { try connect() }
+        try catchUp(isUrgent: false)
+        if isHearing, monotonicMilliseconds() >= rescanAt { try rescan() }
+        markStuckEntries()
+        try sendCensus()
+      }
+    }
+    for question in host.link.takeQuestions() { question.answer.yield(explain(question.key.text ?? "")) }
+  }
+
+  /// Returns false after a failure. That of the engine ends the session, and begins a gap.
+  @discardableResult
+  func attempt(_ work: () throws(Failure) -> Void) -> Bool {
+    do {
+      try work()
+      return true
+    } catch {
+      retryAt = monotonicMilliseconds() + Self.retryMilliseconds
+      // The sidecar itself reports a store that is away.
+      guard case .engine(let failure) = error else { return false }
+      disconnect()
+      if failure != .stopped { host.note(.state(.folder(reason: failure.description, remedy: failure.remedy))) }
+      return false
+    }
+  }
+
+  func ask<Answer>(_ call: (EngineClient) throws -> Answer) throws(Failure) -> Answer {
+    guard let client = session?.client else { throw .engine(.ended) }
+    do { return try call(client) } catch { throw .engine(error as? EngineFailure ?? .nonsense("\(error)")) }
+  }
+
+  @discardableResult
+  func askSidecar(_ request: FolderRequest) throws(Failure) -> FolderAnswer {
+    do { return try host.answer(request) } catch { throw .sidecar(error) }
+  }
+
+  /// Reports the last uses, as far as the lists that are known explain them.
+  func finish() {
+    attempt { () throws(Failure) in
+      waitingEvents += (try? session?.events.take()) ?? []
+      ledger.take(exchange(&waitingEvents, with: []), at: wallMilliseconds())
+      try sendNews()
+    }
+    disconnect()
+  }
+
+  // MARK: The connection
+
+  private func connect() throws(Failure) {
+    let stored = try storedEntries()
+    let now = wallMilliseconds()
+    let newestUse = stored.map { $0.usedUntilMilliseconds - policy.windowMilliseconds }.max()
+    let heardUntil = heardUntil ?? newestUse
+    // The uses within the hold are needed again, because only this process knows them.
+    let since = min(max(heardUntil ?? now, now - policy.ttlMilliseconds), now - ledger.settings.holdMilliseconds)
+    do throws(EngineFailure) {
+      let client = try EngineClient(address, isStopped: control.isStopped)
+      let store = try client.store()
+      session = Session(
+        client: client, events: try EngineEvents(client, sinceMilliseconds: since, waking: host.link.wakeup),
+        store: store,
+        disk: EngineDisk(store, given: ledger.settings.diskPath),
+        replay: EventReplay(heardUntil: client.isPodman ? nil : heardUntil, at: wallMilliseconds()))
+      ledger.hearsMounts = !client.isPodman
+    } catch { throw .engine(error) }
+    ledger.beginHearing(at: now)
+    try compare(with: stored)
+  }
+
+  private func disconnect() {
+    ledger.take(exchange(&waitingEvents, with: []), at: wallMilliseconds())
+    session.take()?.events.end()
+    host.link.usage.withLock { $0.isMeasured = false }
+  }
+
+  private func storedEntries() throws(Failure) -> [FolderAnswer.Entry] {
+    var page = try askSidecar(.entries(after: Bytes()))
+    var entries = page.entries
+    while !page.next.isEmpty {
+      page = try askSidecar(.entries(after: page.next))
+      entries += page.entries
+    }
+    return entries
+  }
+
+  // MARK: Events and lists
+
+  /// Takes the events up to this moment. Unless it is urgent, a busy engine is not asked for its lists all the time.
+  func catchUp(isUrgent: Bool) throws(Failure) {
+    guard let source = session?.events else { throw .engine(.ended) }
+    let now = wallMilliseconds()
+    let events = try ask { _ in try source.take() }
+    session?.replay?.take(events, at: now)
+    waitingEvents += events.filter { $0.subject != .other }
+    let endedReplay = session?.replay.flatMap { $0.isOver(at: now) ? $0 : nil }
+    // The janitor's own removals change nothing that it does not know.
+    let isNeededNow = isUrgent && waitingEvents.contains { $0.subject != .removal } || endedReplay != nil
+    if !waitingEvents.isEmpty, isNeededNow || !isUrgent && monotonicMilliseconds() >= listsDueAt { try readLists() }
+    if let lostUntil = endedReplay?.lostUntil {
+      ledger.noteLoss(until: lostUntil, at: now)
+      control.report("the engine has forgotten some of its events, so every image counts as used at the oldest one")
+    }
+    try sendNews()
+    if endedReplay != nil {
+      session?.replay = nil
+      host.note(.state(nil))
+    }
+    if isHearing { heardUntil = now }
+  }
+
+  /// Reads what the waiting events may have changed, or with `all` everything.
+  private func readLists(all: Bool = false) throws(Failure) {
+    let begun = monotonicMilliseconds()
+    let containers = try ask { try $0.containers() }
+    let hasUnknownImage = containers.contains { $0.image.map { ledger.family.images[$0] == nil } == true }
+    let isOnlyOfContainers = waitingEvents.allSatisfy { if case .container = $0.subject { true } else { false } }
+    var tagged: [EngineLedger.Thing: Int64] = [:]
+    let images = all || hasUnknownImage || !isOnlyOfContainers ? try readImages(tagged: &tagged) : nil
+    let names = images == nil || ledger.settings.volumes.isEmpty ? nil : try ask { try $0.volumeNames() }
+    let volumes = names.map { Dictionary($0.map { ($0, volumeBytes[$0] ?? 0) }, uniquingKeysWith: max) }
+    let now = wallMilliseconds()
+    ledger.take(exchange(&waitingEvents, with: []), images: images, containers: containers, volumes: volumes, at: now)
+    ledger.note(tagged, at: now)
+    marksDueAt = 0
+    let end = monotonicMilliseconds()
+    listsDueAt = end + max(Self.roundMilliseconds, Self.restShare * (end - begun))
+  }
+
+  /// The layers of an image never change, so each is inspected once. `tagged` gets the times at which the new ones were named.
+  private func readImages(tagged: inout [EngineLedger.Thing: Int64]) throws(Failure) -> [EngineImage] {
+    var images: [EngineImage] = []
+    var present: [String: EngineClient.Details] = [:]
+    for var image in try ask({ try $0.images() }) {
+      var found = details[image.id]
+      if found == nil {
+        found = try ask { try $0.details(ofImage: image.id) }
+        tagged[.image(id: image.id)] = found?.taggedAtMilliseconds
+      }
+      guard let found else { continue }
+      present[image.id] = found
+      image.layers = found.layers
+      images.append(image)
+    }
+    details = present
+    return images
+  }
+
+  private func compare(with stored: [FolderAnswer.Entry]) throws(Failure) {
+    let sizes = stored.compactMap { entry in entry.key.text.map { ($0, entry.sizeBytes) } }
+    let known = Dictionary(sizes, uniquingKeysWith: max)
+    ledger.reconcile(with: known)
+    try readLists(all: true)
+    ledger.renewHeld(obstacles(isForSpace: false))
+    try sendNews()
+    status.noteComparison(of: ledger, known: known.keys.count { ledger.entries[$0] != nil })
+    host.note(.scanned)
+  }
+
+  /// Also does what takes the engine long: it measures volumes and containers.
+  private func rescan() throws(Failure) {
+    let begun = monotonicMilliseconds()
+    if !ledger.settings.volumes.isEmpty {
+      volumeBytes = Dictionary(try ask { try $0.usage() }.volumes.map { ($0.name, $0.bytes) }, uniquingKeysWith: max)
+    }
+    refusals = [:]
+    try compare(with: try storedEntries())
+    if let session, ledger.containers.contains(where: { !$0.isRunning }) {
+      let containers = try ask { try $0.containers(measured: true) }
+      status.noteStopped(containers, of: ledger, disk: session.disk?.measure(), policy)
+    } else {
+      status.stoppedContainers = nil
+    }
+    pruning.want(ageMilliseconds: policy.ttlMilliseconds)
+    let end = monotonicMilliseconds()
+    lastRescan = (end, end - begun)
+  }
+
+  // MARK: The sidecar
+
+  func sendNews() throws(Failure) {
+    unsentNews += ledger.takeNews()
+    // A limit must not choose what has just come.
+    if !unsentNews.isEmpty { markStuckEntries() }
+    while !unsentNews.isEmpty {
+      let part = Array(unsentNews.prefix(FolderRequest.maxKeys))
+      try askSidecar(.report(part))
+      unsentNews.removeFirst(part.count)
+      let uses = part.filter(\.isFromKernel)
+      if let latest = uses.last { host.note(.uses(count: uses.count, latest: latest.key)) }
+    }
+  }
+
+  func obstacles(isForSpace: Bool) -> [EngineLedger.Thing: EngineLedger.Obstacle] {
+    let rules = host.link.rules()
+    let hasPins = rules.pins.count > 0 || rules.policy.rules.contains(where: \.isPinned)
+    let isPinned: (String) -> Bool = { rules.isPinned(Bytes($0)) }
+    return ledger.obstacles(isForSpace: isForSpace, isPinned: hasPins ? isPinned : nil, at: wallMilliseconds())
+  }
+
+  /// Tells the limits of space what they cannot have.
+  private func markStuckEntries() {
+    let revision = host.link.rules().revision
+    if wallMilliseconds() >= marksDueAt || revision != markedRevision {
+      let obstacles = obstacles(isForSpace: true)
+      let stuck = Set(obstacles.keys).union(refusals.keys).compactMap { ledger.keys[$0] }
+      host.link.usage.withLock { [stuckKeys] usage in
+        for key in stuckKeys { usage.set(Bytes(key)) }
+        for key in stuck { usage.set(Bytes(key), isStuck: true) }
+      }
+      stuckKeys = Set(stuck)
+      markedRevision = revision
+      marksDueAt = obstacles.values.compactMap(\.endMilliseconds).min() ?? .max
+    }
+    let isMeasured = mayEvictForSpace && isHearing
+    host.link.usage.withLock { $0.isMeasured = isMeasured }
+  }
+
+  private func sendCensus() throws(Failure) {
+    guard let session else { return }
+    let census = status.census(session, refusals: refusals.map { (ledger.name(of: $0.key), $0.value) }, policy)
+    let now = monotonicMilliseconds()
+    if let censusSent, censusSent.census == census, now - censusSent.at < Self.censusMilliseconds { return }
+    try askSidecar(.census(census))
+    censusSent = (census, now)
+  }
+
+  /// The sentences that `why` adds.
+  private func explain(_ text: String) -> [String] {
+    let entry = ledger.entries[text]?.thing
+    guard let thing = entry ?? ledger.family.images(called: text).min().map(EngineLedger.Thing.image) else { return [] }
+    var sentences: [String] = []
+    if entry == nil, let key = ledger.keys[thing] {
+      sentences.append("This image is the entry \(key): ask for that name.")
+    }
+    if case .image(let id) = thing, let names = ledger.family.images[id]?.names, names.count > 1 {
+      sentences.append("Its names go together: \(names.joined(separator: ", ")).")
+    }
+    if let obstacle = obstacles(isForSpace: false)[thing] { sentences.append("It stays, because \(obstacle.text).") }
+    if let refusal = refusals[thing] { sentences.append("It stays, because \(refusal).") }
+    if let dependent = ledger.keys[thing].flatMap({ ledger.dependentKeys(of: $0).min() }) {
+      sentences.append("It is renewed with the images that are built on it, such as \(dependent).")
+    }
+    return sentences
+  }
+}

@@ -1,0 +1,56 @@
+import AdapterCore
+import EngineAPI
+import HostSupport
+import Janitors
+
+/// Keeps the images of a cache with an `engine`, inside the sidecar's process.
+extension JanitorProgram {
+  /// The person who has started `leasehold watch`.
+  package protocol EngineOwner: Sendable {
+    var wantsEnginePreview: Bool { get }
+    func show(_ preview: EnginePreview, wasWanted: Bool)
+    /// Whether anything may be removed. It is asked again until it says yes, and must not wait.
+    func agrees() -> Bool
+  }
+
+  private static let answerPollMilliseconds: Int64 = 200
+  private static let restartMilliseconds: Int64 = 2_000
+
+  package func run(
+    engine address: EngineAddress, _ settings: EngineSettings, in host: any JanitorHost, owner: (any EngineOwner)?,
+    _ control: Control
+  ) {
+    let monitor = EngineMonitor(address, settings, host: host, control)
+    defer { monitor.finish() }
+    func tick(atLeastEveryMilliseconds longest: Int64 = .max, until isReached: () -> Bool) -> Bool {
+      while !control.isStopped() {
+        monitor.tick()
+        if isReached() { return true }
+        host.link.wakeup.wait(atMostMilliseconds: min(longest, monitor.idleMilliseconds))
+      }
+      return false
+    }
+    if let owner {
+      guard tick(until: { monitor.isHearing && Self.showPreview(of: monitor, to: owner) }) else { return }
+      guard tick(atLeastEveryMilliseconds: Self.answerPollMilliseconds, until: owner.agrees) else { return }
+    }
+    monitor.mayEvictForSpace = true
+    guard tick(until: { !settings.isDryRun }) else { return }
+    while !control.isStopped() {
+      do { try run(EngineJanitor(cache: cache, monitor), control) } catch {
+        let remedy =
+          "stop the other janitor: a cache with an engine has its own; if each member has one, set scope=node"
+        monitor.finish()
+        host.note(.state(.folder(reason: error.description, remedy: remedy)))
+        host.link.wakeup.wait(atMostMilliseconds: Self.restartMilliseconds)
+      }
+    }
+  }
+
+  private static func showPreview(of monitor: EngineMonitor, to owner: any EngineOwner) -> Bool {
+    monitor.attempt { () throws(EngineMonitor.Failure) in
+      let isWanted = owner.wantsEnginePreview
+      owner.show(try EnginePreview(monitor, isDetailed: isWanted), wasWanted: isWanted)
+    }
+  }
+}

@@ -1,0 +1,90 @@
+import TextFormats
+
+/// Calls Docker's API, which podman speaks too. Each call blocks its thread.
+package struct EngineClient {
+  /// The minor numbers of the versions 1.x against whose specification the calls are checked.
+  private static let versions = 40...56
+  private static let greetingSeconds: Int64 = 10
+  /// An engine measures and deletes large trees before it answers.
+  private static let answerSeconds: Int64 = 600
+  private static let maxAnswerBytes = 256 << 20
+  private static let maxDepth = 64
+  private static let maxMessageCharacters = 300
+
+  static var versionsText: String { "1.\(versions.lowerBound) to 1.\(versions.upperBound)" }
+
+  package let address: EngineAddress
+  package private(set) var isPodman = false
+  /// The engine with its versions, for people.
+  package private(set) var product = ""
+  private var prefix = ""
+  private let isStopped: () -> Bool
+
+  /// Agrees on the newest version that both sides speak. `isStopped` ends any wait.
+  package init(_ address: EngineAddress, isStopped: @escaping () -> Bool = { false }) throws(EngineFailure) {
+    self.address = address
+    self.isStopped = isStopped
+    let facts: JSONValue
+    do {
+      // podman runs other programs for its version, so only the ping can be expected at once.
+      _ = try stream("/_ping")
+      facts = try call("GET", "/version")
+    } catch {
+      throw error.isNotFound ? .nonsense("it does not know /_ping and /version") : error
+    }
+    guard case .text(let release)? = facts["Version"], let newest = Self.minor(facts["ApiVersion"]) else {
+      throw .nonsense("it names no version")
+    }
+    let oldest = Self.minor(facts["MinAPIVersion"]) ?? 0
+    let agreed = min(newest, Self.versions.upperBound)
+    guard agreed >= max(oldest, Self.versions.lowerBound) else { throw .unsupported(version: "1.\(newest)") }
+    if case .array(let components)? = facts["Components"] {
+      isPodman = components.contains { $0["Name"] == .text("Podman Engine") }
+    }
+    prefix = "/v1.\(agreed)"
+    product = "\(isPodman ? "podman" : "Docker") \(release), API 1.\(agreed)"
+  }
+
+  private static func minor(_ version: JSONValue?) -> Int? {
+    guard case .text(let text)? = version, text.hasPrefix("1.") else { return nil }
+    return Int(text.dropFirst(2))
+  }
+
+  /// Throws unless the engine has done it. An answer without a body is `null`.
+  @discardableResult
+  package func call(_ method: String, _ target: String) throws(EngineFailure) -> JSONValue {
+    let patience = EngineExchange.Patience(seconds: Self.answerSeconds, isStopped: isStopped)
+    let (exchange, head) = try begin(method, target, patience)
+    let body = try exchange.readBody(after: head, maxBytes: Self.maxAnswerBytes, patience)
+    return body.isEmpty ? .null : try Self.json(body[...])
+  }
+
+  /// What the engine stores, in lists. Since version 1.52 they have other names, and need `verbose`.
+  package func usage() throws(EngineFailure) -> EngineUsage { try EngineUsage(try call("GET", "/system/df?verbose=1")) }
+
+  /// Begins an answer that may be endless, and returns it with the bytes of its body that have arrived.
+  package func stream(_ target: String) throws(EngineFailure) -> (exchange: EngineExchange, beginning: [UInt8]) {
+    let patience = EngineExchange.Patience(seconds: Self.greetingSeconds, isStopped: isStopped)
+    let (exchange, head) = try begin("GET", target, patience)
+    return (exchange, head.beginningOfBody)
+  }
+
+  private func begin(_ method: String, _ target: String, _ patience: EngineExchange.Patience) throws(EngineFailure)
+    -> (EngineExchange, EngineExchange.Head)
+  {
+    let exchange = try EngineExchange(method, prefix + target, at: address)
+    let head = try exchange.readHead(patience)
+    if (200..<300).contains(head.status) { return (exchange, head) }
+    let body = try exchange.readBody(after: head, maxBytes: Self.maxAnswerBytes, patience)
+    var message = String(decoding: body, as: UTF8.self)
+    if case .text(let text)? = (try? Self.json(body[...]))?["message"] { message = text }
+    let words = message.prefix(Self.maxMessageCharacters).split(whereSeparator: \.isWhitespace)
+    throw .refused(status: head.status, message: words.joined(separator: " "))
+  }
+
+  package static func json(_ bytes: ArraySlice<UInt8>) throws(EngineFailure) -> JSONValue {
+    do { return try JSONValue(parsing: bytes, maxDepth: maxDepth, maxBytes: maxAnswerBytes) } catch {
+      throw .nonsense("not valid JSON: \(error)")
+    }
+  }
+}

@@ -1,0 +1,51 @@
+import Glibc
+import SystemCalls
+
+/// Why a call of a container engine has no usable answer. The descriptions do not name the engine.
+package enum EngineFailure: Error, Hashable, Sendable, CustomStringConvertible {
+  case unreachable(code: Int32)
+  case unanswered(seconds: Int64)
+  case nonsense(String)
+  case refused(status: Int, message: String)
+  case unsupported(version: String)
+  /// The stream of events has ended.
+  case ended
+  /// The caller has ended the wait.
+  case stopped
+
+  package var description: String {
+    switch self {
+    case .unreachable(let code): "the engine cannot be reached: \(describe(code))"
+    case .unanswered(let seconds): "the engine has not answered within \(seconds) s"
+    case .nonsense(let reason): "the answer is not that of a container engine: \(reason)"
+    case .refused(let status, let message): "the engine answers \(status): \(message)"
+    case .unsupported(let version): "the engine's API \(version) is not supported"
+    case .ended: "the engine has stopped sending its events"
+    case .stopped: "the call was interrupted"
+    }
+  }
+
+  package var remedy: String {
+    switch self {
+    case .unreachable where isNotPermitted:
+      "run Leasehold as a user who may use the socket; for Docker, in the group docker"
+    case .refused where isNotPermitted: "let the proxy or the plugin in front of the engine permit Leasehold's calls"
+    case .unreachable, .ended: "start the engine, or check the address; podman needs `systemctl start podman.socket`"
+    case .nonsense: "check that the address is the socket of Docker or podman"
+    case .unsupported: "Leasehold speaks the versions \(EngineClient.versionsText): upgrade the older of the two"
+    case .unanswered, .refused, .stopped: "see the engine's log"
+    }
+  }
+
+  package var isNotPermitted: Bool {
+    switch self {
+    case .unreachable(let code): code == EACCES || code == EPERM
+    case .refused(let status, _): status == 401 || status == 403
+    default: false
+    }
+  }
+
+  package var isNotFound: Bool {
+    if case .refused(404, _) = self { true } else { false }
+  }
+}

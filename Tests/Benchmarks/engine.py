@@ -1,0 +1,69 @@
+"""`leasehold watch --engine` beside `docker system df`, with a dockerd of its own that has a thousand images."""
+
+import os
+import statistics
+import subprocess
+import sys
+import time
+import types
+
+import folder
+import goals
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "Harness"))
+
+from container_engines import Docker
+from harness import Workspace
+
+IMAGES, QUICK_IMAGES = 1_000, 200
+ROUNDS = 3
+IDLE_SECONDS = 60
+
+
+def start(context, engine, number):
+    """A watch with new data. Returns it, and the time from its start until the sidecar has all images."""
+    place = types.SimpleNamespace(root=engine.address)
+    data = str(engine.space / f"data-{number}")
+    begin = time.monotonic()
+    watch = folder.Watch(context, place, "--data-dir", data)
+    watch.data = data
+
+    def has_all():
+        try:
+            return watch.ask("GET", "/v1/doctor")["caches"][0]["folders"][0].get("compared")
+        except (OSError, IndexError):
+            return False
+
+    folder.until(has_all, pause=0.02)
+    return watch, time.monotonic() - begin
+
+
+def run(context):
+    count = QUICK_IMAGES if context.quick else IMAGES
+    space = Workspace()
+    try:
+        engine = Docker(space).start()
+        for number in range(count):
+            engine.make(f"image-{number}")
+        usage, adoption = [], []
+        for number in range(ROUNDS):
+            begin = time.monotonic()
+            subprocess.run([*engine.inside, "docker", "system", "df"], stdout=subprocess.DEVNULL, check=True)
+            usage.append(time.monotonic() - begin)
+            watch, seconds = start(context, engine, number)
+            with context.own(watch):
+                adoption.append(seconds)
+                folder.until(lambda: watch.ask("GET", "/v1/caches/c")["entries"]["live"] == count)
+                if number == ROUNDS - 1:
+                    time.sleep(folder.START_SECONDS)
+                    _, wake_ups, _ = watch.idle(IDLE_SECONDS)
+    finally:
+        space.close()
+    own, other = statistics.median(adoption), statistics.median(usage)
+    print(f"{count} images: `docker system df` takes {other:.2f} s, and the adoption {own:.2f} s.\n")
+    print("| what | measured | goal | reached |\n|---|---|---|---|")
+    for title, limit, figure in [
+        ("adoption, time over `docker system df`", (2, " ×"), own / other), ("an idle watch: wake-ups", (2, "/s"), wake_ups),
+    ]:
+        print(goals.Goal(title, goals.Limit("≤", *limit)).row(goals.Found(figure)), flush=True)
+    print()

@@ -1,0 +1,251 @@
+"""Debian's dockerd and podman, each in namespaces of its own, with an empty /run and a small disk.
+
+The packages are unpacked into the tests' cache folder and never installed, so they add no user and start no daemon. Every command
+runs inside the namespaces, where the engines' usual sockets belong to the test.
+"""
+
+import contextlib
+import io
+import json
+import os
+import shutil
+import subprocess
+import tarfile
+import tempfile
+import unittest
+from pathlib import Path
+
+from harness import Background, UnixHTTP, patient, run, wait_until
+from pypi import cache
+
+PACKAGES = ["docker.io", "containerd", "crun", "libyajl2", "busybox-static", "podman", "conmon", "libgpgme11", "libsubid4",
+            "docker-registry"]
+REGISTRY = "127.0.0.1:5000"
+UNSHARE = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
+
+# The first process of the namespaces. The engines write to /etc, /opt and /var/lib, and must not change the machine's cgroups.
+PREPARATION = """
+set -e
+ip link set lo up
+mount -t tmpfs none /run
+for folder in /etc /opt /var/lib; do
+  mkdir -p /run/upper$folder /run/scratch$folder
+  mount -t overlay -o lowerdir=$folder,upperdir=/run/upper$folder,workdir=/run/scratch$folder none $folder
+done
+if mountpoint -q /sys/fs/cgroup/unified; then umount /sys/fs/cgroup/unified; fi
+for group in $(findmnt -rn -t cgroup,cgroup2 -o TARGET); do mount -o remount,bind,ro $group; done
+mount -t tmpfs -o size=$2M,mode=755 none $1
+# podman searches the lists of all packages whenever it is asked for its version.
+if [ -d /var/lib/dpkg ]; then mount -t tmpfs none /var/lib/dpkg; fi
+mkdir -p /run/bin /etc/containers
+rm -rf /etc/docker
+ldconfig -X $3/usr/lib/*-linux-gnu
+printf '#!/bin/sh\\nexec crun --cgroup-manager=disabled "$@"\\n' > /run/bin/runc
+chmod +x /run/bin/runc
+echo prepared
+while :; do sleep 3600; done
+"""
+
+
+def programs():
+    """The folder with the unpacked packages."""
+    target = cache() / "-".join(["engines", *PACKAGES])
+    if target.exists():
+        return target
+    target.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=target.parent) as fresh:
+        download = ["env", "-C", fresh, "apt-get", "download", *PACKAGES]
+        if run(*download, timeout=300).returncode != 0:
+            run("apt-get", "update", "-qq", timeout=300)
+            done = run(*download, timeout=300)
+            if done.returncode != 0:
+                raise unittest.SkipTest(f"Debian's engines cannot be downloaded: {done.stderr.strip()}")
+        for package in Path(fresh).glob("*.deb"):
+            subprocess.run(["dpkg", "-x", package, f"{fresh}/files"], check=True)
+        try:
+            os.rename(f"{fresh}/files", target)
+        except OSError:
+            if not target.exists():
+                raise
+    return target
+
+
+class Engine:
+    """`disk` is a file system that exists only in the namespaces. `socket` can also be reached from outside."""
+
+    name = ""
+
+    def __init__(self, space, megabytes=256):
+        allowed = run(*UNSHARE, "mount", "-t", "tmpfs", "none", "/run")
+        if allowed.returncode != 0:
+            raise unittest.SkipTest(f"namespaces are not allowed here: {allowed.stderr.strip()}")
+        self.space, self.files, self.daemon = space, programs(), None
+        self.disk, self.socket = space / "disk", space / "engine.sock"
+        self.address = f"unix://{self.socket}"
+        self.disk.mkdir()
+        preparation = ["bash", "-c", PREPARATION, "-", self.disk, megabytes, self.files]
+        self.holder = space.own(Background(space, "namespaces", [*UNSHARE, *preparation]))
+        wait_until(lambda: "prepared" in self.holder.text() or self.holder.process.poll() is not None, "the namespaces")
+        if "prepared" not in self.holder.text():
+            raise unittest.SkipTest(f"the namespaces cannot be prepared here: {self.holder.text().strip()}")
+        pid = self.holder.process.pid
+        self.first_process = int(Path(f"/proc/{pid}/task/{pid}/children").read_text())
+        path = f"/run/bin:{self.files}/usr/bin:{self.files}/usr/sbin:/usr/sbin:/usr/bin:/sbin:/bin"
+        enter = ["nsenter", f"--target={self.first_process}", "--mount", "--net"]
+        # Without the namespace of processes, nsenter does not fork, so signals reach the program. It needs a /proc that has it.
+        self.beside = [*enter, "unshare", "--mount-proc"]
+        self.inside = [*enter, "--pid", "env", "-i", f"PATH={path}", "HOME=/run/user", f"DOCKER_HOST={self.address}"]
+        space.own(self)
+
+    def stop(self):
+        """The end of the first process ends all others, and with them the mounts."""
+        self.holder.process.kill()
+        self.holder.process.wait()
+
+    def outside(self, path):
+        """A path of the namespaces, as this process reaches it."""
+        return Path(f"/proc/{self.first_process}/root{path}")
+
+    def free_bytes(self):
+        return shutil.disk_usage(self.outside(self.disk)).free
+
+    def shell(self, *arguments, input=None, check=True):
+        done = subprocess.run([str(word) for word in [*self.inside, *arguments]], input=input or b"", capture_output=True,
+                              timeout=patient(120))
+        if check and done.returncode != 0:
+            raise AssertionError(f"{arguments}:\n{done.stdout.decode()}{done.stderr.decode()}")
+        return done.stdout.decode().strip()
+
+    def __call__(self, *arguments, **options):
+        """Runs the engine's own command."""
+        return self.shell(self.name, *arguments, **options)
+
+    def call(self, method, path, body=None):
+        connection = UnixHTTP(self.socket, patient(60))
+        try:
+            connection.request(method, path, body, {"content-type": "application/json"})
+            answer = connection.getresponse()
+            text = answer.read()
+        finally:
+            connection.close()
+        if answer.status >= 300:
+            raise AssertionError(f"{method} {path}: {answer.status} {text}")
+        return text
+
+    def get(self, path):
+        # podman fails if something is removed while it makes its answer.
+        for _ in range(5):
+            with contextlib.suppress(AssertionError):
+                return json.loads(self.call("GET", path))
+        return json.loads(self.call("GET", path))
+
+    def start(self):
+        command = ["sh", "-c", 'echo $$ > /run/engine.pid; exec "$@"', "-", *self.daemon_command()]
+        self.daemon = self.space.own(Background(self.space, self.name, [*self.inside, *command]))
+
+        def answers():
+            try:
+                return self.call("GET", "/_ping")
+            except OSError:
+                return False
+
+        wait_until(answers, f"the start of {self.name}", 60, log=self.daemon.log)
+        return self
+
+    def daemon_command(self):
+        raise NotImplementedError
+
+    def stop_daemon(self):
+        self.shell("sh", "-c", "kill $(cat /run/engine.pid)")
+        self.daemon.process.wait(60)
+
+    def start_registry(self):
+        settings = self.space / "registry.yaml"
+        storage = {"filesystem": {"rootdirectory": str(self.space / "registry")}}
+        settings.write_text(json.dumps({"version": "0.1", "http": {"addr": REGISTRY}, "storage": storage}))
+        registry = self.space.own(Background(self.space, "registry", [*self.inside, "docker-registry", "serve", settings]))
+        wait_until(lambda: "listening on" in registry.text(), "the registry", log=registry.log)
+
+    def make(self, name, kilobytes=1, runs=False):
+        """Imports an image of one layer that no other has. With `runs`, it has a shell."""
+        files = {"data": os.urandom(kilobytes << 10)}
+        if runs:
+            files |= {"bin/sh": (self.files / "bin/busybox").read_bytes()}
+        archive = io.BytesIO()
+        with tarfile.open(fileobj=archive, mode="w") as tar:
+            for path, content in files.items():
+                member = tarfile.TarInfo(path)
+                member.size, member.mode = len(content), 0o755
+                tar.addfile(member, io.BytesIO(content))
+        self.load(name, archive.getvalue())
+        return name
+
+    def load(self, name, archive):
+        self("import", "-", name, input=archive)
+
+    def use(self, name):
+        self("run", "--rm", "--network", "none", name, "/bin/sh", "-c", ":")
+
+    def create(self, image, volume=None):
+        """Makes a container, which does not run. Returns its ID."""
+        host = {"NetworkMode": "none", "Binds": [f"{volume}:/v"] if volume else []}
+        settings = {"Image": image, "Cmd": ["/bin/sh"], "HostConfig": host}
+        return json.loads(self.call("POST", "/containers/create", json.dumps(settings)))["Id"]
+
+    def touch(self, image, volume=None):
+        """The quickest life of a container."""
+        self.call("DELETE", f"/containers/{self.create(image, volume)}")
+
+    def build(self, name, recipe, buildkit=False):
+        with tempfile.TemporaryDirectory(dir=self.space.path) as folder:
+            Path(folder, "Dockerfile").write_text(recipe)
+            Path(folder, "file").write_bytes(os.urandom(1_024))
+            variables = [f"DOCKER_BUILDKIT={int(buildkit)}", "BUILDAH_ISOLATION=chroot"]
+            self.shell("env", *variables, self.name, "build", "-t", name, folder)
+        return name
+
+    def names(self):
+        """The names of all images, without what the engine adds to a short one."""
+        tags = [tag for image in self.get("/images/json") for tag in image["RepoTags"] or [] if tag != "<none>:<none>"]
+        return {tag.removeprefix("localhost/").removeprefix("docker.io/library/").removesuffix(":latest") for tag in tags}
+
+    def volumes(self):
+        return {volume["Name"] for volume in self.get("/volumes")["Volumes"] or []}
+
+
+class Docker(Engine):
+    name = "docker"
+
+    def load(self, name, archive):
+        self.call("POST", f"/images/create?fromSrc=-&repo={name}", archive)
+
+    def daemon_command(self):
+        return ["dockerd", "--data-root", self.disk / "docker", "-H", self.address, "-H", "unix:///run/docker.sock", "--group=0",
+                "--iptables=false", "--ip-forward=false", "--ip-masq=false", "--bridge=none"]
+
+
+class Podman(Engine):
+    name = "podman"
+
+    def daemon_command(self):
+        settings = self.outside("/etc/containers")
+        (settings / "policy.json").write_text('{"default": [{"type": "insecureAcceptAnything"}]}')
+        (settings / "registries.conf").write_text(f'[[registry]]\nlocation = "{REGISTRY}"\ninsecure = true\n')
+        (settings / "storage.conf").write_text(
+            f'[storage]\ndriver = "overlay"\ngraphroot = "{self.disk}/podman"\nrunroot = "/run/containers"\n')
+        (settings / "containers.conf").write_text(f"""
+            [containers]
+            cgroups = "disabled"
+            netns = "none"
+            default_ulimits = []
+            [engine]
+            events_logger = "file"
+            cgroup_manager = "cgroupfs"
+            lock_type = "file"
+            runtime = "crun"
+            conmon_path = ["{self.files}/usr/bin/conmon"]
+            [engine.runtimes]
+            crun = ["{self.files}/usr/bin/crun"]
+        """)
+        self.shell("sh", "-c", f"mkdir -p /run/podman && ln -sf {self.socket} /run/podman/podman.sock")
+        return ["podman", "system", "service", "--time=0", self.address]
