@@ -34,14 +34,15 @@ class Projects(Once):
 
 class WhatTheBuildHasNotMade(Projects):
     def test_cargo_loses_its_units_but_no_key_and_no_linked_folder(self):
-        self.shell("for name in plain keyed linked orphan; do cargo new -q --vcs none $name; (cd $name; cargo build -q); done;"
+        self.shell("for name in plain keyed linked orphan; do cargo new -q --vcs none $name; (cd $name; cargo build -q);"
+                   "done; (cd keyed; cargo check -q);"
                    "mkdir keyed/target/deploy big; echo key >keyed/target/deploy/program-keypair.json;"
                    "mv linked/target big/t; ln -s $PWD/big/t linked/target; rm -r orphan/Cargo.* orphan/src")
-        self.clean("--unit", "projects", "--max-size", "1", "--yes", code=0)
-        kept = ["keyed/target/deploy/program-keypair.json", "big/t", "orphan/target/debug/orphan"]
-        self.assertEqual(kept, self.present([*kept, "plain/target"]))
-        self.assertEqual([], [*self.root.glob("keyed/target/debug/deps/*"), *self.root.glob("big/t/debug/deps/*")])
-        self.assertRegex(self.clean("--unit", "projects", "--dry-run"), r"has not made deploy|keyed/target")
+        self.assertIn("has not made deploy", self.clean_all())
+        kept = ["keyed/target/deploy/program-keypair.json", "big/t/CACHEDIR.TAG", "orphan/target/debug/orphan"]
+        self.assertEqual(kept, self.present([*kept, "plain/target", "big/t/debug"]))
+        self.assertEqual([], list(self.root.glob("keyed/target/debug/deps/*.rmeta")))
+        self.assertIn("would delete 0 ", self.clean("--unit", "projects", "--ttl", "14d", "--dry-run"))
         self.shell("cd linked; cargo build -q; cd ../keyed; cargo build -q")
 
     def test_cmake_keeps_older_files_changed_clones_and_a_folder_without_sources(self):

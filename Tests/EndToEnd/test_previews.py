@@ -55,7 +55,7 @@ class Previews(Once):
         self.assertEqual((320 * KIB, 0), (self.scanned()["bytes"], self.scanned()["unused_7d"]))
 
     def test_a_build_folder_that_goes_whole_counts_with_its_units(self):
-        self.write(["app/target/.rustc_info.json", f"app/target/debug/.fingerprint/a-{0:016}/stamp"])
+        self.write(["app/Cargo.toml", "app/target/.rustc_info.json", f"app/target/debug/.fingerprint/a-{0:016}/stamp"])
         self.write([f"app/target/debug/deps/liba-{0:016}.rlib"], 1_024 * KIB)
         self.tag("app/target")
         self.run_as_user("find", self.root, "-depth", "-exec", "touch", "-d", "40 days ago", "{}", "+")

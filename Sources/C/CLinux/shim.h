@@ -2,7 +2,6 @@
 #include <linux/stat.h>
 #include <signal.h>
 #include <sys/prctl.h>
-#include <sys/socket.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <time.h>
@@ -49,11 +48,13 @@ static inline int leasehold_reserve(int descriptor, long offset, long count) {
   return (int)syscall(SYS_fallocate, descriptor, 1, offset, count);
 }
 
-/// The user of the process at the other end of a Unix socket, or -1.
+/// The user of the process at the other end of a Unix socket, or -1. With <sys/socket.h> in this module, Swift would
+/// not find that header's constants in Glibc.
 static inline long leasehold_peer_user(int socket) {
   unsigned int credentials[3];
-  socklen_t bytes = sizeof credentials;
-  return getsockopt(socket, SOL_SOCKET, 17 /* SO_PEERCRED */, credentials, &bytes) == 0 ? (long)credentials[1] : -1;
+  unsigned int bytes = sizeof credentials;
+  long result = syscall(SYS_getsockopt, socket, 1 /* SOL_SOCKET */, 17 /* SO_PEERCRED */, credentials, &bytes);
+  return result == 0 ? (long)credentials[1] : -1;
 }
 
 // Swift has no fork, because its runtime cannot be used in the child.

@@ -49,7 +49,8 @@ struct UsualPlaces {
   }
 
   private static func members(ofList text: String) -> [String] {
-    realPath(text) != nil ? [text] : text.split { $0 == ":" || $0 == "," }.map(String.init)
+    guard realPath(text) == nil else { return [text] }
+    return text.split { $0 == ":" || $0 == "," }.map { String($0.drop(while: \.isWhitespace)) }
   }
 
   /// The places that the tool's settings name. A file that cannot be read names none, as the tool would tell its user.

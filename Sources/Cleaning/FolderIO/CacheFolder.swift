@@ -198,7 +198,8 @@ package final class CacheFolder {
   /// The names of an entry's parts in the trash. Only an entry that is one path and needs no lock is found under `name` itself, and
   /// a hit restores it: a tool may have fetched a part of any other again.
   package static func trashNames(of entry: FolderEntry, _ name: String) -> [String] {
-    guard let own = entry.membership, !own.isBuildFolder, own.unit?.standsAlone == false else { return [name] }
+    guard let own = entry.membership, own.unit?.standsAlone == false else { return [name] }
+    if own.isBuildFolder, entry.parts.first?.path == entry.path { return [name] }
     return entry.parts.map { "\(name).\(String(pathHash($0.path), radix: 16))" }
   }
 
@@ -256,7 +257,17 @@ package final class CacheFolder {
       try trash.unlink(place.name, in: place.folder, stat(place.name, in: place.folder))
       if !rules.droppableFolders(of: entry).isEmpty { EmptiedFolders.remove(pointer.parentPath, in: root) }
     }
-    return try move(entry, to: trash, as: name, &facts)
+    guard let moving = withPartsToMove(entry) else { return .absent(isBlocked: false) }
+    return try move(moving, to: trash, as: name, &facts)
+  }
+
+  /// See `Unit.isEmptiedUnlessHas`. Nil if another program has just emptied such a folder.
+  private func withPartsToMove(_ entry: FolderEntry) -> FolderEntry? {
+    guard let sign = entry.membership?.unit?.isEmptiedUnlessHas, !root.has(sign, in: entry.path) else { return entry }
+    var emptied = entry
+    let paths = root.names(in: entry.path).map(entry.path.appending)
+    emptied.parts = paths.filter { (try? root.status($0))?.isFolder == true }.map { (0, $0) }
+    return emptied.parts.isEmpty ? nil : emptied
   }
 
   private func move(_ entry: FolderEntry, to trash: Trash, as name: String, _ facts: inout EntryFacts)

@@ -51,6 +51,7 @@ package final class FolderRoot: Sendable {
   package let mount: Mount
   let descriptor: Int32
   let own = Mutex(OwnTraces())
+  let toolLockTurn = ToolLockTurn()
   /// Spares the threads of a walk the lock.
   private let hasUnlinks = Atomic(false)
   private let identity: FileIdentity

@@ -8,9 +8,14 @@ final class ToolLocks {
   private static let (getLock, setLock): (Int32, Int32) = (36, 37)
 
   private var files: [Int32] = []
+  /// Set while it is this object's turn in the root.
+  private var root: FolderRoot?
 
   /// Nil if one of them is taken. A tool that has not made its lock file does not hold it.
   init?(_ paths: [FolderPath], in root: FolderRoot) throws(SystemError) {
+    guard !paths.isEmpty else { return }
+    root.toolLockTurn.take()
+    self.root = root
     for path in paths.flatMap({ $0.contains(FolderRoot.star) ? root.paths(matching: $0, in: []) : [$0] }) {
       do { files.append(try root.open(path)) } catch { if error.isAbsence { continue } else { throw error } }
       guard files.last.map(Self.take) == true else { return nil }
@@ -22,6 +27,7 @@ final class ToolLocks {
     var none = flock()
     none.l_type = Int16(F_UNLCK)
     for file in files { _ = (fcntl(file, Self.setLock, &none), flock(file, LOCK_UN), close(file)) }
+    root?.toolLockTurn.end()
   }
 
   /// Takes both kinds of lock, and returns false if another process has one. The file is open for reading only, because the
@@ -33,4 +39,26 @@ final class ToolLocks {
     if fcntl(file, getLock, &other) == 0, other.l_type != F_UNLCK { return false }
     return flock(file, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK
   }
+}
+
+/// Lets one thread at a time hold a tool's locks in a folder. Entries share lock files, and a thread would otherwise take
+/// another thread's lock for the tool's. The thread that has the turn may take it again.
+final class ToolLockTurn: @unchecked Sendable {
+  private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
+
+  init() {
+    var attributes = pthread_mutexattr_t()
+    pthread_mutexattr_init(&attributes)
+    pthread_mutexattr_settype(&attributes, Int32(PTHREAD_MUTEX_RECURSIVE))
+    pthread_mutex_init(mutex, &attributes)
+    pthread_mutexattr_destroy(&attributes)
+  }
+
+  deinit {
+    pthread_mutex_destroy(mutex)
+    mutex.deallocate()
+  }
+
+  func take() { pthread_mutex_lock(mutex) }
+  func end() { pthread_mutex_unlock(mutex) }
 }

@@ -9,6 +9,8 @@ import ToolProfiles
 struct UnitProbe {
   private static let maxStampBytes = 4 << 20
   private static let maxPathFiles = 16
+  /// Whole names, because a project may be called `lru-cache`.
+  private static let cacheNames: Set<Substring> = [".cache", "cache", "caches"]
   /// Modification times that are closer than this were set together, as by a copy.
   private static let sameTimeMilliseconds: Int64 = 5_000
 
@@ -29,20 +31,22 @@ struct UnitProbe {
       switch keep {
       case .ifHas, .ifFile: reason(keep) != nil
       case .ifOtherThan, .ifOlderThan: !hasUnits && reason(keep) != nil
-      case .unlessHas, .ifUnlisted, .ifCloneChanged, .ifInstalled, .ifScriptHasCommands: false
+      case .always, .unlessHas, .ifUnlisted, .ifCloneChanged, .ifInstalled, .ifScriptHasCommands: false
       }
     }
   }
 
   private func reason(_ keep: Unit.Keep) -> String? {
     switch keep {
+    case .always(let reason): reason
     case .ifHas(let sign):
       root.has(sign, in: folder) ? "it has \(sign), so its tool may not be able to make it again" : nil
     case .unlessHas(let signs):
       signs.contains { root.has($0, in: folder) }
         ? nil : "its project is not beside the build folder, and may link to it"
     case .ifOtherThan(let patterns): foreignNames(besides: patterns).min(by: precedes).map(Self.foreign)
-    case .ifUnlisted(let pattern, let list): unlistedName(matching: pattern, in: list).map(Self.foreign)
+    case .ifUnlisted(let pattern, let list, let exception):
+      unlistedNames(matching: pattern, in: list).first { !$0.contains(Array(exception.utf8)) }.map(Self.foreign)
     case .ifOlderThan(let stamp, let patterns):
       nameOlder(than: stamp, besides: patterns).map { "\($0.pathText) in it is older than the first build" }
     case .ifCloneChanged(let pattern):
@@ -60,7 +64,8 @@ struct UnitProbe {
   private func isFound(_ source: Unit.Source) -> Bool {
     switch source {
     case .sign(let sign): return root.has(sign, in: folder)
-    case .inCache: return FolderPath(absolutePath.utf8).parentPath.pathText.lowercased().contains("cache")
+    case .inCache:
+      return absolutePath.lowercased().split(separator: "/").dropLast().contains(where: Self.cacheNames.contains)
     case .pathIn(let pattern, let prefix):
       let contents = paths(pattern).prefix(Self.maxPathFiles).lazy.compactMap(content)
       return contents.contains { Self.paths(in: $0, after: prefix).contains { access($0.cString, F_OK) == 0 } }
@@ -100,9 +105,9 @@ struct UnitProbe {
     return rest.isEmpty || !root.paths(matching: rest, in: folder.appending(name: name)).isEmpty
   }
 
-  private func unlistedName(matching pattern: String, in list: String) -> FolderPath? {
+  private func unlistedNames(matching pattern: String, in list: String) -> [FolderPath] {
     let listed = content(of: inner(list)) ?? []
-    return paths(pattern).map { FolderPath($0.lastName) }.filter { !listed.contains($0) }.min(by: precedes)
+    return paths(pattern).map { FolderPath($0.lastName) }.filter { !listed.contains($0) }.sorted(by: precedes)
   }
 
   /// A copy keeps the modification times, but makes its files in any order.

@@ -69,6 +69,8 @@ package struct Layout: Sendable {
 package struct Unit: Sendable {
   /// Why a unit cannot be fetched or built again. The paths are relative to its directory.
   package enum Keep: Sendable {
+    /// With the reason, which completes "it stays because …".
+    case always(String)
     case ifHas(String)
     /// `{self}` in the text stands for the directory's absolute path.
     case ifFile(String, contains: String)
@@ -76,8 +78,8 @@ package struct Unit: Sendable {
     case unlessHas([String])
     /// It has a name that fits none of these patterns. A pattern may go on below the name, as `*/.cargo-lock` does.
     case ifOtherThan([String])
-    /// It has a name of this pattern that the other file does not mention.
-    case ifUnlisted(String, in: String)
+    /// It has a name of this pattern that the other file does not mention, apart from the names with this text.
+    case ifUnlisted(String, in: String, except: String)
     /// It has a name that is older than this file, which the tool writes only at its first run, and that fits none of the patterns.
     case ifOlderThan(String, except: [String])
     /// A git clone at a path of this pattern has edits, new files or commits of its own.
@@ -126,6 +128,8 @@ package struct Unit: Sendable {
   package var keeps: [Keep] = []
   /// If there are any, a directory stays whole unless one of them is found.
   package var sources: [Source] = []
+  /// Without this sign, a build folder only loses its subfolders. It may be the end of a link, which must not dangle.
+  package var isEmptiedUnlessHas: String?
   /// The beginnings of the names of programs that load its files late and keep none open, such as `python`. A directory stays
   /// while one of them works in its project or runs a script of it. It always stays while a process runs that was started from it.
   package var interpreters: [String] = []

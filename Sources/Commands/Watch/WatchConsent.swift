@@ -30,8 +30,6 @@ struct WatchConsent: Sendable {
     return areInMemory && root.hasOnlyNewFiles
   }
 
-  func record(_ root: FolderRoot) { watch.note(.fileSystem, root.mount.identity) }
-
   /// Shows what would be deleted in the folder as it is now, and asks. A running watch then goes on by itself.
   func ask(about folder: WatchedFolder, agreesAtOnce: Bool) throws {
     guard let settings = folder.setup.folder else { return }

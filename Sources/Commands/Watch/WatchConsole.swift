@@ -35,6 +35,8 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   private let state = Mutex(State.scanning)
   /// What `leasehold set` had stored before this start.
   private let overrides = Mutex<[String: String]?>(nil)
+  /// The file system of the preview. Opening the root once more for it would look like another program's listing.
+  private let previewedFileSystem = Mutex<String?>(nil)
 
   init(
     _ folder: WatchedFolder, _ options: WatchCommand, hadFirstPass: Bool, patterns: PatternCheck,
@@ -59,8 +61,13 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   func objection(to root: FolderRoot) -> FolderError? {
     guard !options.dryRun else { return nil }
     if let objection = folder.consent.objection(to: root) { return objection }
-    if hasAgreed { folder.consent.record(root) }
+    previewedFileSystem.withLock { $0 = root.mount.identity }
+    if hasAgreed { recordFileSystem() }
     return nil
+  }
+
+  private func recordFileSystem() {
+    if let identity = previewedFileSystem.withLock({ $0 }) { watch.note(.fileSystem, identity) }
   }
 
   /// Called when the stored rules are known, before anything is evicted.
@@ -112,7 +119,7 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
 
   private func announce() {
     if !options.dryRun { watch.note(.agreed, "") }
-    if !options.dryRun, let root = try? FolderRoot(path: folder.root) { folder.consent.record(root) }
+    recordFileSystem()
     // After a dry run, the same flags are still new.
     if !options.dryRun || watch[.flags] == nil { folder.flags.store() }
     guard !options.install else { return decided(true) }

@@ -31,6 +31,7 @@ class NuGet(ServedCase):
             "NuGet/NuGet.Config": f"""<configuration><packageSources><clear />
                 <add key="local" value="{self.url}/index.json" allowInsecureConnections="true" />
                 </packageSources></configuration>""".encode(),
+            "packages/own/1.0.0/own.nuspec": b"<package/>",
             "packages/own/1.0.0/.nupkg.metadata": as_json({"version": 2, "source": "/build/output"})})
         self.add_secrets("plugins/netcore/CredentialProvider/CredentialProvider.dll")
 

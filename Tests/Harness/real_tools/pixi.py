@@ -20,7 +20,6 @@ class Pixi(InstallerCase):
         records = {f"{project}-1.0-0.tar.bz2": self.publish(project) for project in PROJECTS}
         for subdir, packages in {"noarch": records, self.platform: {}}.items():
             self.serve_index(f"/channel/{subdir}/repodata.json", {"info": {"subdir": subdir}, "packages": packages})
-        self.add_secrets("cache/unknown-v99/file")
 
     def install(self, project, target):
         self.write(target, {"pixi.toml": f"""

@@ -104,7 +104,7 @@ import ToolProfiles
       return try CacheFolder(settings).beginScan().filter { $0.protection == nil }.map(\.path.pathText).sorted()
     }
     #expect(try entries(.auto) == ["c/registry/src/i/a"])
-    #expect(try entries(.on) == ["c/git/checkouts/b", "c/registry/src/i/a"])
+    #expect(try entries(.on) == ["c/git/checkouts/b/1", "c/registry/src/i/a"])
     #expect(try entries(.off) == ["c/.package-cache", "c/credentials.toml", "c/registry/src/i/a/lib.rs"])
   }
 
@@ -112,7 +112,8 @@ import ToolProfiles
   func projects() throws {
     let tree = try Tree(
       """
-      \(Self.cargoHome); f notes a/src/main.rs a/target/.rustc_info.json b/target/.rustc_info.json c2/target/own
+      \(Self.cargoHome); f notes a/Cargo.toml b/Cargo.toml a/src/main.rs
+      f a/target/.rustc_info.json b/target/.rustc_info.json c2/target/own
       tag a/target; tag b/target; git init -q a; git init -q b; git -C b add target
       """)
     #expect(try tree.protections("projects") == ["a/target": nil, "b/target": .tracked])

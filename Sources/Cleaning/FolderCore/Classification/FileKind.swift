@@ -63,11 +63,11 @@ struct FileNames: Sendable {
   private static let generalFormats = NameTable<FileKind>([.document: "json txt xml yaml yml", .other: "bin dat"])
 
   private static let byWord = NameTable<FileKind>([
-    .metadata: "info manifest meta metadata shm state version wal",
+    .metadata: "info manifest meta metadata state version",
     .stamp: "complete completed extracted installed ok stamp unpacked",
     .license: "copying licence license",
     .settings: "config configuration preferences prefs settings",
-    .database: "catalog current database db idx index journal lock registry repositories repository",
+    .database: "catalog current database db idx index journal lock registry repositories repository shm storage wal",
     .credentials: "cookies credential credentials password passwords secret secrets token tokens",
   ])
 

@@ -64,6 +64,7 @@ struct FolderEvidence {
     case .credentials: return Doubt(.credentials, name)
     case .settings where !isMostlyBlobs: return Doubt(.store, name)
     case .programs where sample.bareNames + ownSources > 0 && !isMostlyBlobs: return Doubt(.programs, name)
+    case .plugins where blobs == 0 && tree[.other] + tree[.sharedLibrary] + codeSigns > 0: return Doubt(.programs, name)
     case .packages: return Doubt(.programs, name)
     default: return nil
     }
@@ -129,7 +130,9 @@ struct FolderEvidence {
   /// Most of what is in the folder is sources, projects or somebody's stores.
   var isMostlyCode: Bool {
     guard codeSigns == 1 else { return votes.areForCode }
-    return tree.total <= Self.maxFilesAroundOneSource && blobs == 0
+    // One archive may be the project's input or its result. A hidden folder beside it shows a tool at work.
+    let hasOwnArchive = tree[.digest] == 0 && tree[.archive] == 1 && ownSources == 1 && sample.folders[.hidden] > 0
+    return tree.total <= Self.maxFilesAroundOneSource && (blobs == 0 || hasOwnArchive)
   }
 
   private var ownSources: Int {

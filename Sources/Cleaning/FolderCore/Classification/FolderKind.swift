@@ -16,6 +16,8 @@ package enum FolderKind: Int, Sendable {
   case installation
   /// It holds or describes installed packages.
   case packages
+  /// It holds what somebody has added to a program.
+  case plugins
   /// It holds a person's keys or settings, and is never a cache.
   case personal
   /// `.cache` and `.local`, which many programs share.
@@ -32,6 +34,7 @@ package enum FolderKind: Int, Sendable {
     .code: "lib source sources src",
     .installation: "etc include info lib64 libexec man share",
     .packages: "dist-packages node_modules site-packages",
+    .plugins: "addons extensions plugins",
     .personal: ".aws .azure .config .docker .gnupg .kube .mozilla .password-store .pki .ssh .thunderbird",
     .shared: ".cache .local",
   ])

@@ -62,9 +62,12 @@ extension Profile {
         + cargoInnerProfiles.flatMap { cargoUnits(in: $0, isRecent: true) },
       whole: Unit(
         locks: profiles.flatMap(cargoBuildLocks),
-        // A folder that is not beside its project may be the end of a link, and cargo fails if that link dangles.
-        keeps: [.ifHas("Cargo.toml"), .ifOtherThan(cargoTargetNames), .unlessHas(["../Cargo.toml"]), .ifInstalled],
-        sources: [.sign("../Cargo.toml"), .inCache] + lists.map { .pathIn($0, after: ": ") }, isRecent: isRecent))
+        keeps: [
+          .ifHas("Cargo.toml"), .ifOtherThan(cargoTargetNames), .ifInstalled,
+          .unlessHas(["../Cargo.toml", "*/.cargo*lock", "*/*/.cargo*lock"]),
+        ],
+        sources: [.sign("../Cargo.toml"), .inCache] + lists.map { .pathIn($0, after: ": ") },
+        isEmptiedUnlessHas: "../Cargo.toml", isRecent: isRecent))
   }
 
   private static func cargoBuildLocks(in profile: String) -> [PathPattern] {

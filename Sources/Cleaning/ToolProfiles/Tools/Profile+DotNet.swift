@@ -28,13 +28,12 @@ extension Profile {
     "rider.project.*",
   ]
 
-  /// `bin` never goes whole, because programs keep their databases, logs and settings beside their assemblies. The next build
-  /// copies what is missing.
+  /// The next build copies the assemblies that are missing.
   private static func dotNetBin(signs: [[String]], outputs: [String], source: String) -> Layout {
     let units = outputs.map {
       Unit(parts: ["\($0)/*.dll", "\($0)/*.pdb", "\($0)/runtimes/"], key: "\($0)/assemblies", isRecent: true)
     }
-    return Layout(
-      signs: signs, units: units, whole: Unit(keeps: [.ifOtherThan([])], sources: [.sign(source)], isRecent: true))
+    let keep = Unit.Keep.always("programs keep their data and settings in bin, so only the assemblies go")
+    return Layout(signs: signs, units: units, whole: Unit(keeps: [keep], sources: [.sign(source)], isRecent: true))
   }
 }

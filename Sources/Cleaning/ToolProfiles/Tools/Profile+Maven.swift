@@ -31,9 +31,11 @@ extension Profile {
 
   private static func mavenLayout(in prefix: String, signs: [[String]]) -> Layout {
     // The marker has a line `FILE>REPOSITORY=` for each file. An installed file has no repository, and Maven takes a file
-    // without a line for an installed one. That also keeps a downloaded snapshot, of which Maven makes an unlisted copy.
+    // without a line for an installed one. Of a downloaded snapshot, Maven makes an unlisted copy itself.
     let marker = "_remote.repositories"
-    let copies = ["jar", "pom", "war", "aar", "zip"].map { Unit.Keep.ifUnlisted("*.\($0)", in: marker) }
+    let copies = ["jar", "pom", "war", "aar", "zip"].map {
+      Unit.Keep.ifUnlisted("*.\($0)", in: marker, except: "-SNAPSHOT")
+    }
     return Layout(
       signs: signs,
       units: [
