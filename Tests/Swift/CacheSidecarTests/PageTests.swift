@@ -6,7 +6,7 @@ import SidecarServer
 import Testing
 import Wire
 
-/// The page at `/` as the program contains it. Tests/EndToEnd/test_page.py looks at it in a browser.
+/// The page at `/` as the program contains it. Tests/EndToEnd/insight/test_page.py looks at it in a browser.
 @Suite struct PageTests {
   private func ask(_ headers: [(name: String, value: String)] = []) async throws -> HTTPResponse {
     let router = StatusPage.added(to: HTTPRouter())

@@ -3,7 +3,7 @@ import StateMachine
 import Wire
 
 /// Errors that etcd's clients know by text and code (etcd 3.5, `rpctypes`). Clients match both literally.
-/// Tests/EndToEnd/test_errors.py lists the errors of etcd that this server never returns, with the reasons.
+/// Tests/EndToEnd/etcd/test_errors.py lists the errors of etcd that this server never returns, with the reasons.
 package enum EtcdErrors {
   private static func error(_ code: GRPCCode, _ text: String) -> GRPCStatus { GRPCStatus(code, "etcdserver: " + text) }
 

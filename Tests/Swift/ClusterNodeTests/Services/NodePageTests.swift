@@ -3,7 +3,7 @@ import NIOEmbedded
 import Testing
 import Wire
 
-/// The page at `/` of the node's own ports. Tests/EndToEnd/test_page.py opens it in a browser.
+/// The page at `/` of the node's own ports. Tests/EndToEnd/insight/test_page.py opens it in a browser.
 @Suite struct NodePageTests {
   private let loop = EmbeddedEventLoop()
 

@@ -1,5 +1,5 @@
 # The rules of Config/alerts.yaml: when each alert fires, and with which words. promtool test rules runs this file.
-rule_files: [../../Config/alerts.yaml]
+rule_files: [../../../Config/alerts.yaml]
 evaluation_interval: 1m
 tests:
   # Two hours in which all is well.

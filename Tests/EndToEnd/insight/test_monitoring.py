@@ -12,7 +12,7 @@ from harness import PKI, REPOSITORY, Background, Node, Workspace, free_port, lea
 from prometheus_server import Prometheus, numbers, with_certificates
 
 RULES = REPOSITORY / "Config" / "alerts.yaml"
-RULE_TESTS = REPOSITORY / "Tests" / "EndToEnd" / "alerts_test.yaml"
+RULE_TESTS = REPOSITORY / "Tests" / "EndToEnd" / "insight" / "alerts_test.yaml"
 BOARD = json.loads((REPOSITORY / "Config" / "grafana.json").read_text())
 PAGE = REPOSITORY / "docs" / "guides" / "monitoring.md"
 METRIC = re.compile(r"\b(?:leasehold|etcd)_[a-z_]+\b")
