@@ -83,7 +83,7 @@ let package = Package(
     pure("Base/Primitives", ["CChecksum", "CPrefetch"]),
     pure("Base/TextFormats", ["Primitives"]),
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
-    shell("Base/CommandSupport", ["CLinux"]),
+    shell("Base/CommandSupport", ["CLinux", "SystemCalls"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
     shell("Base/Wire", ["CNghttp2", "CZlib", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
     // swift-metrics has a module Metrics, and a program may use both packages.
@@ -112,7 +112,7 @@ let package = Package(
         "PeerProtocol", "PeerTransport", "Primitives", "Raft", "ServerMetrics", "StateMachine", "StateStorage",
         "TextFormats", "Wire", collections, logging, nioCore, nioPosix, protobuf,
       ]),
-    shell("Node/Gateway", ["EtcdAPI", "Wire", nioCore, nioPosix, protobuf]),
+    shell("Node/Gateway", ["EtcdAPI", "Primitives", "TextFormats", "Wire", nioCore, nioPosix, protobuf]),
 
     // etcd's API, and the two libraries
     shell("Client/EtcdAPI", [nioCore, protobuf], exclude: ["Protos"]),
@@ -204,7 +204,8 @@ let package = Package(
         "FolderCommands", "FolderCore",
         "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",
         "PeerTransport", "Primitives", "Raft", "ServerMetrics",
-        "Settings", "SidecarCore", "SidecarServer", "StateMachine", "TextFormats", "ToolProfiles", "Wire", arguments,
+        "Settings", "SidecarCore", "SidecarServer", "StateMachine", "SystemCalls", "TextFormats", "ToolProfiles",
+        "Wire", arguments,
         logging, nioCore,
         nioHTTP1, nioPosix,
       ]),
@@ -300,7 +301,10 @@ if Context.environment["LEASEHOLD_MICROBENCHMARKS"] != nil {
     .target(name: "AllocationCounter", path: "Tests/AllocationCounter"),
     .executableTarget(
       name: "MicroBenchmarks",
-      dependencies: ["AllocationCounter", "Primitives", "Keyspace", "Leases", "LogFormat", "StateMachine"],
+      dependencies: [
+        "AllocationCounter", "EtcdAPI", "EtcdCoding", "Primitives", "Keyspace", "Leases", "LogFormat", "StateMachine",
+        nioCore, protobuf,
+      ],
       path: "Tests/MicroBenchmarks", exclude: ["run", "allocations.txt"]),
   ]
 }

@@ -211,16 +211,14 @@ def _shape(content):
 
 
 def _values(schema):
-    """The words or the shape of a member. Plain types are left to the OpenAPI document."""
+    """The words or the shape of a member."""
     kind = ", ".join(schema.get("enum", [])) or released_servers.type_name(schema)
-    return "" if kind in ("string", "integer", "number", "boolean") else f" ({kind})"
+    return f" ({kind})"
 
 
 def _shapes(document):
-    rows, operations = [], _operations(document) + "[Problem]"
+    rows = []
     for name, schema in document["components"]["schemas"].items():
-        if f"[{name}]" not in operations:
-            continue
         members = schema.get("properties", {})
         fields = [
             f"`{field}`{'' if field in schema['required'] else '?'}{_values(inner)}"

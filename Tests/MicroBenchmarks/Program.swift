@@ -49,7 +49,7 @@ struct Program {
   }
 
   private func measureAll() -> [(name: String, cost: Cost)] {
-    let all = keyspaceBenchmarks + leaseBenchmarks + machineBenchmarks + logBenchmarks
+    let all = keyspaceBenchmarks + leaseBenchmarks + machineBenchmarks + logBenchmarks + codingBenchmarks
     let chosen = all.filter { only.isEmpty || $0.name.contains(only) }
     if chosen.isEmpty { refuse("nothing is called \(only)") }
     print("| hot path | ns | allocations | bytes allocated |")

@@ -1,47 +1,19 @@
 import CLinux
 import Glibc
+import SystemCalls
 
 /// A process of another program, started with default signal handling, as a shell does.
 package struct ChildProcess {
   package let id: pid_t
 
-  /// - Parameters:
-  ///   - path: searched in PATH if it contains no slash.
-  ///   - descriptors: open files for the child in addition to standard input, output and error. The keys are the
-  ///     child's descriptors, the values this process's.
-  ///   - group: the process group that the child joins, 0 for a new one; nil for this process's own.
-  /// - Throws: `CommandFailure`.
+  /// The parameters are those of `spawn`.
   package init(
     _ path: String, _ arguments: [String], environment: [String], descriptors: [Int32: Int32] = [:],
     group: pid_t? = nil
   ) throws(CommandFailure) {
-    var actions = posix_spawn_file_actions_t()
-    var attributes = posix_spawnattr_t()
-    posix_spawn_file_actions_init(&actions)
-    posix_spawnattr_init(&attributes)
-    defer {
-      posix_spawn_file_actions_destroy(&actions)
-      posix_spawnattr_destroy(&attributes)
+    do { id = try spawn(path, arguments, environment: environment, descriptors: descriptors, group: group) } catch {
+      throw CommandFailure("\(arguments.first ?? path): \(String(cString: strerror(error.code)))")
     }
-    for (number, own) in descriptors { posix_spawn_file_actions_adddup2(&actions, own, number) }
-    var all = sigset_t()
-    var none = sigset_t()
-    sigfillset(&all)
-    sigemptyset(&none)
-    posix_spawnattr_setsigdefault(&attributes, &all)
-    posix_spawnattr_setsigmask(&attributes, &none)
-    var flags = POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK
-    if let group {
-      flags |= POSIX_SPAWN_SETPGROUP
-      posix_spawnattr_setpgroup(&attributes, group)
-    }
-    posix_spawnattr_setflags(&attributes, Int16(flags))
-    var started: pid_t = 0
-    let error = Self.withCStrings(arguments) { arguments in
-      Self.withCStrings(environment) { posix_spawnp(&started, path, &actions, &attributes, arguments, $0) }
-    }
-    guard error == 0 else { throw CommandFailure("\(arguments.first ?? path): \(String(cString: strerror(error)))") }
-    id = started
   }
 
   /// Runs a command to its end. The output includes standard error.
@@ -76,14 +48,6 @@ package struct ChildProcess {
       entry += 1
     }
     return all
-  }
-
-  package static func withCStrings<Result>(
-    _ texts: [String], _ body: ([UnsafeMutablePointer<CChar>?]) throws -> Result
-  ) rethrows -> Result {
-    let copies: [UnsafeMutablePointer<CChar>?] = texts.map { strdup($0) }
-    defer { for copy in copies { free(copy) } }
-    return try body(copies + [nil])
   }
 
   /// Converts a wait status to a shell's exit code: the process's own, or 128 plus the signal.

@@ -19,27 +19,9 @@ package struct ShellCommand {
     guard input >= 0 else { throw SystemError() }
     defer { close(input) }
     guard pwrite(input, text, text.count, 0) == text.count else { throw SystemError() }
-    var (actions, attributes) = (posix_spawn_file_actions_t(), posix_spawnattr_t())
-    posix_spawn_file_actions_init(&actions)
-    posix_spawnattr_init(&attributes)
-    let arguments = ["sh", "-c", command].map { (text: String) in strdup(text) }
-    defer {
-      posix_spawn_file_actions_destroy(&actions)
-      posix_spawnattr_destroy(&attributes)
-      for argument in arguments { free(argument) }
-    }
-    posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO)
-    if let output { posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) }
-    var (all, none) = (sigset_t(), sigset_t())
-    sigfillset(&all)
-    sigemptyset(&none)
-    posix_spawnattr_setsigdefault(&attributes, &all)
-    posix_spawnattr_setsigmask(&attributes, &none)
-    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETPGROUP))
-    var id: pid_t = 0
-    let code = posix_spawn(&id, "/bin/sh", &actions, &attributes, arguments + [nil], environ)
-    guard code == 0 else { throw SystemError(code) }
-    self.id = id
+    var descriptors = [STDIN_FILENO: input]
+    descriptors[STDOUT_FILENO] = output
+    id = try spawn("/bin/sh", ["sh", "-c", command], environment: nil, descriptors: descriptors, group: 0)
   }
 
   package func kill() { Glibc.kill(-id, SIGKILL) }

@@ -37,7 +37,7 @@ struct CleanDialogue {
     for cleaner in cleaners where !cleaner.seesReads {
       let warning =
         "\(cleaner.folder.root.path) is mounted with noatime, so its times do not show what is used. Nothing goes for its age, and "
-        + "a limit takes the oldest files. --ignore-atime goes by the last write, and `leasehold watch` sees every use."
+        + "a limit takes the oldest files. --ignore-times goes by the last write, and `leasehold watch` sees every use."
       Console.complain(warning.printable)
     }
   }

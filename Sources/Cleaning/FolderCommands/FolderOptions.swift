@@ -29,12 +29,16 @@ package struct FolderOptions: ParsableArguments, Sendable {
   package var exclude: [String] = []
   @Option(
     help: ArgumentHelp(
-      "Let files of this name go although they look like settings or temporary files (repeatable).", valueName: "glob"))
+      "Also delete files of this name, although they look like settings or temporary files (repeatable).",
+      valueName: "glob"))
   package var include: [String] = []
-  @Flag(
-    name: [.customLong("ignore-atime"), .customLong("ignore-times")],
-    help: "The last write counts as the last use. Access times, change times and hard links do not count.")
-  package var ignoresTimes = false
+  @Flag(help: "Take the last write for the last use. Access times, change times and hard links are ignored.")
+  private var ignoreTimes = false
+  /// The older spelling.
+  @Flag(help: .hidden)
+  private var ignoreAtime = false
+
+  package var ignoresTimes: Bool { ignoreTimes || ignoreAtime }
 
   package init() {}
 
@@ -43,7 +47,7 @@ package struct FolderOptions: ParsableArguments, Sendable {
     var words = unit.given.map { ["--unit", $0] } ?? []
     words += exclude.flatMap { ["--exclude", $0] }
     words += include.flatMap { ["--include", $0] }
-    return words + (ignoresTimes ? ["--ignore-atime"] : [])
+    return words + (ignoresTimes ? ["--ignore-times"] : [])
   }
 
   /// A warning for each `--exclude` that has protected nothing in any of these folders.
@@ -106,7 +110,7 @@ struct CleaningOptions: ParsableArguments {
   var flagsOfEntries: [String] {
     let values =
       [folder.unit.given.map { "--unit=\($0)" }].compactMap(\.self) + folder.include.map { "--include=\($0)" }
-    return values + set.map { "--set=\($0)" } + (folder.ignoresTimes ? ["--ignore-atime"] : [])
+    return values + set.map { "--set=\($0)" } + (folder.ignoresTimes ? ["--ignore-times"] : [])
   }
 
   /// The folders of the user's watches are excluded, because only those know their pins.

@@ -34,7 +34,7 @@ package struct WatchSettings: Sendable {
     switch (setting.key, setting.value) {
     case ("unit-given", _), ("grace", FolderSettings.defaultGrace): return []
     case ("unit", "file") where !all.contains { $0.key == "unit-given" }: return []
-    case ("ignore-times", "true"): return [["--ignore-atime"]]
+    case ("ignore-times", "true"): return [["--ignore-times"]]
     case ("ttl", _), ("grace", _), ("unit", _), ("exclude", _), ("include", _):
       return [["--\(setting.key)", setting.value]]
     case ("size", _):

@@ -20,7 +20,8 @@ extension FolderSettings {
     flag("dry-run", "Watch, and delete nothing.", \.isDryRun),
     list("exclude", "Names or paths that are never deleted, such as *.keep.", \.excluded),
     list(
-      "include", "Files that may go although they look like settings or temporary files, such as *.tmp.", \.included),
+      "include", "Files that may be deleted although they look like settings or temporary files, such as *.tmp.",
+      \.included),
     row(
       .init(
         "unit", "text", "file",
@@ -33,7 +34,7 @@ extension FolderSettings {
       \.tools,
       forms: "auto, on or off", Tools.init),
     flag(
-      "delete-checkouts", "A directory may go with the checkouts in it, as the workspace of a CI job.",
+      "delete-checkouts", "Also delete directories that contain a checkout, such as CI workspaces.",
       \.deletesCheckouts),
     row(
       .init(
@@ -44,7 +45,7 @@ extension FolderSettings {
     row(
       .init(
         "adopt-every", "duration", "half of ttl, at most 1d (6h with kernel=off)",
-        "The time between two scans of the folder."),
+        "The time between two rescans of the folder."),
       \.adoptEveryMilliseconds, forms: "a duration from 1s on, such as 6h"
     ) { text -> Int64?? in DurationText.milliseconds(text).flatMap { intervalMilliseconds ~= $0 ? .some($0) : .none } },
     row(
@@ -56,7 +57,9 @@ extension FolderSettings {
       .init("sweeps", "auto|ignore|use", "auto", "Whether an ordered read of the whole folder counts as use."),
       \.sweeps,
       forms: "auto, ignore or use", Sweeps.init),
-    flag("ignore-times", "Access times, change times and hard links do not count as use.", \.ignoresTimes),
+    flag(
+      "ignore-times", "Take the last write for the last use, and ignore access times, change times and hard links.",
+      \.ignoresTimes),
     row(.init("layout", "text", "{key}", "Where the file of a key is. nginx needs kernel=off."), \.layout) { $0 },
     flag("keep-folders", "Keep folders that become empty.", \.keepsFolders),
   ]

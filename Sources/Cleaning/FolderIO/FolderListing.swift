@@ -126,26 +126,11 @@ final class FolderListing {
     }
   }
 
-  /// A radix sort by the low 32 bits, which costs a few nanoseconds a name.
   private func sortByInodes() {
     func inode(_ name: UnsafePointer<CChar>) -> UInt64 {
       UnsafeRawPointer(name - Self.nameOffset).load(as: UInt64.self)
     }
-    guard names.count > 64, let first = names.first.map(inode) else { return names.sort { inode($0) < inode($1) } }
-    var (sorted, spare) = (names, names)
-    let differing = sorted.reduce(0) { $0 | (inode($1) ^ first) }
-    for shift in stride(from: UInt64(0), to: 32, by: 8) where differing >> shift & 255 != 0 {
-      var starts = [Int](repeating: 0, count: 257)
-      for name in sorted { starts[Int(inode(name) >> shift & 255) + 1] += 1 }
-      for digit in 1..<256 { starts[digit] += starts[digit - 1] }
-      for name in sorted {
-        let digit = Int(inode(name) >> shift & 255)
-        spare[starts[digit]] = name
-        starts[digit] += 1
-      }
-      swap(&sorted, &spare)
-    }
-    names = sorted
+    names.sort { inode($0) < inode($1) }
   }
 
   private func read(buffers count: Int) throws(SystemError) {

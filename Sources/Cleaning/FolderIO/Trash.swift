@@ -64,7 +64,7 @@ package final class Trash {
     guard opened >= 0 else { throw failure(errno) }
     folder = opened
     index = TrashIndex(root, folder: opened)
-    // Whoever may write to the root can rename any folder in it, and must not gain its content by that.
+    // A user who may write to the root can rename any folder in it, and must not gain its content by that.
     if root.names(in: Self.path).isEmpty { root.shareWithWriters(opened, ownerMode: S_IRWXU) }
   }
 

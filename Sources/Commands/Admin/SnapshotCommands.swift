@@ -36,7 +36,7 @@ struct SnapshotCommand: ParsableCommand {
       commandName: "restore", abstract: "Make a new member's data directory out of a snapshot file.",
       discussion: """
         The member starts a new cluster with the keys, leases, users and roles of the old one, which may have been etcd's.
-        Leases have the time left that they had; those of an etcd start again unless it has stored that time.
+        Leases keep their remaining time. Leases from an etcd start again, unless that etcd has saved checkpoints.
         Do so for each of its first members, with the same file and --initial-cluster. Start them with the same --name
         and --initial-… flags.
         """)

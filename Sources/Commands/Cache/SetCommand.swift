@@ -21,7 +21,7 @@ struct SetCommand: AsyncParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "Such as ttl=3d. With nothing after the =, the configured value counts again.", valueName: "name=value"))
+      "Such as ttl=3d. With nothing after the =, the configured value applies again.", valueName: "name=value"))
   var settings: [String]
 
   func validate() throws {

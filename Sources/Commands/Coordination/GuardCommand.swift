@@ -1,6 +1,7 @@
 import ArgumentParser
 import CLinux
 import Glibc
+import SystemCalls
 
 /// Runs a command on behalf of `elect`, `lock` or `service register`, and ends it in time even if that process fails.
 /// If the process is killed, the command is ended, too. If it is stopped, the command ends at the last deadline that it
@@ -37,7 +38,7 @@ struct GuardedCommand: ParsableCommand {
     sigemptyset(&none)
     pthread_sigmask(SIG_SETMASK, &none, nil)
     let command = Array(words[1...])
-    _ = ChildProcess.withCStrings(command) { execvp(command[0], $0) }
+    _ = withCStrings(command) { execvp(command[0], $0) }
     let error = errno
     Console.complain("leasehold: \(command[0]): \(String(cString: strerror(error)))")
     Glibc.exit(error == ENOENT ? CommandGuard.Code.notFound : CommandGuard.Code.notExecutable)

@@ -31,7 +31,7 @@ struct ImportCommand: AsyncParsableCommand {
   @OptionGroup var bucket: BucketOptions
   @Option(help: "Where a key's file is: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote, buildgrid.")
   var layout: String = "{key}"
-  @Option(help: "At most this many files a second (0: as fast as it goes).")
+  @Option(help: "At most this many files a second (0: no limit).")
   var rate: Int = 20_000
   @Option(help: ArgumentHelp("Save the progress in this file, and continue from there.", valueName: "file"))
   var state: String?
@@ -84,7 +84,7 @@ struct ImportCommand: AsyncParsableCommand {
     let root = try FolderRoot(path: settings.root)
     if !folder.ignoresTimes, root.mount.recording == .never {
       progress.complain(
-        "\(root.path) is mounted with noatime, so reads leave no trace: all files count as used now (--ignore-atime: when written)"
+        "\(root.path) is mounted with noatime, so reads leave no trace: all files count as used now (--ignore-times: when written)"
       )
     }
     if progress.wantsTotal { progress.total = Self.count(root, rules, after: after) }

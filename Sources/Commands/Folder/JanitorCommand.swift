@@ -57,7 +57,7 @@ struct JanitorCommand: ParsableCommand {
   @Option(
     help: "With --adopt-every: whether the caches of known tools are cleaned by their own units: auto, on or off.")
   var tools = "auto"
-  @Flag(help: "With --unit: a directory may go with the source checkouts in it.")
+  @Flag(help: "With --unit: also delete directories that contain a checkout.")
   var deleteCheckouts = false
   @Flag(help: "Keep folders that become empty, for a server that does not create folders.")
   var keepFolders = false

@@ -16,9 +16,9 @@ import Synchronization
 struct WatchCommand: AsyncParsableCommand, Sendable {
   static let configuration = CommandConfiguration(
     commandName: "watch",
-    abstract: "Keep folders and container images clean: what is used stays, and what is unused goes.",
+    abstract: "Keep folders and container images clean, by deleting what has not been used for the TTL.",
     discussion: """
-      The kernel reports which files are used. The first start shows what would go at once, and asks. While it runs, ls, why, \
+      The kernel reports which files are used. The first start shows what would be deleted at once, and asks. While it runs, ls, why, \
       doctor, open and the other commands find it by themselves.
       """)
 
@@ -29,7 +29,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       "Keep the images and the build cache of this container engine: docker, podman or unix://PATH (repeatable).",
       valueName: "address"))
   var engine: [String] = []
-  @Option(help: ArgumentHelp("Let the engine's volumes of this name go too (repeatable).", valueName: "glob"))
+  @Option(help: ArgumentHelp("Also delete the engine's unused volumes of this name (repeatable).", valueName: "glob"))
   var volumes: [String] = []
   /// Only a TTL that the user has typed replaces an override.
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
@@ -43,7 +43,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       "How long a deleted entry stays in the trash, where `leasehold undo` restores it.", valueName: "duration"))
   var grace = Defaulted(standard: FolderSettings.defaultGrace)
 
-  @Option(help: "Whether entries age while nothing watches. It is remembered, and is count for a new folder.")
+  @Option(help: "Whether entries age while `watch` is stopped. The choice is remembered, and a new folder has `count`.")
   var downtime: Downtime?
   @Option(
     help: ArgumentHelp("Any other setting of a cache, such as silence=off (repeatable).", valueName: "name=value"))
@@ -54,13 +54,13 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   var dataDir: String?
   @Flag(name: [.short, .long], help: "Do not ask.")
   var yes = false
-  @Flag(help: "Watch, and change nothing in the folder. `leasehold dry-run` and the page show what would go.")
+  @Flag(help: "Watch, and change nothing in the folder. `leasehold dry-run` and the page show what it would delete.")
   var dryRun = false
 
   @Flag(help: "Make and start a systemd user unit with these flags.")
   var install = false
 
-  @Flag(help: "Remove the unit, the data and the trash of these folders. Their files stay.")
+  @Flag(help: "Remove the unit, the data and the trash of these folders. The cached files are kept.")
   var uninstall = false
 
   @Flag(help: "Another disk is at the path of a watched folder: show what would be deleted on it, and ask.")

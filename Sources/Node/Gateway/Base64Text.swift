@@ -1,3 +1,6 @@
+import Primitives
+import TextFormats
+
 /// Base64 inside a JSON string.
 enum Base64Text {
   typealias Text = Slice<UnsafeBufferPointer<UInt8>>
@@ -54,17 +57,7 @@ enum Base64Text {
     }
   }
 
-  static func quoted(_ bytes: [UInt8]) -> [UInt8] {
-    var text = [UInt8(ascii: "\"")]
-    for start in stride(from: 0, to: bytes.count, by: 3) {
-      let group = bytes[start..<min(start + 3, bytes.count)]
-      let word = group.reduce(0 as UInt32) { $0 << 8 | UInt32($1) } << (8 * UInt32(3 - group.count))
-      for place in 0..<4 {
-        text.append(place > group.count ? padding : letters[Int(word >> (18 - 6 * UInt32(place)) & 63)])
-      }
-    }
-    return text + [UInt8(ascii: "\"")]
-  }
+  static func quoted(_ bytes: [UInt8]) -> [UInt8] { Array("\"\(Base64.padded(Bytes(bytes)))\"".utf8) }
 
   /// A JSON string without its escapes. Nil if an escape is broken or stands for a non-ASCII character.
   static func unescaped(_ text: Text) -> [UInt8]? {

@@ -50,7 +50,17 @@ extension Environment {
   /// Two such records fill a page of 4 KiB.
   private static let recordsPerRound = Int(KeptMemory.bytesPerRound) / 2_048
 
+  /// `releaseMemory()` relies on the insides of LMDB 0.9. With another version, the memory stays.
+  private static let isKnownVersion: Bool = {
+    var major: Int32 = 0
+    var minor: Int32 = 0
+    var patch: Int32 = 0
+    mdb_version(&major, &minor, &patch)
+    return major == 0 && minor == 9 && patch >= 24
+  }()
+
   fileprivate func releaseMemory(rounds: Int) {
+    guard Self.isKnownVersion else { return }
     guard let allocator = Mimalloc.linked else { return runRounds(rounds) }
     allocator.returningAtOnce {
       runRounds(rounds)
@@ -100,13 +110,17 @@ extension Environment {
 private struct Mimalloc: Sendable {
   /// `purge_delay`, which was called `decommit_delay` before 2.1.
   private static let purgeDelay: Int32 = 15
+  /// The option has this number from 2.0.9 on, in versions 2 and 3.
+  private static let knownVersions: Range<Int32> = 209..<400
 
   let collect: @convention(c) (Bool) -> Void
   private let option: @convention(c) (Int32) -> Int
   private let setOption: @convention(c) (Int32, Int) -> Void
 
-  /// Nil if the program uses another allocator.
+  /// Nil if the program uses another allocator, or a version in which the option may be another one.
   static let linked: Mimalloc? = {
+    guard let version = dlsym(nil, "mi_version") else { return nil }
+    guard knownVersions.contains(unsafeBitCast(version, to: (@convention(c) () -> Int32).self)()) else { return nil }
     guard let collect = dlsym(nil, "mi_collect"), let option = dlsym(nil, "mi_option_get"),
       let setOption = dlsym(nil, "mi_option_set")
     else { return nil }

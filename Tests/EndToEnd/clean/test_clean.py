@@ -146,7 +146,7 @@ class OnDisks(Once):
         keys = self.write(["old"], age=10 * DAY)
         self.assertIn("noatime", self.clean("--yes"))
         self.assertEqual(keys, self.present(keys))
-        self.clean("--yes", "--ignore-atime")
+        self.clean("--yes", "--ignore-times")
         self.assertEqual([], self.present(keys))
 
     def test_scan_finds_the_usual_places_and_changes_no_time(self):

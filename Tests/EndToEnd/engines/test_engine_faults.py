@@ -7,7 +7,7 @@ import subprocess
 import time
 import unittest
 
-from engine_site import EngineWatch, StandIn, environment
+from engine_site import EngineWatch, StandIn, environment, only_in_soak
 from folder_site import ORDINARY, needs_root
 from harness import Background, Workspace, leasehold, patient, wait_until
 
@@ -73,6 +73,7 @@ class StandIns(unittest.TestCase):
             self.answers["/version"] = answer
             self.assert_refused(code, words)
 
+    @only_in_soak
     def test_a_silent_engine_is_explained(self):
         self.answers["/_ping"] = None
         self.assert_refused(69, "has not answered within 10 s", commands=[["watch", "--yes"]])
@@ -89,6 +90,7 @@ class StandIns(unittest.TestCase):
         watch.wait_for(self.engine.changes, "the removal")
         self.assertEqual(("DELETE", f"/v1.56/images/{IMAGE}"), self.engine.changes()[0])
 
+    @only_in_soak
     def test_the_unit_of_install_watches_the_same_engine(self):
         unit, calls = self.space / "home/.config/systemd/user/leasehold-watch-engine.service", self.space / "calls"
         (self.space / "systemctl").write_text(f'#!/bin/sh\necho "$@" >> {calls}\n')
@@ -105,6 +107,7 @@ class StandIns(unittest.TestCase):
         self.assertNotIn("Changes since the last start", watch.text())
         self.assertLessEqual({"--volumes=cache-*", "--exclude=a"}, set(command))
 
+    @only_in_soak
     def test_nothing_goes_while_the_events_are_nonsense(self):
         self.answers["/events"] = (200, (b"{}\n",))
         watch = self.watch()

@@ -105,7 +105,7 @@ class Uses(EngineSite):
             self.assertLessEqual({pulled, pushed, "tagged", "classic-base", "kit-base", "stage"}, engine.names())
 
         end = time.monotonic() + 60
-        self.wait(lambda: use() or time.monotonic() > end and "unused" not in engine.names(), "the removal of the unused image", 120)
+        self.wait(lambda: use() or time.monotonic() > end and "unused" not in engine.names(), "the removal of `unused`", 120)
 
 
 class LastWord(EngineSite):
@@ -139,6 +139,7 @@ class LastWord(EngineSite):
         self.assertEqual([["app:latest"]], [image["RepoTags"] for image in self.engine.get("/images/json")])
         self.wait(lambda: self.keys() == {"app:latest"}, "an entry for the new image")
 
+    @only_in_soak
     def test_a_second_tag_that_moves_during_the_removal_stays(self):
         self.engine.make("a")
         self.engine("tag", "a", "b")
@@ -147,6 +148,7 @@ class LastWord(EngineSite):
 
 
 class Gaps(EngineSite):
+    @only_in_soak
     def test_a_stopped_engine_is_a_gap(self):
         engine = self.engine
         engine.make("a")
@@ -162,6 +164,7 @@ class Gaps(EngineSite):
         self.wait(lambda: any("b:latest" in key for key in self.keys()), "the adoption of the new image")
         self.wait_gone("a", "b")
 
+    @only_in_soak
     def test_a_use_among_events_that_the_engine_has_forgotten_counts(self):
         engine = self.engine
         for name in ("used", "noisy", "removed"):

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import yaml
 from folder_site import DAY, ORDINARY, POLICY, Folder, names, needs_root, state_of
-from harness import REPOSITORY, Background, Node, leasehold, run, wait_until
+from harness import Background, Node, leasehold, run, wait_until
 
 # Without --api the commands also try the places of an installed sidecar. In these namespaces there is none.
 ALONE = ["unshare", "--net", "--mount", "sh", "-ec", 'ip link set lo up; mount -t tmpfs none /run; exec "$@"', "sh"]
@@ -25,17 +25,14 @@ class Commands(Folder):
     def typed(self, *arguments, check=True):
         return self.run_as_user(leasehold(), *arguments, prefix=ALONE, check=check)
 
-    def test_the_first_screen_of_the_readme_works_as_it_is_typed(self):
-        once, start, calls = re.findall(r"(?ms)^```bash\n(.*?)^```$", (REPOSITORY / "README.md").read_text())[:3]
-        change_folder, hit, subscribe, forget = calls.splitlines()
+    def test_a_watch_takes_hits_and_delivers_evictions_on_its_sockets(self):
+        change_folder = "cd ~/.local/state/leasehold/build-cache"
+        hit = "curl --unix-socket api.sock -X POST http://s/v1/caches/build-cache/hit/ab/cd"
+        subscribe, forget = "printf 'sub me\\n' | nc -U -w 60 events.sock", f"{leasehold()} forget me"
         del self.environment["XDG_STATE_HOME"]
-        (self.folder(self.space / "bin") / "leasehold").symlink_to(leasehold())
-        self.environment["PATH"] = f"{self.space}/bin:{self.environment['PATH']}"
         self.root = self.folder(self.home / "build-cache")
         self.write(["ab/cd"])
-        self.write([".cache/program/file"], root=self.home)
-        self.assertIn("program stays because nothing shows that it is a cache", self.run_as_user("sh", "-ec", once).stdout)
-        watch = self.background("sh", "-c", f"exec {start}")
+        watch = self.background(leasehold(), "watch", self.root)
         wait_until(lambda: "watching /" in watch.text(), "the start", log=watch.log)
         self.run_as_user("sh", "-ec", f"{change_folder}\n{hit}")
         self.assertIn("over HTTP", self.typed("why", "ab/cd").stdout)

@@ -108,8 +108,11 @@ class Guides(unittest.TestCase):
             wait_until(lambda: name in self.keys(cache), f"the entry of {name}")
 
     def test_each_guide_has_a_test(self):
+        tests = "".join(path.read_text() for path in (REPOSITORY / "Tests/EndToEnd").glob("*/test_*.py"))
         for page in (REPOSITORY / "docs/guides").iterdir():
-            self.assertTrue(hasattr(self, f"test_{page.stem.replace('-', '_')}"), page.name)
+            self.assertTrue(f'guides/{page.name}"' in tests, page.name)
+        for title in re.findall(r"(?m)^## (.*)", (REPOSITORY / "docs/guides/operation.md").read_text()):
+            self.assertTrue(f'operation.md", "{title}"' in tests, title)
 
     def test_folder(self):
         self.open("guides/folder.md")
@@ -228,7 +231,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
         self.machine.check(f"""
             install -d -o leasehold -g leasehold -m 2770 {CACHES}/trial
             touch {CACHES}/trial/new && touch -d -30days {CACHES}/trial/old""")
-        self.open("guides/dry-run.md")
+        self.open("guides/operation.md", "Try it without deleting")
         self.follow(2)
         wait_until(lambda: "new" in self.keys("trial"), "the adoption")
         self.look(r"(?s)^(?!.*\bnew\b).*\bold\b")
@@ -239,7 +242,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
 
     def test_change_ttl(self):
         self.store("ccache", "object")
-        self.open("guides/change-ttl.md")
+        self.open("guides/operation.md", "Change the TTL")
         self.follow(3)
         self.wait_for("show --json", '"ttl":"3d"')
         self.assertIn("1 entry", self.shell.paste(self.take("bash"), until="[y/N]"))
@@ -250,7 +253,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
     def test_disk_full(self):
         names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]
         self.store("ccache", *names, kilobytes=1_024)
-        self.open("guides/disk-full.md")
+        self.open("guides/operation.md", "The disk is full")
         self.follow()
         wait_until(lambda: int(self.machine.check(f"df --output=pcent {CACHES}").split()[1][:-1]) <= 80, "free space", 60)
         self.look(r"ccache +disk .* free")
@@ -264,7 +267,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
     def test_backup(self):
         self.store("ccache", "before")
         self.ask("pin before")
-        self.open("guides/backup.md")
+        self.open("guides/operation.md", "Backup and restore")
         self.follow()
         self.store("ccache", "after")
         self.ask("unpin before")
@@ -277,7 +280,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
             return self.machine.run(f"curl -s '127.0.0.1:9090/api/v1/{path}'").stdout
 
         self.addCleanup(self.machine.run, "systemctl stop prometheus")
-        self.open("guides/monitoring.md")
+        self.open("guides/operation.md", "Monitoring")
         self.edit("# /etc/prometheus/prometheus.yml\nglobal: {scrape_interval: 1s}")
         self.follow(3)
         for metric in ("leasehold_cache_entries", "etcd_server_has_leader"):

@@ -61,7 +61,7 @@ import Testing
   @Test("Unknown files are a fault unless they are few, or are adopted")
   func doctor() {
     let unknown = findings(.folder)
-    #expect(unknown.map(\.text) == ["/srv/\"c\": 350 files (3.3 MiB), 1 known at the last scan, 1m ago"])
+    #expect(unknown.map(\.text) == ["/srv/\"c\": 350 files (3.3 MiB), 1 known at the last rescan, 1m ago"])
     #expect(unknown.map(\.mark) == [.fault] && unknown[0].remedy?.contains("--adopt-every") == true)
     #expect(findings(.folder) { $0.known = 340 }.map(\.mark) == [.note])
     #expect(findings(.folder) { $0.known = 350 }.map(\.mark) == [.well])

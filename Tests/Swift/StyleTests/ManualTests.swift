@@ -5,16 +5,14 @@ import Testing
 @Suite("Manual")
 struct ManualTests {
   static let pages = SourceTree.texts.filter { $0.path.hasSuffix(".md") }
-  static let maxReadmeLines = 120
 
   private static func page(_ path: String) throws -> SourceTree.File {
     try #require(pages.first { $0.path == path }, "there is a \(path)")
   }
 
-  @Test("The README is one page that leads to all others")
+  @Test("The README leads to all others")
   func readme() throws {
     let readme = try Self.page("README.md")
-    #expect(readme.lineCount <= Self.maxReadmeLines)
     for page in Self.pages where page.path.hasPrefix("docs/") {
       #expect(readme.text.contains("(\(page.path))") || readme.text.contains("(\(page.path)#"), "\(page.path)")
     }

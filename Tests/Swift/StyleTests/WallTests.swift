@@ -73,9 +73,8 @@ struct WallTests {
     let targets = Self.reached(from: "leasehold-lite")
     #expect(
       targets == [
-        "CommandSupport", "FolderCleaner", "FolderCommands", "FolderCore", "FolderIO", "Primitives", "SystemCalls",
-        "TextFormats",
-        "ToolProfiles",
+        "CommandSupport", "EngineAPI", "FolderCleaner", "FolderCommands", "FolderCore", "FolderIO", "Primitives",
+        "SystemCalls", "TextFormats", "ToolProfiles",
       ])
     let lines = targets.flatMap { Self.sources[$0, default: []] }.flatMap {
       $0.lines.filter { $0.hasPrefix("import ") }

@@ -41,7 +41,7 @@ struct BucketComparison {
         if let census { try await index.answer(to: .census(census)) }
       } catch {
         if "\(error)" != complaint, !Task.isCancelled {
-          report("the scan of the bucket has to wait: \(error)")
+          report("the rescan of the bucket has to wait: \(error)")
         }
         complaint = "\(error)"
       }

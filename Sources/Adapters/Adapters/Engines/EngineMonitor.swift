@@ -29,6 +29,8 @@ final class EngineMonitor {
   private static let roundMilliseconds: Int64 = 200
   /// The pause after the lists were read, as a multiple of the time that it took.
   private static let restShare: Int64 = 4
+  /// Holds end in batches, so each may last longer by this part.
+  private static let holdShare: Int64 = 10
   private static let rescanMilliseconds: ClosedRange<Int64> = 1_000...3_600_000
   /// The sidecar forgets a census that is not repeated in time.
   private static let censusMilliseconds = DiskBook.freshMilliseconds / 2
@@ -162,7 +164,17 @@ final class EngineMonitor {
       ledger.hearsMounts = !client.isPodman
     } catch { throw .engine(error) }
     ledger.beginHearing(at: now)
-    try compare(with: stored)
+    try compare(with: stored.isEmpty ? try adopt() : stored)
+  }
+
+  /// Gives the images their leases from the list alone, because reading their layers takes a call for each. The comparison that
+  /// follows finds the bases and corrects the sizes, before anything can expire. Returns the new entries.
+  private func adopt() throws(Failure) -> [FolderAnswer.Entry] {
+    let images = try ask { try $0.images() }
+    ledger.reconcile(with: [:])
+    ledger.take([], images: images, at: wallMilliseconds())
+    try sendNews()
+    return ledger.entries.map { FolderAnswer.Entry(Bytes($0.key), isLive: true, sizeBytes: $0.value.sizeBytes) }
   }
 
   private func disconnect() {
@@ -307,7 +319,8 @@ final class EngineMonitor {
       }
       stuckKeys = Set(stuck)
       markedRevision = revision
-      marksDueAt = obstacles.values.compactMap(\.endMilliseconds).min() ?? .max
+      let soonest = wallMilliseconds() + ledger.settings.holdMilliseconds / Self.holdShare
+      marksDueAt = max(soonest, obstacles.values.compactMap(\.endMilliseconds).min() ?? .max)
     }
     let isMeasured = mayEvictForSpace && isHearing
     host.link.usage.withLock { $0.isMeasured = isMeasured }

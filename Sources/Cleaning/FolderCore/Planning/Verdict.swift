@@ -51,7 +51,7 @@ package enum KeepReason: Hashable, Sendable {
     case .readsLeaveNoTrace:
       (
         "reading it leaves no trace: it is in a lower layer of an overlay, or has `chattr +A`", .note,
-        "--ignore-atime goes by the last write, and `leasehold watch` sees every use"
+        "--ignore-times goes by the last write, and `leasehold watch` sees every use"
       )
     case .opened: ("it was used a moment ago", nil, "")
     case .written: ("it was written after its last reported use", nil, "")
@@ -108,7 +108,7 @@ package enum KeepReason: Hashable, Sendable {
       ("it holds a folder such as .ssh or .config", .note, "if these are disposable, set delete-checkouts=true")
     case .irreplaceable(let reason): (reason, .well, "")
     case .holdsCache: ("it holds the cache of a known tool", .note, "clean that cache by its own path")
-    case .needsConsent: ("only its tool's profile makes it deletable", .note, "set tools=on to let it go")
+    case .needsConsent: ("earlier versions have kept this path", .note, "set tools=on to delete it")
     case .notAUnit(let tool, nil): ("the profile of \(tool) does not name it as an entry", .well, "")
     case .notAUnit(let tool, let cleaner?): ("it is left to \(tool) itself", .note, "if it grows large, use \(cleaner)")
     case .partOutside(let tool):

@@ -18,7 +18,7 @@ struct FolderStatus {
   private let report: (String) -> Void
   private var census: FolderCensus
   private var sent: (census: FolderCensus, at: Int64)?
-  /// How many entries only their times have kept: at the last scan, and among the recent evictions.
+  /// How many entries only their times have kept: at the last rescan, and among the recent evictions.
   private var scanned: (all: Int64, touched: Int64) = (0, 0)
   private var verdicts: (all: Int64, touched: Int64) = (0, 0)
   private var tools: [Notice] = []

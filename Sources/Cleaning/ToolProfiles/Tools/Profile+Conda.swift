@@ -5,7 +5,7 @@ extension Profile {
       "$CONDA_PKGS_DIRS", "$MAMBA_ROOT_PREFIX", "~/.conda", "$XDG_DATA_HOME/mamba", "~/micromamba", "~/miniforge3",
       "~/miniconda3", "~/anaconda3", "~/mambaforge",
     ],
-    // The folders of `pkgs_dirs` usually follow as a list. Items of other lists are no paths, or have no signs of a cache.
+    // The folders of `pkgs_dirs` usually follow as a list. Items of other lists are not paths, or lack the signs of a cache.
     placeSettings: ["pkgs_dirs", "-"].map {
       PlaceSetting(
         files: ["$CONDARC", "~/.condarc", "~/.conda/.condarc", "$XDG_CONFIG_HOME/conda/.condarc", "~/.mambarc"], key: $0

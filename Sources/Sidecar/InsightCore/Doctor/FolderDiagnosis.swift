@@ -45,7 +45,7 @@ struct FolderDiagnosis {
     text += Figures.count(folder.entries, thing)
     text += " (\(Figures.bytes(folder.bytes))), \(Figures.count(folder.known)) known"
     if folder.adopts, unknown > 0 { text += ", \(Figures.count(unknown)) adopted" }
-    text += " at the last scan, \(ago(compared))"
+    text += " at the last rescan, \(ago(compared))"
     if folder.absent > 0 {
       text += "; \(Figures.count(folder.absent, "entry")) without a file" + (folder.adopts ? ", now forgotten" : "")
     }
@@ -68,7 +68,7 @@ struct FolderDiagnosis {
         .note, cache.name, .sweeps,
         "\(folder.root): most entries (\(Figures.count(folder.keptByTimes))) were kept only by their access or change times",
         remedy:
-          "if a backup, a scanner or chown has set these, nothing will ever go: set ignore-times=true (for a janitor: "
+          "if a backup, a scanner or chown has set these, nothing will ever expire: set ignore-times=true (for a janitor: "
           + "--ignore-times)")
     }
     return folder.sweptAtMilliseconds.map { time in

@@ -63,7 +63,7 @@ extension APITable {
       examples: [.init(target: "/v1/services", body: "", status: 200)]),
     APIOperation(
       "DELETE", "/v1/services/{service}/{id}", "Ends an instance of a service at once.",
-      [.empty(204, "It is not registered any more."), bad] + store,
+      [.empty(204, "The instance is no longer registered."), bad] + store,
       examples: [.init(target: "/v1/services/master/m1", body: "", status: 204)]),
   ]
 

@@ -1,0 +1,105 @@
+import EtcdAPI
+import EtcdCoding
+import FoundationEssentials
+import Keyspace
+import NIOCore
+import Primitives
+import SwiftProtobuf
+
+// The protobuf work of one request, by `EtcdCoding` and by the generated messages. The generated side is measured without the
+// conversion of its request into the keyspace's types, so the saving is a lower bound.
+
+private let header = AnswerHeader(clusterID: 1 << 60, memberID: 1 << 61, revision: 1_000_000, term: 2)
+
+private func generatedHeader() -> Etcdserverpb_ResponseHeader {
+  .with {
+    $0.clusterID = header.clusterID
+    $0.memberID = header.memberID
+    $0.revision = header.revision
+    $0.raftTerm = header.term
+  }
+}
+
+private func wire(_ message: some Message) -> ByteBuffer {
+  do { return ByteBuffer(bytes: try message.serializedBytes() as [UInt8]) } catch { preconditionFailure("\(error)") }
+}
+
+private func decoded<Decoded: Message>(_ type: Decoded.Type, from buffer: ByteBuffer) throws -> Decoded {
+  try Decoded(serializedBytes: [UInt8](buffer.readableBytesView))
+}
+
+private func put(_ number: Int) -> Etcdserverpb_PutRequest {
+  .with {
+    $0.key = Data(Workload.key(number).array)
+    $0.value = Data(Workload.value.array)
+  }
+}
+
+private func pair(
+  _ name: String, _ request: some Message, repeats: Int = 20_000,
+  byHand: @escaping @Sendable (ByteBuffer) throws -> ByteBuffer,
+  generated: @escaping @Sendable (ByteBuffer) throws -> ByteBuffer
+) -> [MicroBenchmark] {
+  let bytes = wire(request)
+  return [("by hand", byHand), ("generated", generated)].map { way, answer in
+    MicroBenchmark(name: "protobuf: \(name), \(way)", operations: repeats) {
+      { _ in
+        for _ in 0..<repeats {
+          do { consume(try answer(bytes)) } catch { preconditionFailure("\(error)") }
+        }
+      }
+    }
+  }
+}
+
+private func ranges(of count: Int) -> [MicroBenchmark] {
+  let records = Workload.keys(0..<count).map {
+    KeyRecord(key: $0, value: Workload.value, createRevision: 5, modRevision: 7, version: 2)
+  }
+  let result = RangeResult(records: records, count: Int64(count), more: false, revision: header.revision)
+  let request = Etcdserverpb_RangeRequest.with { $0.key = put(0).key }
+  return pair("a range of \(count)", request, repeats: 20_000 / count) {
+    consume(try RangeCall(wire: $0))
+    return RangeAnswer(header: header, result: result).wireBuffer
+  } generated: {
+    consume(try decoded(Etcdserverpb_RangeRequest.self, from: $0))
+    var answer = Etcdserverpb_RangeResponse()
+    answer.header = generatedHeader()
+    answer.count = result.count
+    for record in records {
+      var field = Mvccpb_KeyValue()
+      field.key = Data(record.key.array)
+      field.value = Data(record.value.array)
+      field.createRevision = record.createRevision
+      field.modRevision = record.modRevision
+      field.version = record.version
+      answer.kvs.append(field)
+    }
+    return wire(answer)
+  }
+}
+
+private func puts() -> [MicroBenchmark] {
+  pair("a put", put(0)) {
+    consume(try PutRequest(wire: $0))
+    return PutAnswer(header: header, previous: nil).wireBuffer
+  } generated: {
+    consume(try decoded(Etcdserverpb_PutRequest.self, from: $0))
+    return wire(Etcdserverpb_PutResponse.with { $0.header = generatedHeader() })
+  }
+}
+
+/// Only the request.
+private func transactions() -> [MicroBenchmark] {
+  var request = Etcdserverpb_TxnRequest()
+  request.success = (0..<10).map { number in .with { $0.requestPut = put(number) } }
+  return pair("the request of a txn of 10 puts", request) {
+    consume(try TransactionCall(wire: $0))
+    return $0
+  } generated: {
+    consume(try decoded(Etcdserverpb_TxnRequest.self, from: $0))
+    return $0
+  }
+}
+
+let codingBenchmarks = ranges(of: 1) + ranges(of: 100) + puts() + transactions()
