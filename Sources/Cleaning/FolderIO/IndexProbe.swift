@@ -65,7 +65,8 @@ struct IndexProbe {
     return names().lazy.flatMap(forms).contains { leasehold_contains(content, content.count, $0, $0.count) != 0 }
   }
 
-  /// The names of some files and of folders with a digest, without their extensions.
+  /// The names of some files and of folders with a digest, without their extensions. A name such as `app-1.0.jar`, of which
+  /// too little would be left, is taken whole.
   private func names(skipping skipped: FolderPath?, where isWanted: ([UInt8]) -> Bool) -> [[UInt8]] {
     var names: [[UInt8]] = []
     var open = [folder]
@@ -80,8 +81,9 @@ struct IndexProbe {
         }
         guard names.count < limit else { return }
         let stem = Array(name.nameBytes.prefix { $0 != UInt8(ascii: ".") })
-        let isTelling = stem.count >= Self.minNameBytes && (!isFolder || FolderSample.isDigest(stem))
-        if isTelling, isWanted(stem) { names.append(stem) }
+        let sought = stem.count >= Self.minNameBytes ? stem : Array(name.nameBytes)
+        let isTelling = sought.count >= Self.minNameBytes && (!isFolder || FolderSample.isDigest(stem))
+        if isTelling, isWanted(stem) { names.append(sought) }
       }
     }
     return names

@@ -83,6 +83,13 @@ class NamedFolders(Once):
         self.assertIn("kept", self.clean("--", "cat", self.root / files[0]))
         self.assertEqual(files, self.present(files))
 
+    def test_an_index_keeps_a_file_that_has_a_short_name_before_its_version(self):
+        files = self.write(["org/own/1.0/own-1.0.jar", "org/own/1.0/local.repositories"], age=OLD)
+        (self.root / files[1]).write_text("own-1.0.jar>=\n")
+        blobs = self.write(names("blob", 20), age=OLD)
+        self.clean("--max-size", "0", check=False)
+        self.assertEqual(files, self.present(files + blobs))
+
     def test_watch_follows_a_folder_that_becomes_a_store_and_one_that_ceases_to_look_like_sources(self):
         script = self.write(["cleanup.sh"])
         self.watch()
