@@ -240,10 +240,12 @@ package final class Sidecar: Sendable {
   /// Whether the cache's blobs are kept in more than one place. Janitors that are away are known only by their names.
   private func hasSeveralPlaces(_ cache: SidecarCache, with janitor: String?) -> Bool {
     let roots = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report.root)
-    let named = hub.directory.waiters(for: .max, cache: cache.name).union(janitor.map { [$0] } ?? []).count {
-      $0.hasPrefix("janitor-") && !$0.hasSuffix("-dry-run")
-    }
-    return cache.policy.scope == .node || Set(roots).count > 1 || named > 1
+    var owners = hub.directory.waiters(for: .max, cache: cache.name).filter { !$0.hasSuffix("-dry-run") }
+    if let janitor { owners.insert(janitor) }
+    // Among several machines, any subscriber may be a cache server that has blobs of its own.
+    let isOnSeveralMachines = janitor != nil || hearing.hasAttachedSidecars(of: cache.name)
+    let places = owners.count { isOnSeveralMachines || $0.hasPrefix("janitor-") }
+    return cache.policy.scope == .node || Set(roots).count > 1 || places > 1
   }
 
   /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,

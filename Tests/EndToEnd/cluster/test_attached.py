@@ -190,6 +190,30 @@ class Roots(Attached):
         wait_until(lambda: self.state("both") is None, "the end of the eviction")
         self.assertEqual(["only-a", "only-b"], sorted(path.name for path in self.space.path.glob("root-*/[!.]*")))
 
+    def test_a_new_root_does_not_take_the_blobs_of_a_cache_server_on_another_machine_for_gone(self):
+        self.fleet.attach("a")
+        self.fleet.subscribe("a", "sub server")
+        for key in ("first", "second"):
+            self.hit("a", key)
+        root = self.space / "root-b"
+        root.mkdir()
+        (root / "only-b").write_text("b")
+        self.fleet.attach("b", "--cache", f"c:root={root}")
+        wait_until(lambda: "2 entries without a file" in self.fleet.doctor("b"), lambda: self.fleet.doctor("b"))
+        self.assertEqual(["live"] * 3, [self.state(key) for key in ("first", "second", "only-b")])
+
+    def test_why_does_not_name_a_subscriber_that_came_after_the_eviction(self):
+        self.fleet.attach("a")
+        lines, _ = self.fleet.subscribe("a", "sub server")
+        self.hit("a", "first")
+        self.fleet.call("a", "DELETE", "/v1/caches/c/entries/first")
+        lines.send(f"ack {lines.expect('evict', key='first')['seq']}")
+        lines.expect("ok", op="ack")
+        self.fleet.subscribe("a", "sub latecomer from=now")
+        story = "\n".join(self.fleet.call("a", "GET", "/v1/caches/c/why/first")[1]["text"])
+        self.assertIn("server acknowledged", story)
+        self.assertNotIn("latecomer", story)
+
 
 class Rights(Attached):
     def etcdctl(self, holder, *arguments):

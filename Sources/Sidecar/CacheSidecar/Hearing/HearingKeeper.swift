@@ -107,6 +107,11 @@ package final class HearingKeeper: HookEars {
   /// The wall time up to which this sidecar's last process certainly ran; nil unless downtime counts.
   package func downSince(of cache: String) -> Int64? { states.withLock { $0[cache]?.downSince } }
 
+  /// Whether an attached sidecar reports the use of this cache, even one that is away.
+  func hasAttachedSidecars(of cache: String) -> Bool {
+    states.withLock { $0[cache]?.hearing.records.keys.contains(where: AttachedHearing.isAttached) ?? false }
+  }
+
   package func ears(of cache: String) -> [String: HookEar] { states.withLock { $0[cache]?.ears ?? [:] } }
 
   /// The faults that keep this sidecar's hooks from receiving the cache's hits.

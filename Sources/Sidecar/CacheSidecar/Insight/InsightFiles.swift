@@ -176,6 +176,7 @@ final class InsightFiles: Sendable {
     }
     var search = ChronicleSearch(key, oldestSeconds: oldest)
     await file.read(through: last) { search.add($0) }
+    for (name, record) in roster.directory.records { search.noteStart(record.start, of: name) }
     return search
   }
 }

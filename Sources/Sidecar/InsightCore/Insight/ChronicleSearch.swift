@@ -44,6 +44,11 @@ package struct ChronicleSearch: Sendable {
     }
   }
 
+  /// A subscriber that began at `start` has passed every earlier eviction without getting it.
+  package mutating func noteStart(_ start: UInt64, of subscriber: String) {
+    if let eviction, start > eviction.sequence { acknowledgements[subscriber] = nil }
+  }
+
   private mutating func take(_ record: ChronicleRecord, epoch: UInt32) {
     records.append(record)
     if records.count > Self.maxRecords { records.removeFirst() }
