@@ -34,7 +34,9 @@ package struct ChildProcess {
   /// A pipe whose ends are not inherited by child processes.
   package static func pipe() throws(CommandFailure) -> (read: Int32, write: Int32) {
     var ends: [Int32] = [-1, -1]
-    guard Glibc.pipe(&ends) == 0 else { throw CommandFailure("no pipe: \(String(cString: strerror(errno)))") }
+    guard Glibc.pipe(&ends) == 0 else {
+      throw CommandFailure("cannot create a pipe: \(String(cString: strerror(errno)))")
+    }
     for end in ends { _ = fcntl(end, F_SETFD, FD_CLOEXEC) }
     return (ends[0], ends[1])
   }

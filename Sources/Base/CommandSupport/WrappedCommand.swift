@@ -72,7 +72,7 @@ package struct WrappedCommand {
     var status: Int32 = 0
     while case let ended = waitpid(id, &status, WNOHANG), ended != id {
       guard ended == 0 else {
-        throw CommandFailure("the command's end is unknown: \(String(cString: strerror(errno)))")
+        throw CommandFailure("cannot get the command's exit status: \(String(cString: strerror(errno)))")
       }
       meanwhile()
       _ = Self.awaitBytes(on: ownSignals, milliseconds: Self.pollMilliseconds)

@@ -83,7 +83,11 @@ package struct CertificateAuthority: Sendable {
     // An authority that was made a moment ago for as many days ends a moment earlier.
     guard end < certificate.notAfter + Self.secondsPerDay else {
       throw .invalidValidity(
-        "a certificate for \(validDays) days would outlive its authority, which ends \(utcText(certificate.notAfter))")
+        """
+        a certificate for \(validDays) days would outlive its authority, which expires \
+        \(utcText(certificate.notAfter))
+        """
+      )
     }
     let key = try PrivateKey.generate()
     let builder = try CertificateBuilder(
@@ -185,8 +189,16 @@ package struct CertificateAuthority: Sendable {
     let isPlain = name.utf8.allSatisfy { $0 == UInt8(ascii: ".") || PeerName.isNameByte($0) }
     guard isPlain, !name.isEmpty, !name.hasPrefix("."), !name.hasPrefix("-") else {
       throw .invalidName(
-        name, reason: "it also names the files: letters, digits, '.', '-' and '_' only, not '.' or '-' first")
+        name,
+        reason:
+          """
+          it is also used as a file name, so it may contain only letters, digits, '.', '-' and '_', and must not \
+          start with '.' or '-'
+          """
+      )
     }
-    guard name != "ca" else { throw .invalidName(name, reason: "its files would be the authority's own") }
+    guard name != "ca" else {
+      throw .invalidName(name, reason: "its files would have the same names as the CA's own files")
+    }
   }
 }

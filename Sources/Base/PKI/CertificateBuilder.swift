@@ -11,7 +11,7 @@ struct CertificateBuilder {
   ///   - notBefore, notAfter: seconds since 1970.
   init(commonName: String, key: PrivateKey, notBefore: Int64, notAfter: Int64) throws(PKIError) {
     guard (1...64).contains(commonName.utf8.count) else {
-      throw .invalidName(commonName, reason: "a common name has 1 to 64 bytes")
+      throw .invalidName(commonName, reason: "a common name must be 1 to 64 bytes long")
     }
     guard commonName.unicodeScalars.allSatisfy({ $0.value >= 0x20 && $0.value != 0x7f }) else {
       throw .invalidName(commonName, reason: "it contains control characters")

@@ -72,7 +72,7 @@ package struct CertificateDescription: Hashable, Sendable {
     let seconds = notAfter - now
     if seconds < 0 { return "expired" }
     let days = seconds / CertificateAuthority.secondsPerDay
-    return days == 0 ? "ends within a day" : days == 1 ? "1 day left" : "\(days) days left"
+    return days == 0 ? "expires within a day" : days == 1 ? "1 day left" : "\(days) days left"
   }
 }
 

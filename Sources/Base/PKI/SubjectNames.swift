@@ -23,7 +23,7 @@ package enum PeerName: Hashable, Sendable, CustomStringConvertible {
   /// most 253. `*` is only accepted as the whole first label, and only with `allowsWildcard`.
   static func checkDNS(_ name: String, allowsWildcard: Bool) -> String? {
     let labels = name.split(separator: ".", omittingEmptySubsequences: false)
-    guard !name.isEmpty, name.utf8.count <= 253 else { return "a DNS name has 1 to 253 bytes" }
+    guard !name.isEmpty, name.utf8.count <= 253 else { return "a DNS name must be 1 to 253 bytes long" }
     for (order, label) in labels.enumerated() {
       if allowsWildcard, order == 0, label == "*", labels.count > 2 { continue }
       guard (1...63).contains(label.utf8.count), label.first != "-", label.last != "-",

@@ -69,7 +69,7 @@ extension NodeSettings {
   package func checkFirstStart(addresses: (String) -> [String] = { _ in [] }) throws(SettingsError) {
     if let search = cluster.search {
       throw SettingsError(
-        "\(search) is not offered, and without it this member would form a cluster by itself: name the first members "
+        "\(search) is not offered, and without it this member would form a cluster by itself: list the initial members "
           + "with --initial-cluster, such as a=http://a:2380,b=http://b:2380")
     }
     try cluster.initial.check(

@@ -31,18 +31,20 @@ extension NodeSettings.TLSChoices {
     let names = values.parts("cipher-suites")
     guard !names.isEmpty else { return }
     guard minimum == .tls12 else {
-      throw SettingsError("--cipher-suites cannot be given when TLS 1.3 alone is spoken: its suites cannot be chosen")
+      throw SettingsError(
+        "--cipher-suites cannot be given when only TLS 1.3 is allowed: the suites of TLS 1.3 are not configurable")
     }
     var suites: [String] = []
     for name in names where !Self.suitesOfTLS13.contains(name) {
       guard let suite = Self.suites[name] else {
         let known = Self.suites.keys.sorted().joined(separator: ", ")
-        throw SettingsError("--cipher-suites: unexpected TLS cipher suite '\(name)'; there are \(known)")
+        throw SettingsError("--cipher-suites: unexpected TLS cipher suite '\(name)'; the supported suites are \(known)")
       }
       suites.append(suite)
     }
     guard !suites.isEmpty else {
-      throw SettingsError("--cipher-suites names none of TLS 1.2; --tls-min-version TLS1.3 switches that off")
+      throw SettingsError(
+        "--cipher-suites names none of TLS 1.2's suites; to disable TLS 1.2, use --tls-min-version TLS1.3")
     }
     cipherSuites = suites
   }

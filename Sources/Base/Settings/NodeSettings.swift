@@ -129,7 +129,11 @@ package struct NodeSettings: Sendable {
     let bytes = values.integer("max-request-bytes")
     guard bytes <= Limits.maxConfiguredRequestBytes else {
       throw SettingsError(
-        "--max-request-bytes \(bytes) is more than \(Limits.maxConfiguredRequestBytes), the most that the log takes")
+        """
+        --max-request-bytes \(bytes) is more than \(Limits.maxConfiguredRequestBytes), the largest request that the \
+        write-ahead log can store
+        """
+      )
     }
     return Int(bytes)
   }

@@ -12,7 +12,9 @@ extension SettingDefinition {
   private static let member: [SettingDefinition] = [
     .init("name", .text, standard: "default", "Human-readable name for this member."),
     .init("data-dir", .text, "Path to the data directory (default: NAME.etcd)."),
-    .init("wal-dir", .text, "Folder of the write-ahead log, for a disk of its own (default: in the data directory)."),
+    .init(
+      "wal-dir", .text,
+      "Folder of the write-ahead log, if you want the log on a separate disk (default: in the data directory)."),
     .init(
       "listen-client-urls", .urls, standard: "http://localhost:2379", "URLs to listen on for client traffic."),
     .init(
@@ -21,15 +23,28 @@ extension SettingDefinition {
     ),
     .init(
       "listen-client-http-urls", .urls,
-      "URLs that serve HTTP only: health, metrics, version and the JSON gateway. When set, listen-client-urls serves gRPC only."
+      """
+      URLs that serve HTTP only: health, metrics, version and the JSON gateway. When this is set, the URLs of \
+      --listen-client-urls serve gRPC only.
+      """
     ),
     .init(
       "listen-peer-urls", .urls, standard: "http://localhost:2380",
-      "URLs to listen on for peer traffic. Without this and initial-cluster, the member does not listen."),
+      """
+      URLs to listen on for peer traffic. If neither this flag nor --initial-cluster is given, the member does not \
+      listen for peers.
+      """
+    ),
     .init(
       "initial-advertise-peer-urls", .urls, standard: "http://localhost:2380",
       "This member's peer URLs, as the other members reach them."),
-    .init("listen-metrics-urls", .urls, "URLs for /metrics, /sidecar/metrics, health checks and a page; no clients."),
+    .init(
+      "listen-metrics-urls", .urls,
+      """
+      Additional URLs that serve only /metrics, /sidecar/metrics, the health checks and a web page, but no client \
+      requests.
+      """
+    ),
     .init(
       "metrics", .text, standard: "basic", "'extensive' adds histograms of how long gRPC calls take (basic, extensive)."
     ),
@@ -54,23 +69,33 @@ extension SettingDefinition {
       "Start a new one-member cluster from this member's data, when the quorum is lost for good."),
     .init(
       "snapshot-count", .integer, standard: "100000",
-      "Applied log entries kept for slow members, in at most 64 MiB. A member that is further behind receives a snapshot."
+      """
+      Number of applied log entries to keep so that slow members can catch up, limited to 64 MiB in total. A member \
+      that is further behind receives a snapshot.
+      """
     ),
     .init("heartbeat-interval", .milliseconds, standard: "100", "Heartbeat interval in milliseconds."),
     .init("election-timeout", .milliseconds, standard: "1000", "Election timeout in milliseconds."),
     .init(
       "quota-backend-bytes", .signedInteger, standard: "0",
-      "Limit for the bytes of keys, values and leases: 0 means 2 GiB, a negative number no limit. The file size does not "
-        + "count, so deletion and compaction make room without a defragmentation."),
+      "Limit for the bytes of keys, values and leases: 0 means 2 GiB, and a negative number means no limit. The "
+        + "limit does not apply to the file size, so deletion and compaction make room without a defragmentation."),
     .init(
       "quota-alarm-manual", .flag,
-      "Keep the NOSPACE alarm until it is disarmed, as etcd does. Otherwise it clears below 90 % of the quota."),
+      """
+      Keep the NOSPACE alarm until it is disarmed, as etcd does. Otherwise the alarm clears when usage falls below 90 \
+      % of the quota.
+      """
+    ),
     .init(
       "auto-compaction-mode", .text, standard: "periodic",
-      "What auto-compaction-retention counts: 'periodic' (a duration) or 'revision' (a number of revisions)."),
+      "How to interpret --auto-compaction-retention: 'periodic' (a duration) or 'revision' (a number of revisions)."),
     .init(
       "auto-compaction-retention", .text, standard: "0",
-      "How much history to keep: a duration or a number of hours, or a number of revisions in the mode 'revision'. 0 keeps all."
+      """
+      How much history to keep: a duration or a number of hours, or a number of revisions in the mode 'revision'. 0 \
+      keeps all history.
+      """
     ),
     .init("max-txn-ops", .integer, standard: "128", "Maximum number of operations in a transaction."),
     .init("max-request-bytes", .integer, standard: "1572864", "Largest client request in bytes, at most 16777216."),
@@ -79,7 +104,7 @@ extension SettingDefinition {
       "How often an idle watch with progress_notify receives a progress message."),
     .init(
       "experimental-watch-progress-notify-interval", .duration,
-      "Name of watch-progress-notify-interval in etcd 3.4 and 3.5."),
+      "Alias of --watch-progress-notify-interval, as etcd 3.4 and 3.5 call it."),
     .init(
       "grpc-keepalive-min-time", .duration, standard: "5s", "Minimum time between two pings of a client."),
     .init(
@@ -98,13 +123,16 @@ extension SettingDefinition {
 
   /// For every command that runs as a service.
   static let logging: [SettingDefinition] = [
-    .init("log-level", .text, standard: "info", "debug, info, warn, error, panic, fatal."),
+    .init(
+      "log-level", .text, standard: "info", "Lowest level that is logged: debug, info, warn, error, panic or fatal."),
     .init(
       "log-outputs", .list, standard: "default",
-      "Where log lines go, separated by commas: default or stderr, stdout, or paths of files to append to."),
-    .init("log-format", .text, standard: "console", "console, or json with the field names of etcd's log."),
+      "Comma-separated list of log destinations: default or stderr, stdout, or paths of files to append to."),
+    .init(
+      "log-format", .text, standard: "console",
+      "Format of the log: console, or json with the same field names as etcd's log."),
     .init("logger", .text, standard: "zap", "Accepts zap, etcd's only logger."),
-    .init("log-output", .list, "Name of log-outputs in etcd 3.3 and 3.4."),
+    .init("log-output", .list, "Alias of --log-outputs, as etcd 3.3 and 3.4 call it."),
     .init("debug", .flag, "Older name of --log-level=debug, in etcd 3.3 and 3.4."),
   ]
 
@@ -113,7 +141,7 @@ extension SettingDefinition {
     .init(
       "crl-check", .text, standard: "strict",
       "'strict': a certificate must be covered by a current revocation list of its issuer. 'listed', as in etcd: only "
-        + "certificates on the list are refused, and an expired list still counts."),
+        + "certificates on the list are refused, and an expired list is still used."),
     .init(
       "tls-min-version", .text, standard: "TLS1.2", "Oldest TLS version accepted on every port: TLS1.2 or TLS1.3."),
     .init("tls-max-version", .text, "Newest TLS version accepted: TLS1.2 or TLS1.3 (default: TLS1.3)."),
@@ -131,7 +159,7 @@ extension SettingDefinition {
     .init("auth-token-ttl", .integer, standard: "300", "Seconds after which an unused simple token expires."),
     .init(
       "bcrypt-cost", .integer, standard: "10",
-      "Cost of hashing a password, 4 to 31; each step doubles it."),
+      "The bcrypt cost of hashing a password, from 4 to 31. Each step doubles the time that hashing takes."),
   ]
 
   private static let clientTLS: [SettingDefinition] = [
@@ -156,7 +184,7 @@ extension SettingDefinition {
     .init(
       "peer-client-cert-file", .text,
       "Certificate for connections to other members (default: peer-cert-file)."),
-    .init("peer-client-key-file", .text, "Key of that certificate (PEM)."),
+    .init("peer-client-key-file", .text, "Key of the certificate in --peer-client-cert-file (PEM)."),
     .init("peer-client-cert-auth", .flag, "Require certificates from connecting members."),
     .init("peer-trusted-ca-file", .text, "CA bundle that member certificates must chain to (PEM)."),
     .init("peer-crl-file", .text, "Revocation list for member certificates (PEM)."),
@@ -173,7 +201,7 @@ extension SettingDefinition {
       "Accept members whose certificate does not list their address."),
     .init(
       "experimental-peer-skip-client-san-verification", .flag,
-      "Name of peer-skip-client-san-verification in etcd 3.4 and 3.5."),
+      "Alias of --peer-skip-client-san-verification, as etcd 3.4 and 3.5 call it."),
   ]
 
   static let sidecar: [SettingDefinition] = [
@@ -186,60 +214,77 @@ extension SettingDefinition {
     .init("sidecar-tail", .repeated, "Access log to follow for hits: CACHE=PATH (repeatable)."),
     .init(
       "sidecar-strip", .repeated,
-      "URL prefix to remove from logged paths; the rest is the key. PATH for every cache or CACHE=PATH (repeatable, default /)."
+      """
+      URL prefix to remove from logged paths; the rest of the path is the key. Give PATH for all caches, or \
+      CACHE=PATH for one cache (repeatable, default /).
+      """
     ),
     .init(
       "sidecar-cancel-prefix", .text, standard: "/pipelines/cancel/",
-      "Putting the key PREFIX/ID sends pipeline-cancel for that ID to the event stream."),
+      """
+      A key prefix. When a client writes the key PREFIX/ID, the sidecar sends a pipeline-cancel event for that ID to \
+      the event stream.
+      """
+    ),
     .init(
       "sidecar-format", .repeated,
-      "Format of log lines: FORMAT for every cache or CACHE=FORMAT (repeatable). auto, leasehold, combined, varnishncsa, "
-        + "squid, haproxy, bazel-remote, json, or a pattern such as '{method} {status} {size} {uri}' (default auto)."),
+      "Format of access-log lines: FORMAT for all caches, or CACHE=FORMAT for one cache (repeatable). FORMAT is "
+        + "auto, leasehold, combined, varnishncsa, squid, haproxy, bazel-remote, json, or a pattern such as "
+        + "'{method} {status} {size} {uri}' (default auto)."),
     .init(
       "sidecar-content", .repeated,
       "Where the files of a cache with refs=bazel or refs=nix can be read: CACHE=FOLDER, CACHE=http://HOST:PORT/PATH/ or "
         + "CACHE=https://USER:PASSWORD@HOST:PORT/PATH/?cacert=FILE, where credentials and CA bundle are optional (repeatable)."
     ),
     .init("sidecar-cert-file", .text, "Certificate of the sidecar's API on TCP (PEM, chain)."),
-    .init("sidecar-key-file", .text, "Key of that certificate (PEM)."),
+    .init("sidecar-key-file", .text, "Key of the certificate in --sidecar-cert-file (PEM)."),
     .init("sidecar-trusted-ca-file", .text, "CA bundle that certificates of the API's clients must chain to (PEM)."),
-    .init("sidecar-crl-file", .text, "Revocation list for them (PEM)."),
+    .init("sidecar-crl-file", .text, "Revocation list for the certificates of the API's clients (PEM)."),
     .init(
       "sidecar-token-file", .text,
-      "Bearer tokens that open the API on TCP, one a line. Beside client certificates: one of the two will do."),
+      """
+      File of bearer tokens, one per line, that give access to the API on TCP. If client certificates are configured \
+      too, a client needs either a token or a certificate.
+      """
+    ),
     .init(
       "sidecar-cors", .text,
-      "Origins whose web pages may use the API on TCP, with commas, in addition to pages of this machine; * allows all."
+      """
+      Comma-separated list of origins whose web pages may use the API on TCP. Pages served from this machine are \
+      always allowed; * allows all origins.
+      """
     ),
     .init(
       "sidecar-host-whitelist", .text,
-      "Host names by which browsers may reach the API on TCP, with commas, in addition to localhost, addresses and this "
-        + "machine's name; * allows all."),
+      "Comma-separated list of host names by which browsers may reach the API on TCP. IP addresses, localhost and this "
+        + "machine's name are always allowed; * allows all names."),
     .init(
-      "sidecar-socket-mode", .text, standard: "0660", "Mode of the sidecar's Unix sockets: who may use them."),
+      "sidecar-socket-mode", .text, standard: "0660",
+      "File mode of the sidecar's Unix sockets, which decides who may connect."),
     .init(
       "sidecar-share", .repeated,
-      "Address of the sidecar that has another share of the caches' keys: 2/8=https://host:port, host:port or unix:/path "
+      "When the caches' keys are divided into shares, the address of the sidecar that serves another share. "
+        + "Write SHARE=ADDRESS, such as 2/8=https://host:port; the address may also be host:port or unix:/path "
         + "(repeatable)."),
     .init("sidecar-prefix", .text, standard: "/leasehold/", "Prefix of the sidecar's keys in the store."),
     .init(
       "sidecar-beat", .duration, standard: "30s",
-      "Interval of the sidecar's heartbeat for /v1/cluster and leasehold top."),
+      "How often the sidecar sends the heartbeat that /v1/cluster and `leasehold top` show."),
   ]
 
   private static let accepted: [SettingDefinition] =
     [
       ("enable-v2", SettingDefinition.Kind.flag, "there is no v2 API"),
       ("enable-pprof", .flag, "there is no Go runtime to profile"),
-      ("client-cert-file", .text, "the gateway needs no connection to this member"),
-      ("client-key-file", .text, "the gateway needs no connection to this member"),
-      ("initial-election-tick-advance", .flag, "the first election begins after its time-out"),
-      ("max-snapshots", .integer, "the state is one file"),
+      ("client-cert-file", .text, "the JSON gateway runs inside the member and needs no client certificate"),
+      ("client-key-file", .text, "the JSON gateway runs inside the member and needs no client certificate"),
+      ("initial-election-tick-advance", .flag, "the first election always waits for the election timeout"),
+      ("max-snapshots", .integer, "the data is stored in one state file, not in snapshot files"),
       ("max-wals", .integer, "log files are removed when they are no longer needed"),
-      ("enable-grpc-gateway", .flag, "the JSON gateway is always there"),
+      ("enable-grpc-gateway", .flag, "the JSON gateway is always enabled"),
       ("v2-deprecation", .text, "there is no v2 store"),
       ("socket-reuse-address", .flag, "listeners always reuse addresses"),
-      ("socket-reuse-port", .flag, "a port belongs to one process"),
+      ("socket-reuse-port", .flag, "ports are never shared between processes"),
       ("raft-read-timeout", .duration, "heartbeats detect members that do not answer"),
       ("raft-write-timeout", .duration, "heartbeats detect members that do not answer"),
       ("backend-batch-interval", .duration, "the state is committed continuously"),
@@ -256,19 +301,19 @@ extension SettingDefinition {
       ("proxy-dial-timeout", .integer, "there is no v2 proxy"),
       ("proxy-write-timeout", .integer, "there is no v2 proxy"),
       ("proxy-read-timeout", .integer, "there is no v2 proxy"),
-      ("experimental-max-learners", .integer, "one learner at a time"),
-      ("experimental-initial-corrupt-check", .flag, "members compare their states continuously"),
-      ("experimental-corrupt-check-time", .duration, "members compare their states continuously"),
-      ("experimental-compact-hash-check-enabled", .flag, "members compare their states continuously"),
-      ("experimental-compact-hash-check-time", .duration, "members compare their states continuously"),
-      ("experimental-enable-lease-checkpoint", .flag, "the remaining time of a lease is part of the state"),
-      ("experimental-enable-lease-checkpoint-persist", .flag, "the remaining time of a lease is part of the state"),
+      ("experimental-max-learners", .integer, "a cluster can have only one learner at a time"),
+      ("experimental-initial-corrupt-check", .flag, "members compare their data continuously"),
+      ("experimental-corrupt-check-time", .duration, "members compare their data continuously"),
+      ("experimental-compact-hash-check-enabled", .flag, "members compare their data continuously"),
+      ("experimental-compact-hash-check-time", .duration, "members compare their data continuously"),
+      ("experimental-enable-lease-checkpoint", .flag, "the remaining time of a lease is always stored"),
+      ("experimental-enable-lease-checkpoint-persist", .flag, "the remaining time of a lease is always stored"),
       ("experimental-enable-v2v3", .text, "there is no v2 API"),
       ("experimental-backend-bbolt-freelist-type", .text, "the state is not stored by bbolt"),
       ("experimental-compaction-sleep-interval", .duration, "compaction does not delay writes"),
-      ("experimental-downgrade-check-time", .duration, "all members speak one version"),
+      ("experimental-downgrade-check-time", .duration, "all members report the same etcd version"),
       ("experimental-stop-grpc-service-on-defrag", .flag, "requests are served during a defragmentation"),
-      ("experimental-warning-unary-request-duration", .duration, "durations are in the metrics"),
+      ("experimental-warning-unary-request-duration", .duration, "request durations are reported in the metrics"),
       ("experimental-enable-distributed-tracing", .flag, "there is no tracing"),
       ("experimental-distributed-tracing-address", .text, "there is no tracing"),
       ("experimental-distributed-tracing-service-name", .text, "there is no tracing"),
@@ -280,7 +325,7 @@ extension SettingDefinition {
       ("experimental-warning-apply-duration", .duration, "slow applies are counted in the metrics"),
       ("experimental-wait-cluster-ready-timeout", .duration, "a new member waits some seconds for a quorum"),
       ("experimental-snapshot-catchup-entries", .integer, "--snapshot-count says how many entries are kept"),
-      ("experimental-memory-mlock", .flag, "the state's file is mapped and read as needed"),
+      ("experimental-memory-mlock", .flag, "the state file is memory-mapped and read as needed"),
     ].map { SettingDefinition($0.0, $0.1, "", standing: .ignored(why: $0.2)) }
 
   private static let refused: [SettingDefinition] =

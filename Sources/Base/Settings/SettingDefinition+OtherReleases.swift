@@ -3,21 +3,24 @@ extension SettingDefinition {
   /// are settings of 3.5 without `experimental-`.
   static let otherReleases: [SettingDefinition] =
     [
-      ("log-package-levels", SettingDefinition.Kind.text, "one level counts for all parts: --log-level"),
-      ("next-cluster-version-compatible", .flag, "all members speak one version"),
+      ("log-package-levels", SettingDefinition.Kind.text, "--log-level sets one level for the whole program"),
+      ("next-cluster-version-compatible", .flag, "all members report the same etcd version"),
       ("log-rotation-config-json", .text, "log files are appended to: logrotate's copytruncate rotates them"),
-      ("feature-gates", .list, "what is offered is on, and has a setting of its own where it can be switched off"),
-      ("corrupt-check-time", .duration, "members compare their states continuously"),
-      ("compact-hash-check-time", .duration, "members compare their states continuously"),
+      (
+        "feature-gates", .list,
+        "all supported features are enabled, and a feature that can be disabled has its own setting"
+      ),
+      ("corrupt-check-time", .duration, "members compare their data continuously"),
+      ("compact-hash-check-time", .duration, "members compare their data continuously"),
       ("compaction-batch-limit", .integer, "compaction does not delay writes"),
       ("compaction-sleep-interval", .duration, "compaction does not delay writes"),
       ("warning-apply-duration", .duration, "slow applies are counted in the metrics"),
-      ("warning-unary-request-duration", .duration, "durations are in the metrics"),
-      ("max-learners", .integer, "one learner at a time"),
+      ("warning-unary-request-duration", .duration, "request durations are reported in the metrics"),
+      ("max-learners", .integer, "a cluster can have only one learner at a time"),
       ("snapshot-catchup-entries", .integer, "--snapshot-count says how many entries are kept"),
-      ("memory-mlock", .flag, "the state's file is mapped and read as needed"),
+      ("memory-mlock", .flag, "the state file is memory-mapped and read as needed"),
       ("bootstrap-defrag-threshold-megabytes", .integer, "space is reused without a defragmentation"),
-      ("downgrade-check-time", .duration, "all members speak one version"),
+      ("downgrade-check-time", .duration, "all members report the same etcd version"),
       ("listen-curve-preferences", .list, "the TLS library chooses the curves"),
       ("enable-distributed-tracing", .flag, "there is no tracing"),
       ("distributed-tracing-address", .text, "there is no tracing"),

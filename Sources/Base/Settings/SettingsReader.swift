@@ -48,7 +48,10 @@ package struct SettingsReader {
         settings.values[definition.name] = [try checked(value, definition, source: variable)]
         if isCacheName {
           settings.warnings.append(
-            "\(variable) names the cache '\(value)': it is served by the default policy; --cache \(value):ttl=7d says another"
+            """
+            \(variable) names the cache '\(value)': it is served by the default policy; to set another policy, use a \
+            flag such as --cache \(value):ttl=7d
+            """
           )
         }
       } else if !isCacheName {

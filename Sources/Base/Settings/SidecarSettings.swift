@@ -48,11 +48,17 @@ extension SettingDefinition {
   private static let sidecarProcess: [SettingDefinition] = [
     .init(
       "name", .text, standard: SidecarSettings.defaultName,
-      "Name of this sidecar on the event stream. An attached sidecar without it is called after its host."),
+      "Name of this sidecar on the event stream. By default, an attached sidecar is named after its host."),
     .init(
       "temporary", .flag,
-      "For an attached sidecar on a machine that comes and goes: expiry does not pause while it is away."),
-    .init("data-dir", .text, standard: "sidecar", "Folder for the event socket and the positions in tailed logs."),
+      """
+      Do not pause expiry while this attached sidecar is disconnected. Use this on a machine that is not always \
+      running.
+      """
+    ),
+    .init(
+      "data-dir", .text, standard: "sidecar",
+      "Folder that holds the event socket and records how far each followed access log has been read."),
     .init("config-file", .text, "YAML config file. When set, flags and environment variables are ignored."),
   ]
 }

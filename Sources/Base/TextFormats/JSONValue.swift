@@ -194,7 +194,7 @@ private struct JSONReader {
     if take(UInt8(ascii: "\"")) { return ascii(start..<position - 1) }
     var text = Array(bytes[start..<position])
     while true {
-      guard let byte = next else { throw failure("a string without end") }
+      guard let byte = next else { throw failure("an unterminated string") }
       switch byte {
       case UInt8(ascii: "\""):
         guard let result = String(validating: text, as: UTF8.self) else {
@@ -214,7 +214,7 @@ private struct JSONReader {
   }
 
   mutating func readEscape(into text: inout [UInt8]) throws(JSONFailure) {
-    guard let byte = next else { throw failure("a string without end") }
+    guard let byte = next else { throw failure("an unterminated string") }
     position += 1
     switch byte {
     case UInt8(ascii: "\""), UInt8(ascii: "\\"), UInt8(ascii: "/"): text.append(byte)

@@ -88,7 +88,7 @@ private struct XMLReader {
       switch bytes[place] {
       case UInt8(ascii: "\""), UInt8(ascii: "'"):
         let quote = bytes[place]
-        guard let end = bytes[(place + 1)...].firstIndex(of: quote) else { throw fault("an open quote") }
+        guard let end = bytes[(place + 1)...].firstIndex(of: quote) else { throw fault("an unclosed quote") }
         place = end + 1
       case UInt8(ascii: ">"):
         place += 1
@@ -116,7 +116,7 @@ private struct XMLReader {
     } else if takes("<?") {
       _ = try through("?>")
     } else {
-      guard !takes("<!") else { throw fault("a document type") }
+      guard !takes("<!") else { throw fault("an unsupported document type declaration") }
       return false
     }
     return true

@@ -13,8 +13,8 @@ public enum CoordinationError: Error, Hashable, Sendable, CustomStringConvertibl
 
   public var description: String {
     switch self {
-    case .lost(let loss): "it was lost: \(loss)"
-    case .timedOut: "it was not had in time"
+    case .lost(let loss): "the lock or leadership was lost: \(loss)"
+    case .timedOut: "the wait timed out"
     case .noInstances: "there is no instance to choose"
     case .superseded(let token): "a later leader is at work, with the fencing token \(token)"
     case .configuration(let reason): reason

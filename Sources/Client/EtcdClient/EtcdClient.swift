@@ -134,7 +134,7 @@ extension EtcdClientConfiguration {
   func check() throws(EtcdError) {
     guard !endpoints.isEmpty else { throw .configuration("no endpoints") }
     guard (tls.certificateFile == nil) == (tls.keyFile == nil) else {
-      throw .configuration("a certificate needs its key, and a key its certificate")
+      throw .configuration("a certificate and its key must be given together")
     }
     for (name, time) in [
       ("dialTimeout", dialTimeout), ("requestTimeout", requestTimeout), ("keepaliveInterval", keepaliveInterval),

@@ -11,8 +11,9 @@ struct CheckConfigCommand: ParsableCommand {
       leasehold check-config sidecar FLAGS…
       """,
     discussion: """
-      FILE is the config file of a node or of a sidecar. The other forms take the flags that the service is started with. \
-      Certificates, keys and tokens are read too; sockets and data are left alone. Exit code: 0, or 1 with a fault.
+      FILE is the config file of a node or of a sidecar. With `node` or `sidecar`, give the flags that the service is \
+      started with. The command also reads certificates, keys and tokens, but does not touch sockets or data. The \
+      exit code is 1 if it finds an error, and 0 otherwise.
       """)
 
   @Argument(parsing: .captureForPassthrough) var arguments: [String] = []
@@ -32,7 +33,9 @@ struct CheckConfigCommand: ParsableCommand {
       } else {
         try Self.check(NodeSettings.self, flags)
       }
-    case _: throw CommandFailure("name one config file, or node or sidecar and its flags", code: .usage)
+    case _:
+      throw CommandFailure(
+        "give either one config file, or the word 'node' or 'sidecar' followed by flags", code: .usage)
     }
   }
 

@@ -3,14 +3,14 @@ import PKI
 
 struct PKICommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "pki", abstract: "A private CA for nodes and clients.",
+    commandName: "pki", abstract: "Manage a private CA for nodes and clients.",
     subcommands: [Init.self, Issue.self, Revoke.self, Inspect.self])
 
   struct Init: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "init", abstract: "Make a CA: ca.crt and ca.key. Never overwrites one.")
+      commandName: "init", abstract: "Create a CA: ca.crt and ca.key. An existing CA is never overwritten.")
 
-    @Option(help: "The CA's folder; made when missing.")
+    @Option(help: "The CA's folder. It is created if it does not exist.")
     var dir: String
     @Option(help: "The CA's name.")
     var name: String = "Leasehold CA"
@@ -26,19 +26,24 @@ struct PKICommand: ParsableCommand {
   struct Issue: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "issue", abstract: "Issue a certificate: NAME.crt and NAME.key.",
-      discussion: "A server's certificate must name its hosts. --server with --client makes one that serves as both.")
+      discussion:
+        """
+        A server's certificate must name its hosts. With both --server and --client, the certificate is valid for \
+        both uses.
+        """
+    )
 
     @Option(help: "The CA's folder.")
     var dir: String
-    @Option(help: "The common name, and the name of the files.")
+    @Option(help: "The certificate's common name, which is also used for the file names.")
     var name: String
     @Option(help: "A host name or IP address of the server (repeatable).")
     var host: [String] = []
-    @Flag(help: "For a server.")
+    @Flag(help: "Issue a server certificate.")
     var server = false
-    @Flag(help: "For a client.")
+    @Flag(help: "Issue a client certificate.")
     var client = false
-    @Option(help: "Days until it expires.")
+    @Option(help: "Days until the certificate expires.")
     var days: Int = 365
     @Option(help: "Where to write the files (default: the CA's folder).")
     var out: String?
@@ -46,8 +51,8 @@ struct PKICommand: ParsableCommand {
     var role: CertificateRole?
 
     func validate() throws {
-      if !server, !client { throw ValidationError("say what it is for: --server, --client or both") }
-      if role != nil, server { throw ValidationError("--role limits a client: leave out --server") }
+      if !server, !client { throw ValidationError("say what the certificate is for: --server, --client or both") }
+      if role != nil, server { throw ValidationError("--role applies only to client certificates: leave out --server") }
     }
 
     func run() throws {
@@ -101,5 +106,9 @@ struct PKICommand: ParsableCommand {
 }
 
 extension CertificateRole: ExpressibleByArgument {
-  static let help = "Limit the certificate: a runner reports use and listens; an engine cancels, confirms and listens."
+  static let help =
+    """
+    Limit what the certificate allows. A runner may report cache use and receive events. An engine may cancel \
+    pipelines, manage confirmations and services, and receive events.
+    """
 }

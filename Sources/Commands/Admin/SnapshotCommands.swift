@@ -10,14 +10,18 @@ import TextFormats
 struct SnapshotCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "snapshot", abstract: "Save, check or restore a snapshot file.",
-    discussion: "The files are those of `etcdctl snapshot save`, from a node or from an etcd. etcd's tools take both.",
+    discussion:
+      """
+      Snapshot files have the format that `etcdctl snapshot save` writes, and may come from a Leasehold node or from \
+      etcd. etcd's tools accept files from either source.
+      """,
     subcommands: [SnapshotSaveCommand.self, Status.self, Restore.self])
 
   struct Status: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "status", abstract: "Check a snapshot file and say what is in it.")
 
-    @Argument(help: "The file.")
+    @Argument(help: "The snapshot file.")
     var file: String
     @OptionGroup var output: ReportFormat
 
@@ -35,33 +39,41 @@ struct SnapshotCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "restore", abstract: "Make a new member's data directory out of a snapshot file.",
       discussion: """
-        The member starts a new cluster with the keys, leases, users and roles of the old one, which may have been etcd's.
-        Leases keep their remaining time. Leases from an etcd start again, unless that etcd has saved checkpoints.
-        Do so for each of its first members, with the same file and --initial-cluster. Start them with the same --name
-        and --initial-… flags.
+        The member starts a new cluster with the keys, leases, users and roles in the snapshot, which may come from \
+        etcd.
+        Leases keep their remaining time. Leases from etcd restart with their full TTL, unless etcd has saved lease \
+        checkpoints.
+        Run this command for each initial member of the new cluster, with the same file and --initial-cluster. Then \
+        start each member with the --name and --initial-… flags that you used to restore it.
         """)
 
-    @Argument(help: "The file.")
+    @Argument(help: "The snapshot file.")
     var file: String
     @Option(help: "The directory to make; it must not exist, or be empty (default: NAME.etcd).")
     var dataDir: String?
     @Option(help: "The member's name.")
     var name: String = "default"
-    @Option(help: "The first members: name=peerURL, with commas between them (default: this member alone).")
+    @Option(help: "The initial members, as a comma-separated list of name=peerURL (default: this member alone).")
     var initialCluster: String?
     @Option(help: "The cluster's token.")
     var initialClusterToken: String = "etcd-cluster"
-    @Option(help: "The member's peer URLs, with commas between them.")
+    @Option(help: "The member's peer URLs, as a comma-separated list.")
     var initialAdvertisePeerUrls: String = "http://localhost:2380"
     @Option(
       help: """
-        By how much the revision moves on, so that clients that have seen more than the snapshot holds never see a \
-        revision twice; history before it counts as compacted. 0: not at all.
+        Increase the revision by this amount, so that clients that have seen revisions newer than the snapshot never \
+        see a revision twice. All earlier history is marked as compacted. 0 leaves the revision unchanged.
         """)
     var bumpRevision: Int64 = SnapshotRestore.defaultRevisionBump
-    @Flag(help: "Take a file whose SHA-256 is wrong or missing; its own checksums still count.")
+    @Flag(help: "Accept a file whose SHA-256 is wrong or missing. The checksums inside the file are still verified.")
     var skipHashCheck = false
-    @Flag(help: "Has no effect, because --bump-revision always marks the history as compacted. etcdutl needs it.")
+    @Flag(
+      help:
+        """
+        Has no effect, because --bump-revision always marks the history as compacted. The flag is accepted because \
+        etcdutl requires it.
+        """
+    )
     var markCompacted = false
 
     func validate() throws {
@@ -101,7 +113,8 @@ struct SnapshotCommand: ParsableCommand {
 /// `leasehold verify`: checks all files of a stopped member.
 struct VerifyCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "verify", abstract: "Check a stopped member's data directory: state, log, every checksum.",
+    commandName: "verify",
+    abstract: "Check a stopped member's data directory: the state file, the log and every checksum.",
     discussion: "Nothing is changed. The exit code is 1 when something is damaged.")
 
   @Option(help: "The member's data directory.")
@@ -150,7 +163,7 @@ struct ReportFormat: ParsableArguments {
     case text(String)
   }
 
-  @Option(name: [.customShort("w"), .long], help: "fields or json.")
+  @Option(name: [.customShort("w"), .long], help: "The output format: fields or json.")
   var writeOut = Format.fields
 
   /// Prints the report. Names in `lists` may repeat and have a list of values in JSON.

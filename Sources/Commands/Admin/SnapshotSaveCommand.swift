@@ -8,10 +8,15 @@ import Synchronization
 /// harms an earlier backup.
 struct SnapshotSaveCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "save", abstract: "Write the state of a running member to a snapshot file, and check that file.",
-    discussion: "With several endpoints, one that accepts the connection is asked. The member needs no quorum.")
+    commandName: "save", abstract: "Write the data of a running member to a snapshot file, and check that file.",
+    discussion:
+      """
+      If several endpoints are given, the snapshot comes from one that accepts the connection. This also works when \
+      the cluster has no quorum.
+      """
+  )
 
-  @Argument(help: "The file. An existing one is replaced.")
+  @Argument(help: "The snapshot file to write. An existing file is replaced.")
   var file: String
   @OptionGroup var cluster: ClusterOptions
 

@@ -7,24 +7,33 @@ struct ElectCommand: AsyncParsableCommand {
     commandName: "elect", abstract: "Run a command only while leading an election.",
     discussion: """
       Takes part in the same elections as etcdctl elect. The command finds the fencing token in $LEASEHOLD_FENCING_TOKEN. \
-      When the leadership is lost the command gets SIGTERM --margin before anybody else can lead, and SIGKILL right before \
-      that, even if this process stands still or has died. Exit code: the command's, or 75 when the leadership was lost.
-      Without a command: prints key and value and leads until SIGINT or SIGTERM.
+      If the lease cannot be renewed, the command gets SIGTERM before another candidate can become leader; --margin \
+      sets how long before. It gets SIGKILL just before another candidate can lead. Both signals are sent even if \
+      this process is suspended. The command is also stopped if this process dies. The exit code is that of the \
+      command, or 75 if the leadership was lost.
+      Without a command, elect prints the leader's key and value, and remains the leader until it gets SIGINT or \
+      SIGTERM.
       """)
 
   @OptionGroup var tenure: TenureArguments
-  @Flag(name: [.long, .customShort("l")], help: "Print the leader's key and value, and each change, instead.")
+  @Flag(
+    name: [.long, .customShort("l")],
+    help:
+      "Do not take part in the election; print the leader's key and value, and print them again whenever they change.")
   var listen = false
   @Argument(help: "The election's name.")
   var name: String
-  @Argument(help: "What the others see of this leader (default: host name and process ID).")
+  @Argument(
+    help: "The value that other clients see while this process is the leader (default: host name and process ID).")
   var value: String?
   @Argument(parsing: .postTerminator, help: "The command, after --.")
   var command: [String] = []
 
   func validate() throws {
-    if listen, value != nil || !command.isEmpty { throw ValidationError("--listen takes the election's name alone") }
-    if name.isEmpty { throw ValidationError("an election has a name") }
+    if listen, value != nil || !command.isEmpty {
+      throw ValidationError("--listen takes only the election's name, without a value or a command")
+    }
+    if name.isEmpty { throw ValidationError("the election's name must not be empty") }
   }
 
   func run() async throws {
@@ -78,9 +87,10 @@ struct LockCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "lock", abstract: "Run a command while holding a lock.",
     discussion: """
-      The same locks as etcdctl lock has. The command finds the fencing token in $LEASEHOLD_FENCING_TOKEN (and, as \
-      etcdctl's, $ETCD_LOCK_KEY and $ETCD_LOCK_REV). What a loss does, and exit codes: see leasehold elect.
-      Without a command: prints the key and holds the lock until SIGINT or SIGTERM.
+      Uses the same locks as etcdctl lock. The command finds the fencing token in $LEASEHOLD_FENCING_TOKEN. As with \
+      etcdctl, $ETCD_LOCK_KEY and $ETCD_LOCK_REV are set too. See `leasehold elect --help` for the exit codes and for \
+      what happens when the lock is lost.
+      Without a command, lock prints the key and holds the lock until it gets SIGINT or SIGTERM.
       """)
 
   @OptionGroup var tenure: TenureArguments
@@ -92,7 +102,7 @@ struct LockCommand: AsyncParsableCommand {
   var command: [String] = []
 
   func validate() throws {
-    if name.isEmpty { throw ValidationError("a lock has a name") }
+    if name.isEmpty { throw ValidationError("the lock's name must not be empty") }
   }
 
   func run() async throws {

@@ -11,14 +11,14 @@ struct ServiceCommand: AsyncParsableCommand {
 
   struct Place: ParsableArguments {
     @OptionGroup var cluster: ClusterOptions
-    @Option(help: "Where services are registered.")
+    @Option(help: "The key prefix under which services are registered.")
     var prefix = ServiceKeys.standardPrefix
 
     func keys(of service: String) throws -> String {
       guard prefix.hasSuffix("/") else {
         throw CommandFailure("--prefix '\(prefix)' must end with a slash", code: .usage)
       }
-      guard !service.isEmpty else { throw CommandFailure("a service has a name", code: .usage) }
+      guard !service.isEmpty else { throw CommandFailure("the service's name must not be empty", code: .usage) }
       return "\(prefix)\(service)/"
     }
   }
@@ -27,8 +27,9 @@ struct ServiceCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "register", abstract: "Keep an instance registered while a command runs.",
       discussion: """
-        Others find the instance at once. It disappears when the command ends, or within --ttl if this process dies. Exit \
-        code: the command's. Without a command: until SIGINT or SIGTERM.
+        Other clients see the instance at once. It is removed when the command ends, or within --ttl if this process \
+        dies. The exit code is that of the command. Without a command, the instance stays registered until this \
+        process gets SIGINT or SIGTERM.
         """)
 
     @OptionGroup var place: Place
@@ -36,13 +37,14 @@ struct ServiceCommand: AsyncParsableCommand {
     var name: String
     @Option(help: "Where the instance is reached, such as 10.0.0.7:8080.")
     var address: String
-    @Option(help: "Distinguishes this instance from the service's others (default: the address).")
+    @Option(help: "Distinguishes this instance from the service's other instances (default: the address).")
     var id: String?
-    @Option(help: "TTL of its lease, renewed every third of it.")
+    @Option(help: "TTL of the instance's lease. The lease is renewed three times per TTL.")
     var ttl = "5s"
     @Option(
       help: ArgumentHelp(
-        "Metadata that others see (repeatable). weight is the instance's share of the work.", valueName: "k=v"))
+        "Metadata that other clients see (repeatable). The key `weight` sets the instance's share of the work.",
+        valueName: "k=v"))
     var metadata: [String] = []
     @Argument(parsing: .postTerminator, help: "The command, after --.")
     var command: [String] = []
@@ -74,7 +76,7 @@ struct ServiceCommand: AsyncParsableCommand {
       commandName: "ls", abstract: "List a service's instances, or the services.")
 
     @OptionGroup var place: Place
-    @Flag(help: "Print JSON, one object a line.")
+    @Flag(help: "Print JSON, one object per line.")
     var json = false
     @Argument(help: "The service's name. Without it, the services that have instances are listed.")
     var name: String?
@@ -124,10 +126,15 @@ struct ServiceCommand: AsyncParsableCommand {
   struct Watch: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "watch", abstract: "Follow a service's instances.",
-      discussion: "A line for each: + came, ~ changed, - went; ! when the store is away and when it is back.")
+      discussion:
+        """
+        Prints one line for each change: + for a new instance, ~ for a changed instance, and - for a removed \
+        instance. A line with ! reports that the store has become unreachable, or is reachable again.
+        """
+    )
 
     @OptionGroup var place: Place
-    @Flag(help: "Print JSON, one object a line.")
+    @Flag(help: "Print JSON, one object per line.")
     var json = false
     @Argument(help: "The service's name.")
     var name: String

@@ -56,8 +56,8 @@ struct SudoEnd {
     guard !hasComplained, let id = foreign.first else { return }
     hasComplained = true
     Console.complain(
-      "leasehold: waiting for process \(id) (\(ProcessTree.name(of: id) ?? "?")), which runs as another user and takes no "
-        + "signal from this one; run leasehold itself by sudo and it does")
+      "leasehold: waiting for process \(id) (\(ProcessTree.name(of: id) ?? "?")), which runs as another user, "
+        + "so leasehold cannot send it a signal; to avoid this, run leasehold itself with sudo")
   }
 
   private static func isSudo(_ id: pid_t) -> Bool { ProcessTree.name(of: id) == "sudo" }

@@ -91,7 +91,7 @@ final class AttachedProgram: Sendable {
     case .attached: break
     case .nothingToAttachTo(let reasons):
       guard mustAttach else { return false }
-      throw SettingsError("no cache is given: --cache NAME:ttl=7d. The cluster has none to attach to (\(reasons))")
+      throw SettingsError("no cache is given: --cache NAME:ttl=7d. The cluster has no cache to attach to (\(reasons))")
     case .refused(let reasons):
       let refusal = "the cluster does not let this sidecar attach (\(reasons))"
       if mustAttach { throw SettingsError(refusal) }
@@ -117,7 +117,8 @@ final class AttachedProgram: Sendable {
 
   private func listen() async throws {
     guard Subscription.isValidName(sidecar.name) else {
-      throw SettingsError("--name '\(sidecar.name)': an attached sidecar's name has only letters, digits and . _ - : @")
+      throw SettingsError(
+        "--name '\(sidecar.name)': an attached sidecar's name may contain only letters, digits and . _ - : @")
     }
     try await api.listenForEvents(
       on: server, path: settings.sidecar.eventsPath, mode: settings.sidecar.access.socketMode,
@@ -159,7 +160,10 @@ final class AttachedProgram: Sendable {
       let ignored = own.given.filter { $0.key != "subscribers" && cluster.given[$0.key] != $0.value }.keys.sorted()
       guard !ignored.isEmpty else { continue }
       logger.warning(
-        "the cluster's policy applies, and these settings are ignored; `leasehold set` changes it",
+        """
+        the cluster's policy applies, and these settings are ignored; use `leasehold set` to change the cluster's \
+        policy
+        """,
         metadata: ["cache": "\(own.name)", "settings": "\(ignored.joined(separator: ", "))"])
     }
   }
@@ -169,7 +173,7 @@ final class AttachedProgram: Sendable {
     let (attached, unknown) = plan.attached(to: sidecar.caches.values.map(\.policy))
     if let first = unknown.first { throw SettingsError(lack(of: first, in: attached)) }
     guard Set(plan.stores.keys).isSubset(of: host.plan.stores.keys) else {
-      throw SettingsError("an attached sidecar takes a further root only after a restart")
+      throw SettingsError("an attached sidecar needs a restart to use a newly added `root` folder")
     }
     ownPlan.withLock { $0 = plan }
     warnOfIgnoredSettings()
@@ -178,7 +182,9 @@ final class AttachedProgram: Sendable {
 
   private func follow(_ hooks: SidecarHooks, _ folders: HostedFolders) async {
     let plan = currentPlan.plan
-    do { try await hooks.take(plan) } catch { logger.error("the hooks keep their former settings: \(error)") }
+    do { try await hooks.take(plan) } catch {
+      logger.error("cannot apply the new access-log settings; the previous settings remain in use: \(error)")
+    }
     await folders.take(plan)
   }
 

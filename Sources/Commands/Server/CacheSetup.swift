@@ -63,7 +63,8 @@ struct CacheSetup {
     }
     let ofFolders = FolderSettings.names.filter { !EngineSettings.sharedNames.contains($0) }
     if let other = settings.first(where: { ofFolders.contains($0.key) }) {
-      throw .init(cache: cache, field: other.key, "is a setting of a folder: give the engine a cache of its own")
+      throw .init(
+        cache: cache, field: other.key, "is a setting of a folder: configure a separate cache for the container engine")
     }
     do { return .engine(try EngineAddress(engine.address), engine) } catch {
       throw .init(cache: cache, field: "engine", error.description)

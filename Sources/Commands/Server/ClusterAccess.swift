@@ -27,8 +27,8 @@ struct ClusterOptions: ParsableArguments {
 
   @Option(
     help: ArgumentHelp(
-      "Client URLs of the cluster's members, with commas (default: $ETCDCTL_ENDPOINTS or \(standardEndpoint)); every flag "
-        + "here has its ETCDCTL_ variable.", valueName: "urls"))
+      "Comma-separated client URLs of the cluster's members (default: $ETCDCTL_ENDPOINTS or \(standardEndpoint)). Each "
+        + "connection flag can also be set by its ETCDCTL_ environment variable.", valueName: "urls"))
   var endpoints: [String] = []
   @Option(help: ArgumentHelp("CA bundle (PEM) that the members' certificates must chain to.", valueName: "file"))
   var cacert: String?
@@ -95,7 +95,7 @@ extension ClusterOptions {
 extension CommandFailure {
   /// This user may not connect to the Unix socket.
   init(deniedAt socket: String) {
-    let remedy = FileAccess.remedy(socket, .write) ?? "ask whom it belongs to"
+    let remedy = FileAccess.remedy(socket, .write) ?? "ask the socket's owner for access"
     self.init("cannot connect to \(socket): permission denied: \(remedy)", code: .notPermitted)
   }
 

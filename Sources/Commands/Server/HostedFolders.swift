@@ -101,7 +101,12 @@ final class HostedFolders: Sendable {
     if case let text = kept.map(String.init) ?? "", text != stored,
       let reason = WholeFile.replace(file, with: Array(text.utf8))
     {
-      logger.warning("the size limit may count lengths after the next start", metadata: ["reason": "\(reason)"])
+      logger.warning(
+        """
+        cannot write to the data directory: after the next start, the size limit may count file lengths instead of \
+        disk blocks
+        """,
+        metadata: ["reason": "\(reason)"])
     }
     return kept
   }
@@ -117,7 +122,9 @@ final class HostedFolders: Sendable {
     }
     settings.predatesProfiles = RootGuard.hasBeenKept(settings.root)
     if !settings.predatesProfiles, let reason = WholeFile.replace(file, with: Array(present.utf8)) {
-      logger.warning("the next start may need tools=on", metadata: ["reason": "\(reason)"])
+      logger.warning(
+        "cannot write to the data directory: at the next start, this cache may need the setting tools=on",
+        metadata: ["reason": "\(reason)"])
     }
   }
 

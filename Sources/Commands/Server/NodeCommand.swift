@@ -38,7 +38,11 @@ extension SettingDefinition {
       }
     }
     let example = definitions.first { $0.name == "endpoints" } ?? definitions[0]
-    text += "\nEach is read from \(example.environmentName)-like variables too; --config-file replaces both.\n"
+    text +=
+      """
+      \nEach flag can also be set by an environment variable: for example, \(example.environmentName) sets \
+      --\(example.name). With --config-file, all other flags and these variables are ignored.\n
+      """
     let ignored = definitions.filter { if case .ignored = $0.standing { true } else { false } }.map { "--\($0.name)" }
     return ignored.isEmpty ? text : text + "\nTaken without effect, with a warning: \(ignored.joined(separator: ", "))"
   }

@@ -72,7 +72,8 @@ struct NodeProgram {
     let start = { [peers] in
       if let peers { try await access.listen(peers) }
       if settings.cluster.listenPeerURLs.isEmpty, node.members.count > 1 {
-        logger.error("the cluster has other members, but --listen-peer-urls is not given: they cannot reach this one")
+        logger.error(
+          "the cluster has other members, but --listen-peer-urls is not given: they cannot reach this member")
       }
       async let admission: Void = witnesses.run()
       await node.milestones.listing.reached(within: Self.listingPatience)
@@ -167,7 +168,8 @@ struct NodeProgram {
     let path = DataDirectory.restoreNotePath(in: settings.dataDirectory)
     guard realPath(path) != nil else { return nil }
     guard let revision = Int64(try WholeFile.text(path, maxBytes: Self.maxRestoreNoteBytes).trimmed) else {
-      throw SettingsError("\(path) does not have a revision: restore the snapshot again")
+      throw SettingsError(
+        "file \(path), which records the revision of a restore, is damaged: restore the snapshot again")
     }
     return revision
   }

@@ -104,7 +104,7 @@ final class ShareConnection: Sendable {
       let answer = try await client().send(
         request.method, target, headers: request.headers + token, body: request.body, isIdempotent: true)
       guard answer.status != 401, answer.status != 403 else {
-        return failure(502, "does not let this one in: \(String(buffer: answer.body).prefix(500).trimmed)")
+        return failure(502, "refuses requests from this sidecar: \(String(buffer: answer.body).prefix(500).trimmed)")
       }
       var response = HTTPResponse(
         status: answer.status, contentType: answer.header("content-type") ?? "", body: answer.body)

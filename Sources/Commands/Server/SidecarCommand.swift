@@ -16,7 +16,12 @@ import Wire
 struct SidecarCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "sidecar", abstract: "Attach this machine to a Leasehold cluster, or run the sidecar on an etcd.",
-    discussion: "Reaches the cluster by etcdctl's flags and ETCDCTL_* variables; `leasehold sidecar --help` lists all.")
+    discussion:
+      """
+      Connects to the cluster with etcdctl's flags and ETCDCTL_* variables; `leasehold sidecar --help` lists all \
+      settings.
+      """
+  )
 
   @Argument(parsing: .captureForPassthrough) var arguments: [String] = []
 

@@ -39,7 +39,8 @@ struct SidecarPlan {
       let policy = cache.policy
       if case .engine(let address, _) = cache.store, stores.values.contains(where: { $0.source == address.description })
       {
-        throw Fault(cache: policy.name, field: "engine", "another cache has \(address) already: keep one of them")
+        throw Fault(
+          cache: policy.name, field: "engine", "another cache has \(address) already: keep only one of the two caches")
       }
       stores[policy.name] = cache.store
       if policies.contains(where: { $0.name == policy.name }) {

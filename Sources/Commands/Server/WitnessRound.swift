@@ -156,10 +156,10 @@ final class WitnessRound: Sendable {
     let names = silent.map { $0.name.isEmpty ? hexadecimal($0.id) : $0.name }.sorted().joined(separator: ",")
     let advice =
       node.status.raftIndex > StateMachine.genesisIndex
-      ? "If it has the newest data, stop this member, delete \(node.directory.originPath) and start it"
-      : "If they are lost for good, start the member that has the newest data with --force-new-cluster"
+      ? "If this member has the newest data, stop it, delete \(node.directory.originPath) and start it again"
+      : "If the other members are lost for good, start the member that has the newest data with --force-new-cluster"
     access.logger.warning(
-      "this member waits for others, because its data directory is new or a copy: start them. \(advice)",
+      "this member waits for others, because its data directory is new or a copy: start the other members. \(advice)",
       metadata: ["waits-for": "\(names)"])
   }
 
@@ -190,9 +190,13 @@ final class WitnessRound: Sendable {
       }
     let folders = [folder, settings.walDirectory].compactMap { $0 }.joined(separator: " and ")
     let urls = settings.advertisePeerURLs.map(\.description).joined(separator: ",")
-    return "member \(settings.name) (\(id)) has lost data and must not vote: \(finding). Run 'etcdctl member remove "
-      + "\(id)' and 'etcdctl member add \(settings.name) --peer-urls=\(urls)', empty \(folders), and start the member "
-      + "with --initial-cluster-state existing, or 'initial-cluster-state: existing' in its config file. For a cluster "
-      + "from 'leasehold cluster init', 'leasehold cluster replace \(settings.name)' prepares all of that"
+    return """
+      member \(settings.name) (\(id)) has lost data and must not vote: \(finding). \
+      Run 'leasehold cluster replace \(settings.name)' on the machine that has the cluster's 'authority' folder. \
+      If the cluster was not created by 'leasehold cluster init', replace the member by hand instead: \
+      run 'etcdctl member remove \(id)' and 'etcdctl member add \(settings.name) --peer-urls=\(urls)', \
+      empty \(folders), and start the member with --initial-cluster-state existing, \
+      or with 'initial-cluster-state: existing' in its config file
+      """
   }
 }

@@ -33,7 +33,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
     switch Self.read(arguments) {
     case .failure(let refusal):
       for fault in refusal.faults {
-        logger.error("the configuration is not used, nothing has changed: \(fault)")
+        logger.error("the new configuration is not used, nothing has changed: \(fault)")
       }
       return refusal.faults[0].description
     case .success(let read): configuration = read

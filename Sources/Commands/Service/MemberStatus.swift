@@ -27,7 +27,9 @@ final class MemberStatus: Sendable {
   }
 
   private func activity(_ caches: String) -> ServiceActivity {
-    if node.isCorrupt { return .waiting("its state differs from the cluster's: it serves no requests; replace it") }
+    if node.isCorrupt {
+      return .waiting("its state differs from the cluster's: it serves no requests; replace this member")
+    }
     guard let outlook = latest.withLock({ $0 }) else { return .starting("applying the log") }
     guard let leader = outlook.leader else {
       return outlook.memberCount == 1

@@ -60,7 +60,7 @@ struct WatchdogPulse {
     case .alive: logger.info("all parts of this process answer again")
     case .waitsForDisk(let parts):
       logger.warning(
-        "the disk takes long; a restart by systemd's watchdog would not help",
+        "the disk takes long to respond; a restart by systemd's watchdog would not help",
         metadata: ["waiting": "\(parts.joined(separator: ", "))"])
     case .hangs(let parts):
       logger.error(

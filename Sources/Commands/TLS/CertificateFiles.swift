@@ -19,25 +19,25 @@ struct CertificateFiles: Sendable {
 
   /// The certificates of a node and its sidecar.
   init(_ settings: NodeSettings) {
-    add(settings.clientTLS?.certificateFile, "the client port's")
-    add(authorities: settings.clientTLS?.trustedCAFile, "who signs clients' certificates")
+    add(settings.clientTLS?.certificateFile, "certificate of the client port")
+    add(authorities: settings.clientTLS?.trustedCAFile, "CA of the clients' certificates")
     let peers = settings.cluster.peerTLS
-    add(peers?.certificateFile, "the peer port's")
+    add(peers?.certificateFile, "certificate of the peer port")
     add(peers?.dialling?.certificateFile, "shown to other members")
-    add(authorities: peers?.trustedCAFile, "who signs members' certificates")
+    add(authorities: peers?.trustedCAFile, "CA of the members' certificates")
     if let sidecar = settings.sidecar { add(sidecar.access) }
   }
 
   /// The certificates of a sidecar on an external cluster.
   init(_ settings: SidecarSettings) {
     add(settings.cluster.certificateFile, "shown to the cluster")
-    add(authorities: settings.cluster.authoritiesFile, "who signs the cluster's certificates")
+    add(authorities: settings.cluster.authoritiesFile, "CA of the cluster's certificates")
     add(settings.sidecar.access)
   }
 
   private mutating func add(_ access: NodeSettings.Sidecar.Access) {
-    add(access.certificateFile, "the sidecar's API's")
-    add(authorities: access.trustedCAFile, "who signs certificates for the sidecar's API")
+    add(access.certificateFile, "certificate of the sidecar's API")
+    add(authorities: access.trustedCAFile, "CA of the client certificates for the sidecar's API")
   }
 
   mutating func add(_ path: String?, _ use: String) { add(path, use, isBundle: false) }

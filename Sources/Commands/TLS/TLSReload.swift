@@ -49,7 +49,7 @@ struct TLSReload {
     case .used: logger.info("changed files are in use", metadata: ["files": "\(files)"])
     case .refused(let reason):
       logger.error(
-        "changed files cannot be used; what was loaded before stays in force",
+        "changed files cannot be used; the TLS files that were loaded earlier remain in use",
         metadata: ["files": "\(files)", "reason": "\(reason)"])
     }
   }

@@ -8,7 +8,7 @@ package enum BoltFailure: Error, Hashable, Sendable, CustomStringConvertible {
 
   package var description: String {
     switch self {
-    case .notBolt: "it has no valid head of a bbolt database"
+    case .notBolt: "it has no valid bbolt database header"
     case .damaged(let what): what
     case .unreadable(let reason): reason
     }
@@ -60,15 +60,15 @@ package struct BoltFile<Source: BoltSource> {
 
   func page(_ id: UInt64) throws(BoltFailure) -> BoltPage {
     guard (BoltLayout.metaPages..<meta.pageCount).contains(id) else {
-      throw .damaged("page \(id) is named, and the pages end at \(meta.pageCount)")
+      throw .damaged("it refers to page \(id), but has only \(meta.pageCount) pages")
     }
     let offset = Int(id) * meta.pageBytes
     let bytes = try source.bytes(at: offset, count: meta.pageBytes)
     let head = try BoltPage.head(of: bytes[...], id: id)
-    guard head.id == id else { throw .damaged("page \(id) calls itself \(head.id)") }
+    guard head.id == id else { throw .damaged("the header of page \(id) has the wrong page number \(head.id)") }
     guard head.overflow > 0 else { return try BoltPage(bytes[...], id: id) }
     guard UInt64(head.overflow) < meta.pageCount - id else {
-      throw .damaged("page \(id) goes on beyond the last one")
+      throw .damaged("database page \(id) extends past the end of the file")
     }
     let whole = try source.bytes(at: offset, count: (Int(head.overflow) + 1) * meta.pageBytes)
     return try BoltPage(whole[...], id: id)
@@ -90,7 +90,7 @@ package struct BoltFile<Source: BoltSource> {
       guard !page.isLeaf else { return page.count == 0 ? nil : try page.entry(at: page.count - 1) }
       page = try self.page(try page.child(at: page.count - 1))
     }
-    throw .damaged("pages lead in a circle")
+    throw .damaged("its database pages lead in a circle")
   }
 
   func top(of bucket: BoltBucket) throws(BoltFailure) -> BoltPage {
@@ -98,7 +98,7 @@ package struct BoltFile<Source: BoltSource> {
     case .tree(let id): return try page(id)
     case .inline(let bytes):
       let page = try BoltPage(bytes, id: 0)
-      guard page.isLeaf else { throw .damaged("a bucket without pages of its own has some below it") }
+      guard page.isLeaf else { throw .damaged("an inline bbolt bucket refers to child pages, which is not allowed") }
       return page
     }
   }
@@ -136,11 +136,13 @@ package struct BoltCursor<Source: BoltSource> {
       path[path.count - 1].next += 1
       if page.isLeaf {
         let entry = try page.entry(at: next)
-        if let last, !last.lexicographicallyPrecedes(entry.key) { throw .damaged("keys of a bucket do not rise") }
+        if let last, !last.lexicographicallyPrecedes(entry.key) {
+          throw .damaged("the keys of a bbolt bucket are not in ascending order")
+        }
         last = entry.key
         return entry
       }
-      guard path.count < Self.maxDepth else { throw .damaged("pages lead in a circle") }
+      guard path.count < Self.maxDepth else { throw .damaged("its database pages lead in a circle") }
       path.append((try file.page(try page.child(at: next)), 0))
     }
     return nil

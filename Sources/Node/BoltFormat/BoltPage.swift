@@ -35,15 +35,15 @@ struct BoltPage: Sendable {
     isLeaf = head.kind == BoltPageKind.leaf.rawValue
     count = Int(head.count)
     guard isLeaf || head.kind == BoltPageKind.branch.rawValue else {
-      throw .damaged("page \(id) has neither entries nor pages below it")
+      throw .damaged("database page \(id) is neither a leaf page nor a branch page")
     }
-    guard isLeaf || count > 0 else { throw .damaged("page \(id) leads nowhere") }
+    guard isLeaf || count > 0 else { throw .damaged("branch page \(id) of the database has no child pages") }
   }
 
   static func head(
     of bytes: ArraySlice<UInt8>, id: UInt64
   ) throws(BoltFailure) -> (id: UInt64, kind: UInt16, count: UInt16, overflow: UInt32) {
-    guard bytes.count >= BoltLayout.pageHeadBytes else { throw .damaged("page \(id) is cut off") }
+    guard bytes.count >= BoltLayout.pageHeadBytes else { throw .damaged("database page \(id) is truncated") }
     return bytes.withUnsafeBytes {
       (
         UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)),
@@ -67,7 +67,9 @@ struct BoltPage: Sendable {
     let start = bytes.startIndex + BoltLayout.pageHeadBytes + index * BoltLayout.elementBytes + place
     let middle = start + Int(keySize)
     let end = middle + Int(valueSize)
-    guard end <= bytes.endIndex else { throw .damaged("entry \(index) of page \(id) reaches beyond it") }
+    guard end <= bytes.endIndex else {
+      throw .damaged("entry \(index) of database page \(id) extends past the end of that page")
+    }
     let value = bytes[middle..<end]
     guard first.flags & BoltLayout.bucketFlag != 0 else {
       return BoltEntry(key: bytes[start..<middle], content: .value(value))
@@ -76,7 +78,9 @@ struct BoltPage: Sendable {
   }
 
   private func bucket(_ value: ArraySlice<UInt8>) throws(BoltFailure) -> BoltBucket {
-    guard value.count >= BoltLayout.bucketBytes else { throw .damaged("a bucket in page \(id) is cut off") }
+    guard value.count >= BoltLayout.bucketBytes else {
+      throw .damaged("a bbolt bucket in database page \(id) is truncated")
+    }
     let root = value.withUnsafeBytes { UInt64(littleEndian: $0.loadUnaligned(as: UInt64.self)) }
     return root == 0 ? .inline(value.dropFirst(BoltLayout.bucketBytes)) : .tree(root)
   }
@@ -88,7 +92,7 @@ struct BoltPage: Sendable {
   ) throws(BoltFailure) -> (first: (flags: UInt32, place: UInt32), third: UInt32, fourth: UInt32) {
     let offset = BoltLayout.pageHeadBytes + index * BoltLayout.elementBytes
     guard offset + BoltLayout.elementBytes <= bytes.count else {
-      throw .damaged("page \(id) has fewer entries than it says")
+      throw .damaged("database page \(id) has fewer entries than its header says")
     }
     return bytes.withUnsafeBytes { raw in
       func word(_ number: Int) -> UInt32 {

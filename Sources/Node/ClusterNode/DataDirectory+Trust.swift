@@ -29,7 +29,7 @@ extension DataDirectory {
   /// A failure does not stop the member, which must be able to start on a full disk. The previous record stays.
   func confirm(_ logger: Logger) {
     do throws(StorageError) { try markConfirmed() } catch {
-      logger.warning("the data directory's origin is not recorded: \(error)")
+      logger.warning("cannot write the file that is used to detect whether the data directory is a copy: \(error)")
     }
   }
 }

@@ -9,7 +9,9 @@ extension Node {
     metrics.registry.computedCounter("etcd_server_leader_changes_seen_total", "Changes of leader seen.") {
       Double(published.counters.leaderChanges)
     }
-    metrics.registry.computedCounter("etcd_debugging_server_lease_expired_total", "Leases proposed to expire.") {
+    metrics.registry.computedCounter(
+      "etcd_debugging_server_lease_expired_total", "Leases whose expiry this member has proposed to the cluster."
+    ) {
       Double(published.counters.expiredLeases)
     }
     metrics.registry.computedCounter("leasehold_log_written_bytes_total", "Bytes written to the log.") {
@@ -54,7 +56,7 @@ extension Node {
       published.snapshot.busyRatio
     }
     let lag = registry.histogram(
-      "leasehold_lease_expiry_lag_seconds", "Delay of lease expiry: seconds from the deadline.",
+      "leasehold_lease_expiry_lag_seconds", "Seconds between a lease's deadline and its actual expiry.",
       upperBounds: MetricHistogram.lagBounds)
     registry.onScrape { lag.copy(published.expiryLag) }
   }
@@ -64,7 +66,7 @@ extension Node {
     let quota = quota
     let registry = metrics.registry
     let commits = registry.histogram(
-      "etcd_disk_backend_commit_duration_seconds", "Seconds of one commit of the storage engine.",
+      "etcd_disk_backend_commit_duration_seconds", "Duration of each commit of the storage engine, in seconds.",
       upperBounds: MetricHistogram.diskBounds)
     registry.onScrape { commits.copy(writer.durations) }
     registry.computedGauge(
@@ -72,11 +74,11 @@ extension Node {
     ) {
       Double(writer.load.uncommittedBytes)
     }
-    registry.computedGauge("leasehold_quota_used_bytes", "Logical bytes of the state, which the quota limits.") {
+    registry.computedGauge("leasehold_quota_used_bytes", "Bytes of stored data that count against the quota.") {
       Double(quota.usedBytes)
     }
     // Without a limit, show the configured value, as etcd does.
-    registry.computedGauge("etcd_server_quota_backend_bytes", "Limit for the state's logical bytes.") {
+    registry.computedGauge("etcd_server_quota_backend_bytes", "The quota for stored data, in bytes.") {
       Double(quota.limitBytes ?? quota.setting)
     }
   }

@@ -13,8 +13,8 @@ package enum EtcdFileFailure: Error, Hashable, Sendable, CustomStringConvertible
   package var description: String {
     switch self {
     case .file(let failure): "\(failure)"
-    case .record(let bucket, let failure): "in bucket \(bucket): \(failure)"
-    case .missing(let bucket): "it has no bucket \(bucket)"
+    case .record(let bucket, let failure): "in the bbolt bucket \(bucket): \(failure)"
+    case .missing(let bucket): "the bbolt bucket \(bucket) is missing"
     }
   }
 }

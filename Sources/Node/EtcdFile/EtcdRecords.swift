@@ -78,7 +78,8 @@ extension StoredVersion {
     }
     guard !record.key.isEmpty else { return nil }
     guard record.modRevision == revision.main else {
-      throw .malformed(offset: 0, "a version of revision \(record.modRevision) in the place of \(revision.main)")
+      throw .malformed(
+        offset: 0, "a record of revision \(record.modRevision) that is stored under revision \(revision.main)")
     }
     guard isTombstone else {
       self.init(record, sub: revision.sub, kind: .put)

@@ -74,7 +74,7 @@ extension ByteReader {
     let (main, mark, sub) = (try readBigEndian(), try readByte(), try readBigEndian())
     let isTombstone = isAtEnd ? false : try readByte() == UInt8(ascii: "t")
     guard mark == UInt8(ascii: "_"), let main = Int64(exactly: main), let sub = Int64(exactly: sub) else {
-      throw .malformed(offset: 0, "a revision that cannot be")
+      throw .malformed(offset: 0, "an invalid revision")
     }
     try finish()
     return (Revision(main: main, sub: sub), isTombstone)

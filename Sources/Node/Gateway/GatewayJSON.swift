@@ -70,7 +70,7 @@ enum GatewayJSON {
     case .malformedString: "json: a string is malformed, or is not the base64 that is expected for bytes"
     case .invalidUTF8: "json: the text is not UTF-8"
     case .unrecognizedEnumValue: "json: unknown value for an enumeration"
-    case .illegalNull: "json: null is not possible here"
+    case .illegalNull: "json: null is not allowed here"
     case .truncated: "unexpected EOF"
     case .conflictingOneOf: "json: two fields of which only one can be set"
     case .messageDepthLimit: "json: nested too deeply"

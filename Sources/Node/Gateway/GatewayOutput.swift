@@ -141,7 +141,7 @@ final class SocketOutput: GatewayOutput {
     if json.readableBytes <= Self.maxMessageBytes {
       answer(200, json)
     } else {
-      refuse(.resourceExhausted, "the answer is too large for a WebSocket: ask for it by HTTP")
+      refuse(.resourceExhausted, "the answer is too large for a WebSocket: send the request by plain HTTP")
     }
     done()
   }

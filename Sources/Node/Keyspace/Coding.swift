@@ -157,7 +157,7 @@ package struct KeyspaceDecoder: Sendable {
     keyspace.compactedRevision = try reader.readSigned()
     guard (1..<Coding.counterCeiling).contains(keyspace.revision),
       (-1...keyspace.revision).contains(keyspace.compactedRevision)
-    else { throw .malformed(offset: start, "revisions that cannot be") }
+    else { throw .malformed(offset: start, "invalid revisions") }
   }
 
   private static func decodeVersion(
@@ -165,19 +165,19 @@ package struct KeyspaceDecoder: Sendable {
   ) throws(DecodingFailure) -> StoredVersion {
     let distance = try reader.readVarint()
     guard distance <= UInt64(revision - last.main) else {
-      throw .malformed(offset: offset, "a version beyond the revision")
+      throw .malformed(offset: offset, "a key version that is newer than the current revision")
     }
     let sub = try reader.readVarint()
     let place = Revision(main: last.main + Int64(distance), sub: Int64(clamping: sub))
     guard place.main > 0, place.sub < Coding.counterCeiling, last < place else {
-      throw .malformed(offset: offset, "a version out of order")
+      throw .malformed(offset: offset, "a key version that is out of order")
     }
     last = place
     let key = try reader.readBytes()
     var record = KeyRecord(key: key, value: Bytes(), createRevision: 0, modRevision: place.main, version: 0)
     guard tag == Coding.putTag else {
       guard let cause = DeletionCause(rawValue: tag - Coding.deleteTag) else {
-        throw .malformed(offset: offset, "a version of unknown kind")
+        throw .malformed(offset: offset, "a key version of an unknown kind")
       }
       return StoredVersion(record, sub: place.sub, kind: .delete(cause))
     }
@@ -187,7 +187,7 @@ package struct KeyspaceDecoder: Sendable {
     record.version = Int64(clamping: version)
     record.lease = try reader.readSigned()
     guard (1...place.main).contains(record.createRevision), (1..<Coding.counterCeiling).contains(record.version) else {
-      throw .malformed(offset: offset, "a version with counters that cannot be")
+      throw .malformed(offset: offset, "a key version with invalid counters")
     }
     return StoredVersion(record, sub: place.sub, kind: .put)
   }

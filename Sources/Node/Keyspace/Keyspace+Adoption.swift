@@ -7,7 +7,7 @@ extension Keyspace {
   package init(adoptingUpTo revision: Int64, compactedAt compactedRevision: Int64) throws(DecodingFailure) {
     self.init()
     guard (1..<Self.revisionCeiling).contains(revision), (-1...revision).contains(compactedRevision) else {
-      throw .malformed(offset: 0, "revisions that cannot be: \(revision), compacted at \(compactedRevision)")
+      throw .malformed(offset: 0, "invalid revisions: \(revision), compacted at \(compactedRevision)")
     }
     self.revision = revision
     self.compactedRevision = compactedRevision
@@ -19,7 +19,7 @@ extension Keyspace {
   package mutating func adopt(_ version: StoredVersion) throws(DecodingFailure) -> (key: Bytes, leaseBefore: LeaseID)? {
     let main = version.revision.main
     guard (1...revision).contains(main), version.kind != .put || (1...main).contains(version.createRevision) else {
-      throw .malformed(offset: 0, "a version with revisions that cannot be, of key \(version.key)")
+      throw .malformed(offset: 0, "invalid revisions in a version of key \(version.key)")
     }
     if version.kind != .put, main < compactedRevision, index.find(version.key) == nil { return nil }
     return try restore(version, at: 0)

@@ -65,9 +65,11 @@ package struct KeyspaceLoader: Sendable {
     key: UnsafeRawBufferPointer, _ reference: VersionReference, lease: LeaseID
   ) throws(DecodingFailure) {
     guard reference.main >= 1, reference.main <= revision, reference.ordinal < nextOrdinal else {
-      throw .malformed(offset: 0, "a version beyond the revision")
+      throw .malformed(offset: 0, "a key version that is newer than the current revision")
     }
-    guard lease == 0 || !reference.isTombstone else { throw .malformed(offset: 0, "a tombstone on a lease") }
+    guard lease == 0 || !reference.isTombstone else {
+      throw .malformed(offset: 0, "a deleted key that is attached to a lease")
+    }
     // After `endOrder`, a key may be above all others now and come again behind a higher one.
     let order = isInOrder ? last.map { Self.compare(key, $0.key) } ?? 1 : -1
     if order > 0 {
@@ -103,7 +105,7 @@ package struct KeyspaceLoader: Sendable {
   /// A history begins with a put, or with a tombstone if it was compacted at the tombstone's revision.
   private func checkFirst(_ reference: VersionReference) throws(DecodingFailure) {
     guard !reference.isTombstone || reference.main <= compactedRevision else {
-      throw .malformed(offset: 0, "a history that begins with a deletion")
+      throw .malformed(offset: 0, "a key whose history begins with a deletion")
     }
   }
 
@@ -162,7 +164,7 @@ package struct KeyspaceLoader: Sendable {
     // Moved out of the loader, so that the index can change its nodes without a copy.
     if let index = index.take() { keyspace.index = index }
     for (key, (history, _)) in strays {
-      guard keyspace.index.find(key) == nil else { throw .malformed(offset: 0, "a key in two places") }
+      guard keyspace.index.find(key) == nil else { throw .malformed(offset: 0, "a key that is stored twice") }
       for position in 0..<history.count { _ = keyspace.index.append(history[position], to: key) { _ in .unknown } }
     }
     keyspace.revision = revision

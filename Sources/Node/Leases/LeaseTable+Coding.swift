@@ -99,7 +99,9 @@ package struct LeaseDecoder: Sendable {
     guard let previous else { return try reader.readSigned() }
     let offset = reader.offset
     let (sum, overflow) = previous.addingReportingOverflow(unsigned: try reader.readVarint())
-    guard !overflow, sum > previous else { throw .malformed(offset: offset, "lease IDs that do not rise") }
+    guard !overflow, sum > previous else {
+      throw .malformed(offset: offset, "lease IDs that are not in ascending order")
+    }
     return sum
   }
 }

@@ -14,7 +14,7 @@ package struct LeaseTableLoader: Sendable {
   package mutating func add(
     _ id: LeaseID, ttlMilliseconds: Int64, deadlineMilliseconds: Int64
   ) throws(DecodingFailure) {
-    if let previous, id <= previous { throw .malformed(offset: 0, "lease IDs that do not rise") }
+    if let previous, id <= previous { throw .malformed(offset: 0, "lease IDs that are not in ascending order") }
     guard id != 0, ttlMilliseconds > 0, table.records.count < Slot.limit else {
       throw .malformed(offset: 0, "invalid lease: its ID is 0, or its TTL is out of range")
     }

@@ -15,7 +15,7 @@ package struct LogReplay: Sendable {
 
     package var description: String {
       switch self {
-      case .gap(let index, let expected): "entry \(index) where \(expected) is due"
+      case .gap(let index, let expected): "found entry \(index) where entry \(expected) was expected"
       case .zeroIndex: "an entry without an index"
       }
     }

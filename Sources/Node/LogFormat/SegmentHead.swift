@@ -48,9 +48,9 @@ package struct SegmentHead: Hashable, Sendable {
     let checksum = try reader.readFixed(UInt32.self)
     let padding = try reader.readFixed(UInt32.self)
     guard checksum == head.chain, padding == 0 else {
-      throw .malformed(offset: 0, "a segment head that fails its checksum")
+      throw .malformed(offset: 0, "a segment header that fails its checksum")
     }
-    guard head.number > 0, head.firstIndex > 0 else { throw .malformed(offset: 0, "a segment head without a number") }
+    guard head.number > 0, head.firstIndex > 0 else { throw .malformed(offset: 0, "a segment header without a number") }
     return head
   }
 

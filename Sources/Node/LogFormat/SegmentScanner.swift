@@ -22,7 +22,7 @@ package enum Damage: Hashable, Sendable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .durableDataFollows: "a bad record with durable records after it"
-    case .notTorn: "a bad record that is not a torn write"
+    case .notTorn: "a bad record that an interrupted write cannot explain"
     case .malformed(let what): what
     }
   }

@@ -113,7 +113,9 @@ package final class DataDirectory: Sendable {
       let cluster = field("cluster ", lines[0]).flatMap({ UInt64($0, radix: 16) }),
       let memberID = field("member ", lines[1]).flatMap({ UInt64($0, radix: 16) }),
       let name = field("name ", lines[2])
-    else { throw .corruptIdentity(file: file, reason: "it is not of the form cluster, member, name") }
+    else {
+      throw .corruptIdentity(file: file, reason: "it does not consist of the three lines cluster, member and name")
+    }
     return MemberIdentity(clusterID: cluster, memberID: memberID, name: String(name))
   }
 

@@ -22,7 +22,11 @@ package struct LogInspection: Sendable {
     var warnings = result.recovered.warnings
     if result.mustNoteRestart, result.position.segments.count > 0 {
       warnings.append(
-        "the log does not lead up to the stored state's entry \(base.index): the next start continues there")
+        """
+        the log does not reach entry \(base.index), the last one in the state file: at the next start, the log \
+        continues from that entry
+        """
+      )
     }
     let records = result.recovered.records
     return LogInspection(

@@ -130,7 +130,7 @@ struct LogRecovery {
     }
     if let failure { throw .corruptLog(file: path, offset: scan.end, reason: "\(failure)") }
     guard scan.head.fileName == name else {
-      throw .corruptLog(file: path, offset: 0, reason: "the head of another segment")
+      throw .corruptLog(file: path, offset: 0, reason: "it has the header of another segment")
     }
     guard position.segments.isEmpty || scan.head.previousChain == position.chain else {
       throw .corruptLog(file: path, offset: 12, reason: "it does not continue the segment before it, whose end is lost")
@@ -158,7 +158,11 @@ struct LogRecovery {
       let end = (bytes.lastIndex { $0 != 0 } ?? offset) + 1
       guard repairs else {
         warnings.append(
-          "an unfinished write of \(end - offset) bytes at byte \(offset) of \(path) awaits the next start")
+          """
+          an unfinished write of \(end - offset) bytes at byte \(offset) of \(path) will be discarded at the next \
+          start
+          """
+        )
         return file
       }
       warnings.append("cut an unfinished write of \(end - offset) bytes at byte \(offset) of \(path)")

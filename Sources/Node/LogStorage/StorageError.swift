@@ -41,8 +41,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
       "\(path) has format version \(found), this program reads version \(supported): use the program that wrote it, "
         + "or a later one"
     case .unknownEntry(let directory, let reason):
-      "the log in \(directory) holds what this program does not know: \(reason); use the program that wrote it, "
-        + "or a later one"
+      "the log in \(directory) contains data that this program does not understand: \(reason); use the program "
+        + "that wrote it, or a later one"
     case .foreignDirectory(let path, let reason):
       "\(path) is not a data directory of leasehold: \(reason); choose another --data-dir"
     case .locked(let path, let process):

@@ -130,7 +130,7 @@ package final class WriteAheadLog: Sendable {
     let note = BaseNote(base: base) { [self] segments in
       if segments.isEmpty { return completion() }
       preparer.run { [self] in
-        let activity = "removing what is stored elsewhere"
+        let activity = "deleting log files that are no longer needed"
         Self.stopOnFailure(activity) { () throws(DiskFailure) in
           for path in try SynchronousLog.putAside(segments, in: walDirectory, disk: disk, options: options) {
             // The log may need a new segment before all old ones are gone.

@@ -134,7 +134,7 @@ final class MessageLane: PeerConversation, @unchecked Sendable {
   }
 
   func received(_ frame: PeerFrame) throws(PeerConnectionEnd) {
-    throw .misbehaved("a message on a connection that only takes them")
+    throw .misbehaved("a message on a connection on which it should only receive")
   }
 
   func ended(_ end: PeerConnectionEnd) {

@@ -76,7 +76,7 @@ final class MessageInlet: PeerConversation {
   func began(_ connection: PeerConnection) {}
 
   func received(_ frame: PeerFrame) throws(PeerConnectionEnd) {
-    guard case .message(let message) = frame else { throw .misbehaved("something else than a message") }
+    guard case .message(let message) = frame else { throw .misbehaved("a frame that is not a message") }
     if case .raft(let raft) = message, raft.from != sender || raft.to != memberID {
       throw .misbehaved("a raft message from \(hexadecimal(raft.from)) to \(hexadecimal(raft.to))")
     }

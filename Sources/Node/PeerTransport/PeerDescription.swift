@@ -37,7 +37,9 @@ package enum PeerDescription {
       self.answer = answer
     }
 
-    func began(_ connection: PeerConnection) { connection.close(.misbehaved("a welcome to a question")) }
+    func began(_ connection: PeerConnection) {
+      connection.close(.misbehaved("a handshake reply instead of a description of its cluster"))
+    }
 
     func received(_ frame: PeerFrame) throws(PeerConnectionEnd) {
       guard case .description(let bytes) = frame else { return }

@@ -123,7 +123,7 @@ private final class DialledHandshake: PeerConversation {
     case .refusal(let refusal):
       throw .refused(refusal)
     default:
-      throw .misbehaved("something else than an answer to the hello")
+      throw .misbehaved("a frame that is not a handshake reply")
     }
   }
 
@@ -131,7 +131,7 @@ private final class DialledHandshake: PeerConversation {
     guard welcome.clusterID == hello.clusterID else { throw .refused(.wrongCluster(actual: welcome.clusterID)) }
     guard welcome.memberID == hello.addresseeID else { throw .refused(.wrongMember(actual: welcome.memberID)) }
     guard (hello.oldestVersion...hello.newestVersion).contains(welcome.version) else {
-      throw .misbehaved("a welcome in version \(welcome.version)")
+      throw .misbehaved("a handshake reply in protocol version \(welcome.version)")
     }
   }
 

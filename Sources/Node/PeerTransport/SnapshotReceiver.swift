@@ -65,11 +65,13 @@ final class SnapshotReceiver: PeerConversation {
       waiting.append(.chunk(bytes, offset: offset))
       waitingBytes += bytes.count
       // A sender that respects its window stays far below this limit.
-      guard waitingBytes <= 2 * Limits.snapshotWindowBytes else { throw .misbehaved("more than its window") }
+      guard waitingBytes <= 2 * Limits.snapshotWindowBytes else {
+        throw .misbehaved("more snapshot data than flow control allows")
+      }
     case .snapshot(.end(let byteCount, let checksum)) where hasOffer:
       waiting.append(.end(byteCount: byteCount, checksum: checksum))
     default:
-      throw .misbehaved("something that does not belong into a snapshot's transfer")
+      throw .misbehaved("a frame that is not part of a snapshot transfer")
     }
     work()
   }
@@ -97,7 +99,7 @@ final class SnapshotReceiver: PeerConversation {
   private static func perform(
     _ bundle: [Work], _ share: Share?, _ sender: UInt64, _ receptions: SnapshotReceptions
   ) -> Report {
-    var result = Report(share: share, outcome: .misbehaved("something before its offer"), begins: false)
+    var result = Report(share: share, outcome: .misbehaved("data before it offered a snapshot"), begins: false)
     for work in bundle {
       switch work {
       case .offer(let offer):

@@ -46,7 +46,9 @@ final class SnapshotReception: Sendable {
     state.withLock { state in
       if let verdict = state.verdict { return .verdict(verdict) }
       guard state.owner == owner, let sink = state.sink else { return .notYours }
-      guard let step = state.receiving.step(start: offset) else { return .misbehaved("a chunk from elsewhere") }
+      guard let step = state.receiving.step(start: offset) else {
+        return .misbehaved("a snapshot chunk with an unexpected offset")
+      }
       do throws(SnapshotRefusal) {
         if step == .restart {
           state.receiving.restart()
@@ -153,7 +155,7 @@ final class SnapshotReceptions: Sendable {
       state.current = nil
       return true
     }
-    if isCurrent { reception.abandon(.failed("no connection went on with the transfer")) }
+    if isCurrent { reception.abandon(.failed("the interrupted transfer was not resumed")) }
   }
 
   /// Ends the current transfer and refuses new ones. Blocks.

@@ -75,7 +75,7 @@ final class SnapshotUpload: PeerConversation, @unchecked Sendable {
     case .snapshot(.resume(let offset)) where stream == nil && !isReading:
       open(at: sending.resume(held: offset))
     case .snapshot(.acknowledged(let offset)):
-      guard sending.acknowledge(offset) else { throw .misbehaved("an acknowledgement of what was not sent") }
+      guard sending.acknowledge(offset) else { throw .misbehaved("an acknowledgement of data that was never sent") }
       pump()
     case .snapshot(.verdict(let verdict)):
       switch verdict {
@@ -83,7 +83,7 @@ final class SnapshotUpload: PeerConversation, @unchecked Sendable {
       case .refused(let refusal): finish(.failure(.refused(refusal)))
       }
     default:
-      throw .misbehaved("something that does not answer a snapshot")
+      throw .misbehaved("a frame that is not a reply to the snapshot")
     }
   }
 

@@ -55,7 +55,7 @@ package struct Membership: Hashable, Sendable {
       ("voters", voters), ("outgoing voters", outgoing), ("learners", learners), ("coming learners", learnersNext),
     ] {
       if ids.first == 0 { return "a member with id 0 among the \(name)" }
-      if zip(ids, ids.dropFirst()).contains(where: { $0 >= $1 }) { return "\(name) that do not ascend" }
+      if zip(ids, ids.dropFirst()).contains(where: { $0 >= $1 }) { return "\(name) that are not in ascending order" }
     }
     if voters.isEmpty, !outgoing.isEmpty || !learners.isEmpty { return "members without a voter" }
     if learners.contains(where: isVoter) { return "a learner that votes" }

@@ -227,7 +227,7 @@ extension ByteReader {
     let author = try readAuthor()
     let offset = offset
     guard isAtEnd || bytes[position] != CommandTag.authored.rawValue else {
-      throw .malformed(offset: offset, "an author inside another")
+      throw .malformed(offset: offset, "a command with nested authors")
     }
     return .authored(author, try readCommand())
   }

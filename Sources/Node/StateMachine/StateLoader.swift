@@ -71,7 +71,7 @@ package struct StateLoader: Sendable {
     archive: any VersionArchive, archivedBytes: Int
   ) throws(DecodingFailure) -> StateMachine {
     guard head.revision >= 1, (-1...head.revision).contains(head.compactedRevision) else {
-      throw .malformed(offset: 0, "revisions that cannot be")
+      throw .malformed(offset: 0, "invalid revisions")
     }
     guard zip(head.alarms, head.alarms.dropFirst()).allSatisfy({ $0 < $1 }) else {
       throw .malformed(offset: 0, "alarms out of order")

@@ -89,7 +89,7 @@ package struct StateSnapshotReader: Sendable {
     switch part {
     case .opening:
       for expected in SnapshotFormat.magic {
-        guard try reader.readByte() == expected else { throw .malformed(offset: 0, "no state snapshot") }
+        guard try reader.readByte() == expected else { throw .malformed(offset: 0, "not a state snapshot") }
       }
       version = try reader.readByte()
       guard (SnapshotFormat.versionBeforeAuth...SnapshotFormat.version).contains(version) else {
@@ -152,7 +152,9 @@ package struct StateSnapshotReader: Sendable {
   /// Returns the state. Throws when bytes are missing.
   package consuming func finish() throws(DecodingFailure) -> StateMachine {
     guard case .done = part else { throw .truncated(offset: offset + pending.count) }
-    if let key = moves.strandedKey { throw .malformed(offset: offset, "a key on a lease that is not there: \(key)") }
+    if let key = moves.strandedKey {
+      throw .malformed(offset: offset, "a key attached to a lease that does not exist: \(key)")
+    }
     machine.keepLastingLeases()
     return machine
   }

@@ -127,7 +127,7 @@ final class ArchiveLane: @unchecked Sendable {
       var count = 0
       var found = seek(block.firstOrdinal, MDB_SET_RANGE)
       while let (ordinal, record) = found, ordinal < block.endOrdinal {
-        guard let hash = VersionRecord.hash(of: record, at: ordinal) else { stop(ordinal, "makes no sense") }
+        guard let hash = VersionRecord.hash(of: record, at: ordinal) else { stop(ordinal, "cannot be decoded") }
         tally.add(hash)
         if range.contains(ordinal) { count += 1 }
         found = entry { () throws(LMDBFailure) in try cursor.move(MDB_NEXT) }
@@ -162,7 +162,7 @@ final class ArchiveLane: @unchecked Sendable {
   private func entry(_ read: () throws(LMDBFailure) -> Cursor.Entry?) -> Entry? {
     do throws(LMDBFailure) {
       guard let (key, record) = try read() else { return nil }
-      guard let key = word(key) else { stopProcess(damage("a key makes no sense")) }
+      guard let key = word(key) else { stopProcess(damage("a key cannot be decoded")) }
       return (key, record)
     } catch {
       stopProcess(environment.storageError(error))
@@ -174,7 +174,9 @@ final class ArchiveLane: @unchecked Sendable {
     return version
   }
 
-  private func stop(_ ordinal: UInt64, _ what: String) -> Never { stopProcess(damage("version \(ordinal) \(what)")) }
+  private func stop(_ ordinal: UInt64, _ what: String) -> Never {
+    stopProcess(damage("key version \(ordinal) \(what)"))
+  }
 
   private func damage(_ reason: String) -> StorageError { .corruptState(file: environment.path, reason: reason) }
 }

@@ -77,7 +77,7 @@ struct Defragmentation {
       try copy(.leases)
       try copy(.long)
       try copy(.keys)
-      guard totals == record.totals else { throw Self.damage("copy records that differ from their sum") }
+      guard totals == record.totals else { throw Self.damage("copy records that do not match their checksum") }
       let copied = MetaRecord(transaction: writing.id, totals: totals, head: record.head)
       try ChangeWriter.putAuth(of: copied, writing)
       try ChangeWriter.put(copied, writing)

@@ -76,7 +76,7 @@ final class FaultMessage: Sendable {
   nonisolated(unsafe) let text: UnsafePointer<CChar>
 
   init(path: String) {
-    let reason = "a page cannot be read or makes no sense"
+    let reason = "a database page is unreadable or invalid"
     text = UnsafePointer(strdup("leasehold stops: \(StorageError.corruptState(file: path, reason: reason))\n")!)
   }
 

@@ -38,7 +38,7 @@ struct FileHead: Hashable {
     }
     let second = try Self.page(1, at: first.pageBytes, of: prefix)
     guard second.pageBytes == first.pageBytes else {
-      throw .malformed(offset: first.pageBytes + 40, "head pages that disagree on the page size")
+      throw .malformed(offset: first.pageBytes + 40, "header pages that disagree on the page size")
     }
     let isPair =
       first.transaction & 1 == 0
@@ -46,7 +46,8 @@ struct FileHead: Hashable {
         || (first.transaction == 0 && second.transaction == 0))
     guard isPair else {
       throw .malformed(
-        offset: 0, "head pages of transactions \(first.transaction) and \(second.transaction), which do not follow")
+        offset: 0,
+        "header pages of transactions \(first.transaction) and \(second.transaction), which are not consecutive")
     }
     self = second.transaction > first.transaction ? second : first
   }
@@ -65,9 +66,9 @@ struct FileHead: Hashable {
       bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset + place, as: T.self) }
     }
     guard load(UInt64.self, 0) == number, load(UInt16.self, 10) & headFlag != 0 else {
-      throw .malformed(offset: offset, "no head page")
+      throw .malformed(offset: offset, "a missing header page")
     }
-    guard load(UInt32.self, 16) == magic else { throw .malformed(offset: offset + 16, "no LMDB file") }
+    guard load(UInt32.self, 16) == magic else { throw .malformed(offset: offset + 16, "not an LMDB file") }
     let version = load(UInt32.self, 20)
     guard version == dataVersion else { throw .unknownVersion(UInt64(version)) }
     let freeListRoot = load(UInt64.self, 80)
@@ -79,7 +80,7 @@ struct FileHead: Hashable {
       let depth = load(UInt16.self, database + 6)
       let isEmpty = root == noRoot && depth == 0
       guard isEmpty || (root > 1 && root <= head.lastPage && (1...maxDepth).contains(depth)) else {
-        throw .malformed(offset: offset + database, "a root page \(root) that cannot be")
+        throw .malformed(offset: offset + database, "an invalid root page \(root)")
       }
     }
     return head

@@ -201,14 +201,14 @@ package struct MetaRecord: Hashable, Sendable {
   /// Does not include users and roles (see `addAuth`). Throws `.unknownVersion` for a record of another format.
   package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
     guard bytes.starts(with: Self.magic), bytes.count >= Self.magic.count + 8 else {
-      throw .malformed(offset: 0, "not a state's head")
+      throw .malformed(offset: 0, "not the header of a state file")
     }
     var reader = ByteReader(bytes[..<(bytes.count - 4)])
     _ = try reader.readFixed(UInt32.self)
     let version = try reader.readFixed(UInt32.self)
     var trailer = ByteReader(bytes[(bytes.count - 4)...])
     guard try trailer.readFixed(UInt32.self) == CRC32C.checksum(reader.bytes) else {
-      throw .malformed(offset: bytes.count - 4, "a head that fails its checksum")
+      throw .malformed(offset: bytes.count - 4, "a header that fails its checksum")
     }
     guard (StateFormat.versionBeforeAuth...StateFormat.version).contains(version) else {
       throw .unknownVersion(UInt64(version))

@@ -73,12 +73,12 @@ struct StateReading {
       if case .unknownVersion(let version) = error {
         throw .otherVersion(path: environment.path, found: "\(version)", supported: "\(StateFormat.version)")
       }
-      throw .corruptState(file: environment.path, reason: "its head: \(error)")
+      throw .corruptState(file: environment.path, reason: "its header: \(error)")
     }
     guard record.transaction == transaction.id else {
       throw .corruptState(
         file: environment.path,
-        reason: "transaction \(transaction.id) leads to the head that transaction \(record.transaction) wrote")
+        reason: "transaction \(transaction.id) refers to the header that transaction \(record.transaction) wrote")
     }
     return record
   }
@@ -98,7 +98,7 @@ struct StateReading {
   /// An environment without a head must be empty.
   func checkEmpty() throws(StorageError) {
     for database in Database.allCases where try entryCount(of: database) != 0 {
-      throw damage("it has \(database.name) and no head")
+      throw damage("it has \(database.name) but no header")
     }
   }
 
@@ -127,7 +127,7 @@ struct StateReading {
     let runs = try reading.get()
     let versions = record.totals.versions.count
     guard try entryCount(of: .versions) == versions, record.totals.keys.count &+ record.totals.long.count == versions
-    else { throw damage("versions and references to them differ in number") }
+    else { throw damage("the number of key versions differs from the number of references to them") }
     do { return (try loader.finish(archive: archive, archivedBytes: record.totals.archivedBytes), runs) } catch {
       throw damage("\(error)")
     }
@@ -144,7 +144,7 @@ struct StateReading {
       versions.count &+= block.tally.count
       versions.sum &+= block.tally.sum
     }
-    guard versions == totals.versions else { throw damage("the blocks differ from the versions' sum") }
+    guard versions == totals.versions else { throw damage("the blocks do not match the checksum of the key versions") }
     return blocks
   }
 
@@ -234,13 +234,13 @@ struct StateReading {
       do throws(ReadingFailure) { try body(entry, &tally) } catch { throw reason(error, in: database) }
       if tally.count % Self.progressStep == 0 { progress?.add(Int64(Self.progressStep)) }
     }
-    guard tally == expected else { throw damage("the \(database.name) differ from their sum") }
+    guard tally == expected else { throw damage("the \(database.name) do not match their checksum") }
     return reader.runs
   }
 
   private func reason(_ failure: ReadingFailure, in database: Database) -> StorageError {
     switch failure {
-    case .malformed: damage("a record among the \(database.name) makes no sense")
+    case .malformed: damage("a record among the \(database.name) cannot be decoded")
     case .refused(let problem): damage("the \(database.name): \(problem)")
     case .engine(let problem): environment.storageError(problem)
     }

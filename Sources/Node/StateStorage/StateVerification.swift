@@ -89,7 +89,7 @@ package struct StateVerification {
       throw damage("\(report.versionCount) versions and \(long + keys) references to them")
     }
     guard report.keyCount == UInt64(record.head.keyCount) else {
-      throw damage("\(report.keyCount) living keys where the head counts \(record.head.keyCount)")
+      throw damage("\(report.keyCount) keys, although the header counts \(record.head.keyCount)")
     }
   }
 
@@ -107,7 +107,7 @@ package struct StateVerification {
         throw damage("version \(ordinal) fails its checksum")
       }
       guard ordinal < record.head.nextOrdinal, head.main >= last.main, head.main <= record.head.revision else {
-        throw damage("version \(ordinal) is of a revision that cannot be")
+        throw damage("version \(ordinal) has an invalid revision")
       }
       last = (ordinal, head.main)
       bytes += head.sizeInBytes
@@ -121,18 +121,18 @@ package struct StateVerification {
       block.tally.add(hash)
     }
     try check(block.number, block.tally)
-    guard blockCount == record.totals.blocks.count else { throw damage("the blocks differ from their sum") }
+    guard blockCount == record.totals.blocks.count else { throw damage("the blocks do not match their checksum") }
     report.versionCount = tally.count
-    guard tally == record.totals.versions else { throw damage("the versions differ from their sum") }
+    guard tally == record.totals.versions else { throw damage("the key versions do not match their checksum") }
     guard bytes == record.totals.archivedBytes else {
-      throw damage("\(bytes) bytes of versions where the head counts \(record.totals.archivedBytes)")
+      throw damage("\(bytes) bytes of key versions, although the header counts \(record.totals.archivedBytes)")
     }
   }
 
   private func check(_ number: UInt64, _ tally: StoredTotals.Tally) throws(StorageError) {
     guard tally.count > 0 else { return }
     guard let bytes = try stored(.blocks, number), BlockRecord(bytes)?.tally == tally else {
-      throw damage("the versions from \(BlockRecord.firstOrdinal(of: number)) on differ from their block's sum")
+      throw damage("the versions from \(BlockRecord.firstOrdinal(of: number)) on do not match their block's checksum")
     }
   }
 
@@ -140,13 +140,13 @@ package struct StateVerification {
     var tally = StoredTotals.Tally()
     try visit(.leases, record.totals.leases) { (entry) throws(StorageError) in
       guard let id = word(entry.key), let lease = LeaseRecord(entry.record), lease.ttlMilliseconds > 0 else {
-        throw damage("a lease that makes no sense")
+        throw damage("a lease cannot be decoded")
       }
       tally.add(lease.hash(id: LeaseRecord.id(id)))
     }
     report.leaseCount = tally.count
     guard tally == record.totals.leases, tally.count == UInt64(record.head.leaseCount) else {
-      throw damage("the leases differ from their sum")
+      throw damage("the leases do not match their checksum")
     }
   }
 
@@ -163,12 +163,14 @@ package struct StateVerification {
       keyCount += 1
       if reference.lease == 0 { return }
       guard try stored(.leases, LeaseRecord.key(reference.lease)) != nil else {
-        throw damage("key \(Bytes(key)) hangs on lease \(reference.lease), which is not there")
+        throw damage("key \(Bytes(key)) is attached to lease \(reference.lease), which does not exist")
       }
     }
     var longKeys: [[UInt8]: ReferenceRecord] = [:]
     try visit(database, expected) { (entry) throws(StorageError) in
-      guard let reference = ReferenceRecord(entry.record) else { throw damage("a reference that makes no sense") }
+      guard let reference = ReferenceRecord(entry.record) else {
+        throw damage("a reference to a key version cannot be decoded")
+      }
       let key = try checkVersion(of: reference, key: database == .keys ? entry.key : nil)
       if database == .keys {
         tally.add(reference.hash(key: entry.key))
@@ -179,7 +181,9 @@ package struct StateVerification {
           latest?.record = reference
         }
       } else {
-        guard word(entry.key) == reference.ordinal else { throw damage("a reference in another's place") }
+        guard word(entry.key) == reference.ordinal else {
+          throw damage("a reference to a key version is stored in the wrong place")
+        }
         tally.add(reference.longHash)
         longKeys[[UInt8](key)] = reference
       }
@@ -189,7 +193,7 @@ package struct StateVerification {
       latest = (key, reference)
       try settle()
     }
-    guard tally == expected else { throw damage("the \(database.name) differ from their sum") }
+    guard tally == expected else { throw damage("the \(database.name) do not match their checksum") }
     report.keyCount += keyCount
     return tally.count
   }
@@ -225,7 +229,7 @@ package struct StateVerification {
       let entry: Cursor.Entry?
       do { entry = try reader.next() } catch { throw environment.storageError(error) }
       guard let entry else { return }
-      guard remaining > 0 else { throw damage("more \(database.name) than it counts") }
+      guard remaining > 0 else { throw damage("it contains more \(database.name) than its recorded count") }
       remaining -= 1
       try body(entry)
     }

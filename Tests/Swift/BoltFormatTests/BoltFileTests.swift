@@ -131,6 +131,6 @@ struct BoltFileTests {
       bytes.replaceSubrange(page + 24..<page + 32, with: bytes[page..<page + 8])
     }
     let failure = #expect(throws: BoltFailure.self) { try Self.read(bytes) }
-    #expect(failure == .damaged("pages lead in a circle"))
+    #expect(failure == .damaged("its database pages lead in a circle"))
   }
 }

@@ -85,7 +85,7 @@ import Testing
         == "--tls-min-version TLS1.3 is greater than --tls-max-version TLS1.2")
     #expect(
       refusal("--cipher-suites=TLS_RSA_WITH_RC4_128_SHA").hasPrefix(
-        "--cipher-suites: unexpected TLS cipher suite 'TLS_RSA_WITH_RC4_128_SHA'; there are TLS_ECDHE_"))
+        "--cipher-suites: unexpected TLS cipher suite 'TLS_RSA_WITH_RC4_128_SHA'; the supported suites are TLS_ECDHE_"))
     #expect(refusal("--tls-min-version=TLS1.3", "--cipher-suites=X").hasPrefix("--cipher-suites cannot be given"))
     #expect(refusal("--cipher-suites=TLS_AES_128_GCM_SHA256").hasPrefix("--cipher-suites names none of TLS 1.2"))
   }

@@ -104,7 +104,7 @@ public final class TaskDispatcher: Sendable {
     await withTaskGroup { group in
       for worker in list.instances {
         group.addTask {
-          await self.untilReleased(worker, what: "what former leaders gave it") {
+          await self.untilReleased(worker, what: "tasks from former leaders") {
             try await self.transport.fence(below: token, at: worker)
           }
         }
@@ -123,7 +123,7 @@ public final class TaskDispatcher: Sendable {
       let count = try await insist { try await self.queue.giveBackAll(of: holder) }
       guard count > 0 else { continue }
       sums.withLock { $0.recovered += count }
-      logger.info("a former leader's task waits again", metadata: ["holder": "\(holder)"])
+      logger.info("a former leader's task was returned to the queue", metadata: ["holder": "\(holder)"])
     }
   }
 
@@ -305,7 +305,8 @@ public final class TaskDispatcher: Sendable {
     }
     if !wasHeld {
       sums.withLock { $0.stale += 1 }
-      logger.warning("a task is no longer held", metadata: ["task": "\(task.id)", "holder": "\(task.holder)"])
+      logger.warning(
+        "this dispatcher no longer holds a task", metadata: ["task": "\(task.id)", "holder": "\(task.holder)"])
     }
     free(slot)
   }

@@ -34,7 +34,8 @@ struct Campaign: Sendable {
         if let tenure = try await stand(lease, onlyIfFree: onlyIfFree) { return tenure }
         await give(back: lease)
         if onlyIfFree { return nil }
-        logger.info("a candidacy was lost with its lease", metadata: ["lease": "\(lease.id)"])
+        logger.info(
+          "a candidate lost its place in the queue because its lease ended", metadata: ["lease": "\(lease.id)"])
       } catch {
         await give(back: lease)
         throw Task.isCancelled ? CancellationError() : error
@@ -120,7 +121,7 @@ struct Campaign: Sendable {
       return .answer(.enqueued(revision: answer.header.revision), storeRevision: answer.header.revision)
     }
     guard case .range(let found)? = answer.responses.first, let own = found.keyValues.first else {
-      throw .badAnswer("a key that is there and is not")
+      throw .badAnswer("a key is reported as both existing and missing")
     }
     return .answer(.enqueued(revision: own.createRevision), storeRevision: answer.header.revision)
   }

@@ -29,7 +29,11 @@ public struct TenureOptions: Hashable, Sendable {
     }
     guard effectiveRenewal + effectiveMargin < ttl else {
       throw .configuration(
-        "a TTL of \(ttl) leaves no time to renew it every \(effectiveRenewal) and to stop \(effectiveMargin) before")
+        """
+        a TTL of \(ttl) leaves no time to renew it every \(effectiveRenewal) and to stop \(effectiveMargin) before it \
+        expires
+        """
+      )
     }
   }
 }
@@ -52,7 +56,7 @@ public enum TenureLoss: Hashable, Sendable, CustomStringConvertible {
     case .leaseGone: "the lease has ended"
     case .overdue: "the lease was not renewed in time"
     case .keyGone: "the key was deleted"
-    case .released: "it was given back"
+    case .released: "the holder released it"
     case .failed(let reason): reason
     }
   }

@@ -73,7 +73,7 @@ final class FollowedPrefix<Record: Hashable & Sendable>: Sendable {
         defer { restart.cancel() }
         for try await batch in watch { apply(batch, of: history) }
       } catch EtcdError.compacted {
-        logger.debug("the watch's place was compacted", metadata: ["prefix": "\(prefixText)"])
+        logger.debug("the watch's revision was compacted", metadata: ["prefix": "\(prefixText)"])
         do { try await readAll() } catch { await pause(error) }
       } catch {
         await pause(error)
@@ -85,7 +85,7 @@ final class FollowedPrefix<Record: Hashable & Sendable>: Sendable {
     guard !Task.isCancelled else { return }
     let isPassing = (error as? EtcdError)?.isPassing ?? false
     logger.log(
-      level: isPassing ? .debug : .warning, "the prefix cannot be followed",
+      level: isPassing ? .debug : .warning, "cannot watch the prefix",
       metadata: ["prefix": "\(prefixText)", "reason": "\(error)"])
     // A cancelled sleep ends the loop.
     try? await Task.sleep(for: (isPassing ? options.retry : options.pulse).jittered)
@@ -198,7 +198,8 @@ final class FollowedPrefix<Record: Hashable & Sendable>: Sendable {
     }
     guard isNews else { return }
     logger.warning(
-      "the store does not answer: what is known is stale", metadata: ["prefix": "\(prefixText)", "reason": "\(error)"])
+      "the store does not answer: the cached keys may be out of date",
+      metadata: ["prefix": "\(prefixText)", "reason": "\(error)"])
     change { $0.isStale = true }
   }
 

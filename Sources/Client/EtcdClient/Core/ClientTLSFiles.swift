@@ -30,7 +30,7 @@ package final class ClientTLSFiles: Sendable {
     } catch {
       guard let former = last.withLock({ $0[host] }) else { throw error }
       logger.warning(
-        "TLS files cannot be used; what was read before stays in force", metadata: ["reason": "\(error)"])
+        "TLS files cannot be used; the files that were loaded earlier remain in use", metadata: ["reason": "\(error)"])
       return former
     }
   }
@@ -61,6 +61,6 @@ package final class ClientTLSFiles: Sendable {
     for path in Self.systemAuthorities {
       do { return try TrustStore.load(caPath: path) } catch { failure = failure ?? error }
     }
-    throw EtcdError.configuration("the system's authorities cannot be read: \(failure.map { "\($0)" } ?? "none")")
+    throw EtcdError.configuration("the system's CA certificates cannot be read: \(failure.map { "\($0)" } ?? "none")")
   }
 }

@@ -99,7 +99,8 @@ final class ClientUnaryCall: GRPCCallReceiver, LinkUser {
     if let connection, end.reach == .answered, Verdict.isAboutMember(message) { core.leave(connection, message) }
     switch Verdict.of(end, method.repetition, hasCredentials: core.hasCredentials) {
     case .succeeded:
-      finish(answer.map { .success($0) } ?? .failure(.badAnswer("a good status without a message")))
+      finish(
+        answer.map { .success($0) } ?? .failure(.badAnswer("the status is OK, but the response message is missing")))
     case .failed(let error):
       finish(.failure(error))
     case .again(let reason):

@@ -26,7 +26,9 @@ extension EtcdClient {
     let version = try await status(timeout: timeout).version
     guard ServerVersion(version)?.answersProgressInOrder == true else {
       throw .refused(
-        .init(code: .unimplemented, message: "etcd \(version) answers requests for progress ahead of events"))
+        .init(
+          code: .unimplemented,
+          message: "etcd \(version) may answer a progress request before it has sent earlier events"))
     }
     withCore { core in core.watches.requestProgress() }
   }

@@ -30,7 +30,7 @@ package final class EtcdMetrics: Sendable {
   package init(registry: MetricsRegistry = MetricsRegistry()) {
     self.registry = registry
     puts = registry.counter("etcd_mvcc_put_total", "Puts that clients made.")
-    ranges = registry.counter("etcd_mvcc_range_total", "Ranges that clients read.")
+    ranges = registry.counter("etcd_mvcc_range_total", "Range requests that clients made.")
     deletes = registry.counter("etcd_mvcc_delete_total", "Range deletions that clients made.")
     transactions = registry.counter("etcd_mvcc_txn_total", "Transactions that clients ran.")
     leasesGranted = registry.counter("etcd_debugging_lease_granted_total", "Leases granted.")
@@ -42,12 +42,14 @@ package final class EtcdMetrics: Sendable {
       "etcd_network_client_grpc_received_bytes_total", "Bytes of requests from clients.")
     clientSentBytes = registry.counter("etcd_network_client_grpc_sent_bytes_total", "Bytes of answers to clients.")
 
-    healthSuccesses = registry.counter("etcd_server_health_success", "Answers of /health that the member is healthy.")
-    healthFailures = registry.counter("etcd_server_health_failures", "Answers of /health that it is not.")
+    healthSuccesses = registry.counter(
+      "etcd_server_health_success", "Requests to /health that reported the member as healthy.")
+    healthFailures = registry.counter(
+      "etcd_server_health_failures", "Requests to /health that reported the member as unhealthy.")
 
     proposalsFailed = registry.counter("etcd_server_proposals_failed_total", "Proposals that failed.")
     walFsync = registry.histogram(
-      "etcd_disk_wal_fsync_duration_seconds", "Seconds of one fsync of the log.",
+      "etcd_disk_wal_fsync_duration_seconds", "Duration of each fsync of the log, in seconds.",
       upperBounds: MetricHistogram.diskBounds)
   }
 
@@ -85,26 +87,31 @@ package final class EtcdMetrics: Sendable {
   private func observeServer(_ node: some NodeHandle, settings: EtcdSettings) {
     let status: [(String, String, @Sendable (NodeStatus) -> Double)] = [
       ("etcd_server_has_leader", "1 while a leader is known.", { $0.leaderID != 0 ? 1 : 0 }),
-      ("etcd_server_is_leader", "1 on the leader.", { $0.leaderID == $0.memberID ? 1 : 0 }),
+      ("etcd_server_is_leader", "1 if this member is the leader.", { $0.leaderID == $0.memberID ? 1 : 0 }),
       ("etcd_server_proposals_committed_total", "Index of the latest committed entry.", { Double($0.raftIndex) }),
       ("etcd_server_proposals_applied_total", "Index of the latest applied entry.", { Double($0.appliedIndex) }),
-      ("etcd_mvcc_db_total_size_in_bytes", "Bytes of the state on disk.", { Double($0.databaseSizeBytes) }),
+      ("etcd_mvcc_db_total_size_in_bytes", "Size of the state file in bytes.", { Double($0.databaseSizeBytes) }),
       (
-        "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the state on disk that are in use.",
+        "etcd_mvcc_db_total_size_in_use_in_bytes", "Bytes of the state file that are in use.",
         { Double($0.databaseInUseBytes) }
       ),
     ]
     for (name, help, value) in status {
       registry.computedGauge(name, help) { value(node.status) }
     }
-    registry.computedGauge("etcd_server_is_learner", "1 on a learner.") { node.isLearner ? 1 : 0 }
-    registry.gauge("etcd_server_version", "1, with the version.", labels: [("server_version", settings.serverVersion)])
-      .set(1)
+    registry.computedGauge("etcd_server_is_learner", "1 if this member is a learner.") { node.isLearner ? 1 : 0 }
     registry.gauge(
-      "etcd_cluster_version", "1, with the cluster's version.", labels: [("cluster_version", settings.clusterVersion)]
+      "etcd_server_version", "Always 1; the label has the server's version.",
+      labels: [("server_version", settings.serverVersion)]
+    )
+    .set(1)
+    registry.gauge(
+      "etcd_cluster_version", "Always 1; the label has the cluster's version.",
+      labels: [("cluster_version", settings.clusterVersion)]
     ).set(1)
     registry.gauge(
-      "etcd_server_id", "1, with the member's ID.", labels: [("server_id", String(node.header.memberID, radix: 16))]
+      "etcd_server_id", "Always 1; the label has the member's ID.",
+      labels: [("server_id", String(node.header.memberID, radix: 16))]
     ).set(1)
   }
 }

@@ -11,7 +11,7 @@ enum ProcessMetrics {
       pages(field: 0).map { Double($0 * Int(sysconf(Int32(_SC_PAGESIZE)))) }
     }
     registry.computedGauge("process_open_fds", "Open file descriptors.") { openFiles().map(Double.init) }
-    registry.computedGauge("process_max_fds", "Most file descriptors that may be open.") {
+    registry.computedGauge("process_max_fds", "Maximum number of open file descriptors.") {
       var limit = rlimit()
       guard getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &limit) == 0 else { return nil }
       return Double(limit.rlim_cur)
@@ -22,7 +22,9 @@ enum ProcessMetrics {
       return seconds(usage.ru_utime) + seconds(usage.ru_stime)
     }
     let startTime = Double(time(nil))
-    registry.computedGauge("process_start_time_seconds", "Seconds since 1970 at which metrics began.") { startTime }
+    registry.computedGauge("process_start_time_seconds", "Unix time at which the process began to collect metrics.") {
+      startTime
+    }
   }
 
   private static func seconds(_ time: timeval) -> Double { Double(time.tv_sec) + Double(time.tv_usec) / 1e6 }

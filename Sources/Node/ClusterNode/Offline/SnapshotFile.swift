@@ -23,8 +23,9 @@ package struct SnapshotFile {
     sizeBytes = try OfflineFailure.wrap { () throws(DiskFailure) in try FileReader(path).size() }
     guard !checksHash || sizeBytes % SnapshotBody.blockBytes == SHA256.digestBytes else {
       throw OfflineFailure(
-        "\(path) is not a complete snapshot: \(sizeBytes) bytes cannot be blocks followed by a SHA-256 "
-          + "(a database copied out of a member's directory has none: restore it with --skip-hash-check)")
+        "\(path) is not a complete snapshot: \(sizeBytes) bytes is not a valid size for a snapshot that ends "
+          + "with a SHA-256 checksum (a database copied out of a member's directory has no such checksum: restore "
+          + "it with --skip-hash-check)")
     }
   }
 
@@ -93,7 +94,7 @@ package struct SnapshotFile {
       case .file(.unreadable(let reason)): throw OfflineFailure(reason)
       case .file(.notBolt):
         throw OfflineFailure("\(path) is neither a snapshot of leasehold nor one of etcd, or it is damaged: \(error)")
-      default: throw OfflineFailure("\(path) is damaged: \(error)")
+      default: throw OfflineFailure("snapshot file \(path) is damaged: \(error)")
       }
     }
   }
@@ -118,7 +119,8 @@ package struct SnapshotFile {
 
   private func checkPadding(_ rest: ArraySlice<UInt8>) throws(OfflineFailure) {
     guard rest.count < SnapshotBody.blockBytes, rest.allSatisfy({ $0 == 0 }) else {
-      throw OfflineFailure("\(path) is damaged: \(rest.count) bytes after the end of the state")
+      throw OfflineFailure(
+        "snapshot file \(path) is damaged: it has \(rest.count) extra bytes after the end of its data")
     }
   }
 
@@ -151,7 +153,7 @@ package struct SnapshotFile {
     }
     guard stored == hash.finish() else {
       throw OfflineFailure(
-        "\(path) is damaged: its SHA-256 does not match (--skip-hash-check ignores that)")
+        "snapshot file \(path) is damaged: its SHA-256 does not match (--skip-hash-check ignores that)")
     }
   }
 }

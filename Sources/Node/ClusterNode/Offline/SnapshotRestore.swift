@@ -75,7 +75,7 @@ package struct SnapshotRestore {
       if machine.uncommittedBytes >= Self.commitAfterBytes { try commit(&machine, to: engine) }
     }
     if revisionBump > 0, !machine.bumpRevision(by: revisionBump) {
-      throw OfflineFailure("--bump-revision \(revisionBump) leads beyond the largest revision there is")
+      throw OfflineFailure("--bump-revision \(revisionBump) would exceed the largest possible revision")
     }
     machine.beginCluster(configuration.initialCluster.clusterState)
     while machine.advanceCompaction(maxKeys: Self.compactedKeysPerStep) {
@@ -102,7 +102,9 @@ package struct SnapshotRestore {
   private static func checkIsFree(_ path: String) throws(OfflineFailure) {
     guard Paths.exists(path) else { return }
     let names = try OfflineFailure.wrap { () throws(DiskFailure) in try POSIXDisk().list(path) }
-    guard names.isEmpty else { throw OfflineFailure("data directory \(path) is not empty: a restore makes a new one") }
+    guard names.isEmpty else {
+      throw OfflineFailure("data directory \(path) is not empty: restore into a new or empty directory")
+    }
   }
 
   private static func move(_ place: String, to target: String) throws(OfflineFailure) {

@@ -40,7 +40,11 @@ final class NodePeerReceiver: PeerReceiver {
     if hasLostData {
       let (id, name) = (hexadecimal(member), applied.withLock { $0.machine.cluster.member(member)?.name })
       logger.warning(
-        "a member has lost data and ends: run 'etcdctl member remove \(id)', and add it again with an empty directory",
+        """
+        a member has lost data and ends: run 'leasehold cluster replace \(name ?? "NAME")' on the machine that has \
+        the cluster's 'authority' folder. If the cluster was not created by 'leasehold cluster init', run 'etcdctl \
+        member remove \(id)' instead, and add the member again with an empty data directory
+        """,
         metadata: ["member": "\(name ?? id)"])
     }
     inbox.post(.testify(about: member) { answer($0.encoded) })
@@ -49,16 +53,16 @@ final class NodePeerReceiver: PeerReceiver {
   func snapshotOffered(_ offer: SnapshotOffer, from sender: UInt64) throws(SnapshotRefusal) -> any SnapshotSink {
     let message: Message
     do throws(DecodingFailure) { message = try Message(decoding: offer.mark) } catch {
-      throw .unwanted("its mark cannot be understood: \(error)")
+      throw .unwanted("its description cannot be decoded: \(error)")
     }
     guard case .snapshot(let mark) = message.body, message.from == sender else {
-      throw .unwanted("its mark names no state of the sender's")
+      throw .unwanted("its description is not that of a snapshot from the sending member")
     }
     let known = applied.withLock { $0.machine.appliedIndex }
     guard mark.last.index > known else { throw .unwanted("this member has applied entry \(known) already") }
     let number = nextFile.wrappingAdd(1, ordering: .relaxed).newValue
     let path = "\(folder)/\(StateEngine.incomingFilePrefix)\(number).snapshot"
-    logger.info("receiving a state", metadata: ["index": "\(mark.last.index)", "from": "\(sender)"])
+    logger.info("receiving a snapshot from the leader", metadata: ["index": "\(mark.last.index)", "from": "\(sender)"])
     do throws(DiskFailure) {
       return try StateSink(path: path, message, mark, store: store, inbox: inbox, logger: logger)
     } catch {
@@ -139,7 +143,8 @@ private final class StateSink: SnapshotSink, @unchecked Sendable {
 
   private func removeFile() {
     do throws(DiskFailure) { try disk.remove(path) } catch {
-      logger.warning("a received state's file remains until the next start: \(error)")
+      logger.warning(
+        "cannot delete a snapshot file received from the leader; it will be deleted at the next start: \(error)")
     }
   }
 }
@@ -155,7 +160,8 @@ struct ReceivedState: Sendable {
   /// Removes the prepared state, which is not wanted.
   func discard(from store: any StateStore, _ logger: Logger) {
     do throws(StorageError) { try store.discard(prepared) } catch {
-      logger.warning("an unwanted state stays on the disk until the next start: \(error)")
+      logger.warning(
+        "cannot delete a received snapshot that is no longer needed; it will be deleted at the next start: \(error)")
     }
   }
 }

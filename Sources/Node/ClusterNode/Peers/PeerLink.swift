@@ -29,7 +29,7 @@ package final class NoPeers: PeerLink {
   package func setMembers(_ members: [ClusterMember], removed: [UInt64], oldestVersion: UInt64) {}
   package func sendState(
     _ state: StateMachine, _ message: Message, completion: @escaping @Sendable (_ failure: String?) -> Void
-  ) { completion("this member has no others") }
+  ) { completion("this member has no peers") }
   package func allSupport(_ version: UInt64) -> Bool { true }
 }
 

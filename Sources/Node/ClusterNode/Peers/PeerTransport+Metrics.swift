@@ -28,7 +28,7 @@ extension PeerStatus {
       labels: [("Local", String(memberID, radix: 16)), ("Remote", id)]
     ) { isActive ? 1 : 0 }
     registry.histogram(
-      "etcd_network_peer_round_trip_time_seconds", "Seconds of a ping to a peer and back.",
+      "etcd_network_peer_round_trip_time_seconds", "Round-trip time of a ping to a peer, in seconds.",
       upperBounds: RoundTrips.upperBoundsSeconds, labels: [("To", id)]
     ).replace(counts: roundTrips.counts, sum: roundTrips.sumSeconds)
   }

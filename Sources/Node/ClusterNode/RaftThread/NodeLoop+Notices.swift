@@ -20,7 +20,7 @@ extension NodeLoop {
         metadata: ["quota-bytes": "\(quota.limitBytes ?? 0)", "used-bytes": "\(quota.usedBytes)"])
     case .autoCompaction(let revision): logger.info("auto compaction", metadata: ["revision": "\(revision)"])
     case .quotaAlarm(.deactivate):
-      logger.warning("there is space again", metadata: ["used-bytes": "\(quota.usedBytes)"])
+      logger.warning("there is space again within the quota", metadata: ["used-bytes": "\(quota.usedBytes)"])
     case .corrupt(let index, let own, let agreed):
       published.noteCorruption()
       logger.critical(
@@ -32,7 +32,7 @@ extension NodeLoop {
       do throws(StorageError) { try directory.markUnconfirmed() } catch { logger.error("\(error)") }
       milestones.note(loss)
     case .removed:
-      if milestones.end.note() { logger.critical("this member has been removed from the cluster; it ends") }
+      if milestones.end.note() { logger.critical("this member has been removed from the cluster and is shutting down") }
     }
   }
 }

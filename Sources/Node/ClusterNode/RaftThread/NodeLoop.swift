@@ -332,10 +332,11 @@ final class NodeLoop {
       let state = applied.withLock { copy($0.machine) }
       let message = core.snapshotMessage(of: state, to: peer)
       let (inbox, logger, index) = (inbox, logger, state.appliedIndex)
-      logger.info("sending the state", metadata: ["to": "\(peer)", "index": "\(index)"])
+      logger.info("sending a snapshot to a member", metadata: ["to": "\(peer)", "index": "\(index)"])
       peers.sendState(state, message) { failure in
         guard let failure else { return inbox.post(.snapshotSent(to: peer, index: index)) }
-        logger.warning("the state was not sent: \(failure)", metadata: ["to": "\(peer)", "index": "\(index)"])
+        logger.warning(
+          "cannot send a snapshot to a member: \(failure)", metadata: ["to": "\(peer)", "index": "\(index)"])
         inbox.post(.snapshotFailed(to: peer, index: index))
       }
     }

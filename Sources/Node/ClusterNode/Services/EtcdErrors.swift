@@ -94,7 +94,7 @@ package enum EtcdErrors {
   package static let unknownMethod = error(.unknown, "unknown method")
   /// An error of Leasehold, not of etcd.
   package static let downgradeNotOffered = GRPCStatus(
-    .unimplemented, "leasehold: downgrades are not offered, no other release reads this member's data")
+    .unimplemented, "leasehold: downgrades are not supported, because no other release reads this member's data")
 
   /// A request that cannot be decoded, in grpc-go's words.
   static func undecodable(_ reason: any Error, streaming: Bool) -> GRPCStatus {

@@ -146,7 +146,7 @@ extension NodePage {
   /// Paths with what is there. `verbose` lists the checks one by one.
   private static let links = [
     ("/health", "/health", "whether this member serves requests"),
-    ("/readyz?verbose", "/readyz", "the same, check by check"),
+    ("/readyz?verbose", "/readyz", "the result of each readiness check"),
     ("/metrics", "/metrics", "figures for Prometheus"),
     ("/version", "/version", "the version of etcd whose API this node speaks"),
   ]
@@ -191,7 +191,7 @@ extension NodePage {
         """
     case .address(let url):
       return title + """
-        <p>\(summary) It opens when this address is typed, not by a link from here:</p>
+        <p>\(summary) A link from here cannot open that page. Type this address into the browser:</p>
         <pre><code>\(Self.escaped(url))#//store</code></pre>
 
         """

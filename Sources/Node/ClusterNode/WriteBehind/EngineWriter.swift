@@ -153,7 +153,7 @@ final class EngineWriter: Sendable {
       progress.schedule.noteCommit(from: start, to: end)
       progress.releaseStart = progress.releaseStart ?? end.advanced(byMilliseconds: Self.releaseMilliseconds)
       durations.observe(nanoseconds: end.nanoseconds - start.nanoseconds)
-      if load.isBlocked { logger.warning("the state is stored again: the disk has room") }
+      if load.isBlocked { logger.warning("the state is stored again: the disk has free space") }
       load.setBlocked(false)
       inbox.post(.engineCommitted(progress.committed, logBytes: cut.appendedLogBytes))
     } catch {
@@ -161,7 +161,12 @@ final class EngineWriter: Sendable {
       progress.unfinished = (cut, error)
       progress.schedule.noteFailure(at: .now)
       if !load.isBlocked {
-        logger.warning("the state cannot be stored: \(error); the log keeps what is written, tried again every second")
+        logger.warning(
+          """
+          the state cannot be stored: \(error); writes are kept in the write-ahead log, and the node retries every \
+          second
+          """
+        )
       }
       load.setBlocked(true)
       // Callers that wait for room learn that there will be none soon.
