@@ -32,7 +32,11 @@ package enum EngineFailure: Error, Hashable, Sendable, CustomStringConvertible {
     case .refused where isNotPermitted: "let the proxy or the plugin in front of the engine permit Leasehold's calls"
     case .unreachable, .ended: "start the engine, or check the address; podman needs `systemctl start podman.socket`"
     case .nonsense: "check that the address is the socket of Docker or podman"
-    case .unsupported: "Leasehold speaks the versions \(EngineClient.versionsText): upgrade the older of the two"
+    case .unsupported:
+      """
+      Leasehold supports the API versions \(EngineClient.versionsText): upgrade the engine or Leasehold, whichever \
+      is older
+      """
     case .unanswered, .refused, .stopped: "see the engine's log"
     }
   }

@@ -163,7 +163,7 @@ struct CacheSearch {
     if let tool = group.tool {
       row.tool = tool.profile.name
       row.advice = tool.profile.ownCleaner ?? ""
-      if row.advice.isEmpty { row.reason = "it holds nothing that its profile takes for an entry" }
+      if row.advice.isEmpty { row.reason = "it holds nothing that the tool's profile recognises as a cache entry" }
       if case .protected(.irreplaceable(let reason)) = group.reason { row.reason = reason }
       row.idleBytes = SIMD3()
     } else if group.reason == .protected(.checkout) {

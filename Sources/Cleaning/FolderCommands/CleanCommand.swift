@@ -12,11 +12,13 @@ package struct CleanCommand: ParsableCommand {
     commandName: "clean", abstract: "Delete what is unused in these folders, once.",
     usage: "\(Invocation.programName) clean <dir> ... | --all [--dry-run] [<options>] -- [<command> ...]",
     discussion: """
-      The files' times decide what is unused. It deletes only what is known to be a cache, shows that first, and asks. A deletion \
-      cannot be undone. The exit code is 5 if a limit was not reached, and 1 if something could not be read or deleted.
+      The files' timestamps decide what is unused. `clean` deletes only what is known to be a cache. It first \
+      shows what it would delete, and asks for confirmation. A deletion cannot be undone. The exit code is 5 if a \
+      limit was not reached, and 1 if something could not be read or deleted.
 
-      With a command after --, it runs that command, and then deletes what the command has not used, without a question. The exit \
-      code is the command's. For a job of many steps, give --begin before the steps and --end after them.
+      With a command after --, `clean` runs that command, and then deletes what the command has not used, without \
+      asking. It exits with the command's exit code. For a job of many steps, give --begin before the steps and \
+      --end after them.
       """)
 
   @Argument(help: ArgumentHelp("The caches' folders.", valueName: "dir"))
@@ -44,7 +46,7 @@ package struct CleanCommand: ParsableCommand {
   var quiet = false
   @Flag(help: "Record in the background what the next steps of a job use.")
   var begin = false
-  @Flag(help: "Delete what has not been used since --begin, without a question.")
+  @Flag(help: "Delete what has not been used since --begin, without asking.")
   var end = false
   @Option(
     help: ArgumentHelp("With --begin: stop recording if no --end has come after this time.", valueName: "duration"))
@@ -56,7 +58,10 @@ package struct CleanCommand: ParsableCommand {
   #if DEBUG
     var folders: [String] { arguments.dropLast(command.count) }
   #else
-    @Argument(parsing: .postTerminator, help: ArgumentHelp("A job whose uses decide, after --.", valueName: "command"))
+    @Argument(
+      parsing: .postTerminator,
+      help: ArgumentHelp(
+        "The command to run, after --. Entries that the command does not use are deleted.", valueName: "command"))
     var commandWords: [String] = []
     var folders: [String] { arguments }
   #endif
@@ -81,10 +86,13 @@ package struct CleanCommand: ParsableCommand {
     if [!command.isEmpty, begin, end].count(where: \.self) > 1 {
       throw ValidationError("give only one of --begin, --end and a command")
     }
-    if timeout.given != nil, !begin { throw ValidationError("--timeout belongs to --begin: leave it out") }
+    if timeout.given != nil, !begin { throw ValidationError("--timeout can only be used with --begin: leave it out") }
     if isJob, space.maxSize != nil || space.minFree != nil {
       throw ValidationError(
-        "in a job, its uses decide: give --max-size and --min-free to a separate `leasehold clean`")
+        """
+        with a job, only what the job uses decides what is kept: give --max-size and --min-free to a separate \
+        `leasehold clean`
+        """)
     }
     if folders.isEmpty, !all { throw ValidationError("name a folder, or give --all for the caches of known tools") }
     let choosesEntries = !folders.isEmpty || !only.isEmpty || rules.folder.unit.given != nil

@@ -36,8 +36,11 @@ struct CleanDialogue {
   private func warnOfNoAtime() {
     for cleaner in cleaners where !cleaner.seesReads {
       let warning =
-        "\(cleaner.folder.root.path) is mounted with noatime, so its times do not show what is used. Nothing goes for its age, and "
-        + "a limit takes the oldest files. --ignore-times goes by the last write, and `leasehold watch` sees every use."
+        """
+        \(cleaner.folder.root.path) is mounted with noatime, so its times do not show what is used. Nothing is \
+        deleted for its age, and a size or free-space limit deletes the oldest files. --ignore-times treats the \
+        last write as the last use, and `leasehold watch` sees every use.
+        """
       Console.complain(warning.printable)
     }
   }
@@ -75,7 +78,7 @@ struct CleanDialogue {
   private func finish(_ form: ReportPrinter.Form) throws {
     show(form, isDone: true)
     if cleaningProgress.isStopped {
-      Console.complain("interrupted: the caches are valid, and another run continues")
+      Console.complain("interrupted: the caches are valid, and the next run continues the cleaning")
       throw ExitCode(128 + SIGINT)
     }
     if let message = cleaners.lazy.compactMap(limitNotReached).first {
@@ -104,7 +107,7 @@ struct CleanDialogue {
     let cause =
       cleaning.hasFreedLittle
       ? "the deletions have freed little: look for snapshots and links"
-      : "other files fill it, or \(rest), or was used in the last minutes"
+      : "other files fill the disk, or \(rest), or was used in the last minutes"
     return "the disk of \(root) lacks \(Figures.bytes(missingBytes)); \(cause)"
   }
 }

@@ -33,7 +33,8 @@ extension CleanJob {
     var merged = try CleanCommand.parse([root] + recording.flags)
     let ownFlags = options.rules.flagsOfEntries
     guard ownFlags.isEmpty || ownFlags == merged.rules.flagsOfEntries else {
-      throw JobWatch.Failure("give \(ownFlags.joined(separator: " ")) to --begin too, which records by these flags")
+      throw JobWatch.Failure(
+        "give \(ownFlags.joined(separator: " ")) to --begin too, because the recording depends on these flags")
     }
     merged.end = true
     merged.rules.folder.exclude += recording.excluded + options.rules.folder.exclude

@@ -58,7 +58,8 @@ struct EngineScan {
         row.kind, String(row.entries), Figures.bytes(row.bytes), Figures.bytes(row.idleBytes), row.advice.printable,
       ])
     }
-    let note = "The engine stores no last use of an image, so only `watch` can tell which are unused."
+    let note =
+      "The engine does not record when an image was last used, so only `watch` can tell which images are unused."
     return ["\(client.address): \(client.product)".printable] + table.lines() + [note]
   }
 
@@ -82,7 +83,7 @@ struct EngineScan {
     usualFolders.compactMap { word, folder in
       let isSeen = tools.contains { $0.lowercased() == word } || looksAtUsualPlaces && realPath(folder) != nil
       return isSeen
-        ? "`\(Invocation.programName) scan --engine \(word)` asks that engine for the space of its images." : nil
+        ? "`\(Invocation.programName) scan --engine \(word)` asks that engine how much space its images take." : nil
     }
   }
 }

@@ -22,7 +22,7 @@ enum FolderKeeper {
 
   /// For a row of `scan`.
   var advice: String {
-    guard case .stoppedWatch(let watch) = self else { return "Leasehold keeps it already" }
+    guard case .stoppedWatch(let watch) = self else { return "Leasehold manages it already" }
     return watch.absence
   }
 
@@ -35,7 +35,10 @@ enum FolderKeeper {
         + "`leasehold watch --uninstall \((watch.root ?? root).shellWord)`"
     case .janitor(let kept):
       return
-        "\(root) is kept by a janitor, \(advice). If that has ended for good, remove \(kept)/\(FolderRules.trashName)"
+        """
+        \(root) is kept by a janitor, \(advice). If that janitor has been stopped permanently, remove \
+        \(kept)/\(FolderRules.trashName)
+        """
     }
   }
 

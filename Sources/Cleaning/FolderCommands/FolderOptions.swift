@@ -29,10 +29,10 @@ package struct FolderOptions: ParsableArguments, Sendable {
   package var exclude: [String] = []
   @Option(
     help: ArgumentHelp(
-      "Also delete files of this name, although they look like settings or temporary files (repeatable).",
+      "Also delete files with this name, even if they look like settings or temporary files (repeatable).",
       valueName: "glob"))
   package var include: [String] = []
-  @Flag(help: "Take the last write for the last use. Access times, change times and hard links are ignored.")
+  @Flag(help: "Treat a file's last write as its last use. Access times, change times and hard links are ignored.")
   private var ignoreTimes = false
   /// The older spelling.
   @Flag(help: .hidden)
@@ -56,8 +56,10 @@ package struct FolderOptions: ParsableArguments, Sendable {
       folders.allSatisfy { $0.matched.isDisjoint(with: $0.settings.patterns(ofExclusion: text)) }
     }
     return (folders.isEmpty ? [] : idle).map {
-      "Warning: --exclude \($0.shellWord) matches nothing that could be deleted. A name such as `app` matches at any depth, "
-        + "and a path such as `src/app` begins in the cache's folder."
+      """
+      Warning: --exclude \($0.shellWord) matches nothing that could be deleted. A name such as `app` matches at \
+      any depth, and a path such as `src/app` is relative to the cache's folder.
+      """
     }
   }
 
@@ -84,10 +86,14 @@ package struct FolderOptions: ParsableArguments, Sendable {
 /// The limits of space, for `clean` and `watch`.
 package struct SpaceOptions: ParsableArguments, Sendable {
   @Option(
-    help: ArgumentHelp("Above this size of a folder, such as 100GB, delete the least recently used.", valueName: "size")
+    help: ArgumentHelp(
+      "If a folder is larger than this size, such as 100GB, delete its least recently used entries.", valueName: "size")
   )
   package var maxSize: String?
-  @Option(help: ArgumentHelp("The same while less of the disk is free: 10% or 50GB.", valueName: "size"))
+  @Option(
+    help: ArgumentHelp(
+      "Delete the least recently used entries while the disk has less free space than this, such as 10% or 50GB.",
+      valueName: "size"))
   package var minFree: String?
 
   package init() {}

@@ -85,8 +85,10 @@ struct JobRecorder {
   private static func ask(_ request: [UInt8], for root: String) throws -> ByteReader {
     guard let socket = try? LocalSocket.connected(to: socketName(for: root)), socket.isWithOwnUser else {
       throw JobWatch.Failure(
-        "no --begin of this user is recording it. A recording ends after --timeout, with the program that runs the steps, "
-          + "and when the folder is replaced")
+        """
+        no --begin of this user is recording it. A recording ends after --timeout, when the program that runs \
+        the job's steps exits, or when the folder is replaced
+        """)
     }
     try socket.send(request)
     var answer = ByteReader(try socket.receive(patienceSeconds: answerSeconds))

@@ -17,7 +17,10 @@ package struct ScanCommand: ParsableCommand {
   @OptionGroup var rules: CleaningOptions
   @Option(
     help: ArgumentHelp(
-      "Ask this container engine for its space: docker, podman or unix://PATH. Folders are then scanned only if you name them.",
+      """
+      Show the disk usage of this container engine: docker, podman or unix://PATH. With this option, folders are \
+      scanned only if you name them.
+      """,
       valueName: "address"))
   var engine: String?
   @Flag(help: "Print JSON, one object for each row.")

@@ -17,7 +17,7 @@ extension FolderSettings {
 
   static let rows: [Row] = [
     row(.init("root", "text", "none", "The folder that this process watches and cleans."), \.root) { path($0[...]) },
-    flag("dry-run", "Watch, and delete nothing.", \.isDryRun),
+    flag("dry-run", "Watch the folder, but delete nothing.", \.isDryRun),
     list("exclude", "Names or paths that are never deleted, such as *.keep.", \.excluded),
     list(
       "include", "Files that may be deleted although they look like settings or temporary files, such as *.tmp.",
@@ -25,12 +25,17 @@ extension FolderSettings {
     row(
       .init(
         "unit", "text", "file",
-        "What an entry is: a file, a directory at depth=N or with marker=NAME, or the build folders of projects. "
-          + "If it is given, Leasehold does not ask for evidence that an unknown folder is a cache."),
+        """
+        What counts as one entry: a file (`file`), a directory N levels deep (`depth=N`), a directory that \
+        contains NAME (`marker=NAME`), or a project's build folder (`projects`). If you set `unit`, Leasehold \
+        cleans an unknown folder without evidence that it is a cache.
+        """),
       \.unit,
       forms: "file, projects, depth=N or marker=NAME (examples: depth=1, marker=CACHEDIR.TAG)", Unit.init),
     row(
-      .init("tools", "auto|on|off", "auto", "Whether the caches of known tools are cleaned by their own units."),
+      .init(
+        "tools", "auto|on|off", "auto",
+        "Whether to recognise the caches of known tools, and delete only whole entries as each tool defines them."),
       \.tools,
       forms: "auto, on or off", Tools.init),
     flag(
@@ -46,21 +51,29 @@ extension FolderSettings {
       .init(
         "adopt-every", "duration", "half of ttl, at most 1d (6h with kernel=off)",
         "The time between two rescans of the folder."),
-      \.adoptEveryMilliseconds, forms: "a duration from 1s on, such as 6h"
+      \.adoptEveryMilliseconds, forms: "a duration of at least 1s, such as 6h"
     ) { text -> Int64?? in DurationText.milliseconds(text).flatMap { intervalMilliseconds ~= $0 ? .some($0) : .none } },
     row(
       .init(
         "kernel", "auto|on|off", "auto",
-        "With off, uses come only from reports and the files' times. With on, the kernel is trusted on NFS and FUSE."),
+        """
+        Whether the kernel reports which files are used. With `off`, uses come only from reports and the files' \
+        times. With `on`, the kernel is trusted even on NFS and FUSE.
+        """),
       \.kernel, forms: "auto, on or off", Kernel.init),
     row(
-      .init("sweeps", "auto|ignore|use", "auto", "Whether an ordered read of the whole folder counts as use."),
+      .init(
+        "sweeps", "auto|ignore|use", "auto",
+        "Whether it counts as use when a program reads the whole folder in order, as a backup does."),
       \.sweeps,
       forms: "auto, ignore or use", Sweeps.init),
     flag(
-      "ignore-times", "Take the last write for the last use, and ignore access times, change times and hard links.",
+      "ignore-times",
+      "Treat a file's last write as its last use, and ignore access times, change times and hard links.",
       \.ignoresTimes),
-    row(.init("layout", "text", "{key}", "Where the file of a key is. nginx needs kernel=off."), \.layout) { $0 },
+    row(
+      .init("layout", "text", "{key}", "How keys map to file paths. The layout `nginx` needs `kernel=off`."), \.layout
+    ) { $0 },
     flag("keep-folders", "Keep folders that become empty.", \.keepsFolders),
   ]
 

@@ -102,12 +102,16 @@ package struct FolderSettings: Hashable, Sendable {
     for (name, value) in settings {
       guard let row = Self.rows.first(where: { $0.setting.name == name }) else { continue }
       guard given.insert(name).inserted || row.setting.kind == "list" else {
-        throw Problem(name, "given twice; keep one")
+        throw Problem(name, "given twice; keep only one")
       }
       guard row.take(&self, value) else { throw Problem(name, "\"\(value)\" is not valid; write \(row.forms)") }
     }
     if given.contains("unit") { hasExplicitUnit = true }
-    if unit == .projects, tools == .off { throw Problem("tools", "unit=projects needs the profiles: leave it out") }
-    if unit != .file, layout != "{key}" { throw Problem("layout", "directories have no layout: leave it out") }
+    if unit == .projects, tools == .off {
+      throw Problem("tools", "unit=projects needs the profiles of known tools: leave out tools=off")
+    }
+    if unit != .file, layout != "{key}" {
+      throw Problem("layout", "directories have no layout: leave out layout, or use unit=file")
+    }
   }
 }

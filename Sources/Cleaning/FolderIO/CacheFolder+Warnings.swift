@@ -20,7 +20,10 @@ extension CacheFolder {
     if let mountWarning { return [mountWarning] }
     guard !report.showsReads, !rules.settings.ignoresTimes else { return [] }
     return [
-      "No entry in \(root.path) shows a read. If programs read it through a read-only or noatime mount, entries in use look unused."
+      """
+      No entry in \(root.path) has an access time that shows a read. If programs read it through a read-only or \
+      noatime mount, entries in use look unused.
+      """
     ]
   }
 }

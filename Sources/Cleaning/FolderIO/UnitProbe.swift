@@ -22,7 +22,7 @@ struct UnitProbe {
 
   var missingSource: String? {
     let hasSource = unit.sources.isEmpty || unit.sources.contains(where: isFound)
-    return hasSource ? nil : "no project was found from which its tool could make it again"
+    return hasSource ? nil : "no project was found from which its tool could rebuild it"
   }
 
   /// Whether the folder may be a project that was built in place. A few foreign names do not make a folder with units one.
@@ -40,7 +40,7 @@ struct UnitProbe {
     switch keep {
     case .always(let reason): reason
     case .ifHas(let sign):
-      root.has(sign, in: folder) ? "it has \(sign), so its tool may not be able to make it again" : nil
+      root.has(sign, in: folder) ? "it has \(sign), so its tool may not be able to rebuild it" : nil
     case .unlessHas(let signs):
       signs.contains { root.has($0, in: folder) }
         ? nil : "its project is not beside the build folder, and may link to it"
@@ -57,7 +57,7 @@ struct UnitProbe {
     case .ifScriptHasCommands(let name):
       content(of: inner(name)).map(Self.hasCommands) == false ? nil : "its script \(name) has been edited"
     case .ifFile(let name, let text):
-      mentions(text, in: name) ? "its \(name) shows that its tool may not be able to make it again" : nil
+      mentions(text, in: name) ? "its \(name) shows that its tool may not be able to rebuild it" : nil
     }
   }
 

@@ -14,13 +14,18 @@ struct AdviseCommand: AsyncParsableCommand {
   @OptionGroup var options: CacheOptions
   @Option(
     help: ArgumentHelp(
-      "Judge by the old server access logs in this place, for the cache in --s3. Nothing is changed.",
+      """
+      Base the advice on the existing S3 server access logs at this location, for the cache that --s3 names. \
+      Nothing is changed.
+      """,
       valueName: "bucket[/prefix]"))
   var accessLog: String?
   @OptionGroup var bucket: BucketOptions
 
   func validate() throws {
-    if (accessLog == nil) != (bucket.s3 == nil) { throw ValidationError("--access-log and --s3 belong together") }
+    if (accessLog == nil) != (bucket.s3 == nil) {
+      throw ValidationError("--access-log and --s3 must be given together")
+    }
   }
 
   mutating func run() async throws {

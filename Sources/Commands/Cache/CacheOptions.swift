@@ -8,9 +8,12 @@ import Wire
 struct CacheOptions: ParsableArguments {
   @OptionGroup var connection: APIOptions
 
-  @Option(help: "The cache's name (default: $LEASEHOLD_CACHE, that of your `leasehold watch`, or the only one).")
+  @Option(
+    help:
+      "The cache's name (default: $LEASEHOLD_CACHE, the cache of your `leasehold watch`, or the only configured cache)."
+  )
   var cache: String?
-  @Flag(help: "Print JSON, one object a line.")
+  @Flag(help: "Print JSON, one object per line.")
   var json = false
 
   private static let maxPage = 1_000

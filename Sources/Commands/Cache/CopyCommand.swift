@@ -9,15 +9,15 @@ struct CopyCommand: AsyncParsableCommand {
     commandName: "copy",
     abstract: "Copy a cache's entries, pins and overrides to the nodes that take over some of its keys.",
     discussion: """
-      Pins and settings changed through the API come first. Then each live entry goes to the sidecar that has its key, with \
-      the time for which it has been unused. What is known there stays as it is, and nothing changes at the source: run it \
-      again as often as you like.
+      Pins, and settings that were changed through the API, are copied first. Then each live entry is copied, with \
+      its idle time, to the sidecar that is responsible for its key. Entries that the destination already knows \
+      are not changed, and neither is the source, so you can safely run the command again.
       """)
 
   @OptionGroup var options: CacheOptions
   @Option(
     help: ArgumentHelp(
-      "The HTTP API of a sidecar that takes over, written like --api (repeatable).", valueName: "api"))
+      "The HTTP API of a destination sidecar, in the same form as --api (repeatable).", valueName: "api"))
   var to: [String]
 
   private static let entriesPerPage = 1_000

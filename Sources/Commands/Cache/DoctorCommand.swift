@@ -11,13 +11,13 @@ import Wire
 struct DoctorCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "doctor",
-    abstract: "Check that uses are seen and deletions work, and say what to do.",
-    discussion: "Ends with 0 when nothing is wrong, and with 1 when there is a cross.")
+    abstract: "Check that Leasehold sees uses of the cache and can delete entries, and suggest fixes.",
+    discussion: "The exit code is 0 if nothing is wrong, and 1 if a check has failed (marked with a cross).")
 
   @OptionGroup var connection: APIOptions
-  @Option(help: "Only this cache, and what all caches share (default: all caches).")
+  @Option(help: "Check only this cache and the components that all caches share (default: all caches).")
   var cache: String?
-  @Flag(help: "Print JSON: the findings, and their facts.")
+  @Flag(help: "Print the findings, and the data that they are based on, as JSON.")
   var json = false
 
   private static let connectTimeout = TimeAmount.seconds(2)
@@ -62,7 +62,8 @@ struct DoctorCommand: AsyncParsableCommand {
     let answer = try await client.send(.GET, "/v1/doctor")
     let ended = wallMilliseconds()
     if answer.status == 404 {
-      throw CommandFailure("this sidecar is of an earlier version that cannot be examined: start it with this version")
+      throw CommandFailure(
+        "this sidecar runs an earlier version that `doctor` cannot examine: restart the sidecar with this version")
     }
     let facts = try JSONValue.answer(try SidecarClient.checked(answer).body)
     let checkup: Checkup

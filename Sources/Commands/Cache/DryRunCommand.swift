@@ -9,7 +9,7 @@ struct DryRunCommand: AsyncParsableCommand {
     commandName: "dry-run", abstract: "List the entries that will expire by a given time if there are no more hits.")
 
   @OptionGroup var options: CacheOptions
-  @Option(help: "From now on (+1d, +12h), or a time such as 2026-11-24T06:00:00Z.")
+  @Option(help: "The time to look ahead to: relative (+1d, +12h) or absolute (2026-11-24T06:00:00Z).")
   var at: String = "+1d"
   @Option(help: "Show at most this many entries (0: all).")
   var limit: Int = 20
@@ -44,7 +44,11 @@ struct DryRunCommand: AsyncParsableCommand {
     }
     if let evicting = summary["evicting"], let count = evicting["entries"]?.whole, count > 0 {
       let size = Figures.bytes(evicting["bytes"]?.whole ?? 0)
-      print("\(Figures.count(count, "entry")), \(size) are being evicted, and go as soon as a janitor takes them")
+      print(
+        """
+        \(Figures.count(count, "entry")), \(size) are being evicted, and will be deleted as soon as a janitor \
+        processes them
+        """)
     }
     if entries > 0 { options.emit(table) }
     let hidden = entries - (summary["shown"]?.whole ?? entries)
@@ -52,6 +56,7 @@ struct DryRunCommand: AsyncParsableCommand {
       print("… and \(Figures.count(hidden)) more (--limit 0 shows \(Figures.count(Int64(Self.maxLines))))")
     }
     let by = summary["at"]?.plainText ?? at
-    print("\(Figures.count(entries, "entry")), \(Figures.bytes(summary["bytes"]?.whole ?? 0)) would go by \(by)")
+    print(
+      "\(Figures.count(entries, "entry")), \(Figures.bytes(summary["bytes"]?.whole ?? 0)) would be evicted by \(by)")
   }
 }

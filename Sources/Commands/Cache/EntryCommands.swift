@@ -10,7 +10,7 @@ struct HitCommand: AsyncParsableCommand {
     commandName: "hit", abstract: "Report that entries were used: their leases are renewed.")
 
   @OptionGroup var options: CacheOptions
-  @Argument(help: "Keys or paths; - reads them from standard input, one a line.")
+  @Argument(help: "Keys or paths. Give - to read them from standard input, one per line.")
   var keys: [String]
 
   private static let keysPerRequest = 10_000
@@ -83,7 +83,7 @@ struct ShowCommand: AsyncParsableCommand {
     commandName: "show", abstract: "Show one entry, or a cache's settings and totals.")
 
   @OptionGroup var options: CacheOptions
-  @Argument(help: "An entry's key; without one the cache itself is shown.")
+  @Argument(help: "An entry's key. Without a key, the cache's settings and totals are shown.")
   var key: String?
 
   mutating func run() async throws {
@@ -148,7 +148,7 @@ struct EvictCommand: AsyncParsableCommand {
     commandName: "evict", abstract: "Evict entries now, and notify every subscriber.")
 
   @OptionGroup var options: CacheOptions
-  @Argument(help: "Keys or paths. A folder means the entries in it that have no pin.")
+  @Argument(help: "Keys or paths. A folder stands for all entries in it that are not pinned.")
   var keys: [String]
 
   mutating func run() async throws {
@@ -172,7 +172,8 @@ struct ListCommand: AsyncParsableCommand {
   var prefix: String = ""
   @Option(help: "Only 'live' or 'evicting' entries.")
   var state: String?
-  @Option(help: "Only entries with this label: NAME or NAME=VALUE (repeatable: all of them).")
+  @Option(
+    help: "Only entries with this label: NAME or NAME=VALUE (repeatable; an entry must have all the given labels).")
   var label: [String] = []
   @Option(help: "At most this many entries (0: all).")
   var limit: Int = 0

@@ -98,7 +98,8 @@ struct EntryNames {
     switch try target(argument) {
     case .part(let key) where forEviction:
       throw CommandFailure(
-        "\(argument) is a part of the entry \(key), which goes only whole: name that entry", code: .usage)
+        "\(argument) is a part of the entry \(key), which can only be deleted as a whole: name that entry", code: .usage
+      )
     case .key(let key), .part(let key): return [Bytes(Invocation.typedBytes(of: key))]
     case .prefix(let prefix):
       let keys = try await keys(withPrefix: prefix, sparesPins: forEviction)

@@ -5,12 +5,12 @@ struct ForgetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "forget", abstract: "Remove a subscriber, so that evictions no longer wait for it.",
     discussion: """
-      The files of the evictions that it has not acknowledged stay, unless another subscriber deletes them. \
-      `leasehold ls --subscribers` lists the names.
+      If the subscriber has not acknowledged an eviction, that entry's file is not deleted, unless another \
+      subscriber deletes it. `leasehold ls --subscribers` lists the subscribers' names.
       """)
 
   @OptionGroup var connection: APIOptions
-  @Option(help: "If you watch several folders: the name of one.")
+  @Option(help: "The name of the cache, if you watch several folders.")
   var cache: String?
   @Argument(help: "The subscriber's name.")
   var name: String

@@ -17,13 +17,16 @@ import Wire
 struct OpenCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "open",
-    abstract: "Show in a browser what is deleted when: serve that page, and print its address.",
-    discussion: "Runs until it is interrupted. The address holds a secret, because other users reach this port too.")
+    abstract: "Serve a web page that shows what will be deleted and when, and print its address.",
+    discussion: """
+      The command runs until it is interrupted. The address contains a secret token, because other users of this \
+      machine can also connect to the port.
+      """)
 
   @OptionGroup var connection: APIOptions
   @Option(help: "Show only this cache (default: all folders that you watch).")
   var cache: String?
-  @Option(help: "The port on 127.0.0.1 (0: a free one).")
+  @Option(help: "The port on 127.0.0.1 (0: any free port).")
   var port = 0
 
   private static let stopGrace = TimeAmount.seconds(1)
@@ -97,7 +100,8 @@ private struct PageRelay: Sendable {
     guard isAdmitted(request) else {
       return responder.respond(
         .problem(
-          403, "open the whole address that leasehold open has printed, with what follows #", field: "authorization"))
+          403, "open the whole address that leasehold open has printed, including the part after #",
+          field: "authorization"))
     }
     let target = request.query.isEmpty ? request.path : "\(request.path)?\(request.query)"
     let promise = responder.eventLoop.makePromise(of: HTTPResponse.self)

@@ -5,11 +5,13 @@ import TextFormats
 
 struct PinCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "pin", abstract: "Keep entries from expiring. Without a key: list what is pinned.")
+    commandName: "pin", abstract: "Keep entries from expiring. Without a key, list the existing pins.")
 
   @OptionGroup var options: CacheOptions
   @OptionGroup var place: PinPlace
-  @Argument(help: "A key, a file or folder, or the beginning of keys and a *, for those to come too: 'release/*'.")
+  @Argument(
+    help:
+      "A key, a file, a folder, or a key prefix followed by *, such as 'release/*'. A prefix also pins future entries.")
   var key: String?
   @Argument(help: "Further ones.")
   var more: [String] = []
@@ -52,7 +54,7 @@ struct UnpinCommand: AsyncParsableCommand {
 
   @OptionGroup var options: CacheOptions
   @OptionGroup var place: PinPlace
-  @Argument(help: "A key, or the beginning of keys and a *, as it was pinned.")
+  @Argument(help: "A key, or a key prefix followed by *, written as it was pinned.")
   var key: String
 
   mutating func run() async throws {
@@ -68,7 +70,7 @@ struct UnpinCommand: AsyncParsableCommand {
 }
 
 struct PinPlace: ParsableArguments {
-  @Flag(help: "A * at the end is part of the key.")
+  @Flag(help: "Treat a trailing * as part of the key, not as a wildcard.")
   var exact = false
 
   func pin(_ argument: String, _ names: EntryNames) throws -> (text: String, isPrefix: Bool) {

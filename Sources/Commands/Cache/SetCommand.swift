@@ -10,8 +10,9 @@ struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Change the TTL or a limit of a running cache.",
     discussion: """
-      If entries get a shorter TTL, it shows how many become due and asks first. The settings override the flags and the \
-      configuration, also after a restart and on all machines of a cluster.
+      If the change shortens the TTL of existing entries, the command shows how many would expire immediately, and \
+      asks first. These settings override the flags and the config file. They persist across restarts, and apply \
+      on all machines of a cluster.
       """)
 
   @OptionGroup var options: CacheOptions
@@ -21,7 +22,7 @@ struct SetCommand: AsyncParsableCommand {
 
   @Argument(
     help: ArgumentHelp(
-      "Such as ttl=3d. With nothing after the =, the configured value applies again.", valueName: "name=value"))
+      "Settings such as ttl=3d. An empty value, as in ttl=, restores the configured value.", valueName: "name=value"))
   var settings: [String]
 
   func validate() throws {

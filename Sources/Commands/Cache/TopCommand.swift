@@ -15,7 +15,7 @@ struct TopCommand: AsyncParsableCommand {
   var interval: Double = 2
   @Option(help: "Stop after this many updates (0: never).")
   var count: Int = 0
-  @Flag(help: "Print JSON, one object for each update.")
+  @Flag(help: "Print JSON, one object per update.")
   var json = false
 
   func validate() throws {
@@ -176,7 +176,9 @@ private struct CacheSample {
         Figures.duration(seconds: node["last_beat"]?.seconds ?? 0), node["address"]?.plainText ?? "-",
       ])
     }
-    return [""] + table.lines() + (cluster["stale"] == .bool(true) ? ["the store is away: nodes are as they were"] : [])
+    return [""] + table.lines()
+      + (cluster["stale"] == .bool(true)
+        ? ["the store does not answer: the nodes are shown with their last known status"] : [])
   }
 
   func jsonText(since last: CacheSample?) -> String {

@@ -7,10 +7,10 @@ struct WhyCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "why",
     abstract: "Show when an entry was registered and last used, and why it was evicted.",
-    discussion: "Ends with 3 if nothing is known of the key.")
+    discussion: "The exit code is 3 if nothing is known about the key.")
 
   @OptionGroup var options: CacheOptions
-  @Argument(help: "A key or a path. A folder means the entries in it.")
+  @Argument(help: "A key or a path. A folder stands for all entries in it.")
   var key: String
 
   private static let maxEntries = 10

@@ -16,10 +16,10 @@ struct CcacheStorageCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "ccache-storage", abstract: "Store what ccache compiles, and report each use to the sidecar.",
     discussion: """
-      ccache 4.13 and later start it themselves for `CCACHE_REMOTE_STORAGE=leasehold:/FOLDER`, if the link \
-      `ccache-storage-leasehold` to this program is on the PATH. The options below then follow the URL as \
+      ccache 4.13 and later start this helper automatically for `CCACHE_REMOTE_STORAGE=leasehold:/FOLDER`, if the \
+      link `ccache-storage-leasehold` to this program is on the PATH. The options below then follow the URL as \
       `@option=value`, for example `leasehold:/srv/cache @cache=ccache @umask=002`.
-      A helper that you start yourself is reached by `CCACHE_REMOTE_STORAGE=crsh:/SOCKET`.
+      If you start the helper yourself, point ccache to it with `CCACHE_REMOTE_STORAGE=crsh:/SOCKET`.
       """)
 
   @OptionGroup var connection: APIOptions
@@ -27,16 +27,16 @@ struct CcacheStorageCommand: AsyncParsableCommand {
   var cache: String?
   @Option(help: "The cache's directory. Several machines may share it.")
   var root: String?
-  @Option(help: "An HTTP cache that keeps the blobs, instead of a directory: http://HOST:8080/cache.")
+  @Option(help: "Store the blobs in this HTTP cache instead of a directory, for example http://HOST:8080/cache.")
   var url: String?
   @Option(help: "The bearer token for --url.")
   var bearerToken: String?
   @OptionGroup var bucket: BucketOptions
   @Option(help: "The Unix socket for ccache.")
   var socket: String
-  @Option(help: "End after this time without a connection (0s: never).")
+  @Option(help: "Exit after this long without a connection (0s: never).")
   var idleTimeout: String = "0s"
-  @Option(help: "The umask for files and folders: 002 for a directory that a group shares.")
+  @Option(help: "The umask for new files and folders. Use 002 for a directory that a group shares.")
   var umask: String?
   @Option(help: ArgumentHelp("Append messages to this file, and not to standard error.", valueName: "file"))
   var log: String?

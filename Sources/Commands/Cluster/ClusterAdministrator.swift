@@ -85,7 +85,7 @@ struct ClusterAdministrator {
         guard error.description.contains("unhealthy cluster") else { throw error }
         guard .now < end else {
           throw CommandFailure(
-            "the cluster takes no change while a member is down: start that one, or replace it first")
+            "the cluster accepts no membership change while a member is down: start that member, or replace it first")
         }
         try await Task.sleep(for: Self.healthPause)
       }

@@ -8,10 +8,15 @@ import TextFormats
 extension ClusterCommand {
   struct Attach: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "attach", abstract: "Write a folder for a further machine, ready for `leasehold sidecar`.",
-      discussion: "The machine gets the cluster's caches and events on local sockets. It is not a member.")
+      commandName: "attach",
+      abstract:
+        "Write a folder with the certificates and config file that another machine needs to run `leasehold sidecar`.",
+      discussion: """
+        The machine can then use the cluster's caches and events through local sockets. It does not become a \
+        member of the cluster.
+        """)
 
-    @Argument(help: "The machine's name, which is also that of its folder.")
+    @Argument(help: "The machine's name. The new folder gets the same name.")
     var name: String
 
     @Option(
@@ -22,10 +27,14 @@ extension ClusterCommand {
     @Option(help: ArgumentHelp(CertificateRole.help, valueName: "role"))
     var role: CertificateRole?
 
-    @Flag(help: "For runners that come and go: they may share the folder, and expiry does not pause while one is away.")
+    @Flag(
+      help: """
+        For short-lived runners: several runners may use the same folder of certificates, and expiry does not pause \
+        while a runner is offline.
+        """)
     var temporary = false
 
-    @Flag(help: "Put data and sockets where the package's service has them.")
+    @Flag(help: "Use the paths of the packaged systemd service for the data and the sockets.")
     var service = false
 
     @OptionGroup var folder: FolderOption
@@ -70,7 +79,10 @@ extension ClusterCommand {
         do { setup = try CacheSetup(flag: flag) } catch { throw MemberPlace.usage(error.description) }
         guard known.contains(setup.policy.name) else {
           throw MemberPlace.usage(
-            "the cluster has no cache \(setup.policy.name), only \(Set(known).sorted().joined(separator: ", "))")
+            """
+            the cluster has no cache \(setup.policy.name), only \(Set(known).sorted().joined(separator: ", ")): \
+            name one of those caches with --cache, or first add the new cache to the members' config files
+            """)
         }
         lines.append(try ConfigText.line(ofCache: flag))
       }
@@ -80,8 +92,8 @@ extension ClusterCommand {
 
   struct Renew: ParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "renew", abstract: "Issue all certificates of the cluster's folder again.",
-      discussion: "A revoked certificate is not renewed. The former ones stay valid until they expire.")
+      commandName: "renew", abstract: "Reissue all certificates in the cluster's folder.",
+      discussion: "A revoked certificate is not renewed. The old certificates stay valid until they expire.")
 
     @OptionGroup var folder: FolderOption
     @OptionGroup var validity: DaysOption
@@ -112,7 +124,7 @@ extension ClusterCommand {
       }
       Console.say("Renewed the certificates of \(renewed.joined(separator: ", ")) for \(validity.days) days.")
       Console.say(
-        "Copy the files *.crt, *.key and *.crl from each of these folders to its machine. It needs no restart.")
+        "Copy the files *.crt, *.key and *.crl from each of these folders to its machine. No restart is needed.")
     }
   }
 }

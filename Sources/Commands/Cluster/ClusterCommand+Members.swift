@@ -6,14 +6,14 @@ import Settings
 /// The commands that change the members of a running cluster, and their folders.
 extension ClusterCommand {
   struct UserOption: ParsableArguments {
-    @Option(help: "For a cluster with users: root:PASSWORD.")
+    @Option(help: "The credentials for a cluster with authentication enabled: root:PASSWORD.")
     var user: String?
   }
 
   struct Add: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "add", abstract: "Add a member to the running cluster, and write its folder.",
-      discussion: "Its config file is a copy of the first member's, with its own name and addresses.")
+      discussion: "The new member's config file is a copy of the first member's file, with the new name and addresses.")
 
     @Argument(help: ArgumentHelp("The member's host name or address, or NAME=HOST.", valueName: "host"))
     var host: String
@@ -45,7 +45,7 @@ extension ClusterCommand {
   struct Replace: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "replace", abstract: "Replace a member that has lost its disk, and write its folder again.",
-      discussion: "The new member has a new data directory, and gets the data from the others.")
+      discussion: "The new member starts with an empty data directory, and receives the data from the other members.")
 
     @Argument(help: ArgumentHelp("The member's name, or NAME=HOST if it moves to another machine.", valueName: "name"))
     var member: String
@@ -73,14 +73,17 @@ extension ClusterCommand {
       }
       try former.write(for: place, joining, in: own)
       try ClusterCommand.report(
-        "Replaced \(name); its former data directory is not used any more.", place, like: former, in: folder.dir)
+        "Replaced \(name); its former data directory is no longer used.", place, like: former, in: folder.dir)
     }
   }
 
   struct Remove: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      commandName: "remove", abstract: "Remove a member or an attached machine for good.",
-      discussion: "Expiry does not pause for it any longer, and evictions do not wait for the subscribers …@NAME.")
+      commandName: "remove", abstract: "Permanently remove a member or an attached machine.",
+      discussion: """
+        Expiry no longer pauses while that machine is offline, and evictions no longer wait for its subscribers \
+        (those named …@NAME).
+        """)
 
     @Argument(help: "The name of the member or the sidecar.")
     var name: String
@@ -114,7 +117,10 @@ extension ClusterCommand {
       for line in try rest.updateSidecars() { Console.say(line) }
       for file in ["member", "client"].map({ "\(folder.dir)/\(name)/\($0).crt" }) where realPath(file) != nil {
         Console.say(
-          "Its certificate stays valid until: leasehold pki revoke --dir \(folder.dir)/authority --cert \(file)")
+          """
+          Its certificate stays valid until you run: leasehold pki revoke --dir \(folder.dir)/authority --cert \
+          \(file)
+          """)
       }
     }
 

@@ -5,13 +5,13 @@ import PKI
 
 struct ClusterCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cluster", abstract: "Prepare a cluster with mutual TLS, change it, and attach further machines.",
+    commandName: "cluster", abstract: "Prepare a cluster with mutual TLS, change it, and attach other machines to it.",
     subcommands: [Init.self, Attach.self, Add.self, Replace.self, Remove.self, Renew.self])
 
   struct Init: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "init", abstract: "Write a folder with certificates and a config file for each member.",
-      discussion: "It also writes the folders client and authority. It never overwrites anything.")
+      discussion: "The command also writes the folders `client` and `authority`. It never overwrites anything.")
 
     @Argument(help: ArgumentHelp("The members' host names or addresses, or NAME=HOST.", valueName: "host"))
     var hosts: [String]
@@ -19,15 +19,19 @@ struct ClusterCommand: ParsableCommand {
     @Option(help: ArgumentHelp("A cache and its policy, such as blobs:ttl=7d (repeatable).", valueName: "name:policy"))
     var cache: [String]
 
-    @Option(help: "The folder to make.")
+    @Option(help: "The folder to create.")
     var dir = "cluster"
 
-    @Option(help: "The ports for etcd's clients, peers and the sidecar. A further member on one host adds 10.")
+    @Option(
+      help: """
+        The ports for etcd's clients, peers and the sidecar. If members share a host, each additional member's ports \
+        are higher by 10.
+        """)
     var ports = MemberPlace.Ports.usual
 
     @OptionGroup var validity: DaysOption
 
-    @Flag(help: "Put data and socket where the package's service has them.")
+    @Flag(help: "Use the paths of the packaged systemd service for the data and the socket.")
     var service = false
 
     func run() async throws {

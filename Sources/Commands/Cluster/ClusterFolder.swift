@@ -23,7 +23,10 @@ struct ClusterFolder {
   static let sidecarFile = "sidecar.yaml"
   static let serviceData = "/var/lib/leasehold/"
   static let listIsNotNamed =
-    "This takes effect only on servers that name the list: --client-crl-file, --peer-crl-file and --sidecar-crl-file."
+    """
+    This takes effect only on servers that are given the revocation list with --client-crl-file, --peer-crl-file \
+    and --sidecar-crl-file.
+    """
 
   let path: String
   /// The names of all folders in it.
@@ -38,7 +41,10 @@ struct ClusterFolder {
     }
     guard !members.isEmpty, names.contains("authority") else {
       throw CommandFailure(
-        "\(path) is not a folder of `leasehold cluster init` with its authority: name that with --dir")
+        """
+        \(path) is not a folder of `leasehold cluster init` that contains the certificate authority: name such a \
+        folder with --dir
+        """)
     }
   }
 
@@ -129,7 +135,10 @@ struct ClusterFolder {
     var lines: [String] = []
     if !listing.isEmpty {
       lines.append(
-        "Copy the new ca.crl from the folders of \(listing.joined(separator: ", ")) to these members. It needs no restart."
+        """
+        Copy the new ca.crl from the folders of \(listing.joined(separator: ", ")) to these members. No restart \
+        is needed.
+        """
       )
     }
     if !others.isEmpty {
@@ -154,8 +163,10 @@ struct ClusterFolder {
     }
     if changed.isEmpty { return [] }
     return [
-      "\(Self.sidecarFile) of \(changed.joined(separator: ", ")) now names the present members. Copy it there before the "
-        + "next restart; until then the sidecars use the members that they know."
+      """
+      \(Self.sidecarFile) of \(changed.joined(separator: ", ")) now names the present members. Copy each file to \
+      its machine before the next restart; until then the sidecars use the members that they already know.
+      """
     ]
   }
 }

@@ -86,7 +86,7 @@ struct ClusterPlan {
     return ["Wrote \(folder). Copy each member's folder to its machine, and start it there:"] + starts + [
       "The sidecars answer at \(members.map { $0.url($0.ports.api) }.joined(separator: " ")). For curl and leasehold, add:",
       "  --cacert \(folder)/client/ca.crt --cert \(folder)/client/client.crt --key \(folder)/client/client.key",
-      "`leasehold cluster attach NAME` makes a folder for a further machine.",
+      "`leasehold cluster attach NAME` makes a folder for an additional machine.",
       "Keep \(folder)/authority away from the members: its key issues all certificates.",
     ]
   }

@@ -49,7 +49,11 @@ struct MemberPlace {
   static func check(name: String, taken: [String]) throws {
     let isPlain = name.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_".contains($0)) }
     guard isPlain, !name.isEmpty, !(taken + reservedNames).contains(name) else {
-      throw usage("'\(name)' is taken, or is not a valid name: use letters, digits, - and _")
+      throw usage(
+        """
+        '\(name)' is taken, or is not a valid name: use only ASCII letters, digits, - and _; client, authority, \
+        the members' names and every other name in the cluster's folder are taken
+        """)
     }
   }
 

@@ -14,8 +14,8 @@ struct BucketOptions: ParsableArguments {
   @Option(
     help: ArgumentHelp(
       """
-      The URL of the bucket's server (default: $AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL or Amazon's). Keys and region \
-      come from AWS' variables and files.
+      The URL of the bucket's server (default: $AWS_ENDPOINT_URL_S3, $AWS_ENDPOINT_URL or Amazon's). The \
+      credentials and the region come from the usual AWS environment variables and config files.
       """, valueName: "url"))
   var endpoint: String?
 
@@ -51,6 +51,6 @@ struct BucketOptions: ParsableArguments {
     guard (root == nil) != (s3 == nil) else {
       throw ValidationError("name either the cache's directory with --root or its bucket with --s3")
     }
-    if endpoint != nil, s3 == nil { throw ValidationError("--endpoint belongs to --s3") }
+    if endpoint != nil, s3 == nil { throw ValidationError("--endpoint can only be used with --s3") }
   }
 }

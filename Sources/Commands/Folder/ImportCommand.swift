@@ -18,25 +18,26 @@ struct ImportCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "import",
     abstract:
-      "Adopt a cache that exists already, in a directory or an S3 bucket: register each file with its idle time.",
+      "Adopt an existing cache in a directory or an S3 bucket: register each file with its idle time.",
     discussion: """
-      The first lease of a file is shorter by the time for which it has not been used, so the first eviction does not wait \
-      a whole TTL. Entries that are known are left as they are: run it again as often as you like. Links are not followed. \
-      If several nodes share the cache, name the --api of each: every file goes to the one that has its key.
+      Each file's first lease is shortened by the time for which the file has already been unused, so the first \
+      evictions do not wait for a whole TTL. Entries that are already registered are not changed, so you can \
+      safely run the command again. Links are not followed. If several nodes share the cache, give --api once for \
+      each node: every file is registered at the node that is responsible for its key.
       """)
 
   @OptionGroup var options: CacheOptions
   @Option(help: "The cache's directory. It is only read.")
   var root: String?
   @OptionGroup var bucket: BucketOptions
-  @Option(help: "Where a key's file is: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote, buildgrid.")
+  @Option(help: "How keys map to file paths: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote or buildgrid.")
   var layout: String = "{key}"
-  @Option(help: "At most this many files a second (0: no limit).")
+  @Option(help: "Register at most this many files per second (0: no limit).")
   var rate: Int = 20_000
-  @Option(help: ArgumentHelp("Save the progress in this file, and continue from there.", valueName: "file"))
+  @Option(help: ArgumentHelp("Save the progress in this file, and resume from it on the next run.", valueName: "file"))
   var state: String?
   @OptionGroup var folder: FolderOptions
-  @Flag(help: "Say what would be registered, register nothing.")
+  @Flag(help: "Show what would be registered, but register nothing.")
   var dryRun = false
 
   private static let filesPerRequest = 1_000
@@ -45,7 +46,8 @@ struct ImportCommand: AsyncParsableCommand {
     try bucket.validate(root: root)
     if rate < 0 { throw ValidationError("--rate must be 0 or more") }
     if folder.unit.defaultValueDescription != "file" {
-      throw ValidationError("an import registers files, so its only --unit is file; `leasehold watch` has the others")
+      throw ValidationError(
+        "an import registers files, so its only --unit is file; `leasehold watch` supports the other units")
     }
   }
 
@@ -84,7 +86,10 @@ struct ImportCommand: AsyncParsableCommand {
     let root = try FolderRoot(path: settings.root)
     if !folder.ignoresTimes, root.mount.recording == .never {
       progress.complain(
-        "\(root.path) is mounted with noatime, so reads leave no trace: all files count as used now (--ignore-times: when written)"
+        """
+        \(root.path) is mounted with noatime, so reads leave no trace: all files count as used now (with \
+        --ignore-times, as last used when they were written)
+        """
       )
     }
     if progress.wantsTotal { progress.total = Self.count(root, rules, after: after) }

@@ -108,7 +108,7 @@ final class ImportProgress {
     ]
     for (count, what) in [
       (known, "known already"), (evicting, "being evicted"), (passed.links, "links passed over"),
-      (passed.others, "no files or on other file systems"), (passed.unreadable, "unreadable"),
+      (passed.others, "not regular files, or on other file systems"), (passed.unreadable, "unreadable"),
     ] where count > 0 { parts.append("\(Figures.count(Int64(count))) \(what)") }
     if let first = passed.foreign.first {
       parts.append("\(Figures.count(Int64(passed.foreign.count))) not of this layout (such as \(first.printable))")
@@ -118,7 +118,8 @@ final class ImportProgress {
     }
     var text = parts.joined(separator: ", ") + ", in \(Figures.duration(seconds: seconds))"
     if due > 0 {
-      text += "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and go at once, or as soon as "
+      text +=
+        "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and are evicted at once, or as soon as "
       text += "the window and the jitter of their leases have passed too"
     }
     if isInterrupted { text = "interrupted: " + text + "; run it again to continue" }

@@ -16,11 +16,15 @@ private let stopRequested = Atomic<Bool>(false)
 struct JanitorCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "janitor",
-    abstract: "Delete the files of evicted entries, in a directory, in an S3 bucket or by a command, and acknowledge.",
+    abstract: """
+      Delete the files of evicted entries from a directory, from an S3 bucket or with a command, and acknowledge \
+      the evictions.
+      """,
     discussion: """
-      It acknowledges an absent file only while other files of the cache are found where --root and --layout lead; until \
-      then evictions wait. It also measures the disk for policies with size=free=15%. Not for bazel-remote, which must not \
-      lose files behind its back.
+      If the file of an evicted entry is missing, the janitor acknowledges the eviction only if it finds other \
+      files of the cache at the paths that --root and --layout give. Otherwise evictions wait. The janitor also \
+      measures the disk's free space for policies such as size=free=15%. Do not use it for bazel-remote, whose \
+      files must not be deleted by another program.
       """)
 
   @Option(help: "The cache's name (default: $LEASEHOLD_CACHE).")
@@ -30,40 +34,53 @@ struct JanitorCommand: ParsableCommand {
   @OptionGroup var bucket: BucketOptions
   @Option(
     help: ArgumentHelp(
-      "For any other store: a shell command that deletes the keys on its standard input, one a line. Exit code 0 acknowledges; "
-        + "after any other they come again.", valueName: "command"))
+      """
+      For any other kind of storage: a shell command that reads keys from its standard input, one per line, and \
+      deletes them. Exit code 0 acknowledges the evictions. After any other exit code, the keys are delivered \
+      again.
+      """, valueName: "command"))
   var exec: String?
   @Flag(help: "With --exec: each key ends with a NUL byte instead of a line break.")
   var null = false
-  @Option(help: "The sidecar's event socket. If several nodes share the cache: that of each (repeatable).")
+  @Option(help: "The sidecar's event socket. If several nodes share the cache, give this option once for each node.")
   var events = [LocalSidecar.eventSocket]
-  @Option(help: "The subscriber's name (default: janitor-CACHE; with --s3 or --exec janitor-CACHE-s3 or -exec).")
+  @Option(
+    help: "The subscriber's name (default: janitor-CACHE; janitor-CACHE-s3 with --s3; janitor-CACHE-exec with --exec).")
   var name: String?
-  @Option(help: "Where a key's file is: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote, buildgrid.")
+  @Option(help: "How keys map to file paths: '{key}', '{key:0:2}/{key}', nginx, bazel-disk, bazel-remote or buildgrid.")
   var layout: String = "{key}"
-  @Option(help: "How long a file stays in the trash, to be brought back by a cancel.")
+  @Option(
+    help: "How long a deleted file stays in the trash. It is restored if its eviction is cancelled within this time.")
   var grace: String = FolderSettings.defaultGrace
   @Option(
     help: ArgumentHelp(
-      "Compare the folder or bucket with the entries this often: adopt unknown files, forget absent ones, correct sizes. Then "
-        + "every unused file there is deleted, also one that was never reported.", valueName: "duration"))
+      """
+      At this interval, compare the folder or bucket with the registered entries: register unknown files, drop \
+      entries whose files are missing, and correct sizes. With this option every unused file is eventually \
+      deleted, even a file that was never reported.
+      """, valueName: "duration"))
   var adoptEvery: String?
   @Option(
     help: ArgumentHelp(
-      "With --s3: report uses from the bucket's server access logs, which the store delivers to this place. The cache's policy "
-        + "needs late=2d.", valueName: "bucket[/prefix]"))
+      """
+      With --s3: report uses from the bucket's server access logs, which the S3 server delivers to this \
+      location. The cache's policy needs late=2d.
+      """, valueName: "bucket[/prefix]"))
   var accessLog: String?
   @OptionGroup var rules: FolderOptions
   @Option(
-    help: "With --adopt-every: whether the caches of known tools are cleaned by their own units: auto, on or off.")
+    help: """
+      With --adopt-every: whether to recognise the caches of known tools, and delete only whole entries as each \
+      tool defines them: auto, on or off.
+      """)
   var tools = "auto"
   @Flag(help: "With --unit: also delete directories that contain a checkout.")
   var deleteCheckouts = false
   @Flag(help: "Keep folders that become empty, for a server that does not create folders.")
   var keepFolders = false
-  @Flag(help: "The cache was emptied on purpose: the files of its present entries may be absent.")
+  @Flag(help: "Confirm that the cache was emptied on purpose, so the files of its current entries may be missing.")
   var emptied = false
-  @Flag(help: "Say what would be deleted, delete nothing.")
+  @Flag(help: "Show what would be deleted, but delete nothing.")
   var dryRun = false
   @Flag(help: "Log each file.")
   var verbose = false
@@ -74,8 +91,8 @@ struct JanitorCommand: ParsableCommand {
       throw ValidationError(
         "--exec gets the keys as they are: leave out --root, --s3, --layout, --emptied and --dry-run")
     }
-    if accessLog != nil, bucket.s3 == nil { throw ValidationError("--access-log belongs to --s3") }
-    if exec == nil, null { throw ValidationError("--null belongs to --exec") }
+    if accessLog != nil, bucket.s3 == nil { throw ValidationError("--access-log can only be used with --s3") }
+    if exec == nil, null { throw ValidationError("--null can only be used with --exec") }
     if root == nil, grace != FolderSettings.defaultGrace || keepFolders {
       let store = exec == nil ? "a bucket" : "a command"
       throw ValidationError("\(store) has neither a trash nor folders: leave out --grace and --keep-folders")

@@ -12,17 +12,19 @@ struct UndoCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "undo", abstract: "List the trash, or restore what is in it.",
     discussion: """
-      Without arguments, it lists the trash of the folder that you are in, or of all that you watch. An entry stays in the trash for \
-      its grace. No file is ever overwritten. The watch need not be running.
+      Without arguments, the command lists the trash of the current folder, or of all folders that you watch. An \
+      entry stays in the trash for the time set by --grace. Restoring never overwrites a file. `leasehold watch` \
+      does not have to be running.
       """)
 
-  @Argument(help: ArgumentHelp("Restore this file, or all that was below this folder.", valueName: "path"))
+  @Argument(
+    help: ArgumentHelp("Restore this file, or everything that was deleted from this folder.", valueName: "path"))
   var paths: [String] = []
 
-  @Flag(help: "Restore all that it would list.")
+  @Flag(help: "Restore everything that `leasehold undo` lists.")
   var all = false
 
-  @Flag(help: "Only list what these paths would restore.")
+  @Flag(help: "Only list what would be restored for these paths.")
   var list = false
 
   @Flag(help: "Print JSON, one object for each entry.")
@@ -41,7 +43,8 @@ struct UndoCommand: ParsableCommand {
     let entries = try Set(paths.isEmpty ? usual : wanted.joined().compactMap(Self.root)).sorted().flatMap(Self.entries)
     for (path, places) in zip(paths, wanted) where !list && !entries.contains(where: { Self.matches($0, places) }) {
       throw CommandFailure(
-        "\(path) is not in a trash, so nothing was restored; `leasehold undo` lists what is", code: .unknown)
+        "\(path) is not in a trash, so nothing was restored; `leasehold undo` lists what is in the trash",
+        code: .unknown)
     }
     let places = Array(wanted.joined())
     let found = entries.filter { paths.isEmpty || Self.matches($0, places) }
@@ -99,7 +102,8 @@ struct UndoCommand: ParsableCommand {
       table.add(["\(Figures.duration(seconds: seconds)) ago", Figures.bytes(item.bytes), path.printable])
     }
     for line in table.lines() { print(line) }
-    Console.complain("`leasehold undo PATH` restores some, and `leasehold undo --all` all of them.")
+    Console.complain(
+      "`leasehold undo PATH` restores the entries at that path, and `leasehold undo --all` restores all entries.")
   }
 
   private func restore(_ found: [Found]) throws {
@@ -109,7 +113,8 @@ struct UndoCommand: ParsableCommand {
       let reason: String?
       do {
         reason =
-          [.replaced: "a newer file is there", .notInTrash: "its grace has just ended"][try trash.restore(record)]
+          [.replaced: "a newer file is there already", .notInTrash: "its time in the trash has just ended"][
+            try trash.restore(record)]
       } catch { reason = error.code == EBUSY ? "its tool holds a lock, so try again" : error.description }
       if json {
         printJSON(one, outcome: reason == nil ? "restored" : "failed", reason: reason)

@@ -19,7 +19,8 @@ import ToolProfiles
 /// generates the tables of the manual from them.
 struct InterfaceCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "interface", abstract: "Print names that programs rely on, one a line.", shouldDisplay: false)
+    commandName: "interface", abstract: "Print the names that other programs rely on, one per line.",
+    shouldDisplay: false)
 
   func run() {
     // etcd's own variables do not apply to the sidecar, see `SidecarCommand`.

@@ -6,7 +6,7 @@ struct ManualCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "manual", abstract: "Write the manual pages into a folder.", shouldDisplay: false)
 
-  @Argument(help: "It is made if it does not exist.", completion: .directory)
+  @Argument(help: "The folder is created if it does not exist.", completion: .directory)
   var folder: String
 
   func run() throws {

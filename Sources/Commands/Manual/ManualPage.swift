@@ -126,7 +126,7 @@ extension CommandFailure.Code {
     case .failed: "Any other failure."
     case .unknown: "There is no such entry or cache."
     case .evicting: "The entry is being evicted and cannot be kept."
-    case .limitNotReached: "clean has not reached its limit."
+    case .limitNotReached: "`clean` could not delete enough to reach its size or free-space limit."
     case .usage: "Wrong usage."
     case .unavailable: "The sidecar or its store does not answer."
     case .notPermitted: "Not permitted."

@@ -146,7 +146,10 @@ final class CallReader: Sendable {
         let metadata: Logger.Metadata = ["blob": "\(listing.digest.hash)", "reason": "\(error)"]
         if isFirst {
           logger.warning(
-            "a directory among the outputs cannot be read: its files are kept only if they are used by themselves",
+            """
+            a directory among the outputs cannot be read: the files in it are kept only if they are requested \
+            directly
+            """,
             metadata: metadata)
         } else {
           logger.debug("a directory among the outputs cannot be read", metadata: metadata)
@@ -162,12 +165,12 @@ final class CallReader: Sendable {
     var text = MetricsText()
     for (name, kind, help, value) in [
       ("leasehold_reapi_lost_total", "counter", "Uses that were not reported to the sidecar.", lost),
-      ("leasehold_reapi_reported_total", "counter", "Uses that the sidecar has taken.", reported),
+      ("leasehold_reapi_reported_total", "counter", "Uses that the sidecar has accepted.", reported),
       (
         "leasehold_reapi_unread_directories_total", "counter",
         "Directories among outputs that could not be read from the gRPC cache.", unread
       ),
-      ("leasehold_reapi_waiting", "gauge", "Uses that wait for the sidecar.", waiting),
+      ("leasehold_reapi_waiting", "gauge", "Uses that are waiting to be sent to the sidecar.", waiting),
     ] {
       text.family(name, kind, help)
       text.sample([], Int64(value))

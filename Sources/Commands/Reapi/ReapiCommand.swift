@@ -12,10 +12,11 @@ import Wire
 struct ReapiCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "reapi",
-    abstract: "Stand in front of a gRPC cache of Bazel, Buck2 or Pants, and report what is in use.",
+    abstract: "Run a proxy in front of a gRPC cache of Bazel, Buck2 or Pants, and report which entries are used.",
     discussion: """
-      It passes everything on to --upstream and answers nothing by itself. What clients find there, and what they store, it \
-      reports to the sidecar. GET /metrics on the same port tells how many reports were lost.
+      The proxy forwards every call to --upstream, and answers none itself. It reports to the sidecar the entries \
+      that clients find in the cache or upload to it. GET /metrics on the same port shows how many reports were \
+      lost.
       """)
 
   @OptionGroup var connection: APIOptions
@@ -30,7 +31,10 @@ struct ReapiCommand: AsyncParsableCommand {
   @OptionGroup var clientTLS: ReapiListenerOptions
   @OptionGroup var upstreamAccess: ReapiUpstreamOptions
   @Flag(
-    help: "The server keeps the results of actions among its blobs, as buildgrid does: they are deleted like blobs.")
+    help: """
+      Use this if the server stores action results among its blobs, as buildgrid does. The results are then \
+      deleted like blobs.
+      """)
   var resultsInCas = false
 
   private static let stopGrace = TimeAmount.seconds(10)
@@ -91,7 +95,7 @@ struct ReapiCommand: AsyncParsableCommand {
     if [400, 404, 414].contains(answer.status) { throw CommandFailure(answer.problem, code: .unknown) }
     guard answer.status >= 400 else { return }
     logger.warning(
-      "the sidecar does not answer; builds go on, and reports wait", metadata: ["reason": "\(answer.problem)"])
+      "the sidecar does not answer; builds continue, and reports are queued", metadata: ["reason": "\(answer.problem)"])
   }
 
   private static func services(_ server: RemoteCacheServer, _ reporter: CallReader, logger: Logger) -> WireServices {
@@ -114,12 +118,16 @@ struct ReapiCommand: AsyncParsableCommand {
 
 /// TLS of the port for clients. The names are those of `leasehold node`.
 struct ReapiListenerOptions: ParsableArguments {
-  @Option(help: ArgumentHelp("Certificate (PEM) for the clients' port; asks for TLS.", valueName: "file"))
+  @Option(
+    help: ArgumentHelp(
+      "Certificate (PEM) for the port that clients connect to. Setting it enables TLS.", valueName: "file"))
   var certFile: String?
-  @Option(help: ArgumentHelp("Key of that certificate (PEM).", valueName: "file"))
+  @Option(help: ArgumentHelp("Private key (PEM) of the certificate in --cert-file.", valueName: "file"))
   var keyFile: String?
   @Option(
-    help: ArgumentHelp("CA bundle (PEM) that clients' certificates must chain to; asks for them.", valueName: "file"))
+    help: ArgumentHelp(
+      "CA bundle (PEM) that clients' certificates must chain to. If it is set, clients must present a certificate.",
+      valueName: "file"))
   var trustedCaFile: String?
 
   func validate() throws {

@@ -17,13 +17,14 @@ struct ReapiUpstreamOptions: ParsableArguments {
   var upstreamCacert: String?
   @Option(help: ArgumentHelp("Client certificate (PEM) for the gRPC cache.", valueName: "file"))
   var upstreamCert: String?
-  @Option(help: ArgumentHelp("Key of that certificate (PEM).", valueName: "file"))
+  @Option(help: ArgumentHelp("Private key (PEM) of the certificate in --upstream-cert.", valueName: "file"))
   var upstreamKey: String?
   @Option(
     help: ArgumentHelp(
       """
-      File whose first line is the bearer token with which directories among the outputs are read (default: the \
-      credentials of the client that got the result). Clients' calls keep their own.
+      File whose first line is the bearer token that the proxy uses to read an action's output directories \
+      (default: the credentials of the client that got the result). Forwarded calls keep the client's own \
+      credentials.
       """, valueName: "file"))
   var upstreamTokenFile: String?
 

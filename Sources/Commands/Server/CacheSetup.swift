@@ -59,7 +59,7 @@ struct CacheSetup {
     var engine = EngineSettings()
     do { try engine.take(settings) } catch { throw .init(cache: cache, field: error.field, error.detail) }
     guard settings.contains(where: { $0.key == "engine" }) else {
-      throw .init(cache: cache, field: first.key, "needs a container engine: give engine")
+      throw .init(cache: cache, field: first.key, "needs a container engine: give engine, or leave out \(first.key)")
     }
     let ofFolders = FolderSettings.names.filter { !EngineSettings.sharedNames.contains($0) }
     if let other = settings.first(where: { ofFolders.contains($0.key) }) {

@@ -13,11 +13,13 @@ struct APIOptions: ParsableArguments {
     help:
       """
       The sidecar's HTTP API: unix:/path, host:port or https://host:port (default: $LEASEHOLD_API, your own \
-      `leasehold watch`, \(LocalSidecar.address) or unix:\(LocalSidecar.socket)). Given several times, import asks all of them, other commands the last.
+      `leasehold watch`, \(LocalSidecar.address) or unix:\(LocalSidecar.socket)). If the option is repeated, \
+      `import` uses all the addresses, and other commands use the last one.
       """)
   var api: [String] = []
   @Option(
-    help: ArgumentHelp("CA bundle (PEM) that the sidecar's certificate must chain to; asks for TLS.", valueName: "file")
+    help: ArgumentHelp(
+      "CA bundle (PEM) that the sidecar's certificate must chain to. Setting it enables TLS.", valueName: "file")
   )
   var cacert: String?
   @Option(help: ArgumentHelp("Client certificate (PEM).", valueName: "file"))

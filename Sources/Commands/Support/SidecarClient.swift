@@ -110,7 +110,7 @@ struct SidecarClient: Sendable {
     let remedy =
       shown == "unix:\(LocalSidecar.socket)"
       ? "see `systemctl status leasehold-node`, or name another one with --api"
-      : "is one running with this --sidecar-api, and is --api (LEASEHOLD_API) right?"
+      : "is a sidecar running with this --sidecar-api, and is --api (LEASEHOLD_API) right?"
     return CommandFailure("no sidecar answers at \(shown) (cannot connect: \(reason)): \(remedy)", code: .unavailable)
   }
 }

@@ -49,7 +49,7 @@ enum FirstPass {
       ProgressLine.show { cleaning.preview(awaitsApproval: true) }
       if affected.isEmpty { return [:] }
       show(isDone: false)
-      Console.say("These first deletions cannot be undone. With --grace, they go through the trash.")
+      Console.say("These first deletions cannot be undone. With --grace, the entries are moved to the trash first.")
       guard WatchConsole.ask(WatchConsole.question) else { throw WatchConsole.refusal }
       cleaning.approve()
     }
@@ -68,8 +68,10 @@ enum FirstPass {
     let time = TimestampText.text(milliseconds: wallMilliseconds())
     let ttl = DurationText.text(milliseconds: policy.ttlMilliseconds)
     let forSpace = report.deleted.entries - report.expired.entries
-    return "The first pass deleted \(report.deleted.text("entry")) at \(time): "
-      + "\(Figures.count(report.expired.entries)) unused for \(ttl), and \(Figures.count(forSpace)) for space. "
-      + "It kept no names. If this file existed then, it was one of them."
+    return """
+      The first pass deleted \(report.deleted.text("entry")) at \(time): \(Figures.count(report.expired.entries)) \
+      unused for \(ttl), and \(Figures.count(forSpace)) for space. Their names were not recorded. If this file \
+      existed then, it was one of them.
+      """
   }
 }

@@ -18,15 +18,15 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     commandName: "watch",
     abstract: "Keep folders and container images clean, by deleting what has not been used for the TTL.",
     discussion: """
-      The kernel reports which files are used. The first start shows what would be deleted at once, and asks. While it runs, ls, why, \
-      doctor, open and the other commands find it by themselves.
+      The kernel reports which files are used. The first start shows what would be deleted at once, and asks. \
+      While `watch` runs, ls, why, doctor, open and the other commands connect to it automatically.
       """)
 
-  @Argument(help: ArgumentHelp("The caches' folders. The flags apply to each.", valueName: "dir"))
+  @Argument(help: ArgumentHelp("The caches' folders. The flags apply to every folder.", valueName: "dir"))
   var folders: [String] = []
   @Option(
     help: ArgumentHelp(
-      "Keep the images and the build cache of this container engine: docker, podman or unix://PATH (repeatable).",
+      "Delete the unused images and build cache of this container engine: docker, podman or unix://PATH (repeatable).",
       valueName: "address"))
   var engine: [String] = []
   @Option(help: ArgumentHelp("Also delete the engine's unused volumes of this name (repeatable).", valueName: "glob"))
@@ -35,7 +35,10 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
   var ttl = Defaulted(standard: DurationText.text(milliseconds: CachePolicy.defaultTTLMilliseconds))
   @OptionGroup var space: SpaceOptions
-  @Option(help: ArgumentHelp("The same while fewer of the disk's inodes are free: 5%.", valueName: "percent"))
+  @Option(
+    help: ArgumentHelp(
+      "Delete the least recently used entries while the disk has fewer free inodes than this, such as 5%.",
+      valueName: "percent"))
   var minFreeInodes: String?
   @OptionGroup var rules: FolderOptions
   @Option(
@@ -43,27 +46,39 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       "How long a deleted entry stays in the trash, where `leasehold undo` restores it.", valueName: "duration"))
   var grace = Defaulted(standard: FolderSettings.defaultGrace)
 
-  @Option(help: "Whether entries age while `watch` is stopped. The choice is remembered, and a new folder has `count`.")
+  @Option(
+    help: """
+      Whether entries age while `watch` is stopped. The choice is remembered. The default for a new folder is \
+      `count`, with which entries age.
+      """)
   var downtime: Downtime?
   @Option(
     help: ArgumentHelp("Any other setting of a cache, such as silence=off (repeatable).", valueName: "name=value"))
   var set: [String] = []
   @Option(help: "The cache's name (default: the folder's).")
   var cache: String?
-  @Option(help: "The folder for its data and its sockets (default: ~/.local/state/leasehold/NAME).")
+  @Option(help: "The folder for Leasehold's own data and sockets (default: ~/.local/state/leasehold/NAME).")
   var dataDir: String?
   @Flag(name: [.short, .long], help: "Do not ask.")
   var yes = false
-  @Flag(help: "Watch, and change nothing in the folder. `leasehold dry-run` and the page show what it would delete.")
+  @Flag(
+    help:
+      "Watch the folder, but change nothing in it. `leasehold dry-run` and `leasehold open` show what would be deleted."
+  )
   var dryRun = false
 
-  @Flag(help: "Make and start a systemd user unit with these flags.")
+  @Flag(help: "Create and start a systemd user unit that runs `watch` with these flags.")
   var install = false
 
-  @Flag(help: "Remove the unit, the data and the trash of these folders. The cached files are kept.")
+  @Flag(
+    help: "Remove the systemd unit, Leasehold's own data and the trash of these folders. The cached files are kept.")
   var uninstall = false
 
-  @Flag(help: "Another disk is at the path of a watched folder: show what would be deleted on it, and ask.")
+  @Flag(
+    help: """
+      Use this when a watched folder is now on a different disk: show what would be deleted there, and ask for \
+      confirmation.
+      """)
   var agree = false
 
   enum Downtime: String, ExpressibleByArgument, CaseIterable { case count, pause }
@@ -119,7 +134,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       if let outer = roots.first(where: {
         $0 != root && (root.path(below: $0) ?? watch.dataDirectory.path(below: $0)) != nil
       }) {
-        throw CommandFailure("\(root) or its data is inside \(outer): name only one of them", code: .usage)
+        throw CommandFailure("\(root) or its data directory is inside \(outer): name only one of them", code: .usage)
       }
       let (setup, given) = try setup(of: watch, root: root)
       return try WatchedFolder(root, watch, setup, given: given)

@@ -23,7 +23,8 @@ struct WatchPlaces {
       ]
     }
     guard let place = given ?? LocalWatch.usualPlace else {
-      throw CommandFailure("this user has no home for Leasehold's data: name a folder with --data-dir", code: .usage)
+      throw CommandFailure(
+        "this user has no home folder for Leasehold's data: name a folder with --data-dir", code: .usage)
     }
     func watch(_ name: String) -> LocalWatch { LocalWatch(cache: name, dataDirectory: "\(place)/\(name)") }
     if let cache { return [try checked(watch(cache), roots[0])] }

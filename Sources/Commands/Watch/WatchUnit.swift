@@ -71,7 +71,7 @@ enum WatchUnit {
     Console.say(
       lingers
         ? "It starts at boot, and outlasts a logout."
-        : "It runs while you are logged in. To outlast a logout, run `loginctl enable-linger`.")
+        : "It runs while you are logged in. To keep it running after you log out, run `loginctl enable-linger`.")
   }
 
   static func uninstall(_ folders: [(root: String, watch: LocalWatch)]) throws {
@@ -97,7 +97,8 @@ enum WatchUnit {
       let isEngine = root.hasPrefix(EngineAddress.scheme)
       Console.say(
         isEngine
-          ? "removed the data of \(root); its images stay" : "removed the data and the trash of \(root); its files stay"
+          ? "removed the data of \(root); its images are kept"
+          : "removed the data and the trash of \(root); its files are kept"
       )
     }
   }

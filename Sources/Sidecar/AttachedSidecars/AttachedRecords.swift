@@ -38,7 +38,9 @@ actor AttachedRecords {
       do throws(SidecarStoreError) { try await take(news, cache.policy) } catch {
         // The next beat tries again. Meanwhile the record gets old, which keeps the entries.
         stored[news.cache] = nil
-        logger.debug("hearing is not recorded", metadata: ["sidecar": "\(hello.name)", "error": "\(error)"])
+        logger.debug(
+          "cannot store whether uses of the cache are being reported",
+          metadata: ["sidecar": "\(hello.name)", "error": "\(error)"])
       }
     }
   }
@@ -73,7 +75,7 @@ actor AttachedRecords {
   private func read(_ key: Bytes) async throws(SidecarStoreError) -> Stored {
     guard let found = try await context.store.get([key])[0] else { return Stored(record: nil, revision: 0) }
     do { return Stored(record: try HearingRecord(decoding: found.value), revision: found.modRevision) } catch {
-      throw .refused("the record of hearing \(key) cannot be read: \(error)")
+      throw .refused("the stored status of use reporting \(key) cannot be read: \(error)")
     }
   }
 
@@ -85,7 +87,7 @@ actor AttachedRecords {
     var history = HearingHistory()
     if let found {
       do { history = try HearingHistory(decoding: found.value) } catch {
-        throw .refused("the history of hearing \(key) cannot be read: \(error)")
+        throw .refused("the stored history of use reporting \(key) cannot be read: \(error)")
       }
     }
     history.add(gap: gap)

@@ -85,7 +85,7 @@ package final class AttachedSidecar: HookTarget {
   package var problem: String? {
     switch state.withLock({ $0.link }) {
     case .up: nil
-    case .changing: "the sidecar is looking for a member"
+    case .changing: "the sidecar is looking for a member of the cluster to connect to"
     case .down(let reason): reason
     }
   }

@@ -142,8 +142,13 @@ package final class Sidecar: Sendable {
   package func run() async {
     await withDiscardingTaskGroup { [context, logger] group in
       group.addTask { await self.rules.run() }
-      group.addTask { await context.clock.retrying("the store's upkeep has failed", logger, context.store.maintain) }
-      group.addTask { await context.clock.retrying("the format cannot be raised yet", logger, self.format.run) }
+      group.addTask {
+        await context.clock.retrying("background maintenance of the store has failed", logger, context.store.maintain)
+      }
+      group.addTask {
+        await context.clock.retrying(
+          "the stored data cannot be upgraded to the newer format yet", logger, self.format.run)
+      }
       group.addTask { await self.hearing.run() }
       group.addTask { await self.quiet.run() }
       group.addTask { await self.insight.run() }

@@ -72,8 +72,10 @@ extension NodeStore {
     let found = try await get([layout.format, layout.journalHead, layout.clock])
     guard found[2] == nil else {
       throw .refused(
-        "the entries under \(layout.prefix) share leases, as a sidecar on an etcd cluster keeps them: "
-          + "take another --sidecar-prefix")
+        """
+        the entries under \(layout.prefix) share leases, as a sidecar on an etcd cluster keeps them: use another \
+        --sidecar-prefix
+        """)
     }
     let (format, isNew) = (found[0], found[1] == nil)
     prefix.withLock { $0 = Prefix(formatRevision: format?.modRevision ?? 0, isNew: isNew) }

@@ -184,7 +184,8 @@ extension ClusterStore {
     for _ in 0..<3 {
       if let stored = try await range(RangeQuery(.single(layout.clock))).records.first {
         do { return (try StoreClockRecord(decoding: stored.value), stored.modRevision) } catch {
-          throw .refused("the store clock \(layout.clock) cannot be read: \(error)")
+          throw .refused(
+            "the key \(layout.clock), in which the sidecars record the store's time, cannot be read: \(error)")
         }
       }
       let creation = Transition(
@@ -192,7 +193,8 @@ extension ClusterStore {
         operations: [.put(PutRequest(layout.clock, StoreClockRecord().encoded()))])
       _ = try await asking { () async throws(EtcdFailure) in try await backend.transact(creation.request) }
     }
-    throw .unavailable("the key of the store clock keeps changing")
+    throw .unavailable(
+      "the key in which the sidecars record the store's time could not be read or created in three attempts")
   }
 }
 

@@ -17,7 +17,7 @@ extension ClusterStore {
       // A cancelled wait ends the loop.
       do { try await clock.sleep(Self.tidyMilliseconds) } catch { return }
       do { try await tidy() } catch {
-        logger.debug("leases are tidied up later", metadata: ["error": "\(error)"])
+        logger.debug("unused leases could not be cleaned up; trying again later", metadata: ["error": "\(error)"])
       }
     }
   }

@@ -206,9 +206,11 @@ package final class ClusterStore: SidecarStore {
     let found = try await get([layout.clock, layout.journalHead])
     guard found[0] != nil || found[1] == nil else {
       throw .refused(
-        "the entries under \(layout.prefix) have leases of their own, as the sidecar in a node keeps them: "
-          + "to attach to these nodes, upgrade them to 0.5 or later, and use a user that may write there; "
-          + "otherwise take another --sidecar-prefix")
+        """
+        the entries under \(layout.prefix) have leases of their own, as the sidecar in a node keeps them: to \
+        attach to these nodes, upgrade them to 0.5 or later, and use a user that may write there; otherwise use \
+        another --sidecar-prefix
+        """)
     }
     _ = try await storeClock()
   }
@@ -221,12 +223,14 @@ package final class ClusterStore: SidecarStore {
         StoreGauge(
           "leasehold_store_leases", "Shared leases that this sidecar uses.", Int64(state.book.leaseCount)),
         StoreGauge(
-          "leasehold_store_lease_markers", "Entries on these leases.", Int64(state.book.markerCount)),
+          "leasehold_store_lease_markers", "Entries on the shared leases that this sidecar uses.",
+          Int64(state.book.markerCount)),
         StoreGauge(
           "leasehold_store_buckets", "Shared leases of all sidecars, reported by the evictor.",
           Int64(state.board.count)),
         StoreGauge(
-          "leasehold_store_clock_seconds", "The store clock, reported by the evictor.",
+          "leasehold_store_clock_seconds",
+          "The time by which the sidecars measure leases on etcd (the store clock), reported by the evictor.",
           max(0, state.reached) / 1_000),
         StoreGauge(
           "leasehold_sweeper_evictions_total", "Entries evicted although the store had not expired their lease yet.",

@@ -75,7 +75,7 @@ package struct JanitorLayout: Hashable, Sendable, CustomStringConvertible {
     } else if text.hasPrefix("nginx:") {
       let levels = text.dropFirst(6).split(separator: ":", omittingEmptySubsequences: false).map { Int($0) ?? 0 }
       guard (1...3).contains(levels.count), levels.allSatisfy({ (1...2).contains($0) }) else {
-        throw .layout(text, "levels are one to three of 1 and 2, as in nginx:1:2")
+        throw .layout(text, "give one to three directory levels, each 1 or 2, as in nginx:1:2")
       }
       kind = .nginx(levels: levels)
     } else {

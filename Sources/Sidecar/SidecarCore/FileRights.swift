@@ -38,10 +38,15 @@ package struct FileRights: Hashable, Sendable {
     // A log file is no reason to add a user to root's group.
     if mode >> 3 & need.rawValue != 0, group != "root" {
       return
-        "\(fact): the user \(user) has to join the group \(group) (usermod -aG \(group) \(user)), which counts from "
-        + "its next login or start on"
+        """
+        \(fact): the user \(user) has to join the group \(group) (usermod -aG \(group) \(user)), which takes \
+        effect at that user's next login or when the service restarts
+        """
     }
     return
-      "\(fact): let the user \(user) in by a group that it belongs to (chgrp GROUP \(path); chmod g+\(need.letter) \(path))"
+      """
+      \(fact): give the user \(user) access through one of that user's groups (chgrp GROUP \(path); chmod \
+      g+\(need.letter) \(path))
+      """
   }
 }

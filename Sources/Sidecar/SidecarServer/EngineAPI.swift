@@ -106,7 +106,7 @@ struct EngineAPI: Sendable {
         case .known, .changed: return await shown(id)
         case .ended(let state):
           return .problem(
-            409, "the confirmation \(id) is \(state.text) already: DELETE it first, or take another ID", field: "id")
+            409, "the confirmation \(id) is \(state.text) already: DELETE it first, or use another ID", field: "id")
         }
       } catch {
         return .storeProblem(error)

@@ -84,9 +84,10 @@ class Buckets(BucketCase):
 
     def test_old_objects_get_a_whole_ttl_unless_the_last_write_is_to_count(self):
         self.put("old", "read/daily", "written/long-ago", age=86_400)
-        self.assertNotIn("go at once", self.adopt("old", "old/read"))
+        self.assertNotIn("evicted at once", self.adopt("old", "old/read"))
         self.assertGreater(self.node.entries("old")["daily"]["remaining"], 3_000)
-        self.assertIn("up to 1 have been unused for their TTL, and go at once", self.adopt("old", "old/written", "--ignore-atime"))
+        self.assertIn(
+            "up to 1 have been unused for their TTL, and are evicted at once", self.adopt("old", "old/written", "--ignore-atime"))
         self.assertLess(self.node.entries("old")["long-ago"].get("remaining", 0), 60)
 
     def test_an_interrupted_import_goes_on_where_it_stopped(self):

@@ -138,7 +138,7 @@ class OnDisks(Once):
         self.assertTrue(all((top / "cargo" / path).exists() for path in new))
         self.run_as_user("sh", "-c", 'cat /dev/zero >>"$0"', top / "filler", check=False)
         self.root = top / "cargo"
-        self.assertIn("other files fill it", self.clean("--min-free", "50%", "--yes", code=5))
+        self.assertIn("other files fill the disk", self.clean("--min-free", "50%", "--yes", code=5))
         self.assertEqual(new, self.present(new), "a minimum that is out of reach spares what is new")
 
     def test_under_noatime_nothing_goes_for_its_age_unless_it_is_told_to(self):

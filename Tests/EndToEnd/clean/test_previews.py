@@ -33,7 +33,7 @@ class Previews(Once):
         for flag in ("--dry-run", "--yes"):
             lines = self.clean("--list", flag).splitlines()
             self.assertEqual(15, sum(line.startswith("delete") and line.endswith("unused for the TTL") for line in lines), lines)
-            self.assertRegex(lines[16], f"^keep .*{self.root}/new: it is not due$")
+            self.assertRegex(lines[16], f"^keep .*{self.root}/new: it has not expired yet$")
 
     def test_links_from_elsewhere_free_nothing_and_links_inside_count_once(self):
         self.write(["a/own", "a/shared", "b/program"], 64 * KIB, age=OLD)

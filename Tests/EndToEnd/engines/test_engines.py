@@ -211,7 +211,7 @@ class FirstUse(EngineSite):
         os.write(keyboard, b"y\n")
         self.wait(lambda: not engine.names(), "the removal of both")
         self.server.stop()
-        self.assertIn("its images stay", self.command("watch", "--engine", "docker", "--uninstall"))
+        self.assertIn("its images are kept", self.command("watch", "--engine", "docker", "--uninstall"))
 
     def test_a_node_keeps_the_engine_that_its_settings_name(self):
         engine = self.engine

@@ -50,7 +50,7 @@ class Paths(Folder):
         self.write(["job/deep/file"])
         self.watch("--unit", "depth=1", ttl="1h")
         self.assertIn("job covers 1 entry", self.typed("pin", "file", cwd="job/deep"))
-        self.assertIn("only whole", self.typed("evict", "job/deep/file", check=False))
+        self.assertIn("as a whole", self.typed("evict", "job/deep/file", check=False))
 
     def test_a_pin_during_a_dry_run_keeps_what_was_due_already(self):
         self.write(["pinned", "other"])

@@ -147,7 +147,7 @@ class Doctor(unittest.TestCase):
         short = ["--cacert", self.pki.authority, "--cert", self.pki.certificate("short"), "--key", self.pki.key("short")]
         found = self.findings(*short, api=api, environment=environment)["certificate"]
         self.assertIn(str(self.pki.certificate("short")), found["text"])
-        self.assertIn("ends in 9d", found["text"])
+        self.assertIn("expires in 9d", found["text"])
         self.assertEqual(77, self.doctor(*flags, api=api).returncode, "without the token")
 
     def test_a_store_that_is_away(self):

@@ -62,7 +62,7 @@ class Insight:
         told = self.command("why", "cas/1", cache="kept")
         self.assertEqual(told.returncode, 0, told.stderr)
         self.assertRegex(told.stdout, r"^Registered .* UTC, reported over HTTP\.\n")
-        self.assertRegex(told.stdout, r"It goes in .* unless it is used\.\nReferred to by ac/1\.\n$")
+        self.assertRegex(told.stdout, r"It expires in .* unless it is used\.\nReferred to by ac/1\.\n$")
 
         gone = {}
         while len(gone) < 2:

@@ -105,7 +105,7 @@ class OldFiles(aging_site.Site):
     def test_previews_count_the_eviction_and_all_tell_the_true_last_use(self):
         said = self.command("dry-run", "--cache", "c").stdout.splitlines()
         self.assertIn("1 entry, 5 B are being evicted", said[0])
-        self.assertIn("1 entry, 5 B would go", said[-1])
+        self.assertIn("1 entry, 5 B would be evicted", said[-1])
         self.assertEqual({"entries": 1, "bytes": 5}, self.server.call("GET", "/v1/caches/c/future")[1]["evicting"])
         story = self.why("old")
         self.assertLess(abs(seconds(story["hit"]["time"]) - self.used_at), 60)

@@ -484,7 +484,7 @@ class Commands(SidecarTest):
         evicting = self.node.totals("c")["evicting"]
         self.assertEqual(lines[1 if evicting else 0].split(), ["LEFT", "SIZE", "WHY", "KEY"])
         self.assertRegex("\n".join(lines), r"(?m)^ *1\dm.* 1000 B +expired +pins/b$")
-        self.assertRegex(lines[-1], rf"^{1 + evicting} entries, .* would go by 2")
+        self.assertRegex(lines[-1], rf"^{1 + evicting} entries, .* would be evicted by 2")
         self.assertNotIn("kept/a", "\n".join(lines))
         first, *rest = [json.loads(line) for line in self.type("dry-run", "--cache", "c", "--at", "+20m", "--json").splitlines()]
         self.assertEqual(

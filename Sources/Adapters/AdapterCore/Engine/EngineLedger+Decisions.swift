@@ -18,7 +18,7 @@ extension EngineLedger {
 
     package var text: String {
       switch self {
-      case .container(let name, let isRunning): "the \(isRunning ? "running" : "stopped") container \(name) has it"
+      case .container(let name, let isRunning): "the \(isRunning ? "running" : "stopped") container \(name) uses it"
       case .pinned(let name): "it is pinned as \(name)"
       case .excluded(let pattern): "it is excluded by \(pattern)"
       case .held: "it has just been used, and a job may need it for its next step"

@@ -10,13 +10,19 @@ package struct EngineSettings: Hashable, Sendable {
   package static let table: [CacheSetting] = [
     .init(
       "engine", "text", "none",
-      "The container engine whose images this process keeps: docker, podman or unix://PATH. exclude and dry-run apply too."
+      """
+      The container engine whose unused images this process deletes: docker, podman or unix://PATH. The settings \
+      `exclude` and `dry-run` also apply to an engine.
+      """
     ),
     .init("volumes", "list", "none", "Names of the volumes that may be deleted, such as runner-*-cache-*."),
-    .init("hold", "duration", "10m", "No limit of space removes an image or a volume this soon after a use."),
+    .init(
+      "hold", "duration", "10m",
+      "For this long after its last use, an image or a volume is not removed to meet a size or free-space limit."),
     .init("build-cache", "flag", "true", "Let the engine prune the build cache that has been unused for ttl."),
     .init(
-      "engine-disk", "text", "the engine's data folder", "A folder on the disk that has the images, for size=free."),
+      "engine-disk", "text", "the engine's data folder",
+      "A folder on the disk where the engine stores its images. `size=free` measures the free space there."),
   ]
   package static let names = table.map(\.name)
   /// The settings of a folder that an engine has too.

@@ -108,7 +108,7 @@ extension BucketSweep {
     for sequence in running.removeValue(forKey: id) ?? [] {
       guard let item = items[sequence], case .deleting(let object) = item.phase, case .evict(let event) = item.purpose
       else { continue }
-      switch outcomes[item.object] ?? .refused("the store does not say what became of it") {
+      switch outcomes[item.object] ?? .refused("the S3 server did not say whether the object was deleted") {
       case .deleted:
         noteDeleted(event, object)
         outputs.append(.detail("deleted \(event.entry.key) (\(object.sizeBytes) bytes, \(event.reason.text))"))
@@ -116,7 +116,8 @@ extension BucketSweep {
       case .hidden:
         if totals.hidden == 0 { outputs.append(.report(Self.versionsAdvice)) }
         totals.hidden += 1
-        outputs.append(.detail("deleted \(event.entry.key) (\(event.reason.text)); its version stays"))
+        outputs.append(
+          .detail("deleted \(event.entry.key) (\(event.reason.text)); the bucket keeps it as an old version"))
         settle(sequence, .acknowledge(sequence), &outputs)
       case .changed: items[sequence]?.phase = .waiting(until: now)
       case .refused(let reason):

@@ -70,7 +70,10 @@ package struct BucketAccess: Hashable, Sendable {
     guard let (chooser, profile) = given.first else { return "default" }
     if let (other, value) = given.last, value != profile {
       throw .settings(
-        "\(chooser) is '\(profile)' and \(other) is '\(value)', and AWS' own tools disagree on which counts: unset one")
+        """
+        \(chooser) is '\(profile)' and \(other) is '\(value)', and AWS' own tools disagree on which takes \
+        precedence: unset one
+        """)
     }
     if files.contains(where: { $0.has(profile) }) { return profile }
     let paths = files.map(\.path).filter { !$0.isEmpty }.joined(separator: " or ")

@@ -70,7 +70,7 @@ package struct ObjectDeletion: Hashable, Sendable {
       }
     }
     for object in objects where outcomes[object.key] == nil {
-      outcomes[object.key] = .refused("the store does not say what became of it")
+      outcomes[object.key] = .refused("the S3 server did not say whether the object was deleted")
     }
     return outcomes
   }

@@ -64,7 +64,7 @@ package struct ObjectPage: Hashable, Sendable {
     }
     guard list.string("IsTruncated") == "true" else { return }
     guard let token = list.string("NextContinuationToken"), !token.isEmpty else {
-      throw .answer("the listing goes on, but the server does not say where")
+      throw .answer("the listing is incomplete, but the server does not say where it continues")
     }
     continuation = token
   }

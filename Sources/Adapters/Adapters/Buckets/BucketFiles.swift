@@ -39,7 +39,7 @@ enum BucketFiles {
 
   static func authorities(_ path: String) throws(BucketFault) -> [UInt8] {
     do { return try WholeFile.read(path, maxBytes: maxBytes).get() } catch {
-      throw .settings("the authorities of the bucket's server, \(path): \(error.reason)")
+      throw .settings("the CA certificates of the bucket's server, \(path): \(error.reason)")
     }
   }
 }

@@ -75,7 +75,10 @@ struct LogFollower {
         round.reason =
           "the log has no record of the bucket \(client.place.bucket) from the last \(DurationText.text(milliseconds: policy.lateMilliseconds))"
         round.remedy =
-          "see that the bucket logs to this place, and raise late if records take longer; the first may take hours"
+          """
+          check that the bucket delivers its logs to this location, and raise the setting `late` if records take \
+          longer to arrive; the first record may take hours
+          """
       }
     } catch {
       (round.reason, round.remedy) = (

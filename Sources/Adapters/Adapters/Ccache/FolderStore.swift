@@ -16,7 +16,7 @@ package struct FolderStore: BlobStore {
 
   /// Makes the folder if only its last part is missing.
   package init(root: String) throws(BlobStoreFailure) {
-    guard root.hasPrefix("/") else { throw BlobStoreFailure("\(root) is not the path of a folder from / on") }
+    guard root.hasPrefix("/") else { throw BlobStoreFailure("\(root) is not an absolute path of a folder") }
     if mkdir(root, 0o777) != 0, errno != EEXIST {
       throw BlobStoreFailure("the folder \(root) cannot be made: \(describe(errno))")
     }

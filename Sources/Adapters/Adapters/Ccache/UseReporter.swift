@@ -116,7 +116,7 @@ package final class UseReporter: Sendable {
     if let problem, before == nil {
       logger.warning("the sidecar accepts no reports; they are queued", metadata: ["reason": "\(problem)"])
     }
-    if problem == nil, before != nil { logger.info("the sidecar takes reports again") }
+    if problem == nil, before != nil { logger.info("the sidecar accepts reports again") }
     if problem == nil { logLosses() }
     return problem == nil
   }

@@ -124,7 +124,11 @@ extension EngineClient {
       do throws(EngineFailure) {
         if try inspect(name) == nil { try call("POST", "/images/sha256:\(image.id)/tag?\(query)") }
       } catch {
-        report("an image stays without its name \(name): \(error); `docker tag \(image.id) \(name)` gives it back")
+        report(
+          """
+          an image was kept, but has lost its name \(name): \(error); `docker tag \(image.id) \(name)` restores \
+          the name
+          """)
       }
     }
   }

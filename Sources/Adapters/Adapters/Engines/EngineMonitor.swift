@@ -208,7 +208,11 @@ final class EngineMonitor {
     if !waitingEvents.isEmpty, isNeededNow || !isUrgent && monotonicMilliseconds() >= listsDueAt { try readLists() }
     if let lostUntil = endedReplay?.lostUntil {
       ledger.noteLoss(until: lostUntil, at: now)
-      control.report("the engine has forgotten some of its events, so every image counts as used at the oldest one")
+      control.report(
+        """
+        the engine has forgotten some of its events, so every image counts as used at the time of the oldest \
+        remaining event
+        """)
     }
     try sendNews()
     if endedReplay != nil {
@@ -344,10 +348,10 @@ final class EngineMonitor {
       sentences.append("This image is the entry \(key): ask for that name.")
     }
     if case .image(let id) = thing, let names = ledger.family.images[id]?.names, names.count > 1 {
-      sentences.append("Its names go together: \(names.joined(separator: ", ")).")
+      sentences.append("Its names are removed together: \(names.joined(separator: ", ")).")
     }
-    if let obstacle = obstacles(isForSpace: false)[thing] { sentences.append("It stays, because \(obstacle.text).") }
-    if let refusal = refusals[thing] { sentences.append("It stays, because \(refusal).") }
+    if let obstacle = obstacles(isForSpace: false)[thing] { sentences.append("It is kept, because \(obstacle.text).") }
+    if let refusal = refusals[thing] { sentences.append("It is kept, because \(refusal).") }
     if let dependent = ledger.keys[thing].flatMap({ ledger.dependentKeys(of: $0).min() }) {
       sentences.append("It is renewed with the images that are built on it, such as \(dependent).")
     }

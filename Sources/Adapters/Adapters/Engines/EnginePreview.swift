@@ -44,7 +44,7 @@ package struct EnginePreview: Sendable {
     let policy = monitor.policy
     let hasLimit = policy.ownSize != nil || policy.freeSpace ?? policy.freeInodes != nil
     lines.append(
-      "The engine stores no last use. These go unless they are used within "
+      "The engine does not record when an image was last used. The following are removed unless they are used within "
         + DurationText.text(milliseconds: policy.ttlMilliseconds)
         + (hasLimit ? ", or sooner when space is short:" : ":"))
     // What cannot be fetched again comes first.
@@ -75,7 +75,9 @@ package struct EnginePreview: Sendable {
     let due = records.filter { !$0.isInUse && $0.usedAtMilliseconds ?? 0 < dueBefore }
     deletes = true
     lines.append(
-      "Of \(Figures.bytes(records.reduce(0) { $0 + $1.bytes })) of build cache, "
-        + "\(Figures.bytes(due.reduce(0) { $0 + $1.bytes })) have been unused for the TTL, and go at once.")
+      """
+      Of \(Figures.bytes(records.reduce(0) { $0 + $1.bytes })) of build cache, \
+      \(Figures.bytes(due.reduce(0) { $0 + $1.bytes })) have been unused for the TTL, and are pruned at once.
+      """)
   }
 }

@@ -39,7 +39,10 @@ extension JanitorProgram {
     while !control.isStopped() {
       do { try run(EngineJanitor(cache: cache, monitor), control) } catch {
         let remedy =
-          "stop the other janitor: a cache with an engine has its own; if each member has one, set scope=node"
+          """
+          stop the other janitor: a cache with `engine` runs its own janitor; if each member has its own engine, \
+          set scope=node
+          """
         monitor.finish()
         host.note(.state(.folder(reason: error.description, remedy: remedy)))
         host.link.wakeup.wait(atMostMilliseconds: Self.restartMilliseconds)

@@ -50,7 +50,7 @@ package struct Doubt: Hashable, Sendable {
       case .programs: "it has installed programs or unpacked packages"
       case .dependentFiles: "its files may depend on each other"
       case .personalFile: "it looks like a source file, settings, a database or credentials"
-      case .strayFile: "its name is unlike the digests around it"
+      case .strayFile: "its name does not look like the hashes that name the files next to it"
       }
     return evidence.map { "\(reason) (\($0))" } ?? reason
   }
@@ -59,7 +59,8 @@ package struct Doubt: Hashable, Sendable {
   var remedy: String {
     switch kind {
     case .knownProject: "to delete the files of a project, name its folder and give --set tools=off"
-    case .personalFile, .strayFile, .cacheHome, .besideProjects: "to let such single files go, give --unit file"
+    case .personalFile, .strayFile, .cacheHome, .besideProjects:
+      "to allow such single files to be deleted, give --unit file"
     default: "if a kept folder is a cache of independent files, name it and give --unit file"
     }
   }

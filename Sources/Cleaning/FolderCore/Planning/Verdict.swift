@@ -45,13 +45,16 @@ package enum KeepReason: Hashable, Sendable {
   package var explanation: (text: String, mark: Mark?, remedy: String) {
     switch self {
     case .pinned: ("it is pinned", nil, "")
-    case .notDue: ("it is not due", nil, "")
+    case .notDue: ("it has not expired yet", nil, "")
     case .justUnpacked:
-      ("it has old dates from an archive, but was unpacked within the TTL", .note, "it ages from then on")
+      (
+        "it has old dates from an archive, but was unpacked within the TTL", .note,
+        "its age is counted from when it was unpacked"
+      )
     case .readsLeaveNoTrace:
       (
         "reading it leaves no trace: it is in a lower layer of an overlay, or has `chattr +A`", .note,
-        "--ignore-times goes by the last write, and `leasehold watch` sees every use"
+        "--ignore-times treats the last write as the last use, and `leasehold watch` sees every use"
       )
     case .opened: ("it was used a moment ago", nil, "")
     case .written: ("it was written after its last reported use", nil, "")
@@ -59,7 +62,7 @@ package enum KeepReason: Hashable, Sendable {
     case .touched(.change): ("it was linked or changed after its last reported use", nil, "")
     case .openSweep: ("a build or a backup is reading the folder", nil, "")
     case .held: ("a process has it open, mapped or locked, works in it, or runs with it", nil, "")
-    case .toolLock: ("its tool holds a lock", .note, "it goes when the tool has ended")
+    case .toolLock: ("its tool holds a lock", .note, "it is deleted after the tool has finished")
     case .linked:
       ("it has hard links outside of the folder", .note, "a deletion frees no space until those links are removed")
     case .undeletable(let why): ("it cannot be deleted: \(why)", .fault, "let this user delete it, or exclude it")
@@ -90,9 +93,9 @@ package enum KeepReason: Hashable, Sendable {
 
   private static func explanation(of protection: Protection) -> (text: String, mark: Mark?, remedy: String) {
     switch protection {
-    case .notAnEntry: ("it is not an entry by the folder's settings", nil, "")
+    case .notAnEntry: ("the folder's settings do not define it as an entry", nil, "")
     case .excluded: ("it is excluded, or holds an excluded name", .well, "")
-    case .programFile: ("it looks like a file of the cache program's own (see the setting include)", .well, "")
+    case .programFile: ("it looks like one of the cache program's own files (see the setting `include`)", .well, "")
     case .symbolicLink: ("it is a symbolic link", .well, "")
     case .specialFile: ("it is a socket, a pipe or a device", .well, "")
     case .checkout: ("it belongs to a source checkout", .note, "unit=projects cleans the build folders of checkouts")
@@ -113,9 +116,17 @@ package enum KeepReason: Hashable, Sendable {
     case .notAUnit(let tool, let cleaner?): ("it is left to \(tool) itself", .note, "if it grows large, use \(cleaner)")
     case .partOutside(let tool):
       ("it is a part of a larger entry of \(tool)", .note, "name a folder above it, or set tools=off")
-    case .leftover: ("a killed `leasehold clean` has left it", .note, "delete it, or run `leasehold clean --yes` again")
-    case .keptElsewhere: ("`leasehold watch` or a janitor keeps it", .note, "change its limits with `leasehold set`")
-    case .mount: ("it is on another mount or subvolume, or holds one", .note, "give that one a cache of its own")
+    case .leftover:
+      (
+        "it was left behind by a `leasehold clean` that was killed", .note,
+        "delete it, or run `leasehold clean --yes` again"
+      )
+    case .keptElsewhere: ("`leasehold watch` or a janitor manages it", .note, "change its limits with `leasehold set`")
+    case .mount:
+      (
+        "it is on another mount or subvolume, or holds one", .note,
+        "configure that mount or subvolume as a separate cache"
+      )
     case .longPath: ("its path is too long for a key", .fault, "shorten the path, or exclude it")
     case .tooDeep: ("it lies more than \(FolderRules.maxDepth) folders deep", .fault, "move it up, or exclude it")
     case .unreadable(let why): ("it cannot be read: \(why)", .fault, "give this user access, or exclude it")

@@ -111,7 +111,7 @@ struct JanitorConnection {
         if options.isDryRun, wasSubscribed, !janitor.isBusy, quiet >= options.dryRunQuietMilliseconds {
           return .stopped
         }
-        if quiet >= Self.silenceMilliseconds { return .lost("no sign of life", wasSubscribed: wasSubscribed) }
+        if quiet >= Self.silenceMilliseconds { return .lost("no response", wasSubscribed: wasSubscribed) }
       case .closed(let why): return .lost(why, wasSubscribed: wasSubscribed)
       case .bytes(let bytes):
         guard let messages = parse(bytes, &lines) else {

@@ -144,7 +144,9 @@ package final class FolderMonitor {
       try sendChanges()
       try scan(trash, at: now)
     } catch .refused(let reason), .unknownCache(let reason) {
-      if program.folder.adopts { status.sayOnce("folder and entries cannot be compared: \(reason)") }
+      if program.folder.adopts {
+        status.sayOnce("the folder cannot be compared with the registered entries: \(reason)")
+      }
       notBefore = now + Self.refusalMilliseconds
     } catch {
       // The janitor's own connection reports a sidecar that is away, and the sidecar a store that is.

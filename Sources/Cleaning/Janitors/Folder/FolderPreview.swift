@@ -42,7 +42,7 @@ package struct FolderPreview: Sendable {
     lines += report.amountsByTool.map { "  \($0.tool): \($0.amount.text("entry"))" }
     lines += text.deletionLines + text.keptLines
     if !settings.ignoresTimes, folder.root.mount.recording == .never {
-      lines.append("It is mounted with noatime, so earlier reads have left no trace: all count as used now.")
+      lines.append("It is mounted with noatime, so earlier reads have left no trace: all entries count as used now.")
     }
     if report.expired.entries > 0 { lines += folder.timeWarnings(after: report) }
     if settings.unit == .marker(FolderRules.cacheTag) {
@@ -85,10 +85,18 @@ package struct FolderPreview: Sendable {
         "The least recently used \(bytes) \(verb) go at once, to keep \(limits.compactMap(\.self).joined(separator: " and "))."
       )
       if usesLeases, let marks = policy.ownSize {
-        lines.append("Above the size limit, leases evict down to its lower mark, \(Figures.bytes(marks.lowBytes)).")
+        lines.append(
+          """
+          Above the size limit, entries are evicted until the cache is down to the limit's lower mark, \
+          \(Figures.bytes(marks.lowBytes)).
+          """)
       }
       if usesLeases, policy.freeSpace != nil {
-        lines.append("Below the minimum free space, leases free an eighth more than it.")
+        lines.append(
+          """
+          When free space falls below the minimum, entries are evicted until the free space is an eighth above the \
+          minimum.
+          """)
       }
     }
     if let disk = folder.root.space, report.all.entries > 0,

@@ -63,7 +63,7 @@ struct FolderStatus {
       return Notice("note", sentence, remedy: group.reason.explanation.remedy)
     }
     if let first = trifles.first {
-      let sentence = "\(census.root): nothing shows that these are caches, so they stay: \(text.names(of: trifles))"
+      let sentence = "\(census.root): nothing shows that these are caches, so they are kept: \(text.names(of: trifles))"
       notices.append(Notice("note", sentence, remedy: first.reason.explanation.remedy))
     }
     return notices
@@ -126,7 +126,10 @@ struct FolderStatus {
       notices.append(
         Notice(
           "note",
-          "\(census.root): /proc hides other containers or the locks, so a directory may go while a process works in it",
+          """
+          \(census.root): /proc hides other containers or the locks, so a directory may be deleted while a \
+          process works in it
+          """,
           remedy:
             "locks are still honoured; to see all processes, run it as root with --pid=host and without ProcSubset=pid")
       )
@@ -140,8 +143,8 @@ struct FolderStatus {
       "\(census.root): \(Figures.bytes(link.usedBytes)) count towards the limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
     guard link.usage.withLock({ $0.countsLengths(under: marks) }) else { return Notice("well", text, remedy: "") }
     return Notice(
-      "note", "\(text), which dates from an earlier release and counts no more than the files' lengths",
-      remedy: "choose another limit to count blocks, as du does")
+      "note", "\(text), which was set by an earlier release and counts only the files' lengths",
+      remedy: "set a different limit to count disk blocks, as du does")
   }
 
   /// Says so if what stays for lack of evidence, or is left to its tool, defeats a limit.
@@ -160,7 +163,10 @@ struct FolderStatus {
     }
     return Notice(
       "fault",
-      "\(census.root): the \(limit) cannot be kept, because \(Figures.bytes(keptBytes)) are not known to be a cache, and stay",
+      """
+      \(census.root): the \(limit) cannot be kept, because \(Figures.bytes(keptBytes)) are not known to be a \
+      cache, and are kept
+      """,
       remedy: "move that data away or let its own program clean it; if its files are independent, give --unit file")
   }
 

@@ -219,7 +219,7 @@ package struct Janitor: EvictionWorker {
         "deleted \(key) (\(entry.sizeBytes) bytes, \(event.reason.text)) without grace: it cannot be moved to the trash"
       )
     case .absent(isBlocked: true) where !options.folder.adopts:
-      return refuse(event, "a folder on its way is a link or a file", &reply)
+      return refuse(event, "one of the folders in its path is a link or a file", &reply)
     case .absent where folder.trash?.has(name) == true: noteFound(key, &reply, now)
     case .absent where !options.isDryRun && evidence.verdict(onAbsent: event, at: now) == .undecided:
       return open[event.sequence] = .eviction(event)

@@ -29,9 +29,12 @@ extension JanitorProgram {
         guard let objection = owner?.objection(to: folder.root) else { return try keep(folder, host, owner, control) }
         host.note(.state(.folder(reason: objection.description, remedy: objection.remedy ?? "")))
       } catch {
-        var remedy = "see that the cache's root is the right folder, and that this user may read and write it"
+        var remedy = "check that the cache's root is the right folder, and that this user may read and write it"
         if case .subscription = error {
-          remedy = "stop the other janitor: a cache with a root has its own; if each member has a root, set scope=node"
+          remedy = """
+            stop the other janitor: a cache with `root` runs its own janitor; if each member has a root, set \
+            scope=node
+            """
         }
         host.note(.state(.folder(reason: error.description, remedy: remedy)))
       }

@@ -26,7 +26,7 @@ package struct ImportPosition {
     let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
     guard lines.count == 4, lines[0].elementsEqual(Self.headline.utf8), let position = Self.decoded(lines[2]),
       !position.isEmpty
-    else { throw .directory(path, "not a position of an import; remove it to begin again") }
+    else { throw .directory(path, "not a progress file of an import; remove the file to start again") }
     guard lines[1].elementsEqual(subject.utf8) else {
       throw .directory(path, "belongs to another import (\(String(decoding: lines[1], as: UTF8.self)))")
     }

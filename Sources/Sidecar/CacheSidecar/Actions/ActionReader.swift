@@ -286,7 +286,7 @@ package final class ActionReader: Sendable {
 
   private func readings(of keys: [Bytes], _ cache: SidecarCache) async -> [ActionReading] {
     guard let content = states.withLock({ $0[cache.name]?.content }) else {
-      return keys.map { _ in .failed("this sidecar does not know where to read it: give --sidecar-content") }
+      return keys.map { _ in .failed("this sidecar does not know where to read the file: give --sidecar-content") }
     }
     let rule = cache.policy.refs
     return await Self.concurrently(keys) { await self.reading(of: $0, cache.name, content, rule) }
@@ -346,7 +346,7 @@ package final class ActionReader: Sendable {
     guard former != problem else { return }
     if let problem {
       logger.warning(
-        "the \(files) cannot be read; until they are, no blob of the cache expires",
+        "the \(files) cannot be read; until they can be read, no blob of the cache expires",
         metadata: ["cache": "\(cache)", "place": "\(place?.description ?? "unknown")", "reason": "\(problem)"])
     } else {
       logger.info("the \(files) can be read again", metadata: ["cache": "\(cache)"])

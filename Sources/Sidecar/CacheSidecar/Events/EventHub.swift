@@ -178,7 +178,9 @@ package final class EventHub: Sendable {
     try await commit { .forget(name: name, $0) }
     await dropService(name)
     roster.changes.ring()
-    logger.info("a subscriber has been away for its expire=, and is forgotten", metadata: ["subscriber": "\(name)"])
+    logger.info(
+      "a subscriber was disconnected for longer than its expire= option allows, and has been removed",
+      metadata: ["subscriber": "\(name)"])
   }
 
   /// Makes this sidecar serve the name. The previous connection ends, here or at another sidecar.
@@ -190,7 +192,9 @@ package final class EventHub: Sendable {
     }
     switch result {
     case .failure(let error):
-      failures.note("a subscriber is not taken over", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note(
+        "the store did not accept a subscriber's new connection",
+        metadata: ["subscriber": "\(name)", "error": "\(error)"])
       throw OpFailure(.unavailable, "the store did not accept the subscription; try again")
     case .success(nil):
       await dropService(name)
@@ -220,7 +224,7 @@ package final class EventHub: Sendable {
       committer.enqueue(request { continuation.resume(returning: $0) })
     }
     if case .failure(let error) = result {
-      failures.note("a subscription is not recorded", metadata: ["error": "\(error)"])
+      failures.note("a subscription could not be stored", metadata: ["error": "\(error)"])
       throw OpFailure(.unavailable, "the store did not accept the subscription; try again")
     }
   }
@@ -260,7 +264,7 @@ package final class EventHub: Sendable {
   // MARK: background tasks
 
   private func followDirectory() async {
-    await context.clock.retrying("the subscribers are read again", logger) {
+    await context.clock.retrying("reading the subscribers from the store failed; trying again", logger) {
       let revision = try await readDirectory()
       for try await batch in context.store.watch(
         prefix: context.layout.allSubscribers, from: revision + 1, deletesOnly: false)
@@ -277,7 +281,7 @@ package final class EventHub: Sendable {
   }
 
   private func endAbsentNames() async {
-    await context.clock.retrying("names of subscribers do not expire", logger) {
+    await context.clock.retrying("expired subscribers could not be removed", logger) {
       try await expiringNames.run(for: self)
     }
   }
@@ -285,7 +289,7 @@ package final class EventHub: Sendable {
   /// One of several sidecars is enough to trim the journal, so the evictor does it.
   private func sweep() async {
     var sweeper = JournalSweeper(committer)
-    await context.clock.retrying("the journal is not trimmed", logger) {
+    await context.clock.retrying("old events could not be removed from the journal", logger) {
       while !Task.isCancelled {
         if context.metrics.snapshot.isEvictor { try await sweeper.sweep() }
         await roster.changes.wait(atMostMilliseconds: Self.sweepMilliseconds, on: context.clock)

@@ -4,7 +4,8 @@ import Synchronization
 /// Ends the connections of subscribers while the store has no leader. Such a sidecar learns of no events, and its
 /// subscribers have to try another one.
 package final class LeaderWatch: Sendable {
-  package static let reason = "this sidecar has no connection to a leader, and learns of no events; try another one"
+  package static let reason =
+    "this sidecar has no connection to a leader, so it receives no events; try another sidecar"
   /// Longer than an election. The third look in a row comes after this time.
   private static let patienceMilliseconds = SidecarClock.tickMilliseconds * 3 / 2
 

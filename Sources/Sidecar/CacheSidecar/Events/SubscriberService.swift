@@ -100,7 +100,7 @@ package actor SubscriberService {
     }
     if case .terminate(let sequence, let why) = op {
       logger.warning(
-        "a subscriber has given up an event; kick delivers it again",
+        "a subscriber has given up on an event; send `kick` to deliver the event again",
         metadata: ["subscriber": "\(name)", "sequence": "\(sequence)", "why": "\(why.prefix(200))"])
     }
     if case .report(let report, let wantedKeys) = op, state.scope.includes(report.cache) {
@@ -299,7 +299,7 @@ package actor SubscriberService {
     switch result {
     case .success(let stale): process(.settled(settlement, stale: stale))
     case .failure(let error):
-      failures.note("acknowledgements are not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("acknowledgements could not be stored", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       process(.unsettled(settlement))
     }
   }
@@ -317,7 +317,9 @@ package actor SubscriberService {
       let outcome = try await committer.keep(entry, sequence: sequence, ttlMilliseconds: ttl)
       process(.kept(request: request, sequence: sequence, outcome))
     } catch {
-      failures.note("a veto is not committed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note(
+        "a subscriber's request to keep an entry could not be stored",
+        metadata: ["subscriber": "\(name)", "error": "\(error)"])
       process(.kept(request: request, sequence: sequence, .failed))
     }
   }
@@ -338,7 +340,7 @@ package actor SubscriberService {
       process(.detached(connection: connection))
     case .failure(let error):
       isBeingForgotten = false
-      failures.note("a subscriber is not forgotten", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+      failures.note("a subscriber could not be removed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
       answer?(.refused(.unavailable, "the store did not accept the change; try again"))
     }
   }

@@ -152,7 +152,10 @@ final class EvictionDecider: Sendable {
     known.noteKept(holds, try await context.store.commit(holds.map(Transition.init)))
     context.metrics.countHeld(holds.count)
     logger.warning(
-      "the eviction of entries is put off: they change all the time, or too many in a ring refer to each other",
+      """
+      the eviction of some entries is postponed: they keep changing, or too many of them refer to each other in \
+      a cycle
+      """,
       metadata: ["cache": "\(cache)", "count": "\(holds.count)", "one": "\(holds[0].entry.key)"])
   }
 

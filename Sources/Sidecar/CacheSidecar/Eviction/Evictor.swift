@@ -163,7 +163,7 @@ final class Evictor: Sendable {
       }
       try await inbox.add(entries)
     }
-    throw SidecarStoreError.unavailable("the watch on markers has ended")
+    throw SidecarStoreError.unavailable("the watch on the entries' expiry keys has ended")
   }
 
   /// Forgets renewals that no longer hold, although the lease was not over.
@@ -185,7 +185,11 @@ final class Evictor: Sendable {
         guard error == .compaction else { throw error }
       }
       if attempt == Self.quietScanAttempts {
-        logger.warning("entries are not counted, because the store compacts sooner than a scan ends: keep more history")
+        logger.warning(
+          """
+          entries cannot be counted, because the store compacts its history before a scan can finish: configure \
+          the store to keep more history
+          """)
       }
       try await context.clock.pause(SidecarClock.tickMilliseconds)
     }

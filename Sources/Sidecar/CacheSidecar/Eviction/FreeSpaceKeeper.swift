@@ -114,8 +114,8 @@ final class FreeSpaceKeeper: Sendable {
   private func complain(_ shortage: DiskShortage) {
     complaints.note(
       """
-      a disk has less free space than size=free asks for, and its caches have nothing left that may go: something else fills \
-      it, or the minimum is too high
+      a disk has less free space than size=free asks for, and its caches have nothing left that may be evicted: \
+      other files fill the disk, or the minimum is too high
       """,
       metadata: ["caches": "\(shortage.neededBytes.keys.sorted().joined(separator: ", "))"])
   }

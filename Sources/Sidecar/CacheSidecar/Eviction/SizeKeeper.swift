@@ -87,8 +87,8 @@ final class SizeKeeper: Sendable {
     guard context.caches.totals.withLock({ $0.isExact && $0.totals[name]?.hasSizes == false }) else { return }
     reminders.note(
       """
-      the size limit of a cache cannot work: its log tells no sizes. `leasehold import` learns them from the files, and \
-      size=free=15% keeps a part of the disk free without them
+      the size limit of a cache cannot work: its access log has no sizes. `leasehold import` reads the sizes \
+      from the files; size=free=15% keeps a part of the disk free and needs no sizes
       """, metadata: ["cache": "\(name)"])
   }
 
@@ -104,10 +104,10 @@ final class SizeKeeper: Sendable {
     if context.metrics.setSizeAlarm(cache.name, plan.isAlarming) {
       if plan.isAlarming {
         logger.error(
-          "a cache is above its hard mark: entries below min-age are evicted",
+          "a cache is above its hard size limit: even entries younger than min-age are evicted",
           metadata: ["cache": "\(cache.name)", "bytes": "\(bytes)", "hard": "\(marks.hardBytes)"])
       } else {
-        logger.info("a cache is below its hard mark again", metadata: ["cache": "\(cache.name)"])
+        logger.info("a cache is below its hard size limit again", metadata: ["cache": "\(cache.name)"])
       }
     }
     // Referrers that are evicted with the victims count as well.

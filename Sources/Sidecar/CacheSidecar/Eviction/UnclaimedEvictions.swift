@@ -34,7 +34,9 @@ final class UnclaimedEvictions: Sendable {
     let count = try await committer.drop(due, rosterRevision: directory.rosterRevision)
     if count == 0 { return }
     context.metrics.countUnclaimedDropped(count)
-    logger.warning("unclaimed evictions are dropped", metadata: ["count": "\(count)"])
+    logger.warning(
+      "evictions were dropped, because no subscriber received them within unclaimed-after",
+      metadata: ["count": "\(count)"])
   }
 
   /// Counts unclaimed evictions after a scan. It is enough to check the highest number: a subscriber that waits for any

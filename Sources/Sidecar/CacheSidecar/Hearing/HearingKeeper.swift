@@ -254,7 +254,9 @@ package final class HearingKeeper: HookEars {
       do throws(SidecarStoreError) { try await look(at: cache) } catch {
         if case .unavailable = error { states.withLock { $0[cache.name]?.isCutOff = true } }
         // The next round tries again. Until then the store keeps the last record.
-        logger.debug("hearing is not recorded", metadata: ["cache": "\(cache.name)", "error": "\(error)"])
+        logger.debug(
+          "cannot store whether uses of the cache are being reported",
+          metadata: ["cache": "\(cache.name)", "error": "\(error)"])
       }
     }
   }

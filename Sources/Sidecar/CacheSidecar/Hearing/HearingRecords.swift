@@ -59,7 +59,7 @@ final class HearingRecords: Sendable {
       (reading.history, reading.historyRevision) = (known.history, known.historyRevision)
     } else if let stored = try await context.store.get([context.layout.hearingHistory(of: cache)])[0] {
       do { reading.history = try HearingHistory(decoding: stored.value) } catch {
-        throw .refused("the history of hearing \(stored.key) cannot be read: \(error)")
+        throw .refused("the stored history of use reporting \(stored.key) cannot be read: \(error)")
       }
       reading.historyRevision = stored.modRevision
     }
@@ -72,7 +72,7 @@ final class HearingRecords: Sendable {
     if sidecar.isEmpty { return reading.newsRevision = stored.modRevision }
     let record: HearingRecord
     do { record = try HearingRecord(decoding: stored.value) } catch {
-      throw .refused("the record of hearing \(stored.key) cannot be read: \(error)")
+      throw .refused("the stored status of use reporting \(stored.key) cannot be read: \(error)")
     }
     if sidecar == hearer.name {
       reading.ownRevision = stored.modRevision

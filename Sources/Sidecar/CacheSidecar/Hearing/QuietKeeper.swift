@@ -61,7 +61,8 @@ package final class QuietKeeper: Sendable {
     for cache in context.caches.values {
       do { try await look(at: cache) } catch {
         logger.debug(
-          "whether a cache is quiet is not known", metadata: ["cache": "\(cache.name)", "error": "\(error)"])
+          "cannot determine whether uses of a cache are still being reported",
+          metadata: ["cache": "\(cache.name)", "error": "\(error)"])
       }
     }
   }
@@ -123,8 +124,8 @@ package final class QuietKeeper: Sendable {
   private func log(_ warning: Warning, _ cache: String) {
     logger.warning(
       """
-      nobody has reported any use of a cache for long, and its entries age: if it is in use, repair the reporting; if it is only \
-      idle, its policy can keep them
+      nobody has reported any use of a cache for long, and its entries keep aging: if the cache is in use, \
+      repair the reporting; if it is only idle, set `silence` in its policy to keep the entries
       """,
       metadata: [
         "cache": "\(cache)", "quiet-since": "\(TimestampText.text(milliseconds: warning.quietSinceMilliseconds))",

@@ -66,7 +66,7 @@ final class InsightFiles: Sendable {
       own.chronicle = file
     } catch {
       logger.warning(
-        "the stories of a cache's entries are not remembered",
+        "the history of a cache's entries, which `leasehold why` shows, cannot be saved",
         metadata: ["cache": "\(name)", "reason": "\(error.description)"])
     }
     let opened = own
@@ -116,7 +116,7 @@ final class InsightFiles: Sendable {
     guard files[cache]?.hasFailed == false else { return }
     files[cache]?.hasFailed = true
     logger.warning(
-      "what is learned of a cache cannot be written: a restart forgets it",
+      "a cache's statistics cannot be saved: they will be lost at a restart",
       metadata: ["cache": "\(cache)", "reason": "\(reason)"])
   }
 

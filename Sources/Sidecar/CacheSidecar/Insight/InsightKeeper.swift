@@ -181,7 +181,7 @@ package final class InsightKeeper: Sendable {
     state.withLock { $0.position = min(start, journal.head) }
     for await _ in journal.advances() {
       do throws(SidecarStoreError) { try await catchUp() } catch {
-        logger.debug("evictions of other sidecars are not read yet", metadata: ["error": "\(error)"])
+        logger.debug("the evictions of other sidecars could not be read yet", metadata: ["error": "\(error)"])
       }
     }
   }

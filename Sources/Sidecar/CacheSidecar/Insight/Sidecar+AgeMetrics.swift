@@ -23,14 +23,19 @@ extension Sidecar {
     family(
       "leasehold_hit_age_seconds", "Time since the last use when an entry was used again after the renewal window.",
       [.hit], inBytes: false)
-    family("leasehold_hit_age_bytes", "Bytes of these entries by the same time.", [.hit], inBytes: true)
+    family(
+      "leasehold_hit_age_bytes",
+      "Bytes of entries that were used again after the renewal window, by the time since their last use.", [.hit],
+      inBytes: true)
     family(
       "leasehold_eviction_idle_bytes", "Bytes of entries evicted for age or size, by the time since their last use.",
       evictions, inBytes: true)
     family(
       "leasehold_regret_age_seconds", "Time since the last use when an evicted entry was asked for again.", regrets,
       inBytes: false)
-    family("leasehold_regret_age_bytes", "Bytes of these entries by the same time.", regrets, inBytes: true)
+    family(
+      "leasehold_regret_age_bytes",
+      "Bytes of evicted entries that were requested again, by the time since their last use.", regrets, inBytes: true)
     return text.text
   }
 

@@ -38,7 +38,7 @@ extension Sidecar {
     text.sample([], Int64(values.scans))
     text.family("leasehold_unreadable_records", "gauge", "Records that the last scan could not read.")
     text.sample([], Int64(values.unreadableKeys))
-    text.family("leasehold_evictor_leader", "gauge", "1 while this sidecar evicts.")
+    text.family("leasehold_evictor_leader", "gauge", "1 while this sidecar is the one that decides evictions.")
     text.sample([], values.isEvictor ? 1 : 0)
     for gauge in context.store.figures.gauges {
       text.family(gauge.name, gauge.isCounter ? "counter" : "gauge", gauge.help)
@@ -48,7 +48,7 @@ extension Sidecar {
   }
 
   fileprivate static func addHooks(_ values: SidecarMetrics.Values, to text: inout MetricsText) {
-    text.family("leasehold_hook_lost_total", "counter", "Lines that a lossy hook dropped.")
+    text.family("leasehold_hook_lost_total", "counter", "Log lines that a hook dropped because it could not keep up.")
     for hook in HookKind.allCases {
       text.sample([("hook", hook.rawValue)], Int64(values.lostByHook[hook] ?? 0))
     }
@@ -125,14 +125,14 @@ extension Sidecar {
       for cache in caches { text.sample([("cache", cache.name)], value(cache)) }
     }
     gauge("leasehold_cache_pins", "Number of pins.") { Int64($0.rules.pins.count) }
-    text.family("leasehold_cache_hearing", "gauge", "1 for the current state of the hit reports of a cache.")
+    text.family("leasehold_cache_hearing", "gauge", "1 for the state that a cache's hit reporting is currently in.")
     for cache in caches {
       let known = hearing.knownState(of: cache.name)
       for state in CacheHearing.State.allCases {
         text.sample([("cache", cache.name), ("state", state.rawValue)], state == known ? 1 : 0)
       }
     }
-    gauge("leasehold_cache_size_alarm", "1 while a cache is above the hard size mark.") {
+    gauge("leasehold_cache_size_alarm", "1 while a cache is above its hard size limit.") {
       values.sizeAlarms.contains($0.name) ? 1 : 0
     }
     gauge("leasehold_evictions_waiting", "Evictions delayed by emit-rate.") {
@@ -141,15 +141,19 @@ extension Sidecar {
     gauge("leasehold_evictions_unclaimed", "Evictions that wait because no subscriber is known.") {
       Int64(values.unclaimed[$0.name] ?? 0)
     }
-    text.family("leasehold_evictions_unclaimed_dropped_total", "counter", "Evictions dropped after unclaimed-after.")
+    text.family(
+      "leasehold_evictions_unclaimed_dropped_total", "counter",
+      "Evictions dropped because no subscriber received them within `unclaimed-after`.")
     text.sample([], Int64(values.unclaimedDropped))
     text.family(
-      "leasehold_refs_renewed_total", "counter", "Renewals of entries that a hit entry refers to, by outcome.")
+      "leasehold_refs_renewed_total", "counter",
+      "Renewals of entries because an entry that refers to them was hit, by outcome.")
     for (outcome, count) in values.touches.sorted(by: { $0.key < $1.key }) {
       text.sample([("outcome", outcome)], Int64(count))
     }
     text.family(
-      "leasehold_leases_held_total", "counter", "Expired leases replaced because of a pin or a referring entry.")
+      "leasehold_leases_held_total", "counter",
+      "Expired leases that were replaced because the entry is pinned or another entry refers to it.")
     text.sample([], Int64(values.held))
     let lag = "leasehold_eviction_lag_seconds"
     text.family(lag, "histogram", "Time from an entry's deadline to the first delivery of its eviction.")

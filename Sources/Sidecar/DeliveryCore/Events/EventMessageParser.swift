@@ -27,7 +27,7 @@ package enum ReceivedMessage: Hashable, Sendable {
     switch kind {
     case "hello":
       guard let epoch = UInt32(try value.text("epoch"), radix: 16) else {
-        throw OpFailure(.badjson, "epoch: no hex number")
+        throw OpFailure(.badjson, "epoch: not a hexadecimal number")
       }
       self = .hello(
         EventMessage.Hello(
@@ -117,7 +117,7 @@ extension JSONValue {
 
   fileprivate func time(_ name: String) throws(OpFailure) -> Int64 {
     guard let value = TimestampText.milliseconds(try text(name)) else {
-      throw OpFailure(.badjson, "\(name): no time such as 2026-11-15T16:30:00Z")
+      throw OpFailure(.badjson, "\(name): not a time such as 2026-11-15T16:30:00Z")
     }
     return value
   }

@@ -33,7 +33,7 @@ private struct JSONOpParser {
   let fields: JSONValue
 
   func parse() throws(OpFailure) -> SubscriberOp {
-    guard case .text(let name)? = fields["op"] else { throw OpFailure(.badjson, "op: a text is missing") }
+    guard case .text(let name)? = fields["op"] else { throw OpFailure(.badjson, "op: a string is required") }
     switch name {
     case "sub": return .subscribe(try subscription())
     case "ack": return .acknowledge(try acknowledged(), blobIsGone: try flag("gone"))
@@ -58,7 +58,7 @@ private struct JSONOpParser {
   }
 
   private func subscription() throws(OpFailure) -> Subscription {
-    guard let name = try text("name") else { throw OpFailure(.badjson, "name: a text is missing") }
+    guard let name = try text("name") else { throw OpFailure(.badjson, "name: a string is required") }
     var builder = SubscriptionBuilder(name: name, code: .badjson)
     for field in SubscriptionBuilder.fields {
       switch fields[field] {
@@ -68,7 +68,7 @@ private struct JSONOpParser {
       case .bool(let value): try builder.set(field, String(value))
       case .array(let elements) where field == "kinds":
         try builder.set(field, elements.map { $0.jsonText.filter { $0 != "\"" } }.joined(separator: ","))
-      default: throw OpFailure(.badjson, "\(field): neither a text nor a number nor true or false")
+      default: throw OpFailure(.badjson, "\(field): must be a string, a number, true or false")
       }
     }
     if case .object(let members) = fields { builder.warn(ofUnknown: members.map(\.name), besides: ["op"]) }
@@ -118,7 +118,7 @@ private struct JSONOpParser {
   private func duration(_ name: String) throws(OpFailure) -> Int64? {
     guard let text = try text(name) else { return nil }
     guard let value = DurationText.milliseconds(text) else {
-      throw OpFailure(.badjson, "\(name): no duration such as 30s, 5m or 7d")
+      throw OpFailure(.badjson, "\(name): not a duration such as 30s, 5m or 7d")
     }
     return value
   }

@@ -71,7 +71,10 @@ extension SubscriberState {
   }
 
   private func refuseBeyondHead(_ sequence: UInt64, _ request: UInt64, into actions: inout [SubscriberAction]) {
-    actions.append(.answer(request: request, .refused(.stale, "\(sequence) is beyond the head, \(bounds.head)")))
+    actions.append(
+      .answer(
+        request: request,
+        .refused(.stale, "\(sequence) is beyond the last sequence number of the journal, \(bounds.head)")))
   }
 
   /// The untracked numbers that a cumulative acknowledgement covers: events delivered before a restart. Parked events
@@ -162,7 +165,7 @@ extension SubscriberState {
     }
     return .failure(
       EventMessage.Refused(
-        .stale, "\(sequence) does not wait for an answer",
+        .stale, "\(sequence) is not an event that is waiting for an answer",
         stale: [EventMessage.StaleEvent(sequence: sequence, livingGeneration: nil)]))
   }
 
@@ -224,7 +227,7 @@ extension SubscriberState {
       if isTracked(sequence) { setPhase(.delivered(deadline: now + acknowledgeWaitMilliseconds), of: sequence) }
       answer = .failure(
         EventMessage.Refused(
-          .stale, "\(sequence) can no longer be kept: its blob is deleted, or one that it refers to",
+          .stale, "\(sequence) can no longer be kept: its blob, or a blob that it refers to, has been deleted",
           stale: [EventMessage.StaleEvent(sequence: sequence, livingGeneration: nil)]))
     case .unknown: answer = notWaiting(sequence)
     case .failed:

@@ -17,7 +17,7 @@ package struct SubscriptionBuilder {
   package mutating func set(_ field: String, _ value: String) throws(OpFailure) {
     switch field {
     case "cache":
-      guard !value.isEmpty, !value.contains("/") else { throw OpFailure(code, "cache: no name of a cache") }
+      guard !value.isEmpty, !value.contains("/") else { throw OpFailure(code, "cache: not a valid cache name") }
       subscription.cache = value
     case "inflight": subscription.inflight = try number(field, value, Subscription.inflightRange)
     case "batch": subscription.batch = try number(field, value, 0...Subscription.batchRange.upperBound)
@@ -84,7 +84,7 @@ package struct SubscriptionBuilder {
 
   private func number(_ field: String, _ text: String, _ range: ClosedRange<Int>) throws(OpFailure) -> Int {
     guard let value = Int(text), range.contains(value) else {
-      throw OpFailure(code, "\(field): no number from \(range.lowerBound) to \(range.upperBound)")
+      throw OpFailure(code, "\(field): not a number from \(range.lowerBound) to \(range.upperBound)")
     }
     return value
   }

@@ -100,14 +100,14 @@ package struct JanitorReport: Hashable, Sendable {
 
   package init(fields: JSONValue) throws(OpFailure) {
     guard case .text(let cache)? = fields["cache"] else {
-      throw OpFailure(.badjson, "janitor.cache: a text is missing")
+      throw OpFailure(.badjson, "janitor.cache: a string is required")
     }
     func text(_ name: String) -> String { if case .text(let text)? = fields[name] { text } else { "" } }
     func number(_ name: String) throws(OpFailure) -> Int64? {
       switch fields[name] {
       case nil, .null: return nil
       case .integer(let value) where value >= 0: return value
-      default: throw OpFailure(.badjson, "janitor.\(name): not a number from 0 on")
+      default: throw OpFailure(.badjson, "janitor.\(name): must be a number that is 0 or greater")
       }
     }
     self.init(cache: cache, root: text("root"), layout: text("layout"))

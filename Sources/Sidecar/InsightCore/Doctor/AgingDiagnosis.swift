@@ -34,7 +34,10 @@ struct AgingDiagnosis {
       return Finding(
         .fault, cache.name, .aging, "an entry that was evicted \(Self.words(waited)) ago is still not deleted",
         remedy:
-          "see the output of the subscribers; `leasehold ls --subscribers` shows which one has not acknowledged it")
+          """
+          see the output of the subscribers; `leasehold ls --subscribers` shows which subscriber has not \
+          acknowledged it
+          """)
     }
     if cache.survey == nil, cache.liveEntries > 0, checkup.store.problem == nil {
       return Finding(
@@ -46,7 +49,8 @@ struct AgingDiagnosis {
       return Finding(
         .fault, cache.name, .aging, "\(Self.words(survey.overdue)) should have gone long ago; \(oldest)",
         remedy: cache.hasEmitRate
-          ? "raise emit-rate in the cache's policy" : "see the log of the sidecar that is the evictor for what stops it"
+          ? "raise emit-rate in the cache's policy"
+          : "see the log of the sidecar that is the evictor to find out what blocks evictions"
       )
     }
     let ttl = max(cache.ttlMilliseconds, survey.longestOlderTTLMilliseconds)
@@ -57,7 +61,10 @@ struct AgingDiagnosis {
       .note, cache.name, .aging,
       "\(oldest), and reports were missing for \(Self.words(cache.missingMilliseconds)) since",
       remedy:
-        "entries age only while uses are reported; if the cache is often idle, a longer silence in its policy lets them age"
+        """
+        entries age only while uses are reported; if the cache is often idle, set `silence` in its policy to a \
+        longer time, so that entries keep aging
+        """
     )
   }
 
@@ -83,7 +90,8 @@ struct AgingDiagnosis {
     }
     guard let pinned = cache.survey?.pinned, pinned.bytes > high else { return nil }
     return Finding(
-      .fault, cache.name, .size, "\(limit): pins keep \(Self.words(pinned))", remedy: "unpin some, or raise the limit")
+      .fault, cache.name, .size, "\(limit): pins keep \(Self.words(pinned))",
+      remedy: "unpin some entries, or raise the limit")
   }
 
   private var floor: Finding? {
@@ -108,7 +116,10 @@ struct AgingDiagnosis {
       .fault, cache.name, .size,
       "size=free=\(floor.shortText) cannot be kept: evicting the whole cache would not free enough",
       remedy:
-        "other files fill the disk: remove some, run `leasehold import` if they belong to the cache, or ask for less free space"
+        """
+        other files fill the disk: remove some of those files, run `leasehold import` if they belong to the \
+        cache, or ask for less free space
+        """
     )
   }
 }

@@ -13,7 +13,7 @@ enum CertificateDiagnosis {
     if !troubles.isEmpty { return troubles }
     guard let first = certificates.min(by: { $0.endsMilliseconds < $1.endsMilliseconds }) else { return [] }
     let end = TimestampText.text(milliseconds: first.endsMilliseconds).prefix { $0 != "T" }
-    return [Finding(.well, .certificate, "the first to end is \(first.file), on \(end)")]
+    return [Finding(.well, .certificate, "the first to expire is \(first.file), on \(end)")]
   }
 
   private static func trouble(with certificate: Checkup.Certificate, at now: Int64) -> Finding? {
@@ -21,7 +21,7 @@ enum CertificateDiagnosis {
     if let problem = certificate.problem {
       return Finding(
         .fault, .certificate, "\(name) cannot be read: \(problem)",
-        remedy: "put it right: what was loaded before stays in force only until the process ends")
+        remedy: "fix the file: the version that was loaded earlier is used only until the process exits")
     }
     let left = certificate.endsMilliseconds - now
     let remedy = "replace the file; the new one is loaded without a restart (leasehold pki issue makes one)"
@@ -30,6 +30,6 @@ enum CertificateDiagnosis {
     let isLate = left < (certificate.endsMilliseconds - certificate.beginsMilliseconds) / renewalShare
     return Finding(
       isLate ? .fault : .note, .certificate,
-      "\(name) ends in \(Figures.duration(seconds: Double(left) / 1_000))", remedy: remedy)
+      "\(name) expires in \(Figures.duration(seconds: Double(left) / 1_000))", remedy: remedy)
   }
 }

@@ -22,7 +22,10 @@ extension Checkup {
       guard let slowest else { return Finding(.well, .listeners, text) }
       return Finding(
         .note, .listeners, "\(text); the store keeps old events for \(Figures.count(farBehind)), such as \(slowest)",
-        remedy: "`leasehold forget \(slowest)` ends a name; one that subscribes with expire=1h ends by itself")
+        remedy: """
+          `leasehold forget \(slowest)` removes that subscriber; a subscriber with expire=1h is removed \
+          automatically
+          """)
     }
   }
 }

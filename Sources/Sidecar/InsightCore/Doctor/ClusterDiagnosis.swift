@@ -32,7 +32,7 @@ enum ClusterDiagnosis {
       down.allSatisfy(\.isLearner) ? .note : .fault, .cluster,
       "\(down.map(\.name).sorted().joined(separator: ", ")) \(down.count == 1 ? "is" : "are") down; \(outlook)",
       remedy:
-        "start what has stopped, or check the peer port; `leasehold cluster replace NAME` replaces a lost member"
+        "start the stopped members, or check the peer port; `leasehold cluster replace NAME` replaces a lost member"
     )
   }
 

@@ -92,8 +92,10 @@ package struct Diagnosis: Hashable, Sendable {
     }
     return Finding(
       .fault, cache, .actions, "\(actions.rule.actionsText) cannot be read from \(place): \(problem)",
-      remedy: "see that --sidecar-content leads to its files, and that the sidecar may read them; a URL of the cache's "
-        + "server does as well as a folder. Until then no blob of the cache expires")
+      remedy: """
+        check that --sidecar-content points to the cache's files, and that the sidecar may read them; it takes a \
+        folder or the URL of the cache's server. Until then no blob of the cache expires
+        """)
   }
 
   private static func refusedReload(_ fault: String) -> Finding {
@@ -106,12 +108,15 @@ package struct Diagnosis: Hashable, Sendable {
     if let problem = store.problem {
       return Finding(
         .fault, .store, "the store does not answer: \(problem)",
-        remedy: "nothing is evicted until it does: see that most members of the cluster run and reach each other")
+        remedy: """
+          nothing is evicted until the store answers: check that a majority of the cluster's members are running \
+          and can reach each other
+          """)
     }
     if store.isDiskFull {
       return Finding(
         .fault, .store, "the state cannot be stored, because the disk of the data directory is full",
-        remedy: "free some space there soon: the node stops when its log is full too")
+        remedy: "free some space there soon: the node stops when its write-ahead log is full too")
     }
     return Finding(.well, .store, "it has a leader and answers in \(store.answerMilliseconds) ms")
   }
@@ -127,7 +132,8 @@ package struct Diagnosis: Hashable, Sendable {
     let percent = Int(Double(space.usedBytes) / Double(max(1, space.quotaBytes)) * 100)
     var text = "\(Figures.bytes(space.usedBytes)) of \(Figures.bytes(space.quotaBytes)) are used (\(percent) %)"
     let raise = "raise quota-backend-bytes, or shorten the TTL"
-    let adopt = "`leasehold import` registers the files that were refused, which otherwise stay until they are used"
+    let adopt =
+      "`leasehold import` registers the files that were refused, which are otherwise not tracked until their next use"
     if space.refusedCount > 0 {
       text += "; \(Figures.count(space.refusedCount)) new entries were refused since the start"
     }
@@ -159,14 +165,14 @@ package struct Diagnosis: Hashable, Sendable {
           isFault ? .fault : .note, .clock,
           "this machine's clock is \(Figures.duration(seconds: Double(abs(ahead)) / 1_000)) "
             + "\(ahead > 0 ? "ahead of" : "behind") the sidecar's",
-          remedy: "set both by NTP: a janitor compares times of files with the sidecar's"))
+          remedy: "synchronise both clocks with NTP: a janitor compares file times with the sidecar's clock"))
     }
     if abs(checkup.clockShiftMilliseconds) > harmlessDifferenceMilliseconds {
       findings.append(
         Finding(
           .note, .clock,
           "the sidecar's clock was moved \(words(checkup.clockShiftMilliseconds)) while it ran, or its machine slept",
-          remedy: "leases do not depend on it; certificates and displayed times do"))
+          remedy: "leases do not depend on that clock, but certificates and displayed times do"))
     }
     return findings.isEmpty ? [Finding(.well, .clock, "right")] : findings
   }

@@ -53,13 +53,15 @@ struct FolderDiagnosis {
       return Finding(
         .fault, cache.name, .folder,
         "\(text); \(Figures.count(folder.unreadable)) folders or files cannot be read, or have too long a path",
-        remedy: "they are never deleted: the log names the first; give this user access, or exclude them")
+        remedy: "they are never deleted: the log names the first of them; give this user access, or exclude them")
     }
     guard !folder.adopts, unknown + folder.absent > 0 else { return Finding(.well, cache.name, .folder, text) }
     return Finding(
       unknown > folder.entries / Self.unknownShare ? .fault : .note, cache.name, .folder, text,
-      remedy: "unknown files are never deleted, and absent ones count towards the size limit: start the janitor with "
-        + "--adopt-every 6h")
+      remedy: """
+        unknown files are never deleted, and missing files still count towards the size limit: start the janitor \
+        with --adopt-every 6h
+        """)
   }
 
   private func sweeps(_ folder: FolderCensus) -> Finding? {
@@ -68,8 +70,10 @@ struct FolderDiagnosis {
         .note, cache.name, .sweeps,
         "\(folder.root): most entries (\(Figures.count(folder.keptByTimes))) were kept only by their access or change times",
         remedy:
-          "if a backup, a scanner or chown has set these, nothing will ever expire: set ignore-times=true (for a janitor: "
-          + "--ignore-times)")
+          """
+          if a backup, a scanner or chown has set these times, nothing will ever expire: set ignore-times=true \
+          (for a janitor: --ignore-times)
+          """)
     }
     return folder.sweptAtMilliseconds.map { time in
       let files = folder.sweptFiles > 0 ? "\(Figures.count(folder.sweptFiles, "file"))" : "the files"
@@ -78,7 +82,10 @@ struct FolderDiagnosis {
       return Finding(
         .note, cache.name, .sweeps, text,
         remedy:
-          "if that was a build, set sweeps=use, or its files will go; if it was a backup, nothing needs to be done")
+          """
+          if that was a build, set sweeps=use, or the files that it uses will be deleted; if it was a backup, \
+          nothing needs to be done
+          """)
     }
   }
 }

@@ -33,7 +33,7 @@ struct HearingDiagnosis {
     let deaf = cache.deafSidecars.map {
       Finding(
         .fault, cache.name, .hearing, "the sidecar \(AttachedHearing.sidecar($0) ?? $0) gets no reports of its use",
-        remedy: "run leasehold doctor there")
+        remedy: "run `leasehold doctor` on that sidecar's machine")
     }
     return deaf + cache.goneSidecars.map(gone)
   }
@@ -43,8 +43,10 @@ struct HearingDiagnosis {
       return Finding(
         .note, cache.name, .hearing,
         "the sidecar \(hearer) has stopped, so the uses that are reported to it are missing",
-        remedy: "start it again; if it was removed, entries age again after a day at the latest, or after "
-          + "`leasehold cluster remove \(hearer.prefix { $0 != "@" })`")
+        remedy: """
+          start it again; if that sidecar was removed, entries age again after a day at the latest, or after \
+          `leasehold cluster remove \(hearer.prefix { $0 != "@" })`
+          """)
     }
     return Finding(
       .note, cache.name, .hearing,
@@ -67,15 +69,22 @@ struct HearingDiagnosis {
     if cache.hearing == .silent {
       return Finding(
         .note, cache.name, .hearing, "silent: the last report came \(ago)",
-        remedy: "none of its entries expires until the next one; if the cache is in use, look for its log")
+        remedy: """
+          none of its entries expires until the next report; if the cache is in use, check why its access log does \
+          not arrive
+          """)
     }
     if cache.silenceMilliseconds == nil, cache.liveEntries > 0,
       heard > max(cache.ttlMilliseconds / Self.quietShare, Self.minQuietMilliseconds)
     {
       let left = Figures.duration(seconds: Double(max(0, cache.ttlMilliseconds - heard)) / 1_000)
       return Finding(
-        .note, cache.name, .hearing, "the last report came \(ago): without another one the cache is empty in \(left)",
-        remedy: "if it is in use, look for its log; silence=1d in its policy keeps a cache that is not used for a while"
+        .note, cache.name, .hearing,
+        "the last report came \(ago): without another report the cache is empty in \(left)",
+        remedy: """
+          if the cache is in use, check why its access log does not arrive; silence=1d in its policy keeps the \
+          entries of a cache that is not used for a while
+          """
       )
     }
     if let latest, latest.heardMilliseconds == heard {
@@ -85,7 +94,7 @@ struct HearingDiagnosis {
         "\(key) \(ago), says \(latest.kind == .folder ? Self.reporter(of: latest) : latest.source)")
     }
     if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
-    let place = isHere ? "by the HTTP API" : "before this sidecar began, or at another one"
+    let place = isHere ? "by the HTTP API" : "before this sidecar started, or at another sidecar"
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
   }
 
@@ -122,7 +131,10 @@ struct HearingDiagnosis {
     return Finding(
       .fault, cache.name, .hearing, text,
       remedy:
-        "fetch something from it and look again; if this stays, see that the server \(places.joined(separator: ", or "))"
+        """
+        fetch something from the cache and check again; if nothing changes, make sure that the server \
+        \(places.joined(separator: ", or "))
+        """
     )
   }
 
@@ -136,7 +148,7 @@ struct HearingDiagnosis {
       guard hook.kind == .socket, hook.lines.outside > 0 else { return Finding(.well, cache.name, .lines, text) }
       return Finding(
         .note, cache.name, .lines, text,
-        remedy: "if these are uses of the cache, give their prefix as a further --sidecar-strip")
+        remedy: "if these are uses of the cache, give their prefix as an additional --sidecar-strip")
     }
     return Finding(.note, cache.name, .lines, text, remedy: "if these are requests: \(advice(hook))")
   }

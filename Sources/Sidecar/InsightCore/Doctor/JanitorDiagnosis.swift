@@ -29,7 +29,7 @@ struct JanitorDiagnosis {
   private var dryRun: Finding {
     Finding(
       .note, cache.name, .janitor, "a dry run deletes nothing; \(owed)",
-      remedy: "`leasehold dry-run` lists what would go; start without --dry-run to delete it")
+      remedy: "`leasehold dry-run` lists what would be deleted; start without --dry-run to delete it")
   }
 
   /// Only if they are nearly used up.
@@ -40,7 +40,7 @@ struct JanitorDiagnosis {
       return Finding(
         .fault, cache.name, .disk,
         "\(janitor.root): \(Figures.count(inodes.free)) of \(Figures.count(inodes.total)) inodes are free",
-        remedy: "size=free-inodes=5% in the cache's policy keeps that many free")
+        remedy: "size=free-inodes=5% in the cache's policy keeps that share of the inodes free")
     }
   }
 
@@ -70,7 +70,10 @@ struct JanitorDiagnosis {
         .fault, cache.name, .janitor,
         "\(subscriber.name) finds no file of the cache in \(janitor.root) (layout \(janitor.layout)); \(owed)",
         remedy:
-          "start it with the \(place) and --layout that lead to the files, or with --emptied if they are gone on purpose"
+          """
+          start it with the \(place) and --layout that point to the files, or with --emptied if they are gone on \
+          purpose
+          """
       )
     }
     var text = "\(subscriber.name) is connected; \(owed)"
@@ -81,10 +84,11 @@ struct JanitorDiagnosis {
     if subscriber.parked > 0 {
       return Finding(
         .note, cache.name, .janitor, "\(text); it has given up \(subscriber.parked) of them",
-        remedy: "see its output for the reason; `kick` on the event socket brings them back")
+        remedy: "see its output for the reason; `kick` on the event socket delivers those evictions again")
     }
     if cache.owed > 0, let waiting = cache.owedMilliseconds, waiting > Self.slowMilliseconds {
-      return Finding(.note, cache.name, .janitor, text, remedy: "see its output for what keeps it")
+      return Finding(
+        .note, cache.name, .janitor, text, remedy: "see that subscriber's output to find out what delays it")
     }
     return Finding(.well, cache.name, .janitor, text)
   }
@@ -94,12 +98,14 @@ struct JanitorDiagnosis {
       let text = "\(subscriber.name) has connected to \(subscriber.sidecar ?? "another sidecar"); \(owed)"
       let isSlow = cache.owed > 0 && cache.owedMilliseconds ?? 0 > Self.slowMilliseconds
       if subscriber.sidecar != nil, !isSlow { return Finding(.well, cache.name, .janitor, text) }
-      return Finding(.note, cache.name, .janitor, text, remedy: "run leasehold doctor there")
+      return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
     return Finding(
       .fault, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
-      remedy: "evictions wait for it: start it again (a janitor: \(command)), or remove it with "
-        + "`leasehold forget \(subscriber.name)`")
+      remedy: """
+        evictions wait for that subscriber: start it again (a janitor: \(command)), or remove it with `leasehold \
+        forget \(subscriber.name)`
+        """)
   }
 
   private var disks: [Finding] {

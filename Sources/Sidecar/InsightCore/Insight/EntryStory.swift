@@ -146,7 +146,7 @@ extension EntryStory {
       if state == .evicting { lines.append("Some subscribers have not acknowledged it yet.") }
     }
     if state == .live, let present { lines.append(Self.line(of: present, at: now)) }
-    if state == .gone, end == nil { lines.append("It is not in the cache any more; how it went is not known.") }
+    if state == .gone, end == nil { lines.append("It is no longer in the cache; how it was removed is not known.") }
     if !referrers.isEmpty {
       let names = referrers.prefix(5).map(\.description).joined(separator: ", ")
       lines.append("Referred to by \(names)\(referrers.count > 5 ? " and \(referrers.count - 5) more" : "").")
@@ -171,15 +171,17 @@ extension EntryStory {
 
   private static func line(of present: Present, at now: Int64) -> String {
     if present.isPinned { return "It is pinned and does not expire." }
-    if present.isHeld { return "It stays as long as a live entry refers to it." }
+    if present.isHeld { return "It is kept as long as a live entry refers to it." }
     let left = Advisor.text(max(0, present.deadline - now))
     if present.isUnheard {
       return
-        "It is kept because reports were missing, and they still are. It goes about \(left) after they arrive again, "
-        + "unless it is used."
+        """
+        It is kept because reports were missing, and they still are. It expires about \(left) after they arrive \
+        again, unless it is used.
+        """
     }
     let kept = "It is kept because reports were missing, which adds \(Advisor.text(present.keptMilliseconds)). "
-    return (present.keptMilliseconds >= 1_000 ? kept : "") + "It goes in \(left) unless it is used."
+    return (present.keptMilliseconds >= 1_000 ? kept : "") + "It expires in \(left) unless it is used."
   }
 
   private static func by(_ report: Report) -> String { report.by.map { ", reported \($0.text)" } ?? "" }

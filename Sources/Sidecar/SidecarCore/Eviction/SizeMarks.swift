@@ -16,7 +16,8 @@ package struct SizeMarks: Hashable, Sendable {
       if parts.free != nil || parts.freeInodes != nil, parts.bytes.isEmpty { return nil }
       throw CachePolicyError(
         cache: cache, field: "size.high",
-        detail: "missing: above it entries are evicted; free=15% keeps that much of the disk free instead")
+        detail:
+          "missing: it is the size above which entries are evicted; free=15% keeps that much of the disk free instead")
     }
     highBytes = high
     lowBytes = parts.bytes["low"] ?? max(1, high - high / 8)
@@ -70,13 +71,15 @@ private struct SizeParts {
       case "free" where sides.count == 2:
         guard let floor = FreeSpaceFloor(text: sides[1]) else {
           throw CachePolicyError(
-            cache: cache, field: "size.free", detail: "\"\(sides[1])\" is not a part of a disk; write 15% or 50GiB")
+            cache: cache, field: "size.free",
+            detail: "\"\(sides[1])\" is not an amount of disk space; write 15% or 50GiB")
         }
         free = floor
       case "free-inodes" where sides.count == 2:
         guard sides[1].hasSuffix("%"), let floor = FreeSpaceFloor(text: sides[1]) else {
           throw CachePolicyError(
-            cache: cache, field: "size.free-inodes", detail: "\"\(sides[1])\" is not a part of the inodes; write 5%")
+            cache: cache, field: "size.free-inodes",
+            detail: "\"\(sides[1])\" is not a percentage of the inodes; write 5%")
         }
         freeInodes = floor
       default:

@@ -165,6 +165,9 @@ package struct HookEar: Hashable, Sendable {
     guard kind == .folder else { return .lostReports }
     return .folder(
       reason: "the kernel's queue of events has overflowed",
-      remedy: "the files' times make up for it; if it happens often, raise fs.inotify.max_queued_events with sysctl")
+      remedy: """
+        the missed uses are recovered from the files' times; if it happens often, raise \
+        fs.inotify.max_queued_events with sysctl
+        """)
   }
 }

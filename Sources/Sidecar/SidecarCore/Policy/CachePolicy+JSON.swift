@@ -97,7 +97,7 @@ extension CachePolicy {
     case .text(let text): return text
     case .integer(let number): return String(number)
     case .bool(let flag): return String(flag)
-    case .number: throw CachePolicyError(cache: cache, field: field, detail: "write a whole number or a text")
+    case .number: throw CachePolicyError(cache: cache, field: field, detail: "write a whole number or a string")
     case .object(let members):
       var parts: [String] = []
       for member in members {
@@ -118,7 +118,8 @@ extension CachePolicy {
     guard field == "rules", case .object(let members) = element, case .text(let prefix)? = element["prefix"] else {
       throw CachePolicyError(
         cache: cache, field: field,
-        detail: field == "rules" ? "each is an object such as {\"prefix\":\"tmp/\",\"ttl\":\"1h\"}" : "each is a text")
+        detail: field == "rules"
+          ? "each rule is an object such as {\"prefix\":\"tmp/\",\"ttl\":\"1h\"}" : "each is a text")
     }
     var text = prefix
     for member in members where member.name != "prefix" {

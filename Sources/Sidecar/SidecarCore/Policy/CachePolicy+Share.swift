@@ -22,7 +22,10 @@ extension CachePolicy {
     guard let share = KeyShare(text: text) else {
       throw CachePolicyError(
         cache: cache, field: "share",
-        detail: "\"\(text)\" is not a part of the keys: write 2/8 for the second of eight; at most \(KeyShare.maxCount)"
+        detail: """
+          \"\(text)\" is not a valid share: write 2/8 for the second of eight shares; the number of shares is at \
+          most \(KeyShare.maxCount)
+          """
       )
     }
     try check(refs: refs, with: share, cache: cache)

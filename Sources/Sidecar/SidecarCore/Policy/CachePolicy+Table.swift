@@ -4,42 +4,74 @@ extension CachePolicy {
   package static let knownSettings = table.map(\.name)
 
   package static let table: [CacheSetting] = [
-    .init("ttl", "duration", "7d", "An entry is evicted when it has been unused for this long: 1s to 3650d."),
+    .init(
+      "ttl", "duration", "7d", "An entry is evicted when it has been unused for this long. The range is 1s to 3650d."),
     .init(
       "size", "size", "no limit",
-      "Above this size, the least recently used entries are evicted. free=10% keeps that much of the disk free. "
-        + "All parts: high, low, hard, min-age, free, free-inodes."),
+      """
+      Above this size, the least recently used entries are evicted. free=10% keeps that much of the disk free. \
+      The value can combine the limits high, low, hard, min-age, free and free-inodes.
+      """),
     .init(
-      "silence", "duration", "off", "After this long without any hit, entries stop aging until the next hit."),
-    .init("max-silence", "duration", "no limit", "Entries age again after `silence` has paused them for this long."),
+      "silence", "duration", "off",
+      "If the cache has had no hit for this long, its entries stop aging until the next hit."),
+    .init(
+      "max-silence", "duration", "no limit",
+      "The longest time for which `silence` may pause aging. After this time, entries age again."),
     .init(
       "window", "duration", "an eighth of ttl, at most 1h",
-      "Hits within this time of the last renewal write nothing. Eviction is later by up to this time. At most half of ttl."
+      """
+      A hit within this time after an entry's last renewal is not written to the store. Eviction is therefore \
+      delayed by up to this time. The maximum is half of `ttl`.
+      """
     ),
     .init(
       "jitter", "number", "25%",
       "Adds up to this percentage of ttl to a lease, so that a mass upload does not expire all at once."),
-    .init("rules", "rules", "none", "Other TTLs and pins by prefix, up to 100. The first matching prefix counts."),
-    .init("register", "on-hit|explicit", "on-hit", "Whether a hit on an unknown key registers it, or gets 404."),
+    .init(
+      "rules", "rules", "none",
+      """
+      Up to 100 rules that give the keys with a certain prefix another TTL, or pin them. The first rule whose \
+      prefix matches applies.
+      """),
+    .init(
+      "register", "on-hit|explicit", "on-hit",
+      "Whether a hit on an unknown key registers the key, or is answered with 404."),
     .init(
       "refs", "renew|keep|bazel|nix", "renew",
-      "Whether a hit also renews the entries that the entry refers to. With bazel and nix it does, and the sidecar "
-        + "reads the references from the cache's files."),
+      """
+      Whether a hit also renews the entries that the entry refers to. The values `bazel` and `nix` also renew \
+      those entries, and make the sidecar read the references from the cache's files.
+      """),
     .init(
-      "late", "duration", "0s", "How late reports may come, as in S3's access logs. Every lease is longer by this time."
+      "late", "duration", "0s",
+      """
+      The longest expected delay of reports of use, for example from S3's access logs. Every lease is extended \
+      by this time.
+      """
     ),
     .init(
-      "when-deaf", "keep|evict", "keep", "Whether entries are kept while the sidecar knows that it misses reports."),
+      "when-deaf", "keep|evict", "keep",
+      "Whether entries are kept or evicted while the sidecar knows that reports of use are not reaching it."),
     .init("emit-rate", "number", "no limit", "Maximum evictions per second, up to 1,000,000."),
     .init(
-      "subscribers", "list", "none", "Subscribers that evictions wait for even before they have first subscribed."),
-    .init("unclaimed-after", "duration", "never", "When evictions without any subscriber are dropped."),
-    .init("memory", "duration", "30d", "How long `leasehold why` remembers an entry after its end."),
+      "subscribers", "list", "none",
+      "Names of subscribers whose acknowledgement every eviction waits for, even if they have never connected."),
+    .init(
+      "unclaimed-after", "duration", "never",
+      "How long an eviction waits while there is no subscriber, before the eviction is dropped."),
+    .init("memory", "duration", "30d", "How long `leasehold why` remembers an entry after the entry has been deleted."),
     .init(
       "scope", "group|node", "group",
-      "Whether subscribers of one name share a position in the event stream, or have one on each node."),
+      """
+      Whether subscribers with the same name share one position in the event stream, or have a separate position \
+      on each node.
+      """),
     .init(
       "share", "text", "all keys",
-      "The part of the keys that this node has, such as 2/8, if several nodes divide a cache."),
+      """
+      If several nodes divide a cache, the share of the keys that this node is responsible for. 2/8 means the \
+      second of eight shares.
+      """),
   ]
 }

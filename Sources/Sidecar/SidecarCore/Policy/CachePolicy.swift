@@ -95,7 +95,7 @@ package struct CachePolicy: Hashable, Sendable {
           detail: "unknown setting; known are \(Self.knownSettings.joined(separator: ", "))")
       }
       guard given.updateValue(value, forKey: key) == nil else {
-        throw CachePolicyError(cache: name, field: key, detail: "given twice; keep one")
+        throw CachePolicyError(cache: name, field: key, detail: "given twice; keep only one")
       }
     }
     self.name = name

@@ -133,7 +133,7 @@ package final class MemberLink {
     failures[place] = failure
     if case .up = state {
       logger.warning(
-        "the member is lost; trying the others",
+        "the connection to the member is lost; trying the other members",
         metadata: ["endpoint": "\(endpoints[place])", "reason": "\(failure.reason)"])
       state = .changing([])
       sidecar.lose()

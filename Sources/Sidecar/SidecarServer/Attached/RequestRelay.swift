@@ -76,7 +76,7 @@ final class RequestRelay: GRPCCallReceiver {
   func ended(_ end: GRPCCallEnd) {
     if let response = response.take(), end.status.code == .ok { return respond(response) }
     guard isRepeatable || end.reach == .untouched, attempts < Self.maxAttempts else {
-      return respond(.unavailable("the member was lost before it answered (\(end.status.message))"))
+      return respond(.unavailable("the connection to the member was lost before it answered (\(end.status.message))"))
     }
     link.eventLoop.assumeIsolated().scheduleTask(in: Self.retryPause) { self.attempt() }
   }

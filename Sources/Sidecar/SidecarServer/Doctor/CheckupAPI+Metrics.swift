@@ -9,10 +9,12 @@ extension CheckupAPI {
     let registry = MetricsRegistry()
     for cache in checkup.caches { show(cache, in: registry) }
     Checkup.Certificate.show(checkup.certificates, in: registry)
-    registry.gauge("leasehold_store_answers", "1 if the store has answered the read that this request has made.")
+    registry.gauge("leasehold_store_answers", "1 if the store answered the test read that was made for this scrape.")
       .set(checkup.store.problem == nil ? 1 : 0)
-    registry.gauge("leasehold_store_answer_seconds", "How long this read took.")
-      .set(Double(checkup.store.answerMilliseconds) / 1_000)
+    registry.gauge(
+      "leasehold_store_answer_seconds", "Duration of the test read from the store that was made for this scrape."
+    )
+    .set(Double(checkup.store.answerMilliseconds) / 1_000)
     registry.gauge("leasehold_attached_sidecars", "Sidecars on other machines that are attached to this member.")
       .set(Double(attachments.count))
     return registry.exposition()

@@ -124,7 +124,7 @@ package struct CheckupAPI: Sendable {
       switch answer {
       case .success?: nil
       case .failure(let error)?: error.description
-      case nil: "it is silent for \(storePatience)"
+      case nil: "no answer for \(storePatience)"
       }
     return Checkup.Store(answerMilliseconds: context.clock.monotonicMilliseconds() - begun, problem: problem)
   }

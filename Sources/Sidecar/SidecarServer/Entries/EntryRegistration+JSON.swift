@@ -88,7 +88,7 @@ extension EntryRegistration {
 
   private static func ttl(_ value: JSONValue) throws(RegistrationProblem) -> Int64 {
     guard case .text(let text) = value, let ttl = DurationText.milliseconds(text) else {
-      throw RegistrationProblem(field: "ttl", detail: "ttl: write a duration as a text: \"10s\", \"1h\", \"7d\"")
+      throw RegistrationProblem(field: "ttl", detail: "ttl: write a duration as a string: \"10s\", \"1h\", \"7d\"")
     }
     if let problem = CachePolicy.problem(ofTTLMilliseconds: ttl) {
       throw RegistrationProblem(field: "ttl", detail: "ttl: \(text) \(problem)")
@@ -105,7 +105,7 @@ extension EntryRegistration {
     for value in values {
       guard case .text(let text) = value, let key = try? KeyEncoding.key(listed: Bytes(text)) else {
         throw RegistrationProblem(
-          field: "refs", detail: "refs: each is a key, a text of 1 to \(Limits.maxCacheKeyBytes) bytes")
+          field: "refs", detail: "refs: each element must be a key: a string of 1 to \(Limits.maxCacheKeyBytes) bytes")
       }
       refs.append(key)
     }
@@ -115,12 +115,12 @@ extension EntryRegistration {
   private static func labels(_ value: JSONValue) throws(RegistrationProblem) -> [String: String] {
     guard case .object(let members) = value, members.count <= Limits.maxEntryLabels else {
       throw RegistrationProblem(
-        field: "labels", detail: "labels: write an object of at most \(Limits.maxEntryLabels) texts")
+        field: "labels", detail: "labels: write an object of at most \(Limits.maxEntryLabels) strings")
     }
     var labels: [String: String] = [:]
     for member in members {
       guard case .text(let text) = member.value else {
-        throw RegistrationProblem(field: "labels", detail: "labels: \(member.name) is not text")
+        throw RegistrationProblem(field: "labels", detail: "labels: \(member.name) is not a string")
       }
       labels[member.name] = text
     }

@@ -125,7 +125,7 @@ struct HitsAPI: Sendable {
     let start = String(decoding: body.lazy.filter { !" \t\r\n".utf8.contains($0) }.prefix(2), as: UTF8.self)
     let isCalledJSON = contentType?.lowercased().hasPrefix("application/json") == true
     if isCalledJSON, start.hasPrefix("\"") {
-      throw BatchProblem(line: 1, detail: "a JSON text is not a list of keys: send an array, or one key per line")
+      throw BatchProblem(line: 1, detail: "a JSON string is not a list of keys: send an array, or one key per line")
     }
     guard start.hasPrefix("[") else { return nil }
     let value: JSONValue
@@ -143,7 +143,8 @@ struct HitsAPI: Sendable {
       switch element {
       case .text: lines.append(Array(#"{"key":\#(element.jsonText)}"#.utf8))
       case .object: lines.append(Array(element.jsonText.utf8))
-      default: throw BatchProblem(line: place + 1, detail: "this element of the array is neither a text nor an object")
+      default:
+        throw BatchProblem(line: place + 1, detail: "this element of the array is neither a string nor an object")
       }
     }
     return lines

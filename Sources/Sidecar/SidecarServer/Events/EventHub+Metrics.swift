@@ -20,7 +20,10 @@ extension EventHub {
     family("leasehold_subscriber_unacked", "gauge", "Events delivered and not acknowledged.") {
       Int64($0.unacknowledged)
     }
-    family("leasehold_subscriber_parked", "gauge", "Events parked after too many tries, until `kick`.") {
+    family(
+      "leasehold_subscriber_parked", "gauge",
+      "Events that are no longer delivered after too many attempts, until the subscriber sends `kick`."
+    ) {
       Int64($0.parked)
     }
     family("leasehold_subscriber_redelivered_total", "counter", "Events delivered again.") { Int64($0.redelivered) }

@@ -127,7 +127,7 @@ package struct LogTailHook: Sendable {
       open = failed
       guard let reason else { return }
       sidecar.ears.noteLog(mapping.cache, source: path, isBehind: true)
-      waits.note("log tail: the store does not take hits", metadata: ["path": "\(path)", "error": "\(reason)"])
+      waits.note("log tail: the store does not accept hits", metadata: ["path": "\(path)", "error": "\(reason)"])
       do { try await Task.sleep(for: .milliseconds(backoff.nextMilliseconds())) } catch { return }
     }
   }

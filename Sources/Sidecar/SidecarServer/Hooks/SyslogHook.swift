@@ -128,8 +128,8 @@ package final class SyslogHook: Sendable {
   private func warn(of tag: String, _ line: String) {
     logger.warning(
       """
-      syslog hook: hits are lost, for no cache has this tag and no prefix tells whose they are: let tag= name a cache \
-      (with _ for - and .), or give --sidecar-strip CACHE=/PREFIX/
+      syslog hook: hits are lost, because no cache has this tag and no URL prefix identifies their cache: let \
+      tag= name a cache (with _ for - and .), or give --sidecar-strip CACHE=/PREFIX/
       """, metadata: ["path": "\(path)", "tag": "\(tag)", "line": "\(line)"])
   }
 

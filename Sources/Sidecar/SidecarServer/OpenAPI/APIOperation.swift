@@ -52,7 +52,8 @@ package struct APIOperation: Sendable {
 
   private static let pathHelp = [
     "cache": "Name of a configured cache.",
-    "key": "The entry's key: the rest of the path, percent-encoded UTF-8. Any other bytes go as ?key64=.",
+    "key":
+      "The entry's key: the rest of the path, percent-encoded UTF-8. Send a key that is not UTF-8 in ?key64= instead.",
     "pin": "A key, or a prefix followed by *.",
     "name": "Name of a subscriber.",
     "service": "Name of a service.",

@@ -5,21 +5,25 @@ extension APITable {
   ]
   private static let bad = APIOperation.Answer.problem(400, "The request is not valid; `field` names the wrong part.")
   private static let unknown = APIOperation.Answer.problem(404, "No such ID.")
-  private static let ended = APIOperation.Answer.problem(409, "It already has another outcome.")
+  private static let ended = APIOperation.Answer.problem(
+    409, "The confirmation has already ended with a different outcome.")
   private static let json = "application/json"
 
   static let engine: [APIOperation] = [
     APIOperation(
-      "POST", "/v1/pipelines/{id}/cancel", "Sends pipeline-cancel to all subscribers.",
-      body: (json, "Remark"), [.json(202, "It is in the journal.", "Cancelled"), bad, unknown] + store,
+      "POST", "/v1/pipelines/{id}/cancel", "Sends a `pipeline-cancel` event to all subscribers.",
+      body: (json, "Remark"),
+      [.json(202, "The cancellation is stored in the event journal.", "Cancelled"), bad, unknown] + store,
       examples: [
         .init(target: "/v1/pipelines/build-812/cancel", body: #"{"by":"ada","note":"wrong branch"}"#, status: 202)
       ]),
     APIOperation(
       "PUT", "/v1/confirmations/{id}", "Opens a manual confirmation.", body: (json, "Opening"),
       [
-        .json(201, "Open.", "Confirmation"),
-        .json(200, "It was open. A changed timeout counts from now.", "Confirmation"),
+        .json(201, "The confirmation has been opened.", "Confirmation"),
+        .json(
+          200, "The confirmation was already open. If the timeout was changed, the new timeout starts now.",
+          "Confirmation"),
         bad, ended,
       ] + store,
       examples: [
@@ -34,24 +38,33 @@ extension APITable {
       examples: [.init(target: "/v1/confirmations/deploy-17", body: "", status: 200)]),
     APIOperation(
       "GET", "/v1/confirmations", "A page of confirmations in the order of their IDs.",
-      query: [("after", "IDs after this one."), ("limit", "1 to 1,000; 100 unless given.")],
+      query: [
+        ("after", "List only the IDs that sort after this ID."),
+        ("limit", "Maximum number of items on the page, from 1 to 1,000. The default is 100."),
+      ],
       [.json(200, "The page.", "Confirmations"), bad] + store,
       examples: [.init(target: "/v1/confirmations?limit=10", body: "", status: 200)]),
     APIOperation(
-      "POST", "/v1/confirmations/{id}/approve", "Approves a confirmation that is open.", body: (json, "Remark"),
+      "POST", "/v1/confirmations/{id}/approve", "Approves a confirmation that is still waiting for a decision.",
+      body: (json, "Remark"),
       [.json(200, "Approved.", "Confirmation"), bad, unknown, ended] + store,
       examples: [.init(target: "/v1/confirmations/deploy-17/approve", body: #"{"by":"ada"}"#, status: 200)]),
     APIOperation(
-      "POST", "/v1/confirmations/{id}/reject", "Rejects a confirmation that is open.", body: (json, "Remark"),
+      "POST", "/v1/confirmations/{id}/reject", "Rejects a confirmation that is still waiting for a decision.",
+      body: (json, "Remark"),
       [.json(200, "Rejected.", "Confirmation"), bad, unknown, ended] + store,
       examples: [.init(target: "/v1/confirmations/deploy-17/reject", body: "", status: 409)]),
     APIOperation(
       "DELETE", "/v1/confirmations/{id}", "Deletes a confirmation that has ended.",
-      [.empty(204, "Deleted."), bad, unknown, .problem(409, "It is open.")] + store,
+      [.empty(204, "Deleted."), bad, unknown, .problem(409, "The confirmation is still waiting for a decision.")]
+        + store,
       examples: [.init(target: "/v1/confirmations/deploy-17", body: "", status: 204)]),
     APIOperation(
       "PUT", "/v1/services/{service}/{id}",
-      "Registers an instance of a service, or renews it. Repeat it within `ttl`, which is 15s unless the first call gives it.",
+      """
+      Registers an instance of a service, or renews its registration. Repeat the call before `ttl` has passed. \
+      `ttl` is 15s unless the first call sets another value.
+      """,
       body: (json, "Instance"), [.json(201, "Registered.", "Outcome"), .empty(204, "Renewed."), bad] + store,
       examples: [
         .init(target: "/v1/services/master/m1", body: #"{"address":"10.0.0.1:80","ttl":"1h"}"#, status: 201),
@@ -62,7 +75,7 @@ extension APITable {
       "GET", "/v1/services", "The instances of all services.", [.json(200, "The instances.", "Instances")] + store,
       examples: [.init(target: "/v1/services", body: "", status: 200)]),
     APIOperation(
-      "DELETE", "/v1/services/{service}/{id}", "Ends an instance of a service at once.",
+      "DELETE", "/v1/services/{service}/{id}", "Removes the registration of a service's instance immediately.",
       [.empty(204, "The instance is no longer registered."), bad] + store,
       examples: [.init(target: "/v1/services/master/m1", body: "", status: 204)]),
   ]
@@ -71,22 +84,36 @@ extension APITable {
     APIOperation(
       "GET", "/v1/events", "The event stream. It does not end unless `limit` and `wait` are given.",
       query: [
-        ("name", "Name of the subscriber, which owns a durable cursor."), ("cache", "Only this cache's events."),
+        ("name", "Name of the subscriber. The sidecar stores the position in the event stream under this name."),
+        ("cache", "Only this cache's events."),
         ("inflight", "Maximum number of unacknowledged events."), ("batch", "Maximum number of events per line."),
-        ("ackwait", "Time after which an unanswered event is sent again."), ("from", "oldest or now, for a new name."),
+        ("ackwait", "Time after which an unanswered event is sent again."),
+        ("from", "Where a new subscriber starts in the event stream: `oldest` or `now`."),
         ("services", "true: also send `service` messages."),
-        ("kinds", "Only these kinds of events, with commas. Without `evict`, evictions do not wait for the name."),
-        ("expire", "The name ends when it has been away for this long."),
+        (
+          "kinds",
+          """
+          Comma-separated list of the kinds of events to send. If the list omits `evict`, evictions do not wait \
+          for this subscriber.
+          """
+        ),
+        ("expire", "Remove the subscriber after it has been disconnected for this long."),
         ("limit", "Maximum number of events in the answer."), ("wait", "How long to wait for the first event."),
       ],
       [
         .lines("Messages, one per line.", "Message"), .empty(204, "No event came in time."), bad,
-        .problem(409, "The name is subscribed with other options, or a newer connection has taken it over."),
+        .problem(
+          409,
+          """
+          A subscriber of this name already exists with other options, or a newer connection has subscribed under \
+          this name.
+          """),
         .problem(503, "The store does not answer."),
       ],
       examples: [.init(target: "/v1/events?name=me&limit=10&wait=20s", body: "", status: 200)]),
     APIOperation(
-      "POST", "/v1/ack", "Answers to events, one operation per line: ack, nak, wip, keep, term.",
+      "POST", "/v1/ack",
+      "Acknowledges or otherwise answers events. The body has one operation per line: ack, nak, wip, keep or term.",
       query: [("name", "The subscriber.")],
       body: ("text/plain", nil),
       [.lines("One answer per line.", "Message"), bad, .problem(404, "No such subscriber.")],
@@ -96,10 +123,10 @@ extension APITable {
       [.json(200, "The subscribers.", "Subscribers")],
       examples: [.init(target: "/v1/subscribers", body: "", status: 200)]),
     APIOperation(
-      "DELETE", "/v1/subscribers/{name}", "Forgets a subscriber. Evictions no longer wait for it.",
+      "DELETE", "/v1/subscribers/{name}", "Removes a subscriber. Evictions no longer wait for its acknowledgement.",
       [
-        .empty(204, "Forgotten."), .problem(404, "No such subscriber."),
-        .problem(409, "It is connected, or a cache's policy names it."),
+        .empty(204, "The subscriber has been removed."), .problem(404, "No such subscriber."),
+        .problem(409, "The subscriber is still connected, or a cache's policy names it."),
         .problem(503, "The store does not answer; try again."),
       ],
       examples: [.init(target: "/v1/subscribers/nobody", body: "", status: 404)]),
@@ -110,16 +137,21 @@ extension APITable {
       "GET", "/v1/status", "State of the journal, the evictor and the caches.", [.json(200, "The status.", "Status")],
       examples: [.init(target: "/v1/status", body: "", status: 200)]),
     APIOperation(
-      "GET", "/v1/cluster", "All sidecars and nodes that send heartbeats: up, late or down.",
-      [.json(200, "The last known state; `stale` while the store does not answer.", "Cluster")],
+      "GET", "/v1/cluster", "All sidecars and nodes that send heartbeats, each with its status: up, late or down.",
+      [
+        .json(
+          200, "The last known status of the sidecars and nodes. It is marked `stale` while the store does not answer.",
+          "Cluster")
+      ],
       examples: [.init(target: "/v1/cluster", body: "", status: 200)]),
     APIOperation(
       "GET", "/v1/doctor",
-      "What the sidecar knows of its hooks, subscribers, store, certificates and clock. Times in seconds.",
-      [.json(200, "The facts; `leasehold doctor` judges them.", "Checkup")],
+      "Diagnostic data about the sidecar's hooks, subscribers, store, certificates and clock. Times are in seconds.",
+      [.json(200, "The raw data that `leasehold doctor` evaluates.", "Checkup")],
       examples: [.init(target: "/v1/doctor", body: "", status: 200)]),
     APIOperation(
-      "GET", "/v1/findings", "What `leasehold doctor` says about this sidecar, refreshed every 5 seconds at most.",
+      "GET", "/v1/findings",
+      "The findings of `leasehold doctor` for this sidecar. They are refreshed at most once every 5 seconds.",
       [.json(200, "The findings.", "Findings")],
       examples: [.init(target: "/v1/findings", body: "", status: 200)]),
     APIOperation(

@@ -11,7 +11,11 @@ package enum APITable {
   private static let bad = APIOperation.Answer.problem(400, "The request is not valid; `field` names the wrong part.")
   private static let longKey = APIOperation.Answer.problem(414, "The key has more than 1,024 bytes.")
   private static let keyed =
-    store + [.problem(421, "Another node has this key, and its address is not known here.")]
+    store + [
+      .problem(
+        421, "The key belongs to another node's share of the cache, and this sidecar does not know that node's address."
+      )
+    ]
   private static let json = "application/json"
 
   private static let caches: [APIOperation] = [
@@ -24,8 +28,13 @@ package enum APITable {
       examples: [.init(target: "/v1/caches/c", body: "", status: 200)]),
     APIOperation(
       "PUT", "/v1/caches/{cache}",
-      "Overrides settings of the configured policy on all sidecars, persistently. {} removes all overrides.",
-      query: [("apply", "now: a shorter TTL also reaches the entries that exist, counted from their last use.")],
+      """
+      Overrides settings of the cache's configured policy. The overrides are stored, and apply on all sidecars. \
+      An empty object, `{}`, removes all overrides.
+      """,
+      query: [
+        ("apply", "With `now`, a shorter TTL also applies to existing entries, measured from each entry's last use.")
+      ],
       body: (json, "Policy"), [.json(200, "The cache with its new policy.", "Cache"), bad, noCache] + keyed,
       examples: [
         .init(target: "/v1/caches/c", body: #"{"ttl":"1h","rules":[{"prefix":"tmp/","ttl":"10m"}]}"#, status: 200),
@@ -36,7 +45,11 @@ package enum APITable {
     APIOperation(
       "POST", "/v1/caches/{cache}/preview", "What a PUT of this policy with apply=now would do. Nothing is changed.",
       body: (json, "Policy"),
-      [.json(200, "The entries that would get a shorter TTL, and those due at once.", "TTLEffect"), bad, noCache]
+      [
+        .json(
+          200, "The entries that would get a shorter TTL, and the entries that would expire immediately.", "TTLEffect"),
+        bad, noCache,
+      ]
         + store,
       examples: [.init(target: "/v1/caches/c/preview", body: #"{"ttl":"1m"}"#, status: 200)]),
     APIOperation(
@@ -46,8 +59,8 @@ package enum APITable {
       "PUT", "/v1/caches/{cache}/pins/{pin}", "Pins a key or a prefix. Pinned entries do not expire.",
       query: [("key64", "The key in base64."), ("prefix64", "The prefix in base64.")],
       [
-        .json(201, "Pinned.", "Pin"), .json(200, "It was pinned already.", "Pin"), bad, noCache, longKey,
-        .problem(409, "There are too many pins."),
+        .json(201, "Pinned.", "Pin"), .json(200, "The key or prefix was already pinned.", "Pin"), bad, noCache, longKey,
+        .problem(409, "The cache already has the maximum number of pins."),
       ] + keyed,
       examples: [
         .init(target: "/v1/caches/c/pins/release/*", body: "", status: 201),
@@ -55,7 +68,8 @@ package enum APITable {
         .init(target: "/v1/caches/c/pins/?key64=_w", body: "", status: 201),
       ]),
     APIOperation(
-      "DELETE", "/v1/caches/{cache}/pins/{pin}", "Removes a pin. Its entries expire again.",
+      "DELETE", "/v1/caches/{cache}/pins/{pin}",
+      "Removes a pin, so that the entries that it protected can expire again.",
       query: [("key64", "The key in base64."), ("prefix64", "The prefix in base64.")],
       [.empty(204, "Removed."), bad, noCache, longKey] + keyed,
       examples: [
@@ -66,11 +80,14 @@ package enum APITable {
 
   private static let entries: [APIOperation] = [
     APIOperation(
-      "PUT", "/v1/caches/{cache}/entries/{key}", "Registers an entry. For a known entry it counts as a hit.",
+      "PUT", "/v1/caches/{cache}/entries/{key}",
+      "Registers an entry. If the entry is already registered, the request counts as a hit.",
       query: [("key64", "The key in base64.")], body: (json, "Registration"),
       [
         .json(201, "Registered.", "Outcome"),
-        .json(200, "Known: renewed or updated, or its eviction is cancelled.", "Outcome"), bad,
+        .json(
+          200, "The entry was already registered. It has been renewed or updated, or its eviction has been cancelled.",
+          "Outcome"), bad,
         noCache, .problem(413, "Too many refs or labels."), longKey,
       ] + keyed,
       examples: [
@@ -88,8 +105,10 @@ package enum APITable {
       ]),
     APIOperation(
       "POST", "/v1/caches/{cache}/entries",
-      "Registers many entries, one JSON object per line. `idle` is the time since the last use in seconds; known entries "
-        + "with `idle` stay unchanged.",
+      """
+      Registers many entries, one JSON object per line. `idle` is the number of seconds since the entry's last \
+      use. A line with `idle` does not change an entry that is already registered.
+      """,
       body: ("application/x-ndjson", "Hit"),
       [
         .json(200, "All lines are processed.", "Registrations"), bad, noCache, .problem(413, "Too many lines or refs."),
@@ -105,13 +124,19 @@ package enum APITable {
     APIOperation(
       "GET", "/v1/caches/{cache}/entries", "A page of entries in the order of their keys.",
       query: [
-        ("state", "live or evicting."), ("prefix", "Keys that begin with it."),
-        ("label", "NAME or NAME=VALUE that the entry must have; may be repeated."),
-        ("after", "Keys after this one."), ("after64", "The same in base64."),
-        ("limit", "1 to 1,000; 100 unless given."),
+        ("state", "List only the entries in this state: `live` or `evicting`."),
+        ("prefix", "List only the keys that begin with this prefix."),
+        ("label", "List only the entries with this label, given as NAME or NAME=VALUE. The parameter may be repeated."),
+        ("after", "List only the keys that sort after this key."), ("after64", "Like `after`, with the key in base64."),
+        ("limit", "Maximum number of items on the page, from 1 to 1,000. The default is 100."),
       ],
       [
-        .json(200, "The page. Pass `next` as `after` to get the following one; it is absent on the last page.", "Page"),
+        .json(
+          200,
+          """
+          One page of entries. To get the next page, pass the value of `next` as `after`. The last page has no \
+          `next`.
+          """, "Page"),
         bad, noCache,
       ] + store,
       examples: [
@@ -119,18 +144,23 @@ package enum APITable {
         .init(target: "/v1/caches/c/entries?limit=0", body: "", status: 400),
       ]),
     APIOperation(
-      "DELETE", "/v1/caches/{cache}/entries/{key}", "Evicts an entry now, and the entries that refer to it.",
+      "DELETE", "/v1/caches/{cache}/entries/{key}", "Evicts an entry now, together with the entries that refer to it.",
       query: [("key64", "The key in base64.")],
-      [.json(202, "The eviction is decided.", "Outcome"), bad, noCache, longKey] + keyed,
+      [
+        .json(202, "The eviction has been accepted. Subscribers delete the entry afterwards.", "Outcome"), bad, noCache,
+        longKey,
+      ] + keyed,
       examples: [.init(target: "/v1/caches/c/entries/cas/ab", body: "", status: 202)]),
   ]
 
   private static let hits: [APIOperation] = [
     APIOperation(
-      "POST", "/v1/caches/{cache}/hit/{key}", "One hit.", query: [("key64", "The key in base64.")],
+      "POST", "/v1/caches/{cache}/hit/{key}", "Reports one hit.", query: [("key64", "The key in base64.")],
       [
-        .empty(204, "The entry is live and its renewal is durable."),
-        .json(201, "Registered, as the policy says `register: on-hit`.", "Outcome"), bad,
+        .empty(204, "The entry is live, and its renewal has been stored durably."),
+        .json(
+          201, "The key was unknown and has been registered, because the policy has `register: on-hit`.", "Outcome"),
+        bad,
         noCache, .problem(410, "The entry is being evicted and this can no longer be stopped."), longKey,
       ] + keyed,
       examples: [
@@ -140,28 +170,42 @@ package enum APITable {
       ]),
     APIOperation(
       "POST", "/v1/caches/{cache}/hits",
-      "Many hits: one key or JSON object per line, or a JSON array of them. At most 100,000, and 8 MiB.",
+      """
+      Reports many hits: one key or JSON object per line, or a JSON array of keys and objects. A request may \
+      have at most 100,000 hits and 8 MiB.
+      """,
       body: ("application/x-ndjson", "Hit"),
       [
-        .json(200, "Counts by outcome.", "Hits"), bad, noCache,
+        .json(200, "The numbers of hits, by outcome.", "Hits"), bad, noCache,
         .problem(413, "More than 100,000 lines, or too many refs or labels."), longKey,
       ] + keyed,
       examples: [
         .init(target: "/v1/caches/c/hits", body: "new\n{\"key\":\"other\",\"refs\":[\"new\"]}\n", status: 200)
       ]),
     APIOperation(
-      "POST", "/v1/caches/{cache}/log", "Lines of the cache's access log, or the records of MinIO's audit webhook.",
-      body: ("text/plain", nil), [.json(200, "Counts by meaning.", "LogLines"), noCache] + store,
+      "POST", "/v1/caches/{cache}/log",
+      "Reports uses by sending lines of the cache's access log, or records of MinIO's audit webhook.",
+      body: ("text/plain", nil),
+      [.json(200, "The numbers of lines, by what they mean for the cache.", "LogLines"), noCache] + store,
       examples: [.init(target: "/v1/caches/c/log", body: "GET 200 - /new\n", status: 200)]),
   ]
 
   private static let forecasts: [APIOperation] = [
     APIOperation(
       "GET", "/v1/caches/{cache}/dry-run",
-      "Entries that are being evicted, or would be by a time if nothing were used until then.",
+      """
+      Lists the entries that are being evicted, and the entries that would be evicted by a given time if nothing \
+      were used until then.
+      """,
       query: [
-        ("at", "+1d, or a time such as 2026-11-15T16:30:00Z; now unless given."),
-        ("limit", "Entries shown, 1 to 100,000; 1,000 unless given."),
+        (
+          "at",
+          """
+          The time to look ahead to: relative, such as +1d, or absolute, such as 2026-11-15T16:30:00Z. The default \
+          is now.
+          """
+        ),
+        ("limit", "Maximum number of entries to list, from 1 to 100,000. The default is 1,000."),
       ],
       [.lines("A summary, then one entry per line, earliest deadline first.", "DryRunLine"), bad, noCache] + store,
       examples: [
@@ -169,9 +213,9 @@ package enum APITable {
         .init(target: "/v1/caches/c/dry-run?at=soon", body: "", status: 400),
       ]),
     APIOperation(
-      "GET", "/v1/caches/{cache}/horizon", "Deadlines as a histogram over the TTL.",
-      query: [("buckets", "1 to 1,000; 24 unless given.")],
-      [.json(200, "The histogram, in seconds from now.", "Horizon"), bad, noCache] + store,
+      "GET", "/v1/caches/{cache}/horizon", "A histogram of the times at which the entries expire. It spans one TTL.",
+      query: [("buckets", "Number of bins in the histogram, from 1 to 1,000. The default is 24.")],
+      [.json(200, "The histogram. Times are in seconds from now.", "Horizon"), bad, noCache] + store,
       examples: [.init(target: "/v1/caches/c/horizon?buckets=7", body: "", status: 200)]),
   ]
 }

@@ -9,34 +9,52 @@ extension APITable {
   static let insight: [APIOperation] = [
     APIOperation(
       "GET", "/v1/caches/{cache}/future",
-      "Entries and bytes by the time at which they go if nobody uses them, and the next hundred. Reads nothing.",
-      query: [("zone", "Minutes east of UTC. Bins of days then begin at midnight, at `start`.")],
-      [.json(200, "The amounts, in seconds from now.", "Future"), noCache],
+      """
+      How many entries and bytes will expire at what time if nothing is used, and the next 100 entries to \
+      expire. The request does not read from the store.
+      """,
+      query: [
+        (
+          "zone",
+          """
+          The time zone, in minutes east of UTC. Bins that cover days then begin at local midnight; `start` in the \
+          answer says when the first bin begins.
+          """
+        )
+      ],
+      [.json(200, "The numbers of entries and bytes. Times are in seconds from now.", "Future"), noCache],
       examples: [.init(target: "/v1/caches/c/future", body: "", status: 200)]),
     APIOperation(
       "GET", "/v1/caches/{cache}/advice",
-      "Hits, evictions and requests for evicted entries by the time since the last use, and which TTL fits.",
+      """
+      Advice on which TTL fits the cache. It includes the hits, the evictions and the requests for evicted \
+      entries, grouped by the time since the entry's last use.
+      """,
       [.json(200, "The advice and its figures.", "Advice"), noCache],
       examples: [.init(target: "/v1/caches/c/advice", body: "", status: 200)]),
     APIOperation(
       "GET", "/v1/caches/{cache}/history",
       "Size, freed space, and the hits and misses in the access log, for each of the last 91 days.",
-      [.json(200, "The days on which the sidecar ran, in UTC, the oldest first.", "History"), noCache],
+      [.json(200, "One record for each day (in UTC) on which the sidecar ran, oldest first.", "History"), noCache],
       examples: [.init(target: "/v1/caches/c/history", body: "", status: 200)]),
     APIOperation(
-      "GET", "/v1/caches/{cache}/why/{key}", "The story of one entry, also for some time after it has gone.",
+      "GET", "/v1/caches/{cache}/why/{key}",
+      "The history of one entry. It remains available for some time after the entry has been deleted.",
       query: [("key64", "The key in base64.")],
       [
-        .json(200, "The story; `state` is unknown for a key without one.", "Story"), bad, noCache,
+        .json(200, "The entry's history. `state` is `unknown` if nothing is recorded for the key.", "Story"), bad,
+        noCache,
         .problem(414, "The key has more than 1,024 bytes."), .problem(500, "The store refused the request."), silent,
-        .problem(421, "Another node has this key, and its address is not known here."),
+        .problem(
+          421,
+          "The key belongs to another node's share of the cache, and this sidecar does not know that node's address."),
       ],
       examples: [
         .init(target: "/v1/caches/c/why/cas/ab", body: "", status: 200),
         .init(target: "/v1/caches/c/why/?key64=_w", body: "", status: 200),
       ]),
     APIOperation(
-      "GET", "/v1/deliveries", "What each subscriber has not acknowledged, and the last hundred evictions.",
+      "GET", "/v1/deliveries", "The events that each subscriber has not acknowledged yet, and the last 100 evictions.",
       query: [("cache", "Only the evictions of this cache.")],
       [.json(200, "The subscribers and evictions.", "Deliveries"), noCache, silent],
       examples: [
@@ -44,7 +62,11 @@ extension APITable {
         .init(target: "/v1/deliveries?cache=c", body: "", status: 200),
       ]),
     APIOperation(
-      "GET", "/v1/store", "Members, size, leases and alarms of a store in this process; otherwise whether it answers.",
+      "GET", "/v1/store",
+      """
+      The members, size, leases and alarms of the store, if it runs in this process. For an external store, only \
+      whether the store answers.
+      """,
       [.json(200, "The state of the store.", "Store")],
       examples: [.init(target: "/v1/store", body: "", status: 200)]),
   ]

@@ -30,7 +30,11 @@ enum OpenAPIDocument {
           JSONMember("title", .text("Leasehold sidecar")), JSONMember("version", .text("1")),
           JSONMember(
             "description",
-            .text("A build cache's entries age; hits renew them; evictions go to subscribers that acknowledge them.")),
+            .text(
+              """
+              Gives the entries of a build cache leases. A hit renews an entry's lease. When a lease expires, \
+              subscribers receive an eviction event and acknowledge it.
+              """)),
         ])),
       JSONMember("servers", .array([server])),
       JSONMember("paths", .object(paths)),
@@ -41,7 +45,8 @@ enum OpenAPIDocument {
   private static let server = JSONValue.object([
     JSONMember("url", .text("/")),
     JSONMember(
-      "description", .text("The address of --sidecar-api; in the package, the socket /run/leasehold/api.sock.")),
+      "description",
+      .text("The address set by --sidecar-api. The packaged service uses the socket /run/leasehold/api.sock.")),
   ])
 
   private static func described(_ operation: APIOperation) -> JSONValue {

@@ -61,8 +61,11 @@ struct SharesAPI: Sendable {
   static func misdirected(_ key: Bytes, _ cache: SidecarCache, _ share: KeyShare) -> HTTPResponse {
     .problem(
       421,
-      "the key \(key) belongs to the share \(KeyShare(of: key, among: share.count).text) of the cache \(cache.name), and "
-        + "this sidecar has \(share.text): ask the other one, or name its address here with --sidecar-share",
+      """
+      the key \(key) belongs to the share \(KeyShare(of: key, among: share.count).text) of the cache \
+      \(cache.name), and this sidecar has \(share.text): send the request to that share's sidecar, or name its \
+      address here with --sidecar-share
+      """,
       field: "key")
   }
 
