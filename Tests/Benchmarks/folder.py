@@ -168,7 +168,7 @@ def first_clean_up(context, tree, count):
     def watch():
         begin = time.monotonic()
         with context.own(Watch(context, tree)) as own:
-            own.await_line("had to go at once")
+            own.await_line("had to be deleted at once")
             seconds = time.monotonic() - begin
             own.await_adoption()
             time.sleep(SETTLE_SECONDS)

@@ -172,6 +172,8 @@ struct CacheSearch {
     } else if group.isWholeFolder || !group.place.isEmpty {
       row.kind = group.reason.doubt?.label ?? "other"
       row.reason = group.reason.explanation.text
+    } else if group.reason.doubt == nil {
+      row.reason = group.reason.explanation.text
     }
     return row
   }

@@ -45,9 +45,12 @@ struct ScanTable {
     let unused = rows.reduce(0) { $0 + ($1.idleBytes?[0] ?? 0) }
     table.add(["total", "", Figures.bytes(rows.reduce(0) { $0 + $1.bytes }), Figures.bytes(unused), "", ""])
     let legend = zip(Self.shades, CleaningReport.Cache.idleDays).map { "\($0) \($1) days" }.joined(separator: ", ")
-    let hint = hasKnownCache ? ["`\(Self.command(["--all"]))` cleans the caches of all known tools."] : []
+    var hints = hasKnownCache ? ["`\(Self.command(["--all"]))` cleans the caches of all known tools."] : []
+    if isOfUsualPlaces {
+      hints.append("`\(Invocation.programName) scan DIR` finds the build folders of the projects in DIR.")
+    }
     let tableLines = table.lines().map { String($0.reversed().drop { $0 == " " }.reversed()) }
-    return tableLines + ["Unused for \(legend)"] + diskLines + hint
+    return tableLines + ["Unused for \(legend)"] + diskLines + hints
   }
 
   private func cells(of row: CacheSearch.Row) -> [String] {

@@ -98,7 +98,7 @@ class Leases(Once):
     def test_the_preview_says_which_entries_wait_for_their_jitter(self):
         keys = self.write(names("f", 200), age=7.5 * DAY)
         text = self.start("--ttl", "7d")
-        at_once, later = (int(re.search(rf"(\d+) files \S+ \S+ would go {when}", text)[1]) for when in ("at once", "within 1d"))
+        at_once, later = (int(re.search(rf"(\d+) files \S+ \S+ would be deleted {when}", text)[1]) for when in ("at once", "within 1d"))
         self.assertEqual(200, at_once + later)
         self.assertIn("jitter", text)
         self.wait(lambda: len(self.present(keys)) <= later, "the first deletions", 40)
@@ -107,7 +107,7 @@ class Leases(Once):
     def test_the_preview_names_the_lower_mark(self):
         keys = self.aged(100, 64 * KIB)
         text = self.start("--max-size", "3200KiB")
-        self.assertRegex(text, r"least recently used 3.6 MiB would go at once.*\n.*lower mark, 2.7 MiB")
+        self.assertRegex(text, r"least recently used 3.6 MiB would be deleted at once.*\n.*lower mark, 2.7 MiB")
         self.wait(lambda: len(self.present(keys)) == 43, lambda: f"the lower mark, with {len(self.present(keys))} files")
 
 

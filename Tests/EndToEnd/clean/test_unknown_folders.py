@@ -83,6 +83,10 @@ class NamedFolders(Once):
         self.assertIn("kept", self.clean("--", "cat", self.root / files[0]))
         self.assertEqual(files, self.present(files))
 
+    def test_scan_gives_the_reason_that_keeps_named_units(self):
+        self.write(["a/.git/HEAD", "a/file", "b/.git/HEAD", "b/file"], age=OLD)
+        self.assertIn("delete-checkouts=true", self.run_as_user(leasehold(), "scan", self.root, "--unit", "depth=1").stdout)
+
     def test_an_index_keeps_a_file_that_has_a_short_name_before_its_version(self):
         files = self.write(["org/own/1.0/own-1.0.jar", "org/own/1.0/local.repositories"], age=OLD)
         (self.root / files[1]).write_text("own-1.0.jar>=\n")

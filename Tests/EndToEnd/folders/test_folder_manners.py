@@ -126,7 +126,7 @@ class Consent(Folder):
         self.server.spawn().wait_for(lambda: command in self.server.text(), "the message under --yes")
         self.stay(photos)
         declined = self.run_as_user(leasehold(), *command.split()[1:], check=False)
-        self.assertRegex(declined.stdout, r"5 files .* would go at once")
+        self.assertRegex(declined.stdout, r"5 files .* would be deleted at once")
         self.assertEqual((1, photos), (declined.returncode, self.present(photos)))
         self.run_as_user(leasehold(), *command.split()[1:], "--yes")
         self.wait_gone(photos)

@@ -58,7 +58,7 @@ class Paths(Folder):
         self.wait(lambda: self.server.totals("c")["evicting"] == 2, "the end of both leases")
         self.typed("pin", "pinned")
         self.server.stop()
-        self.assertRegex(self.watch(ttl="1s").text(), r"\n1 file .* would go")
+        self.assertRegex(self.watch(ttl="1s").text(), r"\n1 file .* would be deleted")
         self.wait_gone(["other"])
         self.stay(["pinned"], ttls=0.5)
 

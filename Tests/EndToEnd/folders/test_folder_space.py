@@ -42,7 +42,7 @@ class SizeLimit(Folder):
         keys = self.write(names("", 4), size=MIB)
         for key in keys[:3]:
             self.link(key, [f"../outside{key}"])
-        self.assertIn("Nothing would go", self.watch("--max-size", "2.5MB", ttl="1h").text())
+        self.assertIn("Nothing would be deleted", self.watch("--max-size", "2.5MB", ttl="1h").text())
         self.wait_for_finding("folder", "note", "2 more", "hard links outside")
         self.stay(keys, ttls=0.7)
 

@@ -28,7 +28,7 @@ class FirstStart(UsedForWeeks):
         """Starts it at a terminal, and answers its question."""
         def checked():
             self.assertIn(f"{self.root}: 50 files", self.server.text())
-            self.assertRegex(self.server.text(), r"20 files .* would go at once")
+            self.assertRegex(self.server.text(), r"20 files .* would be deleted at once")
             self.assertEqual(self.before, state_of(self.root))
             return text
 
@@ -54,7 +54,7 @@ class FirstStart(UsedForWeeks):
     def test_a_script_says_yes_by_a_flag_and_a_recent_read_keeps_an_old_file(self):
         self.read(self.old[0])
         self.watch(ttl="7d")
-        self.assertRegex(self.server.text(), r"19 files .* go at once")
+        self.assertRegex(self.server.text(), r"19 files .* be deleted at once")
         self.assertIn("19 of them have old times, but were created or copied here", self.server.text())
         self.wait_gone(self.old[1:])
         self.wait_known([self.old[0], *self.new])
@@ -63,7 +63,7 @@ class FirstStart(UsedForWeeks):
     def test_it_asks_before_a_size_limit_deletes(self):
         script = self.watcher("--max-size", "20KB", ttl="30d").spawn()
         self.assertEqual(1, script.refusal())
-        self.assertIn("would go at once", script.text())
+        self.assertIn("would be deleted at once", script.text())
         self.assertEqual(self.before, state_of(self.root))
 
     def test_it_does_not_ask_when_nothing_would_go_and_tells_a_script_that_it_has_begun(self):
@@ -154,7 +154,7 @@ class Refusals(Folder):
     def assert_refused(self, root, *flags):
         watch = self.watcher(*flags, root=root, ttl="7d").spawn()
         self.assertNotIn(watch.refusal(), (0, *range(-64, 0)), watch.text())
-        self.assertNotIn("would go", watch.text())
+        self.assertNotIn("would be deleted", watch.text())
         self.assertTrue(str(root) in watch.text() or str(root.resolve()) in watch.text(), watch.text())
 
     def test_the_systems_folders_are_refused(self):

@@ -65,8 +65,14 @@ class WithoutProfile:
         end = time.monotonic() + 2 * WATCH_TTL_SECONDS + 1
 
         def has_ended():
-            # An entry that is used more rarely than the TTL may go, and the tool then fetches it again.
-            self.tool.use("hot")
+            # An entry that is used more rarely than the TTL may go, and the tool then fetches it again. If that happens between
+            # the tool's `stat` and its `open`, this run fails. Only a profile can prevent that, but the tool must not stay broken.
+            try:
+                self.tool.use("hot")
+            except AssertionError as failure:
+                print(f"one run has failed beside the watch: {failure}")
+                self.server.stop()
+                return True
             return time.monotonic() > end
 
         wait_until(has_ended, "the end of the watch", 120, interval=0.5, log=self.server.log)

@@ -58,7 +58,11 @@ package struct Doubt: Hashable, Sendable {
   /// The flag that lets it go.
   var remedy: String {
     switch kind {
-    case .knownProject: "to delete the files of a project, name its folder and give --set tools=off"
+    case .knownProject:
+      """
+      to clean unknown build output in a project, name that folder, such as PROJECT/build; naming the project with --set \
+      tools=off can delete any of its files
+      """
     case .personalFile, .strayFile, .cacheHome, .besideProjects:
       "to allow such single files to be deleted, give --unit file"
     default: "if a kept folder is a cache of independent files, name it and give --unit file"

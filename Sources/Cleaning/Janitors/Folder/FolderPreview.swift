@@ -37,7 +37,7 @@ package struct FolderPreview: Sendable {
     lines = Self.expiryLines(report, policy, leases, noun: noun, verb: verb)
     lines += Self.spaceLines(report, folder, policy, usesLeases: leases != nil, verb: verb)
     deletesAtOnce = !lines.isEmpty
-    if lines.isEmpty { lines.append("Nothing would go at once.") }
+    if lines.isEmpty { lines.append("Nothing would be deleted at once.") }
     let text = ReportText(report, root: settings.root)
     lines += report.amountsByTool.map { "  \($0.tool): \($0.amount.text("entry"))" }
     lines += text.deletionLines + text.keptLines
@@ -57,7 +57,8 @@ package struct FolderPreview: Sendable {
     var lines: [String] = []
     if report.expired.entries > 0 {
       let subject = report.expired.entries == 1 ? "it has" : "they have"
-      lines.append("\(report.expired.text(noun)) \(verb) go at once, because \(subject) been unused for \(ttl).")
+      lines.append(
+        "\(report.expired.text(noun)) \(verb) be deleted at once, because \(subject) been unused for \(ttl).")
     }
     if report.copiedCount > 0 {
       lines.append(
@@ -66,7 +67,7 @@ package struct FolderPreview: Sendable {
     if let leases, leases.amount.entries > 0 {
       let time = Figures.duration(seconds: Double(leases.longestMilliseconds) / 1_000)
       lines.append(
-        "\(leases.amount.text(noun)) would go within \(time) unless there is a use: \(ttl) have passed, but a lease "
+        "\(leases.amount.text(noun)) would be deleted within \(time) unless used: \(ttl) have passed, but a lease "
           + "also lasts for its window and its jitter.")
     }
     return lines
@@ -82,7 +83,7 @@ package struct FolderPreview: Sendable {
       ]
       let bytes = Figures.bytes(report.deleted.bytes - report.expired.bytes)
       lines.append(
-        "The least recently used \(bytes) \(verb) go at once, to keep \(limits.compactMap(\.self).joined(separator: " and "))."
+        "The least recently used \(bytes) \(verb) be deleted at once, to keep \(limits.compactMap(\.self).joined(separator: " and "))."
       )
       if usesLeases, let marks = policy.ownSize {
         lines.append(
@@ -102,7 +103,7 @@ package struct FolderPreview: Sendable {
     if let disk = folder.root.space, report.all.entries > 0,
       disk.f_favail < policy.freeInodes?.bytes(ofDisk: Int64(clamping: disk.f_files)) ?? 0
     {
-      lines.append("The least recently used entries would go at once, because too few inodes are free.")
+      lines.append("The least recently used entries would be deleted at once, because too few inodes are free.")
     }
     return lines
   }

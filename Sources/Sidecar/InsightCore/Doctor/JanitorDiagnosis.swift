@@ -100,12 +100,14 @@ struct JanitorDiagnosis {
       if subscriber.sidecar != nil, !isSlow { return Finding(.well, cache.name, .janitor, text) }
       return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
+    let ownPrefix = "janitor-\(cache.name)@"
+    let start =
+      subscriber.name.hasPrefix(ownPrefix)
+      ? "start the sidecar \(subscriber.name.dropFirst(ownPrefix.count)) again"
+      : "start it again (a janitor: \(command))"
     return Finding(
       .fault, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
-      remedy: """
-        evictions wait for that subscriber: start it again (a janitor: \(command)), or remove it with `leasehold \
-        forget \(subscriber.name)`
-        """)
+      remedy: "evictions wait for that subscriber: \(start), or remove it with `leasehold forget \(subscriber.name)`")
   }
 
   private var disks: [Finding] {
