@@ -8,6 +8,7 @@ import Glibc
 @MainActor package func runCommandLine() async {
   Invocation.noteBlockedSignals()
   Allocator.exitWhenMemoryRunsOut()
+  ProcessLimits.exitUnlessThreadsCanStart()
   await Leasehold.main()
 }
 

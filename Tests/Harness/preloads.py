@@ -31,9 +31,12 @@ def faketime_library():
     return found[0] if found else None
 
 
-def days_ahead(days):
+def days_ahead(space, days):
     """The words that run a command with a later date. Files keep getting the real one."""
-    variables = {"LD_PRELOAD": faketime_library(), "FAKETIME": f"+{days}d", "DONT_FAKE_MONOTONIC": 1, "NO_FAKE_STAT": 1}
+    variables = {
+        "LD_PRELOAD": f"{compiled(space, 'steady_timers')}:{faketime_library()}", "FAKETIME": f"+{days}d", "NO_FAKE_STAT": 1,
+        # Otherwise each wait with a monotonic deadline would end at once.
+        "DONT_FAKE_MONOTONIC": 1, "FAKETIME_FORCE_MONOTONIC_FIX": 0}
     return ["env", *(f"{name}={value}" for name, value in (variables | KEEPS_MEMORY).items())]
 
 

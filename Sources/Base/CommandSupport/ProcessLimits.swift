@@ -3,6 +3,16 @@ import Glibc
 /// Refuses to begin under limits at which the process would crash or hang later.
 package enum ProcessLimits {
   private static let minDataMiB = 256
+  /// With less, no command gets its first threads.
+  private static let minStartDataMiB = 64
+
+  /// Ends the process with a message. It must run before the first thread starts.
+  package static func exitUnlessThreadsCanStart() {
+    guard limit(RLIMIT_DATA).rlim_cur >> 20 < minStartDataMiB else { return }
+    Console.complain(
+      "Error: `ulimit -d` allows less than the \(minStartDataMiB) MiB that every command needs: raise that limit")
+    exit(CommandFailure.Code.failed.rawValue)
+  }
 
   /// Each thread reserves its stack and a heap, and uses little of either.
   package static func require(addressSpaceMiB needed: Int) throws(CommandFailure) {

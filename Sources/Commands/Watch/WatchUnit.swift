@@ -97,8 +97,8 @@ enum WatchUnit {
       let isEngine = root.hasPrefix(EngineAddress.scheme)
       Console.say(
         isEngine
-          ? "removed the data of \(root); its images are kept"
-          : "removed the data and the trash of \(root); its files are kept"
+          ? "removed Leasehold's data about \(root); its images are kept"
+          : "removed Leasehold's data and trash for \(root); its files are kept"
       )
     }
   }

@@ -228,8 +228,8 @@ class Steps(Once):
             day += pause
             self.write([entry(16 + number)])
             for used in ([lint, entry(16 + number)], [test]):
-                self.run_as_user(*days_ahead(day), leasehold(), "clean", ".", "--ttl", "3d", "--", "env", "-i", "cat", *used,
-                                 cwd=self.root)
+                self.run_as_user(*days_ahead(self.space, day), leasehold(), "clean", ".", "--ttl", "3d", "--",
+                                 "env", "-i", "cat", *used, cwd=self.root)
             left = self.present([entry(16 + earlier) for earlier in range(number + 1)])
             self.assertLessEqual({entry(16 + recent) for recent in range(max(0, number - 2), number + 1)}, set(left), f"day {day}")
             self.assertLessEqual(len(left), 4, f"day {day}")

@@ -98,7 +98,8 @@ class Leases(Once):
     def test_the_preview_says_which_entries_wait_for_their_jitter(self):
         keys = self.write(names("f", 200), age=7.5 * DAY)
         text = self.start("--ttl", "7d")
-        at_once, later = (int(re.search(rf"(\d+) files \S+ \S+ would be deleted {when}", text)[1]) for when in ("at once", "within 1d"))
+        at_once, later = (
+            int(re.search(rf"(\d+) files \S+ \S+ would be deleted {when}", text)[1]) for when in ("at once", "within 1d"))
         self.assertEqual(200, at_once + later)
         self.assertIn("jitter", text)
         self.wait(lambda: len(self.present(keys)) <= later, "the first deletions", 40)

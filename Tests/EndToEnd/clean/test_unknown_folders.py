@@ -85,13 +85,13 @@ class NamedFolders(Once):
 
     def test_scan_gives_the_reason_that_keeps_named_units(self):
         self.write(["a/.git/HEAD", "a/file", "b/.git/HEAD", "b/file"], age=OLD)
-        self.assertIn("delete-checkouts=true", self.run_as_user(leasehold(), "scan", self.root, "--unit", "depth=1").stdout)
+        self.assertIn("source checkout", self.run_as_user(leasehold(), "scan", self.root, "--unit", "depth=1").stdout)
 
     def test_an_index_keeps_a_file_that_has_a_short_name_before_its_version(self):
         files = self.write(["org/own/1.0/own-1.0.jar", "org/own/1.0/local.repositories"], age=OLD)
         (self.root / files[1]).write_text("own-1.0.jar>=\n")
         blobs = self.write(names("blob", 20), age=OLD)
-        self.clean("--max-size", "0", check=False)
+        self.clean("--yes")
         self.assertEqual(files, self.present(files + blobs))
 
     def test_watch_follows_a_folder_that_becomes_a_store_and_one_that_ceases_to_look_like_sources(self):

@@ -47,7 +47,7 @@ class Manual(unittest.TestCase):
         self.assertEqual([], pages.differences(), "Tests/Interface/run --pages writes them again")
 
     def test_it_explains_every_setting_of_a_cache(self):
-        text = "".join((pages.FOLDER / name).read_text() for name in ("policies.md", "folders.md"))
+        text = (pages.FOLDER / "settings.md").read_text()
         self.assertEqual([], [name for name in pages.policy_settings() if f"\n| `{name}` |" not in text])
 
 

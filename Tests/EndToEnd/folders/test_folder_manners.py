@@ -284,7 +284,7 @@ class NoDeadEnds(Folder):
 
     def test_low_limits_give_a_message_or_work(self):
         keys = self.write(names("a/", 20), age=30 * DAY)
-        for limits in ("ulimit -v 250000", "ulimit -v 1000000", "ulimit -n 32", "ulimit -d 30000"):
+        for limits in ("ulimit -v 250000", "ulimit -v 1000000", "ulimit -n 32", "ulimit -d 40000"):
             code, said = self.said("clean", self.root, "--dry-run", limits=limits)
             self.assertTrue((code == 0 and "20 of 20" in said) or (code == 1 and "ulimit" in said), (limits, code, said))
             code, said = self.said("watch", self.root, limits=limits)
@@ -305,7 +305,7 @@ class Year(Folder):
         hot, day, once = self.write([".package-cache", *crate("hot")])[1:], 0, []
         for number, pause in enumerate([0, 1, 28, 28, 28, 3, 28] + [28] * (9 if SOAK else 1)):
             day += pause
-            self.server = self.watcher(prefix=[*ORDINARY, *days_ahead(day)])
+            self.server = self.watcher(prefix=[*ORDINARY, *days_ahead(self.space, day)])
             self.server.arguments = [self.root, "--ttl", "3d", "--yes"]
             self.server.start()
             once.append(self.write(crate(f"once{number}")))

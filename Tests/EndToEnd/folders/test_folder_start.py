@@ -154,7 +154,7 @@ class Refusals(Folder):
     def assert_refused(self, root, *flags):
         watch = self.watcher(*flags, root=root, ttl="7d").spawn()
         self.assertNotIn(watch.refusal(), (0, *range(-64, 0)), watch.text())
-        self.assertNotIn("would be deleted", watch.text())
+        self.assertNotIn("deleted at once", watch.text())
         self.assertTrue(str(root) in watch.text() or str(root.resolve()) in watch.text(), watch.text())
 
     def test_the_systems_folders_are_refused(self):

@@ -304,8 +304,8 @@ class WatchOfThirdRelease(Released):
     def test_files_with_a_pin_an_override_and_a_past(self):
         watch = self.watch("files", "--ttl", "30d", "--max-size", "1GB", "--set", "memory=3650d")
         # The releases did not say who may have deleted the entry.
-        why = self.release.expected("watch-why.txt").replace(
-            "it was deleted.", "it was deleted with `leasehold evict`, over the API, or by another program.")
+        why = [line.replace("it was deleted.", "it was deleted with `leasehold evict`, over the API, or by another program.")
+               for line in self.release.expected("watch-why.txt")]
         self.assertEqual(why, watch.call("GET", "/v1/caches/files/why/aa/10")[1]["text"])
         watch.stop()
         watch = self.watch("files", "--ttl", "30d", "--max-size", "1GB", "--grace", "0s")

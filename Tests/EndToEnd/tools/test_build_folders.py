@@ -41,8 +41,10 @@ class WhatTheBuildHasNotMade(Projects):
         self.assertIn("has not made deploy", self.clean_all())
         kept = ["keyed/target/deploy/program-keypair.json", "big/t/CACHEDIR.TAG", "orphan/target/debug/orphan"]
         self.assertEqual(kept, self.present([*kept, "plain/target", "big/t/debug"]))
+        # Files that were dated back look as if they had just been unpacked, so only a limit takes single units.
+        self.clean("--unit", "projects", "--max-size", "1", "--yes", code=5)
         self.assertEqual([], list(self.root.glob("keyed/target/debug/deps/*.rmeta")))
-        self.assertIn("would delete 0 ", self.clean("--unit", "projects", "--ttl", "14d", "--dry-run"))
+        self.assertEqual(kept, self.present(kept))
         self.shell("cd linked; cargo build -q; cd ../keyed; cargo build -q")
 
     def test_cmake_keeps_older_files_changed_clones_and_a_folder_without_sources(self):

@@ -97,7 +97,7 @@ import Testing
       files + ["--cipher-suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, TLS_AES_128_GCM_SHA256"])
     #expect(suites.tls.cipherSuites == ["ECDHE-RSA-AES128-GCM-SHA256"])
     let unknown = refusal(files + ["--cipher-suites", "TLS_RSA_WITH_RC4_128_SHA"])
-    #expect(unknown.contains("unexpected TLS cipher suite 'TLS_RSA_WITH_RC4_128_SHA'; there are TLS_ECDHE_"))
+    #expect(unknown.contains("unexpected TLS cipher suite 'TLS_RSA_WITH_RC4_128_SHA'; the supported suites are TLS_"))
     #expect(refusal(files + ["--tls-min-version", "TLS1.1"]).contains("is neither TLS1.2 nor TLS1.3"))
     #expect(
       refusal(files + ["--tls-min-version", "TLS1.3", "--tls-max-version", "TLS1.2"]).contains("is greater than"))

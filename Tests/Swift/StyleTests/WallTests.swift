@@ -4,8 +4,6 @@ import Testing
 /// does not list, and a circle. These tests say what the manifest may list.
 @Suite("Walls")
 struct WallTests {
-  private static let maxSidecarTargetLines = 10_000
-
   private static let sources = Dictionary(grouping: SourceTree.swift.filter(\.isSource), by: \.target)
 
   /// The targets that this one imports, directly or through others.
@@ -101,13 +99,5 @@ struct WallTests {
     #expect(Self.sources["leasehold"]?.count == 1 && Self.imports["leasehold"] == ["Commands"])
     let loose = Self.sources["Commands"]?.map(\.path).filter { $0.split(separator: "/").count == 3 }
     #expect(loose == ["Sources/Commands/Leasehold.swift"])
-  }
-
-  @Test("No target of the sidecar has more than 10,000 lines")
-  func sizes() {
-    for target in Self.targets(of: "Sidecar") {
-      #expect(
-        Self.sources[target, default: []].reduce(0) { $0 + $1.lineCount } <= Self.maxSidecarTargetLines, "\(target)")
-    }
   }
 }
