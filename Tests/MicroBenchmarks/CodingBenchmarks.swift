@@ -11,7 +11,7 @@ import SwiftProtobuf
 
 private let header = AnswerHeader(clusterID: 1 << 60, memberID: 1 << 61, revision: 1_000_000, term: 2)
 
-private func generatedHeader() -> Etcdserverpb_ResponseHeader {
+private func generatedHeader() -> EtcdResponseHeader {
   .with {
     $0.clusterID = header.clusterID
     $0.memberID = header.memberID
@@ -28,7 +28,7 @@ private func decoded<Decoded: Message>(_ type: Decoded.Type, from buffer: ByteBu
   try Decoded(serializedBytes: [UInt8](buffer.readableBytesView))
 }
 
-private func put(_ number: Int) -> Etcdserverpb_PutRequest {
+private func put(_ number: Int) -> EtcdPutRequest {
   .with {
     $0.key = Data(Workload.key(number).array)
     $0.value = Data(Workload.value.array)
@@ -57,17 +57,17 @@ private func ranges(of count: Int) -> [MicroBenchmark] {
     KeyRecord(key: $0, value: Workload.value, createRevision: 5, modRevision: 7, version: 2)
   }
   let result = RangeResult(records: records, count: Int64(count), more: false, revision: header.revision)
-  let request = Etcdserverpb_RangeRequest.with { $0.key = put(0).key }
+  let request = EtcdRangeRequest.with { $0.key = put(0).key }
   return pair("a range of \(count)", request, repeats: 20_000 / count) {
     consume(try RangeCall(wire: $0))
     return RangeAnswer(header: header, result: result).wireBuffer
   } generated: {
-    consume(try decoded(Etcdserverpb_RangeRequest.self, from: $0))
-    var answer = Etcdserverpb_RangeResponse()
+    consume(try decoded(EtcdRangeRequest.self, from: $0))
+    var answer = EtcdRangeResponse()
     answer.header = generatedHeader()
     answer.count = result.count
     for record in records {
-      var field = Mvccpb_KeyValue()
+      var field = EtcdKeyValue()
       field.key = Data(record.key.array)
       field.value = Data(record.value.array)
       field.createRevision = record.createRevision
@@ -84,20 +84,20 @@ private func puts() -> [MicroBenchmark] {
     consume(try PutRequest(wire: $0))
     return PutAnswer(header: header, previous: nil).wireBuffer
   } generated: {
-    consume(try decoded(Etcdserverpb_PutRequest.self, from: $0))
-    return wire(Etcdserverpb_PutResponse.with { $0.header = generatedHeader() })
+    consume(try decoded(EtcdPutRequest.self, from: $0))
+    return wire(EtcdPutResponse.with { $0.header = generatedHeader() })
   }
 }
 
 /// Only the request.
 private func transactions() -> [MicroBenchmark] {
-  var request = Etcdserverpb_TxnRequest()
+  var request = EtcdTxnRequest()
   request.success = (0..<10).map { number in .with { $0.requestPut = put(number) } }
   return pair("the request of a txn of 10 puts", request) {
     consume(try TransactionCall(wire: $0))
     return $0
   } generated: {
-    consume(try decoded(Etcdserverpb_TxnRequest.self, from: $0))
+    consume(try decoded(EtcdTxnRequest.self, from: $0))
     return $0
   }
 }
