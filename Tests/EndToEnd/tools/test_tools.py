@@ -1,7 +1,6 @@
 """The caches of real tools are cleaned while the tools work: the used project neither downloads nor builds, the unused bytes go,
 the unused project works when it returns, and secrets stay. cargo, Go, uv and npm always run, the others with --soak."""
 
-import collections
 import functools
 import json
 import math
@@ -85,16 +84,7 @@ class Cleaned:
         self.work_until(lambda: time.monotonic() > end and self.is_clean(), pace)
         self.assert_no_harm()
 
-    def forget_what_is_linked_from_outside(self):
-        """Deleting such a file frees nothing, so no limit evicts it. cargo links each final program into its project."""
-        links_inside = collections.Counter(inode for inode, _ in self.files().values())
-        self.unused = {path: file for path, file in self.unused.items() if os.lstat(path).st_nlink == links_inside[file[0]]}
-        self.unused_bytes = self.unused_left()
-        self.assertGreater(self.unused_bytes, 1 << 20)
-
     def test_by_size(self):
-        if self.tool.links_results_out:
-            self.forget_what_is_linked_from_outside()
         preview = self.run_as_user(leasehold(), "clean", "--dry-run", "--json", self.root, *self.tool.flags)
         size = json.loads(preview.stdout)["bytes"]
         limit = size if self.tool.own_cleaner else size - self.unused_bytes * 95 // 100

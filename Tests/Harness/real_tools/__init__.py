@@ -19,8 +19,6 @@ class Case:
     own_cleaner = None
     # Further flags of `watch` and `clean`.
     flags = ()
-    # The projects have hard links to some files in the cache.
-    links_results_out = False
 
     def __init__(self, site):
         """Installs the tool, and makes the registry and both projects. Sets `root` and `secrets`."""

@@ -158,8 +158,6 @@ class CargoNewLayout(CargoTarget):
 class CargoBuildDir(CargoNewestHome):
     """All but the final programs lies in cargo's home."""
 
-    links_results_out = True
-
     def __init__(self, site):
         super().__init__(site)
         self.variables["CARGO_BUILD_BUILD_DIR"] = "{cargo-cache-home}/build/{workspace-path-hash}"
