@@ -54,12 +54,14 @@ class LikeEnv(Once):
         outer, inner = pty.openpty()
         self.keyboard = self.stack.enter_context(open(outer, "wb", buffering=0))
         leader = ["setsid", "--ctty"] if self.has_terminal else ["setsid"]
+        # Under `nohup`, the tests would pass on that the hang-up is ignored.
         process = subprocess.Popen(
-            [*leader, *ORDINARY, *words], stdin=inner if self.has_terminal else subprocess.DEVNULL, stdout=subprocess.PIPE,
-            stderr=subprocess.DEVNULL, cwd=self.root, **{"env": self.environment} | options)
+            ["env", "--default-signal=HUP", *leader, *ORDINARY, *words], stdin=inner if self.has_terminal else subprocess.DEVNULL,
+            stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, cwd=self.root, **{"env": self.environment} | options)
         os.close(inner)
+        self.stack.enter_context(process)
         self.stack.callback(process.kill)
-        return self.stack.enter_context(process)
+        return process
 
     def result(self, words, **options):
         process = self.start(words, **options)
