@@ -55,7 +55,8 @@ final class FolderHost: JanitorHost {
   }
 
   func note(_ tracking: FolderMonitor.Tracking) {
-    let (cache, source) = (own.name, store.source)
+    let cache = own.name
+    let source = store.source
     switch tracking {
     case .state(let fault) where !store.isHeard:
       // Without the kernel's reports, the folder is a hook only for as long as it has a fault to show.
