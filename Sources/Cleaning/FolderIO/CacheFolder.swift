@@ -243,11 +243,11 @@ package final class CacheFolder {
     guard let trash else { return .moved(entry) }
     let pointers = try finder.pointers(to: entry)
     if pointers.contains(where: { rules.isExcluded($0, isFolder: false) }) { facts.entry.protection = .excluded }
-    // The tool may have used the entry up to the moment at which its locks were taken.
     let locks = try ToolLocks(entry.membership?.locks ?? [], in: root)
     defer { extendLifetime(locks) }
     facts.isLockedByTool = locks == nil
-    if entry.membership != nil { tracker?.catchUp() }
+    // The look at the processes takes long, and a tool may have used the entry until its locks were taken.
+    tracker?.catchUp()
     tracker?.complete(&facts)
     guard case .delete = facts.verdict else { return .stays(facts) }
     for pointer in pointers where !root.lacks(pointer) {

@@ -76,10 +76,11 @@ class HeardByTheKernel(Swept):
     def test_rsync_keeps_nothing_and_watch_doctor_and_why_say_so(self):
         self.assert_ignored('rsync -a "$0/" "$0.copy"; rm -rf "$0.copy"', "noatime")
         if not self.pace.stood_still:
-            # A copy of the last few files counts as their use, so these have another story.
-            stories = "".join(self.command("why", key, check=False) for key in self.keys if not self.present([key]))
-            for text in (self.server.text(), self.findings("sweeps"), stories):
+            for text in (self.server.text(), self.findings("sweeps")):
                 self.assertIn("sweeps=use", text)
+            # A copy of the last few files counts as their use, so these have another story.
+            stories = (self.command("why", self.root / key) for key in self.keys if not self.present([key]))
+            self.assertTrue(any("sweeps=use" in story for story in stories), self.command("why", self.root / self.keys[1]))
 
     def test_chown_keeps_nothing(self):
         self.assert_ignored(CHOWN, "noatime")
