@@ -124,6 +124,24 @@ package final class CacheFolder {
     if let scan = scan.take() { (links, kept) = scan }
   }
 
+  // MARK: Shared files
+
+  private func noteDeletion(of entry: FolderEntry) {
+    links.noteDeletion(of: entry)
+    scan?.links.noteDeletion(of: entry)
+  }
+
+  /// Call it when this entry is back from the trash.
+  package func noteReturn(of entry: FolderEntry) {
+    links.noteReturn(of: entry)
+    scan?.links.noteReturn(of: entry)
+  }
+
+  /// The entries whose share of the disk has changed, because another entry with the same files was deleted or restored.
+  package func takeEntriesWithNewShares() -> [FolderEntry] {
+    links.takeEntriesWithNewShares().compactMap { finder.entry($0, isAlone: true) }
+  }
+
   // MARK: One entry
 
   /// Looking at the processes is expensive. It is done only if `checksProcesses` is set, and nothing else keeps the entry.
@@ -292,6 +310,7 @@ package final class CacheFolder {
       guard move != .replaced else { return .stays(facts) }
       isInTrash = isInTrash || move == .moved
     }
+    noteDeletion(of: entry)
     return isInTrash ? .moved(entry) : .unlinked(entry)
   }
 }

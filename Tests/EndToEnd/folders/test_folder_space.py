@@ -30,6 +30,19 @@ class SizeLimit(Folder):
         self.command("doctor")
         self.assertNotIn("cannot work", self.server.text())
 
+    def test_a_file_counts_whole_when_its_other_name_has_been_evicted(self):
+        old, = self.write(["old"], size=4 * MIB, age=600)
+        keys = [old, *self.link(old, ["twin"])]
+        self.watch(ttl="1h")
+        self.wait_known(keys)
+        self.evict("twin")
+        self.wait_gone(["twin"])
+        self.command("set", "size=6MiB", "--yes")
+        self.wait_for_finding("folder", "4.0 MiB count towards the limit")
+        new = self.write(["new"], size=3 * MIB)
+        self.wait_gone([old])
+        self.assertEqual(new, self.present(new))
+
     def test_small_files_count_whole_blocks_and_the_trash_counts_too(self):
         keys = self.write(names("", 1_000), size=100)
         self.assertIn("to keep the size limit", self.watch("--max-size", "1MB", ttl="1h", grace="1h").text())

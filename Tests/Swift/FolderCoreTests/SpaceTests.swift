@@ -23,6 +23,24 @@ import Testing
     #expect(!all.knows(file(links: 6)) && all.isLinkedOutside(file(links: 6)) && all.diskBytes(of: file(links: 6)) == 0)
   }
 
+  @Test("The entry that is left counts the whole of a shared file, until the other one returns from the trash")
+  func sharesAfterDeletion() {
+    var database = file(links: 2)
+    database.path = [2]
+    let checkout = file(links: 2)
+    var table = LinkTable()
+    for _ in 1...2 {
+      table = [database, checkout].reduce(into: LinkTable()) { next, entry in next.add(entry, after: table) }
+    }
+    #expect(table.diskBytes(of: database) == 500 && table.takeEntriesWithNewShares().isEmpty)
+    table.noteDeletion(of: checkout)
+    #expect(table.diskBytes(of: database) == 1_000 && !table.isLinkedOutside(database))
+    #expect(table.takeEntriesWithNewShares().contains(database.path))
+    #expect(table.takeEntriesWithNewShares().isEmpty)
+    table.noteReturn(of: checkout)
+    #expect(table.diskBytes(of: database) == 500 && table.takeEntriesWithNewShares().contains(database.path))
+  }
+
   @Test(
     "Evictions pause only if the free space has not moved",
     arguments: [(10, 0, false), (6, 0, false), (3, 10, false), (0, 10, true), (-20, 10, false)]

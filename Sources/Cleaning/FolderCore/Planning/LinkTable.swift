@@ -4,6 +4,12 @@ package struct LinkTable: Sendable {
   /// The files that had all their links in the folder at an earlier scan, and have got no new one. Their missing links
   /// are in the trash.
   private var enclosed: Set<UInt64> = []
+  /// The entries that divide a file among them. Only a scan after another one knows at the first name that more will follow.
+  private var sharers: [UInt64: [FolderPath]] = [:]
+  /// How many names of a file have been deleted since the scan.
+  private var deletedNames: [UInt64: Int] = [:]
+  /// The shared files whose parts have changed since `takeEntriesWithNewShares`.
+  private var redivided: Set<UInt64> = []
 
   package init() {}
 
@@ -11,6 +17,7 @@ package struct LinkTable: Sendable {
     for (inode, file) in entry.linked {
       if let known = files.updateValue(file, forKey: inode) { files[inode]?.names += known.names }
       if !earlier.hasOutsideLink(inode, file) { enclosed.insert(inode) }
+      if let all = earlier.files[inode], all.names > file.names { sharers[inode, default: []].append(entry.path) }
     }
   }
 
@@ -22,15 +29,42 @@ package struct LinkTable: Sendable {
     enclosed.formUnion(other.enclosed)
   }
 
+  /// The entries that still have the files of a deleted entry get its shares.
+  package mutating func noteDeletion(of entry: FolderEntry) {
+    for (inode, file) in entry.linked where files[inode] != nil {
+      deletedNames[inode, default: 0] += file.names
+      if sharers[inode] != nil { redivided.insert(inode) }
+    }
+  }
+
+  /// An entry that returns from the trash takes its shares back.
+  package mutating func noteReturn(of entry: FolderEntry) {
+    for (inode, file) in entry.linked {
+      guard let deleted = deletedNames[inode] else { continue }
+      deletedNames[inode] = max(0, deleted - file.names)
+      if sharers[inode] != nil { redivided.insert(inode) }
+    }
+  }
+
+  /// The entries for which `diskBytes` has changed since the last call. The deleted ones are among them.
+  package mutating func takeEntriesWithNewShares() -> Set<FolderPath> {
+    defer { redivided = [] }
+    return Set(redivided.flatMap { sharers[$0] ?? [] })
+  }
+
   /// False if the entry has links that are newer than the scan.
   package func knows(_ entry: FolderEntry) -> Bool { entry.linked.allSatisfy { known($0, $1) != nil } }
 
   /// The entry's share of the disk. The entries that have links to a file divide its blocks. A new link counts nothing,
   /// because the older ones still count the whole file.
   package func diskBytes(of entry: FolderEntry) -> Int64 {
-    entry.linked.reduce(entry.ownBytes) { sum, link in
-      sum + (known(link.key, link.value).map { link.value.diskBytes * Int64(link.value.names) / Int64($0.names) } ?? 0)
+    var bytes = entry.ownBytes
+    for (inode, file) in entry.linked {
+      guard let all = known(inode, file) else { continue }
+      let presentNames = max(file.names, all.names - deletedNames[inode, default: 0])
+      bytes += file.diskBytes * Int64(file.names) / Int64(presentNames)
     }
+    return bytes
   }
 
   /// Whether links from outside of the folder hold three quarters of the entry's blocks. A new link may be outside.

@@ -137,6 +137,7 @@ package final class FolderMonitor {
     catchUp()
     for question in host?.link.takeQuestions() ?? [] { question.answer.yield(status.explain(question, layout)) }
     guard followRoot(), now >= notBefore else { return }
+    if isRound { weighNewShares() }
     if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
     do throws(IndexClient.Failure) {
       if isRound { try status.send(to: index, host?.link, at: now) }
@@ -272,6 +273,21 @@ package final class FolderMonitor {
     if !folder.links.knows(entry) { hasNewLinks = true }
     let (bytes, isStuck) = (folder.links.diskBytes(of: entry), folder.isStuck(entry))
     host?.link.usage.withLock { $0.set(key, sizeBytes: entry.sizeBytes, diskBytes: bytes, isStuck: isStuck) }
+  }
+
+  /// Reports an entry that is back from the trash.
+  func noteReturn(of path: FolderPath) {
+    if let entry = folder.finder.entry(path, isAlone: true) { folder.noteReturn(of: entry) }
+    measure(path)
+  }
+
+  /// The sidecar hears nothing of this, so no lease is renewed.
+  private func weighNewShares() {
+    for entry in folder.takeEntriesWithNewShares() where entry.protection == nil {
+      guard let key = try? layout.key(at: entry.path, in: root) else { continue }
+      let bytes = folder.links.diskBytes(of: entry)
+      host?.link.usage.withLock { $0.correct(key, sizeBytes: entry.sizeBytes, diskBytes: bytes) }
+    }
   }
 
   func countsLengths(_ policy: CachePolicy) -> Bool {

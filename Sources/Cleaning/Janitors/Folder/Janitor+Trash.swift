@@ -117,7 +117,7 @@ extension Janitor {
     guard restoration == .restored else { return restoration }
     totals.restored += 1
     trash.remove(name)
-    monitor?.measure(path)
+    monitor?.noteReturn(of: path)
     say("restored \(key)")
     return restoration
   }

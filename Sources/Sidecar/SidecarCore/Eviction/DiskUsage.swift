@@ -27,6 +27,12 @@ package struct DiskUsage: Sendable {
     if isStuck { stuck.insert(hash) } else { stuck.remove(hash) }
   }
 
+  /// For an entry that takes more or less of the disk although its length is the same. The sum follows at once.
+  package mutating func correct(_ key: Bytes, sizeBytes: Int64, diskBytes: Int64) {
+    extraBytes &+= diskBytes &- bytes(of: key, sizeBytes: sizeBytes)
+    set(key, sizeBytes: sizeBytes, diskBytes: diskBytes, isStuck: isStuck(key))
+  }
+
   var isOfFolder: Bool { blockBytes > 1 }
   package var hasStuckEntries: Bool { !stuck.isEmpty }
 
