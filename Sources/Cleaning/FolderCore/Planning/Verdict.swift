@@ -64,7 +64,10 @@ package enum KeepReason: Hashable, Sendable {
     case .held: ("a process has it open, mapped or locked, works in it, or runs with it", nil, "")
     case .toolLock: ("its tool holds a lock", .note, "it is deleted after the tool has finished")
     case .linked:
-      ("it has hard links outside of the folder", .note, "a deletion frees no space until those links are removed")
+      (
+        "it has hard links outside of the folder, or among the files that are kept", .note,
+        "a deletion frees no space until those links are removed"
+      )
     case .undeletable(let why): ("it cannot be deleted: \(why)", .fault, "let this user delete it, or exclude it")
     case .undeletableDebris(let why):
       (

@@ -58,6 +58,8 @@ package struct Janitor: EvictionWorker {
   package let isBusy = false
   let options: JanitorProgram
   package internal(set) var totals = Totals()
+  /// What the summary calls the things that were deleted.
+  private var noun = "file"
   let folder: CacheFolder
   let layout: JanitorLayout
   let monitor: FolderMonitor?
@@ -214,6 +216,7 @@ package struct Janitor: EvictionWorker {
       say("\(options.isDryRun ? "would delete" : "deleted") \(key) (\(entry.sizeBytes) bytes, \(event.reason.text))")
     case .unlinked(let entry):
       noteFound(key, &reply, now)
+      if entry.isDirectory { noun = "entry" }
       (totals.freed, totals.freedBytes) = (totals.freed + 1, totals.freedBytes + entry.ownBytes)
       say(
         "deleted \(key) (\(entry.sizeBytes) bytes, \(event.reason.text)) without grace: it cannot be moved to the trash"
@@ -287,6 +290,7 @@ package struct Janitor: EvictionWorker {
 
   private mutating func noteMoved(_ entry: FolderEntry, as name: String, for event: EvictEvent) {
     (totals.moved, totals.movedBytes) = (totals.moved + 1, totals.movedBytes + entry.sizeBytes)
+    if entry.isDirectory { noun = "entry" }
     guard !options.isDryRun else { return }
     monitor?.status.noteVerdict(isTouched: false)
     let (now, key) = (wallMilliseconds(), event.entry.key)
@@ -365,12 +369,12 @@ package struct Janitor: EvictionWorker {
   package var summary: String {
     var parts =
       options.isDryRun
-      ? ["would delete \(Figures.count(totals.moved, "file")), \(Figures.bytes(totals.movedBytes))"]
+      ? ["would delete \(Figures.count(totals.moved, noun)), \(Figures.bytes(totals.movedBytes))"]
       : [
-        "freed \(Figures.bytes(totals.freedBytes - release.unreleasedBytes)) in \(Figures.count(totals.freed, "file"))"
+        "freed \(Figures.bytes(totals.freedBytes - release.unreleasedBytes)) in \(Figures.count(totals.freed, noun))"
       ]
     if trash.count > 0 {
-      parts.append("\(Figures.bytes(trash.bytes)) in \(Figures.count(trash.count, "file")) wait in the trash")
+      parts.append("\(Figures.bytes(trash.bytes)) in \(Figures.count(trash.count, noun)) wait in the trash")
     }
     for (count, what) in [
       (totals.absent, "absent"), (open.count, "not acknowledged (no file of this cache is found)"),

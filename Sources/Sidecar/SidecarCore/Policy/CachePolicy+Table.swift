@@ -10,7 +10,8 @@ extension CachePolicy {
       "size", "size", "no limit",
       """
       Above this size, the least recently used entries are evicted. free=10% keeps that much of the disk free. \
-      The value can combine the limits high, low, hard, min-age, free and free-inodes.
+      With high=80GB;low=70GB;hard=90GB;min-age=6h, a cache above high shrinks to low, and entries that were used \
+      within min-age are evicted only above hard. free-inodes=5% keeps that share of the inodes free.
       """),
     .init(
       "silence", "duration", "off",
