@@ -70,7 +70,7 @@ struct CleaningPass: Sendable {
     worker.finish()
     var findings = worker.findings
     findings.space.remainingBytes = findings.report.remainingBytes
-    findings.space.freedBytes = findings.report.deleted.bytes
+    findings.space.freed = findings.report.gain
     return findings
   }
 }

@@ -10,6 +10,7 @@ package final class CleaningRun {
     package var ttlMilliseconds: Int64?
     package var maxBytes: Int64?
     package var minFree: FreeSpaceFloor?
+    package var minFreeInodes: FreeSpaceFloor?
 
     package init(ttlMilliseconds: Int64?, maxBytes: Int64? = nil, minFree: FreeSpaceFloor? = nil) {
       self.ttlMilliseconds = ttlMilliseconds
@@ -44,6 +45,12 @@ package final class CleaningRun {
   package func missingFreeBytes(of cleaner: FolderCleaner) -> Int64 {
     guard let minFree = limits.minFree, let space = cleaner.folder.root.space else { return 0 }
     return max(0, minFree.bytes(ofDisk: space.totalBytes) - space.freeBytes)
+  }
+
+  /// How many free inodes the folder's disk lacks. A file system without a fixed number of inodes lacks none.
+  package func missingInodes(of cleaner: FolderCleaner) -> Int64 {
+    guard let minimum = limits.minFreeInodes, let space = cleaner.folder.root.space else { return 0 }
+    return max(0, minimum.bytes(ofDisk: Int64(clamping: space.f_files)) - Int64(clamping: space.f_favail))
   }
 
   /// Fills the cleaners' reports, and changes nothing. `awaitsApproval`: `approve` may follow.
@@ -95,13 +102,16 @@ package final class CleaningRun {
     for sharingDisk in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
       let first = sharingDisk[0]
       let missing = missingFreeBytes(of: first)
+      let inodes = missingInodes(of: first)
       let plan = SpacePlan(
-        sizeLimit: sizeLimit, missingFreeBytes: missing + missing / Self.slackShare,
+        sizeLimit: sizeLimit, missingFreeBytes: missing + missing / Self.slackShare, missingInodes: inodes,
         now: first.retention.nowMilliseconds)
+      for cleaner in sharingDisk { cleaner.retention.needsInodes = inodes > 0 }
       let folders = sharingDisk.map { plan.isNeeded ? $0.rank() : SpacePlan.Folder() }
       for (cleaner, cutoff) in zip(sharingDisk, plan.cutoffs(for: folders)) { cleaner.retention.spaceCutoff = cutoff }
-      let shortfall = Shortfall(onDiskOf: first.folder.root.path, bytes: plan.unreachableBytes(for: folders))
-      if let shortfall { shortfalls.append(shortfall) }
+      shortfalls += SpacePlan.Resource.allCases.compactMap {
+        Shortfall(of: $0, in: plan, for: folders, root: first.folder.root.path)
+      }
     }
   }
 }

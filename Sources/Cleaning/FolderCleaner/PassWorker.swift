@@ -48,8 +48,7 @@ final class PassWorker {
 
   private func take(_ entry: FolderEntry, from walk: FolderWalk) {
     if let protection = entry.protection { return leave(entry, protection) }
-    let ownBytes = entry.ownBytes
-    findings.report.count(entry, bytes: ownBytes)
+    findings.report.count(entry, bytes: entry.ownBytes)
     if entry.hasLinks {
       findings.links.table.add(entry, after: LinkTable())
       findings.links.blocks.add(entry)
@@ -61,8 +60,7 @@ final class PassWorker {
     }
     if entry.dependsOnOthers { return findings.postponed.append(DueEntry(entry, due)) }
     guard delete(entry, due, from: walk) else { return }
-    findings.report.delete(
-      entry, because: due.reason, gain: .init(folderBytes: ownBytes, diskBytes: ownBytes), retention)
+    findings.report.delete(entry, because: due.reason, gain: entry.ownGain, retention)
   }
 
   private func leave(_ found: FolderEntry, _ protection: Protection) {
@@ -78,7 +76,7 @@ final class PassWorker {
   }
 
   private func rank(_ entry: FolderEntry) {
-    guard entry.diskBytes > 0 else { return }
+    guard retention.isWorthDeletingForSpace(entry) else { return }
     let gain = (pass.knownLinks?.blocks ?? SharedBlocks()).gain(of: entry)
     let request = DeletionRequest(.space, lastUseMilliseconds: .max)
     let reason = folder.facts(about: entry, request, checksProcesses: false).verdict.reason

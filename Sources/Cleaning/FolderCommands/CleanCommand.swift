@@ -87,11 +87,11 @@ package struct CleanCommand: ParsableCommand {
       throw ValidationError("give only one of --begin, --end and a command")
     }
     if timeout.given != nil, !begin { throw ValidationError("--timeout can only be used with --begin: leave it out") }
-    if isJob, space.maxSize != nil || space.minFree != nil {
+    if isJob, space.hasLimit {
       throw ValidationError(
         """
-        with a job, only what the job uses decides what is kept: give --max-size and --min-free to a separate \
-        `leasehold clean`
+        with a job, only what the job uses decides what is kept: give --max-size, --min-free and \
+        --min-free-inodes to a separate `leasehold clean`
         """)
     }
     if folders.isEmpty, !all { throw ValidationError("name a folder, or give --all for the caches of known tools") }
@@ -110,8 +110,9 @@ package struct CleanCommand: ParsableCommand {
     try Self.checkProcessLimits()
     let maxBytes = try Self.value("--max-size", space.maxSize, "100GB") { ByteSizeText.bytes($0) }
     let minFree = try Self.value("--min-free", space.minFree, "10% or 50GB", FreeSpaceFloor.init(text:))
-    let defaultTTL = maxBytes == nil && minFree == nil ? Limits.defaultTTLMilliseconds : nil
-    let limits = CleaningRun.Limits(ttlMilliseconds: ttl ?? defaultTTL, maxBytes: maxBytes, minFree: minFree)
+    let defaultTTL = space.hasLimit ? nil : Limits.defaultTTLMilliseconds
+    var limits = CleaningRun.Limits(ttlMilliseconds: ttl ?? defaultTTL, maxBytes: maxBytes, minFree: minFree)
+    limits.minFreeInodes = try Self.value("--min-free-inodes", space.minFreeInodes, "5%", FreeSpaceFloor.init(text:))
     if folders.contains("") { throw CommandFailure("the name of a folder is empty", code: .usage) }
     let missing = roots.filter { realPath($0) == nil }
     let present = missing == roots ? roots : roots.filter { !missing.contains($0) }

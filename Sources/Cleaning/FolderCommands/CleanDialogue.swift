@@ -103,11 +103,13 @@ struct CleanDialogue {
       }
     }
     let missingBytes = cleaning.missingFreeBytes(of: cleaner)
-    guard missingBytes > 0 else { return nil }
+    let missingInodes = cleaning.missingInodes(of: cleaner)
+    guard missingBytes > 0 || missingInodes > 0 else { return nil }
+    let missing = missingBytes > 0 ? Figures.bytes(missingBytes) : Figures.count(missingInodes, "inode")
     let cause =
       cleaning.hasFreedLittle
       ? "the deletions have freed little: look for snapshots and links"
       : "other files fill the disk, or \(rest), or was used in the last minutes"
-    return "the disk of \(root) lacks \(Figures.bytes(missingBytes)); \(cause)"
+    return "the disk of \(root) lacks \(missing); \(cause)"
   }
 }

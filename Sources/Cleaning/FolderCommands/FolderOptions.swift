@@ -95,6 +95,13 @@ package struct SpaceOptions: ParsableArguments, Sendable {
       "Delete the least recently used entries while the disk has less free space than this, such as 10% or 50GB.",
       valueName: "size"))
   package var minFree: String?
+  @Option(
+    help: ArgumentHelp(
+      "Delete the least recently used entries while the disk has fewer free inodes than this, such as 5%.",
+      valueName: "percent"))
+  package var minFreeInodes: String?
+
+  var hasLimit: Bool { maxSize != nil || minFree != nil || minFreeInodes != nil }
 
   package init() {}
 }

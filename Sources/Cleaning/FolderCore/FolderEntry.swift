@@ -77,6 +77,12 @@ package struct FolderEntry: Sendable {
   /// The space that deleting only this entry frees.
   package var ownBytes: Int64 { details?.linked.values.reduce(diskBytes) { $0 - $1.diskBytes } ?? diskBytes }
 
+  /// What deleting only this entry achieves.
+  package var ownGain: UseOrder.Gain {
+    let bytes = ownBytes
+    return UseOrder.Gain(folderBytes: bytes, diskBytes: bytes, inodes: inodes - Int64(details?.linked.count ?? 0))
+  }
+
   package func path(touchedBy touch: FileTimes.Touch) -> FolderPath {
     details?.touched[touch] ?? parts.first?.path ?? path
   }

@@ -35,11 +35,6 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   @Option(help: ArgumentHelp("Delete what has been unused for this long.", valueName: "duration"))
   var ttl = Defaulted(standard: DurationText.text(milliseconds: CachePolicy.defaultTTLMilliseconds))
   @OptionGroup var space: SpaceOptions
-  @Option(
-    help: ArgumentHelp(
-      "Delete the least recently used entries while the disk has fewer free inodes than this, such as 5%.",
-      valueName: "percent"))
-  var minFreeInodes: String?
   @OptionGroup var rules: FolderOptions
   @Option(
     help: ArgumentHelp(
@@ -80,6 +75,9 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       confirmation.
       """)
   var agree = false
+  /// `clean` and `scan` have it, so it gets an answer of its own.
+  @Flag(help: .private)
+  var json = false
 
   enum Downtime: String, ExpressibleByArgument, CaseIterable { case count, pause }
 
@@ -98,6 +96,13 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   func validate() throws {
     if places.isEmpty {
       throw ValidationError("Missing expected argument '<dir> ...': name a folder, or give --engine")
+    }
+    if json {
+      throw ValidationError(
+        """
+        watch prints no JSON: for a preview run `leasehold clean DIR --dry-run --json`, and while watch runs, \
+        `leasehold ls --json` or `leasehold doctor --json`
+        """)
     }
     if !volumes.isEmpty, !hasEngine { throw ValidationError("--volumes needs --engine") }
     if grace.given != nil, places.allSatisfy({ engine.contains($0) || Self.isEngine($0) }) {
@@ -248,7 +253,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       return patterns.compactMap { $0 == "*" ? folder.root : $0.hasPrefix("/") ? folder.root + $0 : nil }
     }
     var options: [(String, String?)] = [
-      ("ttl", ttl.given), ("max-size", space.maxSize), ("min-free", space.minFree), ("min-free-inodes", minFreeInodes),
+      ("ttl", ttl.given), ("max-size", space.maxSize), ("min-free", space.minFree),
+      ("min-free-inodes", space.minFreeInodes),
       ("grace", grace.given), ("cache", cache), ("data-dir", dataDir.map(FileAccess.absolute)),
     ]
     // See `WatchUnit.hasDefaultAsFlag`.
@@ -264,7 +270,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   /// The settings that the user has typed.
   private func givenSettings(for watch: LocalWatch) throws -> [CachePolicy.Setting] {
-    let size = [("high", space.maxSize), ("free", space.minFree), ("free-inodes", minFreeInodes)]
+    let size = [("high", space.maxSize), ("free", space.minFree), ("free-inodes", space.minFreeInodes)]
       .compactMap { name, value in value.map { "\(name)=\($0)" } }
     var given: [CachePolicy.Setting] = [("grace", grace.defaultValueDescription)]
     if let unit = rules.unit.given, !WatchUnit.hasDefaultAsFlag(watch) { given.insert(("unit", unit), at: 0) }

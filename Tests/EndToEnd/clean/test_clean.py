@@ -141,6 +141,15 @@ class OnDisks(Once):
         self.assertIn("other files fill the disk", self.clean("--min-free", "50%", "--yes", code=5))
         self.assertEqual(new, self.present(new), "a minimum that is out of reach spares what is new")
 
+    def test_it_frees_inodes_by_the_oldest_files_although_they_are_empty(self):
+        self.mount("relatime,nr_inodes=200")
+        keys = self.aged(90, 0)
+        new = self.write(names("new", 10), size=0)
+        self.assertIn("would delete 28 ", self.clean("--min-free-inodes", "60%", "--dry-run"))
+        self.clean("--min-free-inodes", "60%", "--yes")
+        self.assertEqual(keys[28:] + new, self.present(keys + new))
+        self.assertIn("Lower --min-free-inodes", self.clean("--min-free-inodes", "99%", "--dry-run"))
+
     def test_under_noatime_nothing_goes_for_its_age_unless_it_is_told_to(self):
         self.mount("noatime")
         keys = self.write(["old"], age=10 * DAY)

@@ -77,6 +77,7 @@ package struct CleaningReport: Sendable {
   package private(set) var expired = Amount()
   /// How many of these came into the folder within the TTL.
   package private(set) var copiedCount: Int64 = 0
+  private var freedInodes: Int64 = 0
   /// The old empty folders and dangling links that are deleted.
   package var debrisCount = 0
   /// The patterns of `exclude` that have protected something.
@@ -95,6 +96,8 @@ package struct CleaningReport: Sendable {
   package var deleted: Amount { caches.reduce(into: Amount()) { $0 += $1.deleted } }
   /// The size of the entries that stay.
   package var remainingBytes: Int64 { caches.reduce(0) { $0 + $1.all.bytes - $1.shrunkBytes } }
+  /// What the disk gains by the deletions.
+  package var gain: UseOrder.Gain { UseOrder.Gain(diskBytes: deleted.bytes, inodes: freedInodes) }
   package var deletesAnything: Bool { deleted.entries > 0 || debrisCount > 0 }
 
   /// All entries of each tool, by its name.
@@ -137,6 +140,7 @@ package struct CleaningReport: Sendable {
     let amount = Amount(entries: 1, bytes: gain.diskBytes)
     caches[index].deleted += amount
     caches[index].shrunkBytes += gain.folderBytes
+    freedInodes += gain.inodes
     caches[index].shortestIdleMilliseconds = min(idle, caches[index].shortestIdleMilliseconds)
     for step in Cache.idleDays.indices where idle >= Cache.idleDays[step] * FileTimes.dayMilliseconds {
       caches[index].idleBytes[step] += gain.diskBytes
@@ -246,6 +250,7 @@ package struct CleaningReport: Sendable {
     }
     expired += other.expired
     copiedCount += other.copiedCount
+    freedInodes += other.freedInodes
     debrisCount += other.debrisCount
     for item in other.largest { addToLargest(item) }
     items += other.items.filter(\.isDeleted)

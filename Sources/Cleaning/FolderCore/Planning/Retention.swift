@@ -40,6 +40,8 @@ package struct Retention: Sendable {
   package var maxEntryBytes = Int64.max
   /// The entries up to this rank go for space: see `SpacePlan`.
   package var spaceCutoff: UseOrder.Rank?
+  /// Whether the disk lacks inodes, and not only space.
+  package var needsInodes = false
   package var job: JobPlan?
   /// The hashes of the keys that the user has agreed to. Nil if nobody was asked.
   package var approvedKeys: Set<UInt64>?
@@ -70,7 +72,7 @@ package struct Retention: Sendable {
     if entry.diskBytes > maxEntryBytes {
       return Due(reason: .oversized, request: DeletionRequest(.space, lastUseMilliseconds: lastSeen))
     }
-    if let spaceCutoff, entry.diskBytes > 0, UseOrder.Rank(entry) <= spaceCutoff {
+    if let spaceCutoff, isWorthDeletingForSpace(entry), UseOrder.Rank(entry) <= spaceCutoff {
       let lastUse = max(lastSeen, spaceCutoff.usedMilliseconds)
       return Due(reason: .leastRecentlyUsed, request: DeletionRequest(.space, lastUseMilliseconds: lastUse))
     }
@@ -80,6 +82,9 @@ package struct Retention: Sendable {
     }
     return nil
   }
+
+  /// An empty file frees no space, but it frees an inode.
+  package func isWorthDeletingForSpace(_ entry: FolderEntry) -> Bool { entry.diskBytes > 0 || needsInodes }
 
   /// Why an entry is not due. Mostly it was used, but old times may also lack the weight of evidence.
   package func reasonNotDue(_ entry: FolderEntry) -> KeepReason {

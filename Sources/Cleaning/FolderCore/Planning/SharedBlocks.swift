@@ -43,14 +43,16 @@ package struct SharedBlocks: Sendable {
 
   /// What the deletion of this entry achieves, if the entries that were used before it go too.
   package func gain(of entry: FolderEntry) -> UseOrder.Gain {
-    var gain = UseOrder.Gain(folderBytes: entry.ownBytes, diskBytes: entry.ownBytes)
+    var gain = entry.ownGain
     guard entry.hasLinks else { return gain }
     let rank = UseOrder.Rank(entry)
     for inode in entry.linked.keys {
       guard let file = files[inode], file.owner == rank else { continue }
       gain.folderBytes += file.bytes
       let hasLinksElsewhere = file.names < file.links
-      if !hasLinksElsewhere { gain.diskBytes += file.bytes }
+      if hasLinksElsewhere { continue }
+      gain.diskBytes += file.bytes
+      gain.inodes += 1
     }
     return gain
   }

@@ -9,7 +9,7 @@ package struct SpacePlan: Sendable {
     /// The part of that which no deletion can free.
     package var undeletableBytes: Int64 = 0
     /// What the disk gains by the other deletions.
-    package var freedBytes: Int64 = 0
+    package var freed = UseOrder.Gain()
     /// The entries that may go for space.
     package var candidates = UseOrder()
 
@@ -27,45 +27,66 @@ package struct SpacePlan: Sendable {
     }
   }
 
+  /// What a disk can run out of.
+  package enum Resource: CaseIterable, Sendable {
+    case bytes
+    case inodes
+
+    fileprivate func amount(of gain: UseOrder.Gain) -> Int64 { self == .bytes ? gain.diskBytes : gain.inodes }
+
+    /// `1.2 MiB` or `300 inodes`
+    package func text(_ amount: Int64) -> String {
+      self == .bytes ? Figures.bytes(amount) : Figures.count(amount, "inode")
+    }
+  }
+
   private let sizeLimit: SizeLimit?
-  private let missingFreeBytes: Int64
+  private let missing: UseOrder.Gain
   private let nowMilliseconds: Int64
 
-  package init(sizeLimit: SizeLimit?, missingFreeBytes: Int64, now: Int64) {
+  package init(sizeLimit: SizeLimit?, missingFreeBytes: Int64, missingInodes: Int64 = 0, now: Int64) {
     self.sizeLimit = sizeLimit
-    self.missingFreeBytes = missingFreeBytes
+    missing = UseOrder.Gain(diskBytes: missingFreeBytes, inodes: missingInodes)
     nowMilliseconds = now
   }
 
   /// Whether anything may have to go for space.
-  package var isNeeded: Bool { sizeLimit != nil || missingFreeBytes > 0 }
+  package var isNeeded: Bool { sizeLimit != nil || missing.diskBytes > 0 || missing.inodes > 0 }
 
   /// How much the disk would still lack without all entries that can be deleted.
-  package func unreachableBytes(for folders: [Folder]) -> Int64 {
-    let freedBytes = folders.reduce(0) { $0 + $1.freedBytes + $1.candidates.gain(through: .last(at: .max)).diskBytes }
-    return max(0, missingFreeBytes - freedBytes)
+  package func unreachable(_ resource: Resource, for folders: [Folder]) -> Int64 {
+    var gain = UseOrder.Gain()
+    for folder in folders {
+      gain += folder.freed
+      gain += folder.candidates.gain(through: .last(at: .max))
+    }
+    return max(0, resource.amount(of: missing) - resource.amount(of: gain))
   }
 
   /// For each folder, the rank up to which its entries go; nil if none has to.
   package func cutoffs(for folders: [Folder]) -> [UseOrder.Rank?] {
     let sizeCutoffs = folders.map(cutoffForSize)
-    let diskCutoff = cutoffForDisk(of: folders, after: sizeCutoffs)
+    let diskCutoff = Resource.allCases.compactMap { cutoff(for: $0, of: folders, after: sizeCutoffs) }.max()
     return sizeCutoffs.map { Self.later($0, diskCutoff) }
   }
 
-  private func cutoffForDisk(of folders: [Folder], after sizeCutoffs: [UseOrder.Rank?]) -> UseOrder.Rank? {
-    guard unreachableBytes(for: folders) == 0 else {
+  private func cutoff(for resource: Resource, of folders: [Folder], after sizeCutoffs: [UseOrder.Rank?])
+    -> UseOrder.Rank?
+  {
+    let wanted = resource.amount(of: missing)
+    guard wanted > 0 else { return nil }
+    guard unreachable(resource, for: folders) == 0 else {
       return .last(at: nowMilliseconds - FreeSpaceFloor.sparedMilliseconds)
     }
     var everything = UseOrder()
     for folder in folders { everything.add(folder.candidates) }
     return everything.lowestRank { cutoff in
-      var freedBytes: Int64 = 0
+      var gain = UseOrder.Gain()
       for (folder, sizeCutoff) in zip(folders, sizeCutoffs) {
-        freedBytes += folder.freedBytes
-        freedBytes += folder.candidates.gain(through: Self.later(cutoff, sizeCutoff)).diskBytes
+        gain += folder.freed
+        gain += folder.candidates.gain(through: Self.later(cutoff, sizeCutoff))
       }
-      return freedBytes >= missingFreeBytes
+      return resource.amount(of: gain) >= wanted
     }
   }
 
@@ -85,21 +106,27 @@ package struct SpacePlan: Sendable {
   }
 }
 
-/// A minimum of free space that the deletion of all entries would not reach.
+/// A minimum of free space or inodes that the deletion of all entries would not reach.
 package struct Shortfall: Sendable {
   private let root: String
-  private let bytes: Int64
+  private let resource: SpacePlan.Resource
+  private let amount: Int64
 
   /// Nil if nothing is lacking.
-  package init?(onDiskOf root: String, bytes: Int64) {
-    guard bytes > 0 else { return nil }
+  package init?(of resource: SpacePlan.Resource, in plan: SpacePlan, for folders: [SpacePlan.Folder], root: String) {
+    amount = plan.unreachable(resource, for: folders)
+    guard amount > 0 else { return nil }
     self.root = root
-    self.bytes = bytes
+    self.resource = resource
   }
 
   package var sentence: String {
-    "The minimum free space cannot be reached: other files fill the disk of \(root), which would still lack "
-      + "\(Figures.bytes(bytes)). Only what was used in the last \(FreeSpaceFloor.sparedMilliseconds / 60_000) minutes is kept. "
-      + "Lower --min-free, or make room."
+    let minimum = resource == .bytes ? "minimum free space" : "minimum of free inodes"
+    let flag = resource == .bytes ? "--min-free" : "--min-free-inodes"
+    let minutes = FreeSpaceFloor.sparedMilliseconds / 60_000
+    return """
+      The \(minimum) cannot be reached: other files fill the disk of \(root), which would still lack \
+      \(resource.text(amount)). Only what was used in the last \(minutes) minutes is kept. Lower \(flag), or make room.
+      """
   }
 }

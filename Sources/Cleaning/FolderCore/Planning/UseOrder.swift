@@ -31,15 +31,19 @@ package struct UseOrder: Sendable {
     package var folderBytes: Int64
     /// How much free space the disk gains. It is less if files have links elsewhere.
     package var diskBytes: Int64
+    /// How many inodes the disk gains.
+    package var inodes: Int64
 
-    package init(folderBytes: Int64 = 0, diskBytes: Int64 = 0) {
+    package init(folderBytes: Int64 = 0, diskBytes: Int64 = 0, inodes: Int64 = 0) {
       self.folderBytes = folderBytes
       self.diskBytes = diskBytes
+      self.inodes = inodes
     }
 
     package static func += (sum: inout Gain, more: Gain) {
       sum.folderBytes += more.folderBytes
       sum.diskBytes += more.diskBytes
+      sum.inodes += more.inodes
     }
   }
 

@@ -56,11 +56,11 @@ struct LeaseForecast {
     let wholePlaces = Set(buildFolders.map(\.entry.path))
     let others = postponed.filter { !$0.entry.isScatteredBuildFolder && !wholePlaces.contains($0.entry.place) }
     report.deleteTogether(buildFolders + others, found: blocks, retention)
-    space.freedBytes = report.deleted.bytes
+    space.freed = report.gain
     let plan = spacePlan(policy, at: retention.nowMilliseconds)
     let missing = folder.root.space.map { (policy.freeSpace?.bytes(ofDisk: $0.totalBytes) ?? 0) - $0.freeBytes } ?? 0
     let planWithoutSlack = SpacePlan(sizeLimit: nil, missingFreeBytes: missing, now: retention.nowMilliseconds)
-    shortfall = Shortfall(onDiskOf: folder.root.path, bytes: planWithoutSlack.unreachableBytes(for: [space]))
+    shortfall = Shortfall(of: .bytes, in: planWithoutSlack, for: [space], root: folder.root.path)
     guard let cutoff = plan.cutoffs(for: [space])[0] else { return }
     // The scan has kept only the hashes of the keys, so another walk finds their names.
     let keys = space.candidates.keys(through: cutoff)
