@@ -102,4 +102,56 @@ private func transactions() -> [MicroBenchmark] {
   }
 }
 
-let codingBenchmarks = ranges(of: 1) + ranges(of: 100) + puts() + transactions()
+// MARK: The client
+
+/// The sidecar on etcd writes its entries in transactions. It encodes the request, and decodes the answer.
+private func transactionsOfClient(puts count: Int) -> [MicroBenchmark] {
+  let puts = Workload.keys(0..<count).map { PutRequest($0, Workload.value) }
+  let request = TransactionRequest(success: puts.map { .put($0) })
+  var answer = EtcdTxnResponse()
+  answer.header = generatedHeader()
+  answer.succeeded = true
+  answer.responses = puts.map { _ in .with { $0.responsePut.header.revision = header.revision } }
+  return pair("a client's txn of \(count) puts", answer, repeats: 20_000 / count) {
+    consume(try TransactionReply(wire: $0))
+    return request.wireBuffer
+  } generated: {
+    consume(try decoded(EtcdTxnResponse.self, from: $0))
+    var message = EtcdTxnRequest()
+    for put in puts {
+      var operation = EtcdRequestOp()
+      operation.requestPut = .with {
+        $0.key = Data(put.key.array)
+        $0.value = Data(put.value.array)
+      }
+      message.success.append(operation)
+    }
+    return wire(message)
+  }
+}
+
+/// The sidecar reads its entries in pages. Only the answer.
+private func rangesOfClient(records count: Int) -> [MicroBenchmark] {
+  var answer = EtcdRangeResponse()
+  answer.header = generatedHeader()
+  answer.kvs = (0..<count).map { number in
+    .with {
+      $0.key = put(number).key
+      $0.value = put(number).value
+      $0.createRevision = 5
+      $0.modRevision = 7
+      $0.version = 2
+    }
+  }
+  return pair("a client's range of \(count)", answer, repeats: 20_000 / count) {
+    consume(try RangeResult(wire: $0))
+    return $0
+  } generated: {
+    consume(try decoded(EtcdRangeResponse.self, from: $0))
+    return $0
+  }
+}
+
+let codingBenchmarks =
+  ranges(of: 1) + ranges(of: 100) + puts() + transactions() + transactionsOfClient(puts: 100)
+  + rangesOfClient(records: 100)
