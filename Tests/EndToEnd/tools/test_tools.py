@@ -14,6 +14,8 @@ from harness import REPOSITORY, leasehold, run, tail, wait_until
 from preloads import compiled
 
 SOAK = bool(os.environ.get("SOAK"))
+# Each of their tests takes up to a minute. Without --soak, only the test by TTL runs.
+SLOW_CASES = ("NpmCache", "CargoProjects")
 
 
 @functools.cache
@@ -24,6 +26,8 @@ def install():
 
 class Cleaned:
     def setUp(self):
+        if self.case.__name__ in SLOW_CASES and self._testMethodName != "test_by_ttl" and not SOAK:
+            self.skipTest("it takes long: --soak")
         super().setUp()
         if not self.case.is_in_ci:
             install()

@@ -1,6 +1,6 @@
 """The test of the rules for unknown folders: each tool of `test_tools` loses its profile, and its folder is cleaned in each way.
 That may free nothing, but the tool must go on working, and no stand-in for a secret may go. If this fails, mend the rule, and
-do not add the tool's names to a list. cargo, Go, uv and npm always run, the others with --soak."""
+do not add the tool's names to a list. One case each of cargo, Go, uv and npm always runs, the others with --soak."""
 
 import json
 import os
@@ -13,6 +13,9 @@ from harness import leasehold, patient, wait_until
 from test_tools import SOAK, install
 
 WATCH_TTL_SECONDS = 2
+
+# One for each of four tools.
+CASES_OF_CI = ("CargoHome", "GoModules", "NpmProjects", "Uv")
 
 
 class WithoutProfile:
@@ -88,7 +91,7 @@ class WithoutProfile:
 
 
 for one in real_tools.cases():
-    if one.is_in_ci or SOAK:
+    if one.__name__ in CASES_OF_CI or SOAK:
         globals()[one.__name__] = type(one.__name__, (WithoutProfile, Folder), {"case": one, "__module__": __name__})
 
 if __name__ == "__main__":
