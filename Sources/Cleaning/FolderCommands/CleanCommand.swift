@@ -112,7 +112,9 @@ package struct CleanCommand: ParsableCommand {
     let minFree = try Self.value("--min-free", space.minFree, "10% or 50GB", FreeSpaceFloor.init(text:))
     let defaultTTL = space.hasLimit ? nil : Limits.defaultTTLMilliseconds
     var limits = CleaningRun.Limits(ttlMilliseconds: ttl ?? defaultTTL, maxBytes: maxBytes, minFree: minFree)
-    limits.minFreeInodes = try Self.value("--min-free-inodes", space.minFreeInodes, "5%", FreeSpaceFloor.init(text:))
+    limits.minFreeInodes = try Self.value("--min-free-inodes", space.minFreeInodes, "5%") { text in
+      text.hasSuffix("%") ? FreeSpaceFloor(text: text) : nil
+    }
     if folders.contains("") { throw CommandFailure("the name of a folder is empty", code: .usage) }
     let missing = roots.filter { realPath($0) == nil }
     let present = missing == roots ? roots : roots.filter { !missing.contains($0) }

@@ -145,6 +145,7 @@ class OnDisks(Once):
         self.mount("relatime,nr_inodes=200")
         keys = self.aged(90, 0)
         new = self.write(names("new", 10), size=0)
+        self.assertIn("example: 5%", self.clean("--min-free-inodes", "50GB", "--yes", code=64))
         self.assertIn("would delete 28 ", self.clean("--min-free-inodes", "60%", "--dry-run"))
         self.clean("--min-free-inodes", "60%", "--yes")
         self.assertEqual(keys[28:] + new, self.present(keys + new))
