@@ -8,8 +8,6 @@ struct SourceTree {
     var text: String
 
     var lines: [Substring] { text.split(separator: "\n", omittingEmptySubsequences: false) }
-    /// The line count of `wc`.
-    var lineCount: Int { text.utf8.count { $0 == UInt8(ascii: "\n") } }
     /// The target's name, from `Sources/PRODUCT/NAME/…` or `Tests/Swift/NAME/…`. The program and its commands have no product.
     var target: String {
       String(path.split(separator: "/")[["leasehold", "leasehold-lite", "Commands"].contains(product) ? 1 : 2])

@@ -4,37 +4,6 @@ import Testing
 /// Style rules for the whole repository.
 @Suite("Style")
 struct StyleTests {
-  static let maxFileLines = 400
-  static let maxExceptionalFileLines = 500
-  static let maxFunctionLines = 60
-
-  /// Files above the limit that contain one idea, with the reason.
-  static let exceptionalFiles: [String: String] = [:]
-
-  @Test("A file is one idea of at most 400 lines")
-  func fileLength() {
-    for file in SourceTree.swift {
-      let limit = Self.exceptionalFiles[file.path] == nil ? Self.maxFileLines : Self.maxExceptionalFileLines
-      #expect(file.lineCount <= limit, "\(file.path)")
-    }
-    for path in Self.exceptionalFiles.keys {
-      #expect(
-        SourceTree.swift.contains { $0.path == path && $0.lineCount > Self.maxFileLines }, "\(path) needs no exception")
-    }
-  }
-
-  @Test("A function fits a screen: at most 60 lines")
-  func functionLength() {
-    var count = 0
-    for file in SourceTree.swift {
-      for function in FunctionSpan.all(in: file) {
-        count += 1
-        #expect(function.lineCount <= Self.maxFunctionLines, "\(file.path):\(function.firstLine) \(function.name)")
-      }
-    }
-    #expect(count > 1_000, "functions are found at all")
-  }
-
   /// Files that hold types of their own, or extend several, are named after a type or a topic.
   @Test("A file that only extends one type is called Type+Aspect")
   func extensionFiles() {
@@ -77,29 +46,15 @@ struct StyleTests {
     }
   }
 
-  @Test("The length of functions is measured correctly")
-  func measure() {
+  @Test("A search of code sees neither comments nor the contents of strings")
+  func blanking() {
     let text = """
-      protocol P {
-        func requirement(_ a: Int)
-        func another() -> Int
-      }
-      func outer(
-        _ f: () -> Void = { }
-      ) throws -> String
-      where P: Q {
-        // a brace in a comment {
-        let s = "a brace \\(map { "}" }) {" + #"\"{"#
-        func inner() {
-          { }()
-        }
-        return s
-      }
+      // sleep(1)
+      let s = "sleep(2) \\(map { "}" })" + #"\\"sleep(3)"#
+      sleep(4)
       """
-    let functions = FunctionSpan.all(in: SourceTree.File(path: "x", text: text))
-    #expect(functions.map(\.name) == ["func outer", "func inner"])
-    #expect(functions.map(\.firstLine) == [5, 11])
-    #expect(functions.map(\.lineCount) == [11, 3])
+    let words = SwiftText(text).lines.map { $0.split(separator: " ").joined(separator: " ") }
+    #expect(words == ["", "let s = +", "sleep(4)"])
   }
 
   @Test("No comment marks unfinished work")

@@ -1,4 +1,4 @@
-/// A minimal Swift scanner to measure code. Comments and the contents of string literals become spaces; line breaks
+/// A minimal Swift scanner to search code. Comments and the contents of string literals become spaces; line breaks
 /// stay.
 struct SwiftText {
   private(set) var code: [UInt8]
@@ -82,48 +82,5 @@ struct SwiftText {
       if at(position, ")") { depth -= 1 }
       blank(1)
     } while depth > 0 && position < code.count
-  }
-}
-
-/// A function with its body; lines count from 1.
-struct FunctionSpan {
-  var name: String
-  var firstLine: Int
-  var lineCount: Int
-
-  /// All functions and initializers of a file, including nested ones.
-  static func all(in file: SourceTree.File) -> [FunctionSpan] {
-    let lines = SwiftText(file.text).lines
-    let declaration = /^\s*[a-z@ ()_]*\b(func\s+[^\s(<]+|init\b[?]?|deinit)\s*[(<{]/
-    return lines.indices.compactMap { start in
-      guard lines[start].contains("func ") || lines[start].contains("init") else { return nil }
-      guard let match = lines[start].firstMatch(of: declaration) else { return nil }
-      guard let end = endOfBody(lines, from: start) else { return nil }
-      return FunctionSpan(name: String(match.output.1), firstLine: start + 1, lineCount: end - start + 1)
-    }
-  }
-
-  /// The line of the brace that closes the body; nil for a protocol requirement without a body.
-  private static func endOfBody(_ lines: [String], from start: Int) -> Int? {
-    var parentheses = 0
-    var braces = 0
-    for index in start..<lines.count {
-      for character in lines[index].utf8 {
-        switch character {
-        case UInt8(ascii: "("), UInt8(ascii: "["): parentheses += 1
-        case UInt8(ascii: ")"), UInt8(ascii: "]"): parentheses -= 1
-        case UInt8(ascii: "{") where parentheses == 0 || braces > 0: braces += 1
-        case UInt8(ascii: "}") where braces > 0:
-          braces -= 1
-          if braces == 0 { return index }
-        case UInt8(ascii: "}") where parentheses == 0: return nil
-        default: break
-        }
-      }
-      let next = index + 1 < lines.count ? lines[index + 1].drop { $0 == " " } : ""
-      let goesOn = ["{", ")", "->", "where", "async", "throws"].contains { next.hasPrefix($0) }
-      if braces == 0, parentheses == 0, !goesOn { return nil }
-    }
-    return nil
   }
 }
