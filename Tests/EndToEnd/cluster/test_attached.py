@@ -298,9 +298,9 @@ class Members(Attached):
         self.assertIn("has no member typo", run(leasehold(), "cluster", "remove", "typo", "--dir", self.fleet.folder).stderr)
 
 
-@unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "it needs the program of release 0.4, which `Tests/run --soak` builds")
+@unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "it needs the program of a release, which `Tests/run --soak` builds")
 class Upgrade(unittest.TestCase):
-    def test_a_cluster_of_the_last_release_is_upgraded_member_by_member_with_its_subscribers_connected(self):
+    def test_a_cluster_of_a_release_is_upgraded_member_by_member_with_its_subscribers_connected(self):
         space, released = Workspace(), os.environ["LEASEHOLD_RELEASED"]
         self.addCleanup(space.close)
         fleet = Fleet(space, ["c:ttl=5s"], program=released)
@@ -320,7 +320,10 @@ class Upgrade(unittest.TestCase):
             for kind, field, receivers in (("pipeline-cancel", "id", subscribers), ("evict", "key", subscribers[:3])):
                 for one in receivers:
                     wait_until(lambda: name in [event[field] for event in one.of_kind(kind)], f"{kind} of {name}", 60)
-        self.assertIn("has no effect on m1, m2, m3", checked(
+        # The config files of release 0.4 name no revocation list.
+        has_revocation_list = any("crl-file" in path.read_text() for path in (fleet.folder / "m1").glob("*.yaml"))
+        advice = "Copy the new ca.crl from the folders of m1, m2, m3" if has_revocation_list else "has no effect on m1, m2, m3"
+        self.assertIn(advice, checked(
             leasehold(), "pki", "revoke", "--dir", fleet.folder / "authority", "--cert", fleet.folder / "a/client.crt"))
         fleet.kill("m2")
         fleet.cluster("replace", "m2")
