@@ -41,6 +41,7 @@ FIRST = Release("a8973e8", "2026-12-21T13:29:38Z", compactRevision=28, revision=
 SECOND = Release("5c15c3d8", "2026-12-26T05:14:40Z", compactRevision=29, revision=71, totalKey=50, totalLease=9, totalSize=90_144)
 THIRD = Release("2b5e4284", "2026-12-28T00:05:07Z", compactRevision=34, revision=75, totalKey=54, totalLease=9, totalSize=90_144)
 FOURTH = Release("9ed465c2", "2026-12-29T08:41:32Z", compactRevision=33, revision=74, totalKey=53, totalLease=8, totalSize=90_144)
+FIFTH = Release("cd3140e3", "2026-12-30T00:43:15Z", compactRevision=33, revision=76, totalKey=54, totalLease=8, totalSize=90_144)
 
 
 def plain(answer):

@@ -303,7 +303,7 @@ class WatchOfThirdRelease(Released):
 
     def test_files_with_a_pin_an_override_and_a_past(self):
         watch = self.watch("files", "--ttl", "30d", "--max-size", "1GB", "--set", "memory=3650d")
-        # The releases did not say who may have deleted the entry.
+        # Releases before 0.5 did not say who may have deleted the entry.
         why = [line.replace("it was deleted.", "it was deleted with `leasehold evict`, over the API, or by another program.")
                for line in self.release.expected("watch-why.txt")]
         self.assertEqual(why, watch.call("GET", "/v1/caches/files/why/aa/10")[1]["text"])
@@ -348,14 +348,40 @@ class WatchOfFourthRelease(WatchOfThirdRelease):
 class JobsOfFourthRelease(Released):
     """The cache has three files, and the time at which a job last used each."""
 
+    release = released.FOURTH
+
     def test_the_stored_uses_decide_what_the_next_job_deletes(self):
-        self.assertEqual(0, run("tar", "-xf", released.FOURTH.folder / "job.tar.xz", "-C", self.space.path).returncode)
+        self.assertEqual(0, run("tar", "-xf", self.release.folder / "job.tar.xz", "-C", self.space.path).returncode)
         cache = self.space / "cache"
         blobs = sorted(cache.glob("[0-9]*"))
         self.assertEqual(3, len(blobs))
         # Without the stored uses, all files would count as used now.
         done = run(leasehold(), "clean", cache, "--ttl", "1m", "--", "cat", blobs[0])
         self.assertEqual((0, blobs[:1]), (done.returncode, list(cache.glob("[0-9]*"))), done.stderr)
+
+
+class MemberOfFifthRelease(MemberOfSecondRelease):
+    release = released.FIFTH
+
+    def test_etcdctl_prints_the_same_values(self):
+        printed = self.member().start().etcdctl("get", "--prefix", "/app/").stdout
+        self.assertEqual(self.release.expected("app.txt"), printed.splitlines())
+
+
+class SnapshotOfFifthRelease(Snapshot):
+    release = released.FIFTH
+
+
+class ThreeMembersOfFifthRelease(ThreeMembers):
+    release = released.FIFTH
+
+
+class WatchOfFifthRelease(WatchOfFourthRelease):
+    release = released.FIFTH
+
+
+class JobsOfFifthRelease(JobsOfFourthRelease):
+    release = released.FIFTH
 
 
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
@@ -388,6 +414,10 @@ class GrowthOfThirdRelease(Growth):
 
 class GrowthOfFourthRelease(Growth):
     release = released.FOURTH
+
+
+class GrowthOfFifthRelease(Growth):
+    release = released.FIFTH
 
 
 class OneAtATime:
