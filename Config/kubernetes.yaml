@@ -27,6 +27,7 @@ data:
       caches:
         ccache:
           root: /var/cache/leasehold/ccache
+          unit: uploads
           ttl: 7d
           window: 1h
           silence: 1d
@@ -36,6 +37,7 @@ data:
     server {
       listen 8080;
       location = /healthz { return 204; access_log off; }
+      location /cache/.leasehold- { return 403; }
       location /cache/ {
         alias /var/cache/leasehold/ccache/;
         dav_methods PUT DELETE;

@@ -17,6 +17,7 @@ sidecar:
   caches:
     ccache:
       root: /var/cache/leasehold/ccache   # the node hears what is used in this folder, and deletes the rest
+      unit: uploads        # every file is an entry, whatever its name; leave it out for a folder that is not a server's
       ttl: 7d              # evicted when unused for this long while the cache is in use
       silence: 1d          # without any use for so long the cache does not age until the next one
       size: {free: 5%}     # below this much free disk, the least recently used entries go before their time

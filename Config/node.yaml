@@ -20,6 +20,7 @@ sidecar:
   caches:
     ccache:
       root: /var/cache/leasehold/ccache   # the node tracks what is used in this folder, and deletes the rest
+      unit: uploads        # every file is an entry, whatever its name; leave it out for a folder that is not a server's
       ttl: 7d              # evicted when unused for this long while the cache is in use
       window: 1h           # hits this close to the last renewal write nothing
       jitter: 25           # percent of the TTL over which a mass upload is spread; never shortens

@@ -16,7 +16,7 @@ struct CacheSearch {
     var bytes: Int64 = 0
     /// The part of `bytes` that the tool's profile does not name as entries, such as a layout that it does not know.
     var unlistedBytes: Int64 = 0
-    /// What `clean` would free with each of `Cache.idleDays` as its TTL. Nil where nothing can go.
+    /// What has been unused for each of `Cache.idleDays`. A deleting `target` frees that much. Nil if it is not known.
     var idleBytes: SIMD3<Int64>?
     var seesReads = true
     var target: CleanTarget?
@@ -25,6 +25,16 @@ struct CacheSearch {
     /// Why it stays.
     var reason: String?
     var disk: Disk?
+
+    /// Why its command is a dry run.
+    var doubt: String {
+      let sentence = "cannot tell whether this is a cache"
+      guard let reason, kind != "unknown" else { return sentence }
+      return "\(sentence): \(reason)"
+    }
+
+    /// No command deletes in it, and the user has not asked about it.
+    var isSideIssue: Bool { idleBytes == nil || target?.isDryRun == true && entries == 0 }
 
     /// Most of it is not made of entries, so nobody knows how much of it is unused.
     var isMostlyUnlisted: Bool { 2 * unlistedBytes > bytes }
@@ -131,6 +141,9 @@ struct CacheSearch {
       var target = target(for: cache, in: root, hasFlags: hasFlags)
       let inner = recommended.filter { $0.place != cache.place && $0.place.isAtOrBelow(cache.place) }
       target.excluded = inner.map { root.shown($0.place) }.sorted()
+      let isRest = cache.place.isEmpty && cache.tool == nil
+      target.isDryRun =
+        isRest && !cleaner.folder.rules.settings.hasExplicitUnit && cleaner.folder.restsOnUsersWord(report)
       rows[cache.place] = Row(
         tool: cache.tool?.profile.name, kind: cache.place.isEmpty ? "files" : "cache", place: root.shown(cache.place),
         entries: cache.all.entries, bytes: cache.all.bytes, idleBytes: cache.idleBytes, target: target)
@@ -144,10 +157,14 @@ struct CacheSearch {
         rows[place] = row(for: group, at: root.shown(place), describesPlace: group.place == place)
       }
       rows[place]?.bytes += group.bytes
+      if rows[place]?.isSideIssue == true { rows[place]?.idleBytes? &+= group.idleBytes }
       if case .protected(.notAUnit) = group.reason { rows[place]?.unlistedBytes += group.bytes }
     }
     for cache in report.caches where !origin.recommends(cache) {
-      rows[[], default: Row(place: root.path)].bytes += cache.all.bytes
+      var row = rows[[]] ?? unknownRow(at: root.path)
+      row.bytes += cache.all.bytes
+      if row.isSideIssue { row.idleBytes? &+= cache.idleBytes }
+      rows[[]] = row
     }
     return rows.values.filter { $0.entries + $0.bytes > 0 }.map { row in
       var row = row
@@ -157,9 +174,15 @@ struct CacheSearch {
     }
   }
 
+  private static func unknownRow(at place: String) -> Row {
+    Row(place: place, idleBytes: SIMD3(), target: CleanTarget(root: place, isDryRun: true, takesFlags: false))
+  }
+
   private static func row(for group: KeptGroups.Group, at place: String, describesPlace: Bool) -> Row {
-    var row = Row(place: place)
-    guard describesPlace else { return row }
+    guard describesPlace else { return unknownRow(at: place) }
+    // Sources and credentials are certainly not a cache.
+    let mayBeCache = group.reason.doubt.map { !$0.isAboutSources && $0.kind != .credentials } ?? false
+    var row = mayBeCache && group.tool == nil ? unknownRow(at: place) : Row(place: place)
     if let tool = group.tool {
       row.tool = tool.profile.name
       row.advice = tool.profile.ownCleaner ?? ""
@@ -180,7 +203,7 @@ struct CacheSearch {
 
   private static func target(for cache: CleaningReport.Cache, in root: FolderRoot, hasFlags: Bool) -> CleanTarget {
     if cache.place.isEmpty { return CleanTarget(root: root.path) }
-    // Flags may name paths below the root. And a folder that no profile knows would count as plain if it were named.
+    // Flags may name paths below the root. And a tagged folder that goes whole would not if it were named.
     guard !hasFlags, let tool = cache.tool else { return CleanTarget(root: root.path, only: cache.place.pathText) }
     guard tool.layout.whole != nil else { return CleanTarget(root: root.shown(cache.place)) }
     // A root never goes itself.

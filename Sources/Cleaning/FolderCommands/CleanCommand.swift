@@ -148,6 +148,22 @@ package struct CleanCommand: ParsableCommand {
     folders.filter { !$0.isEmpty }.map(resolvedPath).reduce(into: []) { if !$0.contains($1) { $0.append($1) } }
   }
 
+  /// This command with a remedy. It leaves out `--yes`, so that the user sees the preview.
+  var remedyStep: @Sendable (Remedy, _ root: String) -> String {
+    let values = [
+      ("--ttl", ttl), ("--max-size", space.maxSize), ("--min-free", space.minFree),
+      ("--min-free-inodes", space.minFreeInodes),
+    ]
+    let limits = values.compactMap { flag, value in value.map { [flag, $0] } }
+    let flags = limits + rules.flagGroups + only.map { ["--only", $0] }
+    let jobWords = command.isEmpty ? [] : ["--"] + command.map(\.pathText)
+    let jobFlags = isJob && command.isEmpty ? [["--begin"]] : []
+    return { remedy, root in
+      let line = RemedyCommand("clean", root: root, flags: flags + jobFlags).text(of: remedy)
+      return ([line] + jobWords.map(\.shellWord)).joined(separator: " ")
+    }
+  }
+
   /// The flags that `--begin` keeps for `--end`.
   var flagsOfRecorder: [String] {
     let values = rules.folder.exclude.map { "--exclude=\($0)" } + only.map { "--only=\($0)" }

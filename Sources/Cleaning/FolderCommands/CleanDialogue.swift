@@ -59,12 +59,14 @@ struct CleanDialogue {
   }
 
   private func show(_ form: ReportPrinter.Form, isDone: Bool, write: @escaping (String) -> Void = Console.say) {
-    ReportPrinter(form, write: write).show(cleaners, isDone: isDone)
+    let printer = ReportPrinter(form, step: options.remedyStep, write: write)
+    printer.show(cleaners, isDone: isDone)
     if cleaners.count > 1, form != .json, form != .faults {
       let sum = cleaners.reduce(into: CleaningReport.Amount()) { $0 += $1.report.deleted }
       write("Together: \(isDone ? "deleted" : "would delete") \(sum.text("entry"))")
     }
     guard form != .headline else { return }
+    for warning in printer.warnings(about: cleaners) { Console.complain(warning.printable) }
     for cleaner in cleaners where cleaner.report.expired.entries > 0 {
       for warning in cleaner.folder.timeWarnings(after: cleaner.report) {
         Console.complain("Warning: \(warning.printable)")
@@ -95,8 +97,8 @@ struct CleanDialogue {
       if report.remainingBytes > maxBytes {
         return "\(root) still has \(Figures.bytes(report.remainingBytes)): \(rest)"
       }
-      if report.kept.defeat(limitBytes: maxBytes, entryBytes: report.remainingBytes) {
-        let keptBytes = report.kept.undecidedBytes
+      let keptBytes = report.kept.undecidedBytes
+      if KeptGroups.defeat(limitBytes: maxBytes, keptBytes: keptBytes, entryBytes: report.remainingBytes) {
         return
           "\(root) still has \(Figures.bytes(report.remainingBytes + keptBytes)), because \(Figures.bytes(keptBytes)) "
           + "are not known to be a cache"

@@ -66,8 +66,11 @@ struct CleanJob {
       }
     }
     let cleaners = outcomes.map(\.cleaner)
-    let printer = ReportPrinter(options.form) { options.json ? Console.complain($0) : say($0) }
+    let printer = ReportPrinter(options.form, step: options.remedyStep) {
+      options.json ? Console.complain($0) : say($0)
+    }
     for cleaner in cleaners { printer.show([cleaner], isDone: !cleaner.folder.rules.settings.isDryRun) }
+    for warning in printer.warnings(about: cleaners) { say(warning) }
     for warning in options.rules.folder.warningsOfIdlePatterns(after: cleaners) { say(warning) }
   }
 

@@ -7,6 +7,10 @@ struct CleanTarget {
   /// The path of the cache below the root; nil if the root is the cache.
   var only: String?
   var isBuildFolder = false
+  /// Nothing shows that the row is a cache, so the command only looks.
+  var isDryRun = false
+  /// The flags of `scan` may name paths below another root.
+  var takesFlags = true
   /// The absolute paths of the other rows inside this one.
   var excluded: [String] = []
 
@@ -18,7 +22,8 @@ struct CleanTarget {
     // An option's value must not look like a flag.
     if let only { words += ["--only", only.hasPrefix("-") ? "./\(only)" : only] }
     if isBuildFolder { words += ["--unit", FolderSettings.Unit.projects.text] }
-    return words + excluded.flatMap { ["--exclude", $0] } + flags
+    words += excluded.flatMap { ["--exclude", $0] }
+    return words + (takesFlags ? flags : []) + (isDryRun ? ["--dry-run"] : [])
   }
 
   /// What `clean` makes of these arguments.

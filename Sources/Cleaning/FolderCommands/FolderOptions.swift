@@ -42,12 +42,12 @@ package struct FolderOptions: ParsableArguments, Sendable {
 
   package init() {}
 
-  /// The flags that the user has given.
-  var words: [String] {
-    var words = unit.given.map { ["--unit", $0] } ?? []
-    words += exclude.flatMap { ["--exclude", $0] }
-    words += include.flatMap { ["--include", $0] }
-    return words + (ignoresTimes ? ["--ignore-times"] : [])
+  /// The flags that the user has given, each with its value.
+  var flagGroups: [[String]] {
+    var flags = unit.given.map { [["--unit", $0]] } ?? []
+    flags += exclude.map { ["--exclude", $0] }
+    flags += include.map { ["--include", $0] }
+    return flags + (ignoresTimes ? [["--ignore-times"]] : [])
   }
 
   /// A warning for each `--exclude` that has protected nothing in any of these folders.
@@ -116,8 +116,9 @@ struct CleaningOptions: ParsableArguments {
   @Option(help: ArgumentHelp("Another setting of a folder, such as tools=off (repeatable).", valueName: "name=value"))
   var set: [String] = []
 
-  /// The flags that the user has given.
-  var words: [String] { folder.words + set.flatMap { ["--set", $0] } }
+  /// The flags that the user has given, each with its value.
+  var flagGroups: [[String]] { folder.flagGroups + set.map { ["--set", $0] } }
+  var words: [String] { Array(flagGroups.joined()) }
 
   /// The flags that decide what the entries are, each as one word.
   var flagsOfEntries: [String] {
@@ -139,6 +140,7 @@ struct CleaningOptions: ParsableArguments {
     }
     settings.anchorExcludedPaths()
     settings.sweeps = .use
+    settings.groupsSmallFolders = true
     settings.excluded += FolderKeeper.watchedFolders(below: root).map { "/" + $0 }
     return settings
   }

@@ -17,28 +17,48 @@ package struct ReportPrinter {
   }
 
   private let form: Form
+  private let step: @Sendable (Remedy, _ root: String) -> String
   private let write: (String) -> Void
 
-  package init(_ form: Form, write: @escaping (String) -> Void) {
+  package init(
+    _ form: Form, step: @escaping @Sendable (Remedy, _ root: String) -> String, write: @escaping (String) -> Void
+  ) {
     self.form = form
+    self.step = step
     self.write = write
   }
 
   package func show(_ cleaners: [FolderCleaner], isDone: Bool) {
     for cleaner in cleaners {
-      for line in lines(cleaner.report, root: cleaner.folder.root.path, isDone: isDone) { write(line.printable) }
+      for line in lines(of: cleaner, isDone: isDone) { write(line.printable) }
     }
   }
 
-  private func lines(_ report: CleaningReport, root: String, isDone: Bool) -> [String] {
-    let text = ReportText(report, root: root)
+  /// The warnings about folders of which most stays. They have the remedy if this form does not show it.
+  func warnings(about cleaners: [FolderCleaner]) -> [String] {
+    cleaners.map(text(of:)).flatMap { text -> [String] in
+      guard let warning = text.warningOfKeptFolders else { return [] }
+      return ["Warning: \(warning)"] + (form == .faults ? text.remedyLines : [])
+    }
+  }
+
+  private func text(of cleaner: FolderCleaner) -> ReportText {
+    let root = cleaner.folder.root.path
+    return ReportText(cleaner.report, root: root) { [step] in step($0, root) }
+  }
+
+  private func lines(of cleaner: FolderCleaner, isDone: Bool) -> [String] {
+    let report = cleaner.report
+    let text = text(of: cleaner)
+    let isOnWord = !isDone && report.restOfRoot?.deleted.entries ?? 0 > 0 && cleaner.folder.restsOnUsersWord(report)
+    let caution = isOnWord ? [text.warningOfMissingEvidence] : []
     let debris = "  old empty folders and dangling links \(isDone ? "deleted" : "to delete"): \(report.debrisCount)"
     let debrisLines = report.debrisCount > 0 ? [debris] : []
     switch form {
     case .headline: return [text.headline(isDone: isDone)] + debrisLines + text.singlePathLines
     case .faults: return report.kept.hasFault ? text.singlePathLines : []
-    case .summary: return [text.headline(isDone: isDone)] + text.deletionLines + debrisLines + text.keptLines
-    case .list: return [text.headline(isDone: isDone)] + text.listLines + debrisLines
+    case .summary: return [text.headline(isDone: isDone)] + text.deletionLines + debrisLines + text.keptLines + caution
+    case .list: return [text.headline(isDone: isDone)] + text.listLines + debrisLines + caution
     case .json: return [Self.json(report, text, isDone: isDone)]
     }
   }
@@ -84,7 +104,7 @@ package struct ReportPrinter {
       writer.member("bytes", item.bytes)
       if let idle = item.idleMilliseconds { writer.member("idle", idle / 1_000) }
       writer.member("reason", item.reason)
-      if let remedy = item.remedy { writer.member("remedy", remedy) }
+      if let remedy = text.remedy(for: item) { writer.member("remedy", remedy) }
     }
   }
 }

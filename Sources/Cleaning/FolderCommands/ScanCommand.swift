@@ -65,7 +65,7 @@ package struct ScanCommand: ParsableCommand {
       let names: [StaticString] = row.seesReads ? ["unused_7d", "unused_30d", "unused_90d"] : []
       for (step, name) in names.enumerated() { writer.member(name, row.idleBytes?[step] ?? 0) }
       writer.member("command", row.target.map { ScanTable.command($0.words(with: rules.words)) } ?? row.advice)
-      if let reason = row.reason { writer.member("reason", reason) }
+      if let reason = row.reason ?? (row.target?.isDryRun == true ? row.doubt : nil) { writer.member("reason", reason) }
       if let disk = row.disk { writer.member("disk_free", disk.freeBytes) }
     }
     return writer.bytes.pathText

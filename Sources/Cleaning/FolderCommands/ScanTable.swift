@@ -32,20 +32,24 @@ struct ScanTable {
     var table = TextTable([
       .left("TOOL"), .left("PLACE"), .right("SIZE"), .right("UNUSED"), .left(""), .left("TO CLEAN"),
     ])
-    let kept = rows.filter { $0.idleBytes == nil }
+    let kept = rows.filter(\.isSideIssue)
     let large = kept.prefix(Self.maxKeptRows).prefix { $0.bytes >= ReportText.trifleBytes }
     let trifles = kept.count > large.count + 1 ? kept.dropFirst(large.count) : []
     let triflePlaces = Set(trifles.map(\.place))
     for row in rows where !triflePlaces.contains(row.place) { table.add(cells(of: row)) }
     if !trifles.isEmpty {
       let size = Figures.bytes(trifles.reduce(0) { $0 + $1.bytes })
-      table.add(["(unknown)", "\(trifles.count) smaller paths", size, "-", "", "kept; --json lists them"])
+      let unused = Figures.bytes(trifles.reduce(0) { $0 + ($1.idleBytes?[0] ?? 0) })
+      table.add(["(unknown)", "\(trifles.count) smaller paths", size, unused, "", "kept; --json lists them"])
     }
     let hasKnownCache = isOfUsualPlaces && flags.isEmpty && rows.contains { $0.tool != nil && $0.target != nil }
     let unused = rows.reduce(0) { $0 + ($1.idleBytes?[0] ?? 0) }
     table.add(["total", "", Figures.bytes(rows.reduce(0) { $0 + $1.bytes }), Figures.bytes(unused), "", ""])
     let legend = zip(Self.shades, CleaningReport.Cache.idleDays).map { "\($0) \($1) days" }.joined(separator: ", ")
     var hints = hasKnownCache ? ["`\(Self.command(["--all"]))` cleans the caches of all known tools."] : []
+    if rows.contains(where: { $0.target?.isDryRun == true }) {
+      hints.insert("A command with --dry-run only looks: nothing is known to make those files again.", at: 0)
+    }
     if isOfUsualPlaces {
       hints.append("`\(Invocation.programName) scan DIR` finds the build folders of the projects in DIR.")
     }
@@ -62,6 +66,7 @@ struct ScanTable {
     }
     var advice = row.advice.isEmpty ? "kept: \(row.reason ?? "nothing shows that it is a cache")" : row.advice
     if let target = row.target { advice = Self.command(target.words(with: flags), home: home) }
+    if row.target?.isDryRun == true { advice += "  # \(row.doubt)" }
     if row.target != nil, row.isMostlyUnlisted, row.unlistedBytes >= ReportText.trifleBytes {
       advice += "  # its profile does not know \(Figures.bytes(row.unlistedBytes)) of it"
     }

@@ -112,7 +112,7 @@ package struct FolderEntry: Sendable {
   package var isUnmeasuredFolder: Bool {
     guard isDirectory, inodes == 1 else { return false }
     switch protection {
-    case .notAUnit, .checkout, .personalFolder, .irreplaceable, .tracked, .unknownCheckout: return true
+    case .notAUnit, .partOutside, .checkout, .personalFolder, .irreplaceable, .tracked, .unknownCheckout: return true
     default: return false
     }
   }

@@ -28,6 +28,15 @@ extension FolderRules {
       }
     }
 
+    /// Whether a `FolderJudgement` may say what its subfolders are.
+    var isOpenOrJudged: Bool {
+      switch self {
+      case .open: true
+      case .plain(let plain, _): plain.isJudged
+      default: false
+      }
+    }
+
     /// The length of the path under which a report lists a file of this folder.
     package func placeLength(of file: FolderPath) -> Int {
       switch self {
@@ -47,15 +56,22 @@ package struct KeptFolder: Equatable, Sendable {
   let placeLength: Int?
   /// False in somebody's data.
   package let admitsCaches: Bool
-  let isInCacheHome: Bool
 
-  static let cacheHome = KeptFolder(doubt: Doubt(.cacheHome), placeLength: nil, admitsCaches: true, isInCacheHome: true)
+  static let cacheHome: KeptFolder = {
+    var doubt = Doubt(.cacheHome)
+    doubt.isInCacheHome = true
+    return KeptFolder(doubt: doubt, placeLength: nil, admitsCaches: true)
+  }()
 }
 
 extension KeptFolder {
+  /// What a judgement stores for a root with this role.
+  package var doubtOfRoot: Doubt { doubt.kind == .besideProjects ? Doubt(.projects) : doubt }
+
   package init(_ doubt: Doubt, at path: FolderPath, in parent: KeptFolder?) {
+    var doubt = doubt
+    doubt.isInCacheHome = parent?.doubt.isInCacheHome == true
     admitsCaches = doubt.admitsCaches
-    isInCacheHome = parent?.isInCacheHome == true
     if let parent, parent.placeLength != nil {
       self.doubt = parent.doubt
       placeLength = parent.placeLength
@@ -75,5 +91,6 @@ package protocol FolderContent {
   func has(_ sign: String) -> Bool
   /// Whether many programs have their caches in it.
   var isCacheHome: Bool { get }
-  func sample(withSubfolders: Bool) -> FolderSample
+  func hasFile(_ name: String, beginningWith text: String) -> Bool
+  func sample(_ extent: FolderSample.Extent) -> FolderSample
 }

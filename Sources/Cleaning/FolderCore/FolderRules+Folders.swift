@@ -1,15 +1,19 @@
-/// The role of a folder. A profile decides first, then the user's word, and last the folder's class.
+/// The role of a folder. A stored judgement decides first, then a profile, then the user's word, and last the folder's
+/// class.
 extension FolderRules {
   /// Why a folder need not even be opened; nil if its content decides.
   package func protection(ofFolder path: FolderPath, in parent: Role) -> Protection? {
     guard parent.protection == nil, parent.membership == nil else { return parent.protection }
     if path.begins(with: Self.leftoverPrefix) { return .leftover }
-    if path.elementsEqual("lost+found".utf8) || path.begins(with: Self.ownPrefix) { return .notAnEntry }
+    if path.begins(with: Self.ownPrefix) { return .notAnEntry }
+    if settings.mayHaveLostAndFound, path.elementsEqual("lost+found".utf8) { return .notAnEntry }
     if isExcluded(path, isFolder: true) { return .excluded }
     if parent.tool == nil, !settings.leads(through: path) { return .notAnEntry }
     // Without adoption, a program has reported each file that goes.
-    guard settings.adopts || hasDirectories else { return nil }
-    if Self.checkoutMarks.contains(FolderPath(path.lastName).pathText) { return .notAnEntry }
+    guard settings.adopts || hasDirectories, !settings.takesEveryName else { return nil }
+    if Self.checkoutMarks.contains(FolderPath(path.lastName).pathText) {
+      return parent.isOpenOrPlain && !hasDirectories ? .checkout : .notAnEntry
+    }
     return parent.tool == nil && FolderKind(ofFolder: path) == .personal ? .personalFolder : nil
   }
 
@@ -17,10 +21,11 @@ extension FolderRules {
     if let protection = protection(ofFolder: path, in: parent) { return .leftOut(protection) }
     if settings.sparesKeptFolders, !path.isEmpty, content.has(Self.trashName) { return .leftOut(.keptElsewhere) }
     if let tool = parent.tool { return tool.role(of: path, isFolder: true, has: content.has) }
-    guard parent.membership == nil, settings.adopts || hasDirectories else { return parent }
-    let byUnit = roleByUnit(ofFolder: path, in: parent, content)
+    guard parent.membership == nil, settings.adopts || hasDirectories, !settings.takesEveryName else { return parent }
+    if let judged = judgedRole(ofFolder: path, in: parent, content) { return judged }
+    let byUnit = roleByUnit(ofFolder: path, in: parent, content) { Self.isCheckout(content.has) }
     if let byUnit, byUnit.protection != nil { return byUnit }
-    if let byProfile = roleByProfile(ofFolder: path, content) { return byProfile }
+    if let byProfile = roleByProfile(ofFolder: path, content, in: catalog) { return byProfile }
     return byUnit ?? roleByContent(ofFolder: path, in: parent, content)
   }
 
@@ -30,23 +35,26 @@ extension FolderRules {
   }
 
   /// Nil if the folder's content has to decide.
-  private func roleByUnit(ofFolder path: FolderPath, in parent: Role, _ content: some FolderContent) -> Role? {
+  func roleByUnit(ofFolder path: FolderPath, in parent: Role, _ content: some FolderContent, isCheckout: () -> Bool)
+    -> Role?
+  {
     switch settings.unit {
     case .projects: return .amongSources
     case .marker(let name): return !path.isEmpty && content.has(name) ? .inEntry(Membership(path)) : .open
     case .depth(let depth) where depth == path.names.count: return .inEntry(Membership(path))
-    case _ where Self.isCheckout(content.has): return .leftOut(.checkout)
+    case _ where isCheckout(): return .leftOut(.checkout)
     case .depth: return parent
     case .file: return classifies ? nil : parent
     }
   }
 
   /// Nil if no profile knows the folder.
-  private func roleByProfile(ofFolder path: FolderPath, _ content: some FolderContent) -> Role? {
+  func roleByProfile(ofFolder path: FolderPath, _ content: some FolderContent, in catalog: ProfileCatalog) -> Role? {
     guard knowsTools || classifies, let tool = ToolFolder(at: path, in: catalog, has: content.has) else { return nil }
     // `tools=off` is the user's word that the files of a known folder are independent.
     guard knowsTools else { return .open }
-    guard tool.layout.whole != nil else { return role(of: tool) }
+    let isJudgedRoot = path.isEmpty && settings.judgement != nil
+    guard tool.layout.whole != nil, !isJudgedRoot else { return role(of: tool) }
     if Self.isCheckout(content.has) { return nil }
     // A build folder goes whole in any case, so the user's own unit may stand.
     switch settings.unit {
@@ -59,38 +67,49 @@ extension FolderRules {
     let hasWord = path.isEmpty ? settings.hasExplicitUnit : parent == .open
     if hasWord, !knowsTools { return .open }
     if content.isCacheHome { return .kept(.cacheHome) }
-    let manifest = parent.kept?.admitsCaches == false && knowsTools ? nil : catalog.manifests.filter(content.has).min()
+    let isInData = parent.kept?.admitsCaches == false
+    let manifest = isInData && knowsTools ? nil : catalog.manifests.filter(content.has).min()
     if manifest != nil, !knowsTools { return .open }
-    if parent.kept?.admitsCaches == false { return parent }
+    if isInData { return parent }
     if manifest == nil, hasWord { return .open }
 
     let encounter = encounter(of: path, in: parent)
-    // A store of digests has many shards, and nothing else is expected in them.
-    let isShardOfStore = FolderKind(ofFolder: path) == .shard && encounter.isInStoreOfDigests
-    let sample = content.sample(withSubfolders: !isShardOfStore)
-    switch FolderClass(of: sample, encounter, seesOnlyOpens: settings.seesOnlyOpens) {
-    case .plain where hasWord: return .open
-    case .plain(let plain):
-      let isFound = if case .found = encounter { true } else { false }
-      return .plain(plain, placeLength: isFound ? path.count : parent.placeLength(of: path))
-    case .tagged where manifest == nil: return .inEntry(Membership(path))
-    case .kept(let doubt) where manifest == nil: return .kept(KeptFolder(doubt, at: path, in: parent.kept))
-    case .tagged, .kept: return .kept(KeptFolder(Doubt(.knownProject, manifest), at: path, in: parent.kept))
+    let sample = sample(of: content, encounter)
+    let folderClass = FolderClass(of: sample, encounter, seesOnlyOpens: settings.seesOnlyOpens)
+    switch (folderClass, manifest) {
+    case (.plain, _) where hasWord: return .open
+    case (.plain(let plain), _): return role(ofPlainFolder: path, plain, sample, in: parent)
+    case (.tagged, nil): return .inEntry(Membership(path))
+    case (.kept(let doubt), nil): return .kept(KeptFolder(doubt, at: path, in: parent.kept))
+    case (_, let manifest?):
+      let doubt = Doubt(.knownProject, [manifest], hasCredentials: sample.files[.credentials] > 0)
+      return .kept(KeptFolder(doubt, at: path, in: parent.kept))
     }
+  }
+
+  /// A tagged folder is a cache of its own in a report.
+  func role(ofPlainFolder path: FolderPath, _ plain: PlainFolder, _ sample: FolderSample, in parent: Role) -> Role {
+    if sample.isTagged { return .plain(plain, placeLength: path.count) }
+    if settings.groupsSmallFolders, !path.isEmpty, plain.isSmallFolder(sample) {
+      return .inEntry(Membership(smallFolder: path))
+    }
+    return .plain(plain, placeLength: parent.placeLength(of: path))
+  }
+
+  /// Most folders of a large store are alike, and need no look into their subfolders.
+  private func sample(of content: some FolderContent, _ encounter: FolderClass.Encounter) -> FolderSample {
+    guard let parent = encounter.parent else { return content.sample(.tree) }
+    let own = content.sample(.ownFiles)
+    let hasEnough = own.subfolderCount == 0 || !own.isTagged && parent.needsNoTree(ofSubfolder: own)
+    return hasEnough ? own : content.sample(.tree)
   }
 
   private func encounter(of path: FolderPath, in parent: Role) -> FolderClass.Encounter {
     if path.isEmpty { return .named }
-    // A hidden folder belongs to another program than the files around it.
-    guard case .plain(let plain, _) = parent, path.lastName.first != UInt8(ascii: ".") else {
-      return .found(inCacheHome: parent.kept?.isInCacheHome == true)
-    }
+    guard case .plain(let plain, _) = parent, !Self.belongsToOtherProgram(path) else { return .found }
     return .inPlainFolder(plain)
   }
-}
 
-extension FolderClass.Encounter {
-  fileprivate var isInStoreOfDigests: Bool {
-    if case .inPlainFolder(let parent) = self { parent.entriesBelow != .any } else { false }
-  }
+  /// A hidden folder belongs to another program than the files around it.
+  static func belongsToOtherProgram(_ folder: FolderPath) -> Bool { folder.lastName.first == UInt8(ascii: ".") }
 }

@@ -26,6 +26,8 @@ package final class FolderRules: Sendable {
 
   package let settings: FolderSettings
   package let catalog: ProfileCatalog
+  /// Only the profile by which the root was judged, if there is one.
+  let catalogOfRoot: ProfileCatalog
   /// The names that change the role of a folder above them.
   private let decisiveNames: Set<ArraySlice<UInt8>>
   /// Whether `include` also takes files that are excluded, as it does for `leasehold import`.
@@ -42,13 +44,15 @@ package final class FolderRules: Sendable {
   ) {
     self.settings = settings
     self.catalog = catalog
+    catalogOfRoot = if case .tool(let name)? = settings.judgement?.root { catalog.only(name) } else { catalog }
     self.includeWins = includeWins
     self.glob = glob
     programFiles = catalog.programFiles.copy()
     hasDirectories = settings.unit != .file
     let hasPlainLayout = settings.layout == "{key}"
-    knowsTools = settings.tools != .off && (settings.adopts || settings.unit == .projects) && hasPlainLayout
-    classifies = settings.adopts && hasPlainLayout && !hasDirectories
+    let readsNames = hasPlainLayout && !settings.takesEveryName
+    knowsTools = settings.tools != .off && (settings.adopts || settings.unit == .projects) && readsNames
+    classifies = settings.adopts && readsNames && !hasDirectories
     var names = if case .marker(let name) = settings.unit { [name] } else { Self.checkoutMarks }
     if knowsTools || classifies { names += catalog.decisiveNames }
     decisiveNames = Set(names.map { ArraySlice($0.utf8) })
@@ -68,7 +72,7 @@ package final class FolderRules: Sendable {
 
   /// Whether a file of this name may change the role of a folder above it when it comes or goes.
   package func isDecisive(_ name: ArraySlice<UInt8>) -> Bool {
-    if decisiveNames.contains(name) { return true }
+    if decisiveNames.contains(name) { return !settings.takesEveryName }
     guard classifies, !settings.hasExplicitUnit else { return false }
     let kind = name.withUnsafeBufferPointer { self.kind(ofFileNamed: Name($0)) }
     return kind.isState || kind == .source || kind == .manifest || kind == .stamp
@@ -109,7 +113,7 @@ package final class FolderRules: Sendable {
       return isTag && path.contains(slash) ? .invalidTag : .notAnEntry
     }
     if isExcluded(path, isFolder: false) { return .excluded }
-    guard programFiles.contains(path) else { return nil }
+    guard !settings.takesEveryName, programFiles.contains(path) else { return nil }
     if programFiles.isEssential(path), !includeWins { return .programFile }
     return settings.adopts && !isIncluded(path) ? .programFile : nil
   }
@@ -117,7 +121,9 @@ package final class FolderRules: Sendable {
   private func protection(ofFile path: FolderPath, in plain: PlainFolder) -> Protection? {
     let doubt = path.withLastName { bytes -> Doubt? in
       let name = Name(bytes)
-      return name.hasDigest ? nil : plain.doubt(aboutFile: name, of: kind(ofFileNamed: name))
+      guard !name.hasDigest else { return nil }
+      if plain.isJudged, let doubt = settings.judgement?.doubts[path], doubt.isAboutFile { return doubt }
+      return plain.doubt(aboutFile: name, of: kind(ofFileNamed: name))
     }
     guard let doubt, !isIncluded(path) else { return nil }
     return .doubted(doubt)
@@ -141,9 +147,18 @@ package final class FolderRules: Sendable {
     return needsConsent(entry.key, wasKept: isCheckout || !isOrdinary) ? .needsConsent : nil
   }
 
+  /// The folder of this path, if that is one entry while it has few files.
+  package func smallFolder(around path: FolderPath) -> FolderPath? {
+    guard settings.groupsSmallFolders, classifies, !settings.hasExplicitUnit else { return nil }
+    let folder = path.prefix(path.nameStart).dropLast()
+    let name = folder[(folder.lastIndex(of: slash).map { $0 + 1 } ?? 0)...]
+    return FolderSample.isDigest(name) ? FolderPath(folder) : nil
+  }
+
   /// The folders that may be removed if the deletion of this entry leaves them empty.
   package func droppableFolders(of entry: FolderEntry) -> [FolderPath] {
-    guard !settings.keepsFolders, entry.tool?.layout.dropsEmptyFolders ?? !entry.isDirectory else { return [] }
+    let isInPlainFolder = !entry.isDirectory || entry.membership?.isSmallFolder == true
+    guard !settings.keepsFolders, entry.tool?.layout.dropsEmptyFolders ?? isInPlainFolder else { return [] }
     return entry.membership == nil ? [entry.path.parentPath] : entry.parts.map(\.path.parentPath)
   }
 

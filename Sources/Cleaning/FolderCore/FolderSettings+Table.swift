@@ -22,16 +22,21 @@ extension FolderSettings {
     list(
       "include", "Files that may be deleted although they look like settings or temporary files, such as *.tmp.",
       \.included),
-    row(
-      .init(
+    Row(
+      setting: .init(
         "unit", "text", "file",
         """
-        What counts as one entry: a file (`file`), a directory N levels deep (`depth=N`), a directory that \
-        contains NAME (`marker=NAME`), or a project's build folder (`projects`). If you set `unit`, Leasehold \
-        cleans an unknown folder without evidence that it is a cache.
+        What counts as one entry: a file (`file`), any file whatever its name (`uploads`), a directory N levels \
+        deep (`depth=N`), a directory that contains NAME (`marker=NAME`), or a project's build folder \
+        (`projects`). If you set `unit`, Leasehold cleans an unknown folder whatever its content suggests.
         """),
-      \.unit,
-      forms: "file, projects, depth=N or marker=NAME (examples: depth=1, marker=CACHEDIR.TAG)", Unit.init),
+      forms: "file, uploads, projects, depth=N or marker=NAME (examples: depth=1, marker=CACHEDIR.TAG)"
+    ) { settings, text in
+      settings.takesEveryName = text == uploadsUnit
+      guard let unit = settings.takesEveryName ? .file : Unit(text) else { return false }
+      settings.unit = unit
+      return true
+    },
     row(
       .init(
         "tools", "auto|on|off", "auto",

@@ -55,11 +55,21 @@ package struct FolderSettings: Hashable, Sendable {
   }
 
   package static let defaultGrace = "2m"
+  /// The value of `unit` that sets `takesEveryName`.
+  package static let uploadsUnit = "uploads"
 
   package var root: String
   package var unit = Unit.file
   /// The user has given the unit, and so has said what the entries of an unknown folder are.
   package var hasExplicitUnit = false
+  /// With `unit=uploads`: each file is an entry, and no name means anything.
+  package var takesEveryName = false
+  /// False where a folder of this name can only be an upload.
+  package var mayHaveLostAndFound = true
+  /// Whether a small folder with a digest as its name is one entry. The entries of an existing set-up keep their keys.
+  package var groupsSmallFolders = false
+  /// Nil where the present content decides, as for `clean`.
+  package var judgement: FolderJudgement?
   /// If there are any, only the entries at and below these paths can go.
   package var onlyPaths: [FolderPath] = []
   /// The uses are what one command has opened.
@@ -81,6 +91,8 @@ package struct FolderSettings: Hashable, Sendable {
   package var predatesProfiles = false
   /// The same for a release without the units that are marked as recent.
   package var predatesRecentUnits = false
+  /// The same for release 0.5.
+  package var predatesJudgements = false
   package var ignoresTimes = false
   /// Leaves out the folders below the root that have a trash, because their pins are not known here.
   package var sparesKeptFolders = false
@@ -89,6 +101,14 @@ package struct FolderSettings: Hashable, Sendable {
   package var adopts = true
 
   package init(root: String) { self.root = root }
+
+  /// Whether the content of the folder has a say in what its entries are.
+  package var needsJudgement: Bool { adopts && !takesEveryName && unit != .projects }
+
+  /// The settings that a judgement depends on. With others, the folder is judged again.
+  package var basisOfJudgement: String {
+    "unit=\(hasExplicitUnit ? unit.text : ""),tools=\(tools == .off ? "off" : "on"),layout=\(layout)"
+  }
 
   /// Whether `onlyPaths` covers this entry.
   package func selects(_ path: FolderPath) -> Bool { onlyPaths.isEmpty || onlyPaths.contains(where: path.isAtOrBelow) }

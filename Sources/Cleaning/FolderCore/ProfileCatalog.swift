@@ -38,6 +38,8 @@ package final class ProfileCatalog: Sendable {
     fileNames = FileNames(manifests: manifests)
   }
 
+  package func only(_ name: String) -> ProfileCatalog { ProfileCatalog(profiles.filter { $0.name == name }) }
+
   /// The first layout that a folder fits. `has` says whether the folder has a sign.
   func layout(has: (String) -> Bool) -> (profile: Profile, layout: Layout)? {
     // Nearly always, no list has even its first sign.

@@ -8,9 +8,20 @@ package final class Membership: Sendable, Equatable {
   package let unit: Unit?
   /// The place of this part in the order of deletion.
   package let rank: Int
+  /// It is a few files in a plain folder that go together: see `PlainFolder.smallFolderFiles`.
+  package let isSmallFolder: Bool
+
+  package init(smallFolder key: FolderPath) {
+    self.key = key
+    tool = nil
+    unit = nil
+    rank = 0
+    isSmallFolder = true
+  }
 
   package init(_ key: FolderPath, tool: ToolFolder? = nil, unit: Unit? = nil, rank: Int = 0) {
     (self.key, self.tool, self.unit, self.rank) = (key, tool, unit, rank)
+    isSmallFolder = false
   }
 
   package static func == (one: Membership, other: Membership) -> Bool { one.key == other.key && one.tool == other.tool }

@@ -1,6 +1,12 @@
 import FolderCore
 
 extension CacheFolder {
+  /// Whether the report has entries that neither a profile nor a tag speaks for.
+  package func restsOnUsersWord(_ report: CleaningReport) -> Bool {
+    guard let rest = report.restOfRoot, rest.all.entries > 0 else { return false }
+    return rules.settings.unit != .marker(FolderRules.cacheTag) && !root.isTagged([])
+  }
+
   /// Why the times of these files may miss a use, where Leasehold can only suspect it.
   package var mountWarning: String? {
     let mount = root.mount

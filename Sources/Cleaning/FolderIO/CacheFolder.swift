@@ -1,3 +1,4 @@
+import CFolders
 import FolderCore
 import Glibc
 import SystemCalls
@@ -13,7 +14,7 @@ package final class CacheFolder {
     case absent(isBlocked: Bool)
   }
 
-  package let rules: FolderRules
+  package private(set) var rules: FolderRules
   package private(set) var root: FolderRoot
   package private(set) var trash: Trash?
   package private(set) var tracker: UseTracker?
@@ -26,6 +27,10 @@ package final class CacheFolder {
   package var hasPin: (FolderEntry) -> Bool = { _ in false }
   /// Says why another directory that has taken the root's path must not be cleaned; nil if it may.
   package var objection: (FolderRoot) -> FolderError? = { _ in nil }
+  /// False for `clean`, which goes by the present content.
+  var isJudgedOnce = false
+  private var judgementFile: JudgementFile?
+  private var isJudgementStored = true
   /// False for `clean`, which deletes in place.
   private var wantsTrashFolder = false
   private var scan: (links: LinkTable, kept: KeptPaths)?
@@ -36,9 +41,15 @@ package final class CacheFolder {
   package private(set) var finder: EntryFinder
 
   /// Changes nothing in the folder.
-  package init(_ settings: FolderSettings) throws(FolderError) {
-    (rules, root) = (FolderRules(settings), try Self.open(settings))
+  package init(_ settings: FolderSettings, judgementFile: JudgementFile? = nil) throws(FolderError) {
+    let opened = try Self.open(settings, judgementFile)
+    var settings = settings
+    settings.judgement = opened.judgement
+    settings.mayHaveLostAndFound = !settings.takesEveryName || leasehold_is_mount(opened.root.descriptor, ".") != 0
+    rules = FolderRules(settings)
+    root = opened.root
     finder = EntryFinder(root, rules)
+    self.judgementFile = judgementFile
   }
 
   /// For one thread of a pass. It deletes without a trash folder.
@@ -51,9 +62,21 @@ package final class CacheFolder {
     isReported = false
   }
 
-  private static func open(_ settings: FolderSettings) throws(FolderError) -> FolderRoot {
-    if let reason = RootGuard.refusal(of: settings) { throw FolderError(path: settings.root, reason: reason) }
-    return try FolderRoot(path: settings.root)
+  func adopt(_ judgement: FolderJudgement?, isStored: Bool) {
+    var settings = rules.settings
+    settings.judgement = judgement
+    rules = FolderRules(settings)
+    finder = EntryFinder(root, rules)
+    tracker?.rules = rules
+    isJudgementStored = isStored
+  }
+
+  /// Writes a judgement that is new. Returns why that has failed, or nil.
+  package func storeJudgement() -> String? {
+    guard !isJudgementStored, let judgement = rules.settings.judgement else { return nil }
+    let failure = judgementFile?.store(judgement)
+    isJudgementStored = failure == nil
+    return failure
   }
 
   /// Nothing is deleted before this call. It makes the trash, which also marks the folder as kept.
@@ -91,10 +114,14 @@ package final class CacheFolder {
   /// Opens the root or the trash again if another directory has taken its path.
   package func reopenIfReplaced() throws(FolderError) {
     if !root.isCurrent {
-      let replacement = try Self.open(rules.settings)
-      if let error = objection(replacement) { throw error }
-      root = replacement
-      (tracker, links, finder) = (nil, LinkTable(), EntryFinder(root, rules))
+      let replacement = try Self.open(rules.settings, judgementFile)
+      if let error = objection(replacement.root) { throw error }
+      let former = rules.settings.judgement
+      root = replacement.root
+      tracker = nil
+      links = LinkTable()
+      adopt(replacement.judgement, isStored: true)
+      if isJudgedOnce, rules.settings.needsJudgement, replacement.judgement == nil { judgeReplacement(after: former) }
     }
     if let trash, trash.root !== root || !trash.isCurrent { self.trash = try Trash(in: root) }
   }
@@ -148,7 +175,7 @@ package final class CacheFolder {
   package func facts(about entry: FolderEntry, _ request: DeletionRequest, checksProcesses: Bool) -> EntryFacts {
     var facts = EntryFacts(entry, request, now: wallMilliseconds())
     guard entry.protection == nil else { return facts }
-    if entry.membership != nil, request.cause != nil, hasPin(entry) { facts.request.isPinned = true }
+    if request.cause != nil, mayHavePinElsewhere(entry), hasPin(entry) { facts.request.isPinned = true }
     if !failures.isEmpty { facts.entry.obstacle = entry.obstacle ?? failures[pathHash(entry.path)] }
     (facts.ignoresTimes, facts.recordsReads) = (rules.settings.ignoresTimes, root.mount.recording != .never)
     facts.isLinkedOutside = entry.hasLinks && links.isLinkedOutside(entry)
@@ -164,13 +191,18 @@ package final class CacheFolder {
     return facts
   }
 
+  /// Whether a pin on another path than its key may cover the entry: on a part of it, or on the small folder that it was in.
+  private func mayHavePinElsewhere(_ entry: FolderEntry) -> Bool {
+    entry.membership != nil || rules.smallFolder(around: entry.path) != nil
+  }
+
   package var hasFailedDeletions: Bool { !failures.isEmpty }
 
   /// Whether a size limit need not try this entry, however long it has been unused.
   package func isStuck(_ entry: FolderEntry) -> Bool {
     var facts = EntryFacts(entry, DeletionRequest(.space, lastUseMilliseconds: .max), now: 0)
     facts.isLinkedOutside = links.isLinkedOutside(entry)
-    facts.request.isPinned = entry.membership != nil && hasPin(entry)
+    facts.request.isPinned = mayHavePinElsewhere(entry) && hasPin(entry)
     return facts.verdict != .delete(.space)
   }
 
@@ -186,7 +218,7 @@ package final class CacheFolder {
 
   /// A file that was opened after the table was read has a new time or a report. A new working directory has neither.
   private func isHeld(_ entry: FolderEntry) -> Bool {
-    let isWorkplace = entry.membership.map { $0.tool == nil || $0.isBuildFolder } == true
+    let isWorkplace = entry.membership.map { $0.tool == nil && !$0.isSmallFolder || $0.isBuildFolder } == true
     openFiles.refresh(isUrgent: isWorkplace && trash != nil)
     if openFiles.hasProgram(needing: entry, in: root) { return true }
     let files = openFiles
@@ -297,6 +329,7 @@ package final class CacheFolder {
         return .stays(facts)
       }
     }
+    closeJudgement()
     var isInTrash = false
     let parts = zip(Self.trashNames(of: entry, name), entry.membership == nil ? [entry.path] : entry.parts.map(\.path))
     if rules.settings.graceMilliseconds > 0 {

@@ -82,12 +82,14 @@ final class FolderListing {
 
   /// Calls `body` for each name of the first batch, without using it up. Call it before `next`.
   func peek(_ body: (_ name: UnsafePointer<CChar>, _ isFolder: Bool) -> Void) {
-    for name in names {
-      let type = Int(name[Self.typeOffset - Self.nameOffset])
-      // Some file systems do not put the type into their listings.
-      let isFolder = type == DT_UNKNOWN ? (try? stat(name, in: descriptor))?.isFolder == true : type == DT_DIR
-      body(name, isFolder)
-    }
+    for name in names { body(name, isFolder(name)) }
+  }
+
+  /// `name` must be from the present batch.
+  func isFolder(_ name: UnsafePointer<CChar>) -> Bool {
+    let type = Int(name[Self.typeOffset - Self.nameOffset])
+    // Some file systems do not put the type into their listings.
+    return type == DT_UNKNOWN ? (try? stat(name, in: descriptor))?.isFolder == true : type == DT_DIR
   }
 
   /// The name is valid until the next call.
@@ -139,7 +141,10 @@ final class FolderListing {
       if index == buffers.count { buffers.append(.allocate(byteCount: Self.bufferBytes, alignment: 8)) }
       let bytes = leasehold_list(descriptor, buffers[index], Self.bufferBytes)
       guard bytes >= 0 else { throw SystemError() }
-      if bytes == 0 { return isAtEnd = true }
+      if bytes == 0 {
+        isAtEnd = true
+        return
+      }
       var offset = 0
       while offset < bytes {
         let name = (buffers[index] + offset + Self.nameOffset).assumingMemoryBound(to: CChar.self)

@@ -3,15 +3,9 @@ import FolderCore
 import Glibc
 import SystemCalls
 
-/// Answers the questions of the rules about one folder. It opens no file but a cache tag and a possible index.
+/// Answers the questions of the rules about one folder. It opens no file but a cache tag, the mark of a checkout, and a
+/// possible database or index.
 struct FolderProbe: FolderContent {
-  /// Passes a sample down a walk, so that a small tree is listed once, and not once for each folder above it.
-  final class Memory {
-    var sample: FolderSample?
-
-    init(_ sample: FolderSample?) { self.sample = sample }
-  }
-
   /// A sample lists at most this many folders.
   private static let maxListings = 128
   /// It takes at most this many subfolders of each, and goes at most this deep.
@@ -24,10 +18,16 @@ struct FolderProbe: FolderContent {
   /// It spares most system calls. No name of it must have been taken yet.
   var listing: FolderListing?
   var readsFiles = true
-  /// It has this folder's part of an earlier sample, if that is complete. It gets the new sample.
-  var memory: Memory?
+  /// Set for a folder above the root: the subfolder that leads to the root. The sample then has only the other
+  /// subfolders that may be an index.
+  var wayToRoot: [UInt8]?
 
   func has(_ sign: String) -> Bool { listing?.mayHave(sign) != false && root.has(sign, in: path) }
+
+  func hasFile(_ name: String, beginningWith text: String) -> Bool {
+    guard listing?.mayHave(name) != false else { return false }
+    return root.file(at: path.appending(name: name.utf8), beginsWith: text)
+  }
 
   var isCacheHome: Bool {
     guard path.isEmpty || path.lastName.elementsEqual(".cache".utf8) else { return false }
@@ -35,21 +35,22 @@ struct FolderProbe: FolderContent {
   }
 
   /// A folder that cannot be read has an empty sample, and the walk reports it.
-  func sample(withSubfolders: Bool) -> FolderSample {
+  func sample(_ extent: FolderSample.Extent) -> FolderSample {
     let name = path.isEmpty ? FolderPath(resolvedPath(root.path).utf8).lastName : path.lastName
     var sample = FolderSample(name: name)
     guard let listing = listing ?? (try? FolderListing(root.open(path, flags: O_DIRECTORY), order: .inodes)) else {
       return sample
     }
-    let probe = FolderProbe(root: root, path: path, rules: rules, listing: listing)
-    if withSubfolders, let earlier = memory?.sample {
-      sample = earlier
-    } else {
-      probe.fill(&sample, listings: withSubfolders ? Self.maxListings : 1, depth: 0)
-    }
-    memory?.sample = sample
+    var probe = self
+    probe.listing = listing
+    probe.fill(&sample, listings: extent == .tree ? Self.maxListings : 1, depth: 0)
+    guard extent != .names else { return sample }
     sample.isTagged = probe.has(FolderRules.cacheTag)
-    if readsFiles { sample.index = IndexProbe(root: root, folder: path).index(among: sample.indexCandidates) }
+    guard readsFiles else { return sample }
+    let files = IndexProbe(root: root, folder: path)
+    sample.findDatabases { files.isDatabase($0, in: listing.descriptor) }
+    let isComplete = extent == .tree || sample.subfolderCount == 0
+    if isComplete, wayToRoot == nil { sample.index = files.index(among: sample.indexCandidates) }
     return sample
   }
 
@@ -58,14 +59,11 @@ struct FolderProbe: FolderContent {
     guard let listing else { return }
     let room = depth < Self.maxDepth ? min(Self.maxSubfolders, listings - 1) : 0
     var chosen: [Subfolder] = []
-    var visibleCount = 0
     listing.peek { name, isFolder in
       guard !name.nameBytes.starts(with: FolderRules.ownPrefix.utf8), strcmp(name, "lost+found") != 0 else { return }
       guard isFolder else { return sample.addFile(named: name.nameBytes, rules) }
       let kind = sample.addFolder(named: name.nameBytes)
-      guard name.nameBytes.first != UInt8(ascii: ".") else { return }
-      visibleCount += 1
-      guard room > 0 else { return }
+      guard room > 0, isWanted(name, kind) else { return }
       let candidate = Subfolder(name: name, kind)
       chosen.insert(candidate, at: chosen.firstIndex { candidate.order < $0.order } ?? chosen.count)
       if chosen.count > room { chosen.removeLast() }
@@ -76,9 +74,12 @@ struct FolderProbe: FolderContent {
         sample.subfolders.append(inner)
       }
     }
-    let hasAllSubfolders = sample.subfolders.count == visibleCount
-    let areAllComplete = sample.subfolders.allSatisfy { $0.isComplete || $0.identity != .unknown }
-    sample.isComplete = listing.isAtEnd && hasAllSubfolders && areAllComplete
+  }
+
+  private func isWanted(_ name: UnsafePointer<CChar>, _ kind: FolderKind) -> Bool {
+    guard let wayToRoot else { return kind.isTelling || name.nameBytes.first != UInt8(ascii: ".") }
+    let mayBeIndex = kind == .index || kind == .possibleIndex || strcmp(name, "db") == 0
+    return mayBeIndex && !name.nameBytes.elementsEqual(wayToRoot)
   }
 
   /// Nil for another mount, and for a folder that cannot be read.
@@ -87,10 +88,10 @@ struct FolderProbe: FolderContent {
   {
     guard leasehold_is_mount(parent.descriptor, name) == 0 else { return nil }
     let inner = path.appending(name: name.nameBytes)
+    var sample = FolderSample(name: name.nameBytes)
     let descriptor = try? root.open(inner, name, in: parent.descriptor, flags: O_DIRECTORY)
     guard let descriptor, let listing = try? FolderListing(descriptor, order: .sample) else { return nil }
     let probe = FolderProbe(root: root, path: inner, rules: rules, listing: listing)
-    var sample = FolderSample(name: name.nameBytes)
     if FolderRules.isCheckout(probe.has) {
       sample.identity = .checkout
     } else if let tool = ToolFolder(at: inner, in: rules.catalog, has: probe.has) {

@@ -20,10 +20,27 @@ extension FolderRoot {
         isBelow ? folder.lastName : Array(resolvedPath(shown(folder)).utf8).lastName, fits: sign.utf8.dropFirst())
     }
     if sign.utf8.contains(Self.star) { return !paths(matching: FolderPath(sign.utf8), in: folder).isEmpty }
-    let (path, signature) = (folder.appending(name: sign.utf8), FolderRules.cacheTagSignature.utf8)
-    guard let status = try? stat(path.cString, in: descriptor) else { return false }
-    return sign != FolderRules.cacheTag
-      || status.isFile && (try? head(of: path, maxBytes: signature.count))?.elementsEqual(signature) == true
+    let path = folder.appending(name: sign.utf8)
+    guard sign == FolderRules.cacheTag else { return (try? stat(path.cString, in: descriptor)) != nil }
+    return file(at: path, beginsWith: FolderRules.cacheTagSignature)
+  }
+
+  func file(at path: FolderPath, beginsWith text: String) -> Bool {
+    guard (try? stat(path.cString, in: descriptor))?.isFile == true else { return false }
+    return (try? head(of: path, maxBytes: text.utf8.count))?.elementsEqual(text.utf8) == true
+  }
+
+  /// Whether this folder or one above it, up to the root, has a valid tag.
+  package func isTagged(_ folder: FolderPath) -> Bool {
+    let enclosing = sequence(first: folder) { $0.isEmpty ? nil : $0.parentPath }
+    return enclosing.contains { has(FolderRules.cacheTag, in: $0) }
+  }
+
+  /// The folder of this profile that the root is, or lies in.
+  func toolOfRoot(named name: String) -> ToolFolder? {
+    let rules = FolderRules(FolderSettings(root: path), catalog: ProfileCatalog.all.only(name)) { _, _ in false }
+    let own = ToolFolder(at: [], in: rules.catalog) { has($0, in: []) }
+    return own ?? roleInsideTool(Array(resolvedPath(path).utf8).names, own: .open, rules)?.tool
   }
 
   /// The existing paths of this pattern, each of whose names may have one `*`.
@@ -62,11 +79,10 @@ extension FolderRoot {
   /// `listing` spares most system calls. Without `readsStamps`, a unit that must stay counts as an entry too.
   func role(
     of folder: FolderPath, in above: FolderRules.Role, _ rules: FolderRules, _ listing: FolderListing? = nil,
-    memory: FolderProbe.Memory? = nil, readsStamps: Bool = true
+    readsStamps: Bool = true
   ) -> FolderRules.Role {
     let readsFiles = readsStamps && !rules.settings.opensNoEntries
-    let probe = FolderProbe(
-      root: self, path: folder, rules: rules, listing: listing, readsFiles: readsFiles, memory: memory)
+    let probe = FolderProbe(root: self, path: folder, rules: rules, listing: listing, readsFiles: readsFiles)
     var role = rules.role(ofFolder: folder, in: above, probe)
     if folder.isEmpty, role.protection == nil { role = roleOfRoot(own: role, probe) }
     switch role {
@@ -74,7 +90,7 @@ extension FolderRoot {
     case .inTool(let tool): return tool.path == folder ? roleOfBuildFolder(tool) ?? role : role
     case .inEntry(let entry) where entry.key == folder || !entry.isBuildFolder:
       let isAtDepth = if case .depth = rules.settings.unit { true } else { false }
-      let isMarked = entry.tool == nil && !isAtDepth
+      let isMarked = entry.tool == nil && !isAtDepth && !entry.isSmallFolder
       let keeps = entry.unit.map { UnitProbe(root: self, folder: folder, unit: $0) }
       if let reason = keeps?.reasonToKeep ?? keeps?.missingSource { return .leftOut(.irreplaceable(reason)) }
       return (entry.isBuildFolder || isMarked ? protectionBySources(of: folder) : nil).map(FolderRules.Role.leftOut)
@@ -90,7 +106,9 @@ extension FolderRoot {
     if rules.knowsTools || rules.classifies, let role = roleInsideTool(names, own: own, rules) {
       return rules.knowsTools ? role : .open
     }
-    guard case .plain = own, let doubt = doubtFromAncestors(names, probe) else { return own }
+    guard case .plain = own, rules.settings.judgement == nil, let doubt = doubtFromAncestors(names, probe) else {
+      return own
+    }
     return .kept(KeptFolder(doubt, at: [], in: nil))
   }
 
@@ -123,8 +141,10 @@ extension FolderRoot {
       if below.contains("cache") || has(FolderRules.cacheTag, in: Self.pathUp(levels: levels - 1)) { return nil }
       if RootGuard.isSharedPlace("/" + FolderPath(names: names.dropLast(levels)).pathText) { return nil }
       let ancestor = Self.pathUp(levels: levels)
-      let above = FolderProbe(root: self, path: ancestor, rules: probe.rules, readsFiles: false)
-      var sample = above.sample(withSubfolders: false)
+      let above = FolderProbe(
+        root: self, path: ancestor, rules: probe.rules, readsFiles: probe.readsFiles,
+        wayToRoot: names[names.count - levels])
+      var sample = above.sample(.tree)
       if probe.readsFiles, let name = sample.loneDatabase {
         let isIndex = IndexProbe(root: self, folder: []).isNamed(in: ancestor.appending(name: name))
         sample.index = isIndex ? name : nil

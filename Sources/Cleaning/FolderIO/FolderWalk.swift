@@ -10,8 +10,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   /// Where a walk begins.
   enum Start: Sendable {
-    /// `above` is the role of the folder that holds the path. `sample` is the folder's, if an earlier one has all of it.
-    case path(FolderPath, above: FolderRules.Role, sample: FolderSample? = nil)
+    /// `above` is the role of the folder that holds the path.
+    case path(FolderPath, above: FolderRules.Role)
     /// Some of the names in a large folder, which another walk has listed.
     case names(FolderListing.Batch, in: FolderPath, role: FolderRules.Role)
   }
@@ -23,8 +23,6 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let role: FolderRules.Role
     /// The number of names in the path.
     let depth: Int
-    /// The samples of the subfolders that the classification has seen whole.
-    var samples: [FolderSample] = []
     var watched: Int32?
     /// See `FolderEntry.obstacle`.
     var obstacle: String?
@@ -73,7 +71,6 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   private var start: Start?
   /// The role of the folder above the first path.
   private let first: FolderRules.Role
-  private var firstSample: FolderSample?
   private var levels: [Level] = []
   /// The directory entry that the walk is in.
   private var directory: FolderEntry?
@@ -93,10 +90,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     self.rules = rules
     self.start = start
     switch start {
-    case .path(_, let role, let sample):
-      first = role
-      firstSample = sample
-    case .names(_, _, let role): first = role
+    case .path(_, let role), .names(_, _, let role): first = role
     }
   }
 
@@ -132,7 +126,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   private func begin(_ start: Start) -> FolderEntry? {
     switch start {
-    case .path(let path, _, _):
+    case .path(let path, _):
       do {
         let place = try root.place(path)
         defer { extendLifetime(place) }
@@ -222,9 +216,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     var entry = folder
     let path = folder.path
     let depth = levels.last.map { $0.depth + 1 } ?? path.names.count
-    let sample = levels.isEmpty ? firstSample.take() : levels.last?.samples.first { $0.name[...] == path.lastName }
     if let queue, !levels.isEmpty, mayShare(in: above, depth: depth), queue.hasRoom {
-      queue.add(.path(path, above: above, sample: sample))
+      queue.add(.path(path, above: above))
       return nil
     }
     // A folder that is left out by its name is not even watched.
@@ -235,14 +228,12 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let watched = tracker?.watch(path)
     let listing = try FolderListing(
       root.open(path, name, in: parent, flags: O_DIRECTORY), order: sortedAfter == nil ? .inodes : .names)
-    let memory = FolderProbe.Memory(sample)
-    let role = root.role(of: path, in: above, rules, listing, memory: memory)
+    let role = root.role(of: path, in: above, rules, listing)
     if let watched { tracker?.assign(role, to: watched) }
     entry.protection = role.protection
     guard entry.protection == nil else { return leftOut(entry) }
     let level = Level(listing: listing, path: path, role: role, depth: depth)
     level.watched = watched
-    level.samples = memory.sample?.subfolders.filter(\.isComplete) ?? []
     level.obstacle = role.membership == nil ? obstacle(in: listing.descriptor) : nil
     levels.append(level)
     guard let membership = role.membership else {
@@ -257,6 +248,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     noteExclusion(of: entry)
     // The deletion of the units in a build folder changes the times of its folders.
     if membership.isBuildFolder, membership.isScattered { entry.times = .none }
+    // A small folder may be the rest of a larger one, so only its files tell its use.
+    if membership.isSmallFolder { entry.times = .none }
     if directory == nil { directory = entry } else { directory?.add(entry) }
     return nil
   }
@@ -300,7 +293,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     entry.membership = membership
     entry.tool = membership.tool
     // Without a unit of the user's, a directory that no profile knows is a tagged cache.
-    entry.placeLength = rules.hasDirectories ? 0 : Int32(entry.path.count)
+    if !membership.isSmallFolder { entry.placeLength = rules.hasDirectories ? 0 : Int32(entry.path.count) }
     if membership.isBuildFolder {
       entry.isDirectory = true
       entry.parts = [(0, membership.key)]
@@ -312,6 +305,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   private func noteDebris(_ path: FolderPath, isFolder: Bool) {
     guard !path.isEmpty, rules.dropsDebris(at: path, isFolder: isFolder) else { return }
+    // A program may need its empty folder, as a mailbox needs `new`.
+    guard !isFolder || root.isTagged(path.parentPath) else { return }
     guard var found = Debris(path, in: root), !root.mayBeSign(path), let place = try? root.place(path) else { return }
     found.obstacle = withExtendedLifetime(place) { obstacle(in: place.folder) }
     debris.append(found)

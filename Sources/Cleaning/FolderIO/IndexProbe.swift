@@ -14,11 +14,16 @@ struct IndexProbe {
   private static let minNameBytes = 6
   /// An index may have a digest as bytes, of which this many are enough.
   private static let digestBytes = 8
-  /// The magic bytes of SQLite, bbolt and LMDB, with their offsets.
+  /// The magic bytes of SQLite, bbolt, LMDB, DuckDB, GDBM and Berkeley DB's trees and hashes, with their offsets.
   private static let magics: [(offset: Int, bytes: [UInt8])] = [
     (0, Array("SQLite format 3".utf8)), (16, [0xed, 0xda, 0x0c, 0xed]), (16, [0xde, 0xc0, 0xef, 0xbe]),
+    (8, Array("DUCK".utf8)), (0, [0xcf, 0x9a, 0x57, 0x13]), (12, [0x62, 0x31, 0x05, 0]), (12, [0x61, 0x15, 0x06, 0]),
   ]
-  /// A real database with such a name is about its folder, even if it knows the files only by numbers.
+  private static let magicBytes = 32
+  /// All these databases consist of pages.
+  private static let pageBytes = 512
+  /// A real database with such a name is about its folder, even if it knows the files only by numbers. So is one
+  /// without an extension. `visits.sqlite` has to name the files.
   private static let namesOfIndexes = ["index", "meta", "catalog", "db", "data", "store", "cache", "state"]
 
   let root: FolderRoot
@@ -33,6 +38,21 @@ struct IndexProbe {
     return nil
   }
 
+  /// Whether this file of the folder begins like a database. Another user's file is opened only if it is hidden or lies
+  /// above the root, because the read would look like a use.
+  func isDatabase(_ name: [UInt8], in descriptor: Int32) -> Bool {
+    guard let status = try? stat(name.cString, in: descriptor), status.isFile else { return false }
+    let hasPages = status.st_size > 0 && status.st_size % Self.pageBytes == 0
+    let leavesNoTrace = geteuid() == 0 || geteuid() == status.st_uid
+    let isNeverAnEntry = name.first == UInt8(ascii: ".") || folder.starts(with: "..".utf8)
+    guard hasPages, leavesNoTrace || isNeverAnEntry else { return false }
+    return (try? root.head(of: folder.appending(name: name), maxBytes: Self.magicBytes)).map(Self.hasMagic) ?? false
+  }
+
+  private static func hasMagic(_ content: [UInt8]) -> Bool {
+    magics.contains { content.dropFirst($0.offset).starts(with: $0.bytes) }
+  }
+
   /// Whether a database above the root names files of the folder.
   func isNamed(in database: FolderPath) -> Bool {
     guard let content = try? content(of: database) else { return false }
@@ -45,12 +65,12 @@ struct IndexProbe {
     do { content = try self.content(of: path) } catch { return candidate.isOwnDatabase && !error.isAbsence }
     guard candidate.isOwnDatabase else {
       let skipped = candidate.subfolder.isEmpty ? nil : path.parentPath
-      return Self.has(content, anyOf: names(skipping: skipped, where: FolderSample.isDigest))
+      return Self.has(content, anyOf: names(skipping: skipped, where: { FolderSample.isDigest($0[...]) }))
     }
-    let isRealDatabase = Self.magics.contains { content.dropFirst($0.offset).starts(with: $0.bytes) }
     let isCalledIndex = Self.namesOfIndexes.contains(where: candidate.name.pathText.lowercased().hasPrefix)
     let isPartlyRead = content.count == Self.maxReadBytes
-    if isRealDatabase, isCalledIndex || isPartlyRead { return true }
+    let hasNoExtension = !candidate.name.dropFirst().contains(UInt8(ascii: "."))
+    if Self.hasMagic(content), isCalledIndex || hasNoExtension || isPartlyRead { return true }
     return Self.has(content, anyOf: names(skipping: nil) { !candidate.name.starts(with: $0) })
   }
 
@@ -82,7 +102,7 @@ struct IndexProbe {
         guard names.count < limit else { return }
         let stem = Array(name.nameBytes.prefix { $0 != UInt8(ascii: ".") })
         let sought = stem.count >= Self.minNameBytes ? stem : Array(name.nameBytes)
-        let isTelling = sought.count >= Self.minNameBytes && (!isFolder || FolderSample.isDigest(stem))
+        let isTelling = sought.count >= Self.minNameBytes && (!isFolder || FolderSample.isDigest(stem[...]))
         if isTelling, isWanted(stem) { names.append(sought) }
       }
     }

@@ -11,16 +11,21 @@ package enum RootGuard {
   /// Whether a janitor has worked in this folder.
   package static func hasBeenKept(_ root: String) -> Bool { access("\(root)/\(FolderRules.trashName)", F_OK) == 0 }
 
-  /// Says why this root must not be kept; nil if it may, or does not exist.
-  package static func refusal(of settings: FolderSettings) -> String? {
+  /// Says why this root must not be kept; nil if it may, or does not exist. `isJudged`: its content was accepted at
+  /// an earlier start, so a name that has arrived in it since is not a reason.
+  package static func refusal(of settings: FolderSettings, isJudged: Bool = false) -> String? {
     guard let root = realPath(settings.root) else { return nil }
-    if let reason = foreignIndex(in: root) { return reason }
+    let ignoresContent = isJudged || settings.takesEveryName && hasBeenKept(root)
+    if !ignoresContent, let reason = foreignIndex(in: root) { return reason }
     guard settings.adopts else { return nil }
+    if settings.takesEveryName, isCacheHome(root) {
+      return "many programs have their files here, so it is not a folder of uploads: name the cache's own folder"
+    }
     let hasTag = (try? FolderRoot(path: root))?.has(FolderRules.cacheTag, in: []) == true
     var kind = places.kind(
       of: root, isTagged: hasTag || [.projects, .marker(FolderRules.cacheTag)].contains(settings.unit))
     if kind == nil, settings.unit == .projects { return nil }
-    if FolderRules.isCheckout({ access("\(root)/\($0)", F_OK) == 0 }) { kind = kind ?? "a source checkout" }
+    if !ignoresContent, isCheckout(root) { kind = kind ?? "a source checkout" }
     if root.split(separator: "/").contains(where: { FolderRules.checkoutMarks.contains(String($0)) }) {
       kind = "a repository"
     }
@@ -34,6 +39,17 @@ package enum RootGuard {
     return
       "this is in a source checkout whose list of files cannot be read. If it holds no sources, mark it as a cache: "
       + "echo '\(FolderRules.cacheTagSignature)' >\(root)/\(FolderRules.cacheTag)"
+  }
+
+  private static func isCheckout(_ root: String) -> Bool {
+    FolderRules.isCheckout { access("\(root)/\($0)", F_OK) == 0 }
+  }
+
+  /// What frees a folder that was cleaned until a client uploaded the mark of a checkout; nil for any other folder.
+  package static func remedy(forKept settings: FolderSettings) -> String? {
+    let marks = FolderRules.checkoutMarks.map { "\(settings.root)/\($0)" }
+    guard hasBeenKept(settings.root), let mark = marks.first(where: { access($0, F_OK) == 0 }) else { return nil }
+    return "if a client of the cache has uploaded \(mark), remove it"
   }
 
   package static func refusal(of root: String, dataDirectory: String) -> String? {

@@ -17,6 +17,8 @@ package final class UseTracker {
     package static let removed = Change(rawValue: 4)
     /// The entry is more than a plain file.
     package static let compound = Change(rawValue: 8)
+    /// Its files belong to other entries now.
+    package static let regrouped = Change(rawValue: 16)
 
     package var isUse: Bool { !isDisjoint(with: [.used, .written]) }
   }
@@ -44,6 +46,8 @@ package final class UseTracker {
   package var hasOverflowed = false
   /// Entries have come or gone without an event of their own.
   package var hasLostFolders = false
+  /// Something has arrived among the entries that is kept, and that `doctor` should name.
+  package var hasKeptArrivals = false
   /// The folders for which the kernel had no watch left since `beginWalk`.
   package private(set) var unwatchedCount = 0
   package private(set) var extent = SweepFilter.Extent()
@@ -53,7 +57,7 @@ package final class UseTracker {
   private(set) var completeSince: Int64?
 
   private let root: FolderRoot
-  private let rules: FolderRules
+  var rules: FolderRules
   private let events: KernelEvents
   /// By the entries' paths.
   private var changes: [Bytes: Change] = [:]
@@ -210,9 +214,12 @@ package final class UseTracker {
       doubted.formUnion(sequence(first: folder.path, next: \.parentPath).prefix(FolderRoot.signDepth))
     }
     guard folder.role.protection == nil else { return }
+    let mayBeSmall = folder.fileCount <= PlainFolder.smallFolderFiles.upperBound + 1
+    if arrives || leaves, !isOwn, mayBeSmall, let small = rules.smallFolder(around: path) { doubted.insert(small) }
     if isFolder, arrives { arrived.insert(path) }
     if isFolder, leaves { leave(path, isMoved: event.has(IN_MOVED_FROM), isOwn: isOwn) }
     let role = isFolder ? folder.role : rules.role(ofFile: path, in: folder.role)
+    if arrives, case .doubted? = role.protection, folder.role.isOpenOrPlain { hasKeptArrivals = true }
     guard role.protection == nil, !isFolder || role.membership != nil else { return }
     if event.has(IN_OPEN), role.membership?.isReadIdly(path) == true { return }
     let entry = role.membership?.key ?? path
@@ -264,6 +271,12 @@ package final class UseTracker {
       // Only a few strays have become entries, or ceased to be. The other files must not count as written.
       assign(role, to: number)
       hasLostFolders = true
+    case (.plain, .inEntry(let entry)) where entry.isSmallFolder:
+      for name in root.names(in: path) { changes[Bytes(path.appending(name: name))] = .regrouped }
+      explore(path)
+    case (.inEntry(let entry), .plain) where entry.isSmallFolder:
+      changes[Bytes(path)] = .regrouped
+      explore(path)
     default:
       if former.tool == nil { hasLostFolders = true }
       explore(path)
@@ -275,8 +288,13 @@ package final class UseTracker {
     guard let above = path.isEmpty ? .open : numbers[path.parentPath].flatMap({ folders[$0]?.role }) else { return }
     let walk = FolderWalk(root, rules, from: path, above: above)
     walk.tracker = self
-    for entry in walk where entry.protection == nil {
+    for entry in walk {
+      if let protection = entry.protection {
+        hasKeptArrivals = hasKeptArrivals || above.isOpenOrPlain && KeepReason.protected(protection).isAboutFolder
+        continue
+      }
       filter.written(Bytes(entry.path))
+      changes[Bytes(entry.path)]?.remove(.regrouped)
       changes[Bytes(entry.path), default: []].formUnion([.written, entry.membership == nil ? [] : .compound])
     }
   }

@@ -33,6 +33,9 @@ struct EntryNames {
     folder = FolderSettings(root: root)
     try folder?.take(["unit", "layout", "tools"].compactMap { name in facts[name].map { (name, $0.plainText) } })
     folder?.hasExplicitUnit = facts["unit-given"] != nil
+    folder?.takesEveryName = facts["unit-given"]?.plainText == FolderSettings.uploadsUnit
+    folder?.groupsSmallFolders = facts["small-folders"] != nil
+    if facts["judged"] != nil { folder?.judgement = FolderJudgement(.plain) }
   }
 
   var hasFolder: Bool { folder != nil }

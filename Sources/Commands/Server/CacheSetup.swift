@@ -43,6 +43,9 @@ struct CacheSetup {
         policy = try policy.overlaid(by: ["subscribers": (policy.subscribers + [janitor]).joined(separator: "+")])
       }
     } catch { throw SidecarPlan.Fault(error) }
+    // Reports and references name single files.
+    let hasKeysFromKernel = folder?.kernel != .off && !policy.refs.readsFiles
+    folder?.groupsSmallFolders = hasKeysFromKernel
     // A rule for tmp/ says that this folder has entries.
     let prefixes = policy.rules.map(\.prefix)
     folder?.included += ProgramFiles.all.folders.filter { name in prefixes.contains { $0.hasPrefix(Bytes(name)) } }.map
@@ -77,6 +80,9 @@ struct CacheSetup {
     guard let first = settings.first(where: { FolderSettings.names.contains($0.key) }) else { return base }
     var folder = base ?? FolderSettings(root: "")
     try folder.take(settings)
+    // Scripts take only the line with `root` out of the shipped settings.
+    let isLeftOver = folder.takesEveryName && settings.count { FolderSettings.names.contains($0.key) } == 1
+    if folder.root.isEmpty, isLeftOver { return nil }
     guard !folder.root.isEmpty else { throw .init(first.key, "needs the cache's folder: give root") }
     folder.root = FileAccess.absolute(folder.root)
     folder.anchorExcludedPaths()

@@ -114,18 +114,29 @@ final class HostedFolders: Sendable {
   /// A file tells with which profiles a folder was first kept. It is missing for release 0.3, and empty for 0.4.
   private func noteProfiles(of cache: String, in settings: inout FolderSettings) {
     let file = "\(dataDirectory)/profiles-\(cache)"
-    let present = "0.5"
+    let present = "0.6"
     if let stored = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes) {
       settings.predatesProfiles = false
-      settings.predatesRecentUnits = stored != present
+      settings.predatesRecentUnits = stored.isEmpty
+      settings.predatesJudgements = stored != present
       return
     }
     settings.predatesProfiles = RootGuard.hasBeenKept(settings.root)
+    settings.predatesJudgements = settings.predatesProfiles
     if !settings.predatesProfiles, let reason = WholeFile.replace(file, with: Array(present.utf8)) {
       logger.warning(
         "cannot write to the data directory: at the next start, this cache may need the setting tools=on",
         metadata: ["reason": "\(reason)"])
     }
+  }
+
+  /// A remedy in the words of a config file.
+  private static func step(of remedy: Remedy, in cache: String) -> String {
+    guard remedy.folder.isEmpty, let unit = remedy.unit else {
+      return "move \(remedy.folder.pathText) out of the root, and make it the root of a cache of its own"
+    }
+    let tools = remedy.word == .unitFileWithoutTools ? " and `tools: off`" : ""
+    return "set `unit: \(unit)`\(tools) for the cache \(cache), and reload"
   }
 
   private func start(_ cache: String, _ store: HostedStore) -> Running {
@@ -135,7 +146,11 @@ final class HostedFolders: Sendable {
     if case .folder(let settings) = store {
       program.folder = settings
       program.fruitlessBytes = watch?.fruitlessBytes ?? 0
+      program.judgementFile = JudgementFile(cache: cache, dataDirectory: dataDirectory)
+      program.remedyStep = { Self.step(of: $0, in: cache) }
+      if let watch { program.remedyStep = watch.console.remedyStep }
       noteProfiles(of: cache, in: &program.folder)
+      if program.folder.predatesJudgements { program.folder.groupsSmallFolders = false }
     }
     program.name = sidecar.target.caches[cache].map(sidecar.janitorName)
     program.expireMilliseconds = sidecar.janitorPatienceMilliseconds

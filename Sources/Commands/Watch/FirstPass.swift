@@ -1,6 +1,7 @@
 import FolderCleaner
 import FolderCommands
 import FolderCore
+import FolderIO
 import HostSupport
 import Janitors
 import Primitives
@@ -9,6 +10,16 @@ import TextFormats
 
 /// Deletes what is due in new folders as `leasehold clean` does, before any data is written. Only what stays gets a lease.
 enum FirstPass {
+  /// What the pass has done in one folder.
+  struct Result {
+    /// For `why`.
+    let sentence: String
+    /// See `JanitorProgram.fruitlessBytes`.
+    let fruitlessBytes: Int64
+    /// It was made before the deletions, after which a few strays might look like a project.
+    let judgement: FolderJudgement?
+  }
+
   /// Whether nothing needs these deletions as events, and the files' times can decide alone.
   static func applies(to folder: WatchedFolder) -> Bool {
     let policy = folder.setup.policy
@@ -28,18 +39,20 @@ enum FirstPass {
       minFree: policy.freeSpace)
   }
 
-  /// All folders have the same policy. Returns a sentence for `why` about each in which something was deleted, by root.
-  static func run(_ folders: [WatchedFolder], asks: Bool, patterns: PatternCheck) throws -> [String: (
-    sentence: String, fruitlessBytes: Int64
-  )] {
+  /// All folders have the same policy. Returns a result for each in which something was deleted, by root.
+  static func run(_ folders: [WatchedFolder], asks: Bool, patterns: PatternCheck) throws -> [String: Result] {
     guard let policy = folders.first?.setup.policy else { return [:] }
     // Where uses may come from other machines, the watch says so and lets nothing expire.
     let cleaners = try folders.compactMap(\.setup.folder).map { try FolderCleaner($0, progress: cleaningProgress) }
       .filter { $0.folder.root.mount.isLocal || $0.folder.rules.settings.kernel == .on }
     let cleaning = CleaningRun(cleaners, limits(of: policy))
     var affected: [FolderCleaner] { cleaners.filter { $0.report.deleted.entries > 0 } }
+    let steps = Dictionary(uniqueKeysWithValues: folders.map { ($0.root, $0.remedyStep) })
+    let step: @Sendable (Remedy, String) -> String = { remedy, root in steps[root]?(remedy) ?? "" }
     func show(isDone: Bool) {
-      for preview in affected.map({ FolderPreview($0, policy, isDone: isDone) }) {
+      for cleaner in affected {
+        let root = cleaner.folder.root.path
+        let preview = FolderPreview(cleaner, policy, isDone: isDone) { step($0, root) }
         for line in [preview.summary] + preview.lines { Console.say(line) }
       }
       if !affected.isEmpty { for shortfall in cleaning.shortfalls { Console.say(shortfall.sentence) } }
@@ -53,13 +66,23 @@ enum FirstPass {
       guard WatchConsole.ask(WatchConsole.question) else { throw WatchConsole.refusal }
       cleaning.approve()
     }
+    var judgements: [String: FolderJudgement] = [:]
+    for folder in cleaners.map(\.folder) where folder.rules.settings.needsJudgement {
+      judgements[folder.root.path] = folder.root.judge(by: folder.rules.settings)
+    }
     CleaningSignals.handle()
     ProgressLine.show { cleaning.delete() }
-    if asks { ReportPrinter(.headline, write: Console.say).show(affected, isDone: true) } else { show(isDone: true) }
-    var results: [String: (sentence: String, fruitlessBytes: Int64)] = [:]
+    if asks {
+      ReportPrinter(.headline, step: step, write: Console.say).show(affected, isDone: true)
+    } else {
+      show(isDone: true)
+    }
+    var results: [String: Result] = [:]
     for cleaner in affected {
-      let fruitlessBytes = cleaning.hasFreedLittle ? cleaner.report.deleted.bytes : 0
-      results[cleaner.folder.root.path] = (sentence(cleaner.report, policy), fruitlessBytes)
+      let root = cleaner.folder.root.path
+      results[root] = Result(
+        sentence: sentence(cleaner.report, policy),
+        fruitlessBytes: cleaning.hasFreedLittle ? cleaner.report.deleted.bytes : 0, judgement: judgements[root])
     }
     return results
   }

@@ -146,7 +146,10 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     }
     try ProcessLimits.require(openFiles: Self.openFiles.base + all.count * Self.openFiles.perFolder, raises: true)
     try ProcessLimits.require(addressSpaceMiB: Self.addressSpaceMiB.base + all.count * Self.addressSpaceMiB.perFolder)
-    guard install else { return _ = try await watch(all) }
+    guard install else {
+      _ = try await watch(all)
+      return
+    }
     try await WatchUnit.install(all, arguments: unitArguments(all)) { try await watch(all) }
   }
 
@@ -209,6 +212,9 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let sessions = try all.map { folder in
       try folder.prepare(downtime: downtime)
       if let sentence = passes[folder.root]?.sentence { folder.watch.note(.firstPass, sentence) }
+      if let judgement = passes[folder.root]?.judgement, let failure = folder.watch.judgementFile.store(judgement) {
+        Console.complain("not recorded for the next start: \(failure)")
+      }
       let console = WatchConsole(folder, self, hadFirstPass: passes[folder.root] != nil, patterns: patterns) {
         [install] agrees in
         if !agrees || install && open.subtract(1, ordering: .relaxed).newValue == 0 { termination.request() }

@@ -36,7 +36,7 @@ struct WatchConsent: Sendable {
     let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
     let cleaning = CleaningRun([cleaner], FirstPass.limits(of: folder.setup.policy))
     ProgressLine.show { cleaning.preview() }
-    let preview = FolderPreview(cleaner, folder.setup.policy, isDone: false)
+    let preview = FolderPreview(cleaner, folder.setup.policy, isDone: false, step: folder.remedyStep)
     Console.say("\(folder.root) is on another file system than the one that you have agreed to.")
     for line in [preview.summary] + preview.lines + cleaning.shortfalls.map(\.sentence) { Console.say(line) }
     guard agreesAtOnce || WatchConsole.ask("Keep this folder clean from now on? [y/N]") else {

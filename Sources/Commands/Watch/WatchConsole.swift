@@ -27,6 +27,7 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   private static let isAsking = Atomic(false)
 
   var watch: LocalWatch { folder.watch }
+  var remedyStep: Remedy.Step { folder.remedyStep }
   private let folder: WatchedFolder
   private let options: WatchCommand
   private let hadFirstPass: Bool
@@ -138,7 +139,10 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
         state = .asking([])
       }
       guard case .asking(var typed) = state else { return }
-      guard let agrees = Self.answer(&typed, waitMilliseconds: 0) else { return state = .asking(typed) }
+      guard let agrees = Self.answer(&typed, waitMilliseconds: 0) else {
+        state = .asking(typed)
+        return
+      }
       state = agrees ? .agreed : .declined
       guard agrees else { return decided(false) }
       announce()

@@ -12,6 +12,8 @@ struct WatchFlags {
   /// The settings of the policy.
   private let given: [CachePolicy.Setting]
   private let text: String
+  /// The flags that give these settings, each with its value.
+  let groups: [[String]]
   let haveChanged: Bool
   /// The flags of the last start that this one lacks or gives another value, and the new ones.
   let dropped: [[String]]
@@ -27,6 +29,7 @@ struct WatchFlags {
       + "# \(fields(settings.filter { !CachePolicy.knownSettings.contains($0.key) }))\n"
     haveChanged = watch[.flags] != text
     let present = WatchSettings(settings).flagGroups
+    groups = present
     let former = watch[.agreed] == nil ? present : watch.storedSettings?.flagGroups ?? present
     dropped = former.filter { !present.contains($0) }
     added = present.filter { !former.contains($0) }

@@ -108,7 +108,7 @@ enum WatchUnit {
     let name = watch.cache
     let own = [
       "member", "api.sock", "events.sock", "etcd.sock", "length-limit-\(name)", "profiles-\(name)",
-      "chronicle-\(name).ring", "insight-\(name).state",
+      "chronicle-\(name).ring", "insight-\(name).state", JudgementFile.name(of: name),
     ]
     for path in own.map({ "\(watch.dataDirectory)/\($0)" }) + LocalWatch.File.allCases.reversed().map(watch.path) {
       for file in [path, path + ".new"] where realPath(file) != nil { try FileManager.default.removeItem(atPath: file) }

@@ -27,11 +27,7 @@ struct WatchedFolder {
 
   /// Changes nothing. `given` are the settings that the user has typed.
   init(_ root: String, _ watch: LocalWatch, _ setup: CacheSetup, given: [CachePolicy.Setting]) throws {
-    if let folder = setup.folder,
-      let reason = RootGuard.refusal(of: root, dataDirectory: watch.dataDirectory) ?? RootGuard.refusal(of: folder)
-    {
-      throw CommandFailure("\(root): \(reason)")
-    }
+    if let folder = setup.folder { try Self.check(folder, of: watch) }
     if setup.folder?.isDryRun == false, faccessat(AT_FDCWD, root, W_OK, AT_EACCESS) != 0, errno != ENOENT {
       throw CommandFailure("\(root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
     }
@@ -40,6 +36,34 @@ struct WatchedFolder {
     consent = WatchConsent(watch: watch, dataFlag: isInUsualPlace ? "" : " --data-dir \(watch.dataDirectory.shellWord)")
     hasData = DataDirectory.isEstablished(at: watch.dataDirectory)
     isNew = !hasData && !RootGuard.hasBeenKept(root)
+  }
+
+  /// Refuses a folder that must not be cleaned.
+  private static func check(_ settings: FolderSettings, of watch: LocalWatch) throws {
+    if let reason = RootGuard.refusal(of: settings.root, dataDirectory: watch.dataDirectory) {
+      throw CommandFailure("\(settings.root): \(reason)")
+    }
+    var isJudged = false
+    // The watch itself reports a folder that is missing.
+    if let root = try? FolderRoot(path: settings.root) {
+      do { isJudged = try watch.judgementFile.judgement(of: root, settings) != nil } catch {
+        throw CommandFailure("\(error); \(error.remedy ?? "")")
+      }
+    }
+    guard let reason = RootGuard.refusal(of: settings, isJudged: isJudged) else { return }
+    let remedy = RootGuard.remedy(forKept: settings).map { "; \($0)" } ?? ""
+    throw CommandFailure("\(settings.root): \(reason)\(remedy)")
+  }
+
+  /// A remedy as the command of this watch.
+  var remedyStep: Remedy.Step {
+    let place = consent.dataFlag.isEmpty ? [] : [["--data-dir", watch.dataDirectory], ["--cache", watch.cache]]
+    let command = RemedyCommand("watch", root: root, flags: flags.groups + place)
+    let isInstalled = watch[.unit] != nil
+    return { remedy in
+      guard isInstalled, remedy.folder.isEmpty else { return command.text(of: remedy) }
+      return "add \(remedy.flags.joined(separator: " ")) to your `leasehold watch --install` command, and run it again"
+    }
   }
 
   var engine: EngineAddress? { if case .engine(let address, _) = setup.store { address } else { nil } }
@@ -102,4 +126,8 @@ struct WatchedFolder {
     ]
     return try Configuration(node, caches: [setup])
   }
+}
+
+extension LocalWatch {
+  var judgementFile: JudgementFile { JudgementFile(cache: cache, dataDirectory: dataDirectory) }
 }

@@ -36,6 +36,12 @@ package final class FolderLink: Sendable {
   /// What the live entries count towards the size limit.
   package var usedBytes: Int64 { max(0, liveBytes() &+ usage.withLock { $0.extraBytes }) }
 
+  /// The same with the kept files that count towards it too.
+  package var countedBytes: Int64 {
+    let marks = rules().policy.ownSize
+    return usedBytes &+ usage.withLock { $0.keptBytes(under: marks) }
+  }
+
   package func explain(_ key: Bytes, lastUseMilliseconds: Int64) async -> [String] {
     let (answers, answer) = AsyncStream<[String]>.makeStream()
     questions.withLock { $0.append(Question(key: key, lastUseMilliseconds: lastUseMilliseconds, answer: answer)) }

@@ -22,14 +22,21 @@ class Trees(Once):
     """Each `part_` method fills a new folder in the cache home. It returns True if that is plain only when the user names it."""
 
     def part_shards(self, folder):
+        self.kept += self.files(f"{folder}/{name[:2]}/{name}" for name in self.digests(12))
+        return True
+
+    def part_tagged_shards(self, folder):
         self.may_go += self.files(f"{folder}/{name[:2]}/{name}" for name in self.digests(12))
+        self.tag(folder)
+        self.kept.append(f"{folder}/CACHEDIR.TAG")
 
     def part_shards_with_links(self, folder):
         first, second, third, *_ = files = self.files(f"{folder}/{name[:2]}/{name}" for name in self.digests(8))
         os.link(self.root / first, self.space / self.unique("outside"))
         twin = f"{os.path.dirname(third)}/{self.digests(1)[0]}"
         os.link(self.root / second, self.root / twin)
-        self.kept.append(first)
+        self.tag(folder)
+        self.kept += [first, f"{folder}/CACHEDIR.TAG"]
         self.may_go += [*files[1:], twin]
 
     def part_tagged(self, folder):

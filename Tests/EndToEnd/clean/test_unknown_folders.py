@@ -1,4 +1,4 @@
-"""A deletion needs evidence: what no profile knows stays unless it shows itself as a cache, and the output names it."""
+"""A deletion needs evidence: what no profile knows stays unless it has a tag or the user names it, and the output names it."""
 
 import json
 import os
@@ -24,7 +24,9 @@ class CacheHome(Once):
         self.root = self.folder(self.home / ".cache")
         self.kept = self.write(["rclone/vfs/remote/backup.tar.gz", "rclone/vfsMeta/remote/backup.tar.gz"], 2 * MIB, age=OLD)
         self.kept += self.write(["vim/undo/%notes.txt", "passwords.ini", *names("history/", 20)], age=OLD)
+        self.kept += self.write(digests("lfs/objects/", 20), age=OLD)
         self.blobs = self.write(digests("pictures/", 20), age=OLD)
+        self.tag("pictures")
         self.environment_files = self.write(["poetry/envs/old/pyvenv.cfg", "poetry/envs/old/lib/a.py"], age=OLD)
         self.kept += self.write(["poetry/envs/envs.toml", "poetry/artifacts/a.whl"], age=OLD)
         self.tagged = self.write(["tagged/CACHEDIR.TAG", "tagged/index.db", "tagged/data"])
@@ -35,8 +37,8 @@ class CacheHome(Once):
     def test_clean_takes_what_has_evidence_and_names_the_rest_with_its_flag(self):
         preview = self.clean("--ttl", "30d", "--dry-run")
         self.assertRegex(preview, r"4.0 MiB +kept +rclone stays because it has a database, an index or settings \(vfsMeta/\)")
-        self.assertRegex(preview, "kept +history, poetry, passwords.ini, vim; --list")
-        self.assertIn("name it and give --unit file", preview)
+        self.assertRegex(preview, "kept +history, lfs, poetry, passwords.ini, vim; --list")
+        self.assertIn(f"leasehold clean {self.root}/rclone --unit file --ttl 30d\n", preview)
         self.clean("--ttl", "30d", "--yes")
         self.assertEqual(self.kept, self.present(self.kept + self.going))
         self.root /= "history"
@@ -50,7 +52,7 @@ class CacheHome(Once):
     def test_watch_does_the_same_and_doctor_says_that_its_limit_cannot_be_kept(self):
         self.watch("--cache", "c", "--data-dir", self.space / "s/leasehold/.cache", "--max-size", "1MB", ttl="30d")
         self.wait_gone(self.going)
-        self.wait_for_finding("folder", "note", f"{self.root}/rclone stays", "vim", "--unit file")
+        self.wait_for_finding("folder", "note", f"{self.root}/rclone stays", "vim", f"watch {self.root}/rclone --unit file")
         self.wait_for_finding("folder", "fault", "the size limit of 1MB cannot be kept")
         self.assertIn("nothing shows that it is a cache", self.command("why", self.root / "history/1", check=False))
         self.assertEqual(self.kept, self.present(self.kept))
@@ -94,13 +96,11 @@ class NamedFolders(Once):
         self.clean("--yes")
         self.assertEqual(files, self.present(files + blobs))
 
-    def test_watch_follows_a_folder_that_becomes_a_store_and_one_that_ceases_to_look_like_sources(self):
+    def test_a_script_in_an_empty_store_does_not_make_it_a_project(self):
         script = self.write(["cleanup.sh"])
         self.watch()
         self.wait_gone(self.write(names("blob", 30)))
-        store = self.write(["store/config", "store/index/1", *names("store/data/", 5)])
-        self.wait_gone(self.write(names("a/blob", 30) + names("b/blob", 30)))
-        self.stay(script + store, ttls=0.5)
+        self.stay(script, ttls=0.5)
 
     def test_a_unit_of_the_last_release_is_not_the_users_word(self):
         store = self.write(["config", "index/1", "data/1"], age=OLD)
@@ -146,7 +146,7 @@ class Scan(Once):
         """Returns the places of the rows that have a command."""
         cleaned = []
         for place, row in rows.items():
-            if row["command"].startswith("leasehold clean"):
+            if row["command"].startswith("leasehold clean") and not row["command"].endswith("--dry-run"):
                 done = self.run_as_user(leasehold(), *shlex.split(row["command"])[1:], "--yes", "--json")
                 self.assertEqual(row["unused_7d"], json.loads(done.stdout)["deleted_bytes"], row)
                 self.assertGreater(row["unused_7d"], 0, row)
@@ -164,8 +164,19 @@ class Scan(Once):
 
     def test_the_command_of_a_store_leaves_the_other_rows_in_it_alone(self):
         self.write([*names("blob", 20), "npm/_cacache/index-v5/00/00/" + "0" * 60])
+        self.tag(".")
         self.age(self.root)
         self.assertEqual(2, len(self.assert_commands_delete_their_rows(self.rows(self.root))))
+
+    def test_a_named_folder_without_evidence_gets_only_a_dry_run(self):
+        files = self.write(names("chunk", 20), 8_192, age=OLD)
+        self.assertRegex(
+            self.scan(self.root), f"160.0 KiB +160.0 KiB .* leasehold clean {self.root} --dry-run  # cannot tell whether this is a cache")
+        self.assertEqual([], self.assert_commands_delete_their_rows(self.rows(self.root)))
+        self.assertIn("Only your word says", self.clean("--dry-run"))
+        self.assertEqual(files, self.present(files))
+        self.tag(".")
+        self.assertNotIn("Only your word says", self.clean("--dry-run"))
 
     def fill_home(self):
         """Returns the files that `clean --all` keeps, and those that it deletes."""
@@ -173,6 +184,7 @@ class Scan(Once):
         kept = self.write([".cache/editor/history", ".local/share/game/save", ".tool/model", ".config/app/data"], 2 * MIB)
         kept += self.write([".local/share/pipx/venvs/a/pyvenv.cfg", ".cache/go-build/README", *digests(".cache/pictures/", 9)])
         going = self.write([f".cache/go-build/00/{0:064}-d", ".cache/poetry/envs/a/pyvenv.cfg", ".virtualenvs/a/pyvenv.cfg"], 8_192)
+        self.tag(".cache/pictures")
         self.age(self.home)
         return kept, going
 
@@ -180,7 +192,7 @@ class Scan(Once):
         self.fill_home()
         table = self.scan()
         for place in (".cache/editor", ".local/share/game", ".tool"):
-            self.assertRegex(table, rf"\(unknown\) +~/{place} +2.0 MiB +- +kept: ")
+            self.assertRegex(table, rf"\(unknown\) +~/{place} +2.0 MiB +2.0 MiB .* clean ~/{place} --dry-run  # cannot tell")
         self.assertRegex(table, r"(?s)~/.config +2.0 MiB.*\ntotal +8.\d MiB .*\nThe disk of .* has .* free")
         places = [".cache/go-build", ".cache/pictures", ".cache/poetry/envs/a", ".virtualenvs/a"]
         self.assertEqual([f"{self.home}/{place}" for place in places], self.assert_commands_delete_their_rows(self.rows()))

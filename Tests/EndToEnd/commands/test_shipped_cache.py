@@ -3,6 +3,7 @@ containers have one, and not while the node restarts. Only their paths and times
 
 import json
 import os
+import re
 import unittest
 from pathlib import Path
 
@@ -11,6 +12,11 @@ from shipped import CONFIG, manifest, reported
 
 URL = "http://127.0.0.1:8080/cache"
 BURST_SECONDS = 120
+HARD_MARK_BYTES = 11_250_000
+# Elsewhere, these names are the signs of a database, a checkout, a tool or somebody's keys.
+ODD_NAMES = [
+    "meta/latest", "index/1", "metadata/a", "refs/main", "manifests/a", "node_modules/a", "x.egg-info/a", ".git/HEAD", "cas/.git",
+    "pyvenv.cfg", "cas/pyvenv.cfg", "config.json", "cert.pem", ".ssh/id", "a.lock", "tmp/a", "ccache.conf", "lost+found/a", "cas.v2/a"]
 
 
 class Container(SidecarPorts):
@@ -82,6 +88,11 @@ class Container(SidecarPorts):
             folders[:] = [name for name in folders if name != ".leasehold-trash"]
             found |= {f"{folder}/{name}".removeprefix(f"{self.disk}/ccache/") for name in names}
         return found
+
+    def used_bytes(self):
+        """With the trash."""
+        status = os.statvfs(self.disk)
+        return (status.f_blocks - status.f_bfree) * status.f_frsize
 
     def command(self, *arguments):
         return run(leasehold(), *arguments, "--api", f"unix:{self.api_path}", timeout=BURST_SECONDS)
@@ -155,6 +166,32 @@ class Package(Shipped):
     def test_twenty_thousand_parallel_uploads_around_a_restart_are_known_and_go(self):
         self.begin((CONFIG / "leasehold.yaml").read_text(), (CONFIG / "nginx-cache.conf").read_text())
         self.check_burst_with_restart(1_000, clients=64)
+
+    def check_names(self, settings):
+        """Returns the uploads with odd names that are left after many blobs."""
+        settings = settings.replace("{free: 5%}", "{high: 10MB, free: 20%}").replace("/var/lib/leasehold", "/run/leasehold")
+        site = self.begin(settings, (CONFIG / "nginx-cache.conf").read_text(), megabytes=40)
+        self.start()
+        for name in ODD_NAMES:
+            self.assert_uploaded(site.upload(name, size=3), 1)
+        for round_ in range(10):
+            self.assert_uploaded(site.upload(f"cas/{round_:060}[1000-1019]", clients=2, size=256 << 10), 20)
+            wait_until(lambda: site.used_bytes() <= HARD_MARK_BYTES, lambda: f"the limit ({site.used_bytes()})", log=site.node.log)
+            if round_ == 4:
+                site.node.stop()
+                self.start()
+        self.assertEqual([], [finding for finding in site.findings() if finding["mark"] == "fault"])
+        return site.files() & set(ODD_NAMES)
+
+    def test_an_upload_of_any_name_is_an_entry(self):
+        self.assertEqual(set(), self.check_names((CONFIG / "leasehold.yaml").read_text()))
+        self.assertEqual("403", self.site.status("--request", "PUT", "--data", "x", f"{URL}/.leasehold-trash/x"))
+
+    def test_without_the_unit_an_upload_protects_at_most_itself(self):
+        left = self.check_names(re.sub(r" *unit: uploads.*\n", "", (CONFIG / "leasehold.yaml").read_text()))
+        self.assertLessEqual({"cert.pem", ".git/HEAD"}, left)
+        self.assertNotIn("meta/latest", left)
+        wait_until(lambda: "cert.pem" in str(self.site.findings()), "the name of a kept file", log=self.site.node.log)
 
 
 class Pod(Shipped):

@@ -10,6 +10,10 @@ from harness import leasehold
 
 
 class Debris(Folder):
+    def setUp(self):
+        super().setUp()
+        self.tag(".")
+
     def scatter(self, age=0):
         """Returns what goes, and what stays."""
         links = {"dangling": "absent", "outside": "/not-mounted/file", "working": "used", "excluded": "absent"}
@@ -39,6 +43,14 @@ class Debris(Folder):
         self.assertIn('"deleted_folders_and_links":2,', self.run_as_user(*clean, "--yes", "--json").stdout)
         self.assertEqual(staying, self.present(going + staying))
         self.assertNotIn("dangling links", self.run_as_user(*clean).stdout)
+
+    def test_without_a_tag_only_the_folders_go_that_a_run_has_emptied(self):
+        (self.root / "CACHEDIR.TAG").unlink()
+        self.write(["cur/mail", "old/deep/mail"], age=9 * DAY)
+        self.write(["cur/recent"])
+        os.utime(self.folder(self.root / "new"), (time.time() - 9 * DAY,) * 2)
+        self.run_as_user(leasehold(), "clean", self.root, "--ignore-times", "--yes")
+        self.assertEqual(["cur", "new"], sorted(os.listdir(self.root)))
 
     def test_one_that_cannot_be_deleted_is_named(self):
         empty = self.folder(self.root / "closed/empty")

@@ -31,16 +31,18 @@ struct ListedFolder: FolderContent {
 
   func has(_ sign: String) -> Bool { sign == "=\(name)" || files.contains { $0 == sign || $0.hasPrefix("\(sign)/") } }
 
-  func sample(withSubfolders: Bool) -> FolderSample {
+  func hasFile(_ name: String, beginningWith text: String) -> Bool { false }
+
+  func sample(_ extent: FolderSample.Extent) -> FolderSample {
     var sample = FolderSample(name: name.utf8)
-    sample.isTagged = has(FolderRules.cacheTag)
+    sample.isTagged = extent != .names && has(FolderRules.cacheTag)
     for file in ownFiles { Array(file.utf8).withUnsafeBufferPointer { sample.addFile(named: $0, rules) } }
     for folder in subfolders {
-      _ = Array(folder.name.utf8).withUnsafeBufferPointer { sample.addFolder(named: $0) }
-      guard withSubfolders, !folder.name.hasPrefix(".") else { continue }
+      let kind = Array(folder.name.utf8).withUnsafeBufferPointer { sample.addFolder(named: $0) }
+      guard extent == .tree, kind.isTelling || !folder.name.hasPrefix(".") else { continue }
       var checkout = FolderSample(name: folder.name.utf8)
       checkout.identity = .checkout
-      sample.subfolders.append(FolderRules.isCheckout(folder.has) ? checkout : folder.sample(withSubfolders: true))
+      sample.subfolders.append(FolderRules.isCheckout(folder.has) ? checkout : folder.sample(.tree))
     }
     return sample
   }
@@ -63,9 +65,11 @@ struct ListedFolder: FolderContent {
 
 extension FolderRules {
   /// The settings as in a `--cache`.
-  convenience init(_ text: String, isJob: Bool = false) throws {
+  convenience init(_ text: String, isJob: Bool = false, judgement: FolderJudgement? = nil) throws {
     var settings = try FolderSettings(text)
     settings.seesOnlyOpens = isJob
+    settings.groupsSmallFolders = true
+    settings.judgement = judgement
     self.init(settings) { fnmatch($0, $1, 0) == 0 }
   }
 }

@@ -168,7 +168,7 @@ import Testing
       report.count(entry, bytes: number)
       report.delete(entry, because: .expired, gain: .init(folderBytes: number, diskBytes: number), Self.retention())
     }
-    let rows = ReportText(report, root: "/r").deletionLines.dropFirst().map {
+    let rows = ReportText(report, root: "/r", step: { _ in "" }).deletionLines.dropFirst().map {
       $0.split(separator: " ").joined(separator: " ")
     }
     #expect(

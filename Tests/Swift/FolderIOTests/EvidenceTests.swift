@@ -17,7 +17,8 @@ import Testing
     "A file that names the blobs is their index, and they stay",
     arguments: [
       #"echo "$names" >files.db"#, #"echo "$names" >list.json"#, #"mkdir state; echo "$names" >state/a.sqlite"#,
-      "printf 'SQLite format 3' >index.db",
+      "printf 'SQLite format 3' >index.db", "printf 'SQLite format 3' >library; truncate -s 4096 library",
+      #"mkdir manifests; echo "$names" >manifests/latest"#,
     ])
   func index(script: String) throws {
     #expect(try entryCount(Tree("\(Self.blobs); \(script)")) == 0)
@@ -28,6 +29,13 @@ import Testing
     arguments: ["f index.db", "printf 'SQLite format 3' >visits.sqlite", "f report.json", "mkfifo index.db"])
   func stray(script: String) throws {
     #expect(try entryCount(Tree("\(Self.blobs); \(script)")) == 20)
+  }
+
+  @Test("Empty folders above a store are nothing, and neither is one file in a folder called meta")
+  func weakSigns() throws {
+    let tree = try Tree("mkdir -p gitlab-db grafana-db index locks a/b; cd a/b; \(Self.blobs); f meta/latest")
+    #expect(try entryCount(tree, below: "/a/b/blobs") == 20)
+    #expect(try entryCount(tree, below: "/a/b") == 20)
   }
 
   @Test("The index of a store covers a root inside it, unless that root is called a cache")

@@ -1,46 +1,65 @@
 /// Why a folder or a file that no profile knows is kept.
 package struct Doubt: Hashable, Sendable {
-  package enum Kind: Sendable {
+  /// A `FolderJudgement` stores these numbers.
+  package enum Kind: UInt8, Sendable {
     /// Nothing shows what it is.
-    case unknown
+    case unknown = 1
+    /// The same, and it has one file of settings or one database.
+    case unknownWithState = 2
     /// `~/.cache`, where each name belongs to another program.
-    case cacheHome
+    case cacheHome = 3
     /// Most of what is in it is projects or somebody's data.
-    case projects
+    case projects = 4
     /// It is a file in such a folder.
-    case besideProjects
-    case store
+    case besideProjects = 5
+    case store = 6
     /// It is the root, and a folder above it is a store.
-    case partOfStore
-    case sources
+    case partOfStore = 7
+    case sources = 8
     /// It has a manifest that a profile knows.
-    case knownProject
-    case credentials
-    case programs
-    case dependentFiles
+    case knownProject = 9
+    case credentials = 10
+    case programs = 11
+    case dependentFiles = 12
     /// A file of a plain folder whose name says that somebody has written it or relies on it.
-    case personalFile
+    case personalFile = 13
     /// A file in a store of digests that has another kind of name.
-    case strayFile
+    case strayFile = 14
+    /// A file of a plain folder that begins like a database.
+    case database = 15
   }
 
   package let kind: Kind
-  /// The names that show it.
-  package let evidence: String?
+  /// The names that show it. That of a folder ends with a slash.
+  package let signs: [String]
+  /// No remedy is offered that would delete these.
+  package var hasCredentials: Bool
+  /// It lies in `~/.cache`, where the user's word about the root does not reach.
+  package var isInCacheHome = false
 
-  package init(_ kind: Kind, _ evidence: String? = nil) {
+  package init(_ kind: Kind, _ signs: [String] = [], hasCredentials: Bool = false) {
     self.kind = kind
-    self.evidence = evidence?.isEmpty == false ? evidence : nil
+    self.signs = signs
+    self.hasCredentials = hasCredentials || kind == .credentials
   }
 
-  /// Whether a folder inside can still show that it is a cache. In somebody's data, only a profile can.
+  /// Whether a tag inside can still make a cache. In somebody's data, only a profile can.
   var admitsCaches: Bool { kind == .unknown || kind == .cacheHome || kind == .projects }
 
+  /// Whether it is about one file, and not about the folder around it.
+  package var isAboutFile: Bool { kind == .personalFile || kind == .strayFile || kind == .database }
+
+  /// Whether it stays only because nobody has named it.
+  package var lacksOnlyWord: Bool { kind == .unknown || kind == .unknownWithState }
+
+  package var isAboutSources: Bool { kind == .sources || kind == .knownProject }
+
   /// Completes "it stays because …".
-  var text: String {
+  package var text: String {
     let reason =
       switch kind {
       case .unknown, .cacheHome: "nothing shows that it is a cache"
+      case .unknownWithState: "nothing shows that it is a cache, and it has settings or a database"
       case .projects: "it holds mostly projects, packages or the data of programs"
       case .besideProjects: "it lies beside projects, packages or the data of programs"
       case .store: "it has a database, an index or settings"
@@ -51,29 +70,17 @@ package struct Doubt: Hashable, Sendable {
       case .dependentFiles: "its files may depend on each other"
       case .personalFile: "it looks like a source file, settings, a database or credentials"
       case .strayFile: "its name does not look like the hashes that name the files next to it"
+      case .database: "it is a database"
       }
-    return evidence.map { "\(reason) (\($0))" } ?? reason
-  }
-
-  /// The flag that lets it go.
-  var remedy: String {
-    switch kind {
-    case .knownProject:
-      """
-      to clean unknown build output in a project, name that folder, such as PROJECT/build; naming the project with --set \
-      tools=off can delete any of its files
-      """
-    case .personalFile, .strayFile, .cacheHome, .besideProjects:
-      "to allow such single files to be deleted, give --unit file"
-    default: "if a kept folder is a cache of independent files, name it and give --unit file"
-    }
+    return signs.isEmpty ? reason : "\(reason) (\(signs.joined(separator: ", ")))"
   }
 
   /// One or two words for a table.
   package var label: String {
     switch kind {
-    case .unknown, .cacheHome, .besideProjects, .dependentFiles, .personalFile, .strayFile: "unknown"
-    case .store, .partOfStore: "data"
+    case .unknown, .unknownWithState, .cacheHome, .besideProjects, .dependentFiles: "unknown"
+    case .personalFile, .strayFile: "unknown"
+    case .store, .partOfStore, .database: hasCredentials ? "credentials" : "data"
     case .projects: "projects"
     case .sources, .knownProject: "sources"
     case .credentials: "credentials"

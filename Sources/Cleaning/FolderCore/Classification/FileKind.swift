@@ -100,7 +100,10 @@ struct FileNames: Sendable {
     if let kind = byName[name] { return kind }
     if isProgramFile() { return .programFile }
     if name.isHidden, name.ends(with: "rc") { return .dotfile }
-    guard let fileExtension = name.fileExtension else { return Self.byWord[name.lastWord] ?? .other }
+    guard let fileExtension = name.fileExtension else {
+      let isOnlyExtension = name.isHidden && Self.byExtension[name.onlyWord] == .database
+      return isOnlyExtension ? .database : Self.byWord[name.lastWord] ?? .other
+    }
     if let kind = Self.byExtension[fileExtension] { return Self.isBundledScript(name) ? .document : kind }
     if name.contains(".so.") { return .sharedLibrary }
     guard let usual = Self.generalFormats[fileExtension] else { return Self.byWord[name.lastWord] ?? .other }

@@ -1,4 +1,4 @@
-/// What the name of a folder says about it.
+/// What the name of a folder suggests. `FolderEvidence` checks that against the folder's content.
 package enum FolderKind: Int, Sendable {
   /// One or two hex digits: a store spreads its files over such folders.
   case shard
@@ -39,7 +39,7 @@ package enum FolderKind: Int, Sendable {
     .shared: ".cache .local",
   ])
 
-  private static let byLastWord = NameTable<FolderKind>([
+  private static let byWord = NameTable<FolderKind>([
     .index: "catalog index indexes indices journal manifests meta metadata refs wal",
     .possibleIndex: "database db locks snap snapshots",
   ])
@@ -54,10 +54,22 @@ package enum FolderKind: Int, Sendable {
     } else if name.ends(with: ".dist-info") || name.ends(with: ".egg-info") {
       self = .packages
     } else {
-      self = Self.byLastWord[name.lastWord] ?? (name.isHidden ? .hidden : .other)
+      self = Self.byWord[name.onlyWord] ?? (name.isHidden ? .hidden : .other)
     }
   }
 
+  /// Whether this name is that of the other folder, followed by a word for an index: rclone's `vfsMeta` beside `vfs`.
+  static func isIndex(_ name: [UInt8], of other: [UInt8]) -> Bool {
+    guard name.count > other.count, name.starts(with: other) else { return false }
+    let isJoined = name[other.count] != UInt8(ascii: "-")
+    return isJoined && name[other.count...].withUnsafeBufferPointer { byWord[Name($0).onlyWord] == .index }
+  }
+
   /// Whether the class of the folder above depends on what is in such a folder.
-  package var isTelling: Bool { self == .code || self == .programs || self == .index || self == .possibleIndex }
+  package var isTelling: Bool {
+    switch self {
+    case .shard, .personal, .shared, .hidden, .other: false
+    default: true
+    }
+  }
 }

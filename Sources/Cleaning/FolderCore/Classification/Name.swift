@@ -4,6 +4,10 @@ struct Name {
   private static let minHexDigits = 20
   /// So is a run of this many digits and small letters, as ccache and Nix write them.
   private static let minBase32Digits = 28
+  /// A short commit has seven hex digits, and a part of a UUID has four.
+  private static let minShortHashDigits = 4
+  /// This many letters and digits in a row are an ID, such as a ULID, and not a word with a number.
+  private static let minIDLength = 12
   private static let dot = UInt8(ascii: ".")
 
   let bytes: UnsafeBufferPointer<UInt8>
@@ -46,9 +50,9 @@ struct Name {
 
   var firstWord: Name { Name(bytes.drop { !$0.isLetter }.prefix(while: \.isLetter)) }
 
-  /// The last word apart from a version: `Meta` of `vfsMeta`, and `index` of `index-v5`.
+  /// The last word apart from a version: `Meta` of `vfsMeta`, and `index` of `index-v5`. A hash has no words.
   var lastWord: Name {
-    guard let last = bytes.lastIndex(where: \.isLetter) else { return Name(bytes[..<0]) }
+    guard let last = bytes.lastIndex(where: \.isLetter), !isInHash(last) else { return Name(bytes[..<0]) }
     var first = last
     while first > 0, bytes[first - 1].isLetter {
       let beginsWord = bytes[first].isCapital && bytes[first - 1].isSmallLetter
@@ -57,6 +61,21 @@ struct Name {
     }
     let isVersion = first == last && bytes[first] == UInt8(ascii: "v")
     return isVersion ? Name(bytes[..<first]).lastWord : Name(bytes[first...last])
+  }
+
+  /// The same if the name has no other word, and otherwise nothing: `k8s-manifests` is not `manifests`.
+  var onlyWord: Name {
+    let word = lastWord
+    return word.bytes.baseAddress == firstWord.bytes.baseAddress ? word : Name(bytes[..<0])
+  }
+
+  /// Whether the letters and digits around this position are a hash.
+  private func isInHash(_ position: Int) -> Bool {
+    let start = bytes[..<position].lastIndex { !$0.isLetter && !$0.isDigit }.map { $0 + 1 } ?? 0
+    let run = Name(bytes[start...].prefix { $0.isLetter || $0.isDigit })
+    guard run.hasDigit else { return false }
+    let isShortHash = run.isHex && run.bytes.count >= Self.minShortHashDigits
+    return isShortHash || run.bytes.count >= Self.minIDLength
   }
 
   /// `text` must be in small letters. The name may be in any case.

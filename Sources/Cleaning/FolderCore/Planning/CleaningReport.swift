@@ -20,7 +20,7 @@ package struct CleaningReport: Sendable {
     }
   }
 
-  /// The folder of one tool, a cache that was found by its content, or the rest of the root.
+  /// The folder of one tool, a tagged folder, or the rest of the root.
   package struct Cache: Sendable {
     package static let idleDays: [Int64] = [7, 30, 90]
 
@@ -35,6 +35,15 @@ package struct CleaningReport: Sendable {
     package fileprivate(set) var idleBytes = SIMD3<Int64>()
     /// The idle time of the deleted entry that was used last.
     fileprivate(set) var shortestIdleMilliseconds = Int64.max
+
+    /// These bytes for each of `idleDays` that they have been unused.
+    static func idleBytes(of bytes: Int64, idleFor milliseconds: Int64) -> SIMD3<Int64> {
+      var idleBytes = SIMD3<Int64>()
+      for step in idleDays.indices where milliseconds >= idleDays[step] * FileTimes.dayMilliseconds {
+        idleBytes[step] = bytes
+      }
+      return idleBytes
+    }
   }
 
   /// One entry, or one path that is not an entry.
@@ -100,6 +109,9 @@ package struct CleaningReport: Sendable {
   package var gain: UseOrder.Gain { UseOrder.Gain(diskBytes: deleted.bytes, inodes: freedInodes) }
   package var deletesAnything: Bool { deleted.entries > 0 || debrisCount > 0 }
 
+  /// The entries that neither a profile nor a tag of their own speaks for.
+  package var restOfRoot: Cache? { caches.first { $0.place.isEmpty && $0.tool == nil } }
+
   /// All entries of each tool, by its name.
   package var amountsByTool: [(tool: String, amount: Amount)] {
     var amounts: [String: Amount] = [:]
@@ -142,9 +154,7 @@ package struct CleaningReport: Sendable {
     caches[index].shrunkBytes += gain.folderBytes
     freedInodes += gain.inodes
     caches[index].shortestIdleMilliseconds = min(idle, caches[index].shortestIdleMilliseconds)
-    for step in Cache.idleDays.indices where idle >= Cache.idleDays[step] * FileTimes.dayMilliseconds {
-      caches[index].idleBytes[step] += gain.diskBytes
-    }
+    caches[index].idleBytes &+= Cache.idleBytes(of: gain.diskBytes, idleFor: idle)
     if reason == .expired, let ttl = retention.ttlMilliseconds {
       expired += amount
       if entry.times.changed > retention.nowMilliseconds - ttl { copiedCount += 1 }
@@ -160,7 +170,7 @@ package struct CleaningReport: Sendable {
   package mutating func keep(_ entry: FolderEntry, because reason: KeepReason, _ retention: Retention) {
     if reason == .notDue, detail < .everything { return }
     if reason == .protected(.notAnEntry) { return }
-    if reason != .notDue { kept.add(entry, because: reason) }
+    if reason != .notDue { kept.add(entry, because: reason, idleMilliseconds: retention.idleMilliseconds(of: entry)) }
     guard detail >= .decisions, !KeptGroups.standsForFolder(reason, entry) else { return }
     let idle = entry.protection == nil ? retention.idleMilliseconds(of: entry) : nil
     items.append(

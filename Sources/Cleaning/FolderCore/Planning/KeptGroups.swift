@@ -12,6 +12,8 @@ package struct KeptGroups: Sendable {
     package fileprivate(set) var count = 0
     /// The largest of the paths.
     package fileprivate(set) var example: FolderPath
+    /// The bytes that have been unused for each of `CleaningReport.Cache.idleDays`.
+    package fileprivate(set) var idleBytes = SIMD3<Int64>()
     fileprivate var exampleBytes: Int64 = -1
     fileprivate var ownBytes: Int64 = 0
     /// The blocks of the files with several links, by inode.
@@ -38,6 +40,7 @@ package struct KeptGroups: Sendable {
     mutating func add(_ other: Group) {
       count += other.count
       ownBytes += other.ownBytes
+      idleBytes &+= other.idleBytes
       linkedBytes.merge(other.linkedBytes) { known, _ in known }
       offerExample(other.example, bytes: other.exampleBytes)
     }
@@ -61,15 +64,23 @@ package struct KeptGroups: Sendable {
   /// The folders that stay as a whole.
   var folders: [Group] { groups.filter(\.isWholeFolder) }
 
+  /// What stays for lack of evidence, the largest first.
+  package var doubted: [Group] { byFolder.filter { $0.reason.doubt != nil } }
+
+  /// All that is not an entry, apart from what the user has excluded and what has another keeper or disk.
+  package var notEntries: [Group] {
+    let others: [KeepReason] = [.protected(.excluded), .protected(.keptElsewhere), .protected(.mount)]
+    return groups.filter { !$0.areEntries && !others.contains($0.reason) }
+  }
+
   /// The bytes that a limit cannot touch, because nothing shows that they are a cache, or because only their tool can delete them.
   package var undecidedBytes: Int64 {
     groups.filter { $0.reason.doubt != nil || $0.tool?.hasNoEntries == true }.reduce(0) { $0 + $1.bytes }
   }
 
-  /// Whether `undecidedBytes` keep the folder above a size limit. A few strays do not count.
-  package func defeat(limitBytes: Int64, entryBytes: Int64) -> Bool {
-    let bytes = undecidedBytes
-    return bytes > limitBytes / Self.strayShare && bytes + entryBytes > limitBytes
+  /// Whether these kept bytes hold the folder above a size limit. A few strays do not count.
+  package static func defeat(limitBytes: Int64, keptBytes: Int64, entryBytes: Int64) -> Bool {
+    keptBytes > limitBytes / strayShare && keptBytes + entryBytes > limitBytes
   }
 
   /// The due entries that were in use at that moment.
@@ -98,14 +109,14 @@ package struct KeptGroups: Sendable {
   /// Whether a report names the folder around this path, and not the path itself.
   static func standsForFolder(_ reason: KeepReason, _ entry: FolderEntry) -> Bool {
     switch reason {
-    case .protected(.doubted(let doubt)): doubt.kind != .personalFile && doubt.kind != .strayFile
+    case .protected(.doubted(let doubt)): !doubt.isAboutFile
     case .protected(.notAUnit): entry.tool?.hasNoEntries == true
     case .protected(.irreplaceable): entry.tool == nil
     default: reason.isAboutFolder
     }
   }
 
-  package mutating func add(_ entry: FolderEntry, because reason: KeepReason) {
+  package mutating func add(_ entry: FolderEntry, because reason: KeepReason, idleMilliseconds: Int64) {
     let isInLastGroup =
       lastIndex < groups.count && groups[lastIndex].reason == reason && entry.isIn(groups[lastIndex].place)
     if !isInLastGroup {
@@ -116,6 +127,7 @@ package struct KeptGroups: Sendable {
     }
     groups[lastIndex].count += 1
     groups[lastIndex].ownBytes += entry.ownBytes
+    groups[lastIndex].idleBytes &+= CleaningReport.Cache.idleBytes(of: entry.ownBytes, idleFor: idleMilliseconds)
     for (inode, file) in entry.linked { groups[lastIndex].linkedBytes[inode] = file.diskBytes }
     groups[lastIndex].offerExample(entry.path, bytes: entry.diskBytes)
   }

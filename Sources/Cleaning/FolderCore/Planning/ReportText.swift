@@ -18,10 +18,14 @@ package struct ReportText {
 
   private let report: CleaningReport
   private let root: String
+  package let remedies: Remedies
+  package let step: Remedy.Step
 
-  package init(_ report: CleaningReport, root: String) {
+  package init(_ report: CleaningReport, root: String, step: @escaping Remedy.Step) {
     self.report = report
     self.root = root
+    self.step = step
+    remedies = Remedies(for: report)
   }
 
   package func absolute(_ path: FolderPath) -> String { path.isEmpty ? root : "\(root)/\(path.pathText)" }
@@ -74,9 +78,41 @@ package struct ReportText {
     return " (\(tool.profile.name))"
   }
 
+  /// For a preview of a folder that has entries outside of all profiles and tags.
+  package var warningOfMissingEvidence: String {
+    "Only your word says that \(root) is a cache: no profile knows its files, and it has no \(FolderRules.cacheTag). "
+      + "Nothing is known to make these files again."
+  }
+
   // MARK: What stays
 
-  package var keptLines: [String] { folderLines + singlePathLines }
+  package var keptLines: [String] { folderLines + remedyLines + singlePathLines }
+
+  package var remedyLines: [String] {
+    let steps = remedies.all.prefix(Self.maxKeptRows).map { "    \(step($0))" }
+    return steps.isEmpty ? [] : ["  Only if what is kept is a cache, you can have it cleaned. \(Remedy.risk):"] + steps
+  }
+
+  /// What would let this path go, in one sentence; empty if nothing is offered.
+  package func remedy(for path: FolderPath, because reason: KeepReason) -> String {
+    guard let remedy = reason.doubt.flatMap({ remedies.remedy(for: path, $0) }) else {
+      return reason.explanation.remedy
+    }
+    return sentence(offering: remedy)
+  }
+
+  package func sentence(offering remedy: Remedy) -> String {
+    "\(Remedy.risk). Only if they are a cache: \(step(remedy))"
+  }
+
+  /// Nil unless the folders that stay have most of the bytes. A cron job would otherwise do nothing, and say nothing.
+  package var warningOfKeptFolders: String? {
+    let folders = report.kept.doubted.filter { $0.isWholeFolder && $0.reason.doubt?.isInCacheHome == false }
+    let bytes = folders.reduce(0) { $0 + $1.bytes }
+    guard let largest = folders.first, bytes > report.all.bytes else { return nil }
+    return "\(Figures.bytes(bytes)) of \(Figures.bytes(bytes + report.all.bytes)) in \(root) are never cleaned: "
+      + largest.reason.sentence(about: absolute(largest.place), count: folders.count)
+  }
 
   /// One line for each reason that keeps single paths, such as a missing right.
   package var singlePathLines: [String] {
@@ -109,8 +145,8 @@ package struct ReportText {
       let bytes = trifles.reduce(0) { $0 + $1.bytes }
       lines.append(line(Figures.bytes(bytes), "kept", "\(names(of: trifles)); --list gives the reasons"))
     }
-    let remedies = (large + trifles).filter { $0.tool == nil }.map(\.reason.explanation.remedy)
-    return lines + Set(remedies).subtracting([""]).sorted().map { "  \($0)" }
+    let hints = (large + trifles).filter { $0.tool == nil }.map(\.reason.explanation.remedy)
+    return lines + Set(hints).subtracting([""]).sorted().map { "  \($0)" }
   }
 
   package func sentence(about group: KeptGroups.Group, naming name: (FolderPath) -> String) -> String {
@@ -133,13 +169,20 @@ package struct ReportText {
 
   package var listLines: [String] {
     report.list.map { item in
-      let remedy = item.remedy.map { "; \($0)" } ?? ""
+      let remedy = remedy(for: item).map { "; \($0)" } ?? ""
       let action = item.isDeleted ? "delete" : "keep  "
       return action
         + line(
           Figures.bytes(item.bytes), Self.idle(item.idleMilliseconds), "\(absolute(item.path)): \(item.reason)\(remedy)"
         )
     }
+  }
+
+  /// What would let it go.
+  package func remedy(for item: CleaningReport.Item) -> String? {
+    guard case .kept(let reason) = item.outcome else { return nil }
+    let remedy = remedy(for: item.path, because: reason)
+    return remedy.isEmpty ? nil : remedy
   }
 
   private func line(_ size: String, _ idle: String, _ text: String) -> String {
@@ -163,11 +206,5 @@ extension CleaningReport.Item {
     case .deleted(let reason): reason.text
     case .kept(let reason): reason.explanation.text
     }
-  }
-
-  /// What would let it go.
-  package var remedy: String? {
-    guard case .kept(let reason) = outcome, !reason.explanation.remedy.isEmpty else { return nil }
-    return reason.explanation.remedy
   }
 }

@@ -108,7 +108,9 @@ package enum KeepReason: Hashable, Sendable {
     case .unknownCheckout: ("the list of tracked files of its checkout cannot be read", .note, "clean it yourself")
     case .invalidTag:
       ("it is not a valid cache tag", .note, "a tag is a file that begins with \(FolderRules.cacheTagSignature)")
-    case .doubted(let doubt): (doubt.text, .note, doubt.remedy)
+    case .doubted(let doubt) where doubt.kind == .knownProject:
+      (doubt.text, .note, "to clean unknown build output in a project, name that folder, such as PROJECT/build")
+    case .doubted(let doubt): (doubt.text, .note, "")
     case .personalFolder: ("a folder of this name holds personal keys or settings", .note, "")
     case .holdsPersonalFolder:
       ("it holds a folder such as .ssh or .config", .note, "if these are disposable, set delete-checkouts=true")

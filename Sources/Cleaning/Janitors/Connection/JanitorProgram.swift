@@ -36,6 +36,14 @@ package struct JanitorProgram: Sendable {
   package var takesLeftovers = true
   /// What was deleted for free space just before the start, without a gain on the disk.
   package var fruitlessBytes: Int64 = 0
+  /// Nil for a separate janitor, which has no data directory, and judges its folder at each start.
+  package var judgementFile: JudgementFile?
+  package var remedyStep: Remedy.Step = { remedy in
+    guard remedy.folder.isEmpty, let unit = remedy.unit else {
+      return "make \(remedy.folder.pathText) a cache of its own"
+    }
+    return "start the janitor with --unit \(unit)" + (remedy.word == .unitFileWithoutTools ? " --tools off" : "")
+  }
   package var isVerbose = false
   /// A dry run ends when nothing has arrived for this long.
   package var dryRunQuietMilliseconds: Int64 = 2_000
@@ -46,6 +54,7 @@ package struct JanitorProgram: Sendable {
     // An absolute path, for readers of the reports. Links are kept, because they may be changed to another folder.
     folder = FolderSettings(root: FileAccess.absolute(root))
     (folder.kernel, folder.adopts, folder.predatesProfiles) = (.off, false, true)
+    folder.predatesJudgements = true
   }
 
   package var isDryRun: Bool { folder.isDryRun }
@@ -62,12 +71,15 @@ package struct JanitorProgram: Sendable {
   package func run(_ control: Control) throws(JanitorError) -> Janitor.Totals {
     try JanitorUser.assume(ownerOf: folder.root)
     let folder = try openFolder()
+    folder.judge()
     let monitor = isDryRun ? nil : try FolderMonitor(self, folder, report: control.report)
     return try run(Janitor(self, folder, monitor: monitor, report: control.report), control)
   }
 
   package func openFolder() throws(JanitorError) -> CacheFolder {
-    do { return try CacheFolder(folder) } catch { throw .directory(error.path, error.reason) }
+    do { return try CacheFolder(folder) } catch {
+      throw .directory(error.path, error.reason + (error.remedy.map { "; \($0)" } ?? ""))
+    }
   }
 
   /// A dry run subscribes under a name of its own, so that it shows the pending evictions even beside a working janitor. It

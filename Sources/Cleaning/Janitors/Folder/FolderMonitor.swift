@@ -1,6 +1,7 @@
 import DeliveryCore
 import FolderCore
 import FolderIO
+import Glibc
 import HostSupport
 import Primitives
 import SidecarCore
@@ -61,6 +62,8 @@ package final class FolderMonitor {
   var isStale = true
   /// Only a scan finds out whether a new hard link is inside the folder.
   var hasNewLinks = false
+  /// Only a scan finds the size of what is kept.
+  private var keptGrowth = KeptGrowth()
   /// What the last scan has found to be older than the TTL.
   var debris: [Debris] = []
   var status: FolderStatus
@@ -86,12 +89,15 @@ package final class FolderMonitor {
     throws(JanitorError)
   {
     (self.program, self.folder, self.host, root) = (program, folder, host, folder.root)
-    (layout, status) = (try JanitorLayout(program.folder.layout), FolderStatus(folder, report: report))
+    (layout, status) = (try JanitorLayout(program.folder.layout), FolderStatus(folder, program, report: report))
     index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache)
     index.host = host
     guard let link = host?.link else { return }
-    folder.hasPin = { entry in
+    folder.hasPin = { [unowned folder] entry in
       let rules = link.rules()
+      guard entry.membership != nil else {
+        return folder.rules.smallFolder(around: entry.path).map { rules.isPinned(Bytes($0)) } == true
+      }
       // The pin of a build folder covers the units in it.
       return entry.parts.contains { rules.hasPin(atOrBelow: Bytes($0.path)) }
         || entry.tool?.whole.map { rules.isPinned(Bytes($0.key)) } == true
@@ -116,7 +122,14 @@ package final class FolderMonitor {
       return
     }
     fillRate.measured(freeBytes: space.freeBytes, at: monotonicMilliseconds())
-    host?.link.isHurried.store(isHurried, ordering: .relaxed)
+    guard let link = host?.link else { return }
+    link.isHurried.store(isHurried, ordering: .relaxed)
+    keptGrowth.measured(otherBytes: otherBytes(space, link), limitBytes: policy.ownSize?.highBytes ?? space.totalBytes)
+  }
+
+  /// What fills the disk apart from the entries.
+  private func otherBytes(_ space: statvfs, _ link: FolderLink) -> Int64 {
+    space.totalBytes - space.freeBytes - link.usedBytes
   }
 
   /// How long `tick` can wait unless the link's wake-up comes; nil while there is work.
@@ -138,6 +151,7 @@ package final class FolderMonitor {
     for question in host?.link.takeQuestions() ?? [] { question.answer.yield(status.explain(question, layout)) }
     guard followRoot(), now >= notBefore else { return }
     if isRound { weighNewShares() }
+    if isRound, folder.trash != nil { storeJudgement() }
     if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
     do throws(IndexClient.Failure) {
       if isRound { try status.send(to: index, host?.link, at: now) }
@@ -153,6 +167,12 @@ package final class FolderMonitor {
       // The janitor's own connection reports a sidecar that is away, and the sidecar a store that is.
       notBefore = now + Self.retryMilliseconds
     }
+  }
+
+  /// Call it only when deletions are permitted: a dry run and a refused start must leave no judgement behind.
+  func storeJudgement() {
+    guard let failure = folder.storeJudgement() else { return }
+    status.sayOnce("cannot write \(failure); if that lasts, the next start judges the folder again", topic: "judgement")
   }
 
   /// A link stays while its target can be restored. Only a janitor in the sidecar's process knows the pins.
@@ -182,6 +202,7 @@ package final class FolderMonitor {
     if tracker.hasOverflowed { host?.note(.overflow) }
     if tracker.hasOverflowed || tracker.hasLostFolders { isStale = true }
     (tracker.hasOverflowed, tracker.hasLostFolders) = (false, false)
+    if exchange(&tracker.hasKeptArrivals, with: false) { keptGrowth.noteArrival() }
     if fault == .some(nil), lacksWatches { tell(status.trackingFault(trackingError)) }
   }
 
@@ -234,6 +255,11 @@ package final class FolderMonitor {
     let first = changes.count
     for (path, change) in tracker.takeChanges() {
       guard let key = try? layout.key(at: path.array, in: root) else { continue }
+      guard !change.contains(.regrouped) else {
+        changes.append(FolderNews(key, .absent))
+        unmeasured[path.array] = nil
+        continue
+      }
       let file = change.contains(.compound) ? nil : try? root.status(path.array)
       if let file, file.isFile, change != .used {
         weigh(key, root.entry(path.array, file))
@@ -313,7 +339,8 @@ package final class FolderMonitor {
     return endedAt
       + min(
         program.folder.adoptEveryMilliseconds ?? min(ttlMilliseconds / 2, longest), isStale ? rest : .max,
-        lacksWatches ? max(rest, Self.watchRetryMilliseconds) : .max, hasNewLinks ? Self.linkRestShare * took : .max)
+        lacksWatches ? max(rest, Self.watchRetryMilliseconds) : .max, hasNewLinks ? Self.linkRestShare * took : .max,
+        keptGrowth.pauseMilliseconds(afterScanOf: took) ?? .max)
   }
 
   private func scan(_ trash: TrashQueue, at now: Int64) throws(IndexClient.Failure) {
@@ -331,6 +358,7 @@ package final class FolderMonitor {
       let scan = FolderScan(for: self, after: hasHeardAll ? lastBegin : nil)
       running = (scan, program.folder.adopts && (isStale || result == nil), now)
       (isStale, hasNewLinks) = (false, false)
+      keptGrowth.beginScan()
     }
     guard let (scan, isUrgent, begunAt) = running else { return }
     let end = monotonicMilliseconds() + (isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds)
@@ -343,7 +371,10 @@ package final class FolderMonitor {
     // The first scan has only collected the hard links. The next one can judge by them.
     let isPreliminary = lastScan == nil && hasNewLinks
     (running, lastScan) = (nil, (monotonicMilliseconds(), monotonicMilliseconds() - begunAt))
-    if isPreliminary { return isStale = true }
+    if isPreliminary {
+      isStale = true
+      return
+    }
     if scan.hasCaughtUp { host?.note(.caughtUp) }
     result = scan.result
     laterAge = .byArrival
@@ -351,6 +382,7 @@ package final class FolderMonitor {
     status.note(scan.result, adopts: scan.adopts)
     host?.link.usage.withLock {
       ($0.isMeasured, $0.extraBytes) = (mayEvictForSpace, scan.result.usedBytes &- scan.result.bytes)
+      $0.keptBytes = scan.result.arrivedKeptBytes
     }
     host?.note(.scanned)
     tell(status.trackingFault(trackingError))

@@ -16,18 +16,19 @@ package struct FolderPreview: Sendable {
   package let matchedPatterns: Set<String>
 
   /// By a pass of `clean`. `isDone`: it has deleted already.
-  package init(_ cleaner: FolderCleaner, _ policy: CachePolicy, isDone: Bool) {
-    self.init(cleaner.report, cleaner.folder, policy, leases: nil, verb: isDone ? "had to" : "would")
+  package init(_ cleaner: FolderCleaner, _ policy: CachePolicy, isDone: Bool, step: @escaping Remedy.Step) {
+    self.init(cleaner.report, cleaner.folder, policy, leases: nil, verb: isDone ? "had to" : "would", step: step)
   }
 
   /// By a scan, whose entries go through leases.
-  init(_ found: FolderScan.Result, of folder: CacheFolder, _ policy: CachePolicy) {
-    self.init(found.report, folder, policy, leases: found.delayed, verb: "would")
+  init(_ found: FolderScan.Result, of folder: CacheFolder, _ policy: CachePolicy, step: @escaping Remedy.Step) {
+    self.init(found.report, folder, policy, leases: found.delayed, verb: "would", step: step)
     shortfall = found.shortfall
   }
 
   private init(
-    _ report: CleaningReport, _ folder: CacheFolder, _ policy: CachePolicy, leases: LeaseForecast.Delayed?, verb: String
+    _ report: CleaningReport, _ folder: CacheFolder, _ policy: CachePolicy, leases: LeaseForecast.Delayed?,
+    verb: String, step: @escaping Remedy.Step
   ) {
     settings = folder.rules.settings
     matchedPatterns = report.matchedPatterns
@@ -38,9 +39,10 @@ package struct FolderPreview: Sendable {
     lines += Self.spaceLines(report, folder, policy, usesLeases: leases != nil, verb: verb)
     deletesAtOnce = !lines.isEmpty
     if lines.isEmpty { lines.append("Nothing would be deleted at once.") }
-    let text = ReportText(report, root: settings.root)
+    let text = ReportText(report, root: settings.root, step: step)
     lines += report.amountsByTool.map { "  \($0.tool): \($0.amount.text("entry"))" }
     lines += text.deletionLines + text.keptLines
+    if folder.restsOnUsersWord(report) { lines.append(text.warningOfMissingEvidence) }
     if !settings.ignoresTimes, folder.root.mount.recording == .never {
       lines.append("It is mounted with noatime, so earlier reads have left no trace: all entries count as used now.")
     }

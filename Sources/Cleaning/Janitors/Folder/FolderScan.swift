@@ -17,6 +17,8 @@ final class FolderScan {
     var bytes: Int64 = 0
     /// What the entries count towards the size limit.
     var usedBytes: Int64 = 0
+    /// What is kept among the entries of a store, and has arrived since the store was judged.
+    var arrivedKeptBytes: Int64 = 0
     var inodes: Int64 = 0
     var known: Int64 = 0
     var absent: Int64 = 0
@@ -101,7 +103,10 @@ final class FolderScan {
     case .reading(let after):
       let page = try monitor.index.ask(.entries(after: after))
       for entry in page.entries { expect(entry) }
-      guard page.next.isEmpty else { return phase = .reading(after: page.next) }
+      guard page.next.isEmpty else {
+        phase = .reading(after: page.next)
+        return
+      }
       let walk = folder.beginScan()
       // Later scans need no times from the past, because the kernel has reported each use.
       if monitor.result == nil { walk.traces = ReadTraces(folder.root, folder.rules.settings, oldBefore: begunAt) }
@@ -246,26 +251,37 @@ final class FolderScan {
     }
   }
 
-  /// The size of a folder that stays matters for a preview, and where it may be what keeps a limit out of reach.
+  /// The size of a folder that stays matters for a preview, among the entries of a store, and under a limit. The sources of
+  /// projects are not a part of what a limit is for.
   private func leave(_ entry: FolderEntry, _ protection: Protection, _ policy: CachePolicy) {
-    let reason = KeepReason.protected(protection)
-    if reason.explanation.mark == .fault { result.unreadable += 1 }
+    if KeepReason.protected(protection).explanation.mark == .fault { result.unreadable += 1 }
     let hasLimit = policy.ownSize != nil || policy.freeSpace != nil
-    let needsSize = forecast != nil || hasLimit && entry.tool?.hasNoEntries == true
+    let isInStore = entry.tool == nil && folder.rules.settings.judgement?.isOfStore == true
+    let needsSize = forecast != nil || isInStore || hasLimit && folder.rules.settings.unit != .projects
     if needsSize, entry.isUnmeasuredFolder {
       measured = (entry, folder.root.measuringWalk(entry.path))
     } else {
-      result.report.keep(entry, because: reason, retention)
+      keep(entry, protection)
     }
   }
 
   /// Takes one step in the folder that is being measured.
   private func measure() {
     guard var entry = measured?.entry, let walk = measured?.walk, let protection = entry.protection else { return }
-    if let whole = walk.step() { entry.diskBytes = whole.diskBytes }
+    if let whole = walk.step() {
+      entry.diskBytes = whole.diskBytes
+      entry.times = whole.times
+    }
     guard walk.isAtEnd else { return }
-    result.report.keep(entry, because: .protected(protection), retention)
+    keep(entry, protection)
     measured = nil
+  }
+
+  private func keep(_ entry: FolderEntry, _ protection: Protection) {
+    result.report.keep(entry, because: .protected(protection), retention)
+    guard let judgement = folder.rules.settings.judgement, judgement.isOfStore, entry.tool == nil else { return }
+    let isOfOtherOwner = protection == .excluded || protection == .notAnEntry || protection == .mount
+    if !isOfOtherOwner, entry.times.written > judgement.madeAtMilliseconds { result.arrivedKeptBytes += entry.ownBytes }
   }
 
   /// `leaseMilliseconds` is the first lease of an entry that was not known.

@@ -15,6 +15,7 @@ struct FolderStatus {
   private static let sweepAdvice = "If a build uses the cache in this way, set sweeps=use."
 
   private let folder: CacheFolder
+  private let remedyStep: Remedy.Step
   private let report: (String) -> Void
   private var census: FolderCensus
   private var sent: (census: FolderCensus, at: Int64)?
@@ -22,12 +23,12 @@ struct FolderStatus {
   private var scanned: (all: Int64, touched: Int64) = (0, 0)
   private var verdicts: (all: Int64, touched: Int64) = (0, 0)
   private var tools: [Notice] = []
-  private var doubts: [Notice] = []
   /// What the last scan has found to stay.
-  private var kept = KeptGroups()
+  private var kept: KeptNotices?
   private var said: Set<String> = []
 
-  init(_ folder: CacheFolder, report: @escaping (String) -> Void) {
+  init(_ folder: CacheFolder, _ program: JanitorProgram, report: @escaping (String) -> Void) {
+    remedyStep = program.remedyStep
     let settings = folder.rules.settings
     (self.folder, self.report, census) = (folder, report, FolderCensus(root: settings.root))
     (census.isDryRun, census.hasDirectories) = (settings.isDryRun, folder.rules.hasDirectories)
@@ -35,6 +36,8 @@ struct FolderStatus {
       "unit": settings.unit.text, "layout": settings.layout, "tools": folder.rules.knowsTools ? "on" : "off",
     ]
     if settings.hasExplicitUnit, settings.unit == .file { census.settings["unit-given"] = "true" }
+    if settings.takesEveryName { census.settings["unit-given"] = FolderSettings.uploadsUnit }
+    if settings.groupsSmallFolders { census.settings["small-folders"] = "whole" }
     if settings.kernel != .off { census.settings["sweeps"] = settings.sweeps.rawValue }
   }
 
@@ -49,24 +52,7 @@ struct FolderStatus {
     tools = found.report.amountsByTool.map {
       Notice("well", "\(census.root): \($0.tool) has \($0.amount.text("entry"))", remedy: "")
     }
-    kept = found.report.kept
-    doubts = doubtedPaths(in: found.report)
-  }
-
-  /// What stays for lack of evidence: the largest folders one by one, and the others in one line.
-  private func doubtedPaths(in report: CleaningReport) -> [Notice] {
-    let text = ReportText(report, root: census.root)
-    let groups = report.kept.byFolder.filter { $0.reason.doubt != nil }
-    let (large, trifles) = ReportText.separateTrifles(of: groups)
-    var notices = large.map { group in
-      let sentence = "\(text.sentence(about: group, naming: text.absolute)); that is \(Figures.bytes(group.bytes))"
-      return Notice("note", sentence, remedy: group.reason.explanation.remedy)
-    }
-    if let first = trifles.first {
-      let sentence = "\(census.root): nothing shows that these are caches, so they are kept: \(text.names(of: trifles))"
-      notices.append(Notice("note", sentence, remedy: first.reason.explanation.remedy))
-    }
-    return notices
+    kept = KeptNotices(found.report, root: census.root, step: remedyStep)
   }
 
   /// Recent verdicts weigh more.
@@ -82,13 +68,17 @@ struct FolderStatus {
       sayOnce(
         "A program has touched the whole folder as a backup does. That does not count as use. \(Self.sweepAdvice)")
     }
+    let judgement = folder.rules.settings.judgement
+    census.settings["judged"] = judgement?.root == .plain && judgement?.mayBecomeTools == false ? "plain" : nil
     census.keptByTimes = [scanned, verdicts].map { $1 >= WalkOrder.minFiles && 2 * $1 > $0 ? $1 : 0 }.max() ?? 0
     if census.comparedAtMilliseconds != nil {
-      let limits = [link.flatMap(size), link.flatMap(limitOutOfReach)].compactMap(\.self)
-      census.notices = tools + doubts + keptPaths + cautions + limits
+      let outOfReach = link.flatMap { kept?.limitOutOfReach($0, disk: folder.root.space) }
+      let limits = [link.flatMap(size), outOfReach].compactMap(\.self)
+      census.notices = tools + (kept?.folders ?? []) + keptPaths + cautions + limits
     }
     for notice in census.notices where notice.mark != "well" {
-      sayOnce("\(notice.text); \(notice.remedy)", topic: notice.remedy)
+      let line = notice.remedy.isEmpty ? notice.text : "\(notice.text); \(notice.remedy)"
+      sayOnce(line, topic: notice.mark + notice.remedy)
     }
     if let sent, sent.census == census, now - sent.at < Self.repeatMilliseconds { return }
     try index.ask(.census(census))
@@ -96,7 +86,7 @@ struct FolderStatus {
   }
 
   private var keptPaths: [Notice] {
-    var groups = folder.kept.groups.map { reason, group in
+    var groups = folder.kept.groups.filter { !KeptNotices.covers($0.key) }.map { reason, group in
       (reason, folder.root.shown(Array(group.example.prefix(Self.maxShownPathBytes))), group.count)
     }
     if let failures = folder.trash?.failures, let first = failures.min(by: <) {
@@ -140,34 +130,11 @@ struct FolderStatus {
   private func size(_ link: FolderLink) -> Notice? {
     guard let marks = link.rules().policy.ownSize else { return nil }
     let text =
-      "\(census.root): \(Figures.bytes(link.usedBytes)) count towards the limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
+      "\(census.root): \(Figures.bytes(link.countedBytes)) count towards the limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
     guard link.usage.withLock({ $0.countsLengths(under: marks) }) else { return Notice("well", text, remedy: "") }
     return Notice(
       "note", "\(text), which was set by an earlier release and counts only the files' lengths",
       remedy: "set a different limit to count disk blocks, as du does")
-  }
-
-  /// Says so if what stays for lack of evidence, or is left to its tool, defeats a limit.
-  private func limitOutOfReach(_ link: FolderLink) -> Notice? {
-    let policy = link.rules().policy
-    let keptBytes = kept.undecidedBytes
-    let limit: String
-    if let marks = policy.ownSize, kept.defeat(limitBytes: marks.highBytes, entryBytes: link.usedBytes) {
-      limit = "size limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
-    } else if keptBytes >= ReportText.trifleBytes, let floor = policy.freeSpace, let disk = folder.root.space,
-      disk.freeBytes + link.usedBytes < floor.bytes(ofDisk: disk.totalBytes)
-    {
-      limit = "minimum free space of \(floor.shortText)"
-    } else {
-      return nil
-    }
-    return Notice(
-      "fault",
-      """
-      \(census.root): the \(limit) cannot be kept, because \(Figures.bytes(keptBytes)) are not known to be a \
-      cache, and are kept
-      """,
-      remedy: "move that data away or let its own program clean it; if its files are independent, give --unit file")
   }
 
   /// Why uses may go unreported; nil if the kernel reports all, or none.

@@ -94,7 +94,7 @@ extension Janitor {
   private var missing: (bytes: Int64, inodes: Int64) {
     guard trash.count > 0, let disk else { return (0, 0) }
     let policy = monitor?.index.policy
-    let excess = (monitor?.host?.link.usedBytes ?? 0) + trash.bytes - (policy?.ownSize?.hardBytes ?? .max)
+    let excess = (monitor?.host?.link.countedBytes ?? 0) + trash.bytes - (policy?.ownSize?.hardBytes ?? .max)
     let inodes = disk.inodes.map { (policy?.freeInodes?.bytes(ofDisk: $0.total) ?? 0) - $0.free }
     return (max(excess, floorBytes - disk.freeBytes), inodes ?? 0)
   }

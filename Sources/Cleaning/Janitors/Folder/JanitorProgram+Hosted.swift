@@ -24,12 +24,16 @@ extension JanitorProgram {
   /// After an error it starts again, and nothing expires meanwhile.
   package func run(in host: any JanitorHost, owner: (any Owner)?, _ control: Control) {
     while !control.isStopped() {
+      var remedy = "check that the cache's root is the right folder, and that this user may read and write it"
       do throws(JanitorError) {
-        let folder = try openFolder()
+        let folder: CacheFolder
+        do throws(FolderError) { folder = try CacheFolder(self.folder, judgementFile: judgementFile) } catch {
+          remedy = error.remedy ?? remedy
+          throw .directory(error.path, error.reason)
+        }
         guard let objection = owner?.objection(to: folder.root) else { return try keep(folder, host, owner, control) }
         host.note(.state(.folder(reason: objection.description, remedy: objection.remedy ?? "")))
       } catch {
-        var remedy = "check that the cache's root is the right folder, and that this user may read and write it"
         if case .subscription = error {
           remedy = """
             stop the other janitor: a cache with `root` runs its own janitor; if each member has a root, set \
@@ -49,6 +53,7 @@ extension JanitorProgram {
     throws(JanitorError)
   {
     let isFirst = !RootGuard.hasBeenKept(folder.root.path)
+    folder.judge()
     if let owner { folder.objection = owner.objection }
     let monitor = try FolderMonitor(self, folder, host: host, report: control.report)
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
@@ -69,9 +74,12 @@ extension JanitorProgram {
     // The trash marks a folder whose first start is over, so it is made only afterwards.
     if isFirst || owner != nil {
       guard tick(until: { monitor.result != nil }), let result = monitor.result else { return }
-      owner?.show(FolderPreview(result, of: folder, host.link.rules().policy), wasWanted: monitor.wantsPreview)
+      let preview = FolderPreview(result, of: folder, host.link.rules().policy, step: remedyStep)
+      owner?.show(preview, wasWanted: monitor.wantsPreview)
     }
-    guard tick(until: { !isDryRun && owner?.agrees() != false }) else { return }
+    func mayDelete() -> Bool { !isDryRun && owner?.agrees() != false }
+    guard mayDelete() || tick(until: mayDelete) else { return }
+    monitor.storeJudgement()
     monitor.mayEvictForSpace = true
     try run(Janitor(self, folder, monitor: monitor, report: control.report), control)
   }

@@ -59,7 +59,7 @@ final class SizeKeeper: Sendable {
       // The same applies while it is not known which blobs are needed.
       if try await !decider.actions.knowsNeeds(of: cache) { marks = marks.onlyHard }
       if cache.folder == nil { remind(name) }
-      let known = cache.folder?.usedBytes ?? context.caches.totals.withLock { $0.totals[name]?.liveBytes ?? 0 }
+      let known = cache.folder?.countedBytes ?? context.caches.totals.withLock { $0.totals[name]?.liveBytes ?? 0 }
       let begun = context.clock.monotonicMilliseconds()
       let totals = context.caches.totals.withLock { $0.totals[name] }
       if known > marks.highBytes { context.clock.gate?.wake() }

@@ -13,6 +13,8 @@ package struct DiskUsage: Sendable {
   package var lengthLimitBytes: Int64?
   /// How much more than their lengths the live entries counted when they were last added up.
   package var extraBytes: Int64 = 0
+  /// What has arrived among the entries, and is never deleted.
+  package var keptBytes: Int64 = 0
   /// Both are indexed by the hash of the key.
   private var exceptions: [Int: Int64] = [:]
   private var stuck: Set<Int> = []
@@ -32,6 +34,9 @@ package struct DiskUsage: Sendable {
     extraBytes &+= diskBytes &- bytes(of: key, sizeBytes: sizeBytes)
     set(key, sizeBytes: sizeBytes, diskBytes: diskBytes, isStuck: isStuck(key))
   }
+
+  /// The part of `keptBytes` that counts towards these marks. If even an empty rest would not help, none does.
+  package func keptBytes(under marks: SizeMarks?) -> Int64 { marks?.counted(of: keptBytes, stuckBytes: keptBytes) ?? 0 }
 
   var isOfFolder: Bool { blockBytes > 1 }
   package var hasStuckEntries: Bool { !stuck.isEmpty }

@@ -34,6 +34,8 @@ package struct SizeSelection: Sendable {
   /// `expectedBytes` is the approximate size of the cache. The exact size is known when all entries have been added.
   package init(expectedBytes: Int64, marks: SizeMarks, rules: CacheRules, usage: DiskUsage = DiskUsage()) {
     (self.marks, self.rules, self.usage) = (marks, rules, usage)
+    liveBytes = usage.keptBytes(under: rules.policy.ownSize)
+    stuckBytes = liveBytes
     old = IdlestEntries(neededBytes: expectedBytes &- marks.lowBytes)
     young = IdlestEntries(neededBytes: expectedBytes &- marks.hardBytes)
   }
@@ -43,7 +45,10 @@ package struct SizeSelection: Sendable {
     liveBytes &+= bytes
     extraBytes &+= bytes &- entry.record.sizeBytes
     guard bytes > 0, !rules.isPinned(entry.key) else { return }
-    guard !usage.isStuck(entry.key) else { return stuckBytes &+= bytes }
+    guard !usage.isStuck(entry.key) else {
+      stuckBytes &+= bytes
+      return
+    }
     let choice = Choice(entry, sizeBytes: bytes)
     let isOld = choice.idleMilliseconds >= marks.minAgeMilliseconds
     if bytes > (isOld ? marks.highBytes : marks.hardBytes) {

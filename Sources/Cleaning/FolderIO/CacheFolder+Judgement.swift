@@ -1,0 +1,40 @@
+import FolderCore
+import SystemCalls
+
+/// A folder that is watched is judged once, and not at each look.
+extension CacheFolder {
+  /// Opens the root unless it must not be cleaned. Also returns the judgement that the file has about it.
+  static func open(_ settings: FolderSettings, _ file: JudgementFile?) throws(FolderError) -> (
+    root: FolderRoot, judgement: FolderJudgement?
+  ) {
+    let root = try FolderRoot(path: settings.root)
+    let judgement = try file?.judgement(of: root, settings)
+    if let reason = RootGuard.refusal(of: settings, isJudged: judgement != nil) {
+      throw FolderError(path: settings.root, reason: reason, remedy: RootGuard.remedy(forKept: settings))
+    }
+    return (root, judgement)
+  }
+
+  /// Judges the folder, unless a stored judgement holds. Call it before the first scan.
+  package func judge() {
+    isJudgedOnce = true
+    guard rules.settings.needsJudgement, rules.settings.judgement == nil else { return }
+    adopt(root.judge(by: rules.settings), isStored: false)
+  }
+
+  /// Judges the directory that has taken the root's path. A tool may have removed its folder, and be filling it again.
+  func judgeReplacement(after former: FolderJudgement?) {
+    guard var judgement = root.judge(by: rules.settings) else { return }
+    judgement.mayBecomeTools = true
+    if case .tool? = former?.root, let former { judgement.root = former.root }
+    adopt(judgement, isStored: false)
+  }
+
+  /// Called before each deletion. After the first one, no tool can move into the folder any more.
+  func closeJudgement() {
+    guard var judgement = rules.settings.judgement, judgement.mayBecomeTools else { return }
+    judgement.mayBecomeTools = false
+    if let tool = root.role(of: [], in: .open, rules).tool { judgement.root = .tool(tool.profile.name) }
+    adopt(judgement, isStored: false)
+  }
+}

@@ -1,0 +1,96 @@
+import DeliveryCore
+import FolderCore
+import Glibc
+import HostSupport
+import Primitives
+
+/// What `doctor` says about the paths that the last scan has found not to be entries.
+struct KeptNotices {
+  typealias Notice = FolderCensus.Notice
+
+  /// The largest folders one by one with their sizes, and the others in one line.
+  private(set) var folders: [Notice] = []
+  private let root: String
+  private let text: ReportText
+  private let keptBytes: Int64
+  private let largest: KeptGroups.Group?
+
+  init(_ report: CleaningReport, root: String, step: @escaping Remedy.Step) {
+    self.root = root
+    text = ReportText(report, root: root, step: step)
+    let sized = report.kept.notEntries.map { (group: $0, bytes: $0.bytes) }
+    keptBytes = sized.reduce(0) { $0 + $1.bytes }
+    largest = sized.max { $0.bytes < $1.bytes }?.group
+    let (large, trifles) = ReportText.separateTrifles(of: report.kept.byFolder.filter { Self.covers($0.reason) })
+    folders = large.map(notice(about:)) + [notice(aboutTrifles: trifles)].compactMap(\.self)
+  }
+
+  /// Whether `folders` names the paths that stay for this reason.
+  static func covers(_ reason: KeepReason) -> Bool {
+    reason.doubt != nil || reason == .protected(.checkout) || reason == .protected(.personalFolder)
+  }
+
+  private func notice(about group: KeptGroups.Group) -> Notice {
+    let sentence = "\(text.sentence(about: group, naming: text.absolute)); that is \(Figures.bytes(group.bytes))"
+    guard keepsRoot(group) else {
+      return Notice("note", sentence, remedy: text.remedy(for: group.example, because: group.reason))
+    }
+    return Notice("fault", "nothing is cleaned: \(sentence)", remedy: wayOut(of: group))
+  }
+
+  private func keepsRoot(_ group: KeptGroups.Group) -> Bool {
+    guard let doubt = group.reason.doubt, group.isWholeFolder, group.place.isEmpty else { return false }
+    return doubt.kind != .cacheHome && doubt.kind != .besideProjects
+  }
+
+  private func notice(aboutTrifles groups: [KeptGroups.Group]) -> Notice? {
+    guard let first = groups.first else { return nil }
+    let size = Figures.bytes(groups.reduce(0) { $0 + $1.bytes })
+    return Notice(
+      "note",
+      "\(root): nothing shows that these are caches, so they are kept: \(text.names(of: groups)); that is \(size)",
+      remedy: text.remedy(for: first.example, because: first.reason))
+  }
+
+  /// Says so if what is kept defeats a limit, and names the largest part of it.
+  func limitOutOfReach(_ link: FolderLink, disk: statvfs?) -> Notice? {
+    guard let largest, let limit = defeatedLimit(link, disk) else { return nil }
+    let cause = "\(text.sentence(about: largest, naming: text.absolute)), and has \(Figures.bytes(largest.bytes))"
+    return Notice(
+      "fault",
+      "\(root): the \(limit) cannot be kept, because \(Figures.bytes(keptBytes)) are not known to be a cache, and are "
+        + "kept. \(cause)",
+      remedy: wayOut(of: largest))
+  }
+
+  private func defeatedLimit(_ link: FolderLink, _ disk: statvfs?) -> String? {
+    let policy = link.rules().policy
+    // The evictions make room for the kept bytes that count towards the limit.
+    let uncountedBytes = keptBytes - (link.countedBytes - link.usedBytes)
+    if let marks = policy.ownSize,
+      KeptGroups.defeat(limitBytes: marks.highBytes, keptBytes: uncountedBytes, entryBytes: link.countedBytes)
+    {
+      return "size limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
+    }
+    guard keptBytes >= ReportText.trifleBytes, let floor = policy.freeSpace, let disk else { return nil }
+    let isOutOfReach = disk.freeBytes + link.usedBytes < floor.bytes(ofDisk: disk.totalBytes)
+    return isOutOfReach ? "minimum free space of \(floor.shortText)" : nil
+  }
+
+  /// The one step that frees a folder which a few uploaded names have stopped.
+  private func wayOut(of group: KeptGroups.Group) -> String {
+    guard let doubt = group.reason.doubt else {
+      let ownRemedy = group.reason.explanation.remedy
+      let usual = ownRemedy.isEmpty ? "move that data away, or let its own program clean it" : ownRemedy
+      return "\(usual). If clients have uploaded all files in the folder: \(text.step(Remedy(.unitUploads)))"
+    }
+    if let remedy = text.remedies.remedy(for: group.example, doubt) { return text.sentence(offering: remedy) }
+    guard keepsRoot(group), doubt.kind != .partOfStore, !doubt.signs.isEmpty else {
+      let mayBeOffered = keepsRoot(group) && !doubt.hasCredentials
+      return mayBeOffered
+        ? text.sentence(offering: Remedy(.unitFile)) : "move that data away, or let its own program clean it"
+    }
+    let names = doubt.signs.joined(separator: " and ")
+    return "if the folder is a cache into which a client has uploaded \(names), remove that, and restart Leasehold"
+  }
+}
