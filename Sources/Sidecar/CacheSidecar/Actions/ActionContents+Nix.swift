@@ -1,6 +1,7 @@
 import NIOCore
 import Primitives
 import SidecarCore
+import TextFormats
 import Wire
 
 /// Reads a narinfo. The paths that it refers to are entries of the same kind, and are read in their own turn. They may

@@ -1,4 +1,5 @@
 import Primitives
+import TextFormats
 
 /// Rules under which the sidecar reads references from the cache's files. The code calls every file that is read an
 /// action: the result of an action of Bazel, or a narinfo of Nix.

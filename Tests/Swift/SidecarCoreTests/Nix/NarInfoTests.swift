@@ -2,6 +2,7 @@ import Primitives
 import SidecarCore
 import TestSupport
 import Testing
+import TextFormats
 
 /// What a narinfo names, and which keys `refs=nix` treats specially.
 @Suite struct NarInfoTests {

@@ -1,5 +1,4 @@
 import Primitives
-import TextFormats
 
 /// The key of a narinfo in a binary cache of Nix: `HASH.narinfo`, also below folders. All that it names is relative to
 /// its folder.
@@ -14,6 +13,11 @@ package struct NixKey: Hashable, Sendable {
   private static let cacheInfo = Array("nix-cache-info".utf8)
   private static let slash = UInt8(ascii: "/")
 
+  package init(folder: Bytes, hash: Bytes) {
+    self.folder = folder
+    self.hash = hash
+  }
+
   /// Nil for any other key.
   package init?(_ key: Bytes) {
     let name = Self.name(of: key)
@@ -25,7 +29,7 @@ package struct NixKey: Hashable, Sendable {
   }
 
   /// Whether this is the key of the file by which clients recognise a cache.
-  static func isCacheInfo(_ key: Bytes) -> Bool { name(of: key).elementsEqual(cacheInfo) }
+  package static func isCacheInfo(_ key: Bytes) -> Bool { name(of: key).elementsEqual(cacheInfo) }
 
   /// Whether these bytes are the hash of a store path. Nix writes it with digits and all letters but e, o, t and u.
   static func isHash(_ bytes: ArraySlice<UInt8>) -> Bool {
@@ -44,7 +48,7 @@ package struct NixKey: Hashable, Sendable {
   }
 
   /// The list of the files in the nar, which Nix uploads with `write-nar-listing`.
-  var listing: Bytes { folder + hash + Bytes(".ls") }
+  package var listing: Bytes { folder + hash + Bytes(".ls") }
 
   /// The keys that clients need if they get this narinfo. `nar` is the one without which they cannot use it; nil if the
   /// file may be on another server.
