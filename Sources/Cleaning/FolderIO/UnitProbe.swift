@@ -31,7 +31,8 @@ struct UnitProbe {
       switch keep {
       case .ifHas, .ifFile: reason(keep) != nil
       case .ifOtherThan, .ifOlderThan: !hasUnits && reason(keep) != nil
-      case .always, .unlessHas, .ifUnlisted, .ifCloneChanged, .ifInstalled, .ifScriptHasCommands: false
+      case .always, .unlessHas, .ifCloneChanged, .ifInstalled, .ifScriptHasCommands: false
+      case .ifNotDownloaded, .ifPackageUnlisted, .ifHidesPackage: false
       }
     }
   }
@@ -45,8 +46,14 @@ struct UnitProbe {
       signs.contains { root.has($0, in: folder) }
         ? nil : "its project is not beside the build folder, and may link to it"
     case .ifOtherThan(let patterns): foreignNames(besides: patterns).min(by: precedes).map(Self.foreign)
-    case .ifUnlisted(let pattern, let list, let exception):
-      unlistedNames(matching: pattern, in: list).first { !$0.contains(Array(exception.utf8)) }.map(Self.foreign)
+    case .ifNotDownloaded(let list, let patterns):
+      namesNotDownloaded(listedIn: list, besides: patterns).min(by: precedes).map(Self.foreign)
+    case .ifPackageUnlisted(let list, let before, let after):
+      NodeModules(root: root, folder: folder).unlistedPackage(in: list, before: before, after: after).map(Self.foreign)
+    case .ifHidesPackage:
+      NodeModules(root: root, folder: folder).hidingPackage.map {
+        "Node would load \($0.pathText) from the node_modules of a project above it instead"
+      }
     case .ifOlderThan(let stamp, let patterns):
       nameOlder(than: stamp, besides: patterns).map { "\($0.pathText) in it is older than the first build" }
     case .ifCloneChanged(let pattern):
@@ -105,9 +112,22 @@ struct UnitProbe {
     return rest.isEmpty || !root.paths(matching: rest, in: folder.appending(name: name)).isEmpty
   }
 
-  private func unlistedNames(matching pattern: String, in list: String) -> [FolderPath] {
-    let listed = content(of: inner(list)) ?? []
-    return paths(pattern).map { FolderPath($0.lastName) }.filter { !listed.contains($0) }.sorted(by: precedes)
+  /// A line of the list begins with `NAME>`.
+  private func namesNotDownloaded(listedIn list: String, besides patterns: [String]) -> [FolderPath] {
+    let lines = (content(of: inner(list)) ?? []).split(separator: UInt8(ascii: "\n"))
+    let downloads = lines.map { FolderPath($0.prefix { $0 != UInt8(ascii: ">") }) }
+    return foreignNames(besides: patterns).filter { name in
+      !downloads.contains { $0 == name || Self.isSnapshot(name, copiedFrom: $0) }
+    }
+  }
+
+  /// Maven copies `app-1-20240101.120000-3.jar` to `app-1-SNAPSHOT.jar`.
+  private static func isSnapshot(_ name: FolderPath, copiedFrom download: FolderPath) -> Bool {
+    guard let word = name.ranges(of: Array("SNAPSHOT".utf8)).last else { return false }
+    let start = name[..<word.lowerBound]
+    let end = name[word.upperBound...]
+    guard FolderRoot.name(download[...], fits: start + [FolderRoot.star] + end) else { return false }
+    return download.dropFirst(start.count).dropLast(end.count).allSatisfy("0123456789.-".utf8.contains)
   }
 
   /// A copy keeps the modification times, but makes its files in any order.

@@ -16,6 +16,8 @@ package struct Profile: Sendable {
   package var ownCleaner: String?
   /// The files that the tool keeps among its blobs. They stay in every plain folder, because a tool's remote storage has no signs.
   package var ownFiles = OwnFiles()
+  /// Release 0.5 did not know the tool. It kept the tool's folder inside a kept folder, such as `~/.cache`, and cleaned it elsewhere.
+  package var isNewInThisRelease = false
   package let layouts: [Layout]
 }
 
@@ -63,6 +65,16 @@ package struct Layout: Sendable {
   package var whole: Unit?
   /// Whether the tool copes with the removal of a folder that has become empty, at any moment.
   package var dropsEmptyFolders = false
+  /// If it is set, a path is a part of a unit only if this list has the path, or a folder above it.
+  package var record: ToolRecord?
+}
+
+/// A tool's own list of what it can make or fetch again.
+package enum ToolRecord: Sendable {
+  /// The indexes that devpi's database calls mirrors.
+  case devpiMirrors
+  /// The files that a build of .NET has copied into `bin`.
+  case dotNetOutputs
 }
 
 /// The paths that live and go together. They have one lease, and a use or a pin of one counts for all.
@@ -78,8 +90,13 @@ package struct Unit: Sendable {
     case unlessHas([String])
     /// It has a name that fits none of these patterns. A pattern may go on below the name, as `*/.cargo-lock` does.
     case ifOtherThan([String])
-    /// It has a name of this pattern that the other file does not mention, apart from the names with this text.
-    case ifUnlisted(String, in: String, except: String)
+    /// It has a name that fits none of the patterns, and that Maven's list of downloads at this path does not have.
+    case ifNotDownloaded(listedIn: String, except: [String])
+    /// It is a `node_modules` with a package that the installer's list at this path does not have. The list has each name
+    /// between the two texts.
+    case ifPackageUnlisted(in: String, before: String, after: String)
+    /// It is a `node_modules`, and Node would find one of its packages in a project above it instead.
+    case ifHidesPackage
     /// It has a name that is older than this file, which the tool writes only at its first run, and that fits none of the patterns.
     case ifOlderThan(String, except: [String])
     /// A git clone at a path of this pattern has edits, new files or commits of its own.
@@ -107,10 +124,12 @@ package struct Unit: Sendable {
     /// A file with a digest, in Base64 after this text, that the last `names` of the key spell in hex. In a pointer,
     /// only the last digest counts.
     case digests(PathPattern, after: String, names: Int)
+    /// The narinfo files of Nix that need the unit, directly or through others. A use of one of them is a use of the unit.
+    case narInfos(PathPattern)
 
     package var pattern: PathPattern {
       switch self {
-      case .besideLinks(let pattern, _), .digests(let pattern, _, _): pattern
+      case .besideLinks(let pattern, _), .digests(let pattern, _, _), .narInfos(let pattern): pattern
       }
     }
   }
@@ -135,6 +154,8 @@ package struct Unit: Sendable {
   package var interpreters: [String] = []
   /// Release 0.4 kept these paths, so a folder that it has watched needs `tools=on` for them.
   package var isRecent = false
+  /// The same for release 0.5.
+  package var isNewInThisRelease = false
   /// The ends of paths that the tool reads without using the unit.
   package var idleReads: [String] = []
   /// The checkouts in it are clones that the tool makes again.
@@ -144,6 +165,6 @@ package struct Unit: Sendable {
   /// The tool uses this file by cloning it where it can, which changes none of its times. It then reads a file that lists it,
   /// so the times of that file count.
   package var listedBy: Pointers?
-  /// Only one unit of a layout may have them.
+  /// The units of a layout must not have different ones.
   package var pointers: Pointers?
 }

@@ -17,16 +17,20 @@ extension Profile {
       Layout(signs: [["=.gradle"]], units: gradleHomeUnits),
       Layout(signs: [["modules-2/files-2.1"]], units: [gradleBuildCache(in: "build-cache-1/")]),
       Layout(signs: [["=build-cache-1"]], units: [gradleBuildCache(in: "")]),
-      // Only the mapping of a released Android app can decode its crash reports. A subproject needs no script of its own.
       Layout(
-        signs: gradleBuildSigns.map { ["=build", $0] },
-        whole: Unit(
-          locks: ["../\(gradleBuildLock)", "../../\(gradleBuildLock)"],
-          keeps: [.ifOtherThan(gradleOutputs), .ifHas("outputs/mapping"), .ifInstalled],
-          sources: ["../*.gradle.kts", "../build.gradle", "../settings.gradle", "../../settings.gradle*"].map {
-            .sign($0)
-          }, interpreters: ["java"], isRecent: true)),
+        signs: gradleNewOutputs.flatMap { name in gradleBuildSigns.map { ["=build", name, $0] } },
+        whole: gradleBuildFolder(isNew: true)),
+      Layout(signs: gradleBuildSigns.map { ["=build", $0] }, whole: gradleBuildFolder(isNew: false)),
     ])
+
+  /// Only the mapping of a released Android app can decode its crash reports. A subproject needs no script of its own.
+  private static func gradleBuildFolder(isNew: Bool) -> Unit {
+    let scripts = ["../*.gradle.kts", "../build.gradle", "../settings.gradle", "../../settings.gradle*"]
+    return Unit(
+      locks: ["../\(gradleBuildLock)", "../../\(gradleBuildLock)"],
+      keeps: [.ifOtherThan(gradleOutputs + gradleNewOutputs), .ifHas("outputs/mapping"), .ifInstalled],
+      sources: scripts.map { .sign($0) }, interpreters: ["java"], isRecent: true, isNewInThisRelease: isNew)
+  }
 
   private static let gradleScripts = ["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"]
 
@@ -56,6 +60,12 @@ extension Profile {
     "jacoco", "publications", "pluginDescriptors", "pluginUnderTestMetadata", "generated-sources", "kotlin",
     "kotlin-dsl", "kotlinToolingMetadata", "kspCaches", "snapshot", "intermediates", "outputs", ".transforms",
     "resolvedMainClassName",
+  ]
+
+  /// What the plugins for ANTLR, Spring Boot and Protocol Buffers write besides.
+  private static let gradleNewOutputs = [
+    "generated-src", "bootScripts", "bootJarMainClassName", "bootRunMainClassName", "bootWarMainClassName",
+    "extracted-protos", "extracted-include-protos",
   ]
 
   /// A build holds this lock until it ends.

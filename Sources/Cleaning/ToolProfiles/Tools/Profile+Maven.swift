@@ -29,13 +29,17 @@ extension Profile {
     "project-local-repo", "consumer-*.pom", "*.jar", "*.war", "*.ear", "*.original", "*/WEB-INF",
   ]
 
+  /// What Maven writes beside the files that it downloads.
+  private static let mavenNotes = [
+    "_maven.repositories", "resolver-status.properties", "m2e-lastUpdated.properties", "maven-metadata-*.xml",
+    "*.lastUpdated", "*.md5", "*.sha1", "*.sha256", "*.sha512", "*.part", "*.part.lock", "*-in-progress",
+  ]
+
   private static func mavenLayout(in prefix: String, signs: [[String]]) -> Layout {
     // The marker has a line `FILE>REPOSITORY=` for each file. An installed file has no repository, and Maven takes a file
     // without a line for an installed one. Of a downloaded snapshot, Maven makes an unlisted copy itself.
     let marker = "_remote.repositories"
-    let copies = ["jar", "pom", "war", "aar", "zip"].map {
-      Unit.Keep.ifUnlisted("*.\($0)", in: marker, except: "-SNAPSHOT")
-    }
+    let copies = Unit.Keep.ifNotDownloaded(listedIn: marker, except: [marker] + mavenNotes)
     return Layout(
       signs: signs,
       units: [
@@ -44,7 +48,7 @@ extension Profile {
         Unit(
           parts: ["\(prefix){group**}/{artifact}/{version}/"], marker: marker,
           locks: ["\(prefix).locks/*~{version}.lock"],
-          keeps: [.ifFile(marker, contains: ">="), .ifHas("maven-metadata-local.xml")] + copies)
+          keeps: [.ifFile(marker, contains: ">="), .ifHas("maven-metadata-local.xml"), copies])
       ])
   }
 }

@@ -1,15 +1,24 @@
 extension Profile {
   static let nextJS = Profile(
-    name: "Next.js", triedWith: "not run", summary: "all of `.next`, unless it has a standalone server",
+    name: "Next.js", triedWith: "not run", manifests: ["package.json"],
+    summary: "all of `.next`, unless it has a standalone server",
     layouts: [
-      // A deployed site has `.next` and `package.json` too, but no pages to build from. Its server loads each page at its first request.
-      Layout(
-        signs: [["=.next"]],
-        whole: Unit(
-          locks: ["lock", "dev/lock"], keeps: [.ifOtherThan(nextJSOutputs), .ifInstalled],
-          sources: ["app", "pages", "src/app", "src/pages"].map { .sign("../\($0)") },
-          interpreters: ["node", "bun", "deno"], isRecent: true))
+      Layout(signs: nextJSWorkers.map { ["=.next", $0] }, whole: nextJSFolder(isNew: true)),
+      Layout(signs: [["=.next"]], whole: nextJSFolder(isNew: false)),
     ])
+
+  /// A deployed site has `.next` and `package.json` too, but no pages to build from. Its server loads each page at its first request.
+  private static func nextJSFolder(isNew: Bool) -> Unit {
+    Unit(
+      locks: ["lock", "dev/lock"], keeps: [.ifOtherThan(nextJSOutputs + nextJSWorkers), .ifInstalled],
+      sources: ["app", "pages", "src/app", "src/pages"].map { .sign("../\($0)") },
+      interpreters: ["node", "bun", "deno"], isRecent: true, isNewInThisRelease: isNew)
+  }
+
+  /// The scripts with which Turbopack runs PostCSS and the loaders of webpack.
+  private static let nextJSWorkers = ["postcss", "transform", "webpack-loaders"].flatMap {
+    ["\($0).js", "\($0).js.map"]
+  }
 
   /// `standalone` is missing on purpose: that server works in its own folder, so its data lie there.
   private static let nextJSOutputs = [

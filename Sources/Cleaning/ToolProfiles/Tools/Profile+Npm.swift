@@ -5,7 +5,7 @@ extension Profile {
       PlaceSetting(files: ["~/.npmrc", "$npm_config_userconfig", "$NPM_CONFIG_USERCONFIG"], key: "cache")
     ],
     manifests: ["package.json"],
-    summary: "a file of the cache; an installation of `npx`; all of `node_modules`, also from pnpm, Yarn and Bun",
+    summary: "a file of the cache; an installation of `npx`; all of `node_modules`, also from pnpm, Yarn, Bun and Deno",
     layouts: [
       // Nearly every file has a folder of its own, which npm makes before each write.
       Layout(
@@ -16,16 +16,25 @@ extension Profile {
       Layout(
         signs: [".package-lock.json", ".modules.yaml", ".yarn-integrity", ".yarn-state.yml"].map {
           ["=node_modules", $0, "../package.json"]
-        }, whole: Unit(keeps: [.ifInstalled], interpreters: nodeInterpreters)),
+        }, whole: Unit(keeps: nodeKeeps + unlistedPackages, interpreters: nodeInterpreters)),
+      Layout(
+        signs: ["../package.json", ".deno"].map { ["=node_modules", "../deno.lock", $0] },
+        whole: Unit(keeps: nodeKeeps, interpreters: nodeInterpreters, isRecent: true, isNewInThisRelease: true)),
       // npm 6 and Bun leave no file of their own in it, and no installer does in a member of a workspace.
       Layout(
         signs: [["=node_modules", "../package.json"]],
         whole: Unit(
-          keeps: [.ifInstalled] + linkedMembers, sources: nodeLockFiles, interpreters: nodeInterpreters, isRecent: true)
-      ),
+          keeps: nodeKeeps + linkedMembers, sources: nodeLockFiles, interpreters: nodeInterpreters, isRecent: true)),
     ])
 
   private static let nodeInterpreters = ["node", "bun", "deno"]
+  private static let nodeKeeps: [Unit.Keep] = [.ifInstalled, .ifHidesPackage]
+  /// The lists of npm, Yarn 1 and later versions of Yarn.
+  private static let unlistedPackages: [Unit.Keep] = [
+    .ifPackageUnlisted(in: ".package-lock.json", before: "\"node_modules/", after: "\""),
+    .ifPackageUnlisted(in: ".yarn-integrity", before: "\"", after: "@"),
+    .ifPackageUnlisted(in: ".yarn-state.yml", before: "\"node_modules/", after: "\""),
+  ]
   /// Where the top of a workspace is, seen from a member's `node_modules`.
   private static let workspaceTops = ["../..", "../../.."]
 

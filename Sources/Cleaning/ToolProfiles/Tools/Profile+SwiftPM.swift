@@ -10,11 +10,18 @@ extension Profile {
           locks: ["build.db"],
           keeps: [
             .ifHas("Package.swift"), .ifHas(".git"), .ifFile("workspace-state.json", contains: "\"edited\""),
-            .ifCloneChanged("checkouts/*"),
+            .ifCloneChanged("checkouts/*"), .ifOtherThan(swiftPMOutputs),
           ],
           sources: [.sign("../Package.swift"), .inCache],
           holdsClones: true)),
       // The shared cache stays, because its locks lie in the `TMPDIR` of each build.
       Layout(signs: [["=org.swift.swiftpm"]]),
     ])
+
+  /// A folder for a target, such as `x86_64-unknown-linux-gnu`, has a folder for each configuration.
+  private static let swiftPMOutputs = [
+    "workspace-state.json", "build.db*", "*.yaml", "manifest.*", ".lock", ".buildSystem*", "CACHEDIR.TAG", "artifacts",
+    "checkouts", "repositories", "registry", "prebuilts", "plugins", "index-build", "out", "debug", "release",
+    "*/debug", "*/release",
+  ]
 }

@@ -3,17 +3,22 @@ extension Profile {
     name: "Turborepo", triedWith: "not run", manifests: ["turbo.json", "turbo.jsonc"],
     summary: "the outputs of one task in `.turbo/cache`, or all of `.turbo`",
     layouts: [
-      Layout(
-        signs: [["=.turbo"]],
-        units: [
-          // A missing archive is a miss, but an archive without its `-meta.json` is an error.
-          Unit(
-            parts: ["cache/{hash:16}.tar.zst", "cache/{hash:16}-manifest.json", "cache/{hash:16}-meta.json"],
-            isRecent: true)
-        ],
-        // `config.json`, which links the project to a remote cache, keeps the folder.
-        whole: Unit(
-          keeps: [.ifOtherThan(["cache", "cookies", "daemon", "turbo-*.log"])], sources: [.sign("../package.json")],
-          interpreters: ["turbo"], isRecent: true))
+      turborepoFolder(signs: ["=.turbo", "preferences"], isNew: true),
+      turborepoFolder(signs: ["=.turbo"], isNew: false),
     ])
+
+  private static func turborepoFolder(signs: [String], isNew: Bool) -> Layout {
+    Layout(
+      signs: [signs],
+      units: [
+        // A missing archive is a miss, but an archive without its `-meta.json` is an error.
+        Unit(
+          parts: ["cache/{hash:16}.tar.zst", "cache/{hash:16}-manifest.json", "cache/{hash:16}-meta.json"],
+          isRecent: true)
+      ],
+      // `config.json`, which links the project to a remote cache, keeps the folder. `preferences` has the state of the screen.
+      whole: Unit(
+        keeps: [.ifOtherThan(["cache", "cookies", "daemon", "preferences", "turbo-*.log"])],
+        sources: [.sign("../package.json")], interpreters: ["turbo"], isRecent: true, isNewInThisRelease: isNew))
+  }
 }
