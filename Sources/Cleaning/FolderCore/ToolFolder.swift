@@ -45,6 +45,19 @@ package final class Membership: Sendable, Equatable {
 
 /// A folder that a profile has recognised. It may be the root, lie below it, or contain it.
 package final class ToolFolder: Sendable, Equatable {
+  /// What the layout's `record` says, as paths in the folder.
+  package struct Recorded: Sendable {
+    /// The tool can make or fetch these again, and all below them.
+    let replaceable: Set<FolderPath>
+    /// It needs these files all the same. They change with each download, which does not make it another folder.
+    let needed: Set<FolderPath>
+
+    package init(replaceable: Set<FolderPath> = [], needed: Set<FolderPath> = []) {
+      self.replaceable = replaceable
+      self.needed = needed
+    }
+  }
+
   package let profile: Profile
   package let layout: Layout
   /// Empty if the folder is the root, or contains it.
@@ -53,6 +66,7 @@ package final class ToolFolder: Sendable, Equatable {
   private let rootInside: FolderPath
   /// Why only the units of this build folder can go; nil if all of it can.
   private let reasonToKeepRest: String?
+  private let recorded: Recorded
 
   /// `has` says whether the folder has a sign.
   package init?(at path: FolderPath, rootInside: FolderPath = [], in catalog: ProfileCatalog, has: (String) -> Bool) {
@@ -62,20 +76,34 @@ package final class ToolFolder: Sendable, Equatable {
     self.path = path
     self.rootInside = rootInside
     reasonToKeepRest = nil
+    recorded = Recorded()
   }
 
-  private init(_ other: ToolFolder, reasonToKeepRest: String) {
+  private init(_ other: ToolFolder, reasonToKeepRest: String?, recorded: Recorded) {
     profile = other.profile
     layout = other.layout
     path = other.path
     rootInside = other.rootInside
     self.reasonToKeepRest = reasonToKeepRest
+    self.recorded = recorded
   }
 
-  package func keepingAllButUnits(because reason: String) -> ToolFolder { ToolFolder(self, reasonToKeepRest: reason) }
+  package func keepingAllButUnits(because reason: String) -> ToolFolder {
+    ToolFolder(self, reasonToKeepRest: reason, recorded: recorded)
+  }
+
+  package func having(recorded: Recorded) -> ToolFolder {
+    ToolFolder(self, reasonToKeepRest: reasonToKeepRest, recorded: recorded)
+  }
 
   package static func == (one: ToolFolder, other: ToolFolder) -> Bool {
     one.path == other.path && one.layout.signs == other.layout.signs && one.reasonToKeepRest == other.reasonToKeepRest
+      && one.recorded.replaceable == other.recorded.replaceable
+  }
+
+  /// The way from the root to this folder, which may lead upwards.
+  package var location: FolderPath {
+    rootInside.isEmpty ? path : FolderPath(names: rootInside.names.map { _ in Array("..".utf8) })
   }
 
   /// The entry that a build folder is. The root itself never goes.
@@ -97,6 +125,7 @@ package final class ToolFolder: Sendable, Equatable {
       }
       return whole.map(FolderRules.Role.inEntry) ?? .leftOut(remainder(isFolder: isFolder))
     }
+    if layout.record != nil, let reason = reasonInRecord(FolderPath(inner)) { return .leftOut(.irreplaceable(reason)) }
     if !isFolder, unit.standsAlone, !unit.isUsedByLinks { return .inTool(self) }
     let captures = unit.parts[rank].captures(in: inner) ?? [:]
     let key = unit.isScattered ? outer(unit.keyPattern?.filled(with: captures).path ?? []) : path
@@ -130,6 +159,14 @@ package final class ToolFolder: Sendable, Equatable {
     return filled.map { (outer($0.isWhole ? $0.path : $0.path.parentPath), !$0.isWhole) }.filter {
       !$0.0.starts(with: "../".utf8)
     }
+  }
+
+  /// Why the tool's record keeps a path that a unit names; nil if it does not.
+  private func reasonInRecord(_ inner: FolderPath) -> String? {
+    if recorded.needed.contains(inner) { return "\(profile.name) would not start without it" }
+    let enclosing = sequence(first: inner, next: \.parentPath).prefix { !$0.isEmpty }
+    if enclosing.contains(where: recorded.replaceable.contains) { return nil }
+    return reasonToKeepRest ?? "\(profile.name) has no record that it can get it again"
   }
 
   private func remainder(isFolder: Bool) -> Protection {

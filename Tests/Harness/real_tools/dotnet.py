@@ -30,7 +30,9 @@ class DotNet(BuildFolderCase):
             "DOTNET_ROOT": installation, "DOTNET_CLI_TELEMETRY_OPTOUT": "1", "DOTNET_NOLOGO": "1",
             "DOTNET_CLI_WORKLOAD_UPDATE_NOTIFY_DISABLE": "1", "DOTNET_GENERATE_ASPNET_CERTIFICATE": "0",
             "DOTNET_SYSTEM_GLOBALIZATION_INVARIANT": "1"}
-        self.add_secrets("old", {f"bin/Debug/net{self.version}.0/customers.db": "the only copy"})
+        self.add_secrets("old", {
+            f"bin/Debug/net{self.version}.0/{name}": "the only copy"
+            for name in ("customers.db", "Vendor.Plugin.dll", "runtimes/linux-x64/native/libmine.so")})
 
     def sources(self, project):
         return {

@@ -1,7 +1,7 @@
 extension Profile {
   static let dotNet = Profile(
     name: "dotnet", triedWith: "8.0, 10.0",
-    summary: "all of `obj`; in `bin`, the assemblies of one configuration and framework",
+    summary: "all of `obj`; in `bin`, the assemblies that the build has put there for one configuration and framework",
     layouts: [
       // With `UseArtifactsOutput`, this folder is `artifacts/obj/PROJECT`, and only the record of the restore names the project.
       Layout(
@@ -28,12 +28,13 @@ extension Profile {
     "rider.project.*",
   ]
 
-  /// The next build copies the assemblies that are missing.
+  /// The next build copies its own assemblies again, but not a plugin that somebody has put beside them.
   private static func dotNetBin(signs: [[String]], outputs: [String], source: String) -> Layout {
     let units = outputs.map {
       Unit(parts: ["\($0)/*.dll", "\($0)/*.pdb", "\($0)/runtimes/"], key: "\($0)/assemblies", isRecent: true)
     }
-    let keep = Unit.Keep.always("programs keep their data and settings in bin, so only the assemblies go")
-    return Layout(signs: signs, units: units, whole: Unit(keeps: [keep], sources: [.sign(source)], isRecent: true))
+    let keep = Unit.Keep.always("programs keep their data and settings in bin, so only the build's assemblies go")
+    let whole = Unit(keeps: [keep], sources: [.sign(source)], isRecent: true)
+    return Layout(signs: signs, units: units, whole: whole, record: .dotNetOutputs)
   }
 }
