@@ -18,6 +18,8 @@ package final class EntryFinder {
   private var searched: [FolderPath: [FolderPath: [FolderPath]]] = [:]
   /// By the path of their tool's folder, and by their tokens.
   private var pointers: [FolderPath: [[UInt8]: [FolderPath]]] = [:]
+  /// By the path of their tool's folder.
+  private var narInfoGraphs: [FolderPath: NarInfoGraph] = [:]
   private var validUntil = Int64.min
 
   /// A command that only needs a key turns `readsStamps` off, because a watch would take these reads for a use.
@@ -45,7 +47,7 @@ package final class EntryFinder {
   }
 
   /// Nil if nothing of it is there. `visit` gets each of its files and folders. With `isAlone`, a build folder
-  /// comes without the units in it, which count for themselves.
+  /// comes without the units in it, which count for themselves, and a file of Nix without the uses of its referrers.
   package func entry(_ key: FolderPath, isAlone: Bool = false, visit: FolderWalk.Visitor? = nil) -> FolderEntry? {
     refresh()
     var found: FolderEntry?
@@ -54,18 +56,32 @@ package final class EntryFinder {
       walk.visit = visit
       if let part = walk.first(where: { $0.path == key }), found?.merge(part) == nil { found = part }
     }
+    if !isAlone, var entry = found, let cache = entry.membership?.nixCache {
+      narInfoGraph(of: cache).complete(&entry)
+      return entry
+    }
     return found
       ?? (root.lacks(key) ? nil : FolderEntry(key, protection: role(of: key.parentPath).protection ?? .notAnEntry))
   }
 
   /// The files that must go before this entry.
   func pointers(to entry: FolderEntry) throws(SystemError) -> [FolderPath] {
+    if let cache = entry.membership?.nixCache { return narInfoGraph(of: cache).referrers(of: entry.path) }
     guard let kind = entry.membership?.unit?.pointers, let tool = entry.tool else { return [] }
     if pointers[tool.path] == nil, case let begun = monotonicMilliseconds() {
       pointers[tool.path] = try root.find(kind, in: tool)
       validUntil += Self.reuseShare * (monotonicMilliseconds() - begun)
     }
     return pointers[tool.path]?[FolderRoot.token(of: entry.path, for: kind)] ?? []
+  }
+
+  private func narInfoGraph(of cache: ToolFolder) -> NarInfoGraph {
+    if let known = narInfoGraphs[cache.path] { return known }
+    let begun = monotonicMilliseconds()
+    let graph = root.narInfoGraph(of: cache)
+    narInfoGraphs[cache.path] = graph
+    validUntil += Self.reuseShare * (monotonicMilliseconds() - begun)
+    return graph
   }
 
   /// The paths of the entry, with the roles in which their walks begin.
@@ -102,7 +118,12 @@ package final class EntryFinder {
 
   private func refresh() {
     let now = monotonicMilliseconds()
-    if now >= validUntil { (roles, searched, pointers, validUntil) = ([:], [:], [:], now + Self.reuseMilliseconds) }
+    guard now >= validUntil else { return }
+    roles = [:]
+    searched = [:]
+    pointers = [:]
+    narInfoGraphs = [:]
+    validUntil = now + Self.reuseMilliseconds
   }
 
   private func role(of folder: FolderPath) -> FolderRules.Role {

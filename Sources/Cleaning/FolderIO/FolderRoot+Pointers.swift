@@ -77,6 +77,7 @@ extension FolderRoot {
     case .digests(_, let prefix, _):
       let content = try head(of: path, maxBytes: Self.maxPointerBytes)
       return Self.tokens(in: content, after: prefix).last.map { ($0, [path]) }
+    case .narInfos: preconditionFailure("narinfo files are read as a graph")
     }
   }
 }

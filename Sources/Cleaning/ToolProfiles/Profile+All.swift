@@ -1,6 +1,7 @@
 extension Profile {
   /// A new tool is a file in `Tools`, a line here, and a listing in `Tests/Profiles`.
   package static let all: [Profile] = [
+    athens,
     bazel,
     bazelRemote,
     borg,
@@ -14,6 +15,7 @@ extension Profile {
     conda,
     containerd,
     deno,
+    devpi,
     docker,
     dotNet,
     go,
@@ -24,6 +26,7 @@ extension Profile {
     meson,
     mypy,
     nextJS,
+    nix,
     nox,
     npm,
     nuGet,
@@ -48,6 +51,7 @@ extension Profile {
     tox,
     turborepo,
     uv,
+    verdaccio,
     virtualEnvironments,
     yarn,
     zig,
