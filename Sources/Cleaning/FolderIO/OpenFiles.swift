@@ -66,9 +66,19 @@ package struct OpenFiles {
     let base = resolvedPath(root.path)
     return entry.parts.contains { part in
       let folder = "\(base)/\(part.path.pathText)"
-      let project = membership.isBuildFolder ? FolderPath(folder.utf8).parentPath.pathText : nil
-      return running.contains { $0.needs(folder, of: project, interpreters: membership.unit?.interpreters ?? []) }
+      let project = Self.project(of: folder, membership)
+      return running.contains { $0.needs(folder, of: project) }
     }
+  }
+
+  /// Nil unless this is a build folder whose files an interpreter loads.
+  private static func project(of folder: String, _ membership: Membership) -> RunningProgram.Project? {
+    guard membership.isBuildFolder, let interpreters = membership.unit?.interpreters, !interpreters.isEmpty else {
+      return nil
+    }
+    let path = FolderPath(folder.utf8).parentPath.pathText
+    let workspace = Workspace.projects(above: path, manifests: membership.tool?.profile.manifests ?? []).last
+    return RunningProgram.Project(path: path, workspace: workspace ?? path, interpreters: interpreters)
   }
 
   func contains(_ path: FolderPath, _ status: stat, in root: FolderRoot) -> Bool {

@@ -4,15 +4,28 @@ import SystemCalls
 
 /// What a process was started with. An interpreter keeps no file of its packages open, but may load one at any time.
 struct RunningProgram {
+  /// The project of a build folder. The paths have no links.
+  struct Project {
+    let path: String
+    /// The outermost project that it is a member of, or itself.
+    let workspace: String
+    /// See `Unit.interpreters`.
+    let interpreters: [String]
+  }
+
   private static let maxFileBytes = 4 << 20
-  private static let environmentPrefix = "VIRTUAL_ENV="
+  private static let pythons = ["python", "pypy"]
 
   /// The file name of its executable.
   private let name: String
   private let workingFolder: String
   /// Its first word, and the first argument that is not a flag.
   private let command: [String]
-  private let environment: String?
+  private let arguments: [String]
+  /// It has replaced its command line with a title, as the server of Next.js does.
+  private let hasTitle: Bool
+  /// The virtual environments that a Python may run in, without links.
+  private let environments: [String]
 
   /// Nil if the process has ended, or is closed to this user.
   init?(id: Int32) {
@@ -22,20 +35,44 @@ struct RunningProgram {
     let words = Self.words(in: "/proc/\(id)/cmdline")
     name = FolderPath(FolderPath(executable.utf8).lastName).pathText
     workingFolder = folder
-    command = (words.prefix(1) + words.dropFirst().filter { !$0.hasPrefix("-") }.prefix(1)).map {
-      $0.hasPrefix("/") ? $0 : "\(folder)/\($0)"
-    }
-    let variables = name.hasPrefix("python") ? Self.words(in: "/proc/\(id)/environ") : []
-    environment = variables.first { $0.hasPrefix(Self.environmentPrefix) }.map {
-      String($0.dropFirst(Self.environmentPrefix.count))
-    }
+    arguments = Array(words.dropFirst())
+    command = (words.prefix(1) + arguments.filter { !$0.hasPrefix("-") }.prefix(1)).map { Self.path($0, in: folder) }
+    hasTitle = words.count == 1 && words[0].split(separator: "/").last != name[...]
+    let isPython = Self.pythons.contains(where: name.hasPrefix)
+    environments = isPython ? Self.environments(of: id, startedAs: words.first ?? name, in: folder) : []
   }
 
-  /// The paths have no links. `project` is nil unless the folder is a build folder.
-  func needs(_ folder: String, of project: String?, interpreters: [String]) -> Bool {
-    if environment == folder || command.contains(where: { Self.file($0, liesIn: folder) }) { return true }
-    guard let project, interpreters.contains(where: name.hasPrefix) else { return false }
-    return workingFolder.path(below: project) != nil || command.dropFirst().contains { Self.file($0, liesIn: project) }
+  /// The path has no links. `project` is nil unless the folder is a build folder.
+  func needs(_ folder: String, of project: Project?) -> Bool {
+    if environments.contains(where: { $0.path(below: folder) != nil }) { return true }
+    if command.contains(where: { Self.file($0, liesIn: folder) }) { return true }
+    guard let project, project.interpreters.contains(where: name.hasPrefix) else { return false }
+    if workingFolder.path(below: project.workspace) != nil { return true }
+    if hasTitle, Workspace.folders(above: project.path).contains(workingFolder) { return true }
+    return namedPaths.contains { resolvedPath($0).path(below: project.path) != nil }
+  }
+
+  /// The existing paths among the arguments, also in `--flag=PATH` and in a class path.
+  private var namedPaths: [String] {
+    let words = arguments.flatMap { $0.split { $0 == "=" || $0 == ":" } }
+    return words.map { Self.path(String($0), in: workingFolder) }.filter { access($0, F_OK) == 0 }
+  }
+
+  /// The activated environment, and the one in whose `bin` the command lies. A link may lead to either.
+  private static func environments(of id: Int32, startedAs command: String, in folder: String) -> [String] {
+    let variables = words(in: "/proc/\(id)/environ")
+    func value(of name: String) -> String? {
+      variables.first { $0.hasPrefix("\(name)=") }.map { String($0.dropFirst(name.count + 1)) }
+    }
+    let searched = (value(of: "PATH") ?? "").split(separator: ":").map { "\($0)/\(command)" }
+    let candidates = (command.contains("/") ? [command] : searched).map { path($0, in: folder) }
+    let bin = candidates.first { access($0, F_OK) == 0 }.map { FolderPath($0.utf8).parentPath.pathText }
+    let activated = value(of: "VIRTUAL_ENV").flatMap { $0.isEmpty ? nil : path($0, in: folder) }
+    return [activated, bin].compactMap { $0.map(resolvedPath) }
+  }
+
+  private static func path(_ word: String, in folder: String) -> String {
+    word.hasPrefix("/") ? word : "\(folder)/\(word)"
   }
 
   /// The file itself may be a link, as an environment's `python` is. Only a likely path is resolved, because a file server may hang.

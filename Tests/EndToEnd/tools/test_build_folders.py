@@ -78,6 +78,13 @@ class WhatTheBuildHasNotMade(Projects):
         folders = [f"{place}/{name}" for place in places for name in ("node_modules", "venv")]
         self.assertEqual([*folders[:-2], "src/alone/venv"], self.present([*folders, "src/alone/venv"]))
 
+    def test_a_folder_that_was_just_copied_stays_if_one_of_its_units_was_used(self):
+        self.write([f"{name}/{file}" for name in ("used", "idle")
+                    for file in ("tox.ini", ".tox/.gitignore", ".tox/py/pyvenv.cfg")], age=90 * DAY)
+        self.read("used/.tox/py/pyvenv.cfg")
+        self.clean("--unit", "projects", "--ttl", "14d", "--yes")
+        self.assertEqual(["used/.tox/py"], self.present(["used/.tox/py", "idle/.tox"]))
+
 
 class WhatRuns(Projects):
     def setUp(self):
@@ -100,6 +107,24 @@ class WhatRuns(Projects):
         self.started("sh", "-c", "echo up; exec sleep 600", folder="idle")
         self.clean_all()
         self.assertEqual(["inside/node_modules", "outside/.venv"], self.left())
+
+    def test_a_server_that_hides_its_command_line_keeps_the_projects_below_it(self):
+        self.write([f"{top}/apps/web/{file}" for top in ("inside", "outside", "idle", "bare")
+                    for file in ("package.json", "app/page.js", ".next/BUILD_ID")])
+        for top in ("inside", "bare"):
+            self.started("node", "-e", "process.title = 'next-server (v16)'; require('../idle/server.js')", folder=top)
+        self.started("node", "-r", "os", "outside/server.js", "--dir=outside/apps/web")
+        self.clean_all()
+        folders = [f"{top}/apps/web/.next" for top in ("inside", "outside", "bare", "idle")]
+        self.assertEqual(folders[:-1], self.present(folders))
+
+    def test_an_environment_is_found_behind_links(self):
+        self.shell("ln -s inside/.venv activated; ln -s outside/.venv started")
+        program = "import time; print('up'); time.sleep(600)"
+        self.started("env", f"VIRTUAL_ENV={self.root}/activated/", "/usr/bin/python3", "-uc", program)
+        self.started("env", f"PATH={self.root}/started/bin", "python", "-uc", program)
+        self.clean_all()
+        self.assertEqual(["inside/.venv", "outside/.venv"], self.left())
 
     def test_watch_keeps_them_too(self):
         self.started("node", self.root / "outside/server.js")
