@@ -9,7 +9,7 @@ enum Workspace {
     return Array(above.map(\.pathText).prefix { !RootGuard.isSharedPlace($0) })
   }
 
-  /// Those of them that have one of these files, the innermost first.
+  /// The folders above a project that have one of these files, the innermost first.
   static func projects(above project: String, manifests: [String]) -> [String] {
     folders(above: project).filter { folder in manifests.contains { access("\(folder)/\($0)", F_OK) == 0 } }
   }
