@@ -190,6 +190,8 @@ package final class ToolFolder: Sendable, Equatable {
 extension Unit {
   fileprivate var keyPattern: PathPattern? { key ?? parts.first }
   fileprivate var isScattered: Bool { parts.count > 1 || key != nil }
+  /// Whether folders of the projects below it may become entries once it has gone.
+  package var mayKeepFoldersBelow: Bool { keeps.contains { if case .ifHidesPackage = $0 { true } else { false } } }
   /// Whether it can be deleted and restored without regard to anything else.
   package var standsAlone: Bool { !isScattered && locks.isEmpty && pointers == nil }
 }
