@@ -93,7 +93,8 @@ final class PassWorker {
 
   /// Returns whether the entry is gone, or would be. The caller reports that, because it knows the gain.
   private func delete(_ entry: FolderEntry, _ due: Retention.Due, from walk: FolderWalk? = nil) -> Bool {
-    if let reason = folder.removeAtOnce(entry, due.request, from: walk) {
+    let objection = retention.reasonToKeep(wholeFolder: entry, due)
+    if let reason = objection ?? folder.removeAtOnce(entry, due.request, from: walk) {
       findings.report.keep(entry, because: reason, retention)
       findings.space.undeletableBytes += findings.links.blocks.gain(of: entry).folderBytes
       findings.refusedKeys.insert(pathHash(entry.path))
@@ -132,7 +133,8 @@ final class PassWorker {
     let others = postponed.filter { !$0.entry.isScatteredBuildFolder && !deletedBuildFolders.contains($0.entry.place) }
     // A file that refers to an entry may be an entry itself, and then it goes first.
     deleted += delete(others.filter { !$0.entry.hasPointers })
-    deleted += deleteWithPointers(others.filter(\.entry.hasPointers))
+    let referred = others.filter(\.entry.hasPointers)
+    deleted += deleteWithPointers(referred.sorted { UseOrder.Rank($0.entry) < UseOrder.Rank($1.entry) })
     findings.report.deleteTogether(deleted, found: findings.links.blocks, retention)
   }
 

@@ -25,7 +25,10 @@ extension FolderRules {
     if let judged = judgedRole(ofFolder: path, in: parent, content) { return judged }
     let byUnit = roleByUnit(ofFolder: path, in: parent, content) { Self.isCheckout(content.has) }
     if let byUnit, byUnit.protection != nil { return byUnit }
-    if let byProfile = roleByProfile(ofFolder: path, content, in: catalog) { return byProfile }
+    if let byProfile = roleByProfile(ofFolder: path, content, in: catalog) {
+      let wasKept = parent.kept != nil && byProfile.tool?.profile.isNewInThisRelease == true
+      return wasKept && isOfEarlierRelease ? .leftOut(.needsConsent) : byProfile
+    }
     return byUnit ?? roleByContent(ofFolder: path, in: parent, content)
   }
 

@@ -1,3 +1,5 @@
+import ToolProfiles
+
 /// Says what in a cache's folder is an entry, and what is protected. The patterns of `exclude` and `include` are these:
 ///
 /// | pattern | matches |
@@ -101,8 +103,8 @@ package final class FolderRules: Sendable {
       let role = tool.role(of: path, isFolder: false) { _ in false }
       guard role.tool != nil else { return role }
       if isExcluded(path, isFolder: false) { return .leftOut(.excluded) }
-      let unit = awaitsRecentUnits ? tool.part(at: tool.inner(path), isFolder: false) { _ in false }?.unit : nil
-      return unit?.isRecent == true || needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
+      let unit = isOfEarlierRelease ? tool.part(at: tool.inner(path), isFolder: false) { _ in false }?.unit : nil
+      return unit.map(awaitsConsent) == true || needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
     }
   }
 
@@ -143,7 +145,7 @@ package final class FolderRules: Sendable {
       if isTagged, knowsTools, ToolFolder(at: path, in: catalog, has: has) != nil { return .holdsCache }
     }
     if entry.tool == nil, hasDirectories { return nil }
-    if awaitsRecentUnits, entry.unit?.isRecent == true { return .needsConsent }
+    if entry.unit.map(awaitsConsent) == true { return .needsConsent }
     return needsConsent(entry.key, wasKept: isCheckout || !isOrdinary) ? .needsConsent : nil
   }
 
@@ -171,8 +173,15 @@ package final class FolderRules: Sendable {
     return !settings.keepsFolders && !programFiles.contains(path) && !programFiles.contains(path + [slash])
   }
 
-  private var awaitsRecentUnits: Bool {
-    settings.tools == .auto && (settings.predatesRecentUnits || settings.predatesProfiles)
+  /// Whether an earlier release has watched the folder, and the user has not agreed to what later profiles delete.
+  var isOfEarlierRelease: Bool {
+    settings.tools == .auto && (settings.predatesJudgements || settings.predatesRecentUnits || settings.predatesProfiles)
+  }
+
+  /// Whether the release that first watched the folder has kept the paths of this unit.
+  private func awaitsConsent(_ unit: Unit) -> Bool {
+    guard isOfEarlierRelease else { return false }
+    return unit.isNewInThisRelease || unit.isRecent && (settings.predatesRecentUnits || settings.predatesProfiles)
   }
 
   /// Whether only a profile makes this entry deletable, and nobody has asked for that.

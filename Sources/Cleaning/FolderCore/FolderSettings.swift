@@ -93,6 +93,8 @@ package struct FolderSettings: Hashable, Sendable {
   package var predatesRecentUnits = false
   /// The same for release 0.5.
   package var predatesJudgements = false
+  /// The sidecar reads the narinfo files (`refs=nix`), so the profile of Nix does not apply.
+  package var hasNixReferences = false
   package var ignoresTimes = false
   /// Leaves out the folders below the root that have a trash, because their pins are not known here.
   package var sparesKeptFolders = false

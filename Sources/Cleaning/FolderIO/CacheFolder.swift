@@ -154,6 +154,7 @@ package final class CacheFolder {
   // MARK: Shared files
 
   private func noteDeletion(of entry: FolderEntry) {
+    if entry.membership?.unit?.mayKeepFoldersBelow == true { tracker?.hasLostFolders = true }
     links.noteDeletion(of: entry)
     scan?.links.noteDeletion(of: entry)
   }
@@ -299,6 +300,7 @@ package final class CacheFolder {
     // The look at the processes takes long, and a tool may have used the entry until its locks were taken.
     tracker?.catchUp()
     tracker?.complete(&facts)
+    complete(&facts, withPointers: pointers)
     guard case .delete = facts.verdict else { return .stays(facts) }
     for pointer in pointers where !root.lacks(pointer) {
       tracker?.willMove(pointer)

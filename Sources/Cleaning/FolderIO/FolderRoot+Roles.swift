@@ -85,6 +85,7 @@ extension FolderRoot {
     let probe = FolderProbe(root: self, path: folder, rules: rules, listing: listing, readsFiles: readsFiles)
     var role = rules.role(ofFolder: folder, in: above, probe)
     if folder.isEmpty, role.protection == nil { role = roleOfRoot(own: role, probe) }
+    if let tool = role.tool, above.tool == nil { role = .inTool(withRecord(tool, opensEntries: readsFiles)) }
     switch role {
     case _ where role == above || !readsStamps: return role
     case .inTool(let tool): return tool.path == folder ? roleOfBuildFolder(tool) ?? role : role

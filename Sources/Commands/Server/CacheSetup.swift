@@ -46,6 +46,7 @@ struct CacheSetup {
     // Reports and references name single files.
     let hasKeysFromKernel = folder?.kernel != .off && !policy.refs.readsFiles
     folder?.groupsSmallFolders = hasKeysFromKernel
+    folder?.hasNixReferences = policy.refs == .nix
     // A rule for tmp/ says that this folder has entries.
     let prefixes = policy.rules.map(\.prefix)
     folder?.included += ProgramFiles.all.folders.filter { name in prefixes.contains { $0.hasPrefix(Bytes(name)) } }.map

@@ -61,6 +61,20 @@ class Profiles(Folder):
         self.watch(ttl="1s", tools="on")
         self.wait_gone(clone)
 
+    def test_a_folder_of_the_last_release_needs_consent_for_what_that_release_has_kept(self):
+        self.root = self.folder(self.home / ".cache")
+        flags = ["--cache", "c", "--data-dir", self.space / "s/leasehold/.cache"]
+        self.watch(*flags).stop()
+        (self.server.data / "profiles-c").write_text("0.5")
+        self.write(["nix/nix-cache-info", "cargo/.package-cache"])
+        archive, known = self.write(["nix/nar/a.nar"]), self.write([f"cargo/{path}" for path in crate("old")])
+        self.watch(*flags, ttl="1s")
+        self.wait_gone(known)
+        self.wait_for_finding("folder", "nix stays", "tools=on")
+        self.server.stop()
+        self.watch(*flags, ttl="1s", tools="on")
+        self.wait_gone(archive)
+
     def test_units_wait_for_the_lock_of_their_tool_and_hold_up_nothing_else(self):
         units = self.write([f"cargo/{path}" for name in names("c", 300) for path in crate(name)])
         with open(self.root / self.write(["cargo/.package-cache"])[0]) as lock:
