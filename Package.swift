@@ -82,6 +82,7 @@ let package = Package(
     // What everything may use
     pure("Base/Primitives", ["CChecksum", "CPrefetch"]),
     pure("Base/TextFormats", ["Primitives"]),
+    pure("Base/SpaceRule", ["Primitives"]),
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/CommandSupport", ["CLinux", "SystemCalls"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
@@ -124,7 +125,7 @@ let package = Package(
 
     // The sidecar. Only its two drivers know the node or the client
     pure("Sidecar/AccessLogs", ["Primitives", "TextFormats"]),
-    pure("Sidecar/SidecarCore", ["AccessLogs", "Keyspace", "Primitives", "TextFormats", collections]),
+    pure("Sidecar/SidecarCore", ["AccessLogs", "Keyspace", "Primitives", "SpaceRule", "TextFormats", collections]),
     pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "TextFormats", collections]),
     pure(
       "Sidecar/InsightCore", ["AccessLogs", "DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
@@ -162,9 +163,9 @@ let package = Package(
 
     // Cleaning a folder. Only the janitors know the sidecar, and only by its protocols
     pure("Cleaning/ToolProfiles", []),
-    pure("Cleaning/FolderCore", ["Primitives", "ToolProfiles", collections]),
+    pure("Cleaning/FolderCore", ["Primitives", "SpaceRule", "ToolProfiles", collections]),
     shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"]),
-    shell("Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "SystemCalls"]),
+    shell("Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "SpaceRule", "SystemCalls"]),
     shell("Cleaning/EngineAPI", ["SystemCalls", "TextFormats"]),
     shell(
       "Cleaning/FolderCommands",
@@ -177,8 +178,7 @@ let package = Package(
       "Cleaning/Janitors",
       [
         "DeliveryCore", "FolderCleaner", "FolderCore", "FolderIO", "HostSupport", "Primitives", "SidecarCore",
-        "TextFormats", "Wire",
-        nioCore, nioPosix,
+        "SpaceRule", "TextFormats", "Wire", nioCore, nioPosix,
       ]),
 
     // S3, container engines, ccache and remote execution
@@ -254,7 +254,7 @@ let package = Package(
     computingTests(
       "EtcdFileTests", ["BoltFormat", "EtcdFile", "Keyspace", "Primitives", "StateMachine", "TestSupport"],
       exclude: ["etcd-3.4.23.db"]),
-    tests("FolderCoreTests", ["FolderCore", "Primitives"]),
+    tests("FolderCoreTests", ["FolderCore", "Primitives", "SpaceRule"]),
     tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "TestSupport", "ToolProfiles"]),
     tests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
     computingTests("LeasesTests", ["Leases", "Primitives"]),

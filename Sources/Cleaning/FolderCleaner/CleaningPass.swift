@@ -1,5 +1,6 @@
 import FolderCore
 import FolderIO
+import SpaceRule
 import Synchronization
 import SystemCalls
 
@@ -23,7 +24,7 @@ struct CleaningPass: Sendable {
   struct Findings: Sendable {
     var report: CleaningReport
     var links = Links()
-    var space = SpacePlan.Folder()
+    var space = SpacePlan.Store()
     /// The hashes of the keys that are deleted, if they were asked for or their tool has pointers.
     var deletedKeys: Set<UInt64> = []
     /// The hashes of the keys that were due or ranked, and that something keeps.

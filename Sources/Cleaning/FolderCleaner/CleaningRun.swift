@@ -2,6 +2,7 @@ import FolderCore
 import FolderIO
 import Glibc
 import Primitives
+import SpaceRule
 
 /// Cleans some folders to the same limits. The size limit is that of each folder. Folders on one disk share the minimum free
 /// space, and the least recently used entries of all of them go first.
@@ -37,7 +38,7 @@ package final class CleaningRun {
     self.limits = limits
     for cleaner in cleaners {
       cleaner.retention.ttlMilliseconds = limits.ttlMilliseconds
-      cleaner.retention.maxEntryBytes = limits.maxBytes ?? .max
+      cleaner.retention.sizeLimit = limits.maxBytes.map(SizeLimit.init(exactly:))
     }
   }
 
@@ -97,21 +98,23 @@ package final class CleaningRun {
 
   /// Only a limit of space needs a walk before the first deletion.
   private func planSpace() {
-    let sizeLimit = limits.maxBytes.map { SpacePlan.SizeLimit(highBytes: $0, lowBytes: $0) }
     shortfalls = []
     for sharingDisk in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
       let first = sharingDisk[0]
-      let missing = missingFreeBytes(of: first)
-      let inodes = missingInodes(of: first)
-      let plan = SpacePlan(
-        sizeLimit: sizeLimit, missingFreeBytes: missing + missing / Self.slackShare, missingInodes: inodes,
-        now: first.retention.nowMilliseconds)
-      for cleaner in sharingDisk { cleaner.retention.needsInodes = inodes > 0 }
-      let folders = sharingDisk.map { plan.isNeeded ? $0.rank() : SpacePlan.Folder() }
-      for (cleaner, cutoff) in zip(sharingDisk, plan.cutoffs(for: folders)) { cleaner.retention.spaceCutoff = cutoff }
-      shortfalls += SpacePlan.Resource.allCases.compactMap {
-        Shortfall(of: $0, in: plan, for: folders, root: first.folder.root.path)
+      let missingBytes = missingFreeBytes(of: first)
+      let missing = UseOrder.Gain(
+        diskBytes: missingBytes + missingBytes / Self.slackShare, inodes: missingInodes(of: first))
+      let isNeeded = limits.maxBytes != nil || missing.diskBytes > 0 || missing.inodes > 0
+      let stores = sharingDisk.map { cleaner in
+        cleaner.retention.needsInodes = missing.inodes > 0
+        var store = isNeeded ? cleaner.rank() : SpacePlan.Store()
+        store.sizeLimit = cleaner.retention.sizeLimit
+        store.missing = missing
+        return store
       }
+      let plan = SpacePlan(for: stores, now: first.retention.nowMilliseconds)
+      for (cleaner, decision) in zip(sharingDisk, plan.decisions) { cleaner.retention.spaceCutoff = decision.cutoff }
+      shortfalls += Shortfall.all(of: plan, root: first.folder.root.path)
     }
   }
 }

@@ -1,5 +1,6 @@
 import FolderCore
 import FolderIO
+import SpaceRule
 import SystemCalls
 
 /// Cleans one folder by the times of its files. It needs no node, writes nothing, and keeps no trash.
@@ -49,7 +50,7 @@ package final class FolderCleaner {
   }
 
   /// Orders the entries that may go for space.
-  func rank() -> SpacePlan.Folder {
+  func rank() -> SpacePlan.Store {
     retention.spaceCutoff = nil
     var pass = pass(.rank)
     pass.detail = .totals

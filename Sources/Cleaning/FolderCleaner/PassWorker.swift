@@ -1,5 +1,6 @@
 import FolderCore
 import FolderIO
+import SpaceRule
 import SystemCalls
 
 /// The part of a `CleaningPass` that runs on one thread.

@@ -1,3 +1,5 @@
+import SpaceRule
+
 /// A file, a directory with all that is in it, or the parts of a unit, as a walk has found it.
 package struct FolderEntry: Sendable {
   /// A file with several hard links.
@@ -124,6 +126,9 @@ package struct FolderEntry: Sendable {
     let isPackage = isDirectory && !membership.isBuildFolder
     return isPackage || unit.isUsedByLinks ? times.changed : times.unpacked
   }
+
+  /// The latest use that its times show.
+  package var lastUseByTimes: Int64 { max(times.accessed, times.written, arrival) }
 
   /// Adds another part of the same unit.
   package mutating func merge(_ other: FolderEntry) {

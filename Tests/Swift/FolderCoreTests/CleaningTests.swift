@@ -1,4 +1,5 @@
 import FolderCore
+import SpaceRule
 import Testing
 
 @Suite struct CleaningTests {

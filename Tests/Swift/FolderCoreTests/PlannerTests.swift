@@ -1,4 +1,5 @@
 import FolderCore
+import SpaceRule
 import Testing
 
 /// What is due, and what goes for space, as tables. It is day 100, and the TTL is 7 days.
@@ -66,7 +67,7 @@ import Testing
     Row("unpacked long ago", .expired) { entry, _ in entry.times.unpacked = 50 * day },
     Row("new, and larger than the limit", .oversized) { entry, retention in
       entry = Self.entry("a", day: 99)
-      retention.maxEntryBytes = 99
+      retention.sizeLimit = SizeLimit(exactly: 99)
     },
     Row("at the cutoff for space", .leastRecentlyUsed) { entry, retention in
       entry = Self.entry("a", day: 98)
@@ -133,15 +134,18 @@ import Testing
     let days: [[Int64]] = [Array(1...5) + Array(31...35), Array(11...20)]
     let ranks = days.map { $0.map { UseOrder.Rank(Self.entry("f\($0)", day: $0)) } }
     let folders = ranks.map { ranks in
-      var folder = SpacePlan.Folder()
+      var folder = SpacePlan.Store()
       folder.remainingBytes = 1_000 + limits.undeletable
       folder.undeletableBytes = limits.undeletable
+      folder.missing.diskBytes = limits.missing
+      folder.sizeLimit = limits.high.map {
+        SizeLimit(highBytes: $0, lowBytes: limits.low ?? $0, hardBytes: $0, minAgeMilliseconds: 0)
+      }
       for rank in ranks { folder.candidates.add(rank, .init(folderBytes: 100, diskBytes: 100)) }
       return folder
     }
-    let sizeLimit = limits.high.map { SpacePlan.SizeLimit(highBytes: $0, lowBytes: limits.low ?? $0) }
-    let cutoffs = SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: limits.missing, now: Self.now).cutoffs(for: folders)
-    let going = zip(ranks, cutoffs).map { ranks, cutoff in ranks.count { rank in cutoff.map { rank <= $0 } ?? false } }
+    let decisions = SpacePlan(for: folders, now: Self.now).decisions
+    let going = zip(ranks, decisions).map { ranks, decision in ranks.count(where: decision.takes) }
     #expect(going == limits.going)
   }
 

@@ -195,7 +195,7 @@ import TextFormats
     }
     let plan = try plan(["a": 60, "b": 25], entries)
     #expect(plan.victims.map(\.key) == ["a0", "b0", "a1", "a2", "a3", "a4"], "b needs three tenths of it only")
-    #expect(!plan.takesYoung && !plan.isTooLittle)
+    #expect(!plan.isTooLittle)
   }
 
   @Test("Young entries are evicted when the old ones do not suffice")
@@ -203,7 +203,7 @@ import TextFormats
     let young = (0..<3).map { ("c", entry(Bytes("young\($0)"), Int64($0), size: 10, age: 1_000)) }
     let plan = try plan(["c": 15], [("c", entry("old", 500, size: 10))] + young, minAge: "10s")
     #expect(plan.victims.map(\.key) == ["old", "young0"])
-    #expect(plan.takesYoung && !plan.isTooLittle)
+    #expect(!plan.isTooLittle)
     #expect(try self.plan(["c": 100], young).isTooLittle)
   }
 

@@ -59,11 +59,11 @@ struct WallTests {
 
   @Test("Walking, deciding and deleting need neither a node, nor a sidecar, nor a socket")
   func folders() {
-    #expect(Self.reached(from: "FolderCore") == ["Primitives", "ToolProfiles"])
+    #expect(Self.reached(from: "FolderCore") == ["Primitives", "SpaceRule", "ToolProfiles"])
     #expect(Self.reached(from: "FolderCleaner") == Self.reached(from: "FolderIO").union(["FolderIO"]))
     #expect(Self.reached(from: "ToolProfiles") == [])
     #expect(
-      Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"])
+      Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles"])
   }
 
   @Test("The small program needs only the folders' own code, and no library but the parser of arguments")
@@ -72,7 +72,7 @@ struct WallTests {
     #expect(
       targets == [
         "CommandSupport", "EngineAPI", "FolderCleaner", "FolderCommands", "FolderCore", "FolderIO", "Primitives",
-        "SystemCalls", "TextFormats", "ToolProfiles",
+        "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles",
       ])
     let lines = targets.flatMap { Self.sources[$0, default: []] }.flatMap {
       $0.lines.filter { $0.hasPrefix("import ") }

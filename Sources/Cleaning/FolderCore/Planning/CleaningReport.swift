@@ -1,4 +1,5 @@
 import Primitives
+import SpaceRule
 
 /// What a pass over a folder has found, what it deletes, and what stays. A preview and a real run fill it in the same way.
 package struct CleaningReport: Sendable {

@@ -1,3 +1,5 @@
+import SpaceRule
+
 /// Answers "is this entry due, and why?" for `scan`, `clean`, jobs, `import`, and the first pass and the preview of `watch`.
 /// `EntryFacts` then says whether something keeps an entry that is due.
 package struct Retention: Sendable {
@@ -37,7 +39,8 @@ package struct Retention: Sendable {
   package let recording: FileTimes.Recording?
   package var age = FileTimes.Age.byUse
   package var ttlMilliseconds: Int64?
-  package var maxEntryBytes = Int64.max
+  /// It says which entries are too large by themselves.
+  package var sizeLimit: SizeLimit?
   /// The entries up to this rank go for space: see `SpacePlan`.
   package var spaceCutoff: UseOrder.Rank?
   /// Whether the disk lacks inodes, and not only space.
@@ -69,7 +72,7 @@ package struct Retention: Sendable {
       let lastUse = max(lastSeen, nowMilliseconds - ttlMilliseconds)
       return Due(reason: .expired, request: DeletionRequest(.expired, lastUseMilliseconds: lastUse))
     }
-    if entry.diskBytes > maxEntryBytes {
+    if sizeLimit?.isOversized(bytes: entry.diskBytes, idleMilliseconds: idleMilliseconds(of: entry)) == true {
       return Due(reason: .oversized, request: DeletionRequest(.space, lastUseMilliseconds: lastSeen))
     }
     if let spaceCutoff, isWorthDeletingForSpace(entry), UseOrder.Rank(entry) <= spaceCutoff {

@@ -1,3 +1,5 @@
+import SpaceRule
+
 /// Counts a file with several hard links once among some entries. It belongs to the entry that was used last, because its blocks
 /// are free only when that one has gone too.
 package struct SharedBlocks: Sendable {

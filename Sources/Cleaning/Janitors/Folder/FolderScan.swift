@@ -4,6 +4,7 @@ import FolderIO
 import HostSupport
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// Reconciles a folder with its entries, in short steps. It reads the entries, walks the folder, and reads the entries again
 /// if some had no file. Only differences go to the sidecar. With `KnownKeys`, it reads only the entries that may differ.
@@ -220,7 +221,6 @@ final class FolderScan {
     lazy var key = try? monitor.layout.key(at: found.path, in: folder.root)
     var request = DeletionRequest(known?.isDue == true ? .expired : nil, lastUseMilliseconds: .max)
     if let known, known.isLive, adopts { request.lastUseMilliseconds = known.usedUntilMilliseconds }
-    var leaseMilliseconds: Int64 = 0
     retention.ttlMilliseconds = rules.policy.ttlMilliseconds
     if entry.protection == nil, known == nil {
       // In other layouts, a file without a key belongs to the cache's program.
@@ -229,7 +229,7 @@ final class FolderScan {
       if let key {
         retention.ttlMilliseconds = rules.policy.ttlMilliseconds(for: key)
         if let due = retention.due(entry) { request = due.request }
-        leaseMilliseconds = adopt(entry, as: key, rules.policy)
+        adopt(entry, as: key)
       }
     }
     if request.cause != nil, let key { request.isPinned = rules.isPinned(key) }
@@ -237,7 +237,7 @@ final class FolderScan {
     folder.scanned(facts)
     if let protection = entry.protection { return leave(entry, protection, rules.policy) }
     let usedBytes = count(facts.entry, isKnown: known != nil, rules.policy)
-    if forecast != nil { predict(facts, known, bytes: usedBytes, leaseMilliseconds: leaseMilliseconds) }
+    if forecast != nil, let key { predict(facts, known, as: key, bytes: usedBytes, rules) }
     if monitor.host != nil, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
     guard adopts, let known, known.isLive else { return }
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
@@ -284,21 +284,45 @@ final class FolderScan {
     if !isOfOtherOwner, entry.times.written > judgement.madeAtMilliseconds { result.arrivedKeptBytes += entry.ownBytes }
   }
 
-  /// `leaseMilliseconds` is the first lease of an entry that was not known.
-  private func predict(_ facts: EntryFacts, _ known: Reconciliation.Known?, bytes: Int64, leaseMilliseconds: Int64) {
+  private func predict(_ facts: EntryFacts, _ known: Reconciliation.Known?, as key: Bytes, bytes: Int64, _ rules: CacheRules) {
     let entry = facts.entry
+    let rank = UseOrder.Rank(entry, lastUseMilliseconds: known.map { lastUse(of: entry, $0, rules.policy) })
     if case .delete = facts.verdict {
-      guard leaseMilliseconds > Limits.minAdoptedLeaseMilliseconds else {
+      let lease = known?.isLive == false ? 0 : leaseMilliseconds(of: entry, as: key, rules.policy)
+      guard lease > Limits.minAdoptedLeaseMilliseconds else {
         let due = Retention.Due(reason: .expired, request: facts.request)
         forecast?.expire(DueEntry(entry, due), bytes: bytes, retention, in: &result.report)
         return
       }
-      forecast?.delay(bytes: bytes, byMilliseconds: leaseMilliseconds)
+      forecast?.delay(bytes: bytes, byMilliseconds: lease)
     } else if known == nil {
       result.report.keep(entry, because: retention.reasonNotDue(entry), retention)
     }
-    let rank = UseOrder.Rank(entry, lastUseMilliseconds: known?.usedUntilMilliseconds)
-    forecast?.keep(bytes: bytes, rank: folder.isStuck(entry) ? nil : rank)
+    let idle = retention.nowMilliseconds - rank.usedMilliseconds
+    if rules.isPinned(key) {
+      forecast?.pin(bytes: bytes)
+    } else if folder.isStuck(entry) {
+      forecast?.keep(bytes: bytes, rank: nil)
+    } else if rules.policy.ownSize?.limit.isOversized(bytes: bytes, idleMilliseconds: idle) == true {
+      let due = Retention.Due(reason: .oversized, request: facts.request)
+      forecast?.expire(DueEntry(entry, due), bytes: bytes, retention, in: &result.report)
+    } else {
+      forecast?.keep(bytes: bytes, rank: rank)
+    }
+  }
+
+  /// The sidecar tells only up to when it has accounted for uses. For an adopted entry, that is the time of the adoption.
+  private func lastUse(of entry: FolderEntry, _ known: Reconciliation.Known, _ policy: CachePolicy) -> Int64 {
+    guard folder.root.mount.recording == .never else { return min(known.usedUntilMilliseconds, entry.lastUseByTimes) }
+    return known.usedUntilMilliseconds - policy.windowMilliseconds
+  }
+
+  /// What is left of a lease that begins, or has begun, with the last use that the entry's times show.
+  private func leaseMilliseconds(of entry: FolderEntry, as key: Bytes, _ policy: CachePolicy) -> Int64 {
+    guard retention.due(entry) != nil else { return 0 }
+    var terms = policy.terms(for: key)
+    terms.idleMilliseconds = retention.idleMilliseconds(of: entry, at: wallMilliseconds())
+    return terms.grantedMilliseconds
   }
 
   /// Under `relatime`, a read within a day of the last recorded one leaves no trace. If that day reaches into the downtime, the
@@ -312,16 +336,11 @@ final class FolderScan {
     return nil
   }
 
-  /// Returns the length of its first lease.
-  private func adopt(_ entry: FolderEntry, as key: Bytes, _ policy: CachePolicy) -> Int64 {
+  private func adopt(_ entry: FolderEntry, as key: Bytes) {
     // A scan may take long, and the sidecar counts the idle time back from the report.
     let idle = retention.idleMilliseconds(of: entry, at: wallMilliseconds())
     let news = FolderNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)
     if adopts, entry.membership == nil { monitor.changes.append(news) } else if adopts { adoptions[entry.path] = news }
-    guard forecast != nil else { return 0 }
-    var terms = policy.terms(for: key)
-    terms.idleMilliseconds = idle
-    return terms.grantedMilliseconds
   }
 
   /// Returns what the entry counts towards the size limit.

@@ -3,6 +3,7 @@ import FolderCore
 import FolderIO
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// What the leases of a folder will delete at once, as the first scan finds it. It asks the planner of `clean`, and adds what a
 /// lease adds: its window and jitter to the TTL, and a lower mark to each limit.
@@ -17,7 +18,7 @@ struct LeaseForecast {
   /// What this folder alone cannot free.
   private(set) var shortfall: Shortfall?
   private let folder: CacheFolder
-  private var space = SpacePlan.Folder()
+  private var space = SpacePlan.Store()
   private var blocks = SharedBlocks()
   private var postponed: [DueEntry] = []
 
@@ -49,6 +50,9 @@ struct LeaseForecast {
     }
   }
 
+  /// Takes a pinned entry, which counts towards a size limit in any case.
+  mutating func pin(bytes: Int64) { space.remainingBytes += bytes }
+
   mutating func finish(_ policy: CachePolicy, _ retention: Retention, in report: inout CleaningReport) {
     let buildFolders = folder.wholeBuildFolders(among: postponed).filter { whole in
       folder.facts(about: whole.entry, whole.due.request, checksProcesses: true).verdict.reason == nil
@@ -57,11 +61,16 @@ struct LeaseForecast {
     let others = postponed.filter { !$0.entry.isScatteredBuildFolder && !wholePlaces.contains($0.entry.place) }
     report.deleteTogether(buildFolders + others, found: blocks, retention)
     space.freed = report.gain
-    let plan = spacePlan(policy, at: retention.nowMilliseconds)
-    let missing = folder.root.space.map { (policy.freeSpace?.bytes(ofDisk: $0.totalBytes) ?? 0) - $0.freeBytes } ?? 0
-    let planWithoutSlack = SpacePlan(sizeLimit: nil, missingFreeBytes: missing, now: retention.nowMilliseconds)
-    shortfall = Shortfall(of: .bytes, in: planWithoutSlack, for: [space], root: folder.root.path)
-    guard let cutoff = plan.cutoffs(for: [space])[0] else { return }
+    let disk = folder.root.space
+    let floor = disk.flatMap { policy.freeSpace?.bytes(ofDisk: $0.totalBytes) } ?? 0
+    if let disk, disk.freeBytes < floor {
+      space.missing.diskBytes = floor - disk.freeBytes
+      shortfall = Shortfall.all(of: SpacePlan(for: [space], now: retention.nowMilliseconds), root: folder.root.path).first
+      space.missing.diskBytes = DiskBook.target(forFloor: floor, ofTotal: disk.totalBytes) - disk.freeBytes
+    }
+    space.sizeLimit = policy.ownSize?.limit
+    space.minAgeMilliseconds = policy.freeSpace?.minAgeMilliseconds ?? 0
+    guard let cutoff = SpacePlan(for: [space], now: retention.nowMilliseconds).decisions[0].cutoff else { return }
     // The scan has kept only the hashes of the keys, so another walk finds their names.
     let keys = space.candidates.keys(through: cutoff)
     for entry in FolderWalk(folder.root, folder.rules) where keys.contains(pathHash(entry.path)) {
@@ -69,14 +78,5 @@ struct LeaseForecast {
       let bytes = folder.links.diskBytes(of: entry)
       report.delete(entry, because: .leastRecentlyUsed, gain: .init(folderBytes: bytes, diskBytes: bytes), retention)
     }
-  }
-
-  private func spacePlan(_ policy: CachePolicy, at now: Int64) -> SpacePlan {
-    let sizeLimit = policy.ownSize.map { SpacePlan.SizeLimit(highBytes: $0.highBytes, lowBytes: $0.lowBytes) }
-    guard let disk = folder.root.space, let floor = policy.freeSpace?.bytes(ofDisk: disk.totalBytes),
-      disk.freeBytes < floor
-    else { return SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: 0, now: now) }
-    let target = DiskBook.target(forFloor: floor, ofTotal: disk.totalBytes)
-    return SpacePlan(sizeLimit: sizeLimit, missingFreeBytes: target - disk.freeBytes, now: now)
   }
 }

@@ -1,4 +1,5 @@
 import Primitives
+import SpaceRule
 
 /// The space that the entries of a folder take on its disk. A record has only the length of its file, and most files take
 /// that length in whole blocks. So only the others are remembered: directories, and sparse, compressed or linked files.
@@ -35,8 +36,8 @@ package struct DiskUsage: Sendable {
     set(key, sizeBytes: sizeBytes, diskBytes: diskBytes, isStuck: isStuck(key))
   }
 
-  /// The part of `keptBytes` that counts towards these marks. If even an empty rest would not help, none does.
-  package func keptBytes(under marks: SizeMarks?) -> Int64 { marks?.counted(of: keptBytes, stuckBytes: keptBytes) ?? 0 }
+  /// The part of `keptBytes` that counts towards these marks.
+  package func keptBytes(under marks: SizeMarks?) -> Int64 { marks?.limit.counted(ofUndeletable: keptBytes) ?? 0 }
 
   var isOfFolder: Bool { blockBytes > 1 }
   package var hasStuckEntries: Bool { !stuck.isEmpty }

@@ -1,10 +1,8 @@
 import Primitives
+import SpaceRule
 
-/// Picks the entries to evict so that a disk keeps its floor: the least recently used of all caches on it that are short
-/// of space, each until that cache's own floor is kept.
-///
-/// Evicting an entry without a size frees an unknown amount. Only a few of them are evicted at a time, and the disk is
-/// measured before the next ones.
+/// Asks `SpacePlan` which entries of the caches on one disk are evicted for their floors. It keeps only the least
+/// recently used of each cache in memory.
 package struct FreeSpaceSelection: Sendable {
   package struct Victim: Hashable, Sendable {
     package var cache: String
@@ -15,8 +13,6 @@ package struct FreeSpaceSelection: Sendable {
 
   package struct Plan: Hashable, Sendable {
     package var victims: [Victim] = []
-    /// Some victims were used within the policy's minimum age.
-    package var takesYoung = false
     /// Even all candidates together do not free enough. Those that were used in the last minutes are then not victims.
     package var isTooLittle = false
   }
@@ -24,8 +20,7 @@ package struct FreeSpaceSelection: Sendable {
   private struct Candidates {
     let rules: CacheRules
     let neededBytes: Int64
-    var old: IdlestEntries
-    var young: IdlestEntries
+    var idlest: IdlestEntries
   }
 
   private let mostUnsized: Int
@@ -34,11 +29,12 @@ package struct FreeSpaceSelection: Sendable {
 
   /// `shortage` has the bytes that each cache is short of, `rules` the rules of these caches.
   package init(_ shortage: DiskShortage, rules: [String: CacheRules]) {
-    (mostUnsized, resource) = (shortage.mostUnsized, shortage.resource)
+    mostUnsized = shortage.mostUnsized
+    resource = shortage.resource
     for (cache, needed) in shortage.neededBytes {
       guard let rules = rules[cache] else { continue }
       let idlest = IdlestEntries(neededBytes: needed, mostUnsized: shortage.mostUnsized)
-      caches[cache] = Candidates(rules: rules, neededBytes: needed, old: idlest, young: idlest)
+      caches[cache] = Candidates(rules: rules, neededBytes: needed, idlest: idlest)
     }
   }
 
@@ -49,52 +45,38 @@ package struct FreeSpaceSelection: Sendable {
     let bytes = resource == .inodes ? 1 : usage.bytes(of: entry.key, sizeBytes: entry.record.sizeBytes)
     // In a folder, a size of 0 is not an unknown one.
     if bytes == 0, usage.isOfFolder { return }
-    let choice = SizeSelection.Choice(entry, sizeBytes: bytes)
-    let minAge = resource.floor(of: candidates.rules.policy)?.minAgeMilliseconds ?? 0
-    if choice.idleMilliseconds >= minAge {
-      caches[cache]?.old.add(choice)
-    } else {
-      caches[cache]?.young.add(choice)
-    }
+    caches[cache]?.idlest.add(SizeSelection.Choice(entry, sizeBytes: bytes))
   }
 
   package mutating func plan() -> Plan {
+    let names = caches.keys.sorted()
+    var choices: [(store: Int, choice: SizeSelection.Choice)] = []
+    for (store, name) in names.enumerated() { choices += (caches[name]?.idlest.take() ?? []).map { (store, $0) } }
+    choices.sort {
+      ($1.choice.idleMilliseconds, $0.store, $0.choice.key) < ($0.choice.idleMilliseconds, $1.store, $1.choice.key)
+    }
+    var stores = names.compactMap { caches[$0].map(store(for:)) }
+    for (place, one) in choices.enumerated() {
+      stores[one.store].candidates.add(one.choice.rank(at: place), one.choice.gain)
+    }
+    let spacePlan = SpacePlan(for: stores, now: 0, maxUnsized: Int32(clamping: mostUnsized))
     var plan = Plan()
-    var freed: Int64 = 0
-    var unsized = 0
-    let old = inOrder(\.old)
-    take(old, &plan, &freed, &unsized)
-    let oldCount = plan.victims.count
-    take(inOrder(\.young), &plan, &freed, &unsized)
-    plan.takesYoung = plan.victims.count > oldCount
-    plan.isTooLittle = unsized == 0 && caches.values.contains { $0.neededBytes > freed }
-    if plan.isTooLittle { plan.victims.removeAll { $0.idleMilliseconds < FreeSpaceFloor.sparedMilliseconds } }
+    plan.isTooLittle = !spacePlan.unreachable.isEmpty
+    for (place, one) in choices.enumerated() where spacePlan.decisions[one.store].takes(one.choice.rank(at: place)) {
+      plan.victims.append(
+        Victim(
+          cache: names[one.store], key: one.choice.key, sizeBytes: one.choice.sizeBytes,
+          idleMilliseconds: one.choice.idleMilliseconds))
+    }
     return plan
   }
 
-  private mutating func inOrder(
-    _ kind: WritableKeyPath<Candidates, IdlestEntries>
-  ) -> [(cache: String, choice: SizeSelection.Choice)] {
-    var all: [(cache: String, choice: SizeSelection.Choice)] = []
-    for cache in caches.keys.sorted() {
-      all += (caches[cache]?[keyPath: kind].take() ?? []).map { (cache, $0) }
-    }
-    return all.sorted {
-      ($1.choice.idleMilliseconds, $0.cache, $0.choice.key) < ($0.choice.idleMilliseconds, $1.cache, $1.choice.key)
-    }
-  }
-
-  private func take(
-    _ choices: [(cache: String, choice: SizeSelection.Choice)], _ plan: inout Plan, _ freed: inout Int64,
-    _ unsized: inout Int
-  ) {
-    for (cache, choice) in choices where unsized < mostUnsized {
-      guard let needed = caches[cache]?.neededBytes, needed > freed else { continue }
-      plan.victims.append(
-        Victim(cache: cache, key: choice.key, sizeBytes: choice.sizeBytes, idleMilliseconds: choice.idleMilliseconds))
-      freed &+= choice.sizeBytes
-      if choice.sizeBytes == 0 { unsized += 1 }
-    }
+  /// If inodes are short, each entry counts as one byte.
+  private func store(for candidates: Candidates) -> SpacePlan.Store {
+    var store = SpacePlan.Store()
+    store.missing.diskBytes = candidates.neededBytes
+    store.minAgeMilliseconds = resource.floor(of: candidates.rules.policy)?.minAgeMilliseconds ?? 0
+    return store
   }
 }
 

@@ -1,4 +1,5 @@
 import Primitives
+import SpaceRule
 
 /// A cache's size limits. Above `high`, the least recently used entries are evicted until at most `low` is
 /// left. Entries used within `minAge` are evicted only above `hard`, until at most `hard` is left.
@@ -33,10 +34,8 @@ package struct SizeMarks: Hashable, Sendable {
 }
 
 extension SizeMarks {
-  /// The part of these bytes that the marks apply to. If the entries that cannot be freed are too large by themselves, even
-  /// an empty rest would not help, and so only the rest counts.
-  package func counted(of bytes: Int64, stuckBytes: Int64) -> Int64 {
-    stuckBytes > lowBytes ? bytes &- stuckBytes : bytes
+  package var limit: SizeLimit {
+    SizeLimit(highBytes: highBytes, lowBytes: lowBytes, hardBytes: hardBytes, minAgeMilliseconds: minAgeMilliseconds)
   }
 
   /// Marks with which nothing is evicted below `hard`.

@@ -1,7 +1,7 @@
 import Primitives
+import SpaceRule
 
-/// Picks the entries that the size marks evict: the least recently used, as many as necessary. At most about
-/// twice that number is kept in memory.
+/// Asks `SpacePlan` which entries of a cache the size marks evict. At most about twice that number is kept in memory.
 package struct SizeSelection: Sendable {
   package struct Choice: Hashable, Sendable {
     package var key: Bytes
@@ -17,27 +17,39 @@ package struct SizeSelection: Sendable {
       let holderIdle = max(0, entry.record.ttlMilliseconds - entry.remainingMilliseconds)
       idleMilliseconds = entry.isHeld ? min(entry.idleMilliseconds, holderIdle) : entry.idleMilliseconds
     }
+
+    /// The rank of the choice at this place of a sorted list, with the present moment as time 0.
+    func rank(at place: Int) -> UseOrder.Rank { .init(usedMilliseconds: 0 &- idleMilliseconds, name: UInt64(place)) }
+
+    var gain: UseOrder.Gain { .init(folderBytes: sizeBytes, diskBytes: sizeBytes, unsized: sizeBytes == 0 ? 1 : 0) }
   }
 
-  private let marks: SizeMarks
+  package struct Plan: Hashable, Sendable {
+    package var victims: [Choice] = []
+    /// Some victims were used within the minimum age, or evicting all candidates is not enough.
+    package var isAlarming = false
+
+    package init() {}
+  }
+
+  private let limit: SizeLimit
   private let rules: CacheRules
-  private var old: IdlestEntries
-  private var young: IdlestEntries
+  private var idlest: IdlestEntries
   private let usage: DiskUsage
-  /// Entries that exceed the limit by themselves. They go first, so that the others can stay.
   private var oversized: [Choice] = []
-  private var stuckBytes: Int64 = 0
-  package private(set) var liveBytes: Int64 = 0
+  private var stuckBytes: Int64
+  package private(set) var liveBytes: Int64
   /// See `DiskUsage.extraBytes`.
   package private(set) var extraBytes: Int64 = 0
 
   /// `expectedBytes` is the approximate size of the cache. The exact size is known when all entries have been added.
   package init(expectedBytes: Int64, marks: SizeMarks, rules: CacheRules, usage: DiskUsage = DiskUsage()) {
-    (self.marks, self.rules, self.usage) = (marks, rules, usage)
+    limit = marks.limit
+    self.rules = rules
+    self.usage = usage
     liveBytes = usage.keptBytes(under: rules.policy.ownSize)
     stuckBytes = liveBytes
-    old = IdlestEntries(neededBytes: expectedBytes &- marks.lowBytes)
-    young = IdlestEntries(neededBytes: expectedBytes &- marks.hardBytes)
+    idlest = IdlestEntries(neededBytes: expectedBytes &- marks.lowBytes)
   }
 
   package mutating func add(_ entry: AgedEntry) {
@@ -50,40 +62,25 @@ package struct SizeSelection: Sendable {
       return
     }
     let choice = Choice(entry, sizeBytes: bytes)
-    let isOld = choice.idleMilliseconds >= marks.minAgeMilliseconds
-    if bytes > (isOld ? marks.highBytes : marks.hardBytes) {
+    if limit.isOversized(bytes: bytes, idleMilliseconds: choice.idleMilliseconds) {
       oversized.append(choice)
-    } else if isOld {
-      old.add(choice)
     } else {
-      young.add(choice)
+      idlest.add(choice)
     }
   }
 
-  package struct Plan: Hashable, Sendable {
-    package var victims: [Choice] = []
-    /// Some victims were used within the minimum age, or evicting all candidates is not enough.
-    package var isAlarming = false
-
-    package init() {}
-  }
-
-  /// The entries to evict if the cache holds `bytes`. There are none unless that is above the high mark.
+  /// The entries to evict if the cache holds `bytes`.
   package mutating func plan(bytes: Int64) -> Plan {
+    let choices = idlest.take()
+    var store = SpacePlan.Store()
+    store.sizeLimit = limit
+    store.remainingBytes = oversized.reduce(bytes) { $0 &- $1.sizeBytes }
+    store.undeletableBytes = stuckBytes
+    for (place, choice) in choices.enumerated() { store.candidates.add(choice.rank(at: place), choice.gain) }
+    let decision = SpacePlan(for: [store], now: 0).decisions[0]
     var plan = Plan()
-    plan.victims = oversized
-    var left = oversized.reduce(marks.counted(of: bytes, stuckBytes: stuckBytes)) { $0 &- $1.sizeBytes }
-    guard left > marks.highBytes else { return plan }
-    for choice in old.take() where left > marks.lowBytes {
-      plan.victims.append(choice)
-      left &-= choice.sizeBytes
-    }
-    guard left > marks.hardBytes else { return plan }
-    plan.isAlarming = true
-    for choice in young.take() where left > marks.hardBytes {
-      plan.victims.append(choice)
-      left &-= choice.sizeBytes
-    }
+    plan.victims = oversized + choices.enumerated().filter { decision.takes($1.rank(at: $0)) }.map(\.element)
+    plan.isAlarming = decision.isAboveHardMark
     return plan
   }
 }

@@ -1,18 +1,12 @@
-/// Orders entries by the times of their files, and finds out how many of the oldest must go to free some space.
+/// Orders entries by their last use, and finds out how many of the oldest must go to free some space.
 package struct UseOrder: Sendable {
   package struct Rank: Comparable, Sendable {
     package let usedMilliseconds: Int64
-    /// Decides between files of the same time.
+    /// Decides between entries of the same time.
     fileprivate let name: UInt64
     fileprivate var shuffledName: UInt64 { name.byteSwapped }
 
-    /// `lastUseMilliseconds` is that of the entry's lease, if it has one.
-    package init(_ entry: FolderEntry, lastUseMilliseconds: Int64? = nil) {
-      usedMilliseconds = lastUseMilliseconds ?? max(entry.times.accessed, entry.times.written, entry.arrival)
-      name = pathHash(entry.path)
-    }
-
-    private init(usedMilliseconds: Int64, name: UInt64) {
+    package init(usedMilliseconds: Int64, name: UInt64) {
       self.usedMilliseconds = usedMilliseconds
       self.name = name
     }
@@ -31,18 +25,29 @@ package struct UseOrder: Sendable {
     package var folderBytes: Int64
     /// How much free space the disk gains. It is less if files have links elsewhere.
     package var diskBytes: Int64
-    /// How many inodes the disk gains.
-    package var inodes: Int64
+    /// How many entries of an unknown size go.
+    package var unsized: Int32
+    /// With `unsized`, it takes one word. A plan has one gain for each of millions of entries.
+    private var inodeCount: Int32
 
-    package init(folderBytes: Int64 = 0, diskBytes: Int64 = 0, inodes: Int64 = 0) {
-      self.folderBytes = folderBytes
-      self.diskBytes = diskBytes
-      self.inodes = inodes
+    /// How many inodes the disk gains.
+    package var inodes: Int64 {
+      get { Int64(inodeCount) }
+      set { inodeCount = Int32(clamping: newValue) }
     }
 
+    package init(folderBytes: Int64 = 0, diskBytes: Int64 = 0, inodes: Int64 = 0, unsized: Int32 = 0) {
+      self.folderBytes = folderBytes
+      self.diskBytes = diskBytes
+      self.unsized = unsized
+      inodeCount = Int32(clamping: inodes)
+    }
+
+    /// The sizes may be a client's word, so the sum must not trap.
     package static func += (sum: inout Gain, more: Gain) {
-      sum.folderBytes += more.folderBytes
-      sum.diskBytes += more.diskBytes
+      sum.folderBytes &+= more.folderBytes
+      sum.diskBytes &+= more.diskBytes
+      sum.unsized &+= more.unsized
       sum.inodes += more.inodes
     }
   }
