@@ -175,7 +175,8 @@ package final class FolderRules: Sendable {
 
   /// Whether an earlier release has watched the folder, and the user has not agreed to what later profiles delete.
   var isOfEarlierRelease: Bool {
-    settings.tools == .auto && (settings.predatesJudgements || settings.predatesRecentUnits || settings.predatesProfiles)
+    settings.tools == .auto
+      && (settings.predatesJudgements || settings.predatesRecentUnits || settings.predatesProfiles)
   }
 
   /// Whether the release that first watched the folder has kept the paths of this unit.

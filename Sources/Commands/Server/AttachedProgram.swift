@@ -10,17 +10,13 @@ import NIOPosix
 import PKI
 import Primitives
 import Settings
+import SidecarCore
 import SidecarServer
 import Synchronization
 import Wire
 
 /// `leasehold sidecar` on a Leasehold cluster: the link to a member, and the sockets, hooks and folders of this machine.
 final class AttachedProgram: Sendable {
-  private struct Parts {
-    var hooks: SidecarHooks
-    var folders: HostedFolders
-  }
-
   private let settings: SidecarSettings
   private let host: SidecarHost
   private let reporter: ServiceReporter
@@ -29,7 +25,8 @@ final class AttachedProgram: Sendable {
   private let link: NIOLoopBoundBox<MemberLink>
   private let api: AttachedAPI
   private let server: WireServer
-  private let parts = Mutex<Parts?>(nil)
+  private let hooks = Mutex<SidecarHooks?>(nil)
+  private let folders = Mutex<HostedFolders?>(nil)
   private let tasks = Mutex<[Task<Void, Never>]>([])
   /// The plan of the configuration. The caches and their policies are the cluster's.
   private let ownPlan: Mutex<SidecarPlan>
@@ -87,6 +84,7 @@ final class AttachedProgram: Sendable {
       sidecar.problem.map { .waiting($0) }
         ?? .serving("attached; serves \(sidecar.caches.keys.sorted().joined(separator: ", "))")
     }
+    await startRememberedFolders()
     switch try await firstAnswer() {
     case .attached: break
     case .nothingToAttachTo(let reasons):
@@ -133,20 +131,60 @@ final class AttachedProgram: Sendable {
     let (plan, unknown) = currentPlan
     if let first = unknown.first { throw SettingsError(lack(of: first, in: plan)) }
     warnOfIgnoredSettings()
-    let folders = HostedFolders(
-      plan, AttachedFolders(sidecar: sidecar, api: api), eventsPath: settings.sidecar.eventsPath,
-      dataDirectory: settings.dataDirectory, watch: nil, logger: logger)
+    let folders = hostedFolders(for: plan)
     let hooks = try SidecarHooks(
       settings.sidecar, plan, sidecar, dataDirectory: settings.dataDirectory, webhook: api.webhook, logger: logger)
-    parts.withLock { $0 = Parts(hooks: hooks, folders: folders) }
+    self.hooks.withLock { $0 = hooks }
     await folders.take(plan)
     let newCaches = Task { [sidecar, changes] in for await _ in sidecar.cacheChanges { changes.continuation.yield() } }
     let following = Task { for await _ in changes.stream { await follow(hooks, folders) } }
-    tasks.withLock { $0 += [newCaches, following] }
+    let remembering = Task { for await _ in sidecar.ruleChanges { rememberRules() } }
+    tasks.withLock { $0 += [newCaches, following, remembering] }
+  }
+
+  private func hostedFolders(for plan: SidecarPlan) -> HostedFolders {
+    folders.withLock { folders in
+      let present =
+        folders
+        ?? HostedFolders(
+          plan, AttachedFolders(sidecar: sidecar, api: api), eventsPath: settings.sidecar.eventsPath,
+          dataDirectory: settings.dataDirectory, watch: nil, logger: logger)
+      folders = present
+      return present
+    }
+  }
+
+  private var rememberedRules: RememberedRules { RememberedRules(dataDirectory: settings.dataDirectory) }
+
+  /// The janitors keep their limits on space while the sidecar waits for the cluster.
+  private func startRememberedFolders() async {
+    for cache in host.plan.stores.keys {
+      guard case .folder? = host.plan.stores[cache] else { continue }
+      do {
+        if let rules = try rememberedRules.load(cache) { sidecar.remember(rules.policy, rules.pins) }
+      } catch {
+        logger.warning("\(error); the limits of \(cache) hold again when the cluster answers")
+      }
+    }
+    let plan = ownPlan.withLock { $0 }.attached(to: sidecar.caches.values.map(\.policy)).plan
+    if !plan.stores.isEmpty { await hostedFolders(for: plan).take(plan) }
+  }
+
+  private func rememberRules() {
+    for cache in host.plan.stores.keys.compactMap({ sidecar.caches[$0] }) {
+      do { try rememberedRules.store(cache.rules) } catch {
+        logger.warning(
+          "cannot store the rules of \(cache.name), so a start without the cluster keeps no limit: \(error)")
+      }
+    }
+  }
+
+  private var clusterPolicies: [CachePolicy] {
+    sidecar.caches.values.map(\.policy).filter { sidecar.isOfCluster($0.name) }
   }
 
   private var currentPlan: (plan: SidecarPlan, unknown: [String]) {
-    ownPlan.withLock { $0 }.attached(to: sidecar.caches.values.map(\.policy))
+    ownPlan.withLock { $0 }.attached(to: clusterPolicies)
   }
 
   private func lack(of cache: String, in plan: SidecarPlan) -> String {
@@ -193,10 +231,9 @@ final class AttachedProgram: Sendable {
       task.cancel()
       await task.value
     }
-    let parts = parts.withLock { $0 }
-    await parts?.folders.stop()
+    await folders.withLock { $0 }?.stop()
     await server.stop(grace: SidecarHost.stopGrace)
-    await parts?.hooks.stop()
+    await hooks.withLock { $0 }?.stop()
     await withCheckedContinuation { continuation in
       link.eventLoop.execute { [link] in
         link.value.stop()

@@ -33,6 +33,8 @@ final class FolderHost: JanitorHost {
     wasOff = watch?.wasOff == true
   }
 
+  var localDisks: LocalDisks? { sidecar.localDisks }
+  var isCutOff: Bool { sidecar.isCutOff }
   var downSince: Int64? { watch == nil ? nil : sidecar.downSince(of: own) }
 
   func take(_ report: JanitorReport) -> Int64? { sidecar.take(report, of: own) }

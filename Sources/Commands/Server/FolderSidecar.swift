@@ -14,6 +14,9 @@ protocol FolderSidecar: Sendable {
   var target: any HookTarget { get }
   /// How long evictions wait for the janitor when it is away; nil: until it is forgotten.
   var janitorPatienceMilliseconds: Int64? { get }
+  /// See `JanitorHost`.
+  var localDisks: LocalDisks? { get }
+  var isCutOff: Bool { get }
 
   /// The name with which the janitor subscribes.
   func janitorName(of cache: SidecarCache) -> String
@@ -32,6 +35,8 @@ protocol FolderSidecar: Sendable {
 extension Sidecar: FolderSidecar {
   var target: any HookTarget { self }
   var janitorPatienceMilliseconds: Int64? { nil }
+  var localDisks: LocalDisks? { nil }
+  var isCutOff: Bool { false }
 
   func janitorName(of cache: SidecarCache) -> String { JanitorProgram.subscriber(of: cache.name) }
   func liveBytes(of cache: SidecarCache) -> Int64 { totals(of: cache).totals.liveBytes }
@@ -53,7 +58,9 @@ struct AttachedFolders: FolderSidecar {
 
   let sidecar: AttachedSidecar
   let api: AttachedAPI
+  let localDisks: LocalDisks? = LocalDisks()
 
+  var isCutOff: Bool { sidecar.isCutOff }
   var target: any HookTarget { sidecar }
   var janitorPatienceMilliseconds: Int64? { sidecar.hello.isTemporary ? Self.temporaryPatienceMilliseconds : nil }
 
@@ -88,6 +95,10 @@ struct AttachedFolders: FolderSidecar {
       return FolderAnswer(cache.policy, isReported: true)
     }
     let response = await api.answer(to: post(FolderRequest.path, "cache", cache.name, request.encoded()))
+    if response.status == 400, case .deletedForSpace(let keys) = request {
+      // A member of release 0.5 knows only that the files are gone.
+      return try await answer(.report(keys.map { FolderNews($0, .removed) }), about: cache)
+    }
     guard response.status == 200 else { throw .unavailable(String(buffer: response.body).trimmed) }
     do { return try FolderAnswer(decoding: Array(response.body.readableBytesView)) } catch {
       throw .refused("the member's answer cannot be read: \(error)")

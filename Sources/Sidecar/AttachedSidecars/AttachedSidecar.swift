@@ -41,6 +41,8 @@ package final class AttachedSidecar: HookTarget {
     /// Counts the member's messages. They stand for revisions, because a later message knows better.
     var revision: Int64 = 0
     var seen: [String: Seen] = [:]
+    /// The caches that only the sidecar's own files have told of.
+    var onlyRemembered: Set<String> = []
   }
 
   package let caches = CacheTable([:])
@@ -48,11 +50,14 @@ package final class AttachedSidecar: HookTarget {
   package let ownReads: OwnReads
   /// Has an element whenever the cluster has a further cache.
   package let cacheChanges: AsyncStream<Void>
+  /// Has an element whenever the member has sent rules.
+  package let ruleChanges: AsyncStream<Void>
   let clock: SidecarClock
   let state = Mutex(State())
   private let identity: Uplink.Hello
   private let attachedEars: AttachedEars
   private let cacheChange: AsyncStream<Void>.Continuation
+  private let ruleChange: AsyncStream<Void>.Continuation
 
   package init(_ identity: Uplink.Hello, clock: SidecarClock, logger: Logger) {
     self.identity = identity
@@ -60,6 +65,7 @@ package final class AttachedSidecar: HookTarget {
     ownReads = OwnReads(clock: clock)
     attachedEars = AttachedEars(clock: clock, logger: logger)
     (cacheChanges, cacheChange) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
+    (ruleChanges, ruleChange) = AsyncStream.makeStream(bufferingPolicy: .bufferingNewest(1))
   }
 
   package var name: String { identity.name }
@@ -71,6 +77,18 @@ package final class AttachedSidecar: HookTarget {
 
   /// As of the last beat, and only for a cache whose root this sidecar keeps.
   package func liveBytes(of cache: String) -> Int64 { state.withLock { $0.seen[cache]?.liveBytes ?? 0 } }
+
+  /// Takes the rules of an earlier run, until a member sends the present ones. Call it before the first session.
+  package func remember(_ policy: CachePolicy, _ pins: [Pin]) {
+    take(policy, pins)
+    state.withLock { _ = $0.onlyRemembered.insert(policy.name) }
+  }
+
+  /// Whether a member has told of this cache.
+  package func isOfCluster(_ cache: String) -> Bool { !state.withLock { $0.onlyRemembered.contains(cache) } }
+
+  /// Whether reports fail, because no member was found in time.
+  package var isCutOff: Bool { state.withLock { if case .down = $0.link { true } else { false } } }
 
   // MARK: The session
 
@@ -92,7 +110,10 @@ package final class AttachedSidecar: HookTarget {
 
   package func take(_ message: Downlink, answeringBy send: @escaping Send) {
     switch message {
-    case .rules(let policy, let pins): take(policy, pins)
+    case .rules(let policy, let pins):
+      take(policy, pins)
+      state.withLock { _ = $0.onlyRemembered.remove(policy.name) }
+      ruleChange.yield()
     case .welcome: resume(send)
     case .outcomes(let batch, let outcomes): finish(batch, outcomes)
     case .forget(let cache, nil): caches[cache]?.forgetAll()

@@ -44,7 +44,9 @@ package final class Attachment: Sendable {
   }
 
   /// The name of the janitor that an attached sidecar runs for a root. Each sidecar has its own.
-  package static func janitor(of cache: String, at sidecar: String) -> String { "janitor-\(cache)@\(sidecar)" }
+  package static func janitor(of cache: String, at sidecar: String) -> String {
+    CacheRoots.prefixOfAttachedJanitors(of: cache) + sidecar
+  }
 
   /// - Parameter mayReport: a sidecar that may not report uses learns of no caches, and so passes every request on.
   package func begin(ticket: String, mayReport: Bool = true) {

@@ -84,7 +84,8 @@ package final class Sidecar: Sendable {
     confirmations = Confirmations(context: context, journal: journal, logger: logger)
     cancels = PipelineCancels(context: context, journal: journal, prefix: setup.cancelPrefix, logger: logger)
     services = ServiceChanges(context: context, journal: journal, logger: logger)
-    sizes = SizeKeeper(context: context, decider: decider, hearing: hearing, logger: logger)
+    sizes = SizeKeeper(
+      context: context, decider: decider, hearing: hearing, roster: roster, janitors: janitors, logger: logger)
     freeSpace = FreeSpaceKeeper(
       context: context, journal: journal, decider: decider, janitors: janitors, logger: logger)
     committer = AcknowledgementCommitter(
@@ -165,18 +166,18 @@ package final class Sidecar: Sendable {
     }
   }
 
-  /// Runs the background work. Only the elected evictor decides evictions for age and size, and reports what other
+  /// Runs the background work. Only the elected evictor decides evictions for age and most of those for size, and reports what other
   /// clients have written to the store. Every sidecar handles requests and keeps the free space of its disks.
   private func serve(isEvictor: Bool) async {
     await withDiscardingTaskGroup { group in
       group.addTask { await self.evictor.serve(isEvictor: isEvictor) }
       group.addTask { await self.keepDoing("free space") { try await self.freeSpace.run() } }
+      group.addTask { await self.keepDoing("sizes") { try await self.sizes.run(isEvictor: isEvictor) } }
       guard isEvictor else { return }
       let interval = context.store.limits.rescanMilliseconds
       group.addTask { await self.keepDoing("confirmations", every: interval) { try await self.confirmations.follow() } }
       group.addTask { await self.keepDoing("cancelled pipelines") { try await self.cancels.follow() } }
       group.addTask { await self.keepDoing("services", every: interval) { try await self.services.follow() } }
-      group.addTask { await self.keepDoing("sizes") { try await self.sizes.run() } }
     }
   }
 
@@ -212,7 +213,7 @@ package final class Sidecar: Sendable {
   /// Raises the format and keeps the size limits. `run` does so every second.
   package func tend() async throws(SidecarStoreError) {
     try await format.look()
-    try await sizes.look()
+    try await sizes.look(isEvictor: true)
     try await freeSpace.look()
   }
 
@@ -240,6 +241,12 @@ package final class Sidecar: Sendable {
     let results = await batcher.perform(requests, in: cache, by: hook)
     count(results, cache: cache, hook: hook)
     return results
+  }
+
+  /// Evicts these entries, so that the subscribers hear of them. If another root may have a copy, the entries stay.
+  func noteDeletedForSpace(_ keys: [Bytes], in cache: SidecarCache) async throws(SidecarStoreError) {
+    guard CacheRoots(of: cache.name, roster).janitorCount <= 1 else { return }
+    for page in keys.parts(of: SizeKeeper.evictionPage) { _ = try await decider.shrink(page.map { ($0, 0) }, cache) }
   }
 
   /// Whether the cache's blobs are kept in more than one place. Janitors that are away are known only by their names.

@@ -34,7 +34,9 @@ package final class FolderLink: Sendable {
   }
 
   /// What the live entries count towards the size limit.
-  package var usedBytes: Int64 { max(0, liveBytes() &+ usage.withLock { $0.extraBytes }) }
+  package var usedBytes: Int64 {
+    usage.withLock { $0.ownBytes } ?? max(0, liveBytes() &+ usage.withLock { $0.extraBytes })
+  }
 
   /// The same with the kept files that count towards it too.
   package var countedBytes: Int64 {

@@ -63,7 +63,9 @@ struct WallTests {
     #expect(Self.reached(from: "FolderCleaner") == Self.reached(from: "FolderIO").union(["FolderIO"]))
     #expect(Self.reached(from: "ToolProfiles") == [])
     #expect(
-      Self.reached(from: "FolderIO") == ["FolderCore", "Primitives", "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles"])
+      Self.reached(from: "FolderIO") == [
+        "FolderCore", "Primitives", "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles",
+      ])
   }
 
   @Test("The small program needs only the folders' own code, and no library but the parser of arguments")

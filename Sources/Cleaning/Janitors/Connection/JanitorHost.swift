@@ -8,6 +8,10 @@ package protocol JanitorHost {
   var downSince: Int64? { get }
   /// Whether the machine was off for that time.
   var wasOff: Bool { get }
+  /// Nil unless the sidecar is attached to a cluster.
+  var localDisks: LocalDisks? { get }
+  /// Whether an attached sidecar has given up on the cluster for now.
+  var isCutOff: Bool { get }
 
   func note(_ tracking: FolderMonitor.Tracking)
   func answer(_ request: FolderRequest) throws(IndexClient.Failure) -> FolderAnswer

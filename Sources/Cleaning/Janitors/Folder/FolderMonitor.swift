@@ -46,6 +46,8 @@ package final class FolderMonitor {
   let layout: JanitorLayout
   let index: IndexClient
   let host: (any JanitorHost)?
+  /// Nil unless the sidecar is attached to a cluster.
+  let ownSpace: OwnSpace?
   var firstAge = FileTimes.Age.byArrival
   /// The same for the later scans. Where nobody can agree to the deletions on another disk, its files count as new.
   private(set) var laterAge = FileTimes.Age.byArrival
@@ -76,6 +78,9 @@ package final class FolderMonitor {
   /// Directories whose size has changed, and when each may be measured again.
   private var unmeasured: [FolderPath: Int64] = [:]
   private var notBefore = Int64.min
+  /// Both are for the time without a cluster.
+  private var nextLoneWalkAt = Int64.min
+  private var compactedCount = 0
   private var roundAt = Int64.min / 2
   /// The last call of `tick` was a whole round.
   private var isUpToDate = false
@@ -91,7 +96,11 @@ package final class FolderMonitor {
     (self.program, self.folder, self.host, root) = (program, folder, host, folder.root)
     (layout, status) = (try JanitorLayout(program.folder.layout), FolderStatus(folder, program, report: report))
     index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache)
+    ownSpace = host.flatMap { host in
+      host.localDisks.map { OwnSpace($0, cache: program.cache, link: host.link, settings: program.folder) }
+    }
     index.host = host
+    _ = ownSpace?.followPolicy()
     guard let link = host?.link else { return }
     folder.hasPin = { [unowned folder] entry in
       let rules = link.rules()
@@ -103,6 +112,15 @@ package final class FolderMonitor {
         || entry.tool?.whole.map { rules.isPinned(Bytes($0.key)) } == true
     }
   }
+
+  /// Nil until a sidecar in another process has answered.
+  var policy: CachePolicy? { host?.link.rules().policy ?? index.policy }
+
+  /// Under `noatime`, only the cluster knows the uses before the start, so it is asked first if it answers.
+  var hasOrderOfUse: Bool { result != nil || host?.isCutOff == true }
+
+  /// If not, a size limit deletes only what its hard mark requires: a use or a new pin may be unknown here.
+  var trustsOrderOfUse: Bool { fault == .some(nil) && host?.isCutOff == false }
 
   private var ttlMilliseconds: Int64 { index.policy?.ttlMilliseconds ?? CachePolicy.defaultTTLMilliseconds }
   private var lacksWatches: Bool { trackingError != nil || folder.tracker?.unwatchedCount ?? 0 > 0 }
@@ -118,7 +136,7 @@ package final class FolderMonitor {
 
   /// Looks how fast the disk fills, if a limit can do anything about that.
   func watchFilling() {
-    guard let policy = index.policy, policy.ownSize != nil || policy.freeSpace != nil, let space = root.space else {
+    guard let policy, policy.ownSize != nil || policy.freeSpace != nil, let space = root.space else {
       return
     }
     fillRate.measured(freeBytes: space.freeBytes, at: monotonicMilliseconds())
@@ -142,20 +160,29 @@ package final class FolderMonitor {
   }
 
   /// Must be called several times a second, or after `idleMilliseconds`. An entry whose file waits in `trash` is restored, and not forgotten.
-  func tick(trash: TrashQueue = TrashQueue(), at now: Int64 = monotonicMilliseconds()) {
-    let isRound = now - roundAt >= (isHurried ? FillRate.hurriedMilliseconds : Self.roundMilliseconds)
+  /// `keepSpace` runs in each round of an attached root. `isForced` begins a round at once.
+  func tick(
+    trash: TrashQueue = TrashQueue(), at now: Int64 = monotonicMilliseconds(), isForced: Bool = false,
+    keepSpace: (OwnSpace) -> Void = { _ in }
+  ) {
+    let isRound = isForced || now - roundAt >= (isHurried ? FillRate.hurriedMilliseconds : Self.roundMilliseconds)
     isUpToDate = isRound
     guard isRound || hasUrgentWork else { return }
     if isRound { roundAt = now }
     catchUp()
     for question in host?.link.takeQuestions() ?? [] { question.answer.yield(status.explain(question, layout)) }
-    guard followRoot(), now >= notBefore else { return }
+    guard followRoot() else { return }
+    if isRound, let ownSpace {
+      updateLedger(ownSpace, at: now)
+      keepSpace(ownSpace)
+    }
+    guard now >= notBefore, host?.isCutOff != true else { return }
     if isRound { weighNewShares() }
     if isRound, folder.trash != nil { storeJudgement() }
     if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
     do throws(IndexClient.Failure) {
-      if isRound { try status.send(to: index, host?.link, at: now) }
-      if isRound { collectChanges(at: now) }
+      if isRound { try status.send(to: index, host?.link, faults: ownSpace?.faults ?? [], at: now) }
+      if isRound, ownSpace == nil { collectChanges(at: now) }
       try sendChanges()
       try scan(trash, at: now)
     } catch .refused(let reason), .unknownCache(let reason) {
@@ -200,7 +227,10 @@ package final class FolderMonitor {
     tracker.filter.dayMilliseconds = isAuto ? min(ttlMilliseconds / 8, Self.dayMilliseconds) : 0
     tracker.catchUp()
     if tracker.hasOverflowed { host?.note(.overflow) }
-    if tracker.hasOverflowed || tracker.hasLostFolders { isStale = true }
+    if tracker.hasOverflowed || tracker.hasLostFolders {
+      isStale = true
+      ownSpace?.needsWalk = true
+    }
     (tracker.hasOverflowed, tracker.hasLostFolders) = (false, false)
     if exchange(&tracker.hasKeptArrivals, with: false) { keptGrowth.noteArrival() }
     if fault == .some(nil), lacksWatches { tell(status.trackingFault(trackingError)) }
@@ -230,6 +260,7 @@ package final class FolderMonitor {
     running = nil
     lastScan = nil
     isStale = true
+    ownSpace?.needsWalk = true
     return true
   }
 
@@ -240,7 +271,54 @@ package final class FolderMonitor {
 
   // MARK: Uses and sizes
 
+  /// It needs no cluster.
+  private func updateLedger(_ space: OwnSpace, at now: Int64) {
+    if space.followPolicy() {
+      running = nil
+      isStale = true
+    }
+    collectChanges(at: now)
+    guard host?.isCutOff == true else { return }
+    if space.needsWalk, now >= nextLoneWalkAt { walkAlone(space) }
+    status.sayFaults(space.faults)
+    guard changes.count > 2 * compactedCount + Self.reportKeys else { return }
+    // One report of each kind for an entry is enough, and the outage may be long.
+    var seen: Set<FolderNews> = []
+    changes = changes.reversed().filter { seen.insert(FolderNews($0.key, $0.kind)).inserted }.reversed()
+    changes.removeAll { space.unreported.contains($0.key) }
+    compactedCount = changes.count
+  }
+
+  /// Watches the folders and fills the ledger, as a scan does when the cluster answers.
+  private func walkAlone(_ space: OwnSpace) {
+    let begun = monotonicMilliseconds()
+    running = nil
+    isStale = true
+    beginTracking()
+    space.beginWalk()
+    for entry in folder.beginScan() {
+      folder.scanned(EntryFacts(entry, DeletionRequest(nil, lastUseMilliseconds: .max), now: wallMilliseconds()))
+      if entry.protection == nil, let key = try? layout.key(at: entry.path, in: root) { weigh(key, entry) }
+    }
+    folder.endScan()
+    space.endWalk()
+    let ended = monotonicMilliseconds()
+    nextLoneWalkAt = ended + Self.restShare * (ended - begun)
+  }
+
+  /// The deletions come first, so that the cluster never counts more than the limit.
+  private func sendDeletionsForSpace() throws(IndexClient.Failure) {
+    guard let ownSpace, !ownSpace.unreported.isEmpty else { return }
+    changes.removeAll { ownSpace.unreported.contains($0.key) }
+    for part in ownSpace.unreported.sorted().parts(of: Self.reportKeys) {
+      try index.ask(.deletedForSpace(Array(part)))
+      ownSpace.noteReported(Array(part))
+    }
+  }
+
   private func sendChanges() throws(IndexClient.Failure) {
+    try sendDeletionsForSpace()
+    compactedCount = 0
     var sent = 0
     defer { changes.removeFirst(sent) }
     for part in changes.parts(of: Self.reportKeys) {
@@ -273,6 +351,7 @@ package final class FolderMonitor {
         changes.append(FolderNews(key, .removed))
       }
     }
+    ownSpace?.take(changes[first...])
     if changes.count > first, let latest = changes.last?.key {
       host?.note(.uses(count: changes.count - first, latest: latest))
     }
@@ -288,7 +367,10 @@ package final class FolderMonitor {
   /// Reports the size of an entry.
   func measure(_ path: FolderPath) {
     guard let key = try? layout.key(at: path, in: root) else { return }
-    guard let entry = folder.finder.entry(path, isAlone: true) else { return changes.append(FolderNews(key, .removed)) }
+    guard let entry = folder.finder.entry(path, isAlone: true) else {
+      ownSpace?.forget(key)
+      return changes.append(FolderNews(key, .removed))
+    }
     guard entry.protection == nil else { return }
     weigh(key, entry)
     changes.append(FolderNews(key, .found, sizeBytes: entry.sizeBytes))
@@ -299,6 +381,7 @@ package final class FolderMonitor {
     if !folder.links.knows(entry) { hasNewLinks = true }
     let (bytes, isStuck) = (folder.links.diskBytes(of: entry), folder.isStuck(entry))
     host?.link.usage.withLock { $0.set(key, sizeBytes: entry.sizeBytes, diskBytes: bytes, isStuck: isStuck) }
+    ownSpace?.weigh(key, entry, diskBytes: bytes, isStuck: isStuck)
   }
 
   /// Reports an entry that is back from the trash.
@@ -343,15 +426,19 @@ package final class FolderMonitor {
         keptGrowth.pauseMilliseconds(afterScanOf: took) ?? .max)
   }
 
+  private func beginTracking() {
+    trackingError = nil
+    do throws(SystemError) {
+      if program.folder.kernel != .off { try folder.beginTracking(waking: host?.link.wakeup) }
+    } catch {
+      trackingError = error
+    }
+  }
+
   private func scan(_ trash: TrashQueue, at now: Int64) throws(IndexClient.Failure) {
     folder.isReported = index.isReported
     if running == nil, now >= nextScanAt {
-      trackingError = nil
-      do throws(SystemError) {
-        if program.folder.kernel != .off { try folder.beginTracking(waking: host?.link.wakeup) }
-      } catch {
-        trackingError = error
-      }
+      beginTracking()
       let blockBytes = min(Int64(root.space?.f_frsize ?? 1), DiskUsage.maxBlockBytes)
       host?.link.usage.withLock { $0.blockBytes = max(1, blockBytes) }
       let hasHeardAll = !isStale && !lacksWatches && folder.tracker != nil && program.folder.adopts && layout == .plain
@@ -386,7 +473,7 @@ package final class FolderMonitor {
     }
     host?.note(.scanned)
     tell(status.trackingFault(trackingError))
-    try status.send(to: index, host?.link, at: now)
+    try status.send(to: index, host?.link, faults: ownSpace?.faults ?? [], at: now)
   }
 }
 

@@ -109,6 +109,7 @@ final class FolderScan {
         return
       }
       let walk = folder.beginScan()
+      monitor.ownSpace?.beginWalk()
       // Later scans need no times from the past, because the kernel has reported each use.
       if monitor.result == nil { walk.traces = ReadTraces(folder.root, folder.rules.settings, oldBefore: begunAt) }
       phase = .walking(walk, monitor.host?.link.rules() ?? CacheRules(policy: page.policy))
@@ -168,6 +169,7 @@ final class FolderScan {
 
   private func endWalk(_ walk: FolderWalk, _ policy: CachePolicy) {
     folder.endScan()
+    monitor.ownSpace?.endWalk()
     result.report.matchedPatterns = walk.matchedPatterns
     retention.ttlMilliseconds = policy.ttlMilliseconds
     if var forecast = forecast.take() {
@@ -240,6 +242,9 @@ final class FolderScan {
     if forecast != nil, let key { predict(facts, known, as: key, bytes: usedBytes, rules) }
     if monitor.host != nil, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
     guard adopts, let known, known.isLive else { return }
+    if monitor.result == nil, folder.root.mount.recording == .never, let key {
+      monitor.ownSpace?.noteUse(of: key, at: lastUse(of: entry, known, rules.policy))
+    }
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
     if entry.times.hidesReads { hasHiddenReads = true }
     let isUsed = [.written, .touched(.access), .touched(.change)].contains(facts.verdict.reason)
@@ -284,7 +289,9 @@ final class FolderScan {
     if !isOfOtherOwner, entry.times.written > judgement.madeAtMilliseconds { result.arrivedKeptBytes += entry.ownBytes }
   }
 
-  private func predict(_ facts: EntryFacts, _ known: Reconciliation.Known?, as key: Bytes, bytes: Int64, _ rules: CacheRules) {
+  private func predict(
+    _ facts: EntryFacts, _ known: Reconciliation.Known?, as key: Bytes, bytes: Int64, _ rules: CacheRules
+  ) {
     let entry = facts.entry
     let rank = UseOrder.Rank(entry, lastUseMilliseconds: known.map { lastUse(of: entry, $0, rules.policy) })
     if case .delete = facts.verdict {

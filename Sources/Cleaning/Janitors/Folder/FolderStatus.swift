@@ -45,6 +45,14 @@ struct FolderStatus {
     if said.insert(topic ?? line).inserted { report(line) }
   }
 
+  /// Logs each notice that is not a tick, once.
+  mutating func sayFaults(_ notices: [FolderCensus.Notice]) {
+    for notice in notices where notice.mark != "well" {
+      let line = notice.remedy.isEmpty ? notice.text : "\(notice.text); \(notice.remedy)"
+      sayOnce(line, topic: notice.mark + notice.remedy)
+    }
+  }
+
   mutating func note(_ found: FolderScan.Result, adopts: Bool) {
     (census.adopts, census.comparedAtMilliseconds, scanned) = (adopts, wallMilliseconds(), (found.known, found.touched))
     (census.entries, census.bytes, census.known) = (found.entries, found.bytes, found.known)
@@ -61,7 +69,9 @@ struct FolderStatus {
     if verdicts.all > Self.maxVerdicts { verdicts = (verdicts.all / 2, verdicts.touched / 2) }
   }
 
-  mutating func send(to index: IndexClient, _ link: FolderLink?, at now: Int64) throws(IndexClient.Failure) {
+  mutating func send(to index: IndexClient, _ link: FolderLink?, faults: [FolderCensus.Notice], at now: Int64)
+    throws(IndexClient.Failure)
+  {
     let sweep = folder.lastSweep
     (census.sweptAtMilliseconds, census.sweptFiles) = (sweep?.until, Int64(sweep?.files ?? 0))
     if sweep != nil, census.settings["sweeps"] == "auto" {
@@ -74,12 +84,9 @@ struct FolderStatus {
     if census.comparedAtMilliseconds != nil {
       let outOfReach = link.flatMap { kept?.limitOutOfReach($0, disk: folder.root.space) }
       let limits = [link.flatMap(size), outOfReach].compactMap(\.self)
-      census.notices = tools + (kept?.folders ?? []) + keptPaths + cautions + limits
+      census.notices = tools + (kept?.folders ?? []) + keptPaths + cautions + limits + faults
     }
-    for notice in census.notices where notice.mark != "well" {
-      let line = notice.remedy.isEmpty ? notice.text : "\(notice.text); \(notice.remedy)"
-      sayOnce(line, topic: notice.mark + notice.remedy)
-    }
+    sayFaults(census.notices)
     if let sent, sent.census == census, now - sent.at < Self.repeatMilliseconds { return }
     try index.ask(.census(census))
     sent = (census, now)

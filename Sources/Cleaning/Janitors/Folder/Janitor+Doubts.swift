@@ -68,6 +68,7 @@ extension Janitor {
     case .misses: told.fits = false
     }
     told.disk = disk
+    told.keepsSpace = monitor?.ownSpace?.isInCharge == true
     let interval = open.isEmpty ? JanitorConversation.idleQuestionMilliseconds : 0
     let asks = !evidence.fits(at: now) && conversation.isDue(conversation.askedAt, interval, at: now)
     conversation.reportsSinceEvent = open.isEmpty && busy.isEmpty ? conversation.reportsSinceEvent + 1 : 0

@@ -93,7 +93,7 @@ extension Janitor {
   /// How far the disk is below its minimum free space, or the cache with its trash above the hard limit.
   private var missing: (bytes: Int64, inodes: Int64) {
     guard trash.count > 0, let disk else { return (0, 0) }
-    let policy = monitor?.index.policy
+    let policy = monitor?.policy
     let excess = (monitor?.host?.link.countedBytes ?? 0) + trash.bytes - (policy?.ownSize?.hardBytes ?? .max)
     let inodes = disk.inodes.map { (policy?.freeInodes?.bytes(ofDisk: $0.total) ?? 0) - $0.free }
     return (max(excess, floorBytes - disk.freeBytes), inodes ?? 0)

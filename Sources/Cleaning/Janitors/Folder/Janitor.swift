@@ -80,6 +80,8 @@ package struct Janitor: EvictionWorker {
   var floorBytes: Int64 = 0
   /// More in the trash is due than the last round has deleted.
   var hasDueTrash = false
+  /// The same for the deletions for space.
+  var hasVictimsLeft = false
   /// The journal's epoch, which is part of the names in the trash.
   private var epoch: UInt32 = 0
 
@@ -96,7 +98,7 @@ package struct Janitor: EvictionWorker {
     totals.freedBytes = options.fruitlessBytes
   }
 
-  package var hasUrgentWork: Bool { hasDueTrash || monitor?.hasUrgentWork == true }
+  package var hasUrgentWork: Bool { hasDueTrash || hasVictimsLeft || monitor?.hasUrgentWork == true }
   package var isHurried: Bool { monitor?.isHurried == true }
 
   package var sleep: (wakeup: Wakeup, milliseconds: Int64)? {
@@ -120,7 +122,9 @@ package struct Janitor: EvictionWorker {
   }
 
   package mutating func keepHouse(now: Int64) {
-    monitor?.tick(trash: trash)
+    if let monitor {
+      monitor.tick(trash: trash, isForced: hasVictimsLeft) { keepSpace($0, monitor) }
+    }
     monitor?.watchFilling()
     emptyTrash(now: now)
     folder.restoreTrash()
@@ -212,12 +216,12 @@ package struct Janitor: EvictionWorker {
     switch folder.remove(path, request, as: name) {
     case .moved(let entry):
       noteFound(key, &reply, now)
-      noteMoved(entry, as: name, for: event)
+      noteMoved(entry, as: name, key: event.cause == .request ? nil : key)
+      if event.cause == .request { trash.forget(key) }
       say("\(options.isDryRun ? "would delete" : "deleted") \(key) (\(entry.sizeBytes) bytes, \(event.reason.text))")
     case .unlinked(let entry):
       noteFound(key, &reply, now)
-      if entry.isDirectory { noun = "entry" }
-      (totals.freed, totals.freedBytes) = (totals.freed + 1, totals.freedBytes + entry.ownBytes)
+      noteUnlinked(entry)
       say(
         "deleted \(key) (\(entry.sizeBytes) bytes, \(event.reason.text)) without grace: it cannot be moved to the trash"
       )
@@ -285,21 +289,28 @@ package struct Janitor: EvictionWorker {
 
   private func forget(_ event: EvictEvent, _ reply: inout JanitorReply) {
     monitor?.host?.link.usage.withLock { $0.set(event.entry.key) }
+    if !options.isDryRun { monitor?.ownSpace?.forget(event.entry.key) }
     reply.acknowledge([event.sequence])
   }
 
-  private mutating func noteMoved(_ entry: FolderEntry, as name: String, for event: EvictEvent) {
+  mutating func noteUnlinked(_ entry: FolderEntry) {
+    if entry.isDirectory { noun = "entry" }
+    totals.freed += 1
+    totals.freedBytes += entry.ownBytes
+  }
+
+  /// A hit on `key` brings the entry back.
+  mutating func noteMoved(_ entry: FolderEntry, as name: String, key: Bytes?) {
     (totals.moved, totals.movedBytes) = (totals.moved + 1, totals.movedBytes + entry.sizeBytes)
     if entry.isDirectory { noun = "entry" }
     guard !options.isDryRun else { return }
     monitor?.status.noteVerdict(isTouched: false)
-    let (now, key) = (wallMilliseconds(), event.entry.key)
+    let now = wallMilliseconds()
     for (index, part) in CacheFolder.trashNames(of: entry, name).enumerated() {
       let (bytes, inodes) = index == 0 ? (entry.ownBytes, entry.inodes) : (0, 1)
       trash.add(
         .init(name: part, bytes: bytes, inodes: inodes, movedAtMilliseconds: now, key: part == name ? key : nil))
     }
-    if event.cause == .request { trash.forget(key) }
     if !layout.keepsFolders {
       for folder in folder.rules.droppableFolders(of: entry) { folders?.note(folder, now: now) }
     }

@@ -65,8 +65,10 @@ struct LeaseForecast {
     let floor = disk.flatMap { policy.freeSpace?.bytes(ofDisk: $0.totalBytes) } ?? 0
     if let disk, disk.freeBytes < floor {
       space.missing.diskBytes = floor - disk.freeBytes
-      shortfall = Shortfall.all(of: SpacePlan(for: [space], now: retention.nowMilliseconds), root: folder.root.path).first
-      space.missing.diskBytes = DiskBook.target(forFloor: floor, ofTotal: disk.totalBytes) - disk.freeBytes
+      shortfall =
+        Shortfall.all(of: SpacePlan(for: [space], now: retention.nowMilliseconds), root: folder.root.path).first
+      space.missing.diskBytes = DiskBook.missing(
+        for: policy.freeSpace, available: disk.freeBytes, total: disk.totalBytes)
     }
     space.sizeLimit = policy.ownSize?.limit
     space.minAgeMilliseconds = policy.freeSpace?.minAgeMilliseconds ?? 0

@@ -1,3 +1,4 @@
+import DeliveryCore
 import HostSupport
 import Logging
 import Primitives
@@ -10,6 +11,8 @@ final class SizeKeeper: Sendable {
   private let context: SidecarContext
   private let decider: EvictionDecider
   private let hearing: HearingKeeper
+  private let roster: SubscriberRoster
+  private let janitors: JanitorReports
   private let logger: Logger
   private let reminders: FailureLog
   private let looks = Mutex<[String: Look]>([:])
@@ -19,7 +22,7 @@ final class SizeKeeper: Sendable {
   private static let recountShare: Int64 = 20
   /// The same while the cache is above its high mark.
   private static let pressingShare: Int64 = 4
-  private static let evictionPage = 500
+  static let evictionPage = 500
 
   private struct Look {
     var atMilliseconds: Int64
@@ -30,9 +33,11 @@ final class SizeKeeper: Sendable {
   }
 
   init(
-    context: SidecarContext, decider: EvictionDecider, hearing: HearingKeeper,
-    logger: Logger
+    context: SidecarContext, decider: EvictionDecider, hearing: HearingKeeper, roster: SubscriberRoster,
+    janitors: JanitorReports, logger: Logger
   ) {
+    self.roster = roster
+    self.janitors = janitors
     self.context = context
     self.decider = decider
     self.hearing = hearing
@@ -41,19 +46,30 @@ final class SizeKeeper: Sendable {
   }
 
   /// Runs until cancelled, or until the store fails.
-  func run() async throws {
+  func run(isEvictor: Bool) async throws {
     // The next evictor sets the alarms on its own sidecar.
     defer { for name in context.caches.keys { _ = context.metrics.setSizeAlarm(name, false) } }
     while true {
       try await context.clock.pause(beforeLimitsOf: context.caches.values)
-      try await look()
+      try await look(isEvictor: isEvictor)
     }
   }
 
+  /// The evictor keeps the size of a cache, unless attached roots have all of its blobs. Those keep their own sizes. For
+  /// a root that cannot, such as one of release 0.5, the member does it that the root reports to.
+  private func isInCharge(of cache: SidecarCache, isEvictor: Bool) -> Bool {
+    guard cache.policy.leavesSpaceToRoots, CacheRoots(of: cache.name, roster).areAllAttached else { return isEvictor }
+    return janitors.disks.withLock { $0.measurements(of: cache.name) }.contains { !$0.measurement.report.keepsSpace }
+  }
+
   /// Runs one round.
-  func look() async throws(SidecarStoreError) {
+  func look(isEvictor: Bool) async throws(SidecarStoreError) {
     for (name, cache) in context.caches {
       guard var marks = cache.policy.ownSize, cache.usage.isMeasured else { continue }
+      guard isInCharge(of: cache, isEvictor: isEvictor) else {
+        _ = context.metrics.setSizeAlarm(name, false)
+        continue
+      }
       // Without hit reports, it is not known which entries are used least. Evict only what the hard mark requires.
       if try await hearing.state(of: cache) == .deaf { marks = marks.onlyHard }
       // The same applies while it is not known which blobs are needed.

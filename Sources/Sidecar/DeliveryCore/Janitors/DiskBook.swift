@@ -101,19 +101,20 @@ package struct DiskBook: Sendable {
     let available = newest.free &+ trash
     var needed: [String: Int64] = [:]
     // If the janitor does not find the cache's files, evictions free nothing, and its directory may be on another disk.
-    for report in measurements.map(\.report) where report.fits == true {
+    for report in measurements.map(\.report) where report.fits == true && !report.keepsSpace {
       if resource == .bytes, report.disk?.isStalled == true { continue }
-      guard let floor = floors[report.cache]?.bytes(ofDisk: newest.total), available < floor else { continue }
-      var missing = Self.target(forFloor: floor, ofTotal: newest.total) - available
+      var missing = Self.missing(for: floors[report.cache], available: available, total: newest.total)
+      guard missing > 0 else { continue }
       if resource == .inodes { missing = (missing - 1) / max(1, report.disk?.inodes?.perEntry ?? 1) + 1 }
       needed[report.cache] = shares[report.cache]?.part(of: missing) ?? missing
     }
     return needed
   }
 
-  /// What is free after the evictions for a shortage.
-  package static func target(forFloor floor: Int64, ofTotal total: Int64) -> Int64 {
-    min(floor + floor / slackShare, total)
+  /// How much has to be freed on a disk with this minimum; 0 if the minimum is kept.
+  package static func missing(for minimum: FreeSpaceFloor?, available: Int64, total: Int64) -> Int64 {
+    guard let floor = minimum?.bytes(ofDisk: total), available < floor else { return 0 }
+    return min(floor + floor / slackShare, total) - available
   }
 
   /// Records that entries have been evicted for this shortage, up to these sequence numbers.

@@ -62,6 +62,8 @@ package enum FolderRequest: Hashable, Sendable {
   case log(LogRound)
   /// The entries that have these keys. Only a janitor in the sidecar's process asks this.
   case entriesWithKeys([Bytes])
+  /// The janitor of an attached root has deleted the files of these entries for space.
+  case deletedForSpace([Bytes])
 
   package static let path = "/v1/folder"
   /// The most keys in a request or an answer.
@@ -97,6 +99,9 @@ package enum FolderRequest: Hashable, Sendable {
     case .entriesWithKeys(let keys):
       writer.writeByte(5)
       for key in keys { writer.writeBytes(key) }
+    case .deletedForSpace(let keys):
+      writer.writeByte(6)
+      for key in keys { writer.writeBytes(key) }
     }
     return writer.bytes
   }
@@ -114,6 +119,7 @@ package enum FolderRequest: Hashable, Sendable {
       self = .census(census)
     case 4: self = .log(try LogRound(from: &reader))
     case 5: self = .entriesWithKeys(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
+    case 6: self = .deletedForSpace(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
     default: throw .malformed(offset: 1, "an unknown kind of request")
     }
     try reader.finish()

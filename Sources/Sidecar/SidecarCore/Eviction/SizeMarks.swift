@@ -118,3 +118,9 @@ extension CachePolicy {
     return parts
   }
 }
+
+extension CachePolicy {
+  /// Whether the janitor of an attached root can decide alone what goes for space. With these settings, only the
+  /// cluster knows which entries others need, which are this sidecar's, or how fast they may go.
+  package var leavesSpaceToRoots: Bool { !refs.readsFiles && share == nil && emitRate == nil && scope != .node }
+}

@@ -1,0 +1,179 @@
+"""The root of an attached sidecar keeps its own limits on space: on its own disk, by its own order of use, and without a cluster."""
+
+import os
+import unittest
+
+from fleet import MEMBERS, Fleet, Subscriber, checked
+from folder_site import needs_root
+from harness import Workspace, leasehold, run, wait_until
+
+MIB = 1 << 20
+FILE_BYTES = 256 << 10
+
+
+@needs_root
+class Disks(unittest.TestCase):
+    def begin(self, *caches, program=None):
+        self.space = Workspace()
+        self.addCleanup(self.space.close)
+        self.fleet = Fleet(self.space, caches, program=program)
+        self.fleet.start(*MEMBERS, program=program)
+
+    def disk(self, name, mebibytes):
+        """Under `noatime`, only the kernel tells of a read."""
+        path = self.space / f"disk-{name}"
+        path.mkdir()
+        done = run("mount", "-t", "tmpfs", "-o", f"noatime,size={mebibytes}m", "leasehold-test", path)
+        if done.returncode != 0:
+            self.skipTest(f"no permission to mount: {done.stderr.strip()}")
+        self.addCleanup(run, "umount", "--lazy", path)
+        return path
+
+    def attach(self, name, disk, caches=("c",), program=None):
+        """Returns the root of the first cache."""
+        for cache in caches:
+            (disk / cache).mkdir()
+        self.fleet.cluster("attach", name, *(f"--cache={cache}:root={disk / cache}" for cache in caches))
+        self.fleet.start(name, program=program)
+        for cache in caches:
+            self.wait_for_doctor(name, f"janitor-{cache}@{name} is connected")
+        return disk / caches[0]
+
+    def wait(self, condition, what, name="a"):
+        return wait_until(condition, what, 30, log=self.fleet.processes[name].log)
+
+    def wait_for_doctor(self, name, words):
+        self.wait(lambda: words in self.fleet.doctor(name), lambda: f"{words!r} in\n{self.fleet.doctor(name)}", name)
+
+    def write(self, root, prefix, count):
+        keys = [f"{prefix}{number}" for number in range(count)]
+        for key in keys:
+            (root / key).write_bytes(bytes(FILE_BYTES))
+        return keys
+
+    def wait_live(self, keys, cache="c"):
+        for key in keys:
+            self.wait(lambda key=key: self.is_live(key, cache), f"the entry {key}")
+
+    def is_live(self, key, cache="c"):
+        return (self.fleet.call("a", "GET", f"/v1/caches/{cache}/entries/{key}")[1] or {}).get("state") == "live"
+
+    @staticmethod
+    def files(root):
+        return {name for name in os.listdir(root) if not name.startswith(".")}
+
+    @staticmethod
+    def free_share(disk):
+        status = os.statvfs(disk)
+        return status.f_bavail / status.f_blocks
+
+    def check_used_files_stay(self, root, name="a"):
+        """The used files are the oldest, and all their reads lie within the window. Returns the unused ones."""
+        used, unused = self.write(root, "used", 5), []
+        self.wait_live(used)
+        for round_ in range(8):
+            unused += self.write(root, f"unused-{round_}-", 4)
+            self.wait_live(unused[-1:])
+            for key in used:
+                (root / key).read_bytes()
+        self.wait(lambda: len(self.files(root)) * FILE_BYTES <= 5 * MIB, "the size limit", name)
+        self.assertLessEqual(set(used), self.files(root))
+        return unused
+
+
+class OneRoot(Disks):
+    def test_a_size_limit_spares_the_used_files_and_subscribers_hear_of_the_others(self):
+        self.begin("c:ttl=7d,size=5MiB")
+        root = self.attach("a", self.disk("a", 50))
+        subscriber = Subscriber(self.space, self.fleet.events("m1"), "sub log cache=c")
+        self.wait(lambda: subscriber.connections, "the subscription")
+        gone = set(self.check_used_files_stay(root)) - self.files(root)
+        self.wait(lambda: {event["key"] for event in subscriber.of_kind("evict")} == gone, "an event for each deletion")
+        self.assertEqual({"size"}, {event["why"] for event in subscriber.of_kind("evict")})
+        self.assertRegex(self.fleet.processes["a"].text(), f"deleted .* of {root} for space: unused-0-")
+        self.assertNotIn("✗", self.fleet.doctor("a"))
+
+    def test_two_caches_on_one_disk_have_one_order(self):
+        self.begin("c:ttl=7d,size=free=50%", "d:ttl=7d,size=free=50%")
+        disk = self.disk("a", 20)
+        self.attach("a", disk, caches=("c", "d"))
+        self.wait_live(self.write(disk / "d", "old", 30), cache="d")
+        recent = self.write(disk / "c", "recent", 20)
+        self.wait(lambda: self.free_share(disk) >= 0.5, "the minimum free space")
+        self.assertEqual(set(recent), self.files(disk / "c"))
+        self.assertGreaterEqual(len(self.files(disk / "d")), 12)
+
+
+class SeveralRoots(Disks):
+    def test_a_shortage_deletes_only_on_the_disk_that_is_short(self):
+        self.begin("c:ttl=7d,size=free=20%")
+        server, small = self.attach("a", self.disk("a", 100)), self.disk("b", 10)
+        runner = self.attach("b", small)
+        keys = self.write(server, "blob", 40)
+        self.wait_live(keys)
+        self.write(runner, "blob", 36)
+        self.wait(lambda: self.free_share(small) >= 0.2, "the minimum free space", "b")
+        self.assertGreaterEqual(len(self.files(runner)), 28)
+        with open(small / "job.tmp", "wb", buffering=0) as file:
+            for key in self.files(runner):
+                (runner / key).unlink()
+            file.write(bytes(9 * MIB))
+        self.wait_for_doctor("b", "other files fill this machine's disk")
+        self.assertEqual(set(keys), self.files(server))
+        self.assertEqual(keys, [key for key in keys if self.is_live(key)])
+
+    def test_a_size_limit_applies_to_each_root(self):
+        self.begin("c:ttl=7d,size=5MiB")
+        first, second = self.attach("a", self.disk("a", 50)), self.attach("b", self.disk("b", 50))
+        keys = self.write(first, "first", 18)
+        self.wait_live(keys)
+        self.check_used_files_stay(second, "b")
+        self.assertEqual(set(keys), self.files(first))
+
+
+class WithoutCluster(Disks):
+    def upload(self, root, prefix):
+        """Three times what the disk holds."""
+        for round_ in range(12):
+            self.write(root, f"{prefix}-{round_}-", 20)
+            self.wait(lambda: self.free_share(root) >= 0.3, "the minimum free space")
+
+    def test_the_disk_does_not_fill_also_after_a_restart_and_the_cluster_hears_of_it_later(self):
+        self.begin("c:ttl=7d,size=free=30%")
+        root = self.attach("a", self.disk("a", 20))
+        pinned, old = self.write(root, "pinned", 1), self.write(root, "old", 5)
+        self.wait_live(pinned + old)
+        checked(leasehold(), "pin", *pinned, "--api", f"unix:{self.fleet.folder}/a/api.sock")
+        rules = next((self.fleet.folder / "a").rglob("rules-c"))
+        self.wait(lambda: b"pinned0" in rules.read_bytes(), "the stored pin")
+        for name in MEMBERS:
+            self.fleet.kill(name)
+        self.upload(root, "first")
+        self.fleet.processes["a"].stop()
+        self.fleet.spawn("a")
+        self.upload(root, "second")
+        self.assertEqual(set(pinned), self.files(root) & set(pinned + old))
+        self.fleet.start(*MEMBERS)
+        self.wait_live(sorted(self.files(root)))
+        self.wait(lambda: not any(map(self.is_live, old)), "the end of the deleted entries")
+
+
+@unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "needs the program of release 0.5: Tests/run --soak")
+class Upgrade(Disks):
+    released = os.environ.get("LEASEHOLD_RELEASED")
+
+    def test_a_new_sidecar_keeps_its_limit_under_the_members_of_the_release(self):
+        self.begin("c:ttl=7d,size=5MiB", program=self.released)
+        root = self.attach("a", self.disk("a", 50))
+        gone = set(self.check_used_files_stay(root)) - self.files(root)
+        self.wait(lambda: not any(map(self.is_live, gone)), "the end of the deleted entries")
+
+    def test_new_members_keep_the_limit_of_a_sidecar_of_the_release(self):
+        self.begin("c:ttl=7d,size=5MiB")
+        root = self.attach("a", self.disk("a", 50), program=self.released)
+        self.write(root, "blob", 40)
+        self.wait(lambda: len(self.files(root)) <= 20, "the size limit")
+
+
+if __name__ == "__main__":
+    unittest.main()
