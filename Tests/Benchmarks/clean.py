@@ -119,7 +119,7 @@ def run(context, count=None):
     print("|---|---|---|---|---|---|")
     found = compare(context, "in 256 folders", count, sharded, rounds=3)
     flat = compare(context, "in one folder", fewer, digest, rounds=3)
-    compare(context, "in a tree of small folders", fewer, nested)
+    tree = compare(context, "in a tree of small folders", fewer, nested, rounds=3)
     if os.access("/proc/sys/vm/drop_caches", os.W_OK):
         compare(context, "in 256 folders, cold", fewer, sharded, is_cold=True)
     os.mkdir(empty := f"{context.folder}/empty")
@@ -127,6 +127,7 @@ def run(context, count=None):
     for title, limits, figures in [
         ("`clean`: time; CPU, over `find`'s", [(0.65, " ×"), (1.2, " ×")], [found["clean"][n] / found["find"][n] for n in (0, 1)]),
         ("`clean` of one folder: time, over `find`'s", [(1, " ×")], [flat["clean"][0] / flat["find"][0]]),
+        ("`clean` of a tree of small folders: time, over `find`'s", [(1, " ×")], [tree["clean"][0] / tree["find"][0]]),
         (f"`clean` of {DEPTHS[1]} nested folders: time, over that of {DEPTHS[0]}", [(DEPTHS[1] / DEPTHS[0], " ×")],
          [milliseconds_at_depth(context, DEPTHS[1]) / milliseconds_at_depth(context, DEPTHS[0])]),
         ("`scan`, time over `du -s`", [(0.75, " ×")], [found["scan"][0] / found["du"][0]]),

@@ -42,7 +42,9 @@ package final class FolderCleaner {
 
   package func delete() {
     var findings = pass(.delete).run()
-    for path in findings.emptiedFolders { EmptiedFolders.remove(path, in: folder.root) }
+    for path in findings.emptiedFolders where !findings.occupiedFolders.contains(pathHash(path)) {
+      EmptiedFolders.remove(path, in: folder.root)
+    }
     if hasDeleted { findings.report.addEarlierPass(report) }
     report = findings.report
     refusedKeys.formUnion(findings.refusedKeys)

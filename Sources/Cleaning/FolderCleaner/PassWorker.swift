@@ -57,6 +57,10 @@ final class PassWorker {
     guard let due = retention.due(entry) else {
       findings.report.keep(entry, because: retention.reasonNotDue(entry), retention)
       if pass.mode == .rank { rank(entry) }
+      let isPlainFile = entry.tool == nil && entry.membership == nil && !entry.isDirectory
+      if pass.mode == .delete, isPlainFile, let folder = walk.newlyOccupiedFolder() {
+        findings.occupiedFolders.insert(pathHash(folder))
+      }
       return
     }
     if entry.dependsOnOthers { return findings.postponed.append(DueEntry(entry, due)) }

@@ -45,6 +45,18 @@ struct CleanDialogue {
     }
   }
 
+  private func warnOfUncertainOrder() {
+    for cleaner in cleaners where cleaner.report.isOrderUncertain {
+      let warning =
+        """
+        Warning: the limit takes entries of \(cleaner.folder.root.path) that were read within the last day. Their \
+        order of use is unknown, because relatime records only one read a day. `leasehold watch` and \
+        `leasehold clean DIR -- COMMAND` see every use.
+        """
+      Console.complain(warning.printable)
+    }
+  }
+
   private func ask() throws(CommandFailure) {
     // Standard output is for the one result that a program reads.
     if options.json {
@@ -72,6 +84,8 @@ struct CleanDialogue {
         Console.complain("Warning: \(warning.printable)")
       }
     }
+    // Under cron, a busy cache would send this with every run.
+    if form != .faults { warnOfUncertainOrder() }
     for warning in options.rules.folder.warningsOfIdlePatterns(after: cleaners) { Console.complain(warning.printable) }
     guard !isDone else { return }
     for shortfall in cleaning.shortfalls { Console.complain("Warning: \(shortfall.sentence.printable)") }

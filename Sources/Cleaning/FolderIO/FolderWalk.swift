@@ -28,6 +28,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     var obstacle: String?
     var fileCount = 0
     var isChanged = false
+    var keepsFile = false
     var isEmpty = true
     var readFlag = ReadTraces.Flag.unchecked
     private var lastPath: FolderPath
@@ -98,6 +99,12 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   /// True only at the first call for the folder of the last file.
   package func isFirstChangeInFolder() -> Bool { levels.last.map { !exchange(&$0.isChanged, with: true) } ?? true }
+
+  /// Call it when the last entry stays. If that is a file, returns its folder, but only once for each folder.
+  package func newlyOccupiedFolder() -> FolderPath? {
+    guard lastFile != nil, let level = levels.last, !exchange(&level.keepsFile, with: true) else { return nil }
+    return level.path
+  }
 
   package func next() -> FolderEntry? {
     while !isAtEnd { if let entry = step() { return entry } }

@@ -94,6 +94,8 @@ package struct CleaningReport: Sendable {
   package var matchedPatterns: Set<String> = []
   /// Whether the access time of any entry shows a read.
   package private(set) var showsReads = false
+  /// Whether an entry went for space although `relatime` may have hidden a later read of it.
+  package private(set) var isOrderUncertain = false
   private(set) var largest: [Item] = []
   private var items: [Item] = []
   private var indexOfPlace: [FolderPath: Int] = [:]
@@ -160,6 +162,7 @@ package struct CleaningReport: Sendable {
       expired += amount
       if entry.times.changed > retention.nowMilliseconds - ttl { copiedCount += 1 }
     }
+    if reason == .leastRecentlyUsed, retention.mayHideRecentRead(of: entry) { isOrderUncertain = true }
     let item = Item(
       path: entry.path, place: caches[index].place, bytes: gain.diskBytes, idleMilliseconds: idle,
       outcome: .deleted(reason))
@@ -261,6 +264,7 @@ package struct CleaningReport: Sendable {
     }
     expired += other.expired
     copiedCount += other.copiedCount
+    isOrderUncertain = isOrderUncertain || other.isOrderUncertain
     freedInodes += other.freedInodes
     debrisCount += other.debrisCount
     for item in other.largest { addToLargest(item) }

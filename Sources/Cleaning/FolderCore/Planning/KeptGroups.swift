@@ -75,7 +75,13 @@ package struct KeptGroups: Sendable {
 
   /// The bytes that a limit cannot touch, because nothing shows that they are a cache, or because only their tool can delete them.
   package var undecidedBytes: Int64 {
-    groups.filter { $0.reason.doubt != nil || $0.tool?.hasNoEntries == true }.reduce(0) { $0 + $1.bytes }
+    let undecided = groups.filter { $0.reason.doubt != nil || $0.tool?.hasNoEntries == true }
+    return undecided.reduce(largeProgramFiles?.bytes ?? 0) { $0 + $1.bytes }
+  }
+
+  /// The files that are kept for their names, if they take more than settings and locks do. Broken uploads leave such files.
+  package var largeProgramFiles: Group? {
+    byReason.first { $0.reason == .protected(.programFile) && $0.bytes >= ReportText.trifleBytes }
   }
 
   /// Whether these kept bytes hold the folder above a size limit. A few strays do not count.

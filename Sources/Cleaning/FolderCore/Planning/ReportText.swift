@@ -86,7 +86,13 @@ package struct ReportText {
 
   // MARK: What stays
 
-  package var keptLines: [String] { folderLines + remedyLines + singlePathLines }
+  package var keptLines: [String] { folderLines + remedyLines + programFileLines + singlePathLines }
+
+  private var programFileLines: [String] {
+    guard let group = report.kept.largeProgramFiles else { return [] }
+    let sentence = group.reason.sentence(about: absolute(group.example), count: group.count)
+    return ["  kept \(Figures.bytes(group.bytes)): \(sentence)"]
+  }
 
   package var remedyLines: [String] {
     let steps = remedies.all.prefix(Self.maxKeptRows).map { "    \(step($0))" }

@@ -95,6 +95,12 @@ package struct Retention: Sendable {
   /// An empty file frees no space, but it frees an inode.
   package func isWorthDeletingForSpace(_ entry: FolderEntry) -> Bool { entry.diskBytes > 0 || needsInodes }
 
+  /// `relatime` records no further read for a day after the one that it has recorded.
+  func mayHideRecentRead(of entry: FolderEntry) -> Bool {
+    let isWithinDay = entry.times.accessed > nowMilliseconds - FileTimes.dayMilliseconds
+    return recording == .daily && entry.times.isReadSinceChange && isWithinDay
+  }
+
   /// Why an entry is not due. Mostly it was used, but old times may also lack the weight of evidence.
   package func reasonNotDue(_ entry: FolderEntry) -> KeepReason {
     let hasWeakTimes = entry.times.hidesReads || entry.times.unpacked != 0
