@@ -196,10 +196,10 @@ class Engine:
         """The quickest life of a container."""
         self.call("DELETE", f"/containers/{self.create(image, volume)}")
 
-    def build(self, name, recipe, buildkit=False):
+    def build(self, name, recipe, buildkit=False, kilobytes=1):
         with tempfile.TemporaryDirectory(dir=self.space.path) as folder:
             Path(folder, "Dockerfile").write_text(recipe)
-            Path(folder, "file").write_bytes(os.urandom(1_024))
+            Path(folder, "file").write_bytes(os.urandom(kilobytes << 10))
             variables = [f"DOCKER_BUILDKIT={int(buildkit)}", "BUILDAH_ISOLATION=chroot"]
             self.shell("env", *variables, self.name, "build", "-t", name, folder)
         return name

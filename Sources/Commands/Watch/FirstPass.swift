@@ -10,6 +10,12 @@ import TextFormats
 
 /// Deletes what is due in new folders as `leasehold clean` does, before any data is written. Only what stays gets a lease.
 enum FirstPass {
+  enum Mode {
+    case dryRun
+    case asks
+    case deletes
+  }
+
   /// What the pass has done in one folder.
   struct Result {
     /// For `why`.
@@ -23,11 +29,9 @@ enum FirstPass {
   /// Whether nothing needs these deletions as events, and the files' times can decide alone.
   static func applies(to folder: WatchedFolder) -> Bool {
     let policy = folder.setup.policy
-    guard folder.isNew, let settings = folder.setup.folder, !settings.isDryRun, settings.layout == "{key}" else {
-      return false
-    }
-    return policy.subscribers == [JanitorProgram.subscriber(of: policy.name)] && policy.rules.isEmpty
-      && !policy.refs.readsFiles
+    guard folder.isNew, folder.setup.folder?.layout == "{key}" else { return false }
+    let hasOtherSubscribers = policy.subscribers.contains { $0 != JanitorProgram.subscriber(of: policy.name) }
+    return !hasOtherSubscribers && policy.rules.isEmpty && !policy.refs.readsFiles
       && policy.share == nil && policy.emitRate == nil && policy.lateMilliseconds == 0
       && (policy.size?.minAgeMilliseconds ?? policy.freeSpace?.minAgeMilliseconds ?? 0) == 0
   }
@@ -39,9 +43,16 @@ enum FirstPass {
       minFree: policy.freeSpace)
   }
 
-  /// All folders have the same policy. Returns a result for each in which something was deleted, by root.
-  static func run(_ folders: [WatchedFolder], asks: Bool, patterns: PatternCheck) throws -> [String: Result] {
-    guard let policy = folders.first?.setup.policy else { return [:] }
+  struct Outcome {
+    /// The folders whose deletions were shown, so that the watch has no preview to add.
+    var shownRoots: Set<String> = []
+    /// For each folder in which something was deleted, by root.
+    var results: [String: Result] = [:]
+  }
+
+  /// All folders have the same policy.
+  static func run(_ folders: [WatchedFolder], _ mode: Mode, patterns: PatternCheck) throws -> Outcome {
+    guard let policy = folders.first?.setup.policy else { return Outcome() }
     // Where uses may come from other machines, the watch says so and lets nothing expire.
     let cleaners = try folders.compactMap(\.setup.folder).map { try FolderCleaner($0, progress: cleaningProgress) }
       .filter { $0.folder.root.mount.isLocal || $0.folder.rules.settings.kernel == .on }
@@ -58,12 +69,19 @@ enum FirstPass {
       if !affected.isEmpty { for shortfall in cleaning.shortfalls { Console.say(shortfall.sentence) } }
       for cleaner in cleaners { patterns.add(cleaner.folder.rules.settings, matched: cleaner.report.matchedPatterns) }
     }
-    if asks {
-      ProgressLine.show { cleaning.preview(awaitsApproval: true) }
-      if affected.isEmpty { return [:] }
+    var shownRoots: Set<String> { Set(affected.map(\.folder.root.path)) }
+    if mode != .deletes {
+      ProgressLine.show { cleaning.preview(awaitsApproval: mode == .asks) }
+      if affected.isEmpty { return Outcome() }
       show(isDone: false)
+      guard mode == .asks else {
+        Console.say(
+          "That is what a first start does, without a trash. A start after this dry run keeps the leases of the dry "
+            + "run, so it deletes some of these entries later, and shows its own preview.")
+        return Outcome(shownRoots: shownRoots)
+      }
       Console.say("These first deletions cannot be undone. With --grace, the entries are moved to the trash first.")
-      guard WatchConsole.ask(WatchConsole.question) else { throw WatchConsole.refusal }
+      guard WatchQuestion.ask(WatchQuestion.aboutFolders) else { throw WatchConsole.refusal }
       cleaning.approve()
     }
     var judgements: [String: FolderJudgement] = [:]
@@ -72,7 +90,7 @@ enum FirstPass {
     }
     CleaningSignals.handle()
     ProgressLine.show { cleaning.delete() }
-    if asks {
+    if mode == .asks {
       ReportPrinter(.headline, step: step, write: Console.say).show(affected, isDone: true)
     } else {
       show(isDone: true)
@@ -84,7 +102,7 @@ enum FirstPass {
         sentence: sentence(cleaner.report, policy),
         fruitlessBytes: cleaning.hasFreedLittle ? cleaner.report.deleted.bytes : 0, judgement: judgements[root])
     }
-    return results
+    return Outcome(shownRoots: shownRoots, results: results)
   }
 
   private static func sentence(_ report: CleaningReport, _ policy: CachePolicy) -> String {

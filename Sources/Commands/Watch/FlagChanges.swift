@@ -12,8 +12,8 @@ enum FlagChanges {
       for line in lines { Console.say("  \(line)") }
     }
     let dropsExclusion = folders.contains { $0.flags.dropped.contains { $0[0] == "--exclude" } }
-    guard dropsExclusion, asks, WatchConsole.hasPerson else { return }
-    guard WatchConsole.ask("Go on without these exclusions? [y/N]") else {
+    guard dropsExclusion, asks, WatchQuestion.hasPerson else { return }
+    guard WatchQuestion.ask("Go on without these exclusions? [y/N]") else {
       throw CommandFailure("nothing was changed; give all flags that you want to keep")
     }
   }

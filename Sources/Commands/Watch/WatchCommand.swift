@@ -200,22 +200,24 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     }
     let patterns = PatternCheck(rules, folderCount: all.count)
     let configurations = try all.map { try $0.configuration(logLevel: install ? "error" : "warn") }
-    let wantsTrash =
-      (grace.given != nil || set.contains { $0.hasPrefix("grace=") }) && all[0].setup.folder?.graceMilliseconds != 0
-    let passes = try FirstPass.run(wantsTrash ? [] : all.filter(FirstPass.applies), asks: !yes, patterns: patterns)
+    let mode: FirstPass.Mode = all[0].setup.folder?.isDryRun == true ? .dryRun : yes ? .deletes : .asks
+    let firstPass = try FirstPass.run(foldersOfFirstPass(among: all), mode, patterns: patterns)
+    let passes = firstPass.results
     if cleaningProgress.isStopped { return false }
     if all.allSatisfy(\.hasData) { Allocator.returnFreedMemory() } else { Allocator.keepFreedMemory() }
     let (termination, hangUps) = (await Termination.listen(), await ReloadRequests.listen())
     defer { extendLifetime(hangUps) }
     let disks = SharedDisks(sidecarCount: all.count)
     let open = Atomic(all.count)
+    let question = WatchQuestion(placeCount: all.count)
     let sessions = try all.map { folder in
       try folder.prepare(downtime: downtime)
       if let sentence = passes[folder.root]?.sentence { folder.watch.note(.firstPass, sentence) }
       if let judgement = passes[folder.root]?.judgement, let failure = folder.watch.judgementFile.store(judgement) {
         Console.complain("not recorded for the next start: \(failure)")
       }
-      let console = WatchConsole(folder, self, hadFirstPass: passes[folder.root] != nil, patterns: patterns) {
+      let hadFirstPass = firstPass.shownRoots.contains(folder.root)
+      let console = WatchConsole(folder, self, hadFirstPass: hadFirstPass, patterns: patterns, question: question) {
         [install] agrees in
         if !agrees || install && open.subtract(1, ordering: .relaxed).newValue == 0 { termination.request() }
       }
@@ -224,11 +226,22 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
         isNew: !folder.hasData, fruitlessBytes: passes[folder.root]?.fruitlessBytes ?? 0)
     }
     try await Self.run(Array(zip(configurations, sessions)), until: termination)
-    if sessions.contains(where: \.console.isWithoutYes) { throw WatchConsole.refusal }
+    if sessions.contains(where: \.console.isWithoutYes) {
+      throw passes.isEmpty ? WatchConsole.refusal : WatchConsole.lateRefusal
+    }
     if all.contains(where: \.countsDowntime), WatchUnit.isMachineStopping {
       for folder in all { folder.watch.note(.shutdown, String(wallMilliseconds())) }
     }
     return sessions.allSatisfy(\.console.hasAgreed)
+  }
+
+  private func foldersOfFirstPass(among all: [WatchedFolder]) -> [WatchedFolder] {
+    let wantsTrash =
+      (grace.given != nil || set.contains { $0.hasPrefix("grace=") }) && all[0].setup.folder?.graceMilliseconds != 0
+    // The first pass knows no images, which may be older than any file, and belong into the same question.
+    let sharesDecision = !yes || all[0].setup.policy.freeSpace != nil
+    let waitsForEngine = all.contains { $0.engine != nil } && sharesDecision && all.allSatisfy(\.hasRoomForData)
+    return wantsTrash || waitsForEngine ? [] : all.filter(FirstPass.applies)
   }
 
   /// The end of one node ends all.

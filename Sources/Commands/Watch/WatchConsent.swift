@@ -39,7 +39,7 @@ struct WatchConsent: Sendable {
     let preview = FolderPreview(cleaner, folder.setup.policy, isDone: false, step: folder.remedyStep)
     Console.say("\(folder.root) is on another file system than the one that you have agreed to.")
     for line in [preview.summary] + preview.lines + cleaning.shortfalls.map(\.sentence) { Console.say(line) }
-    guard agreesAtOnce || WatchConsole.ask("Keep this folder clean from now on? [y/N]") else {
+    guard agreesAtOnce || WatchQuestion.ask("Keep this folder clean from now on? [y/N]") else {
       throw CommandFailure("nothing was deleted; answer y, or mount the right disk")
     }
     try watch.write(.fileSystem, cleaner.folder.root.mount.identity)

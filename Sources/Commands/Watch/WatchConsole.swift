@@ -3,7 +3,6 @@ import CacheSidecar
 import FolderCommands
 import FolderCore
 import FolderIO
-import Glibc
 import Janitors
 import Synchronization
 
@@ -11,20 +10,16 @@ import Synchronization
 final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   private enum State {
     case scanning
-    /// These lines wait until no other folder's question is open.
-    case waiting([String])
-    /// With what has been typed so far.
-    case asking([UInt8])
+    /// For the answer to the question.
+    case waiting
     case agreed
     case declined
   }
 
-  static let question = "Delete them, and keep the folder clean from now on? [y/N]"
-  private static let engineQuestion = "Remove what is unused from this engine from now on? [y/N]"
   static let refusal = CommandFailure(
     "nothing was deleted; answer y, give --yes to delete without the question, or try --dry-run")
-  private static let maxAnswerBytes = 256
-  private static let isAsking = Atomic(false)
+  static let lateRefusal = CommandFailure(
+    "the watch was declined, and only what you had agreed to before was deleted; answer y, or give --yes")
 
   var watch: LocalWatch { folder.watch }
   var remedyStep: Remedy.Step { folder.remedyStep }
@@ -32,6 +27,7 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   private let options: WatchCommand
   private let hadFirstPass: Bool
   private let patterns: PatternCheck
+  private let question: WatchQuestion
   private let decided: @Sendable (_ agrees: Bool) -> Void
   private let state = Mutex(State.scanning)
   /// What `leasehold set` had stored before this start.
@@ -41,12 +37,13 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
 
   init(
     _ folder: WatchedFolder, _ options: WatchCommand, hadFirstPass: Bool, patterns: PatternCheck,
-    decided: @escaping @Sendable (Bool) -> Void
+    question: WatchQuestion, decided: @escaping @Sendable (Bool) -> Void
   ) {
     self.folder = folder
     self.options = options
     self.hadFirstPass = hadFirstPass
     self.patterns = patterns
+    self.question = question
     self.decided = decided
   }
 
@@ -92,7 +89,7 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
     if hadFirstPass { return false }
     // A separate janitor may have kept the folder so far, or the data may be lost. Only a person is asked then.
     let hasNewFlags = watch[.agreed] == nil || folder.flags.haveChanged
-    return isFirst || Self.hasPerson && !hasAgreed && hasNewFlags
+    return isFirst || WatchQuestion.hasPerson && !hasAgreed && hasNewFlags
   }
 
   func show(_ preview: FolderPreview, wasWanted: Bool) {
@@ -110,9 +107,14 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   }
 
   private func show(_ lines: [String], asks: Bool) {
+    // A janitor that has failed begins again with its preview.
+    let isFirstPreview = state.withLock { $0 == .scanning }
     if asks, !options.yes, !options.dryRun {
-      return state.withLock { $0 = .waiting(lines) }
+      guard isFirstPreview else { return }
+      question.add(lines, about: folder.root, isEngine: folder.engine != nil)
+      return state.withLock { $0 = .waiting }
     }
+    if isFirstPreview { question.pass() }
     for line in lines { Console.say(line) }
     state.withLock { $0 = .agreed }
     announce()
@@ -134,42 +136,10 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
 
   func agrees() -> Bool {
     state.withLock { state in
-      if case .waiting(let lines) = state, !Self.isAsking.exchange(true, ordering: .acquiring) {
-        for line in lines + [folder.engine == nil ? Self.question : Self.engineQuestion] { Console.say(line) }
-        state = .asking([])
-      }
-      guard case .asking(var typed) = state else { return }
-      guard let agrees = Self.answer(&typed, waitMilliseconds: 0) else {
-        state = .asking(typed)
-        return
-      }
+      guard state == .waiting, let agrees = question.answer(about: folder.root) else { return }
       state = agrees ? .agreed : .declined
-      guard agrees else { return decided(false) }
-      announce()
-      Self.isAsking.store(false, ordering: .releasing)
+      if agrees { announce() } else { decided(false) }
     }
     return hasAgreed
-  }
-
-  /// A job in the background would be stopped when it reads.
-  static var hasPerson: Bool { isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO)) }
-
-  static func ask(_ question: String) -> Bool {
-    Console.say(question)
-    var typed: [UInt8] = []
-    return answer(&typed, waitMilliseconds: -1) == true
-  }
-
-  /// Reads what has been typed. Nil before the end of the line or of the input.
-  private static func answer(_ typed: inout [UInt8], waitMilliseconds: Int32) -> Bool? {
-    var waiting = pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0)
-    while poll(&waiting, 1, waitMilliseconds) > 0 {
-      var byte: UInt8 = 0
-      guard read(STDIN_FILENO, &byte, 1) == 1, byte != UInt8(ascii: "\n"), typed.count < maxAnswerBytes else {
-        return ["y", "yes"].contains(String(decoding: typed, as: UTF8.self).filter { !$0.isWhitespace }.lowercased())
-      }
-      typed.append(byte)
-    }
-    return nil
   }
 }

@@ -71,18 +71,26 @@ struct WatchedFolder {
   /// Nil unless the folder is on a file system to which the user has not agreed.
   var objection: FolderError? { (try? FolderRoot(path: root)).flatMap(consent.objection) }
 
+  /// Whether the node can start before anything is deleted.
+  var hasRoomForData: Bool {
+    guard !hasData else { return true }
+    var space = statvfs()
+    var place = Substring(watch.dataDirectory)
+    while statvfs(String(place), &space) != 0 {
+      guard let slash = place.dropLast().lastIndex(of: "/") else { return true }
+      place = place[...slash]
+    }
+    return space.freeBytes >= Self.minFreeBytes
+  }
+
   /// Makes the data directory. `downtime` is the flag, which later starts remember.
   func prepare(downtime: WatchCommand.Downtime?) throws {
     var reason = WholeFile.makeFolder(watch.dataDirectory)
-    if !hasData, let free = (try? FolderRoot(path: watch.dataDirectory))?.space?.freeBytes, free < Self.minFreeBytes,
-      geteuid() != 0
-    {
-      reason = describe(ENOSPC)
-    }
+    if !hasRoomForData, geteuid() != 0 { reason = describe(ENOSPC) }
     if let reason {
+      let room = setup.policy.freeSpace == nil ? "make room with --min-free" : "free 1 MiB on its disk"
       throw CommandFailure(
-        "\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir, or make room with --min-free"
-      )
+        "\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir, or \(room)")
     }
     if let former = watch.root, former != root {
       Console.say("\(former) has moved to \(root), and keeps its leases and pins.")

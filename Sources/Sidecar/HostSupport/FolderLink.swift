@@ -44,6 +44,12 @@ package final class FolderLink: Sendable {
     return usedBytes &+ usage.withLock { $0.keptBytes(under: marks) }
   }
 
+  /// Asks the janitor of an engine to do it.
+  package func pruneBuildCache(usedUntilMilliseconds: Int64) {
+    usage.withLock { $0.engine.buildCache = .due(usedUntilMilliseconds: usedUntilMilliseconds) }
+    wakeup.signal()
+  }
+
   package func explain(_ key: Bytes, lastUseMilliseconds: Int64) async -> [String] {
     let (answers, answer) = AsyncStream<[String]>.makeStream()
     questions.withLock { $0.append(Question(key: key, lastUseMilliseconds: lastUseMilliseconds, answer: answer)) }

@@ -111,6 +111,51 @@ class Leases(Once):
         self.assertRegex(text, r"least recently used 3.6 MiB would be deleted at once.*\n.*lower mark, 2.7 MiB")
         self.wait(lambda: len(self.present(keys)) == 43, lambda: f"the lower mark, with {len(self.present(keys))} files")
 
+    def test_the_preview_takes_an_entry_alone_that_exceeds_the_limit_by_itself(self):
+        keys = self.write(names("f", 20), 64 * KIB, age=3 * DAY)
+        large = self.write(["large"], 4_096 * KIB, age=3_600)
+        self.assertIn("least recently used 4.0 MiB would be deleted at once", self.start("--max-size", "2MiB"))
+        self.wait_gone(large)
+        self.assertEqual(keys, self.present(keys))
+
+    def test_the_preview_knows_the_minimum_age(self):
+        self.write(names("f", 20), 64 * KIB, age=3 * 3_600)
+        self.assertIn("Nothing would be deleted at once", self.start("--set", "size=high=640KiB;hard=10MiB;min-age=1d"))
+
+
+class DryRunOfWatch(Once):
+    def start(self, *flags):
+        self.server = self.watcher()
+        self.server.arguments = [self.root, "--ttl", "7d", *flags]
+        return self.server.start().text()
+
+    def test_it_previews_the_first_pass_and_the_next_start_previews_its_leases(self):
+        keys = self.write(names("f", 200), age=7.5 * DAY)
+        self.assertRegex(self.start("--dry-run"), r"\n200 files \S+ \S+ would be deleted at once")
+        self.wait_known(keys)
+        self.assertEqual((0, keys), (self.server.stop(), self.present(keys)))
+        at_once = int(re.search(r"(\d+) files \S+ \S+ would be deleted at once", self.start("--yes"))[1])
+        self.assertLess(at_once, 200)
+        self.wait(lambda: len(self.present(keys)) <= 200 - at_once, "the first deletions", 40)
+        self.assertEqual(200 - at_once, len(self.present(keys)))
+
+
+class Limits(Once):
+    def test_large_leftovers_of_uploads_are_named_and_defeat_the_limit(self):
+        self.write(names("blob", 20), 20 * KIB, age=OLD)
+        leftovers = self.write([f"blob{number}.tmp" for number in range(3)], 3_072 * KIB, age=OLD)
+        self.assertRegex(self.clean("--max-size", "1MB", "--yes", code=5), r"kept 9.0 MiB: \S+/blob0.tmp \(and 2 more\)")
+        self.clean("--max-size", "1MB", "--yes", "--include", "*.tmp")
+        self.assertEqual([], self.present(leftovers))
+
+    def test_it_warns_if_the_limit_takes_what_was_read_within_a_day(self):
+        keys = self.aged(4, 64 * KIB)
+        self.assertNotIn("relatime", self.clean("--max-size", "128KiB", "--dry-run"))
+        for key in keys:
+            self.read(key)
+        self.assertIn("order of use is unknown", self.clean("--max-size", "128KiB", "--dry-run"))
+        self.assertEqual("", self.clean("--max-size", "128KiB", "--yes", "--quiet"))
+
 
 class Age(Once):
     def test_what_has_just_been_unpacked_is_new(self):

@@ -1,13 +1,14 @@
 """One minimum of free space over a real engine's images and a folder of workspaces on the same disk."""
 
 import os
+import pty
 import random
 import threading
 import time
 
 from container_engines import REGISTRY, Podman
 from engine_site import MEGABYTE, EngineSite, only_in_soak
-from harness import tail
+from harness import tail, wait_until
 
 
 class FreeSpace(EngineSite):
@@ -44,6 +45,41 @@ class FreeSpace(EngineSite):
             self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum of free space")
             self.wait(lambda: name not in self.present(), f"the removal of {name}")
             self.assertEqual(set(order[count:]), self.present(), tail(self.server.log))
+
+    def test_the_first_start_asks_once_and_takes_unused_images_before_a_newer_workspace(self):
+        engine = self.engine
+        for name in ("image-1", "image-2", "image-3"):
+            engine.make(name, kilobytes=10 << 10)
+        made = time.monotonic()
+        wait_until(lambda: time.monotonic() > made + 2.5, "a later time")
+        self.workspace("work")
+        self.fill(free_megabytes=12)
+        keyboard, terminal = pty.openpty()
+        self.addCleanup(os.close, keyboard)
+        self.watcher(engine.disk / "builds", "--unit=depth=1", "--min-free=24MiB", ttl="1h", hold="0s").spawn(stdin=terminal)
+        os.close(terminal)
+        self.server.wait_for(lambda: "[y/N]" in self.server.text(), "the question")
+        self.assertRegex(self.server.text(), r"(?s)builds: 1 .*image-1.*\[y/N\]")
+        self.assertEqual(4, len(self.present()))
+        os.write(keyboard, b"y\n")
+        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum of free space")
+        self.assertIn("work", self.present(), tail(self.server.log))
+        self.assertEqual(1, self.server.text().count("[y/N]"))
+
+    def test_older_build_cache_goes_before_a_workspace(self):
+        engine = self.engine
+        if self.kind is Podman:
+            self.skipTest("podman's build cache consists of images")
+        engine.build("built", "FROM scratch\nCOPY file /f\n", buildkit=True, kilobytes=20 << 10)
+        engine("rmi", "built")
+        built = time.monotonic()
+        self.workspace("work")
+        self.watch(engine.disk / "builds", "--unit=depth=1", "--min-free=24MiB", "--grace=0s", ttl="7d", hold="0s")
+        self.wait(lambda: "watching /" in self.server.text() and time.monotonic() > built + 3, "the watch of the folder")
+        self.workspace("work")
+        self.fill(free_megabytes=20)
+        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum of free space")
+        self.assertEqual({"work"}, self.present(), tail(self.server.log))
 
     def test_a_shared_base_goes_with_its_images_and_a_new_image_is_held(self):
         engine = self.engine

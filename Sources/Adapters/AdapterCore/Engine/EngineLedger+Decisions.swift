@@ -104,6 +104,19 @@ extension EngineLedger {
     return all
   }
 
+  /// By key: when each image, or one that is built on it, was last used, tagged or made.
+  package func lastKnownUses(ofImages ids: Set<String>) -> [Bytes: Int64] {
+    var uses: [Bytes: Int64] = [:]
+    for id in ids {
+      guard let image = family.images[id] else { continue }
+      let time = usedAt[.image(id: id)] ?? min(image.createdSeconds, .max / 2_000) * 1_000
+      for key in family.bases(of: id).union([id]).compactMap({ keys[.image(id: $0)] }) {
+        uses[Bytes(key)] = max(uses[Bytes(key)] ?? 0, time)
+      }
+    }
+    return uses
+  }
+
   /// The keys of the entries that are built on this one.
   package func dependentKeys(of key: String) -> [String] {
     guard case .image(let id)? = entries[key]?.thing else { return [] }

@@ -1,7 +1,8 @@
 /// Says when the engine should prune its build cache, and from which age on.
 ///
 /// The cache shares layers with images, and the disk gains nothing while either has them. So it follows the images that go for
-/// space. While the disk stays short nevertheless, the age is halved in steps.
+/// space. While the disk stays short nevertheless, the age is halved in steps. The engine of an attached sidecar depends on
+/// that, because the member that plans for its disk does not know the build cache.
 package struct PruneSchedule: Sendable {
   /// The time that the other caches of the disk have for making room, before each step.
   package static let stepMilliseconds: Int64 = 5_000

@@ -21,11 +21,12 @@ struct EngineJanitor: EvictionWorker {
   private let monitor: EngineMonitor
   private var conversation = JanitorConversation()
   private var waiting: [EvictEvent] = []
-  private var prunedBytes: Int64 = 0
+  private var buildCache: BuildCacheKeeper
 
   init(cache: String, _ monitor: EngineMonitor) {
     self.cache = cache
     self.monitor = monitor
+    buildCache = BuildCacheKeeper(monitor)
   }
 
   var hasUrgentWork: Bool { !waiting.isEmpty && monitor.isHearing }
@@ -43,6 +44,7 @@ struct EngineJanitor: EvictionWorker {
     var parts = [
       "removed \(Figures.count(totals.freed, "entry")); the disk has gained \(Figures.bytes(totals.freedBytes))"
     ]
+    let prunedBytes = buildCache.prunedBytes
     if prunedBytes > 0 { parts.append("pruned \(Figures.bytes(prunedBytes)) of build cache") }
     if totals.newer > 0 { parts.append("\(totals.newer) left alone") }
     if totals.refused > 0 { parts.append("\(totals.refused) refused by the engine") }
@@ -91,7 +93,7 @@ struct EngineJanitor: EvictionWorker {
     }
     if waiting.isEmpty {
       conversation.prolongedAt = now
-      pruneBuildCache()
+      if buildCache.pruneWhatIsDue() { conversation.toldAt = nil }
     } else if conversation.isDue(conversation.prolongedAt, JanitorConversation.prolongMilliseconds, at: now) {
       conversation.prolongedAt = now
       for event in waiting { reply.say("wip", event.sequence) }
@@ -185,18 +187,6 @@ struct EngineJanitor: EvictionWorker {
 
   private var freeBytes: Int64 { monitor.session?.disk?.measure()?.freeBytes ?? 0 }
 
-  /// podman's build cache consists of images.
-  private mutating func pruneBuildCache() {
-    guard monitor.isHearing, let age = monitor.pruning.takeAge(), let client = monitor.session?.client else { return }
-    guard monitor.ledger.settings.prunesBuildCache, !client.isPodman else { return }
-    do {
-      prunedBytes &+= try client.pruneBuildCache(unusedForMilliseconds: age)
-      monitor.status.pruneFailure = nil
-    } catch {
-      monitor.status.pruneFailure = error.description
-    }
-  }
-
   private mutating func tell(at now: Int64) -> [UInt8] {
     conversation.toldAt = now
     var told = JanitorReport(cache: cache, root: monitor.address.description, layout: "{key}")
@@ -207,6 +197,7 @@ struct EngineJanitor: EvictionWorker {
     told.disk = monitor.session?.disk?.measure()
     let isShort = told.disk?.isShort(under: monitor.policy) == true
     monitor.pruning.noteDisk(isShort: isShort, ttlMilliseconds: monitor.policy.ttlMilliseconds, at: now)
+    defer { buildCache.noteDisk(isShort: isShort) }
     if isSettled {
       _ = monitor.host.take(told)
       return []

@@ -52,6 +52,8 @@ final class EngineMonitor {
   private var volumeBytes: [String: Int64] = [:]
   private var waitingEvents: [EngineEvent] = []
   private var unsentNews: [FolderNews] = []
+  /// The images that got their first leases from this process.
+  private var adoptedImages: Set<String> = []
   private var stuckKeys: Set<String> = []
   /// The revision of the rules whose pins `stuckKeys` has.
   private var markedRevision: Int64?
@@ -173,6 +175,8 @@ final class EngineMonitor {
     let images = try ask { try $0.images() }
     ledger.reconcile(with: [:])
     ledger.take([], images: images, at: wallMilliseconds())
+    adoptedImages = Set(images.map(\.id))
+    host.link.usage.withLock { $0.engine.adoptedAtMilliseconds = monotonicMilliseconds() }
     try sendNews()
     return ledger.entries.map { FolderAnswer.Entry(Bytes($0.key), isLive: true, sizeBytes: $0.value.sizeBytes) }
   }
@@ -317,7 +321,10 @@ final class EngineMonitor {
     if wallMilliseconds() >= marksDueAt || revision != markedRevision {
       let obstacles = obstacles(isForSpace: true)
       let stuck = Set(obstacles.keys).union(refusals.keys).compactMap { ledger.keys[$0] }
+      let clockShift = monotonicMilliseconds() - wallMilliseconds()
+      let earlierUses = ledger.lastKnownUses(ofImages: adoptedImages).mapValues { $0 + clockShift }
       host.link.usage.withLock { [stuckKeys] usage in
+        usage.engine.earlierUses = earlierUses
         for key in stuckKeys { usage.set(Bytes(key)) }
         for key in stuck { usage.set(Bytes(key), isStuck: true) }
       }

@@ -82,10 +82,14 @@ final class FreeSpaceKeeper: Sendable {
   /// Evicts entries once. Returns whether all that may be evicted is too little.
   private func makeRoom(for shortage: DiskShortage) async throws(SidecarStoreError) -> Bool {
     let (names, caches) = (shortage.neededBytes.keys.sorted(), caches)
-    var selection = FreeSpaceSelection(shortage, rules: caches.mapValues(\.cache.rules))
-    for (cache, keeper) in names.compactMap({ caches[$0] }) {
-      let usage = cache.usage
-      guard usage.isMeasured else { return false }
+    var selection = FreeSpaceSelection(
+      shortage, rules: caches.mapValues(\.cache.rules), now: context.clock.monotonicMilliseconds())
+    // All are read before the walks, which take time, so that they fit the measurement of the disk.
+    let short = names.compactMap { caches[$0] }.map { (cache: $0.cache, keeper: $0.keeper, usage: $0.cache.usage) }
+    for one in short where one.usage.engine.isWaitingForJanitor { one.cache.folder?.wakeup.signal() }
+    guard short.allSatisfy({ $0.usage.isMeasured && !$0.usage.engine.isWaitingForJanitor }) else { return false }
+    for (cache, keeper, usage) in short {
+      selection.add(usage.engine.buildCache, of: cache.name)
       try await keeper.context.walk(cache, keeper.context.aging(of: cache)) {
         selection.add($0, of: cache.name, usage: usage)
       }
@@ -93,6 +97,7 @@ final class FreeSpaceKeeper: Sendable {
     let plan = selection.plan()
     for name in names {
       guard let (cache, keeper) = caches[name] else { continue }
+      if let usedUntil = plan.prunedUntil[name] { cache.folder?.pruneBuildCache(usedUntilMilliseconds: usedUntil) }
       let victims = plan.victims.filter { $0.cache == name }.prefix(Int(cache.policy.ownEmitRate ?? .max))
       for page in Array(victims).parts(of: Self.evictionPage) {
         _ = try await keeper.decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)

@@ -13,6 +13,8 @@ package struct FreeSpaceSelection: Sendable {
 
   package struct Plan: Hashable, Sendable {
     package var victims: [Victim] = []
+    /// By cache: the build cache that was last used up to this time goes too.
+    package var prunedUntil: [String: Int64] = [:]
     /// Even all candidates together do not free enough. Those that were used in the last minutes are then not victims.
     package var isTooLittle = false
   }
@@ -21,14 +23,20 @@ package struct FreeSpaceSelection: Sendable {
     let rules: CacheRules
     let neededBytes: Int64
     var idlest: IdlestEntries
+    /// For the entries that are older in the order than by their leases.
+    var idleByLease: [Bytes: Int64] = [:]
+    var buildCache: [EngineHints.Record] = []
   }
 
   private let mostUnsized: Int
   private let resource: DiskResource
+  private let nowMilliseconds: Int64
   private var caches: [String: Candidates] = [:]
 
-  /// `shortage` has the bytes that each cache is short of, `rules` the rules of these caches.
-  package init(_ shortage: DiskShortage, rules: [String: CacheRules]) {
+  /// `shortage` has the bytes that each cache is short of, `rules` the rules of these caches. `now` is on the
+  /// clock of `EngineHints`.
+  package init(_ shortage: DiskShortage, rules: [String: CacheRules], now: Int64 = 0) {
+    nowMilliseconds = now
     mostUnsized = shortage.mostUnsized
     resource = shortage.resource
     for (cache, needed) in shortage.neededBytes {
@@ -45,7 +53,16 @@ package struct FreeSpaceSelection: Sendable {
     let bytes = resource == .inodes ? 1 : usage.bytes(of: entry.key, sizeBytes: entry.record.sizeBytes)
     // In a folder, a size of 0 is not an unknown one.
     if bytes == 0, usage.isOfFolder { return }
-    caches[cache]?.idlest.add(SizeSelection.Choice(entry, sizeBytes: bytes))
+    var choice = SizeSelection.Choice(entry, sizeBytes: bytes)
+    let idle = usage.engine.idleMilliseconds(of: entry.key, byLease: choice.idleMilliseconds, at: nowMilliseconds)
+    if idle != choice.idleMilliseconds {
+      caches[cache]?.idleByLease[entry.key] = exchange(&choice.idleMilliseconds, with: idle)
+    }
+    caches[cache]?.idlest.add(choice)
+  }
+
+  package mutating func add(_ buildCache: EngineHints.BuildCache, of cache: String) {
+    if case .listed(let records) = buildCache { caches[cache]?.buildCache = records }
   }
 
   package mutating func plan() -> Plan {
@@ -63,10 +80,14 @@ package struct FreeSpaceSelection: Sendable {
     var plan = Plan()
     plan.isTooLittle = !spacePlan.unreachable.isEmpty
     for (place, one) in choices.enumerated() where spacePlan.decisions[one.store].takes(one.choice.rank(at: place)) {
+      let cache = names[one.store]
+      let idle = caches[cache]?.idleByLease[one.choice.key] ?? one.choice.idleMilliseconds
       plan.victims.append(
-        Victim(
-          cache: names[one.store], key: one.choice.key, sizeBytes: one.choice.sizeBytes,
-          idleMilliseconds: one.choice.idleMilliseconds))
+        Victim(cache: cache, key: one.choice.key, sizeBytes: one.choice.sizeBytes, idleMilliseconds: idle))
+    }
+    for (cache, decision) in zip(names, spacePlan.decisions) {
+      let taken = caches[cache]?.buildCache.filter { decision.takes(rank(of: $0)) }
+      plan.prunedUntil[cache] = taken?.map(\.usedAtMilliseconds).max()
     }
     return plan
   }
@@ -76,7 +97,14 @@ package struct FreeSpaceSelection: Sendable {
     var store = SpacePlan.Store()
     store.missing.diskBytes = candidates.neededBytes
     store.minAgeMilliseconds = resource.floor(of: candidates.rules.policy)?.minAgeMilliseconds ?? 0
+    for record in candidates.buildCache {
+      store.candidates.add(rank(of: record), UseOrder.Gain(diskBytes: resource == .inodes ? 1 : record.bytes))
+    }
     return store
+  }
+
+  private func rank(of record: EngineHints.Record) -> UseOrder.Rank {
+    UseOrder.Rank(usedMilliseconds: record.usedAtMilliseconds - nowMilliseconds, name: 0)
   }
 }
 

@@ -1,0 +1,90 @@
+import AdapterCore
+import EngineAPI
+import HostSupport
+import SidecarCore
+
+/// Prunes an engine's build cache. While the disk is short, it offers the records to the sidecar's plan for that disk, so
+/// that they have their place in the one order of use.
+struct BuildCacheKeeper {
+  /// The engine measures all that it has for one list. The pause after that is this multiple of the time that it took.
+  private static let restShare: Int64 = 20
+
+  private(set) var prunedBytes: Int64 = 0
+  private let monitor: EngineMonitor
+  /// Times on the monotonic clock.
+  private var listsAgainAt = Int64.min
+  /// What is older and has survived a prune is needed by something else, so no plan may count on it again.
+  private var prunedUntil = Int64.min
+
+  init(_ monitor: EngineMonitor) { self.monitor = monitor }
+
+  /// podman's build cache consists of images.
+  private var client: EngineClient? {
+    guard monitor.isHearing, monitor.ledger.settings.prunesBuildCache, let client = monitor.session?.client else {
+      return nil
+    }
+    return client.isPodman ? nil : client
+  }
+
+  private var state: EngineHints.BuildCache {
+    get { monitor.host.link.usage.withLock { $0.engine.buildCache } }
+    nonmutating set { monitor.host.link.usage.withLock { $0.engine.buildCache = newValue } }
+  }
+
+  /// Returns whether a plan has waited for this prune, so that the disk has to be measured again.
+  mutating func pruneWhatIsDue() -> Bool {
+    var isForPlan = false
+    if case .due(let usedUntil) = state {
+      monitor.pruning.want(ageMilliseconds: monotonicMilliseconds() - usedUntil)
+      prunedUntil = usedUntil
+      state = .unlisted
+      isForPlan = true
+    }
+    guard let client, let age = monitor.pruning.takeAge() else { return isForPlan }
+    do {
+      prunedBytes &+= try client.pruneBuildCache(unusedForMilliseconds: age)
+      monitor.status.pruneFailure = nil
+    } catch {
+      monitor.status.pruneFailure = error.description
+    }
+    return isForPlan
+  }
+
+  /// Call it after each report on the disk.
+  mutating func noteDisk(isShort: Bool) {
+    guard let client else {
+      state = .listed([])
+      return
+    }
+    guard isShort else {
+      prunedUntil = .min
+      state = .unlisted
+      return
+    }
+    let begun = monotonicMilliseconds()
+    guard state == .unlisted || begun >= listsAgainAt else { return }
+    let records = prunableRecords(of: client)
+    let ended = monotonicMilliseconds()
+    listsAgainAt = ended + Self.restShare * (ended - begun)
+    monitor.host.link.usage.withLock { usage in
+      if case .due = usage.engine.buildCache { return }
+      usage.engine.buildCache = .listed(records)
+    }
+  }
+
+  private func prunableRecords(of client: EngineClient) -> [EngineHints.Record] {
+    let items: [EngineUsage.Item]
+    do { items = try client.usage().buildCache } catch {
+      monitor.status.pruneFailure = error.description
+      return []
+    }
+    let now = monotonicMilliseconds()
+    let wallNow = wallMilliseconds()
+    return items.compactMap { item in
+      guard !item.isInUse, item.bytes > item.sharedBytes, let wallUse = item.usedAtMilliseconds else { return nil }
+      let usedAt = now - (wallNow - wallUse)
+      guard usedAt > prunedUntil, now - usedAt >= monitor.ledger.settings.holdMilliseconds else { return nil }
+      return EngineHints.Record(usedAtMilliseconds: usedAt, bytes: item.bytes - item.sharedBytes)
+    }
+  }
+}
