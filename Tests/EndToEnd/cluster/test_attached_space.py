@@ -1,4 +1,4 @@
-"""The root of an attached sidecar keeps its own limits on space: on its own disk, by its own order of use, and without a cluster."""
+"""The root of an attached sidecar keeps its limits on space: on its own disk, by its own order of use, and without a cluster."""
 
 import os
 import unittest
@@ -29,14 +29,14 @@ class Disks(unittest.TestCase):
         self.addCleanup(run, "umount", "--lazy", path)
         return path
 
-    def attach(self, name, disk, caches=("c",), program=None):
+    def attach(self, name, disk, caches=("c",), program=None, flags=()):
         """Returns the root of the first cache."""
         for cache in caches:
             (disk / cache).mkdir()
-        self.fleet.cluster("attach", name, *(f"--cache={cache}:root={disk / cache}" for cache in caches))
+        self.fleet.cluster("attach", name, *flags, *(f"--cache={cache}:root={disk / cache}" for cache in caches))
         self.fleet.start(name, program=program)
         for cache in caches:
-            self.wait_for_doctor(name, f"janitor-{cache}@{name} is connected")
+            self.wait(lambda cache=cache: f"as janitor-{cache}@" in self.fleet.processes[name].text(), "the janitor", name)
         return disk / caches[0]
 
     def wait(self, condition, what, name="a"):
@@ -102,6 +102,22 @@ class OneRoot(Disks):
         self.wait(lambda: self.free_share(disk) >= 0.5, "the minimum free space")
         self.assertEqual(set(recent), self.files(disk / "c"))
         self.assertGreaterEqual(len(self.files(disk / "d")), 12)
+
+
+class Downtime(Disks):
+    def test_what_has_expired_while_a_temporary_sidecar_was_stopped_gets_one_more_ttl(self):
+        self.begin("c:ttl=8s,window=1s,jitter=0,when-deaf=evict")
+        root = self.attach("a", self.disk("a", 10), flags=["--temporary"])
+        keys = self.write(root, "blob", 3)
+        self.wait_live(keys)
+        subscriber = Subscriber(self.space, self.fleet.events("m1"), "sub log cache=c")
+        self.wait(lambda: subscriber.connections, "the subscription")
+        self.fleet.processes["a"].stop()
+        self.wait(lambda: len(subscriber.of_kind("evict")) == len(keys), "the end of the leases")
+        self.fleet.start("a")
+        self.wait_live(keys)
+        self.assertEqual(set(keys), self.files(root))
+        self.wait(lambda: not self.files(root), "the end of the next TTL")
 
 
 class SeveralRoots(Disks):

@@ -2,9 +2,10 @@
 
 import json
 import shutil
+import subprocess
 import unittest
 
-from folder_site import DAY, Folder
+from folder_site import DAY, ORDINARY, Folder
 from harness import leasehold
 
 
@@ -61,6 +62,34 @@ class Paths(Folder):
         self.assertRegex(self.watch(ttl="1s").text(), r"\n1 file .* would be deleted")
         self.wait_gone(["other"])
         self.stay(["pinned"], ttls=0.5)
+
+
+class TemporaryFiles(Folder):
+    def write_uploads(self):
+        blobs = self.write([f"{number:064x}" for number in range(8)])
+        return blobs, self.write([f"{8:064x}.tmp", f"{9:064x}.part"], 1 << 20)
+
+    def test_a_broken_upload_goes_after_the_ttl_and_an_open_one_and_a_lock_stay(self):
+        _, broken = self.write_uploads()
+        kept = self.write(["slow.tmp", "server.lock"])
+        with open(self.root / "slow.tmp", "rb") as file:
+            holder = subprocess.Popen([*ORDINARY, "sleep", "600"], stdin=file)
+        self.addCleanup(holder.wait)
+        self.addCleanup(holder.kill)
+        self.watch(ttl="2s")
+        self.wait_gone(broken)
+        self.stay(kept, ttls=0.5)
+
+    def test_a_set_up_of_an_earlier_release_keeps_them(self):
+        self.write_uploads()
+        self.watch(ttl="2s")
+        self.assertEqual(0, self.server.stop())
+        next(self.space.path.rglob("profiles-c")).write_text("0.5")
+        blobs, broken = self.write_uploads()
+        self.watch(ttl="2s")
+        self.wait_gone(blobs)
+        self.stay(broken, ttls=1)
+        self.wait_for_finding("folder", "note", "2.0 MiB")
 
 
 class Rules(Folder):

@@ -52,9 +52,11 @@ struct JanitorConnection {
         if wasSubscribed { backoff.reset() }
         let longest = backoff.nextMilliseconds()
         let wait = Int64.random(in: longest / 2...longest)
-        control.report(
-          "no connection to the sidecar's event socket \(options.eventSocketPath) (--events): \(why); again in "
-            + DurationText.text(milliseconds: wait))
+        if wasSubscribed || !options.isOfAttachedSidecar {
+          control.report(
+            "no connection to the sidecar's event socket \(options.eventSocketPath) (--events): \(why); again in "
+              + DurationText.text(milliseconds: wait))
+        }
         if rest(wait) { return janitor.totals }
       }
     }

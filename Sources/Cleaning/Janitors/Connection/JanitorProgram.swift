@@ -36,6 +36,8 @@ package struct JanitorProgram: Sendable {
   package var takesLeftovers = true
   /// What was deleted for free space just before the start, without a gain on the disk.
   package var fruitlessBytes: Int64 = 0
+  /// Such a sidecar says itself why its socket does not serve yet.
+  var isOfAttachedSidecar = false
   /// Nil for a separate janitor, which has no data directory, and judges its folder at each start.
   package var judgementFile: JudgementFile?
   package var remedyStep: Remedy.Step = { remedy in

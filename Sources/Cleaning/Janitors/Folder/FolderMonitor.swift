@@ -210,6 +210,15 @@ package final class FolderMonitor {
     }
   }
 
+  /// Returns whether the file has gone.
+  func remove(abandoned entry: FolderEntry) -> Bool {
+    guard host?.link.rules().isPinned(Bytes(entry.path)) == false, folder.remove(abandoned: entry) else { return false }
+    status.sayOnce(
+      "deleted \(root.shown(entry.path)): temporary files go when nothing has used them for the TTL", topic: "abandoned"
+    )
+    return true
+  }
+
   /// Reports the last uses, if the sidecar still answers.
   func finish() {
     catchUp()

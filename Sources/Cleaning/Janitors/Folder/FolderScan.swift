@@ -260,6 +260,12 @@ final class FolderScan {
   /// projects are not a part of what a limit is for.
   private func leave(_ entry: FolderEntry, _ protection: Protection, _ policy: CachePolicy) {
     if KeepReason.protected(protection).explanation.mark == .fault { result.unreadable += 1 }
+    if adopts, folder.trash != nil, protection == .programFile {
+      let ttl = policy.ttlMilliseconds(for: Bytes(entry.path))
+      if folder.isAbandoned(entry, ttlMilliseconds: ttl, at: wallMilliseconds()), monitor.remove(abandoned: entry) {
+        return
+      }
+    }
     let hasLimit = policy.ownSize != nil || policy.freeSpace != nil
     let isInStore = entry.tool == nil && folder.rules.settings.judgement?.isOfStore == true
     let needsSize = forecast != nil || isInStore || hasLimit && folder.rules.settings.unit != .projects

@@ -210,6 +210,12 @@ package struct Janitor: EvictionWorker {
     do { path = try layout.path(of: key) } catch { return refuse(event, error.description, &reply) }
     let busySince = busy.removeValue(forKey: event.sequence)?.since ?? now
     if folder.isBeingEmptied, !event.isDeletedByCache { return busy[event.sequence] = (event, now, nil) }
+    if mayHaveMissedUse(before: event), folder.finder.entry(path) != nil {
+      noteFound(key, &reply, now)
+      totals.newer += 1
+      say("left alone, it has expired while no use was seen: \(key)")
+      return reply.say("keep", event.sequence)
+    }
     let request = DeletionRequest(
       event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
       isPinned: monitor?.host?.link.rules().isPinned(key) == true)
@@ -244,6 +250,18 @@ package struct Janitor: EvictionWorker {
       return leave(facts, event, &reply, now)
     }
     forget(event, &reply)
+  }
+
+  /// The cluster does not always wait for an attached sidecar that is stopped, and under `noatime` the reads of that time
+  /// have left no trace.
+  private func mayHaveMissedUse(before event: EvictEvent) -> Bool {
+    guard event.reason == .expired, let space = monitor?.ownSpace, folder.root.mount.recording == .never else {
+      return false
+    }
+    // The event's last use includes the window, and its idle time does not.
+    let window = monitor?.policy?.terms(for: event.entry.key).windowMilliseconds ?? 0
+    let decidedAt = event.lastUseMilliseconds &- window &+ event.idleMilliseconds
+    return decidedAt < space.begunAtMilliseconds
   }
 
   /// A backup has a file open only for a moment.

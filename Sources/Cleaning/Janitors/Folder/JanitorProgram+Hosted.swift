@@ -81,6 +81,8 @@ extension JanitorProgram {
     guard mayDelete() || tick(until: mayDelete) else { return }
     monitor.storeJudgement()
     monitor.mayEvictForSpace = true
-    try run(Janitor(self, folder, monitor: monitor, report: control.report), control)
+    var program = self
+    program.isOfAttachedSidecar = host.localDisks != nil
+    try program.run(Janitor(self, folder, monitor: monitor, report: control.report), control)
   }
 }

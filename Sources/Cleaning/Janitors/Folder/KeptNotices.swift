@@ -23,6 +23,13 @@ struct KeptNotices {
     largest = sized.max { $0.bytes < $1.bytes }?.group
     let (large, trifles) = ReportText.separateTrifles(of: report.kept.byFolder.filter { Self.covers($0.reason) })
     folders = large.map(notice(about:)) + [notice(aboutTrifles: trifles)].compactMap(\.self)
+    if let files = report.kept.largeProgramFiles {
+      let sentence = files.reason.sentence(about: text.absolute(files.example), count: files.count)
+      folders.append(
+        Notice(
+          "note", "\(sentence); that is \(Figures.bytes(files.bytes))",
+          remedy: "if these are left from broken uploads, set include=*.tmp or the like"))
+    }
   }
 
   /// Whether `folders` names the paths that stay for this reason.

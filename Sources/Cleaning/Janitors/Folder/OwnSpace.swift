@@ -15,6 +15,7 @@ final class OwnSpace {
 
   let disks: LocalDisks
   let cache: String
+  let begunAtMilliseconds = wallMilliseconds()
   /// Whether this janitor decides what goes for space. The policy may change that at any time.
   private(set) var isInCharge = false
   /// Whether only a walk can tell the ledger what is in the folder.
