@@ -17,6 +17,7 @@ Sections, in their order:
   scale      time and memory of one and of ten million cache entries; a quarter of an hour, so only where
              --only names it
   fleet      fifty sidecars that are attached to three members; only where --only names it
+  space      a size limit under load through nginx, beside an exact LRU; as root, and only where --only names it
   goals      the goals of the product's performance, and whether they are reached; half an hour, so only where --only
              names it
 
@@ -45,6 +46,7 @@ import loads
 import sampling
 import scale
 import servers
+import space
 import tables
 import tools
 
@@ -56,7 +58,7 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"clean", "engine", "fleet", "folder", "scale", "hits", "callbacks"}
+ALONE = {"clean", "engine", "fleet", "folder", "scale", "space", "hits", "callbacks"}
 
 
 def options():
@@ -248,7 +250,7 @@ SECTIONS = {
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
     "scale": when_named("scale", whole("scale", scale)), "fleet": when_named("fleet", whole("fleet", fleet)),
-    "goals": when_named("goals", whole("goals", goals))}
+    "space": when_named("space", whole("space", space)), "goals": when_named("goals", whole("goals", goals))}
 
 # The targets for the figures of each section.
 TARGETS = {

@@ -94,7 +94,8 @@ class Layouts(Once):
         self.assertEqual(excluded, self.present(files + excluded))
 
     def test_no_remedy_is_offered_beside_credentials_for_sources_or_for_trifles(self):
-        for large, small in ((names("blocks/AB/", 20), ["config", "keystore/self"]), (names("figure", 20), ["a.c", "b.c", "Makefile"]),
+        for large, small in ((names("blocks/AB/", 20), ["config", "keystore/self"]),
+                             (names("figure", 20), ["a.c", "b.c", "Makefile"]),
                              (names("blob", 20), ["app.conf"])):
             self.fill(large, small)
             output = self.clean("--yes")

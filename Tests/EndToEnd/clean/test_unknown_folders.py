@@ -171,7 +171,8 @@ class Scan(Once):
     def test_a_named_folder_without_evidence_gets_only_a_dry_run(self):
         files = self.write(names("chunk", 20), 8_192, age=OLD)
         self.assertRegex(
-            self.scan(self.root), f"160.0 KiB +160.0 KiB .* leasehold clean {self.root} --dry-run  # cannot tell whether this is a cache")
+            self.scan(self.root),
+            f"160.0 KiB +160.0 KiB .* leasehold clean {self.root} --dry-run  # cannot tell whether this is a cache")
         self.assertEqual([], self.assert_commands_delete_their_rows(self.rows(self.root)))
         self.assertIn("Only your word says", self.clean("--dry-run"))
         self.assertEqual(files, self.present(files))

@@ -16,7 +16,8 @@ HARD_MARK_BYTES = 11_250_000
 # Elsewhere, these names are the signs of a database, a checkout, a tool or somebody's keys.
 ODD_NAMES = [
     "meta/latest", "index/1", "metadata/a", "refs/main", "manifests/a", "node_modules/a", "x.egg-info/a", ".git/HEAD", "cas/.git",
-    "pyvenv.cfg", "cas/pyvenv.cfg", "config.json", "cert.pem", ".ssh/id", "a.lock", "tmp/a", "ccache.conf", "lost+found/a", "cas.v2/a"]
+    "pyvenv.cfg", "cas/pyvenv.cfg", "config.json", "cert.pem", ".ssh/id", "a.lock", "tmp/a", "ccache.conf",
+    "lost+found/a", "cas.v2/a"]
 
 
 class Container(SidecarPorts):

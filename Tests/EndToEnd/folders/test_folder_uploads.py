@@ -22,7 +22,8 @@ ROUNDS = 4
 def known_words():
     """Each word in the texts of the classification, of the rules, and of the profiles' signs and own files."""
     core = REPOSITORY / "Sources/Cleaning/FolderCore"
-    files = [core / "Classification/FileKind.swift", core / "Classification/FolderKind.swift", *sorted(core.glob("FolderRules*.swift"))]
+    files = [core / "Classification/FileKind.swift", core / "Classification/FolderKind.swift",
+             *sorted(core.glob("FolderRules*.swift"))]
     lines = [line for file in files for line in file.read_text().splitlines()]
     for profile in (REPOSITORY / "Sources/Cleaning/ToolProfiles/Tools").iterdir():
         lines += [line for line in profile.read_text().splitlines() if re.search("signs|[nN]ames:|manifests", line)]

@@ -15,6 +15,7 @@ import Testing
   private static let requests: [FolderRequest] = [
     .entries(after: Bytes()), .entries(after: [0xff, 0]), .living(["a", [0xfe]]), .census(census),
     .report(FolderNews.Kind.allCases.map { FolderNews("k", $0, sizeBytes: 7, idleMilliseconds: 9) }),
+    .deletedForSpace(["a", [0xfe]]),
   ]
 
   private func answer() throws -> FolderAnswer {
