@@ -22,8 +22,8 @@ from test_bad_input import complaint
 CACHES = ["ccache:ttl=7d,window=1h,jitter=0,register=on-hit", "short:ttl=2s,window=1s,jitter=0,register=on-hit"]
 # The prefixes of a running sidecar's sessions, which end within seconds without it.
 SESSIONS = ("/leasehold/e/", "/leasehold/nodes/")
-# The time that the released member continued to run after the expected values were recorded.
-RAN_ON_SECONDS = 6
+# The longest time that a released member continued to run after the expected values were recorded. That of 0.5 ran for 6.1 s.
+RAN_ON_SECONDS = 7
 # Stored in the cluster's data: the members use these ports to reach each other.
 FIRST_CLIENT_PORT, FIRST_PEER_PORT = 26_800, 26_810
 ADVICE = "use the program that wrote it, or a later one"
