@@ -11,7 +11,7 @@ import types
 import folder
 import goals
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "Harness"))
+sys.path.append(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "Harness"))
 
 from container_engines import Docker
 from harness import Workspace

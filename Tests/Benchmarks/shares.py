@@ -13,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "Harness"))
+sys.path.append(str(Path(__file__).resolve().parent.parent / "Harness"))
 
 import harness
 
