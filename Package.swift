@@ -46,6 +46,9 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 /// LMDB must find the program's own `fdatasync` (`StepwiseSync`) before the C library's.
 let ownSync = ["-Xlinker", "--export-dynamic-symbol=fdatasync"]
 
+/// libdispatch must call the program's own `open` (`DispatchMonitor.swift`).
+let ownOpen = ["-Xlinker", "--wrap=open"]
+
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
@@ -350,7 +353,7 @@ for target in package.targets where ["leasehold", "leasehold-lite"].contains(tar
   ]
   let ofServers = target.name == "leasehold" ? ownSync : []
   let flags =
-    ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ofServers
+    ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ownOpen + ofServers
     + libraries.map { "-l\($0)" }
   target.linkerSettings = [.unsafeFlags(flags, .when(configuration: .release))]
 }

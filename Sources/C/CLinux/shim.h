@@ -34,6 +34,12 @@ static inline int leasehold_file_birth(const char *path, unsigned long long *ino
   return 0;
 }
 
+/// The C library's `open`, in a program that is linked with `--wrap=open`. No other program may call this.
+static inline int leasehold_unwrapped_open(const char *path, int flags, unsigned mode) {
+  extern int __real_open(const char *, int, ...) __attribute__((weak));
+  return __real_open(path, flags, mode);
+}
+
 /// The program's arguments where the kernel has put them, followed by NULL. NULL if they are not there.
 static inline char **leasehold_arguments(void) {
   extern void *__libc_stack_end;

@@ -2,7 +2,9 @@
 
 import os
 import signal
+import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from etcd_client import EtcdClient, rpc
@@ -10,12 +12,22 @@ from harness import Node, Workspace, leasehold, run, wait_until
 from preloads import compiled
 
 CALLERS = 200
+# libdispatch looks at its threads in /proc once a second, and only if tasks are waiting at that moment.
+BUSY_SECONDS = 3
+BUSY_CALLERS = 8
+KEYS_PER_CALL = 2_000
 
 
 class Sandboxes(unittest.TestCase):
     def setUp(self):
         self.space = Workspace()
         self.addCleanup(self.space.close)
+
+    def without_proc(self):
+        prefix = ["unshare", "--map-root-user", "--mount", "sh", "-ec", 'mount -t tmpfs none /proc; exec "$@"', "sh"]
+        if run(*prefix, "true").returncode != 0:
+            self.skipTest("this user cannot make a mount namespace")
+        return prefix
 
     def assert_arguments_count(self, *prefix):
         self.assertRegex(run(*prefix, leasehold(), "--version").stdout, r"^leasehold \S+ \(etcd API")
@@ -27,10 +39,25 @@ class Sandboxes(unittest.TestCase):
         self.assert_arguments_count("env", f"LD_PRELOAD={compiled(self.space, 'sets_variable')}")
 
     def test_arguments_count_without_proc(self):
-        prefix = ["unshare", "--map-root-user", "--mount", "sh", "-ec", 'mount -t tmpfs none /proc; exec "$@"', "sh"]
-        if run(*prefix, "true").returncode != 0:
-            self.skipTest("this user cannot make a mount namespace")
-        self.assert_arguments_count(*prefix)
+        self.assert_arguments_count(*self.without_proc())
+
+    def test_a_busy_sidecar_goes_on_without_proc(self):
+        node = Node(self.space, None, tls=False, caches=["c:ttl=1h"])
+        node.prefix = [*self.without_proc(), "taskset", "--cpu-list", str(min(os.sched_getaffinity(0)))]
+        self.space.own(node).start()
+        end = time.monotonic() + BUSY_SECONDS
+
+        def register(caller):
+            count = 0
+            while time.monotonic() < end:
+                keys = [f"{caller}/{count + number}" for number in range(KEYS_PER_CALL)]
+                self.assertEqual(200, node.call("POST", "/v1/caches/c/hits", keys)[0])
+                count += len(keys)
+            return count
+
+        with ThreadPoolExecutor(BUSY_CALLERS) as callers:
+            registered = sum(callers.map(register, range(BUSY_CALLERS)))
+        self.assertEqual(registered, node.totals("c")["live"])
 
     def test_the_threads_batch_under_the_units_rule_against_realtime(self):
         node = Node(self.space, None, tls=False)
