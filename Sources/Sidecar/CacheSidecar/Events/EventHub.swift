@@ -203,10 +203,9 @@ package final class EventHub: Sendable {
     }
     switch result {
     case .failure(let error):
-      failures.note(
-        "the store did not accept a subscriber's new connection",
+      throw refusal(
+        logging: "the store did not accept a subscriber's new connection",
         metadata: ["subscriber": "\(name)", "error": "\(error)"])
-      throw OpFailure(.unavailable, "the store did not accept the subscription; try again")
     case .success(nil):
       await dropService(name)
       throw OpFailure(.nosub, "\(name) has been forgotten meanwhile; subscribe again")
@@ -235,9 +234,15 @@ package final class EventHub: Sendable {
       committer.enqueue(request { continuation.resume(returning: $0) })
     }
     if case .failure(let error) = result {
-      failures.note("a subscription could not be stored", metadata: ["error": "\(error)"])
-      throw OpFailure(.unavailable, "the store did not accept the subscription; try again")
+      throw refusal(logging: "a subscription could not be stored", metadata: ["error": "\(error)"])
     }
+  }
+
+  /// A subscription that is still on its way when the sidecar stops is no fault of the store, and is not logged.
+  private func refusal(logging message: Logger.Message, metadata: Logger.Metadata) -> OpFailure {
+    guard committer.isRunning else { return OpFailure(.unavailable, "the sidecar is stopping; try again") }
+    failures.note(message, metadata: metadata)
+    return OpFailure(.unavailable, "the store did not accept the subscription; try again")
   }
 
   // MARK: the directory of all sidecars

@@ -58,6 +58,16 @@ import Wire
     try result.get()
   }
 
+  @Test("A sidecar that stops does not blame the store for a subscription that comes too late")
+  func stopping() async throws {
+    try await withSides { one, _ in
+      one.running.cancel()
+      await one.running.value
+      let late = try one.nc("sub late")
+      #expect(try await late.line().contains(#""code":"unavailable","msg":"the sidecar is stopping; try again""#))
+    }
+  }
+
   @Test("A newer connection to another sidecar fences the older one")
   func fencing() async throws {
     try await withSides { one, other in
