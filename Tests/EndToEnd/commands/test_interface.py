@@ -9,7 +9,6 @@ sys.path.append(str(Path(__file__).resolve().parents[2] / "Interface"))
 import libraries
 import pages
 import promises
-from harness import needs_optimized_program
 from present import Present
 
 
@@ -23,7 +22,6 @@ class Interface(unittest.TestCase):
         with self.subTest(release):
             self.assertEqual([], broken, "\n" + "\n".join(broken))
 
-    @needs_optimized_program
     def test_the_program_offers_what_releases_offered(self):
         with Present() as present:
             for release, promised in self.releases.items():
