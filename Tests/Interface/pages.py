@@ -67,7 +67,7 @@ def _tables(said):
     return {
         "commands": _table(["command", "does"], [[f"`leasehold {name}`", text] for name, text in commands().items()]),
         "cache-settings": _cache_settings(said, "A cache"),
-        "tools": _table(["tool", "tried with", "one entry"], [line.split("\t") for line in said["tools"]]),
+        "tools": _table(["tool", "tried with", "holds", "one entry"], [line.split("\t") for line in said["tools"]]),
         "folder-settings": _cache_settings(said, "A cache with a folder"),
         "engine-settings": _cache_settings(said, "A cache with a container engine"),
         "node-settings": _settings(said, "node", but=SHOWN_AS_REASONS),

@@ -27,9 +27,10 @@ package struct Profile: Sendable {
 }
 
 extension Profile {
-  /// A build folder is a result, whatever the tool's caches hold.
+  /// A build folder is a result, whatever the tool's caches hold, unless its layout says otherwise.
   package func content(of layout: Layout) -> CacheContent {
-    layout.whole == nil ? layout.holds ?? holds : .buildResults
+    if let content = layout.holds { return content }
+    return layout.whole == nil ? holds : .buildResults
   }
 }
 

@@ -38,7 +38,7 @@ struct InterfaceCommand: ParsableCommand {
     }
     for tool in Profile.all {
       let rest = tool.ownCleaner.map { "; the rest is left to \($0)" } ?? ""
-      print("tools", tool.name, tool.triedWith, tool.summary + rest, separator: "\t")
+      print("tools", tool.name, tool.triedWith, tool.contentText, tool.summary + rest, separator: "\t")
     }
     for name in AccessLogFormat.names { say("flags", "--sidecar-format \(name)") }
     for code in CommandFailure.Code.allCases { say("flags", "exit code \(code.rawValue)") }
@@ -88,6 +88,20 @@ struct InterfaceCommand: ParsableCommand {
 
   private func say(_ list: String, _ item: String, _ promises: String...) {
     print(list, ([item] + promises).joined(separator: "  "), separator: "\t")
+  }
+}
+
+extension Profile {
+  /// Empty for a tool of which Leasehold deletes nothing.
+  fileprivate var contentText: String {
+    let cleaned = layouts.filter { !$0.units.isEmpty || $0.whole != nil }
+    let contents = Set(cleaned.map(content(of:)))
+    switch contents {
+    case []: return ""
+    case [.buildResults]: return "results"
+    case [.downloads]: return "downloads"
+    default: return "both"
+    }
   }
 }
 

@@ -12,11 +12,11 @@ package struct EngineSettings: Hashable, Sendable {
       "engine", "text", "none",
       """
       The container engine whose unused images this process deletes: docker, podman or unix://PATH. The settings \
-      `exclude`, `hold` and `dry-run` also apply to an engine.
+      `exclude`, `hold` and `dry-run` also apply to it.
       """
     ),
     .init("volumes", "list", "none", "Names of the volumes that may be deleted, such as runner-*-cache-*."),
-    .init("build-cache", "flag", "true", "Let the engine prune the build cache that has been unused for ttl."),
+    .init("build-cache", "flag", "true", "Let the container engine prune its build cache that is unused for ttl."),
     .init(
       "engine-disk", "text", "the engine's data folder",
       "A folder on the disk where the engine stores its images. `size=free` measures the free space there."),

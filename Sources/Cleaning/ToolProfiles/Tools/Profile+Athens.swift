@@ -4,8 +4,10 @@ extension Profile {
   static let athens = Profile(
     name: "Athens", triedWith: "not run",
     summary: "nothing; with `--unit marker=source.zip`, a version of a module",
-    holds: .downloads,
-    layouts: [Layout(signs: [["source.zip", "go.mod", "*.info"]], whole: Unit(keeps: [.always(athensDoubt)]))])
+    layouts: [
+      Layout(
+        signs: [["source.zip", "go.mod", "*.info"]], whole: Unit(keeps: [.always(athensDoubt)]), holds: .downloads)
+    ])
 
   private static let athensDoubt =
     "Athens may have the only copy. If it can fetch every module again, give --unit marker=source.zip"

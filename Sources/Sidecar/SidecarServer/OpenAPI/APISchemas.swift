@@ -4,6 +4,11 @@ import TextFormats
 
 /// The types of bodies, as JSON Schema. An object may have more members than are named here.
 enum APISchemas {
+  private static let janitorReport =
+    "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? keeps_space:b? can_keep_space:b? "
+    + "disk:s? free:i? total:i? trash:i? unreleased:i? stalled:b? "
+    + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?"
+
   private static let types: [(name: String, schema: String)] = [
     ("Problem", object("type:s title:s status:i detail:s field:s?")),
     (
@@ -37,12 +42,7 @@ enum APISchemas {
         "cache:s applied:TTLEffect? policy:Policy overrides:m pins:i entries:Counts bytes:Counts exact:b without_size:i window_keys:i "
           + "counted:b folder:m? janitors:[Janitor hearing:Hearing")
     ),
-    (
-      "Janitor",
-      object(
-        "subscriber:s told:n cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? disk:s? free:i? total:i? trash:i? "
-          + "unreleased:i? stalled:b? keeps_space:b?")
-    ),
+    ("Janitor", object("subscriber:s told:n " + janitorReport)),
     ("Fault", object("source:s reason:s remedy:s")),
     ("Quiet", object("since:s entries:i bytes:i first_loss:s empty:s setting:s")),
     ("Hearing", object("state:\(hearings) faults:[Fault quiet:Quiet?")),
@@ -83,12 +83,7 @@ enum APISchemas {
     ),
     ("Hook", object("kind:log|socket|folder source:s machine:s? prefix:s lines:Lines heard:n? fault:Fault?")),
     ("Consumer", object("name:s connected:b elsewhere:b sidecar:s? expires:b? parked:i janitor:JanitorReport?")),
-    (
-      "JanitorReport",
-      object(
-        "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? disk:s? free:i? total:i? trash:i? "
-          + "unreleased:i? stalled:b? keeps_space:b? free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?")
-    ),
+    ("JanitorReport", object(janitorReport)),
     (
       "CacheFacts",
       object(
