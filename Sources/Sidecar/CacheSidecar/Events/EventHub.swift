@@ -238,7 +238,7 @@ package final class EventHub: Sendable {
     }
   }
 
-  /// A subscription that is still on its way when the sidecar stops is no fault of the store, and is not logged.
+  /// A subscription may still be on its way when the sidecar stops. The store has not failed then, so nothing is logged.
   private func refusal(logging message: Logger.Message, metadata: Logger.Metadata) -> OpFailure {
     guard committer.isRunning else { return OpFailure(.unavailable, "the sidecar is stopping; try again") }
     failures.note(message, metadata: metadata)

@@ -63,8 +63,8 @@ import Wire
     try await withSides { one, _ in
       one.running.cancel()
       await one.running.value
-      let late = try one.nc("sub late")
-      #expect(try await late.line().contains(#""code":"unavailable","msg":"the sidecar is stopping; try again""#))
+      let late = try one.curl(["http://s/v1/events?name=late"])
+      #expect(try await late.rest().contains("the sidecar is stopping; try again"))
     }
   }
 
