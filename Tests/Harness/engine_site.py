@@ -15,8 +15,6 @@ from container_engines import Docker
 from folder_site import POLICY, Pace, Watch
 from harness import UnixHTTP, Workspace, leasehold, patient, tail, wait_until
 
-SOAK = "SOAK" in os.environ
-only_in_soak = unittest.skipUnless(SOAK, "only with --soak")
 TTL = 5
 MEGABYTE = 1 << 20
 

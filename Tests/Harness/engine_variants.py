@@ -5,8 +5,8 @@ import subprocess
 import sys
 
 from container_engines import Docker, OlderDocker, OlderPodman, Podman
-from engine_site import SOAK, environment, only_in_soak
-from harness import leasehold, patient
+from engine_site import environment
+from harness import SOAK, leasehold, only_in_soak, patient
 
 DOCKERS = [Docker, OlderDocker]
 PODMANS = [Podman, OlderPodman]

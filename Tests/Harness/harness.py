@@ -34,6 +34,8 @@ os.environ["PATH"] += ":/usr/sbin:/sbin"
 # A factor for all timeouts. The runner uses more than 1, because its tests share the processors; the duration on an idle machine
 # is measured by the long runs.
 PATIENCE = float(os.environ.get("TEST_PATIENCE", "1"))
+SOAK = "SOAK" in os.environ
+only_in_soak = unittest.skipUnless(SOAK, "only with --soak")
 needs_optimized_program = unittest.skipIf("TEST_UNOPTIMIZED" in os.environ, "Tests/run --quick builds without optimization")
 # Where tests share the processors, any process may stand still for seconds. A limit costs nothing while the test passes.
 LEAST_SHARED_SECONDS = 60.0

@@ -1,17 +1,18 @@
 """CI jobs with real tools and changing dependencies, whose cache is saved and restored by tar: `leasehold clean -- COMMAND` keeps
 it near the size of a fresh one, and no job downloads or builds more for it. Five jobs, or thirty with --soak."""
 
-import os
 import shutil
 import unittest
 
 import real_tools
 from folder_site import Folder
-from harness import leasehold
+from harness import SOAK, leasehold
 from real_tools.npm import NpmCache
 from real_tools.uv import Uv
 
-JOBS = 30 if os.environ.get("SOAK") else 5
+JOBS = 30 if SOAK else 5
+# They run only with --soak.
+SLOW_CASES = (NpmCache,)
 
 
 class Jobs:
@@ -47,7 +48,7 @@ class Jobs:
 
 
 for one in real_tools.cases():
-    if "job" in vars(one):
+    if "job" in vars(one) and (SOAK or one not in SLOW_CASES):
         globals()[f"{one.__name__}Jobs"] = type(f"{one.__name__}Jobs", (Jobs, Folder), {"case": one, "__module__": __name__})
 
 

@@ -6,10 +6,10 @@ import shutil
 import time
 
 from container_engines import Docker, OlderPodman, Podman
-from engine_site import MEGABYTE, EngineSite, StandIn, only_in_soak, relayed
+from engine_site import MEGABYTE, EngineSite, StandIn, relayed
 from engine_variants import ALL, AsksDoctor, with_engines
 from folder_site import NOBODY, ORDINARY
-from harness import Background, wait_until
+from harness import Background, only_in_soak, wait_until
 
 UNKNOWN_DISK = "the disk of the images is not known"
 MINIMUM = "--min-free=24MiB"

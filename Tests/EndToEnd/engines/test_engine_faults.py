@@ -7,9 +7,9 @@ import subprocess
 import time
 import unittest
 
-from engine_site import EngineWatch, StandIn, environment, only_in_soak
+from engine_site import EngineWatch, StandIn, environment
 from folder_site import ORDINARY, needs_root
-from harness import Background, Workspace, leasehold, patient, wait_until
+from harness import Background, Workspace, leasehold, only_in_soak, patient, wait_until
 
 IMAGE = "sha256:" + "a" * 64
 

@@ -5,9 +5,9 @@ import os
 import time
 
 from container_engines import REGISTRY, Docker, OlderPodman, Podman
-from engine_site import EngineSite, only_in_soak
+from engine_site import EngineSite
 from engine_variants import ALL, PODMANS, AsksDoctor, with_engines
-from harness import wait_until
+from harness import only_in_soak, wait_until
 
 PLATFORMS = "--platform=linux/amd64,linux/arm64"
 

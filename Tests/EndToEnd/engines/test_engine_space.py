@@ -8,10 +8,10 @@ import threading
 import time
 
 from container_engines import REGISTRY, Docker
-from engine_site import MEGABYTE, EngineSite, environment, only_in_soak
+from engine_site import MEGABYTE, EngineSite, environment
 from engine_variants import ALL, with_engines
 from fleet import MEMBERS, Fleet
-from harness import Background, leasehold, tail, wait_until
+from harness import Background, leasehold, only_in_soak, tail, wait_until
 
 
 @with_engines(ALL, in_ci=[Docker])

@@ -6,10 +6,10 @@ import pty
 import time
 
 from container_engines import REGISTRY, Docker, OlderDocker
-from engine_site import TTL, EngineSite, StandIn, only_in_soak, relayed
+from engine_site import TTL, EngineSite, StandIn, relayed
 from engine_variants import ALL, DOCKERS, AsksDoctor, with_engines
 from folder_site import Pace
-from harness import Node, tail, total
+from harness import Node, only_in_soak, tail, total
 
 
 @with_engines(ALL, in_ci=[Docker])

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import conda_forge
 from browser import Chromium
-from engine_site import MEGABYTE, SOAK, EngineSite, environment, only_in_soak
+from engine_site import MEGABYTE, EngineSite, environment
 from folder_site import NOBODY, ORDINARY
-from harness import REPOSITORY, Background, leasehold, patient, tail
+from harness import REPOSITORY, SOAK, Background, leasehold, only_in_soak, patient, tail
 from page_checks import CONTRAST, CUT_OFF, OVERFLOW, texts, turn
 from runner_layouts import RUNNERS, GitHub, Jenkins
 

@@ -14,7 +14,7 @@ from etcdctl_auth_table import AUTH_SCRIPTS
 from etcdctl_session import FORMATS_OPTION, Session, command_lines
 from etcdctl_sides import PROGRAMS, ElectionError, Side
 from etcdctl_table import FORMATS, SCRIPTS
-from harness import PKI, Workspace
+from harness import PKI, Workspace, only_in_soak
 
 SHOWN_LINES = 120
 MOST_RUNS = 10
@@ -88,19 +88,22 @@ class Keys(Table, unittest.TestCase):
     names = ("keys", "transactions", "watches", "leases", "quota")
 
 
+@only_in_soak
 class Servers(Table, unittest.TestCase):
     names = ("maintenance", "snapshots", "locks", "transport", "workloads")
 
 
+@only_in_soak
 class Clusters(Table, unittest.TestCase):
     names = ("members", "mirrors")
 
 
+@only_in_soak
 class Users(Table, unittest.TestCase):
     names = tuple(AUTH_SCRIPTS)
 
 
-@unittest.skipUnless("SOAK" in os.environ, "takes a minute: --soak")
+@only_in_soak
 class Performance(Table, unittest.TestCase):
     names = ("performance",)
 

@@ -4,12 +4,11 @@ acknowledged row is lost.
 
 The tests share the nodes: each begins and ends with one leader and one replica."""
 
-import os
 import time
 import unittest
 
 from cluster import Cluster
-from harness import PKI, tail
+from harness import PKI, only_in_soak, tail
 from patroni_nodes import RETRY_TIMEOUT, TTL, OpenWorkspace, PatroniGroup, is_installed
 
 # Allowance for delays of Patroni, Python and a busy machine: less than another TTL.
@@ -56,6 +55,7 @@ class Patroni(unittest.TestCase):
         self.group.wait(lambda: self.leader.sql("select string_agg(id::text, ',' order by id) from rows where id < 4")
             == "1,2,3", "the new leader's rows", 60)
 
+    @only_in_soak
     def test_the_other_leads_when_postgres_is_killed(self):
         self.replicate(11)
         self.leader.kill_postgres()
@@ -71,6 +71,7 @@ class Patroni(unittest.TestCase):
         self.assertEqual(self.group.settled(), (self.other, self.leader))
         self.assertEqual(self.other.sql("select id from rows where id = 11"), "11")
 
+    @only_in_soak
     def test_a_switchover_by_the_operator_and_a_restart(self):
         self.replicate(21)
         self.group.patronictl(
@@ -102,6 +103,7 @@ class Patroni(unittest.TestCase):
             f"nobody was promoted meanwhile\n{tail(self.leader.log, 40)}")
         self.replicate(31)
 
+    @only_in_soak
     def test_without_a_quorum_nobody_leads_and_with_one_somebody_does(self):
         self.replicate(41)
         gone = list(self.cluster.members.values())[:2]
@@ -117,7 +119,7 @@ class Patroni(unittest.TestCase):
         self.assertEqual(self.leader.sql("select id from rows where id = 41"), "41")
         self.replicate(42)
 
-    @unittest.skipUnless(os.environ.get("SOAK"), "part of --soak")
+    @only_in_soak
     def test_leads_go_to_and_fro(self):
         """Each row that a replica had exists at the end, whatever was killed in between."""
         rows = []

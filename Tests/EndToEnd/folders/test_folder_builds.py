@@ -8,7 +8,7 @@ import unittest
 from pathlib import Path
 
 from folder_site import TRASH, TTL, WINDOW, Folder, Pace, as_user, needs_root
-from harness import PATIENCE, patient, tail, wait_until
+from harness import PATIENCE, only_in_soak, patient, tail, wait_until
 
 # For the commit of an eviction, its delivery and the janitor's work.
 WORK_SECONDS = 2.0
@@ -86,6 +86,7 @@ class Building(Folder):
         self.use_once()
         self.assertTrue(self.backups >= 4 or not has_backups)
 
+    @only_in_soak
     def test_builds_run_and_the_disk_never_fills(self):
         self.begin()
         self.work()

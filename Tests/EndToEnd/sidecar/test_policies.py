@@ -5,21 +5,18 @@ import concurrent.futures
 import contextlib
 import itertools
 import json
-import os
 import threading
 import time
 import unittest
 
-from harness import PKI, Workspace, total, wait_until
+from harness import PKI, SOAK, Workspace, only_in_soak, total, wait_until
 from stores import STORES, HostingCluster, SingleEtcd
 from test_sidecar import SidecarTest, answered
 
-SOAK = "SOAK" in os.environ
-
 
 class OnStore(SidecarTest):
-    """Run once for each store, by the classes below. Without --soak, stores other than the node run only the tests in
-    `everywhere`."""
+    """Run once for each store, by the classes below. Without --soak, a single etcd runs only the tests in
+    `everywhere`, and a cluster of three runs none."""
 
     kind = None
     everywhere = ()
@@ -447,7 +444,8 @@ class SeveralHostingMembers(SeveralSidecars):
 
 def on_stores(base):
     for kind in ("embedded", "etcd", "etcd3"):
-        yield type(f"{base.__name__}{kind.capitalize()}", (base, unittest.TestCase), {"kind": kind, "__module__": __name__})
+        tests = type(f"{base.__name__}{kind.capitalize()}", (base, unittest.TestCase), {"kind": kind, "__module__": __name__})
+        yield only_in_soak(tests) if kind == "etcd3" else tests
 
 
 RulesEmbedded, RulesEtcd, RulesEtcd3 = on_stores(Rules)

@@ -10,9 +10,8 @@ import subprocess
 import unittest
 
 import aging_site
-from harness import Workspace, run, total, wait_until
+from harness import Workspace, only_in_soak, run, total, wait_until
 
-SOAK = "SOAK" in os.environ
 SMALL_QUOTA = ["--quota-backend-bytes", str(16 << 20)]
 
 
@@ -61,12 +60,13 @@ class Quota(aging_site.Site):
     def test_entries_expire_and_the_alarm_clears(self):
         self.assertGreater(self.check_recovery([*SMALL_QUOTA, "--auto-compaction-retention", "3s"], 60), 40_000)
 
-    @unittest.skipUnless(SOAK, "the long form")
+    @only_in_soak
     def test_with_the_default_quota(self):
         self.assertGreater(self.check_recovery([], 1_800), 8_000_000)
 
 
 class WithoutCompaction(aging_site.Site):
+    @only_in_soak
     def test_old_versions_do_not_stop_the_node(self):
         self.begin(SMALL_QUOTA, ttl="1s", silence=None)
         # The janitor needs a file as proof that it has the right folder.

@@ -15,7 +15,7 @@ from preloads import compiled
 
 SOAK = bool(os.environ.get("SOAK"))
 # Each of their tests takes up to a minute. Without --soak, only the test by TTL runs.
-SLOW_CASES = ("NpmCache", "CargoProjects")
+SLOW_CASES = ("NpmCache", "NpmProjects", "CargoProjects", "CargoTarget")
 
 
 @functools.cache
