@@ -60,6 +60,12 @@ class Uv(PackageCase):
         return self.install(numbered(numbers), prefix)
 
 
+class UvShared(Uv):
+    """Its archives share their files with `files-v0`, by hard links."""
+
+    is_in_ci, version = False, "0.14.*"
+
+
 class UvOld(Uv):
     """All its folders but the archives have other numbers, and it has no lock for the whole cache."""
 
@@ -103,4 +109,4 @@ class UvOldSources(UvSources):
     version = "0.9.5"
 
 
-CASES = [Uv, UvOld, UvSources, UvOldSources]
+CASES = [Uv, UvShared, UvOld, UvSources, UvOldSources]

@@ -1,12 +1,12 @@
 extension Profile {
   static let uv = Profile(
-    name: "uv", triedWith: "0.4, 0.9, 0.13", places: ["$UV_CACHE_DIR", "$XDG_CACHE_HOME/uv"],
+    name: "uv", triedWith: "0.4, 0.9, 0.13, 0.14", places: ["$UV_CACHE_DIR", "$XDG_CACHE_HOME/uv"],
     placeSettings: [
       PlaceSetting(files: ["$UV_CONFIG_FILE", "$XDG_CONFIG_HOME/uv/uv.toml", "/etc/uv/uv.toml"], key: "cache-dir")
     ],
     manifests: ["pyproject.toml"],
     summary: "an unpacked wheel; a source package with its builds; a clone; a checkout; a cached environment; "
-      + "a package's metadata",
+      + "a package's metadata; a file that wheels share",
     ownCleaner: "`uv cache prune`",
     holds: .downloads,
     layouts: [
@@ -21,6 +21,10 @@ extension Profile {
             parts: ["archive-v0/{id}/"], locks: [".lock"], isUsedByLinks: true,
             pointers: .besideLinks("wheels-v{path**}", suffixes: [".http", ".rev"])),
           Unit(parts: ["environments-v2/{name}/"], marker: "pyvenv.cfg", locks: [".lock"]),
+          // Since 0.14, most files of an archive have a second name here, by which uv finds equal files. It keeps their space
+          // after the archive has gone. An archive does not need it.
+          Unit(
+            parts: ["files-v0/{shard:2}/{hash:64}"], locks: [".lock"], isNewInThisRelease: true, isUsedByLinks: true),
         ] + uvUnits(uvPackages(wheels: "8", simple: "28", sources: ["sdists-v11"]), isRecent: false)
           + uvUnits(uvPackages(wheels: "{n}", simple: "{n}", sources: uvSources) + uvOthers, isRecent: true) + uvClones)
     ])
