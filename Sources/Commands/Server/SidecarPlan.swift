@@ -105,7 +105,7 @@ struct SidecarPlan {
     for (cache, folder) in folders.sorted(by: { $0.key < $1.key }) {
       // A client of the cache can upload a file called .git. That stops the janitor, but must not stop the node.
       let refusal = RootGuard.hasBeenKept(folder.root) ? nil : RootGuard.refusal(of: folder)
-      if let reason = RootGuard.refusal(of: folder.root, dataDirectory: dataDirectory) ?? refusal {
+      if let reason = refusal ?? RootGuard.refusal(of: folder.root, dataDirectory: dataDirectory) {
         throw Fault(cache: cache, field: "root", "\(folder.root): \(reason)")
       }
       if let other = roots.first(where: { $0.key != cache && roots[cache]?.hasPrefix($0.value) == true }) {

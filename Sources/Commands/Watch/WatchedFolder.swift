@@ -47,9 +47,6 @@ struct WatchedFolder {
 
   /// Refuses a folder that must not be cleaned.
   private static func check(_ settings: FolderSettings, of watch: LocalWatch) throws {
-    if let reason = RootGuard.refusal(of: settings.root, dataDirectory: watch.dataDirectory) {
-      throw CommandFailure("\(settings.root): \(reason)")
-    }
     var isJudged = false
     // The watch itself reports a folder that is missing.
     if let root = try? FolderRoot(path: settings.root) {
@@ -57,9 +54,14 @@ struct WatchedFolder {
         throw CommandFailure("\(error); \(error.remedy ?? "")")
       }
     }
-    guard let reason = RootGuard.refusal(of: settings, isJudged: isJudged) else { return }
-    let remedy = RootGuard.remedy(forKept: settings).map { "; \($0)" } ?? ""
-    throw CommandFailure("\(settings.root): \(reason)\(remedy)")
+    if let reason = RootGuard.refusal(of: settings, isJudged: isJudged) {
+      let remedy = RootGuard.remedy(forKept: settings).map { "; \($0)" } ?? ""
+      throw CommandFailure("\(settings.root): \(reason)\(remedy)")
+    }
+    // Only now, because another data directory would not help a folder that is not a cache.
+    if let reason = RootGuard.refusal(of: settings.root, dataDirectory: watch.dataDirectory) {
+      throw CommandFailure("\(settings.root): \(reason)")
+    }
   }
 
   /// A remedy as the command of this watch.

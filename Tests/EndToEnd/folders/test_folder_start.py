@@ -175,6 +175,11 @@ class Refusals(Folder):
                 self.assert_refused(root, "--yes")
         self.assertEqual(before, state_of(self.home) | state_of(self.root))
 
+    def test_a_home_is_refused_as_a_home_and_not_for_the_data_in_it(self):
+        watch = self.watcher("--data-dir", self.home / "data", root=self.home, ttl="7d").spawn()
+        self.assertEqual(1, watch.refusal())
+        self.assertIn("this is a home folder", watch.text())
+
     def test_a_folder_that_would_contain_its_own_data_is_refused(self):
         self.assert_refused(self.root, "--yes", "--data-dir", self.root / "data")
         self.assertEqual([], os.listdir(self.root))
