@@ -5,6 +5,10 @@ import SystemCalls
 
 /// Cleans one folder by the times of its files. It needs no node, writes nothing, and keeps no trash.
 package final class FolderCleaner {
+  /// Only a whole walk shows whether hard links are inside the folder, so entries with links need another walk to be
+  /// ranked. If that one finds a shared file in an entry that cannot be deleted, the other entries need one more.
+  private static let maxWalksForLinks = 2
+
   package let folder: CacheFolder
   /// The result of the last preview, or of all deletions.
   package private(set) var report = CleaningReport()
@@ -57,8 +61,9 @@ package final class FolderCleaner {
     var pass = pass(.rank)
     pass.detail = .totals
     var findings = pass.run()
-    // Only a whole walk shows whether hard links are inside the folder, so the entries that have any need a second one.
-    if !findings.links.blocks.isEmpty, !progress.isStopped {
+    for _ in 1...Self.maxWalksForLinks {
+      let earlierBlocks = pass.knownLinks?.blocks ?? SharedBlocks()
+      if progress.isStopped || findings.links.blocks.hasSameOwners(as: earlierBlocks) { break }
       pass.knownLinks = findings.links
       findings = pass.run()
     }

@@ -50,11 +50,12 @@ final class PassWorker {
   private func take(_ entry: FolderEntry, from walk: FolderWalk) {
     if let protection = entry.protection { return leave(entry, protection) }
     findings.report.count(entry, bytes: entry.ownBytes)
+    let due = retention.due(entry)
     if entry.hasLinks {
       findings.links.table.add(entry, after: LinkTable())
-      findings.links.blocks.add(entry)
+      findings.links.blocks.add(entry, isDue: due != nil)
     }
-    guard let due = retention.due(entry) else {
+    guard let due else {
       findings.report.keep(entry, because: retention.reasonNotDue(entry), retention)
       if pass.mode == .rank { rank(entry) }
       let isPlainFile = entry.tool == nil && entry.membership == nil && !entry.isDirectory
@@ -81,17 +82,26 @@ final class PassWorker {
   }
 
   private func rank(_ entry: FolderEntry) {
-    guard retention.isWorthDeletingForSpace(entry) else { return }
-    let gain = (pass.knownLinks?.blocks ?? SharedBlocks()).gain(of: entry)
+    let needsAnotherWalk = entry.hasLinks && pass.knownLinks == nil
+    guard retention.isWorthDeletingForSpace(entry), !needsAnotherWalk else { return }
     let request = DeletionRequest(.space, lastUseMilliseconds: .max)
     let reason = folder.facts(about: entry, request, checksProcesses: false).verdict.reason
     let wasRefused = !pass.refusedKeys.isEmpty && pass.refusedKeys.contains(pathHash(entry.path))
     if reason == nil, !wasRefused {
-      findings.space.candidates.add(UseOrder.Rank(entry), gain)
+      findings.space.candidates.add(UseOrder.Rank(entry), plannedGain(of: entry))
     } else {
-      findings.space.undeletableBytes += gain.folderBytes
-      findings.refusedKeys.insert(pathHash(entry.path))
+      noteUndeletable(entry)
     }
+  }
+
+  private func noteUndeletable(_ entry: FolderEntry) {
+    findings.space.undeletableBytes += plannedGain(of: entry).folderBytes
+    findings.links.blocks.keep(entry)
+    findings.refusedKeys.insert(pathHash(entry.path))
+  }
+
+  private func plannedGain(of entry: FolderEntry) -> UseOrder.Gain {
+    pass.knownLinks?.blocks.gain(of: entry) ?? entry.ownGain
   }
 
   // MARK: Deletions
@@ -101,8 +111,8 @@ final class PassWorker {
     let objection = retention.reasonToKeep(wholeFolder: entry, due)
     if let reason = objection ?? folder.removeAtOnce(entry, due.request, from: walk) {
       findings.report.keep(entry, because: reason, retention)
-      findings.space.undeletableBytes += findings.links.blocks.gain(of: entry).folderBytes
-      findings.refusedKeys.insert(pathHash(entry.path))
+      // The units of a build folder may still go, so `deleteBuildFolders` notes the rest of it alone.
+      if !entry.isScatteredBuildFolder { noteUndeletable(entry) }
       return false
     }
     if pass.collectsKeys || entry.tool?.hasPointers == true { findings.deletedKeys.insert(pathHash(entry.path)) }
@@ -133,7 +143,7 @@ final class PassWorker {
   func finish() {
     findings.report.addSharedBlocks(findings.links.blocks)
     let postponed = exchange(&findings.postponed, with: [])
-    var deleted = delete(folder.wholeBuildFolders(among: postponed))
+    var deleted = deleteBuildFolders(among: postponed)
     let deletedBuildFolders = Set(deleted.map(\.entry.path))
     let others = postponed.filter { !$0.entry.isScatteredBuildFolder && !deletedBuildFolders.contains($0.entry.place) }
     // A file that refers to an entry may be an entry itself, and then it goes first.
@@ -141,6 +151,16 @@ final class PassWorker {
     let referred = others.filter(\.entry.hasPointers)
     deleted += deleteWithPointers(referred.sorted { UseOrder.Rank($0.entry) < UseOrder.Rank($1.entry) })
     findings.report.deleteTogether(deleted, found: findings.links.blocks, retention)
+  }
+
+  /// Returns the build folders that are gone, each with all that was in it.
+  private func deleteBuildFolders(among entries: [DueEntry]) -> [DueEntry] {
+    let deleted = delete(folder.wholeBuildFolders(among: entries))
+    let deletedPaths = Set(deleted.map(\.entry.path))
+    for one in entries where one.entry.isScatteredBuildFolder && !deletedPaths.contains(one.entry.path) {
+      noteUndeletable(one.entry)
+    }
+    return deleted
   }
 
   /// Returns the entries that are gone.

@@ -163,6 +163,22 @@ import Testing
     #expect(names.map { blocks.gain(of: $0).diskBytes } == [0, 100])
   }
 
+  @Test("A shared file belongs to the entry that stays longest, even if that was used first", arguments: [false, true])
+  func ownerOfSharedFile(isNewerDue: Bool) {
+    var older = Self.entry("older", day: 1)
+    var newer = Self.entry("newer", day: 2)
+    older.linked[7] = .init(links: 2, sizeBytes: 100, diskBytes: 100)
+    newer.linked = older.linked
+    var blocks = SharedBlocks()
+    blocks.add(older)
+    if !isNewerDue { blocks.keep(older) }
+    var ofOtherThread = SharedBlocks()
+    ofOtherThread.add(newer, isDue: isNewerDue)
+    blocks.add(ofOtherThread)
+    #expect(blocks.gain(of: older).folderBytes == 100)
+    #expect(blocks.gain(of: newer).folderBytes == 0)
+  }
+
   @Test("The lines of a preview have the largest entries first, and add up to its total")
   func lines() {
     var report = CleaningReport()
