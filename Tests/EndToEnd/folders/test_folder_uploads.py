@@ -51,6 +51,8 @@ class Uploads(Folder):
         self.assertLessEqual({"pyvenv.cfg", "meta", ".git", "pem", "_cacache"}, set(words))
         draw.shuffle(words)
         start()
+        # A node is healthy before its janitor has judged the folder. The janitor makes the trash after that.
+        self.wait((self.root / ".leasehold-trash").exists, "the trash")
         self.blobs(draw, 20)
         for round_ in range(ROUNDS):
             for word in words[round_::ROUNDS]:
@@ -75,6 +77,22 @@ class Uploads(Folder):
 
     def test_a_root_keeps_its_limit_or_doctor_names_the_cause(self):
         self.check_any_name(self.root_with())
+
+    def test_doctor_names_the_mark_of_a_checkout_that_has_arrived_before_the_judgement(self):
+        start = self.root_with()
+        start()
+        judgement = self.server.data / "judgement-c"
+        self.wait(lambda: judgement.exists() and (self.root / ".leasehold-trash").exists(), "the end of the first start")
+        self.server.stop()
+        judgement.unlink()
+        self.upload(".svn")
+        self.blobs(random.Random(SEED), 80)
+        start()
+        self.wait_for_finding("hearing", f"fault: {self.root}: this is a source checkout", f"uploaded {self.root}/.svn, remove it")
+        # Another janitor would not help.
+        self.assertEqual("", self.findings("janitor"))
+        (self.root / ".svn").unlink()
+        self.wait(lambda: self.disk_usage() <= HARD_MARK_BYTES, "the limit", 60)
 
     def test_a_root_of_uploads_always_keeps_its_limit(self):
         self.check_any_name(self.root_with(unit="uploads"))

@@ -64,7 +64,7 @@ package struct JanitorProgram: Sendable {
     RootEvidence(emptiedAtMilliseconds: emptiedAtMilliseconds, isCertain: folder.kernel != .off)
   }
 
-  package static func subscriber(of cache: String) -> String { "janitor-\(cache)" }
+  package static func subscriber(of cache: String) -> String { CacheRoots.janitor(of: cache) }
 
   /// Cleans the folder. This must be the only thread if root has to become the folder's owner.
   @discardableResult

@@ -45,8 +45,11 @@ package struct CacheRoots: Sendable {
 
   package static let prefixOfJanitors = "janitor"
 
+  /// The subscriber that cleans the cache's root, unless the user names another.
+  package static func janitor(of cache: String) -> String { "\(prefixOfJanitors)-\(cache)" }
+
   /// The janitors of attached roots have the sidecar's name after this.
-  package static func prefixOfAttachedJanitors(of cache: String) -> String { "janitor-\(cache)@" }
+  package static func prefixOfAttachedJanitors(of cache: String) -> String { "\(janitor(of: cache))@" }
 
   /// `mayGainRoots`: another machine may register its blobs before its janitor has subscribed.
   package init(_ policy: CachePolicy, subscribers all: [Subscriber], mayGainRoots: Bool) {

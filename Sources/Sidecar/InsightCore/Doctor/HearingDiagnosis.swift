@@ -25,8 +25,9 @@ struct HearingDiagnosis {
     let meanwhile =
       cache.keepsWhenDeaf
       ? "until then none of its entries expires" : "when-deaf=evict: entries in use are deleted meanwhile"
-    return Finding(
-      .fault, cache.name, .hearing, "\(hook.source): \(fault.reason)\(counts)", remedy: "\(fault.remedy); \(meanwhile)")
+    let namesSource = fault.reason.hasPrefix("\(hook.source): ")
+    let text = namesSource ? fault.reason : "\(hook.source): \(fault.reason)"
+    return Finding(.fault, cache.name, .hearing, text + counts, remedy: "\(fault.remedy); \(meanwhile)")
   }
 
   private var sidecars: [Finding] {

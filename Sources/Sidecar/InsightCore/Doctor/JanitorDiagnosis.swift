@@ -18,14 +18,16 @@ struct JanitorDiagnosis {
     return cache.subscribers.filter { !isExplained($0) }.map(finding) + disks + inodes + versions
   }
 
-  /// The roots of other machines whose janitors cannot work. The finding of their hook has the remedy.
+  /// The roots whose janitors cannot work. The finding of their hook has the remedy.
   private var stoppedFolders: [Checkup.Hook] {
-    cache.hooks.filter { $0.kind == .folder && $0.fault != nil && $0.machine != nil }
+    cache.hooks.filter { $0.kind == .folder && $0.fault != nil }
   }
 
   private func isExplained(_ subscriber: Checkup.Subscriber) -> Bool {
-    guard !subscriber.isConnected, let sidecar = sidecar(ofJanitor: subscriber) else { return false }
-    return stoppedFolders.contains { $0.machine == sidecar }
+    guard !subscriber.isConnected else { return false }
+    if let sidecar = sidecar(ofJanitor: subscriber) { return stoppedFolders.contains { $0.machine == sidecar } }
+    let isOwnJanitor = subscriber.name == CacheRoots.janitor(of: cache.name) && !subscriber.isElsewhere
+    return isOwnJanitor && stoppedFolders.contains { $0.machine == nil }
   }
 
   private func sidecar(ofJanitor subscriber: Checkup.Subscriber) -> String? {
