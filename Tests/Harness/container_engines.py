@@ -187,6 +187,20 @@ class Engine:
         """The quickest life of a container."""
         self.call("DELETE", f"/containers/{self.create(image, volume)}")
 
+    def use_volume(self, image, volume):
+        """The quickest use of a volume. Docker mounts it only for a container that runs."""
+        if self.name == "podman":
+            self.touch(image, volume)
+        else:
+            self("run", "--rm", "--network", "none", "--volume", f"{volume}:/v", image, "/bin/sh", "-c", ":")
+
+    def make_volume(self, name):
+        self("volume", "create", "--label", "original=yes", name)
+
+    def original_volumes(self):
+        """A container makes a missing volume again, but without the label of `make_volume`."""
+        return {volume["Name"] for volume in self.get("/volumes")["Volumes"] if "original" in (volume["Labels"] or {})}
+
     def build(self, name, recipe, buildkit=False, kilobytes=1, flags=(), check=True):
         """Without a name, the flags have to say what becomes of the image."""
         with tempfile.TemporaryDirectory(dir=self.space.path) as folder:

@@ -1,6 +1,5 @@
 """`watch --engine` with a real dockerd and podman: used images stay, unused ones go, and the engine has the last word."""
 
-import json
 import os
 import pty
 import time
@@ -26,12 +25,12 @@ class ByAge(EngineSite):
         engine.use("used")
         engine.create("stopped")
         for name in ("cache-used", "cache-old", "database"):
-            engine.call("POST", "/volumes/create", json.dumps({"Name": name}))
+            engine.make_volume(name)
         # podman reports no mount, so with it, each short container counts as a use of every volume.
         volumes = {"cache-used", "database"} | ({"cache-old"} if engine.name == "podman" else set())
 
         def use():
-            engine.touch("used", volume="cache-used")
+            engine.use_volume("used", "cache-used")
             engine.touch("child")
 
         # The pin has to be there before the first lease ends.
@@ -41,7 +40,7 @@ class ByAge(EngineSite):
         with self.using(use):
             self.command("set", f"ttl={TTL}s", "--yes")
             self.outlive(staying, lambda: engine.names() == staying and engine.volumes() <= volumes and not self.leftovers())
-            self.assertLessEqual({"cache-used", "database"}, engine.volumes())
+            self.assertLessEqual({"cache-used", "database"}, engine.original_volumes())
             self.assertIn("by the engine", self.command("why", "used:latest"))
             self.assertIn("child:latest", self.command("ls"))
         self.assertEqual(1, len(engine.get("/containers/json?all=1")))
@@ -59,13 +58,13 @@ class ByAge(EngineSite):
 class Uses(EngineSite):
     def test_a_volume_of_short_lived_containers_stays_also_if_the_engine_reports_no_mount(self):
         engine = self.engine
-        engine.make("used")
+        engine.make("used", runs=True)
         for name in ("cache-used", "database"):
-            engine("volume", "create", name)
-        with self.using(lambda: engine.touch("used", volume="cache-used")):
+            engine.make_volume(name)
+        with self.using(lambda: engine.use_volume("used", "cache-used")):
             self.watch("--volumes", "cache-*")
             self.outlive({"used"}, lambda: True)
-            self.assertEqual({"cache-used", "database"}, engine.volumes())
+            self.assertEqual({"cache-used", "database"}, engine.original_volumes())
         self.wait(lambda: engine.volumes() == {"database"} and not engine.names(), "the removal of the volume and the image")
 
     def test_pulls_pushes_tags_and_builds_are_uses(self):
