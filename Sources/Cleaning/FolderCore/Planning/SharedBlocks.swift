@@ -32,8 +32,6 @@ package struct SharedBlocks: Sendable {
 
   package init() {}
 
-  package var isEmpty: Bool { files.isEmpty }
-
   package mutating func add(_ entry: FolderEntry, isDue: Bool = false) {
     guard entry.hasLinks else { return }
     let rank = UseOrder.Rank(entry)
