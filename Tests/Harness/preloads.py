@@ -34,7 +34,7 @@ def faketime_library():
 def days_ahead(space, days):
     """The words that run a command with a later date. Files keep getting the real one."""
     variables = {
-        "LD_PRELOAD": f"{compiled(space, 'steady_timers')}:{faketime_library()}", "FAKETIME": f"+{days}d", "NO_FAKE_STAT": 1,
+        "LD_PRELOAD": f"{compiled(space, 'steady_timers')}:{faketime_library()}", "FAKETIME": f"{days:+}d", "NO_FAKE_STAT": 1,
         # Otherwise each wait with a monotonic deadline would end at once.
         "DONT_FAKE_MONOTONIC": 1, "FAKETIME_FORCE_MONOTONIC_FIX": 0}
     return ["env", *(f"{name}={value}" for name, value in (variables | KEEPS_MEMORY).items())]

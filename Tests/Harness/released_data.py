@@ -42,6 +42,7 @@ SECOND = Release("5c15c3d8", "2026-12-26T05:14:40Z", compactRevision=29, revisio
 THIRD = Release("2b5e4284", "2026-12-28T00:05:07Z", compactRevision=34, revision=75, totalKey=54, totalLease=9, totalSize=90_144)
 FOURTH = Release("9ed465c2", "2026-12-29T08:41:32Z", compactRevision=33, revision=74, totalKey=53, totalLease=8, totalSize=90_144)
 FIFTH = Release("cd3140e3", "2026-12-30T00:43:15Z", compactRevision=33, revision=76, totalKey=54, totalLease=8, totalSize=90_144)
+SIXTH = Release("69082a5b", "2026-12-30T23:55:49Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 
 
 def plain(answer):

@@ -3,6 +3,7 @@ killed during its work, its sidecar's entries and pending events, a cluster, a s
 because of its version and stays unchanged."""
 
 import base64
+import calendar
 import contextlib
 import json
 import os
@@ -13,9 +14,10 @@ import unittest
 
 import released_data as released
 from cluster import Cluster
-from folder_site import TRASH, Watch
+from folder_site import DAY, TRASH, Watch
 from gateway_client import GatewayClient, decoded, encoded
 from harness import Node, Workspace, leasehold, run, wait_until
+from preloads import days_ahead, sweep_faketime
 from test_bad_input import complaint
 
 # The flags with which the released member was started.
@@ -384,6 +386,35 @@ class JobsOfFifthRelease(JobsOfFourthRelease):
     release = released.FIFTH
 
 
+class MemberOfSixthRelease(MemberOfFifthRelease):
+    release = released.SIXTH
+
+    def node(self, data, caches=()):
+        """The timeout of its confirmation also runs while the member is down, so the member starts on the day of the opening."""
+        node = super().node(data, caches)
+        if caches:
+            sweep_faketime()
+            opened = calendar.timegm(time.strptime(self.release.opened, "%Y-%m-%dT%H:%M:%SZ"))
+            node.prefix = days_ahead(self.space, (opened + RAN_ON_SECONDS - time.time()) / DAY)
+        return node
+
+
+class SnapshotOfSixthRelease(Snapshot):
+    release = released.SIXTH
+
+
+class ThreeMembersOfSixthRelease(ThreeMembers):
+    release = released.SIXTH
+
+
+class WatchOfSixthRelease(WatchOfFourthRelease):
+    release = released.SIXTH
+
+
+class JobsOfSixthRelease(JobsOfFourthRelease):
+    release = released.SIXTH
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -418,6 +449,10 @@ class GrowthOfFourthRelease(Growth):
 
 class GrowthOfFifthRelease(Growth):
     release = released.FIFTH
+
+
+class GrowthOfSixthRelease(Growth):
+    release = released.SIXTH
 
 
 class OneAtATime:
