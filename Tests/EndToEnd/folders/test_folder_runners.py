@@ -40,6 +40,19 @@ class RunnerSite(Folder):
         return self.run_as_user(leasehold(), "doctor", check=False)
 
 
+@needs_root
+class OnDiskThatOthersFill(RunnerSite):
+    def test_doctor_offers_nothing_that_would_delete_the_runner(self):
+        self.mount("noatime,size=100M", at=self.home)
+        self.sh(self.runner.install() + self.runner.past_job("old", 20))
+        self.write(["externals/node20/bin/node"], 12 * MEGABYTE)
+        self.write(["other"], 72 * MEGABYTE, root=self.home)
+        self.watch("--min-free", "20%", ttl="7d")
+        self.wait(lambda: "✗" in self.doctor().stdout, "the fault")
+        self.assertIn("externals", self.doctor().stdout)
+        self.assertNotIn("--unit", self.doctor().stdout + self.server.text())
+
+
 class OfGitHub(RunnerSite):
     def test_a_silent_job_keeps_its_files_and_the_others_go(self):
         runner = self.runner

@@ -6,7 +6,6 @@ package struct Remedy: Hashable, Sendable {
     case unitFile
     /// The same for folders with a manifest, which a profile keeps.
     case unitFileWithoutTools
-    case unitUploads
   }
 
   /// Puts a remedy into the words of the user's command or config file.
@@ -29,7 +28,6 @@ package struct Remedy: Hashable, Sendable {
     switch word {
     case .name: nil
     case .unitFile, .unitFileWithoutTools: FolderSettings.Unit.file.text
-    case .unitUploads: FolderSettings.uploadsUnit
     }
   }
 

@@ -94,8 +94,7 @@ struct KeptNotices {
   private func wayOut(of group: KeptGroups.Group) -> String {
     guard let doubt = group.reason.doubt else {
       let ownRemedy = group.reason.explanation.remedy
-      let usual = ownRemedy.isEmpty ? "move that data away, or let its own program clean it" : ownRemedy
-      return "\(usual). If clients have uploaded all files in the folder: \(text.step(Remedy(.unitUploads)))"
+      return ownRemedy.isEmpty ? "move that data away, or let its own program clean it" : ownRemedy
     }
     if let remedy = text.remedies.remedy(for: group.example, doubt) { return text.sentence(offering: remedy) }
     guard keepsRoot(group), doubt.kind != .partOfStore, !doubt.signs.isEmpty else {
