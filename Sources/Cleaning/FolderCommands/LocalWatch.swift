@@ -10,6 +10,8 @@ package struct LocalWatch: Sendable {
   package enum File: String, CaseIterable, Sendable {
     /// The folder's path, and its inode with its time of birth.
     case root, identity
+    /// The path by which the user has named the folder, if that goes through a link.
+    case link
     /// Exists once the user has agreed to deletions.
     case agreed
     /// The `Mount.identity` on which the user has agreed to them.

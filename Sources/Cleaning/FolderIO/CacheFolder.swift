@@ -53,6 +53,15 @@ package final class CacheFolder {
     root = opened.root
     finder = EntryFinder(root, rules)
     self.judgementFile = judgementFile
+    objection = { [first = root.pathWithoutLinks] in Self.objection(to: $0, inPlaceOf: first) }
+  }
+
+  /// A user who may write beside the root must not be able to send the janitor into another folder.
+  private static func objection(to root: FolderRoot, inPlaceOf first: String?) -> FolderError? {
+    if let present = root.pathWithoutLinks, present == first { return nil }
+    return FolderError(
+      path: root.path, reason: "it now leads to \(resolvedPath(root.path)), so nothing is deleted",
+      remedy: "put the folder back, or restart Leasehold if the cache has moved there")
   }
 
   /// For one thread of a pass. It deletes without a trash folder.

@@ -77,6 +77,21 @@ package final class FolderRoot: Sendable {
     return stat(path, &there) == 0 && there.identity == identity
   }
 
+  /// The path of the opened folder without any link; nil if `path` no longer leads to that folder. Each name is opened
+  /// without following links, so a link that comes and goes meanwhile cannot pass for the folder.
+  package var pathWithoutLinks: String? {
+    guard let resolved = realPath(path) else { return nil }
+    let names = Array(resolved.utf8).names
+    var folder = Glibc.open("/", Self.passingFlags)
+    defer { if folder >= 0 { close(folder) } }
+    for name in names.dropLast() where folder >= 0 {
+      let next = openat(folder, name.cString, Self.passingFlags)
+      close(exchange(&folder, with: next))
+    }
+    let status = try? stat(names.last?.cString ?? ".".utf8.cString, in: folder)
+    return status?.identity == identity ? resolved : nil
+  }
+
   package func shown(_ path: FolderPath) -> String { path.isEmpty ? self.path : "\(self.path)/\(path.pathText)" }
 
   /// Opens the folder that holds this path. `beforeStep` is called for each folder on the way.

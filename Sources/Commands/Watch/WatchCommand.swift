@@ -72,8 +72,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   @Flag(
     help: """
-      Use this when a watched folder is now on a different disk: show what would be deleted there, and ask for \
-      confirmation.
+      Use this when a watched folder is now on a different disk or behind a link: show what would be deleted there, \
+      and ask for confirmation.
       """)
   var agree = false
   /// `clean` and `scan` have it, so it gets an answer of its own.
@@ -94,6 +94,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   /// The folders and the engines, as they were typed. The address of a socket may stand among the folders.
   var places: [String] { folders + engine }
   var hasEngine: Bool { !engine.isEmpty || folders.contains(where: Self.isEngine) }
+
+  private var dataPlaces: WatchPlaces { WatchPlaces(cache: cache, dataDirectory: dataDir) }
 
   static func isEngine(_ root: String) -> Bool { root.hasPrefix(EngineAddress.scheme) }
 
@@ -132,21 +134,24 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   }
 
   func run() async throws {
-    let roots = try presentRoots()
-    let watches = try WatchPlaces(cache: cache, dataDirectory: dataDir).watches(of: roots)
+    let named = try presentFolders()
+    let roots = named.map(\.root)
+    let watches = try dataPlaces.watches(of: named)
     if uninstall { return try WatchUnit.uninstall(Array(zip(roots, watches))) }
-    if agree { return try zip(roots, watches).filter { !Self.isEngine($0.0) }.forEach(askForConsent) }
-    let all = try zip(roots, watches).map { root, watch in
+    if agree { return try zip(named, watches).filter { !Self.isEngine($0.0.root) }.forEach(askForConsent) }
+    let all = try zip(named, watches).map { folder, watch in
+      let root = folder.root
       if Self.isEngine(root) { return try watchedEngine(root, watch) }
       // A known folder that is missing for now must not stop the others.
-      if roots.count == 1 || watch.root != root { try Self.checkPresence(of: root) }
+      let isKnown = watch.root == root || folder.divertedWatch != nil
+      if roots.count == 1 || !isKnown { try Self.checkPresence(of: root) }
       if let outer = roots.first(where: {
         $0 != root && (root.path(below: $0) ?? watch.dataDirectory.path(below: $0)) != nil
       }) {
         throw CommandFailure("\(root) or its data directory is inside \(outer): name only one of them", code: .usage)
       }
       let (setup, given) = try setup(of: watch, root: root)
-      return try WatchedFolder(root, watch, setup, given: given)
+      return try WatchedFolder(folder, watch, setup, given: given)
     }
     try ProcessLimits.require(openFiles: Self.openFiles.base + all.count * Self.openFiles.perFolder, raises: true)
     try ProcessLimits.require(addressSpaceMiB: Self.addressSpaceMiB.base + all.count * Self.addressSpaceMiB.perFolder)
@@ -179,15 +184,17 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   }
 
   /// A new folder that does not exist is left out, if there are others and no unit would lose it.
-  private func presentRoots() throws -> [String] {
-    let engines = try (folders.filter(Self.isEngine) + engine).map { try EngineAddress(flag: $0).description }
-    let paths = folders.filter { !Self.isEngine($0) }.map(resolvedPath)
-    let roots = (paths + engines).reduce(into: [String]()) { if !$0.contains($1) { $0.append($1) } }
-    let watches = try WatchPlaces(cache: cache, dataDirectory: dataDir).watches(of: roots)
-    let missing = zip(roots, watches).filter { paths.contains($0) && realPath($0) == nil && $1.root != $0 }.map(\.0)
-    guard missing.count < roots.count, !install, !uninstall else { return roots }
+  private func presentFolders() throws -> [NamedFolder] {
+    let addresses = try (folders.filter(Self.isEngine) + engine).map { try EngineAddress(flag: $0).description }
+    let known = dataPlaces.known
+    let paths = folders.filter { !Self.isEngine($0) }.map { NamedFolder($0, among: known) }
+    var seen: Set<String> = []
+    let named = (paths + addresses.map(NamedFolder.init(engine:))).filter { seen.insert($0.root).inserted }
+    let new = zip(named.map(\.root), try dataPlaces.watches(of: named)).filter { $1.root != $0 }.map(\.0)
+    let missing = new.filter { !Self.isEngine($0) && realPath($0) == nil }
+    guard missing.count < named.count, !install, !uninstall else { return named }
     for root in missing { Console.complain("Warning: \(root.printable) does not exist, and is not watched") }
-    return roots.filter { !missing.contains($0) }
+    return named.filter { !missing.contains($0.root) }
   }
 
   private static func checkPresence(of root: String) throws {
@@ -198,14 +205,15 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   }
 
   /// The preview has the flags of the watch, which may be running.
-  private func askForConsent(root: String, watch: LocalWatch) throws {
-    guard watch.root == root, let flags = watch.storedSettings?.flags else {
+  private func askForConsent(named: NamedFolder, watch: LocalWatch) throws {
+    let root = named.root
+    guard watch.root == root || named.divertedWatch != nil, let flags = watch.storedSettings?.flags else {
       throw CommandFailure(
         "\(root) has no data in \(watch.dataDirectory): check the folder and --data-dir", code: .unknown)
     }
     try Self.checkPresence(of: root)
     let (setup, given) = try Self.parse([root] + flags).setup(of: watch, root: root)
-    let folder = try WatchedFolder(root, watch, setup, given: given)
+    let folder = try WatchedFolder(named, watch, setup, given: given)
     guard folder.objection != nil else { return Console.say("You have agreed to \(root) already.") }
     try folder.consent.ask(about: folder, agreesAtOnce: yes)
     Console.say(watch.isRunning ? "The watch of \(root) goes on." : watch.absence)
@@ -366,7 +374,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     do {
       setup = try CacheSetup(watch.cache, Self.withPause(given) + own)
     } catch { throw CommandFailure(error.description, code: .usage) }
-    return try WatchedFolder(root, watch, setup, given: given)
+    return try WatchedFolder(NamedFolder(engine: root), watch, setup, given: given)
   }
 
   /// The cache's settings, and those among them that the user has given.

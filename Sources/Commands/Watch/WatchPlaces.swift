@@ -12,7 +12,16 @@ struct WatchPlaces {
   let cache: String?
   let dataDirectory: String?
 
-  func watches(of roots: [String]) throws -> [LocalWatch] {
+  /// The watches of earlier starts that these flags may mean.
+  var known: [LocalWatch] {
+    guard let given = dataDirectory.map(FileAccess.absolute) else { return LocalWatch.all }
+    let name = cache ?? WatchFlags.cacheName(of: LocalWatch(cache: "", dataDirectory: given))
+    return (name.map { [LocalWatch(cache: $0, dataDirectory: given)] } ?? []) + LocalWatch.all(in: given)
+  }
+
+  func watches(of folders: [NamedFolder]) throws -> [LocalWatch] {
+    let roots = folders.map(\.root)
+    if folders.count == 1, let diverted = folders[0].divertedWatch { return [diverted] }
     let given = dataDirectory.map(FileAccess.absolute)
     if let given, roots.count == 1 {
       let former = LocalWatch(cache: "", dataDirectory: given)
@@ -28,7 +37,9 @@ struct WatchPlaces {
     }
     func watch(_ name: String) -> LocalWatch { LocalWatch(cache: name, dataDirectory: "\(place)/\(name)") }
     if let cache { return [try checked(watch(cache), roots[0])] }
-    return roots.reduce(into: []) { chosen, root in
+    return folders.reduce(into: []) { chosen, folder in
+      if let diverted = folder.divertedWatch { return chosen.append(diverted) }
+      let root = folder.root
       let (taken, usual) = (chosen.map(\.cache), Self.name(root))
       let known = ([watch(usual)] + LocalWatch.all(in: place)).filter { !taken.contains($0.cache) }
       let moved = known.filter { Self.mayHaveMoved($0, to: root) }

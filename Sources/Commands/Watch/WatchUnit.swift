@@ -88,7 +88,8 @@ enum WatchUnit {
       throw CommandFailure("\(busy.root) is being watched: stop that process first")
     }
     for (root, watch) in folders {
-      if RootGuard.hasBeenKept(root) {
+      // The trash behind a link belongs to another folder.
+      if realPath(root) == root, RootGuard.hasBeenKept(root) {
         do { try Trash(in: FolderRoot(path: root)).remove() } catch {
           throw CommandFailure("the trash of \(root) cannot be removed: \(error)")
         }

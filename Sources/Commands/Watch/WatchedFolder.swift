@@ -24,29 +24,30 @@ struct WatchedFolder {
   let hasData: Bool
   /// Neither a watch nor a janitor has ever had this folder.
   let isNew: Bool
+  private let named: NamedFolder
   private let given: [CachePolicy.Setting]
 
   /// Changes nothing. `given` are the settings that the user has typed.
-  init(_ root: String, _ watch: LocalWatch, _ setup: CacheSetup, given: [CachePolicy.Setting]) throws {
-    if let folder = setup.folder { try Self.check(folder, of: watch) }
-    if setup.folder?.isDryRun == false, faccessat(AT_FDCWD, root, W_OK, AT_EACCESS) != 0, errno != ENOENT {
-      throw CommandFailure("\(root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
-    }
+  init(_ named: NamedFolder, _ watch: LocalWatch, _ setup: CacheSetup, given: [CachePolicy.Setting]) throws {
+    let root = named.root
+    // A diverted watch pauses, wherever the link leads, and the other folders go on.
+    if let folder = setup.folder, named.divertedWatch == nil { try Self.check(folder, of: watch) }
+    self.named = named
     (self.root, self.watch, self.setup, flags) = (root, watch, setup, WatchFlags(watch, given))
     self.given = given
     let isInUsualPlace = LocalWatch.usualPlace.map { "\($0)/\(watch.cache)" } == watch.dataDirectory
     consent = WatchConsent(watch: watch, dataFlag: isInUsualPlace ? "" : " --data-dir \(watch.dataDirectory.shellWord)")
     hasData = DataDirectory.isEstablished(at: watch.dataDirectory)
-    isNew = !hasData && !RootGuard.hasBeenKept(root)
+    isNew = !hasData && named.divertedWatch == nil && !RootGuard.hasBeenKept(root)
   }
 
   /// The same with another data directory.
   func moved(to dataDirectory: String) throws -> WatchedFolder {
-    try WatchedFolder(root, LocalWatch(cache: watch.cache, dataDirectory: dataDirectory), setup, given: given)
+    try WatchedFolder(named, LocalWatch(cache: watch.cache, dataDirectory: dataDirectory), setup, given: given)
   }
 
   /// Refuses a folder that must not be cleaned.
-  private static func check(_ settings: FolderSettings, of watch: LocalWatch) throws {
+  static func check(_ settings: FolderSettings, of watch: LocalWatch) throws {
     var isJudged = false
     // The watch itself reports a folder that is missing.
     if let root = try? FolderRoot(path: settings.root) {
@@ -61,6 +62,10 @@ struct WatchedFolder {
     // Only now, because another data directory would not help a folder that is not a cache.
     if let reason = RootGuard.refusal(of: settings.root, dataDirectory: watch.dataDirectory) {
       throw CommandFailure("\(settings.root): \(reason)")
+    }
+    if !settings.isDryRun, faccessat(AT_FDCWD, settings.root, W_OK, AT_EACCESS) != 0, errno != ENOENT {
+      throw CommandFailure(
+        "\(settings.root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
     }
   }
 
@@ -77,7 +82,7 @@ struct WatchedFolder {
 
   var engine: EngineAddress? { if case .engine(let address, _) = setup.store { address } else { nil } }
 
-  /// Nil unless the folder is on a file system to which the user has not agreed.
+  /// Nil unless the folder is at a place or on a file system to which the user has not agreed.
   var objection: FolderError? { (try? FolderRoot(path: root)).flatMap(consent.objection) }
 
   /// Whether the node can start before anything is deleted.
@@ -103,13 +108,18 @@ struct WatchedFolder {
       throw CommandFailure(
         "\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir, or \(room)")
     }
+    if named.divertedWatch == nil { try recordPlace() }
+    if let downtime = downtime ?? (isNew ? .count : nil) { try watch.write(.downtime, downtime.rawValue) }
+  }
+
+  private func recordPlace() throws {
     if let former = watch.root, former != root {
       Console.say("\(former) has moved to \(root), and keeps its leases and pins.")
     }
     if !hasData { warnOfLostPins() }
     try watch.write(.root, root)
-    if realPath(root) != nil { watch.note(.identity, WatchPlaces.identity(of: root)) }
-    if let downtime = downtime ?? (isNew ? .count : nil) { try watch.write(.downtime, downtime.rawValue) }
+    if realPath(root) == root { watch.note(.identity, WatchPlaces.identity(of: root)) }
+    if let link = named.link { watch.note(.link, link) }
   }
 
   /// A folder that was moved to another file system and renamed cannot be told from a new one.
