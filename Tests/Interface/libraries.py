@@ -1,6 +1,7 @@
 """The public declarations of the package's libraries, from the modules in the build folder."""
 
 import json
+import os
 import re
 import subprocess
 import tempfile
@@ -13,7 +14,7 @@ LIBRARIES = {"EtcdClient": ["EtcdClient"], "Coordination": ["Coordination", "Coo
 
 
 def build_folder():
-    return Path(leasehold()).resolve().parent
+    return Path(os.environ.get("TEST_BUILD_FOLDER") or Path(leasehold()).resolve().parent)
 
 
 def are_built():

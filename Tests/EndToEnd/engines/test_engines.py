@@ -37,7 +37,15 @@ class ByAge(EngineSite):
         self.watch("--exclude", "keep/*", "--volumes", "cache-*", ttl="1h")
         self.command("pin", "z-pinned")
         staying = {"used", "base", "child", "stopped", "stopped-too", "pinned", "z-pinned", "keep/me:1"}
+
+        def has_fresh_uses():
+            entries = self.server.entries(self.cache)
+            used = [entry for key, entry in entries.items() if key.endswith(("child:latest", "used:latest", "cache-used"))]
+            return len(used) >= 3 and all(entry["idle"] < TTL / 2 for entry in used)
+
         with self.using(use):
+            # `set` counts from the last use that the sidecar knows, and a busy machine has built `child` more than a TTL ago.
+            self.wait(has_fresh_uses, lambda: f"the first uses ({self.command('ls')})")
             self.command("set", f"ttl={TTL}s", "--yes")
             self.outlive(staying, lambda: engine.names() == staying and engine.volumes() <= volumes and not self.leftovers())
             self.assertLessEqual({"cache-used", "database"}, engine.original_volumes())
