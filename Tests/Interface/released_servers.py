@@ -139,7 +139,7 @@ def described(document):
             for status, answer in operation["responses"].items():
                 bodies = answer.get("content", {}).items()
                 told |= {schema_name(content["schema"]) for _, content in bodies}
-                promises.append(" ".join([status, *(schema_name(content["schema"]) for _, content in bodies)]))
+                promises += [f"{status} {schema_name(content['schema'])}" for _, content in bodies] or [status]
     schemas = document["components"]["schemas"]
     asked, told = reachable(schemas, asked), reachable(schemas, told)
     for name, schema in schemas.items():

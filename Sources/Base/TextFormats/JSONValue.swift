@@ -17,6 +17,12 @@ package enum JSONValue: Hashable, Sendable {
     guard case .object(let members) = self else { return nil }
     return members.first { $0.name == name }?.value
   }
+
+  /// An object without its members that are `null`, for requests in which that means absent. Other values stay as they are.
+  package var withoutNulls: JSONValue {
+    guard case .object(let members) = self, members.contains(where: { $0.value == .null }) else { return self }
+    return .object(members.filter { $0.value != .null })
+  }
 }
 
 package struct JSONMember: Hashable, Sendable {

@@ -37,6 +37,9 @@ struct HitCommand: AsyncParsableCommand {
       let answer = try JSONValue.answer(
         try await client.succeed(.POST, try options.path("/hits"), body: body).body)
       for name in sums.keys { sums[name]! += answer[name]?.whole ?? 0 }
+      if case .array(let warnings)? = answer["warnings"] {
+        for warning in warnings { SidecarClient.warnOnce(warning.plainText) }
+      }
       for index in refused.indices {
         if case .array(let keys)? = answer[refused[index].what] { refused[index].keys += keys }
       }

@@ -6,6 +6,8 @@ import NIOCore
 import NIOHTTP1
 import PKI
 import Settings
+import SidecarServer
+import Synchronization
 import TextFormats
 import Wire
 
@@ -27,6 +29,8 @@ struct SidecarClient: Sendable {
   }
 
   private static let maxAnswerBytes = 256 * 1024 * 1024
+  private static let maxWarnings = 20
+  private static let shownWarnings = Mutex<Set<String>>([])
 
   /// Replaces the message for a refused connection, if the address was only a guess.
   var absence: String?
@@ -57,11 +61,20 @@ struct SidecarClient: Sendable {
   ) async throws -> Answer {
     do throws(WebFailure) {
       let answer = try await web.send(method.rawValue, path, headers: headers + more, body: ByteBuffer(bytes: body))
+      for header in answer.headers where header.name.lowercased() == HTTPResponse.warningHeader {
+        Self.warnOnce(header.value)
+      }
       return Answer(status: answer.status, body: String(buffer: answer.body))
     } catch {
       if case .unreachable(let reason, let code) = error { throw refusal(reason, code) }
       throw CommandFailure("the sidecar at \(shown): \(explanation(of: error))", code: .unavailable)
     }
+  }
+
+  /// A command may send the same kind of request many times.
+  static func warnOnce(_ warning: String) {
+    let isNew = shownWarnings.withLock { $0.count < maxWarnings && $0.insert(warning).inserted }
+    if isNew { Console.complain("Warning: \(warning.printable)") }
   }
 
   private func explanation(of failure: WebFailure) -> String {

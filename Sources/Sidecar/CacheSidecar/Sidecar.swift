@@ -45,6 +45,7 @@ package final class Sidecar: Sendable {
   package let hearing: HearingKeeper
   package let quiet: QuietKeeper
   package let confirmations: Confirmations
+  package let confirmationWaits: RecordWaits
   package let cancels: PipelineCancels
   package let pipelines: Pipelines
   package let context: SidecarContext
@@ -95,6 +96,7 @@ package final class Sidecar: Sendable {
     freeSpace = FreeSpaceKeeper(
       context: context, journal: journal, decider: decider, janitors: janitors, logger: logger)
     hub = EventHub(committer: committer, janitors: janitors, timing: setup.streamTiming, logger: logger)
+    confirmationWaits = RecordWaits(below: context.layout.allConfirmations, hub: hub)
     pipelines = Pipelines(cancels: cancels, confirmations: confirmations, hub: hub, logger: logger)
     insight = InsightKeeper(
       context: context, journal: journal, hearing: hearing, roster: roster, folder: setup.dataFolder, logger: logger)
@@ -162,8 +164,8 @@ package final class Sidecar: Sendable {
       group.addTask { await self.actions.run() }
       group.addTask { await self.keepHouse() }
       let interval = context.store.limits.rescanMilliseconds
-      group.addTask {
-        await self.keepDoing("waiting calls", every: interval) { try await self.pipelines.answerWaits() }
+      for waits in [pipelines.waits, confirmationWaits] {
+        group.addTask { await self.keepDoing("waiting calls", every: interval) { try await waits.answer() } }
       }
       await election.run { await self.serve(isEvictor: $0) }
     }

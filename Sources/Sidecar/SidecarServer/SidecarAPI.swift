@@ -14,7 +14,7 @@ package enum SidecarAPI {
     let entries = EntriesAPI(sidecar: sidecar, links: links, webhook: webhook, otherMembers: checkup.otherMembers)
     entries.addRoutes(to: &router)
     PipelinesAPI(pipelines: sidecar.pipelines).addRoutes(to: &router)
-    ConfirmationsAPI(confirmations: sidecar.confirmations).addRoutes(to: &router)
+    ConfirmationsAPI(confirmations: sidecar.confirmations, waits: sidecar.confirmationWaits).addRoutes(to: &router)
     ServicesAPI(store: sidecar.context.store).addRoutes(to: &router)
     StatusAPI(sidecar: sidecar).addRoutes(to: &router, checkup: checkup)
     OpenAPIDocument.addRoute(to: &router)
@@ -25,6 +25,6 @@ package enum SidecarAPI {
     ClusterAPI(beats: beats, attachments: checkup.attachments, otherMembers: checkup.otherMembers).addRoutes(
       to: &router)
     checkup.addRoutes(to: &router)
-    return router
+    return UnknownNames.warning(in: router)
   }
 }

@@ -40,6 +40,14 @@ package struct HTTPRequest: Sendable {
     }
   }
 
+  /// The names of the query's parameters, percent-decoded where that is possible.
+  package var parameterNames: [String] {
+    query.split(separator: "&").map { pair in
+      let name = pair.prefix { $0 != "=" }
+      return percentDecoded(name.utf8, plusIsSpace: true) ?? String(name)
+    }
+  }
+
   /// The path's segments, each percent-decoded; nil when one of them is not valid UTF-8 or has a broken escape.
   package var pathSegments: [String]? {
     var segments: [String] = []
@@ -56,6 +64,8 @@ package struct HTTPResponse: Sendable {
   /// Without content-length and transfer-encoding, which the server sets.
   package var headers: [(name: String, value: String)] = []
   package var body: ByteBuffer
+  /// Closes a connection of HTTP/1.1 after this answer.
+  package var endsConnection = false
 
   package init(status: Int, contentType: String, body: ByteBuffer) {
     self.status = status

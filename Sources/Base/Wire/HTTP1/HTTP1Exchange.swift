@@ -81,6 +81,7 @@ final class HTTP1Exchange: HTTPResponder, HTTPStream {
     case .streaming: preconditionFailure("an exchange is answered once")
     case .unanswered: break
     }
+    if response.endsConnection { keepsAlive = false }
     state = .over
     onAbandon = nil
     guard let handler else { return }

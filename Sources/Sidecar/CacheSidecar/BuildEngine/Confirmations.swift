@@ -106,6 +106,27 @@ package final class Confirmations: Sendable {
     try await views(of: try await read([id])).first
   }
 
+  /// The same, but an open confirmation is returned only at the end of `wait`. The outcome comes from the watch, because
+  /// the ID may be deleted and opened again at once.
+  package func outcome(of id: String, waiting wait: RecordWait, among waits: RecordWaits)
+    async throws(SidecarStoreError) -> View?
+  {
+    try await waits.state(of: id, waiting: wait) { () async throws(SidecarStoreError) in
+      try await view(id)
+    } update: { view, record throws(SidecarStoreError) in
+      guard record.createRevision == view?.opening else { return }
+      do throws(DecodingFailure) { view?.record = try ManualConfirmation(decoding: record.value) } catch {
+        throw Self.unreadable(id, error)
+      }
+    } isFinal: {
+      $0?.record.state != .open
+    }
+  }
+
+  private static func unreadable(_ id: String, _ failure: DecodingFailure) -> SidecarStoreError {
+    .refused("the confirmation \(id) in the store cannot be read: \(failure)")
+  }
+
   /// Returns at most `limit` confirmations after `after`, sorted by ID.
   package func list(after: String?, limit: Int) async throws(SidecarStoreError) -> (views: [View], isLast: Bool) {
     let base = context.layout.allConfirmations
@@ -144,7 +165,7 @@ package final class Confirmations: Sendable {
           try StoredConfirmation(
             id, record: records[2 * index], marker: records[2 * index + 1], terms: records[pairs.count + index]))
       } catch {
-        throw .refused("the confirmation \(id) in the store cannot be read: \(error)")
+        throw Self.unreadable(id, error)
       }
     }
     return stored

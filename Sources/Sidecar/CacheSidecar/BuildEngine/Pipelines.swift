@@ -2,35 +2,15 @@ import Keyspace
 import Logging
 import Primitives
 import SidecarCore
-import Synchronization
-
-/// One call that waits for the cancel of a pipeline.
-package struct PipelineWait: Sendable {
-  fileprivate enum News {
-    case cancelled(PipelineCancel, revision: Int64)
-    /// The watch has started again, and has not seen what came before.
-    case mayHaveMissed
-    case noLeader
-  }
-
-  fileprivate let channel = AsyncStream<News>.makeStream()
-
-  package init() {}
-
-  /// Lets the call return, also if it has not begun yet.
-  package func end() { channel.continuation.finish() }
-}
 
 /// What a CI engine and its jobs ask about pipelines. It ties the cancels to the confirmations that they reject, and to the
-/// calls that wait for them. All waiting calls share one watch, and cost nothing until it reports.
+/// calls that wait for them.
 package final class Pipelines: Sendable {
   private let context: SidecarContext
   private let cancels: PipelineCancels
   private let confirmations: Confirmations
-  private let hub: EventHub
   private let logger: Logger
-  /// By pipeline and connection.
-  private let waits = Mutex<[String: [UInt64: PipelineWait]]>([:])
+  let waits: RecordWaits
 
   private static let maxRounds = 64
 
@@ -38,7 +18,7 @@ package final class Pipelines: Sendable {
     context = hub.context
     self.cancels = cancels
     self.confirmations = confirmations
-    self.hub = hub
+    waits = RecordWaits(below: hub.context.layout.allCancels, hub: hub)
     self.logger = logger
   }
 
@@ -67,50 +47,19 @@ package final class Pipelines: Sendable {
     throw .unavailable("too many changes of the pipeline \(id) at the same time")
   }
 
-  /// Nil if the pipeline is not cancelled.
-  package func cancel(of id: String) async throws(SidecarStoreError) -> PipelineCancel? {
-    try await cancels.state(of: id).cancel
-  }
-
-  /// The same, but returns nil only after `wait` has ended.
-  package func cancel(of id: String, waiting wait: PipelineWait) async throws(SidecarStoreError) -> PipelineCancel? {
-    let connection = hub.newConnection()
-    waits.withLock { $0[id, default: [:]][connection] = wait }
-    hub.leaderWatch.onLoss(connection) { wait.channel.continuation.yield(.noLeader) }
-    defer { forget(connection, of: id) }
-    var known = try await cancels.state(of: id)
-    var news = wait.channel.stream.makeAsyncIterator()
-    while known.cancel == nil {
-      switch await news.next() {
+  /// Nil if the pipeline is not cancelled, and was not until the end of `wait`.
+  package func cancel(of id: String, waiting wait: RecordWait? = nil) async throws(SidecarStoreError) -> PipelineCancel?
+  {
+    guard let wait else { return try await cancels.state(of: id).cancel }
+    let last = try await waits.state(of: id, waiting: wait) { () async throws(SidecarStoreError) in
+      try await cancels.state(of: id)
+    } update: { state, record throws(SidecarStoreError) in
       // A watch that lags behind reports cancels that have been cleared.
-      case .cancelled(let cancel, let revision): if revision > known.revision { return cancel }
-      case .mayHaveMissed: known = try await cancels.state(of: id)
-      case .noLeader: throw .unavailable(LeaderWatch.reason)
-      case nil: return try await cancel(of: id)
-      }
+      if record.modRevision > state.revision { state.cancel = try PipelineCancels.cancel(in: record) }
+    } isFinal: {
+      $0.cancel != nil
     }
-    return known.cancel
-  }
-
-  private func forget(_ connection: UInt64, of id: String) {
-    hub.leaderWatch.forget(connection)
-    waits.withLock { waits in
-      waits[id]?[connection] = nil
-      if waits[id]?.isEmpty == true { waits[id] = nil }
-    }
-  }
-
-  // MARK: Watches
-
-  /// Tells the waiting calls of cancels, until something fails. Runs on every sidecar.
-  func answerWaits() async throws {
-    let revision = try await context.store.revision()
-    for wait in waits.withLock({ $0.values.flatMap(\.values) }) { wait.channel.continuation.yield(.mayHaveMissed) }
-    try await followCancels(after: revision) { id, record in
-      guard let waiting = waits.withLock({ $0[id] }) else { return }
-      let news = PipelineWait.News.cancelled(try PipelineCancels.cancel(in: record), revision: record.modRevision)
-      for wait in waiting.values { wait.channel.continuation.yield(news) }
-    }
+    return last.cancel
   }
 
   /// Rejects the confirmations of cancelled pipelines, until something fails. Runs on the evictor, for the cancels that come
@@ -120,16 +69,6 @@ package final class Pipelines: Sendable {
     for id in links.records.compactMap({ context.layout.linkedConfirmation(in: $0.key) }) {
       try await confirmations.settle(id)
     }
-    try await followCancels(after: links.revision) { id, _ in try await confirmations.settleAll(of: id) }
-  }
-
-  private func followCancels(after revision: Int64, _ body: (String, KeyRecord) async throws -> Void) async throws {
-    let prefix = context.layout.allCancels
-    for try await batch in context.store.watch(prefix: prefix, from: revision + 1, deletesOnly: false) {
-      for event in batch.events where event.kind == .put {
-        if let id = event.record.name(behind: prefix) { try await body(id, event.record) }
-      }
-    }
-    throw SidecarStoreError.unavailable("the watch on the states of pipelines has ended")
+    try await waits.follow(after: links.revision) { id, _ in try await confirmations.settleAll(of: id) }
   }
 }

@@ -275,3 +275,15 @@ package final class SidecarCache: Sendable {
     shards.reduce(0) { $0 + $1.state.withLock { $0.coalescer.knownCount } }
   }
 }
+
+extension SidecarCache {
+  /// The configured values that are not in force, because `leasehold set` has given others.
+  package var hiddenSettings: [String: String] {
+    let rules = rules
+    let inForce = rules.policy.settings
+    let hidden = startPolicy.settings.filter { configured in
+      rules.overrides[configured.key] != nil && !inForce.contains { $0 == configured }
+    }
+    return Dictionary(hidden.map { ($0.key, $0.value) }) { first, _ in first }
+  }
+}

@@ -129,7 +129,8 @@ final class FreeSpaceKeeper: Sendable {
   ) {
     let now = context.clock.monotonicMilliseconds()
     for cache in floors.keys.sorted() {
-      if janitors.disks.withLock({ $0.isMeasured(cache, at: now) }) {
+      let isMeasuredHere = janitors.disks.withLock { $0.isMeasured(cache, at: now) }
+      if isMeasuredHere || context.caches[cache].map(janitors.roots)?.mayBeKeptElsewhere == true {
         unmeasuredSince[cache] = nil
       } else if let since = unmeasuredSince[cache] {
         guard now - since >= Self.patienceMilliseconds else { continue }

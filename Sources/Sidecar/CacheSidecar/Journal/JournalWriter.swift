@@ -363,7 +363,7 @@ package final class JournalWriter: Sendable {
       return
     }
     if known.head.epoch != 0 {
-      logger.info("journal: the head has moved", metadata: ["from": "\(known.head.next)", "to": "\(head.next)"])
+      logger.debug("journal: the head has moved", metadata: ["from": "\(known.head.next)", "to": "\(head.next)"])
     }
     let starts = try await readChunkStarts(known.unknown(below: head))
     advance { state in

@@ -15,7 +15,7 @@ extension SubscriberOp {
     if first == UInt8(ascii: "{") {
       let value: JSONValue
       do { value = try JSONValue(parsing: content) } catch { throw OpFailure(.badjson, error.description) }
-      self = try JSONOpParser(fields: value).parse()
+      self = try JSONOpParser(fields: value.withoutNulls).parse()
     } else {
       guard let text = String(validating: content, as: UTF8.self) else {
         throw OpFailure(.unknownOp, "a line that is not UTF-8")

@@ -65,6 +65,9 @@ package struct CacheRoots: Sendable {
   /// Whether the deletion of a blob in one root must leave its entry alone.
   package var mayHaveCopies: Bool { roots.count > 1 }
 
+  /// Whether a disk may keep its limits although no janitor reports to this sidecar.
+  package var mayBeKeptElsewhere: Bool { roots.contains { isShared || $0.server == .other } }
+
   package func isLeftToJanitor(_ duty: SpaceDuty) -> Bool { duty == .janitor || duty == .janitorIfShared && isShared }
 
   /// Whether this sidecar has to keep the sum of all entries within the size limit.

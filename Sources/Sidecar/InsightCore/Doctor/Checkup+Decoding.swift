@@ -75,6 +75,7 @@ extension Checkup.Cache {
     folders = value.elements("folders").compactMap(JanitorCensus.init)
     keepsEntriesWithoutFile = value["keeps_without_file"] == .bool(true)
     settings = value.textsByName("settings")
+    hiddenSettings = value.textsByName("hidden_settings")
     lackingMembers = value.texts("lacking_members")
     disagreements = value.elements("disagreements").map(Checkup.Disagreement.init(json:))
     actions = value["actions"].map { value in

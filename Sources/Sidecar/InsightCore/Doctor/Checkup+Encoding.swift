@@ -101,6 +101,7 @@ extension Checkup.Cache {
     writer.array("folders") { writer in for folder in folders { writer.object { folder.encode(into: &$0) } } }
     if keepsEntriesWithoutFile { writer.member("keeps_without_file", true) }
     writer.member("settings", texts: settings)
+    writer.member("hidden_settings", texts: hiddenSettings)
     writer.member("lacking_members", texts: lackingMembers)
     writer.array("disagreements") { writer in for one in disagreements { writer.object { one.encode(into: &$0) } } }
     guard let actions else { return }

@@ -100,6 +100,8 @@ package struct Checkup: Hashable, Sendable {
     package var keepsEntriesWithoutFile = false
     /// See `sharedSettings(of:)`.
     package var settings: [String: String] = [:]
+    /// The configured values that an override hides.
+    package var hiddenSettings: [String: String] = [:]
     package var disagreements: [Disagreement] = []
     /// The members whose sidecars do not have this cache.
     package var lackingMembers: [String] = []

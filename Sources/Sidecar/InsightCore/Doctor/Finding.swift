@@ -34,6 +34,15 @@ package struct Finding: Hashable, Sendable {
   init(_ mark: Mark, _ topic: Topic, _ text: String, remedy: String? = nil) {
     self.init(mark, nil, topic, text, remedy: remedy)
   }
+
+  /// One note for each of these configured values.
+  package static func overrides(hiding settings: [String: String], in cache: String) -> [Finding] {
+    settings.sorted { $0.key < $1.key }.map { name, value in
+      Finding(
+        .note, cache, .config, "the configured \(name)=\(value) is hidden by a value from `leasehold set`",
+        remedy: "`leasehold set --cache \(cache) \(name)=` lets the config file or the flag decide again")
+    }
+  }
 }
 
 /// The findings that follow from a checkup: first each cache, sorted by name, then what they share.
@@ -58,6 +67,7 @@ package struct Diagnosis: Hashable, Sendable {
     var findings: [Finding] = []
     for cache in checkup.caches.sorted(by: { $0.name < $1.name }) {
       findings += cache.disagreementFindings
+      findings += Finding.overrides(hiding: cache.hiddenSettings, in: cache.name)
       findings += HearingDiagnosis(checkup: checkup, cache: cache).findings
       if let actions = cache.actions { findings.append(Self.actions(actions, of: cache.name)) }
       findings += JanitorDiagnosis(checkup: checkup, cache: cache).findings

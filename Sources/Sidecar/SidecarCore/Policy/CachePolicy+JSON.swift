@@ -80,6 +80,8 @@ extension CachePolicy {
   private static func isPlain(_ text: String, of name: String) -> Bool {
     guard ["ttl", "window", "unclaimed-after", "silence", "rules", "size"].contains(name) else { return true }
     if name == "size", !text.contains("high="), text.contains("hard=") || text.first?.isNumber == true { return false }
+    let pins = text.split { ";|".contains($0) }.filter { name == "rules" && $0.lowercased().hasPrefix("pin") }
+    guard pins.allSatisfy({ $0 == "pin" || $0 == "pin=true" || $0 == "pin=false" }) else { return false }
     let units: Set<Substring> = [
       "ms", "s", "m", "h", "d", "B", "kB", "KB", "MB", "GB", "TB", "KiB", "MiB", "GiB", "TiB",
     ]

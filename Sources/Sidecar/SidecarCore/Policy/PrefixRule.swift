@@ -39,9 +39,9 @@ package struct PrefixRule: Hashable, Sendable {
     }
     self.init(prefix: Bytes(bytes))
     for part in parts.dropFirst() {
-      if part == "pin" || part == "pin=true" {
+      if ["pin", "pin=true", "pin=yes", "pin=on"].contains(part.lowercased()) {
         isPinned = true
-      } else if part == "pin=false" {
+      } else if ["pin=false", "pin=no", "pin=off"].contains(part.lowercased()) {
         isPinned = false
       } else if part.hasPrefix("ttl=") {
         let ttl = try CachePolicy.duration(String(part.dropFirst(4)), field: "rules.ttl", cache: cache)

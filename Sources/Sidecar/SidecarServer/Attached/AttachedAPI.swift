@@ -47,7 +47,7 @@ package struct AttachedAPI: Sendable {
       responder.respond(HTTPResponse(status: 200, contentType: MetricsText.contentType, body: body))
     }
     OpenAPIDocument.addRoute(to: &router)
-    return router
+    return UnknownNames.warning(in: router)
   }
 
   private var eventRouter: HTTPRouter {
@@ -60,6 +60,7 @@ package struct AttachedAPI: Sendable {
   package func listenForEvents(on server: WireServer, path: String, mode: UInt16, limits: WireLimits) async throws {
     var router = eventRouter
     router.on("POST", JanitorRequest.path) { handleJanitor($0, $1) }
+    router = ConnectionReserve(of: server, limits).guarding(router)
     try await server.listenUnix(path: path, mode: mode, services: WireServices(http: router, limits: limits)) {
       channel in
       try EventSocket.installLines(on: channel) { transport, _, done in

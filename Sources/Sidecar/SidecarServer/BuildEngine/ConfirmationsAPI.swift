@@ -11,6 +11,7 @@ struct ConfirmationsAPI: Sendable {
   private static let decisions: [String: ConfirmationDecision] = ["approve": .approved, "reject": .rejected]
 
   let confirmations: Confirmations
+  let waits: RecordWaits
 
   func addRoutes(to router: inout HTTPRouter) {
     router.on("GET", Self.all) { request, responder in list(request, responder) }
@@ -30,7 +31,10 @@ struct ConfirmationsAPI: Sendable {
     case (nil, "PUT"): try open(id, request, responder)
     case (nil, "DELETE"): remove(id, responder)
     case (nil, "GET"), (nil, "HEAD"):
-      responder.answerFromStore { () async throws(SidecarStoreError) in try await shown(id) }
+      try responder.answerFromStore(waitingAsIn: request) { wait async throws(SidecarStoreError) in
+        guard let wait else { return try await shown(id) }
+        return Self.response(id, try await confirmations.outcome(of: id, waiting: wait, among: waits))
+      }
     case (nil, _): EntriesAPI.refuseMethod(request, responder, allow: "DELETE, GET, HEAD, PUT")
     }
   }
@@ -103,7 +107,11 @@ struct ConfirmationsAPI: Sendable {
   }
 
   private func shown(_ id: String, status: Int = 200) async throws(SidecarStoreError) -> HTTPResponse {
-    guard let view = try await confirmations.view(id) else { return Self.problem(id, .unknown) }
+    Self.response(id, try await confirmations.view(id), status: status)
+  }
+
+  private static func response(_ id: String, _ view: Confirmations.View?, status: Int = 200) -> HTTPResponse {
+    guard let view else { return problem(id, .unknown) }
     return .object(status: status) { view.encode(into: &$0) }
   }
 

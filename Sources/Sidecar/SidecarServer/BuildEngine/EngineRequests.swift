@@ -1,5 +1,6 @@
 import CacheSidecar
 import NIOCore
+import Primitives
 import SidecarCore
 import TextFormats
 import Wire
@@ -11,7 +12,7 @@ struct EngineProblem: Error {
   var detail: String
 
   static func notFound(_ request: HTTPRequest) -> EngineProblem {
-    EngineProblem(status: 404, detail: "nothing is served at \(request.path)")
+    EngineProblem(status: 404, detail: "nothing is served at \(request.path); write a / in an ID as %2F")
   }
 
   var response: HTTPResponse { .problem(status, detail, field: field) }
@@ -46,7 +47,8 @@ struct Remark: Sendable {
     do { value = try JSONValue(parsing: body.readableBytesView) } catch {
       throw EngineProblem(field: "body", detail: "the body is not valid JSON: \(error.description)")
     }
-    guard case .object(let members) = value else {
+    guard value != .null else { return }
+    guard case .object(let members) = value.withoutNulls else {
       throw EngineProblem(field: "body", detail: "the body must be a JSON object with by and note")
     }
     for member in members {
@@ -68,6 +70,26 @@ extension HTTPResponder {
   func answerFromStore(_ body: @escaping @Sendable () async throws(SidecarStoreError) -> HTTPResponse) {
     answer {
       do throws(SidecarStoreError) { return try await body() } catch { return .storeProblem(error) }
+    }
+  }
+
+  /// The same for a request that may have `?wait=`. `body` gets nil if it must not wait.
+  func answerFromStore(
+    waitingAsIn request: HTTPRequest,
+    _ body: @escaping @Sendable (RecordWait?) async throws(SidecarStoreError) -> HTTPResponse
+  ) throws(EngineProblem) {
+    let text = request.parameters("wait").first.map { $0 ?? "" } ?? "0s"
+    guard let milliseconds = DurationText.milliseconds(text), milliseconds <= PipelineCancel.keptMilliseconds else {
+      throw EngineProblem(field: "wait", detail: "wait: \"\(text.prefix(40))\" is not a duration up to 7d, such as 30s")
+    }
+    let wait = milliseconds > 0 ? RecordWait() : nil
+    let timer = wait.map { wait in eventLoop.scheduleTask(in: .milliseconds(milliseconds)) { wait.end() } }
+    onAbandon = { wait?.end() }
+    answerFromStore { () async throws(SidecarStoreError) in
+      defer { timer?.cancel() }
+      var response = try await body(wait)
+      response.headers.append(("cache-control", "no-store"))
+      return response
     }
   }
 }

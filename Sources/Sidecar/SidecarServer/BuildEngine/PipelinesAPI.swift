@@ -9,7 +9,6 @@ import Wire
 struct PipelinesAPI: Sendable {
   static let root = "/v1/pipelines/"
   private static let idempotencyHeader = "Idempotency-Key"
-  private static let maxWaitMilliseconds = PipelineCancel.keptMilliseconds
 
   let pipelines: Pipelines
 
@@ -56,26 +55,13 @@ struct PipelinesAPI: Sendable {
   }
 
   private func show(_ id: String, _ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
-    let text = request.parameters("wait").first.map { $0 ?? "" } ?? "0s"
-    guard let milliseconds = DurationText.milliseconds(text), milliseconds <= Self.maxWaitMilliseconds else {
-      throw EngineProblem(field: "wait", detail: "wait: \"\(text.prefix(40))\" is not a duration up to 7d, such as 30s")
-    }
-    guard milliseconds > 0 else {
-      return responder.answerFromStore { () async throws(SidecarStoreError) in
-        Self.response(id, try await pipelines.cancel(of: id))
-      }
-    }
-    let wait = PipelineWait()
-    let timer = responder.eventLoop.scheduleTask(in: .milliseconds(milliseconds)) { wait.end() }
-    responder.onAbandon = { wait.end() }
-    responder.answerFromStore { () async throws(SidecarStoreError) in
-      defer { timer.cancel() }
-      return Self.response(id, try await pipelines.cancel(of: id, waiting: wait))
+    try responder.answerFromStore(waitingAsIn: request) { wait async throws(SidecarStoreError) in
+      Self.response(id, try await pipelines.cancel(of: id, waiting: wait))
     }
   }
 
   private static func response(_ id: String, _ cancel: PipelineCancel?) -> HTTPResponse {
-    var response = HTTPResponse.object { writer in
+    .object { writer in
       writer.member("id", id)
       writer.member("cancelled", cancel != nil)
       guard let cancel else { return }
@@ -83,7 +69,5 @@ struct PipelinesAPI: Sendable {
       writer.member("by", cancel.by)
       writer.member("note", cancel.note)
     }
-    response.headers.append(("cache-control", "no-store"))
-    return response
   }
 }

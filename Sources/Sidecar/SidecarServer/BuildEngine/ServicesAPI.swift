@@ -44,14 +44,14 @@ struct ServicesAPI: Sendable {
   }
 
   private static func registration(in body: ByteBuffer) -> (value: Bytes, ttlMilliseconds: Int64)? {
-    guard let fields = try? JSONValue(parsing: body.readableBytesView, maxBytes: maxBodyBytes),
+    guard let fields = try? JSONValue(parsing: body.readableBytesView, maxBytes: maxBodyBytes).withoutNulls,
       case .object(let members) = fields, Set(members.map(\.name)).isSubset(of: ["address", "metadata", "ttl"]),
       case .text(let address)? = fields["address"], case .object(let metadata) = fields["metadata"] ?? .object([]),
       case .text(let text) = fields["ttl"] ?? .text(usualTTL), let ttl = DurationText.milliseconds(text),
       ttlMillisecondsRange.contains(ttl)
     else { return nil }
     var record = NodeRecord(address: address, metadata: [:])
-    for member in metadata {
+    for member in metadata where member.value != .null {
       guard case .text(let value) = member.value else { return nil }
       record.metadata[member.name] = value
     }

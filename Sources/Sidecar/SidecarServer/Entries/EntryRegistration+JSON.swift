@@ -22,12 +22,12 @@ extension EntryRegistration {
     do { value = try JSONValue(parsing: body.readableBytesView, maxBytes: Limits.maxHTTPBodyBytes) } catch {
       throw RegistrationProblem(detail: "the body is not valid JSON: \(error.description)")
     }
-    try self.init(fields: value)
+    if value != .null { try self.init(fields: value) }
   }
 
   package init(fields value: JSONValue, ignoring ignored: Set<String> = []) throws(RegistrationProblem) {
     self.init()
-    guard case .object(let members) = value else {
+    guard case .object(let members) = value.withoutNulls else {
       throw RegistrationProblem(detail: "the body must be a JSON object with size, ttl, refs, labels, idle")
     }
     for member in members where !ignored.contains(member.name) {
@@ -113,7 +113,7 @@ extension EntryRegistration {
   }
 
   private static func labels(_ value: JSONValue) throws(RegistrationProblem) -> [String: String] {
-    guard case .object(let members) = value, members.count <= Limits.maxEntryLabels else {
+    guard case .object(let members) = value.withoutNulls, members.count <= Limits.maxEntryLabels else {
       throw RegistrationProblem(
         field: "labels", detail: "labels: write an object of at most \(Limits.maxEntryLabels) strings")
     }

@@ -173,7 +173,7 @@ struct HitsAPI: Sendable {
     in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache, by role: CertificateRole?
   ) throws(BatchProblem) -> (key: Bytes, attributes: EntryRegistration) {
     let value: JSONValue
-    do { value = try JSONValue(parsing: line, maxBytes: Limits.maxHTTPBodyBytes) } catch {
+    do { value = try JSONValue(parsing: line, maxBytes: Limits.maxHTTPBodyBytes).withoutNulls } catch {
       throw BatchProblem(line: number, detail: "not valid JSON: \(error.description)")
     }
     guard value["key"] != nil || value["key64"] != nil else {

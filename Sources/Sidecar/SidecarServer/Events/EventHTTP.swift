@@ -12,12 +12,13 @@ import Wire
 /// `wait` it answers once: 200 with the available events, or 204 if none arrives within `wait`.
 /// `POST /v1/ack?name=N` takes lines of ack, nak, wip, keep, term, kick and stat, and answers each with one line.
 package enum EventHTTP {
+  static let eventsPath = "/v1/events"
   static let ndjson = "application/x-ndjson"
   /// Without the last one, nginx holds the lines back until its buffer is full.
   static let streamHeaders = [("content-type", ndjson), ("cache-control", "no-store"), ("x-accel-buffering", "no")]
 
   package static func register(_ hub: EventHub, on router: inout HTTPRouter) {
-    router.on("GET", "/v1/events") { request, responder in events(hub, request, responder) }
+    router.on("GET", eventsPath) { request, responder in events(hub, request, responder) }
     router.on("POST", "/v1/ack") { request, responder in acknowledge(hub, request, responder) }
   }
 
@@ -40,7 +41,7 @@ package enum EventHTTP {
     // Without a leader the store takes long to fail, so the first of the two answers.
     let turn = FirstTurn()
     hub.leaderWatch.onLoss(connection) {
-      if turn.take() { loop.execute { bound.value.respond(EventPoll.response(.noLeader, subscription)) } }
+      if turn.take() { loop.execute { bound.value.respond(.problem(503, LeaderWatch.reason)) } }
     }
     Task {
       do throws(OpFailure) {
@@ -64,8 +65,7 @@ package enum EventHTTP {
     for field in SubscriptionBuilder.fields {
       if let value = request.option(field) { try builder.set(field, value) }
     }
-    let options = request.query.split(separator: "&").map { String($0.prefix { $0 != "=" }) }
-    builder.warn(ofUnknown: options, besides: ["limit", "wait"])
+    builder.warn(ofUnknown: request.parameterNames, besides: ["limit", "wait"])
     return try request.eventCaller.admit(try builder.build())
   }
 
@@ -106,7 +106,8 @@ package enum EventHTTP {
       return
     }
     let caller = request.eventCaller
-    let lines = parse(Array(request.body.readableBytesView))
+    let lines = parse(request.body)
+    let form = JSONLines.Form(acceptedBy: request)
     let loop = responder.eventLoop
     let bound = NIOLoopBound(responder, eventLoop: loop)
     Task {
@@ -115,9 +116,7 @@ package enum EventHTTP {
         if let role = caller.role { try await hub.checkHolder(of: service.name, against: role.rawValue) }
         try await hub.catchUp(through: lines.compactMap { try? $0.get().lastSettled }.max())
         let answers = AnswerSheet(count: lines.count) { bytes in
-          loop.execute {
-            bound.value.respond(HTTPResponse(status: 200, contentType: ndjson, body: ByteBuffer(bytes: bytes)))
-          }
+          loop.execute { bound.value.respond(form.response("answers", lines: bytes)) }
         }
         for (index, line) in lines.enumerated() {
           do throws(OpFailure) {
@@ -134,8 +133,8 @@ package enum EventHTTP {
     }
   }
 
-  private static func parse(_ body: [UInt8]) -> [Result<SubscriberOp, OpFailure>] {
-    body.split(separator: UInt8(ascii: "\n")).compactMap { line in
+  private static func parse(_ body: ByteBuffer) -> [Result<SubscriberOp, OpFailure>] {
+    JSONLines.lines(of: body).compactMap { line in
       guard line.count <= Limits.maxEventLineBytes else {
         return .failure(OpFailure(.toolong, "a line is longer than \(Limits.maxEventLineBytes) bytes"))
       }

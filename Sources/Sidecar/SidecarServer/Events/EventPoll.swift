@@ -12,6 +12,7 @@ final class EventPoll {
 
     let limit: Int
     let wait: TimeAmount
+    let form: JSONLines.Form
 
     /// Nil if the request asks for a stream.
     init?(_ request: HTTPRequest) throws(OpFailure) {
@@ -22,6 +23,7 @@ final class EventPoll {
       }
       guard let wait = DurationText.milliseconds(request.parameter("wait") ?? "0s"), wait <= Self.maxWaitMilliseconds
       else { throw OpFailure(.badjson, "wait: not a valid duration up to 5m") }
+      form = JSONLines.Form(acceptedBy: request)
       self.limit = limit
       self.wait = .milliseconds(wait)
     }
@@ -93,7 +95,7 @@ final class EventPoll {
     timer?.cancel()
     attached = nil
     hub.leaderWatch.forget(connection)
-    responder.take()?.respond(Self.response(outcome, subscription))
+    responder.take()?.respond(response(to: outcome))
     leave(service)
   }
 
@@ -104,21 +106,18 @@ final class EventPoll {
     }
   }
 
-  /// A poll has no `hello`, so its warnings are headers.
-  static func response(_ outcome: PollSink.Outcome, _ subscription: Subscription) -> HTTPResponse {
+  private func response(to outcome: PollSink.Outcome) -> HTTPResponse {
     let type = EventHTTP.ndjson
     var response: HTTPResponse =
       switch outcome {
-      case .events(let bytes): HTTPResponse(status: 200, contentType: type, body: ByteBuffer(bytes: bytes))
+      case .events(let bytes): terms.form.response("events", lines: bytes)
       case .nothing: HTTPResponse(status: 204, contentType: type, body: ByteBuffer())
+      case .closed where terms.form == .document:
+        .problem(409, "the subscription of \(subscription.name) has ended, or a newer connection has taken the name")
       case .closed(let bytes): HTTPResponse(status: 409, contentType: type, body: ByteBuffer(bytes: bytes))
       case .noLeader: .problem(503, LeaderWatch.reason)
       }
     response.headers.append(("cache-control", "no-store"))
-    for warning in subscription.warnings {
-      let printable = warning.utf8.map { (0x20...0x7e).contains($0) ? $0 : UInt8(ascii: "?") }
-      response.headers.append(("leasehold-warning", String(decoding: printable, as: UTF8.self)))
-    }
-    return response
+    return response.warning(of: subscription.warnings)
   }
 }

@@ -15,6 +15,7 @@ package enum EventSocket {
     var router = HTTPRouter()
     EventHTTP.register(hub, on: &router)
     folders?.addRoute(to: &router)
+    router = ConnectionReserve(of: server, limits).guarding(UnknownNames.warning(in: router))
     return try await server.listenUnix(path: path, mode: mode, services: WireServices(http: router, limits: limits)) {
       channel in
       try installLines(hub, on: channel)

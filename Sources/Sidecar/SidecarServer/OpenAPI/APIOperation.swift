@@ -5,7 +5,25 @@ package struct APIOperation: Sendable {
     /// `path`, `query` or `header`.
     var place: String
     var help: String
+
+    /// In the notation of `APISchemas.object`. A name means the same in all operations.
+    var type: Substring {
+      switch name {
+      case "limit", "inflight", "batch", "buckets", "zone": "i"
+      case "services": "b"
+      case "label": "[s"
+      case "state": "live|evicting"
+      case "from": "oldest|now"
+      case "apply": "now|"
+      default: "s"
+      }
+    }
+
+    var isRequired: Bool { place == "path" || name == "name" }
   }
+
+  /// A content type, with a name among `APISchemas`.
+  typealias Body = (type: String, schema: String)
 
   package struct Answer: Sendable {
     package var status: Int
@@ -27,23 +45,29 @@ package struct APIOperation: Sendable {
   package var path: String
   var summary: String
   var parameters: [Parameter]
-  var bodyType: String?
-  var bodySchema: String?
+  let queryNames: [String]
+  /// The forms in which the body may come. The examples have the last one.
+  let bodies: [Body]
+  /// The schema of the objects in the body, if the handler does not refuse other fields.
+  let lenientSchema: String?
+  private let template: [Substring.UTF8View]
   package var answers: [Answer]
   package var examples: [Example]
 
   init(
     _ method: String, _ path: String, _ summary: String, query: [(String, String)] = [],
-    headers: [(String, String)] = [], body: (type: String, schema: String?)? = nil, _ answers: [Answer],
-    examples: [Example]
+    headers: [(String, String)] = [], jsonBody: String? = nil, body: Body? = nil, lenientSchema: String? = nil,
+    _ answers: [Answer], examples: [Example]
   ) {
     self.method = method
     self.path = path
     self.summary = summary
     parameters = query.map { Parameter(name: $0.0, place: "query", help: $0.1) }
     parameters += headers.map { Parameter(name: $0.0, place: "header", help: $0.1) }
-    bodyType = body?.type
-    bodySchema = body?.schema
+    queryNames = query.map(\.0)
+    bodies = [jsonBody.map { ("application/json", $0) }, body].compactMap(\.self)
+    self.lenientSchema = lenientSchema
+    template = Self.segments(of: path)
     self.answers = answers
     self.examples = examples
     for part in path.split(separator: "/") where part.hasPrefix("{") {
@@ -62,15 +86,22 @@ package struct APIOperation: Sendable {
     "id": "An ID that the caller chooses, percent-encoded.",
   ]
 
+  var takesRestOfPath: Bool { path.hasSuffix("{key}") || path.hasSuffix("{pin}") }
+
   /// Whether this describes a request of that method and path.
-  package func matches(_ method: String, _ path: String) -> Bool {
+  package func matches(_ method: String, _ path: String) -> Bool { matches(method, Self.segments(of: path)) }
+
+  static func segments(of path: String) -> [Substring.UTF8View] {
+    path.utf8.split(separator: UInt8(ascii: "/"), omittingEmptySubsequences: false)
+  }
+
+  func matches(_ method: String, _ given: [Substring.UTF8View]) -> Bool {
     guard self.method == method || (method == "HEAD" && self.method == "GET") else { return false }
-    let template = self.path.split(separator: "/", omittingEmptySubsequences: false)
-    let given = path.split(separator: "/", omittingEmptySubsequences: false)
     for (index, part) in template.enumerated() {
       // The value may be absent, because the query can have it instead.
-      if part == "{key}" || part == "{pin}" { return given.count >= index }
-      guard index < given.count, part.hasPrefix("{") || part == given[index] else { return false }
+      if part.elementsEqual("{key}".utf8) || part.elementsEqual("{pin}".utf8) { return given.count >= index }
+      let isValue = part.first == UInt8(ascii: "{")
+      guard index < given.count, isValue || part.elementsEqual(given[index]) else { return false }
     }
     return given.count == template.count
   }

@@ -5,7 +5,25 @@ extension APISchemas {
   static let messages: [(name: String, schema: String)] =
     [("Message", message)] + kinds.map { ($0.name, object("t:\(words([$0.word])) \($0.members)")) } + [
       ("EvictItem", object(eviction)), ("StaleEvent", object("seq:i gen:i?")), ("Key", object("key:s? key64:s?")),
-    ]
+    ] + documents
+
+  /// Polls and acknowledgements as single JSON documents. Generators handle one flat type far better than a choice.
+  private static let documents: [(name: String, schema: String)] = [
+    ("Events", object("events:[Event warnings:[s?")),
+    ("Event", merging { !["hello", "hb", "ok", "err"].contains($0) }),
+    ("Replies", schema("[Reply")),
+    ("Reply", object("op:ack|nak|wip|keep|term|kick|stat seq:i? seqs:[i? to:i? gone:b? after:s? ttl:s? why:s?")),
+    ("Answers", object("answers:[Answer warnings:[s?")),
+    ("Answer", merging(["ok", "err"].contains)),
+  ]
+
+  /// An object that may have the fields of each chosen kind of message.
+  private static func merging(_ isChosen: (_ word: String) -> Bool) -> String {
+    var names: Set<Substring> = []
+    let members = kinds.filter { isChosen($0.word) }.flatMap { $0.members.split(separator: " ") }
+    let distinct = members.filter { names.insert($0.prefix { $0 != ":" }).inserted }
+    return object("t:s " + distinct.map { $0.hasSuffix("?") ? $0 : $0 + "?" }.joined(separator: " "))
+  }
 
   private static let eviction =
     "seq:i cache:s key:s? key64:s? gen:i why:\(reasons) size:i idle:i registered:s used:s try:i gone:b?"

@@ -21,6 +21,7 @@ enum APISchemas {
     ("Outcome", object("outcome:registered|renewed|coalesced|updated|known|revived|evicting|evicted")),
     ("Registration", object("size:i? ttl:s? refs:[s? labels:m? idle:n?")),
     ("Hit", object("key:s? key64:s? size:i? ttl:s? refs:[s? labels:m? idle:n?")),
+    ("HitList", schema("[Hit")),
     ("Registrations", object("entries:i registered:i known:i evicting:i")),
     ("Hits", object("hits:i renewed:i coalesced:i registered:i unknown:[s evicting:[s warnings:[s?")),
     ("LogLines", object("reports:i outside:i unreadable:i")),
@@ -63,7 +64,7 @@ enum APISchemas {
       "Confirmation",
       object(
         "id:s state:open|approved|rejected|timed-out timeout:s opened:s opening:i? pipeline:s? remaining:n? ended:s? "
-          + "by:s? note:s?")
+          + "by:s? note:s? warnings:[s?")
     ),
     ("Confirmations", object("confirmations:[Confirmation next:s?")),
     ("Subscriber", object("name:s connected:b paused:b head:i acked:i unacked:i parked:i redelivered:i")),
@@ -90,7 +91,7 @@ enum APISchemas {
         "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b counted:b live:i hooks:[Hook "
           + "told:n? heard:n? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
           + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts keeps_without_file:b? settings:m "
-          + "lacking_members:[s disagreements:[Disagreement")
+          + "hidden_settings:m? lacking_members:[s disagreements:[Disagreement")
     ),
     (
       "FolderFacts",
@@ -151,11 +152,11 @@ enum APISchemas {
       + required.joined(separator: ",") + "]}"
   }
 
-  private static func schema(_ type: Substring) -> String {
+  static func schema(_ type: Substring) -> String {
     switch type {
     case "s": #"{"type":"string"}"#
-    case "i": #"{"type":"integer"}"#
-    case "n": #"{"type":"number"}"#
+    case "i": #"{"type":"integer","format":"int64"}"#
+    case "n": #"{"type":"number","format":"double"}"#
     case "b": #"{"type":"boolean"}"#
     case "m": #"{"type":"object","additionalProperties":{"type":"string"}}"#
     case _ where type.hasPrefix("["): #"{"type":"array","items":"# + schema(type.dropFirst()) + "}"
@@ -165,12 +166,14 @@ enum APISchemas {
     }
   }
 
-  static let all: JSONValue = .object(
-    (types + insight + messages).map { type in
-      do {
-        return JSONMember(type.name, try JSONValue(parsing: type.schema.utf8))
-      } catch {
-        preconditionFailure("the schema of \(type.name) is not JSON: \(error)")
-      }
-    })
+  static let all: JSONValue = .object((types + insight + messages).map { JSONMember($0.name, parsed($0.schema)) })
+
+  static func parsed(_ text: String) -> JSONValue {
+    do { return try JSONValue(parsing: text.utf8) } catch { preconditionFailure("\(text) is not JSON: \(error)") }
+  }
+
+  static func fieldNames(of schema: String) -> [String] {
+    guard case .object(let fields)? = all[schema]?["properties"] else { preconditionFailure("\(schema) has no fields") }
+    return fields.map(\.name)
+  }
 }

@@ -8,7 +8,7 @@ extension APITable {
   private static let ended = APIOperation.Answer.problem(
     409, "The confirmation has already ended with a different outcome.")
   private static let otherRole = APIOperation.Answer.problem(403, "The name belongs to another role.")
-  private static let json = "application/json"
+  private static let accept = ("Accept", "With `application/json` and no wildcard, the answer is one JSON object.")
 
   static let engine: [APIOperation] = [
     APIOperation(
@@ -22,7 +22,7 @@ extension APITable {
           "Idempotency-Key",
           "A text of up to 1,024 bytes. A request that repeats it for this pipeline gets the first answer, and changes nothing."
         )
-      ], body: (json, "Remark"),
+      ], jsonBody: "Remark",
       [.json(202, "The cancellation is stored in the event journal.", "Cancelled"), bad, unknown] + store,
       examples: [
         .init(target: "/v1/pipelines/build-812/cancel", body: #"{"by":"ada","note":"wrong branch"}"#, status: 202)
@@ -42,7 +42,7 @@ extension APITable {
     APIOperation(
       "PUT", "/v1/confirmations/{id}",
       "Opens a manual confirmation. With `pipeline`, it is rejected as soon as that pipeline is cancelled.",
-      body: (json, "Opening"),
+      jsonBody: "Opening", lenientSchema: "Opening",
       [
         .json(201, "The confirmation has been opened.", "Confirmation"),
         .json(
@@ -57,6 +57,7 @@ extension APITable {
       ]),
     APIOperation(
       "GET", "/v1/confirmations/{id}", "One confirmation.",
+      query: [("wait", "How long to wait for the outcome, up to 7d. By default the answer comes at once.")],
       [.json(200, "The confirmation.", "Confirmation"), bad, unknown]
         + store,
       examples: [.init(target: "/v1/confirmations/deploy-17", body: "", status: 200)]),
@@ -70,7 +71,7 @@ extension APITable {
       examples: [.init(target: "/v1/confirmations?limit=10", body: "", status: 200)]),
     APIOperation(
       "POST", "/v1/confirmations/{id}/approve", "Approves a confirmation that is still waiting for a decision.",
-      body: (json, "Remark"),
+      jsonBody: "Remark",
       [
         .json(200, "Approved.", "Confirmation"), bad, unknown,
         .problem(409, "The confirmation has already ended with a different outcome, or its deadline may have passed."),
@@ -78,7 +79,7 @@ extension APITable {
       examples: [.init(target: "/v1/confirmations/deploy-17/approve", body: #"{"by":"ada"}"#, status: 200)]),
     APIOperation(
       "POST", "/v1/confirmations/{id}/reject", "Rejects a confirmation that is still waiting for a decision.",
-      body: (json, "Remark"),
+      jsonBody: "Remark",
       [.json(200, "Rejected.", "Confirmation"), bad, unknown, ended] + store,
       examples: [.init(target: "/v1/confirmations/deploy-17/reject", body: "", status: 409)]),
     APIOperation(
@@ -92,7 +93,7 @@ extension APITable {
       Registers an instance of a service, or renews its registration. Repeat the call before `ttl` has passed. \
       `ttl` is 15s unless the first call sets another value.
       """,
-      body: (json, "Instance"), [.json(201, "Registered.", "Outcome"), .empty(204, "Renewed."), bad] + store,
+      jsonBody: "Instance", [.json(201, "Registered.", "Outcome"), .empty(204, "Renewed."), bad] + store,
       examples: [
         .init(target: "/v1/services/master/m1", body: #"{"address":"10.0.0.1:80","ttl":"1h"}"#, status: 201),
         .init(target: "/v1/services/master/m1", body: #"{"address":"10.0.0.1:80","ttl":"1h"}"#, status: 204),
@@ -109,7 +110,7 @@ extension APITable {
 
   static let events: [APIOperation] = [
     APIOperation(
-      "GET", "/v1/events", "The event stream. It does not end unless `limit` and `wait` are given.",
+      "GET", "/v1/events", "The event stream. It does not end unless `limit` or `wait` makes it a poll.",
       query: [
         ("name", "Name of the subscriber. The sidecar stores the position in the event stream under this name."),
         ("cache", "Only this cache's events."),
@@ -126,8 +127,9 @@ extension APITable {
         ),
         ("expire", "Remove the subscriber after it has been disconnected for this long."),
         ("limit", "Maximum number of events in the answer."), ("wait", "How long to wait for the first event."),
-      ],
+      ], headers: [accept],
       [
+        .json(200, "The events of a poll.", "Events"),
         .lines("Messages, one per line.", "Message"), .empty(204, "No event came in time."), bad, otherRole,
         .problem(
           409,
@@ -140,10 +142,13 @@ extension APITable {
       examples: [.init(target: "/v1/events?name=me&limit=10&wait=20s", body: "", status: 200)]),
     APIOperation(
       "POST", "/v1/ack",
-      "Acknowledges or otherwise answers events. The body has one operation per line: ack, nak, wip, keep or term.",
+      "Acknowledges or otherwise answers events. The body is a JSON array, or has one operation per line: ack, nak, wip, keep or term.",
       query: [("name", "The subscriber.")],
-      body: ("text/plain", nil),
-      [.lines("One answer per line.", "Message"), bad, otherRole, .problem(404, "No such subscriber.")],
+      headers: [accept], jsonBody: "Replies", body: ("text/plain", "Text"), lenientSchema: "Reply",
+      [
+        .json(200, "The answers, in the order of the operations.", "Answers"),
+        .lines("One answer per line.", "Message"), bad, otherRole, .problem(404, "No such subscriber."),
+      ],
       examples: [.init(target: "/v1/ack?name=me", body: "ack to 1\n", status: 200)]),
     APIOperation(
       "GET", "/v1/subscribers", "All subscribers and their positions.",

@@ -1,7 +1,20 @@
+import Wire
+
 /// Every operation of the HTTP API, in an order in which the examples can be sent one after another.
 package enum APITable {
   package static let operations: [APIOperation] =
     caches + entries + hits + forecasts + insight + engine + events + service
+
+  private static let byMethod = Dictionary(grouping: operations, by: \.method)
+
+  static func operation(of request: HTTPRequest) -> APIOperation? {
+    let segments = APIOperation.segments(of: request.path)
+    let method = request.method == "HEAD" ? "GET" : request.method
+    let matching = byMethod[method, default: []].filter { $0.matches(method, segments) }
+    guard matching.count > 1 else { return matching.first }
+    // `…/entries` is the list, unless the query has the key.
+    return matching.first { $0.takesRestOfPath == (request.parameter("key64") != nil) }
+  }
 
   private static let store: [APIOperation.Answer] = [
     .problem(500, "The store refused the request."), .problem(503, "The store does not answer; try again."),
@@ -16,7 +29,6 @@ package enum APITable {
         421, "The key belongs to another node's share of the cache, and this sidecar does not know that node's address."
       )
     ]
-  private static let json = "application/json"
 
   private static let caches: [APIOperation] = [
     APIOperation(
@@ -35,7 +47,7 @@ package enum APITable {
       query: [
         ("apply", "With `now`, a shorter TTL also applies to existing entries, measured from each entry's last use.")
       ],
-      body: (json, "Policy"), [.json(200, "The cache with its new policy.", "Cache"), bad, noCache] + keyed,
+      jsonBody: "Policy", [.json(200, "The cache with its new policy.", "Cache"), bad, noCache] + keyed,
       examples: [
         .init(target: "/v1/caches/c", body: #"{"ttl":"1h","rules":[{"prefix":"tmp/","ttl":"10m"}]}"#, status: 200),
         .init(target: "/v1/caches/c", body: #"{"ttl":"soon"}"#, status: 400),
@@ -44,7 +56,7 @@ package enum APITable {
       ]),
     APIOperation(
       "POST", "/v1/caches/{cache}/preview", "What a PUT of this policy with apply=now would do. Nothing is changed.",
-      body: (json, "Policy"),
+      jsonBody: "Policy",
       [
         .json(
           200, "The entries that would get a shorter TTL, and the entries that would expire immediately.", "TTLEffect"),
@@ -82,7 +94,7 @@ package enum APITable {
     APIOperation(
       "PUT", "/v1/caches/{cache}/entries/{key}",
       "Registers an entry. If the entry is already registered, the request counts as a hit.",
-      query: [("key64", "The key in base64.")], body: (json, "Registration"),
+      query: [("key64", "The key in base64.")], jsonBody: "Registration",
       [
         .json(201, "Registered.", "Outcome"),
         .json(
@@ -106,10 +118,10 @@ package enum APITable {
     APIOperation(
       "POST", "/v1/caches/{cache}/entries",
       """
-      Registers many entries, one JSON object per line. `idle` is the number of seconds since the entry's last \
-      use. A line with `idle` does not change an entry that is already registered.
+      Registers many entries: a JSON array of objects, or one object per line. `idle` is the number of seconds \
+      since the entry's last use. A line with `idle` does not change an entry that is already registered.
       """,
-      body: ("application/x-ndjson", "Hit"),
+      jsonBody: "HitList", body: ("application/x-ndjson", "Hit"),
       [
         .json(200, "All lines are processed.", "Registrations"), bad, noCache, .problem(413, "Too many lines or refs."),
         longKey,
@@ -174,7 +186,7 @@ package enum APITable {
       Reports many hits: one key or JSON object per line, or a JSON array of keys and objects. A request may \
       have at most 100,000 hits and 8 MiB.
       """,
-      body: ("application/x-ndjson", "Hit"),
+      jsonBody: "HitList", body: ("application/x-ndjson", "Hit"),
       [
         .json(200, "The numbers of hits, by outcome.", "Hits"), bad, noCache,
         .problem(413, "More than 100,000 lines, or too many refs or labels."), longKey,
@@ -185,7 +197,7 @@ package enum APITable {
     APIOperation(
       "POST", "/v1/caches/{cache}/log",
       "Reports uses by sending lines of the cache's access log, or records of MinIO's audit webhook.",
-      body: ("text/plain", nil),
+      body: ("text/plain", "Text"),
       [.json(200, "The numbers of lines, by what they mean for the cache.", "LogLines"), noCache] + store,
       examples: [.init(target: "/v1/caches/c/log", body: "GET 200 - /new\n", status: 200)]),
   ]

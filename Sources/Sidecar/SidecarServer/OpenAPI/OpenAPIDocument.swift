@@ -38,9 +38,18 @@ enum OpenAPIDocument {
         ])),
       JSONMember("servers", .array([server])),
       JSONMember("paths", .object(paths)),
-      JSONMember("components", .object([JSONMember("schemas", APISchemas.all)])),
+      JSONMember("security", APISchemas.parsed(#"[{},{"token":[]},{"certificate":[]}]"#)),
+      JSONMember(
+        "components", .object([JSONMember("schemas", APISchemas.all), JSONMember("securitySchemes", securitySchemes)])),
     ])
   }
+
+  /// A Unix socket needs neither.
+  private static let securitySchemes = APISchemas.parsed(
+    """
+    {"token":{"type":"http","scheme":"bearer","description":"A line of the file --sidecar-token-file."},
+     "certificate":{"type":"mutualTLS","description":"A client certificate from an authority in --sidecar-trusted-ca-file."}}
+    """)
 
   private static let server = JSONValue.object([
     JSONMember("url", .text("/")),
@@ -57,10 +66,11 @@ enum OpenAPIDocument {
     if !operation.parameters.isEmpty {
       members.append(JSONMember("parameters", .array(operation.parameters.map(described))))
     }
-    if let type = operation.bodyType { members.append(JSONMember("requestBody", body(of: operation, type))) }
+    if !operation.bodies.isEmpty { members.append(JSONMember("requestBody", body(of: operation))) }
     var answers: [JSONMember] = []
     for answer in operation.answers where !answers.contains(where: { $0.name == String(answer.status) }) {
-      answers.append(JSONMember(String(answer.status), described(answer)))
+      answers.append(
+        JSONMember(String(answer.status), described(operation.answers.filter { $0.status == answer.status })))
     }
     members.append(JSONMember("responses", .object(answers)))
     return .object(members)
@@ -72,19 +82,27 @@ enum OpenAPIDocument {
   }
 
   private static func described(_ parameter: APIOperation.Parameter) -> JSONValue {
-    .object([
+    // Some generated clients send no Accept header unless it is a parameter with a default.
+    let type =
+      parameter.name == "Accept"
+      ? #"{"type":"string","default":"application/json"}"# : APISchemas.schema(parameter.type)
+    return .object([
       JSONMember("name", .text(parameter.name)), JSONMember("in", .text(parameter.place)),
-      JSONMember("required", .bool(parameter.place == "path")), JSONMember("description", .text(parameter.help)),
-      JSONMember("schema", .object([JSONMember("type", .text("string"))])),
+      JSONMember("required", .bool(parameter.isRequired)), JSONMember("description", .text(parameter.help)),
+      JSONMember("schema", APISchemas.parsed(type)),
     ])
   }
 
-  private static func body(of operation: APIOperation, _ type: String) -> JSONValue {
-    var content: [JSONMember] = [JSONMember("schema", schema(operation.bodySchema ?? "Text"))]
-    if let example = operation.examples.first(where: { $0.status < 300 && !$0.body.isEmpty }) {
-      content.append(JSONMember("example", exampleValue(example.body, type)))
+  private static func body(of operation: APIOperation) -> JSONValue {
+    let example = operation.examples.first { $0.status < 300 && !$0.body.isEmpty }
+    let forms = operation.bodies.map { type, name in
+      var content = [JSONMember("schema", schema(name))]
+      if let example, type == operation.bodies.last?.type {
+        content.append(JSONMember("example", exampleValue(example.body, type)))
+      }
+      return JSONMember(type, .object(content))
     }
-    return .object([JSONMember("content", .object([JSONMember(type, .object(content))]))])
+    return .object([JSONMember("content", .object(forms))])
   }
 
   private static func exampleValue(_ text: String, _ type: String) -> JSONValue {
@@ -92,12 +110,13 @@ enum OpenAPIDocument {
     return value
   }
 
-  private static func described(_ answer: APIOperation.Answer) -> JSONValue {
-    var members = [JSONMember("description", .text(answer.help))]
-    if let name = answer.schema {
-      let media = JSONValue.object([JSONMember("schema", schema(name))])
-      members.append(JSONMember("content", .object([JSONMember(answer.contentType, media)])))
+  /// The answers with one status, each in another content type.
+  private static func described(_ answers: [APIOperation.Answer]) -> JSONValue {
+    var members = [JSONMember("description", .text(answers.map(\.help).joined(separator: " Or: ")))]
+    let forms = answers.compactMap { answer in
+      answer.schema.map { JSONMember(answer.contentType, .object([JSONMember("schema", schema($0))])) }
     }
+    if !forms.isEmpty { members.append(JSONMember("content", .object(forms))) }
     return .object(members)
   }
 

@@ -101,6 +101,7 @@ export async function showDisks() {
     fillFirst('disk-next', next, (item) => [
       number(duration(item.idle), 'unused'), number(bytes(item.size)), cell(item.cache, 'soft'),
       cell(thingOf(item), 'head wrap')], identityOf);
+    $('disk-next-title').hidden = disks.length === 0;
     $('disk-nothing').hidden = next.length > 0 || disks.length === 0;
     const kept = listed('kept').sort((one, other) => (other.size ?? 0) - (one.size ?? 0));
     fillFirst('disk-kept', kept, (item) => [
