@@ -3,9 +3,17 @@ import Primitives
 /// The settings of `leasehold node`, parsed and checked for consistency. Files are not opened here.
 package struct NodeSettings: Sendable {
   package struct Sidecar: Sendable, Equatable {
-    package enum API: Sendable, Equatable {
+    package enum API: Sendable, Equatable, CustomStringConvertible {
       case tcp(host: String, port: Int)
       case unix(path: String)
+
+      /// As `--sidecar-api` takes it.
+      package var description: String {
+        switch self {
+        case .tcp(let host, let port): host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+        case .unix(let path): "unix:\(path)"
+        }
+      }
     }
 
     /// Policies in flag form, one per cache.
@@ -13,6 +21,8 @@ package struct NodeSettings: Sendable {
     package var api: API
     /// False if `api` is the default.
     package var isAPIGiven: Bool
+    /// The Unix socket that is named after a port.
+    package var secondAPIPath: String?
     package var eventsPath: String
     package var syslogPath: String?
     package var tails: [CachePath]
@@ -177,7 +187,8 @@ extension NodeSettings.Sidecar {
   init(_ values: SettingValues, dataDirectory: String) throws(SettingsError) {
     typealias Sidecar = NodeSettings.Sidecar
     typealias CachePath = NodeSettings.CachePath
-    let api = try values.given("sidecar-api").map { text throws(SettingsError) in try Sidecar.api(text) }
+    let listeners = try values.given("sidecar-api").map { text throws(SettingsError) in try Sidecar.listeners(text) }
+    let api = listeners?.api
     var tails: [CachePath] = []
     for tail in values.all("sidecar-tail") {
       let parts = tail.split(separator: "=", maxSplits: 1)
@@ -194,6 +205,7 @@ extension NodeSettings.Sidecar {
     }
     self.init(
       caches: values.all("cache"), api: api ?? .unix(path: "\(dataDirectory)/api.sock"), isAPIGiven: api != nil,
+      secondAPIPath: listeners?.secondPath,
       eventsPath: values.given("sidecar-events") ?? "\(dataDirectory)/events.sock",
       syslogPath: values.given("sidecar-syslog"), tails: tails, stripped: stripped, shares: values.all("sidecar-share"),
       prefix: values.text("sidecar-prefix"), cancelPrefix: values.text("sidecar-cancel-prefix"),
@@ -220,6 +232,15 @@ extension NodeSettings.Sidecar {
       throw SettingsError("--sidecar-api '\(text)' is neither host:port nor unix:/path")
     }
     return .tcp(host: host, port: port)
+  }
+
+  /// Reads one address, or `host:port,unix:/path`. A path may contain commas.
+  fileprivate static func listeners(_ text: String) throws(SettingsError) -> (api: API, secondPath: String?) {
+    guard !text.hasPrefix("unix:"), let comma = text.firstIndex(of: ",") else { return (try api(text), nil) }
+    guard case .unix(let path) = try api(ListText.trimmed(String(text[comma...].dropFirst()))) else {
+      throw SettingsError("--sidecar-api '\(text)' has two ports: write host:port,unix:/path")
+    }
+    return (try api(String(text[..<comma])), path)
   }
 }
 

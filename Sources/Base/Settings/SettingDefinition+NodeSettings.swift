@@ -208,7 +208,8 @@ extension SettingDefinition {
     .init("cache", .repeated, "A build cache and its policy: NAME:ttl=7d,size=100GB,root=FOLDER,… (repeatable)."),
     .init(
       "sidecar-api", .text,
-      "Address of the sidecar's HTTP API: host:port or unix:/path (default: unix:DATA-DIR/api.sock)."),
+      "Address of the sidecar's HTTP API: host:port, unix:/path, or both as host:port,unix:/path "
+        + "(default: unix:DATA-DIR/api.sock)."),
     .init("sidecar-events", .text, "Unix socket of the eviction stream (default: DATA-DIR/events.sock)."),
     .init("sidecar-syslog", .text, "Unix datagram socket that receives access-log lines in syslog format."),
     .init("sidecar-tail", .repeated, "Access log to follow for hits: CACHE=PATH (repeatable)."),

@@ -2,6 +2,9 @@
 /// two dashes, `--name value` or `--name=value`, and flags with an optional `=true`. The precedence is etcd's: a config
 /// file replaces everything else; otherwise flags override the environment, which overrides the defaults.
 package struct SettingsReader {
+  /// The settings of a cache that people take for settings of the process.
+  private static let usualCacheSettings: Set = ["ttl", "size", "root", "window", "silence", "refs", "rules"]
+
   let definitions: [SettingDefinition]
   let byName: [String: SettingDefinition]
 
@@ -120,6 +123,14 @@ package struct SettingsReader {
   }
 
   func unknown(_ shown: String, _ name: String) -> SettingsError {
+    if definitions.contains(where: { $0.name == "cache" }), Self.usualCacheSettings.contains(name) {
+      return SettingsError(
+        "unknown setting '\(shown)': it belongs to a cache, as in --cache NAME:\(name)=VALUE, or below sidecar.caches.NAME"
+      )
+    }
+    if editDistance(shown, "sidecar.caches") <= 2 {
+      return SettingsError("unknown setting '\(shown)': did you mean 'sidecar.caches'?")
+    }
     let nearest = definitions.map { ($0.name, editDistance($0.name, name)) }.min { $0.1 < $1.1 }
     let hint = nearest.flatMap { $0.1 <= max(2, name.count / 3) ? ": did you mean '\($0.0)'?" : nil } ?? ""
     return SettingsError("unknown setting '\(shown)'\(hint)")

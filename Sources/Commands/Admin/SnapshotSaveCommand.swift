@@ -12,7 +12,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     discussion:
       """
       If several endpoints are given, the snapshot comes from one that accepts the connection. This also works when \
-      the cluster has no quorum.
+      the cluster has no quorum. Without endpoints, the command also finds the socket of the package's service.
       """
   )
 
@@ -21,7 +21,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
   @OptionGroup var cluster: ClusterOptions
 
   func run() async throws {
-    let client = try cluster.client()
+    let client = try cluster.orLocalNode.client()
     let (disk, part) = (POSIXDisk(), file + ".part")
     let output = try disk.open(part, create: true)
     defer { output.close() }

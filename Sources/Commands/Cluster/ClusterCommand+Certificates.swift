@@ -90,18 +90,19 @@ extension ClusterCommand {
     private func startCommands(for own: String, in cluster: ClusterFolder) throws -> [String] {
       let data = try cluster.sidecarText(of: name)?.value(of: "data-dir") ?? ""
       guard data.hasPrefix(ClusterFolder.serviceData) else {
-        return ["leasehold sidecar --config-file \(own)/\(ClusterFolder.sidecarFile)"]
+        return ["leasehold sidecar --config-file \(own.shellWord)/\(ClusterFolder.sidecarFile)"]
       }
       let roots = try cache.compactMap { try CacheSetup(flag: $0).folder?.root }
       return ServiceRoots(roots).commands + [
-        "sudo install -o leasehold -m 600 -t /etc/leasehold \(own)/* && sudo systemctl disable --now leasehold-node "
-          + "&& sudo systemctl enable --now leasehold-sidecar"
+        "\(ClusterFolder.installation(of: own)) && sudo systemctl disable --now leasehold-node "
+          + "&& sudo systemctl enable --now leasehold-sidecar",
+        "# That stops this machine's own node, whose entries then no longer expire. Replaced files stay as NAME.~NUMBER~.",
       ]
     }
 
     private func configuration(in cluster: ClusterFolder) throws -> String {
       let here = SettingsReader.folderVariable
-      let sockets = service ? String(LocalSidecar.eventSocket.dropLast("/events.sock".count)) : here
+      let sockets = service ? LocalSidecar.folder : here
       var lines = [
         "# leasehold sidecar --config-file \(ClusterFolder.sidecarFile)", "# \(here) is the folder of this file.",
         temporary ? "temporary: true" : "name: \"\(name)\"", "endpoints: \"\(cluster.endpoints)\"",

@@ -43,6 +43,7 @@ extension ClusterCommand {
           try await $0.add(place, to: cluster)
         }
         try first.write(for: place, joining, in: draft)
+        try ClusterFolder.letGroupPass(draft)
       }
       try ClusterCommand.report("Added \(place.name).", place, like: first, after: cluster)
     }
@@ -171,7 +172,12 @@ extension ClusterCommand {
     let folder = former.path
     Console.say("\(news) Copy \(folder)/\(place.name) to its machine, and start it there:")
     Console.say(ClusterFolder.start(of: place, in: folder, isForService: model.isForService))
-    for line in try ClusterFolder(folder).updateSidecars(after: former) { Console.say(line) }
+    for line in ClusterFolder.replacementOfService where model.isForService { Console.say(line) }
+    let present = try ClusterFolder(folder)
+    if present.members.count == 2 {
+      Console.say("Two members stop when either one is lost, so add a third once \(place.name) runs.")
+    }
+    for line in try present.updateSidecars(after: former) { Console.say(line) }
   }
 }
 
@@ -198,7 +204,8 @@ extension ClusterFolder.Member {
       let clientURLs = ["https://\(listening):\(joiner.ports.client)"] + sockets.map(String.init)
       text.set("listen-client-urls", clientURLs.joined(separator: ","))
       text.set("advertise-client-urls", joiner.url(joiner.ports.client))
-      if hasAPIPort { text.set("api", "\(listening):\(joiner.ports.api)", in: "sidecar") }
+      let socket = text.value(of: "api", in: "sidecar")?.drop { $0 != "," } ?? ""
+      if hasAPIPort { text.set("api", "\(listening):\(joiner.ports.api)\(socket)", in: "sidecar") }
     }
     try ClusterFolder.save(Array(text.text.utf8), as: "\(folder)/\(ClusterFolder.memberFile)")
   }

@@ -5,13 +5,17 @@ import PKI
 
 struct ClusterCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "cluster", abstract: "Prepare a cluster with mutual TLS, change it, and attach other machines to it.",
+    commandName: "cluster",
+    abstract: "Prepare a node or a cluster with mutual TLS, change it, and attach other machines to it.",
     subcommands: [Init.self, Attach.self, Add.self, Replace.self, Remove.self, Renew.self])
 
   struct Init: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "init", abstract: "Write a folder with certificates and a config file for each member.",
-      discussion: "The command also writes the folders `client` and `authority`. It never overwrites anything.")
+      discussion: """
+        One host makes a single node, to which `leasehold cluster add` can add members later. The command also writes \
+        the folders `client` and `authority`. It never overwrites anything.
+        """)
 
     @Argument(help: ArgumentHelp("The members' host names or addresses, or NAME=HOST.", valueName: "host"))
     var hosts: [String]
@@ -57,7 +61,9 @@ struct ClusterCommand: ParsableCommand {
         let own = "\(folder)/\(member.name)"
         try ClusterFolder.equip(member, sharedHosts: try shared.hosts(), in: own, by: authority, days: days)
         try ClusterFolder.save(Array(plan.configuration(of: member).utf8), as: "\(own)/\(ClusterFolder.memberFile)")
+        try ClusterFolder.letGroupPass(own)
       }
+      try ClusterFolder.letGroupPass(folder)
     }
   }
 

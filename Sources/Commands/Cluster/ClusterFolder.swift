@@ -97,13 +97,25 @@ struct ClusterFolder {
 
   func authority() throws -> CertificateAuthority { try CertificateAuthority.load(directory: "\(path)/authority") }
 
+  /// The command that gives a machine's folder to the package's service.
+  static func installation(of folder: String) -> String {
+    "sudo install --backup=numbered -o leasehold -m 600 -t /etc/leasehold \(folder.shellWord)/*"
+  }
+
+  /// What that step does to a service that is in use.
+  static let replacementOfService = [
+    "That replaces the service's settings, and keeps the former files as /etc/leasehold/NAME.~NUMBER~.",
+    "The service's present caches and entries are not taken over, so their blobs would no longer expire. To keep them,",
+    "first read \"Give the service TLS\" in the manual's deploying.md.",
+  ]
+
   /// The command that starts a member, as a line of instructions.
   static func start(of member: MemberPlace, in folder: String, isForService: Bool) -> String {
     let own = "\(folder)/\(member.name)"
     let start =
       isForService
-      ? "sudo install -o leasehold -m 600 -t /etc/leasehold \(own)/* && sudo systemctl restart leasehold-node"
-      : "leasehold node --config-file \(own)/\(memberFile)"
+      ? "\(installation(of: own)) && sudo systemctl restart leasehold-node"
+      : "leasehold node --config-file \(own.shellWord)/\(memberFile)"
     return "  \(start)    # on \(member.host)"
   }
 
@@ -115,6 +127,11 @@ struct ClusterFolder {
     let mask = umask(stat(path, &former) == 0 ? ~former.st_mode & 0o777 : 0o022)
     defer { umask(mask) }
     if let reason = WholeFile.replace(path, with: bytes) { throw CommandFailure(reason) }
+  }
+
+  /// Lets the group reach the sockets in a new folder. Keys and data have modes of their own.
+  static func letGroupPass(_ folder: String) throws {
+    guard chmod(folder, 0o710) == 0 else { throw CommandFailure("\(folder) cannot be changed: \(describe(errno))") }
   }
 
   /// Makes a folder whose files appear all at once, or not at all.

@@ -16,8 +16,8 @@ struct ClusterPlan {
     for word in hosts.flatMap({ $0.split(separator: ",") }) {
       members.append(try MemberPlace.parse(word, ports: ports, beside: members))
     }
-    guard members.count >= 3 else {
-      throw MemberPlace.usage("a cluster needs three members to survive the loss of one: name three hosts")
+    guard members.count == 1 || members.count >= 3 else {
+      throw MemberPlace.usage("two members stop when either one is lost: name one host, or three hosts")
     }
     for flag in flags { try add(cache: flag) }
   }
@@ -72,7 +72,7 @@ struct ClusterPlan {
         skip-client-san-verification: true
 
       sidecar:
-        api: "\(listening):\(ports.api)"
+        api: "\(listening):\(ports.api),unix:\(isForService ? LocalSidecar.socket : "\(here)/api.sock")"
         events: \(isForService ? LocalSidecar.eventSocket : "\(here)/events.sock")
         \(files)
         caches:
@@ -82,12 +82,22 @@ struct ClusterPlan {
   }
 
   func instructions(in folder: String) -> [String] {
-    let starts = members.map { ClusterFolder.start(of: $0, in: folder, isForService: isForService) }
-    return ["Wrote \(folder). Copy each member's folder to its machine, and start it there:"] + starts + [
-      "The sidecars answer at \(members.map { $0.url($0.ports.api) }.joined(separator: " ")). For curl and leasehold, add:",
-      "  --cacert \(folder)/client/ca.crt --cert \(folder)/client/client.crt --key \(folder)/client/client.key",
-      "`leasehold cluster attach NAME` makes a folder for an additional machine.",
-      "Keep \(folder)/authority away from the members: its key issues all certificates.",
+    let isSingle = members.count == 1
+    let step = isSingle ? "Start the node:" : "Copy each member's folder to its machine, and start it there:"
+    let sockets = isForService ? LocalSidecar.folder : "\(folder)/\(isSingle ? members[0].name : "MEMBER")"
+    let client = "\(folder)/client".shellWord
+    var lines = ["Wrote \(folder). \(step)"]
+    lines += members.map { ClusterFolder.start(of: $0, in: folder, isForService: isForService) }
+    if isForService { lines += ClusterFolder.replacementOfService }
+    lines += [
+      "Local programs in the node's group report hits at \(sockets)/api.sock, and subscribe at \(sockets)/events.sock.",
+      "With TLS, the API is at \(members.map { $0.url($0.ports.api) }.joined(separator: " ")). For curl and leasehold, add:",
+      "  --cacert \(client)/ca.crt --cert \(client)/client.crt --key \(client)/client.key",
+      members[0].isLoopback
+        ? "Only this machine can reach \(members[0].host). If others are to join later, begin with its host name instead."
+        : "`leasehold cluster add HOST` adds a member, and `leasehold cluster attach NAME` a machine that only uses them.",
+      "Keep \(folder)/authority in a safe place: its key issues all certificates, and no member needs it.",
     ]
+    return lines
   }
 }

@@ -18,10 +18,10 @@ struct ConfigText {
     return "    \"\(name)\": {\(fields)}"
   }
 
-  /// The value of a key at the top, as it is written.
-  func value(of key: String) -> String? {
-    guard let place = place(of: key, in: nil) else { return nil }
-    let text = lines[place].dropFirst(key.count + 1).drop { $0 == " " }
+  /// The value of a key at the top or in a section, as it is written.
+  func value(of key: String, in section: String? = nil) -> String? {
+    guard let place = place(of: key, in: section) else { return nil }
+    let text = lines[place].drop { $0 == " " }.dropFirst(key.count + 1).drop { $0 == " " }
     if let quote = text.first, "\"'".contains(quote) { return String(text.dropFirst().prefix { $0 != quote }) }
     return String(text.firstRange(of: " #").map { text[..<$0.lowerBound] } ?? text).trimmed
   }

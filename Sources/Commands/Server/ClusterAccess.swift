@@ -23,7 +23,7 @@ extension ClusterAccessSettings {
 
 /// etcdctl's flags and variables, for the commands that connect to a cluster.
 struct ClusterOptions: ParsableArguments {
-  static let standardEndpoint = "127.0.0.1:2379"
+  static let standardEndpoint = LocalSidecar.storeAddress
 
   @Option(
     help: ArgumentHelp(
@@ -67,6 +67,17 @@ struct ClusterOptions: ParsableArguments {
     } catch {
       throw CommandFailure(error.description, code: .usage)
     }
+  }
+
+  /// These options with the node of this machine, unless they name endpoints. Locks and elections must not use it: they
+  /// would move to another store while the usual one is down.
+  var orLocalNode: ClusterOptions {
+    let environment = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
+    guard endpoints.isEmpty, environment["ETCDCTL_ENDPOINTS"] == nil else { return self }
+    let files = [cacert, cert, environment["ETCDCTL_CACERT"], environment["ETCDCTL_CERT"]]
+    var options = self
+    options.endpoints = [LocalSidecar.findStore(hasTLS: insecureSkipTlsVerify || files.contains { $0 != nil })]
+    return options
   }
 
   /// Creates a client, which the caller must close.

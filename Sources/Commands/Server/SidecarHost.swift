@@ -67,6 +67,11 @@ struct SidecarHost {
         () async throws(SidecarStoreError) in
         try await sidecar.take(plan.policies)
       }
+      for (name, cache) in sidecar.caches {
+        for finding in Finding.overrides(hiding: cache.hiddenSettings, in: name) {
+          logger.warning("\(finding.text): \(finding.remedy ?? "")", metadata: ["cache": "\(name)"])
+        }
+      }
       sidecar.actions.use(plan.contents)
       try await hooks?.take(plan)
       await folders.take(plan)
@@ -205,18 +210,20 @@ struct SidecarHost {
 
   // MARK: API
 
-  /// The API's socket for root and the service's user, beside a port with TLS. They can read its key anyway.
-  private var ownerSocket: String? {
+  /// The API's socket beside its port. Unless the settings name one, a port with TLS gets one for root and the service's
+  /// user, who can read its key anyway.
+  private var secondSocket: (path: String, mode: UInt16)? {
+    if let path = settings.secondAPIPath { return (path, settings.access.socketMode) }
     let events = "/events.sock"
     guard case .tcp = settings.api, access.tls != nil, settings.eventsPath.hasSuffix(events) else { return nil }
-    return settings.eventsPath.dropLast(events.count) + "/api.sock"
+    return (settings.eventsPath.dropLast(events.count) + "/api.sock", Self.ownerSocketMode)
   }
 
   /// The port serves the API in any case, so a failure is only logged.
-  private func listenForOwner(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async {
-    guard let path = ownerSocket else { return }
+  private func listenBesidePort(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async {
+    guard let (path, mode) = secondSocket else { return }
     let services = WireServices(http: StatusPage.added(to: router), limits: SidecarAccess.limits)
-    do { try await server.listenUnix(path: path, mode: Self.ownerSocketMode, services: services) } catch {
+    do { try await server.listenUnix(path: path, mode: mode, services: services) } catch {
       logger.warning("the API has no socket beside its port", metadata: ["reason": "\(error)"])
     }
   }
@@ -225,14 +232,14 @@ struct SidecarHost {
   private func whileAnswering(
     name: String, _ certificates: CertificateFiles, _ logger: Logger, _ open: () async throws -> Sidecar
   ) async throws -> Sidecar {
-    guard let witnesses, ownerSocket != nil else { return try await open() }
+    guard let witnesses, secondSocket != nil else { return try await open() }
     let waiting = WaitingAPI(name: name, eventsPath: settings.eventsPath) { checkup in
       checkup.members = await witnesses.survey()
       checkup.certificates = await certificates.read()
       checkup.revocationFiles = await certificates.readRevocations()
     }
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: logger)
-    await listenForOwner(waiting.router, on: server, logger)
+    await listenBesidePort(waiting.router, on: server, logger)
     let result: Result<Sidecar, any Error>
     do { result = .success(try await open()) } catch { result = .failure(error) }
     await server.stop(grace: Self.stopGrace)
@@ -242,13 +249,18 @@ struct SidecarHost {
   func listen(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async throws {
     let api = settings.api
     let limits = SidecarAccess.limits
+    let router = ConnectionReserve(of: server, limits).guarding(router)
     switch api {
     case .tcp(let host, let port):
       let services = WireServices(
         http: StatusPage.added(to: access.gate.guarding(RoleGate.guarding(router))), limits: limits,
         access: access.pages(on: host))
       try await server.listen(host: host, port: port, services: services, tls: access.tls)
-      await listenForOwner(router, on: server, logger)
+      await listenBesidePort(router, on: server, logger)
+      if settings.secondAPIPath == nil, let path = secondSocket?.path {
+        logger.info(
+          "only root and this user may use \(path); to give it socket-mode, set the API to \(api),unix:\(path)")
+      }
     case .unix(let path):
       do {
         try await server.listenUnix(

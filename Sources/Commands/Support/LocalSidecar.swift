@@ -6,17 +6,20 @@ import HostSupport
 enum LocalSidecar {
   static let port: UInt16 = 7379
   static let address = "127.0.0.1:\(port)"
+  private static let storePort: UInt16 = 2379
+  static let storeAddress = "127.0.0.1:\(storePort)"
   /// The sockets of the installed package.
-  static let socket = "/run/leasehold/api.sock"
-  static let eventSocket = "/run/leasehold/events.sock"
-  static let etcdSocket = "/run/leasehold/etcd.sock"
+  static let folder = "/run/leasehold"
+  static let socket = "\(folder)/api.sock"
+  static let eventSocket = "\(folder)/events.sock"
+  static let etcdSocket = "\(folder)/etcd.sock"
   private static let probePatienceSeconds = 2
 
   /// The first that is there: the port, the package's socket, a service that was started in this folder without
   /// `--data-dir`, and a package whose service has stopped. A port with TLS gives way to the package's socket, unless
   /// the command has certificates.
   static func find(hasTLS: Bool = false) -> String {
-    if let port = connectedPort() {
+    if let port = connected(to: port) {
       let isUsable = hasTLS || !hasSocket || !refusesPlainHTTP(port)
       if isUsable { return address }
     }
@@ -27,11 +30,20 @@ enum LocalSidecar {
     return access("/etc/leasehold/leasehold.yaml", F_OK) == 0 ? "unix:\(socket)" : address
   }
 
+  /// The same for etcd's API: the port if it is usable, and otherwise the package's socket if there is one.
+  static func findStore(hasTLS: Bool) -> String {
+    guard !hasTLS else { return "https://\(storeAddress)" }
+    guard mayExist(etcdSocket) else { return storeAddress }
+    if let port = connected(to: storePort), !refusesPlainHTTP(port) { return storeAddress }
+    return "unix://\(etcdSocket)"
+  }
+
   /// Whether a program listens on this Unix socket.
   private static func accepts(path: String) -> Bool { (try? LocalSocket.connected(to: path).descriptor) != nil }
 
   /// Also true for users who may not look into its folder, so that they learn that permission is missing.
-  private static var hasSocket: Bool { access(socket, F_OK) == 0 || errno == EACCES }
+  private static func mayExist(_ path: String) -> Bool { access(path, F_OK) == 0 || errno == EACCES }
+  private static var hasSocket: Bool { mayExist(socket) }
 
   /// A server with TLS closes the connection, or sends an alert.
   private static func refusesPlainHTTP(_ port: borrowing LocalSocket) -> Bool {
@@ -43,7 +55,7 @@ enum LocalSidecar {
     }
   }
 
-  private static func connectedPort() -> LocalSocket? {
+  private static func connected(to port: UInt16) -> LocalSocket? {
     var address = sockaddr_in()
     address.sin_family = sa_family_t(AF_INET)
     address.sin_port = port.bigEndian
