@@ -73,7 +73,7 @@ watched_build() {
 Config/install-packages "$1"
 case :$PATH: in *:/usr/sbin:*) ;; *) export PATH=$PATH:/usr/sbin ;; esac
 if [ -n "${LEASEHOLD:-}" ]; then
-  leasehold=$LEASEHOLD
+  leasehold=$(realpath --no-symlinks "$(command -v "$LEASEHOLD")")
 else
   command -v swift >/dev/null || die "Swift 6.2 or later is needed: https://www.swift.org/install"
   if [ -x .build/release/leasehold ]; then

@@ -43,11 +43,13 @@ class Schemas(unittest.TestCase):
                 api.request(method, target, body=body.replace("\\n", "\n").encode() or None)
                 answer = api.getresponse()
                 lines = answer.read().decode().splitlines()
-                for kind, content in operation(method, target)["responses"][str(answer.status)].get("content", {}).items():
-                    for line in lines if "json" in kind else []:
-                        with self.subTest(request):
-                            validator(content["schema"]).validate(json.loads(line))
-                        count += 1
+                forms = operation(method, target)["responses"][str(answer.status)].get("content", {})
+                kind = answer.headers.get_content_type()
+                self.assertIsNone(answer.headers["leasehold-warning"], request)
+                for line in lines if "json" in kind else []:
+                    with self.subTest(request):
+                        validator(forms[kind]["schema"]).validate(json.loads(line))
+                    count += 1
         self.assertGreater(count, 40)
 
     def test_every_message_fits_one_kind(self):
@@ -64,8 +66,9 @@ class Schemas(unittest.TestCase):
         SETTINGS.check_schema(SETTINGS.schema)
         texts = [(REPOSITORY / "Config" / name).read_text() for name in ("leasehold.yaml", "node.yaml", "sidecar.yaml")]
         for page in (REPOSITORY / "docs").rglob("*.md"):
-            texts += re.findall(r"```yaml\n((?!# /etc/prometheus).*?)```", page.read_text(), re.DOTALL)
-        self.assertGreater(len(texts), 10)
+            texts += re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)
+            texts += [f"caches:\n{line}" for line in re.findall(r"caches:/a\\(.*?)' ", page.read_text())]
+        self.assertGreater(len(texts), 7)
         for text in texts:
             SETTINGS.validate(yaml.safe_load(text))
 

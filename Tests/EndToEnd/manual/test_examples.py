@@ -20,6 +20,9 @@ class Examples(unittest.TestCase):
         for promise in promises:
             self.assertRegex(result.stdout, promise)
 
+    def test_folder(self):
+        self.tell("folder", r"unused files have gone", r"compilations came from the cache")
+
     def test_disk_cache(self):
         self.tell("disk-cache", r"36 files registered of 36", r"36 known already", r"6 hits in the cache",
                   r"all 12 files in use are there", r"freed \S+ \w*B in 24 files")

@@ -7,23 +7,14 @@ import shlex
 import time
 import unittest
 
-import yaml
-
 from harness import REPOSITORY, Background, Workspace, needs_optimized_program, wait_until
 from object_store import rclone
 from test_bucket_logs import record
-from test_readme import live, newcomer_shell
+from test_readme import another_shell, live, newcomer_shell
 
 SETTINGS = "/etc/leasehold/leasehold.yaml"
 CACHES = "/var/cache/leasehold"
 DISK_MEGABYTES = 20
-
-
-def merged(old, new):
-    """What an editor makes of a file and the keys that a page shows."""
-    if not isinstance(old, dict) or not isinstance(new, dict):
-        return new
-    return old | {key: merged(old.get(key), value) for key, value in new.items()}
 
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can make a fresh machine out of this one")
@@ -72,14 +63,8 @@ class Guides(unittest.TestCase):
     def follow(self, count=1):
         """Takes the next steps, and returns the output of the last."""
         for _ in range(count):
-            printed = self.edit(self.take("yaml")) if self.blocks[0][0] == "yaml" else self.paste(self.take("bash"))
+            printed = self.paste(self.take("bash"))
         return printed
-
-    def edit(self, block):
-        """The block's first line names the file."""
-        path = block.splitlines()[0].removeprefix("# ")
-        content = merged(yaml.safe_load(self.machine.check(f"cat {path}")), yaml.safe_load(block))
-        self.write(path, yaml.safe_dump(content))
 
     def write(self, path, text):
         self.machine.check(f"printf %s {shlex.quote(text)} >{path}")
@@ -130,7 +115,7 @@ class Guides(unittest.TestCase):
         self.follow()
         self.assertEqual(["test-cache/kept"], self.machine.check(
             "cd ~ada; find *-cache .local/state/leasehold .config/systemd -mindepth 1 ! -name user ! -name *.wants").split())
-        self.follow(3)
+        self.follow()
         self.wait_for("show --cache builds", " 100GB")
         self.store("builds", "object")
         self.look(r"✓ +builds +janitor")
@@ -165,12 +150,12 @@ class Guides(unittest.TestCase):
         attach = self.take("bash")
         self.assertEqual(2, len(attach.splitlines()))
         self.shell.paste(attach)
-        self.shell.paste(self.take("bash"))
         self.assertRegex(self.shell.paste(self.take("bash")),
-                         r'(?s)"build-812","cancelled":true.*first: 1\b.*"build-813","cancelled":true.*second: 143.*third: 0')
+                         r'(?s)"build-812","cancelled":true.*first: 143.*'
+                         r'"team/build-813","cancelled":true.*second: 143.*third: 0')
         self.paste("test ! -e first; test -e third")
         commands = "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"
-        wait_until(lambda: not re.search("sleep 600|build-81", self.machine.check(commands)), "the end of the jobs' processes")
+        wait_until(lambda: not re.search("sleep 600|build-81|v1/pipelines", self.machine.check(commands)), "the end of the jobs' processes")
         for _ in range(2):
             self.shell.paste(self.take("bash"))
         self.look(r'(?s)(?=.*pipeline-cancel)(?=.*confirm-timeout)(?=.*"unused").*hello.*m. is down; one more loss', 60)
@@ -206,7 +191,7 @@ class Guides(unittest.TestCase):
         self.shell.paste("export AWS_ACCESS_KEY_ID=builder AWS_SECRET_ACCESS_KEY=secret AWS_ENDPOINT_URL=http://127.0.0.1:9000")
         self.addCleanup(self.machine.run, "systemctl disable --now leasehold-bucket")
         self.open("guides/bucket.md")
-        self.follow(2)
+        self.follow()
         self.wait_for("show --cache objects", "policy late")
         self.follow()
         wait_until(lambda: self.keys("objects") == {"used", "unused"}, lambda: f"the adoption ({self.ask('doctor')})")
@@ -215,21 +200,16 @@ class Guides(unittest.TestCase):
         wait_until(lambda: self.machine.check(f"ls {data}/builds/ccache").split() == ["used"], "the deletion")
 
     def test_own_server(self):
-        def query(statement):
-            return self.machine.check(f"""cd /srv/leasehold; python3 -c 'import sqlite3, sys
-print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.argv[1]).fetchall())' "{statement}" """)
-
-        query("CREATE TABLE blobs AS SELECT 'ab/cd' AS key UNION SELECT 'other'")
         self.open("guides/own-server.md")
-        self.follow(2)
-        self.wait_for("show --cache blobs", "policy silence")
         self.follow()
-        self.assertEqual({"ab/cd"}, self.keys("blobs"))
         self.write("/srv/leasehold/subscriber.py", self.take("python"))
-        self.shell.paste(self.take("bash"), until="evicting")
-        self.wait_for("why ab/cd --cache blobs", "mine acknowledged")
-        self.assertEqual("[('other',)]\n", query("SELECT key FROM blobs"))
-        self.shell.press("\x03")
+        second = another_shell(self.space, self.machine, "ada")
+        second.paste(self.take("bash"), until="hello")
+        self.assertNotRegex(self.shell.paste(self.take("bash")), "Error|curl:")
+        self.assertEqual({"ab/cd"}, self.keys("blobs"))
+        self.follow()
+        self.look(r"(?s)\(0,\).*mine acknowledged")
+        second.press("\x03")
         self.wait_for("doctor", "leasehold forget mine")
         self.follow()
         self.assertNotIn("mine", self.ask("ls --subscribers"))
@@ -239,7 +219,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
             install -d -o leasehold -g leasehold -m 2770 {CACHES}/trial
             touch {CACHES}/trial/new && touch -d -30days {CACHES}/trial/old""")
         self.open("guides/operation.md", "Try it without deleting")
-        self.follow(2)
+        self.follow()
         wait_until(lambda: "new" in self.keys("trial"), "the adoption")
         self.look(r"(?s)^(?!.*\bnew\b).*\bold\b")
         self.wait_for("ls --cache trial", "evicting")
@@ -250,7 +230,7 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
     def test_change_ttl(self):
         self.store("ccache", "object")
         self.open("guides/operation.md", "Change the TTL")
-        self.follow(3)
+        self.follow(2)
         self.wait_for("show --json", '"ttl":"3d"')
         self.assertIn("1 entry", self.shell.paste(self.take("bash"), until="[y/N]"))
         self.assertIn("applies to all entries", self.shell.press("y\n"))
@@ -288,24 +268,37 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
 
         self.addCleanup(self.machine.run, "systemctl stop prometheus")
         self.open("guides/operation.md", "Monitoring")
-        self.edit("# /etc/prometheus/prometheus.yml\nglobal: {scrape_interval: 1s}")
-        self.follow(3)
+        self.follow(2)
         for metric in ("leasehold_cache_entries", "etcd_server_has_leader"):
             wait_until(lambda: metric in answer(f"query?query={metric}"), lambda: f"{metric} ({answer('targets')})", 60)
         self.assertIn("LeaseholdCacheDeaf", answer("rules"))
         self.assertIn("404", self.machine.check("curl -si -X DELETE 127.0.0.1:2381/v1/caches/ccache/entries/a").split()[1])
 
-    def test_the_steps_for_tls_keep_the_caches(self):
-        self.edit(f"# {SETTINGS}\nsidecar: {{caches: {{gradle: {{ttl: 3d}}}}}}")
-        self.open("deploying.md", "Let other machines use the node")
-        self.follow(4)
-        self.assertIn('"ttl":"3d"', self.ask("show --cache gradle --json"))
-        self.assertIn('"rules":[]', self.ask("show --cache ccache --json"))
-        health = "curl -s https://127.0.0.1:2379/health --cacert /etc/leasehold/pki/ca.crt"
-        self.assertNotEqual(0, self.machine.run(health).returncode)
-        self.assertIn('"health":"true"', self.machine.check(
-            f"{health} --cert /etc/leasehold/pki/node.crt --key /etc/leasehold/pki/node.key"))
-        self.paste("sudo leasehold snapshot save /var/backups/tls.db --endpoints unix:///run/leasehold/etcd.sock")
+    def test_the_steps_for_tls_keep_the_entries_and_the_group_keeps_its_sockets(self):
+        self.add_cache("blobs")
+        self.ask("hit --cache blobs earlier")
+        self.shell.paste("pushd $(mktemp -d)")
+        self.addCleanup(self.shell.paste, "popd")
+        self.addCleanup(self.machine.check, f"rm {SETTINGS}")
+        self.open("deploying.md", "Give the service TLS")
+        said = self.follow()
+        self.assertIn("entries are not taken over", said)
+        self.assertIn(self.blocks[-1][1].strip(), said)
+        self.follow(2)
+        self.assertIn("ccache", self.machine.check(f"cat {SETTINGS}.~*"))
+        hit = "curl -fsS -X POST https://localhost:7379/v1/caches/blobs/hit/remote"
+        self.paste(f"if {hit} --cacert cluster/client/ca.crt; then false; fi; {hit} {re.search('--cacert.*client.key', said)[0]}")
+        local = "curl -fsS --unix-socket /run/leasehold/api.sock -X POST http://s/v1/caches/blobs/hit/local"
+        self.paste(f"if {local}; then false; fi; sudo -u www-data {local}")
+        self.paste("sudo -u www-data curl -fsS --unix-socket /run/leasehold/events.sock 'http://s/v1/events?name=me&limit=1'")
+        self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))
+        self.open("guides/operation.md", "Backup and restore")
+        self.machine.check("rm -rf /var/lib/leasehold.old")
+        self.follow(2)
+        self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))
+
+    def add_cache(self, name):
+        self.machine.check(f"echo '    {name}:' >>{SETTINGS} && systemctl restart leasehold-node")
 
     def test_a_typo_fails_the_reload_and_the_doctor_names_it_and_a_stopped_service(self):
         self.machine.check(f"sed -i 's/ttl: 7d/tll: 3d/' {SETTINGS}")
@@ -326,9 +319,8 @@ print(sqlite3.connect("blobs.db", timeout=60, isolation_level=None).execute(sys.
         log = start("cache")
         wait_until(lambda: 'no cache is called "cache"; configured: ccache' in log(), log)
         self.assertNotIn("janitor-cache", self.ask("ls --subscribers"))
-        self.edit(f"# {SETTINGS}\nsidecar: {{caches: {{blobs: {{}}}}}}")
+        self.add_cache("blobs")
         self.machine.check("""
-            systemctl restart leasehold-node
             install -d -o www-data /srv/blobs && echo ROOT=/srv/blobs >/etc/leasehold/janitor-blobs.env""")
         log = start("blobs")
         wait_until(lambda: "ReadWritePaths=/srv/blobs" in log(), log)

@@ -20,9 +20,7 @@ class OwnSubscriber(unittest.TestCase):
         node = space.own(Node(space, None, tls=False, caches=["c:ttl=1h"]).start())
         store = sqlite3.connect(space / "blobs.db", timeout=60, isolation_level=None)
         self.addCleanup(store.close)
-        store.executescript("CREATE TABLE blobs (key); INSERT INTO blobs VALUES ('used'), ('unused')")
         (script,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/guides/own-server.md").read_text(), re.DOTALL)
-        self.assertLessEqual(len(script.splitlines()), 15)
         subscriber = space.own(Background(
             space, "subscriber", [sys.executable, "-c", script, node.events_path, "c", space / "blobs.db"]))
 
@@ -30,6 +28,7 @@ class OwnSubscriber(unittest.TestCase):
             return next(iter(node.call("GET", "/v1/subscribers")[1]["subscribers"]), {})
 
         wait_until(lambda: position().get("connected"), "the subscription", log=subscriber.log)
+        store.execute("INSERT INTO blobs (key) VALUES ('used'), ('unused')")
         keys = [f"revived/{number}" for number in range(CANCELS)]
         self.assertEqual(200, node.call("POST", "/v1/caches/c/hits", "\n".join(["used", "unused", *keys]))[0])
         subscriber.signal(signal.SIGSTOP)

@@ -40,9 +40,13 @@ def newcomer_shell(space, user, options=()):
         echo 'ada ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ada
         chown -R ada: /srv/leasehold
     """)
+    return machine, another_shell(space, machine, user)
+
+
+def another_shell(space, machine, user):
     become = [] if user == "root" else ["setpriv", "--reuid", user, "--regid", user, "--init-groups", "env", "HOME=/srv/ada"]
     # The package is not compressed, to save time.
-    return machine, space.own(Terminal(space, machine.inside(
+    return space.own(Terminal(space, machine.inside(
         *become, "env", "--chdir=/srv/leasehold", f"PS1={PROMPT}", "LEASEHOLD=/program", "DPKG_DEB_COMPRESSOR_TYPE=none",
         "sh", "-c", "exec bash --norc -i 2>&1")))
 

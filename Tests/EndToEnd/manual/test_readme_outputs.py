@@ -1,4 +1,4 @@
-"""The README's three ways in work as they are typed, and print what the README shows."""
+"""The README's commands, and some of the manual's, work as they are typed, and print what the page shows."""
 
 import hashlib
 import re
@@ -11,7 +11,7 @@ from test_readme import blocks
 
 DAY_SECONDS = 86_400
 # What differs between two runs: IDs, times, durations and sizes.
-FIGURES = re.compile(r'(?<="epoch":")\w+|\d[\d.]*(ms|[smhd]| [KMGT]?i?B)?\b( \d+[smh]\b)?|\d+')
+FIGURES = re.compile(r'(?<="epoch":")\w+|(?<=^lease )\w+|\d[\d.]*(ms|[smhd]| [KMGT]?i?B)?\b( \d+[smh]\b)?|\d+')
 
 
 def shape(text):
@@ -37,13 +37,16 @@ class Outputs(Folder):
         self.assertEqual(shape(shown), shape(printed), f"the program prints:\n{printed}")
 
     def test_sidecar(self):
-        (commands,), (shown,) = blocks("README.md", "As a sidecar")
-        # A busy machine needs longer for an event. The heartbeat after 15 seconds would keep nc running.
-        commands = commands.replace("-w 5", "-w 12")
-        self.assert_shown(shown, self.typed(f"trap 'kill $! || true; wait' EXIT\n{commands}"))
+        (start, hit), (callback,) = blocks("README.md", "Hits and callbacks")
+        (look,), (leases,) = blocks("docs/cluster.md", "Look at the leases with etcdctl")
+        # A busy machine needs longer from one command to the next.
+        look = look.replace('"5s"', '"15s"').replace("timeout 10", "timeout 30")
+        printed = self.typed(f"trap 'kill $!; wait' EXIT\n{start}echo ====\n{hit}{look}")
+        self.assertIn(start.splitlines()[1].partition(" &>")[0], printed)
+        self.assert_shown(callback + leases, printed.partition("====\n")[2])
 
     def test_watch(self):
-        (start, look), (shown,) = blocks("README.md", "Keep a folder clean")
+        (start, look), (shown,) = blocks("README.md", "Without writing a server")
         prepare, watch = start.splitlines()
         watching = self.background("sh", "-ec", f"{prepare}\nexec {watch}")
         wait_until(lambda: "watching /" in watching.text(), "the start", log=watching.log)
@@ -57,7 +60,7 @@ class Outputs(Folder):
         for megabytes, days in (9, 45), (4, 40), (6, 0):
             digest = hashlib.sha256(bytes(days)).hexdigest()
             self.write([f"go-build/{digest[:2]}/{digest}-d"], megabytes << 20, age=days * DAY_SECONDS, root=caches)
-        (commands,), (shown,) = blocks("README.md", "Clean once")
+        (commands,), (shown, *_) = blocks("docs/clean.md", "Find your caches")
         self.assert_shown(shown, self.typed(commands))
 
 

@@ -1,0 +1,144 @@
+"""What users copy keeps each upload that it has accepted, and deletes each unused blob, also when the node is killed."""
+
+import contextlib
+import http.client
+import json
+import re
+import signal
+import sqlite3
+import sys
+import time
+import unittest
+
+from gateway_client import GatewayClient
+from harness import REPOSITORY, Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
+
+KEYS = [f"k{number}" for number in range(300)]
+
+
+class Shipped:
+    """A subclass has `command`, `store` and `stored`."""
+
+    def setUp(self):
+        self.space = Workspace()
+        self.addCleanup(self.space.close)
+        self.port = free_port()
+        self.node = self.space.own(Node(self.space, None, tls=False, caches=["blobs:ttl=1h,window=100ms,jitter=0"]).start())
+
+    def start(self, cache="blobs"):
+        self.subscriber = self.space.own(Background(self.space, "subscriber", [sys.executable, "-u", *self.command(cache)]))
+        self.wait(lambda: self.position().get("connected"), "the subscription")
+
+    def wait(self, condition, what):
+        wait_until(condition, what, 60, log=self.subscriber.log)
+
+    def position(self):
+        return next(iter(self.node.call("GET", "/v1/subscribers")[1]["subscribers"]), {})
+
+    def upload(self, keys):
+        self.store(keys)
+        if self.node.is_alive:
+            self.assertEqual(200, self.node.call("POST", "/v1/caches/blobs/entries", [{"key": key} for key in keys])[0])
+
+    def overtake(self, keys):
+        """Uploads these keys while their evictions are on their way."""
+        self.upload(keys)
+        self.node.kill()
+        self.upload(["unreported"])
+        self.subscriber.signal(signal.SIGCONT)
+
+    def test_no_upload_is_lost_and_each_unused_blob_goes(self):
+        self.start()
+        self.upload(KEYS)
+        self.wait(lambda: len(self.node.entries("blobs")) == len(KEYS), "the registrations")
+        self.subscriber.signal(signal.SIGSTOP)
+        self.addCleanup(self.subscriber.signal, signal.SIGCONT)
+        # The TTL stays long, so that a slow machine cannot lose an upload with good reason. Instead, the leases are revoked,
+        # when the uploads are old enough to be told from later ones.
+        later = time.monotonic() + 3
+        self.wait(lambda: time.monotonic() > later, "a later second")
+        self.end_all_leases()
+        self.wait(lambda: len(self.node.entries("blobs", "evicting")) == len(KEYS), "the evictions")
+        self.overtake(KEYS[::15])
+        self.upload(KEYS[1::15])
+        self.node.start()
+        accepted = {*KEYS[::15], *KEYS[1::15], "unreported"}
+        self.wait(lambda: self.node.totals("blobs")["evicting"] == 0 and set(self.node.entries("blobs")) >= accepted,
+                  lambda: f"the answers and the leases of {accepted - set(self.node.entries('blobs'))}")
+        self.assertEqual(accepted, self.stored())
+        self.assertEqual(200, self.node.call("PUT", "/v1/caches/blobs?apply=now", {"ttl": "2s"})[0])
+        self.wait(lambda: not self.stored() and not self.node.entries("blobs"), lambda: f"the deletion of {self.stored()}")
+        self.wait(lambda: run(leasehold(), "doctor", "--api", f"unix:{self.node.api_path}").returncode == 0, "no fault")
+
+    def end_all_leases(self):
+        gateway = GatewayClient(self.node)
+        for record in json.loads(self.node.etcdctl("get", "--prefix", "/leasehold/r/blobs/", "-w", "json").stdout)["kvs"]:
+            gateway.ask("/v3/lease/revoke", {"ID": str(record["lease"])})
+
+    def test_a_mistyped_cache_is_named(self):
+        self.start("blbos")
+        self.wait(lambda: re.search("blbos.*blobs", self.subscriber.text()), "the warning")
+
+
+class OfTheGuide(Shipped, unittest.TestCase):
+    def command(self, cache):
+        (script,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/guides/own-server.md").read_text(), re.DOTALL)
+        return ["-c", script, self.node.events_path, cache, self.space / "blobs.db"]
+
+    def database(self):
+        return contextlib.closing(sqlite3.connect(self.space / "blobs.db", timeout=60))
+
+    def store(self, keys):
+        with self.database() as database, database:
+            database.executemany("REPLACE INTO blobs (key, data) VALUES (?, 'x')", [[key] for key in keys])
+
+    def stored(self):
+        with self.database() as database:
+            return {key for key, in database.execute("SELECT key FROM blobs")}
+
+
+class OfRedis(Shipped, unittest.TestCase):
+    def command(self, cache):
+        self.space.own(Background(self.space, "redis", ["redis-server", "--port", self.port, "--bind", "127.0.0.1", "--save", ""]))
+        wait_until(lambda: listens(self.port), "the start of Redis")
+        return [REPOSITORY / "Examples/redis-consumer", "--events", self.node.events_path, "--api", self.node.api_path,
+                "--cache", cache, "--redis", f"127.0.0.1:{self.port}"]
+
+    def store(self, keys):
+        pairs = [word for key in keys for word in (f"blob:{key}", "x")]
+        self.assertEqual("OK\n", run("redis-cli", "-p", self.port, "MSET", *pairs).stdout)
+
+    def stored(self):
+        return {name.removeprefix("blob:") for name in run("redis-cli", "-p", self.port, "KEYS", "*").stdout.split()}
+
+
+class OfTheCacheServer(Shipped, unittest.TestCase):
+    def command(self, cache):
+        return [REPOSITORY / "Examples/cache-server", "--sidecar", self.node.api_path, "--cache", cache, "--port", self.port,
+                "--root", self.space / "blobs"]
+
+    def request(self, method, key, body=None):
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as connection:
+            connection.request(method, f"/{key}", body)
+            return connection.getresponse().status
+
+    def upload(self, keys):
+        self.assertEqual({201}, {self.request("PUT", key, b"x") for key in keys})
+
+    def overtake(self, keys):
+        """The server is killed before it could report these uploads."""
+        self.node.kill()
+        self.subscriber.signal(signal.SIGCONT)
+        self.upload([*keys, "unreported"])
+        self.assertEqual(200, self.request("GET", keys[0]))
+        self.subscriber.process.kill()
+        self.subscriber.process.wait()
+        self.subscriber = self.space.own(Background(self.space, "again", [sys.executable, *self.command("blobs")]))
+        self.wait(lambda: listens(self.port), "the server's next start")
+
+    def stored(self):
+        return {path.stem for path in (self.space / "blobs").iterdir()}
+
+
+if __name__ == "__main__":
+    unittest.main()
