@@ -40,8 +40,7 @@ class ByAge(EngineSite):
 
         def has_fresh_uses():
             entries = self.server.entries(self.cache)
-            used = [entry for key, entry in entries.items() if key.endswith(("child:latest", "used:latest", "cache-used"))]
-            return len(used) >= 3 and all(entry["idle"] < TTL / 2 for entry in used)
+            return all(entries[key]["idle"] < TTL / 2 for key in ("child:latest", "used:latest", "volume/cache-used"))
 
         with self.using(use):
             # `set` counts from the last use that the sidecar knows, and a busy machine has built `child` more than a TTL ago.

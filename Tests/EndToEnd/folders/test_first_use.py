@@ -32,11 +32,11 @@ class NoSettings(unittest.TestCase):
         node.start()
         self.assertIn("the sidecar has no API: give --sidecar-api", node.log.read_text())
 
-    def test_help_begins_with_the_settings_of_caches(self):
+    def test_help_has_the_settings_of_caches_before_those_of_the_process(self):
         for command in ("node", "sidecar"):
             text = run(leasehold(), "help", command).stdout
-            self.assertEqual(["ttl", "size"], re.findall(r"(?m)^  (\S+)$", text)[:2])
-            self.assertLess(text.index("\n  jitter\n"), text.index("\n  --sidecar-api\n"))
+            self.assertEqual(["ttl", "size"], re.findall(r"(?m)^  (\w\S+)$", text)[:2])
+            self.assertLess(text.index("\n  jitter\n"), text.index("\n  --data-dir\n"))
 
 
 class TwoCaches(unittest.TestCase):

@@ -5,7 +5,6 @@ import os
 import random
 import re
 import shlex
-import shutil
 import unittest
 
 from folder_site import DAY, Folder, Watch, as_user, names
@@ -171,19 +170,23 @@ class StuckBeforeTheUpgrade(Folder):
         self.assert_freed()
 
     def test_doctor_has_the_command(self):
-        for uploads in (["index/1", "index/2"], ["pyvenv.cfg"]):
-            with self.subTest(uploads):
-                self.root = self.folder(self.space / self.unique("store") / "c")
-                self.get_stuck(*uploads)
-                self.start()
-                self.wait_for_finding("folder", "fault", "cannot be kept")
-                command = re.search(r"cannot be kept.*leasehold watch (.*)", self.findings("folder"))[1]
-                self.server.stop()
-                watch = Watch(self.server.log, [*shlex.split(command), "--yes"], self.server.data, self.environment)
-                self.server = self.space.own(watch).start()
-                self.assert_freed()
-                self.server.stop()
-                shutil.rmtree(self.server.data)
+        self.get_stuck("index/1", "index/2")
+        self.start()
+        self.wait_for_finding("folder", "fault", "cannot be kept")
+        command = re.search(r"cannot be kept.*leasehold watch (.*)", self.findings("folder"))[1]
+        self.server.stop()
+        watch = Watch(self.server.log, [*shlex.split(command), "--yes"], self.server.data, self.environment)
+        self.server = self.space.own(watch).start()
+        self.assert_freed()
+
+    def test_a_folder_that_a_profile_claims_is_freed_only_on_the_users_own_word(self):
+        self.get_stuck("pyvenv.cfg")
+        self.start()
+        self.wait_for_finding("folder", "fault", "cannot be kept")
+        self.assertNotIn("--unit uploads", self.findings("folder"))
+        self.server.stop()
+        self.watch("--max-size", "2MB", "--unit", "uploads", ttl="1h")
+        self.assert_freed()
 
     def test_beside_a_key_the_step_is_to_take_the_uploads_away(self):
         self.get_stuck("config.json", "cert.pem")

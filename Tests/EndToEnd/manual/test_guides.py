@@ -224,7 +224,7 @@ class Guides(unittest.TestCase):
         self.look(r"(?s)^(?!.*\bnew\b).*\bold\b")
         self.wait_for("ls --cache trial", "evicting")
         self.assertEqual({"new", "old"}, self.files("trial"))
-        self.machine.check(f"sed -i /dry-run/d {SETTINGS} && systemctl reload leasehold-node")
+        self.follow()
         wait_until(lambda: self.files("trial") == {"new"}, lambda: f"the deletion ({self.ask('doctor')})")
 
     def test_change_ttl(self):
