@@ -155,7 +155,8 @@ class Guides(unittest.TestCase):
                          r'"team/build-813","cancelled":true.*second: 143.*third: 0')
         self.paste("test ! -e first; test -e third")
         commands = "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"
-        wait_until(lambda: not re.search("sleep 600|build-81|v1/pipelines", self.machine.check(commands)), "the end of the jobs' processes")
+        of_jobs = "sleep 600|build-81|v1/pipelines"
+        wait_until(lambda: not re.search(of_jobs, self.machine.check(commands)), "the end of the jobs' processes")
         for _ in range(2):
             self.shell.paste(self.take("bash"))
         self.look(r'(?s)(?=.*pipeline-cancel)(?=.*confirm-timeout)(?=.*"unused").*hello.*m. is down; one more loss', 60)
