@@ -8,6 +8,8 @@ package struct SpaceLedger: Sendable {
     package let bytes: Int64
     package let inodes: Int64
     package let isUndeletable: Bool
+    /// It does not go for space within this time after a use.
+    package var holdMilliseconds: Int64?
 
     package init(bytes: Int64, inodes: Int64 = 1, isUndeletable: Bool = false) {
       self.bytes = bytes
@@ -21,8 +23,10 @@ package struct SpaceLedger: Sendable {
     var bytes: Int64 = 0
     var inodes: Int32 = 0
     /// The number of the last walk before which, or in which, it was seen.
-    var walk: UInt16 = 0
+    var walk: UInt8 = 0
     var isUndeletable = false
+    /// It is within its hold, or the last attempt to delete it was refused.
+    var isWaiting = false
     /// The sidecar has said that a pin covers it, or an entry that refers to it.
     var isKnownAsPinned = false
   }
@@ -30,48 +34,96 @@ package struct SpaceLedger: Sendable {
   package private(set) var totalBytes: Int64 = 0
   /// False until a walk has ended.
   package private(set) var isComplete = false
-  private var records: [Bytes: Record] = [:]
-  private var walk: UInt16 = 0
+  private var records = KeyTable<Record>()
+  private var walk: UInt8 = 0
+  private var holds: [Bytes: Int64] = [:]
+  private var refused: Set<Bytes> = []
+  private var refusalTimes: (first: Int64, last: Int64)?
+
+  /// Refused entries are tried again when the plans have got past them, and in any case after the longer time.
+  private static let refusalMilliseconds: ClosedRange<Int64> = 2_000...60_000
 
   package init() {}
 
-  package var keys: [Bytes] { Array(records.keys) }
+  package var keys: [Bytes] { slots.map(records.key) }
+  private var slots: Range<Int> { 0..<records.count }
 
   /// `firstUse` counts only for a key that is new. The times of a known file add nothing: a backup may have set them.
   package mutating func weigh(_ key: Bytes, _ weight: Weight, firstUse: Int64, laterUse: Int64) {
-    var record = records[key] ?? Record(usedMilliseconds: firstUse)
+    guard key.count <= Limits.maxCacheKeyBytes else { return }
+    let slot = records.slot(of: key) ?? records.add(key, Record(usedMilliseconds: firstUse))
+    var record = records[slot: slot]
     totalBytes += weight.bytes - record.bytes
     record.usedMilliseconds = max(record.usedMilliseconds, laterUse)
     record.bytes = weight.bytes
     record.inodes = Int32(clamping: weight.inodes)
     record.isUndeletable = weight.isUndeletable
     record.walk = walk
-    records[key] = record
+    records[slot: slot] = record
+    if let hold = weight.holdMilliseconds { holds[key] = hold }
+  }
+
+  /// Takes a better time of the last use than the one from the file's times.
+  package mutating func correctUse(of key: Bytes, to milliseconds: Int64) {
+    change(key) { $0.usedMilliseconds = milliseconds }
+  }
+
+  /// The next plans choose others in its place. It keeps its rank, because a refusal is not a use.
+  package mutating func noteRefusal(of key: Bytes, at now: Int64) {
+    change(key) { $0.isWaiting = true }
+    refused.insert(key)
+    refusalTimes = (refusalTimes?.first ?? now, now)
+  }
+
+  package mutating func forgetRefusals() {
+    for key in exchange(&refused, with: []) { change(key) { $0.isWaiting = false } }
+    refusalTimes = nil
+  }
+
+  /// Ends the refusals and holds that are over. Call it before a plan.
+  package mutating func pass(to now: Int64) {
+    if let times = refusalTimes {
+      let isPast = abs(now - times.last) >= Self.refusalMilliseconds.lowerBound
+      if isPast || now - times.first >= Self.refusalMilliseconds.upperBound { forgetRefusals() }
+    }
+    holds = holds.filter { records.slot(of: $0.key) != nil }
+    for (key, hold) in holds where !refused.contains(key) {
+      let isHeld = now - (lastUse(of: key) ?? 0) < hold
+      change(key) { $0.isWaiting = isHeld }
+    }
   }
 
   package mutating func noteUse(of key: Bytes, at milliseconds: Int64) {
-    guard let used = records[key]?.usedMilliseconds, used < milliseconds else { return }
-    records[key]?.usedMilliseconds = milliseconds
+    change(key) { $0.usedMilliseconds = max($0.usedMilliseconds, milliseconds) }
   }
 
-  package mutating func note(_ key: Bytes, isPinned: Bool) { records[key]?.isKnownAsPinned = isPinned }
+  private mutating func change(_ key: Bytes, _ body: (inout Record) -> Void) {
+    if let slot = records.slot(of: key) { body(&records[slot: slot]) }
+  }
 
-  package var keysKnownAsPinned: [Bytes] { records.compactMap { $1.isKnownAsPinned ? $0 : nil } }
+  package mutating func note(_ key: Bytes, isPinned: Bool) { change(key) { $0.isKnownAsPinned = isPinned } }
+
+  package var keysKnownAsPinned: [Bytes] { slots.filter { records[slot: $0].isKnownAsPinned }.map(records.key) }
 
   package mutating func forgetPins() { for key in keysKnownAsPinned { note(key, isPinned: false) } }
 
-  package mutating func remove(_ key: Bytes) { totalBytes -= records.removeValue(forKey: key)?.bytes ?? 0 }
+  package mutating func remove(_ key: Bytes) { if let slot = records.slot(of: key) { remove(at: slot) } }
+
+  private mutating func remove(at slot: Int) {
+    totalBytes -= records[slot: slot].bytes
+    records.remove(at: slot)
+  }
 
   package mutating func beginWalk() { walk &+= 1 }
 
   /// Forgets the entries that were not weighed since `beginWalk`.
   package mutating func endWalk() {
-    for key in records.filter({ $0.value.walk != walk }).keys { remove(key) }
+    for slot in slots.reversed() where records[slot: slot].walk != walk { remove(at: slot) }
     isComplete = true
   }
 
   /// Nil for an entry that is not known.
-  package func lastUse(of key: Bytes) -> Int64? { records[key]?.usedMilliseconds }
+  package func lastUse(of key: Bytes) -> Int64? { records.slot(of: key).map { records[slot: $0].usedMilliseconds } }
 
   // MARK: Space
 
@@ -80,9 +132,9 @@ package struct SpaceLedger: Sendable {
   /// `isPinned` is nil without pins. Reading a key is what takes time here, so that is done only where it is needed.
   package func fill(_ store: inout SpacePlan.Store, now: Int64, isPinned: ((Bytes) -> Bool)?) {
     var ages = AgeHistogram()
-    for index in records.indices {
-      let record = records.values[index]
-      let candidate = Self.candidate(record, name: 0, isPinned: isPinned?(records.keys[index]) == true)
+    for index in slots {
+      let record = records[slot: index]
+      let candidate = Self.candidate(record, name: 0, isPinned: isPinned?(records.key(at: index)) == true)
       if store.count(candidate, now: now) == .ranked {
         ages.add(candidate.gain, ageMilliseconds: now &- record.usedMilliseconds)
       }
@@ -90,7 +142,7 @@ package struct SpaceLedger: Sendable {
     var needed = store.missing
     needed.folderBytes = store.sizeLimit.map { store.remainingBytes &+ store.nonEntryBytes &- $0.lowBytes } ?? 0
     let isAmongOldest = ages.oldest(freeing: needed)
-    for index in records.indices where isAmongOldest(now &- records.values[index].usedMilliseconds) {
+    for index in slots where isAmongOldest(now &- records[slot: index].usedMilliseconds) {
       let candidate = candidate(at: index, isPinned: isPinned)
       if store.fate(of: candidate, now: now) == .ranked { store.candidates.add(candidate.rank, candidate.gain) }
     }
@@ -99,22 +151,23 @@ package struct SpaceLedger: Sendable {
   /// The entries that the plan for this store takes, the least recently used first.
   package func victims(of verdict: SpaceVerdict, isPinned: ((Bytes) -> Bool)?) -> [Bytes] {
     var taken: [(rank: UseOrder.Rank, key: Bytes)] = []
-    for index in records.indices {
-      let record = records.values[index]
+    for index in slots {
+      let record = records[slot: index]
       guard verdict.mayTake(bytes: record.bytes, usedAt: record.usedMilliseconds) else { continue }
       let candidate = candidate(at: index, isPinned: isPinned)
-      if verdict.takes(candidate) { taken.append((candidate.rank, records.keys[index])) }
+      if verdict.takes(candidate) { taken.append((candidate.rank, records.key(at: index))) }
     }
     return taken.sorted { $0.rank < $1.rank }.map(\.key)
   }
 
   /// Whether the plan still takes this entry, after all that has become known since.
   package func isVictim(_ key: Bytes, of verdict: SpaceVerdict, isPinned: ((Bytes) -> Bool)?) -> Bool {
-    records.index(forKey: key).map { verdict.takes(candidate(at: $0, isPinned: isPinned)) } ?? false
+    records.slot(of: key).map { verdict.takes(candidate(at: $0, isPinned: isPinned)) } ?? false
   }
 
-  private func candidate(at index: [Bytes: Record].Index, isPinned: ((Bytes) -> Bool)?) -> SpaceCandidate {
-    let (key, record) = records[index]
+  private func candidate(at index: Int, isPinned: ((Bytes) -> Bool)?) -> SpaceCandidate {
+    let key = records.key(at: index)
+    let record = records[slot: index]
     var hash = WordHash(seed: 0)
     key.array.withUnsafeBytes { hash.mix($0) }
     return Self.candidate(record, name: hash.value, isPinned: isPinned?(key) == true)
@@ -124,7 +177,7 @@ package struct SpaceLedger: Sendable {
     SpaceCandidate(
       UseOrder.Rank(usedMilliseconds: record.usedMilliseconds, name: name),
       UseOrder.Gain(folderBytes: record.bytes, diskBytes: record.bytes, inodes: Int64(record.inodes)),
-      isPinned: isPinned || record.isKnownAsPinned, isUndeletable: record.isUndeletable)
+      isPinned: isPinned || record.isKnownAsPinned, isUndeletable: record.isUndeletable || record.isWaiting)
   }
 }
 

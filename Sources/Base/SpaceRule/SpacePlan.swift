@@ -12,6 +12,8 @@ package struct SpacePlan: Sendable {
     package var slack = UseOrder.Gain()
     /// An entry that was used within this time goes for the disk only when no store has an older one left.
     package var minAgeMilliseconds: Int64 = 0
+    /// The last deletions have freed no bytes, so what a running build may need does not go for the next attempt.
+    package var isStalled = false
     /// The size of the entries that are left.
     package var remainingBytes: Int64 = 0
     /// The part of that which no deletion can free.
@@ -80,7 +82,9 @@ package struct SpacePlan: Sendable {
     let forSize = decisions.map(\.cutoff)
     for resource in Resource.allCases {
       for (index, cutoff) in cutoffs(for: resource, after: forSize).enumerated() {
-        decisions[index].cutoff = Self.later(decisions[index].cutoff, cutoff)
+        let sparesRecent = resource == .bytes && stores[index].isStalled
+        let taken = sparesRecent ? Self.earlier(cutoff, lastRank(olderThan: FreeSpaceFloor.sparedMilliseconds)) : cutoff
+        decisions[index].cutoff = Self.later(decisions[index].cutoff, taken)
       }
     }
     for (index, store) in stores.enumerated() {

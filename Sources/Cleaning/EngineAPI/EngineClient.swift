@@ -8,7 +8,7 @@ package struct EngineClient {
   private static let oldestPodmanWithLists = 4
   private static let greetingSeconds: Int64 = 10
   /// An engine measures and deletes large trees before it answers.
-  private static let answerSeconds: Int64 = 600
+  private static let longestAnswerSeconds: Int64 = 600
   private static let maxAnswerBytes = 256 << 20
   private static let maxDepth = 64
   private static let maxMessageCharacters = 300
@@ -21,6 +21,7 @@ package struct EngineClient {
   package private(set) var product = ""
   /// The process that has opened the socket; nil if it is outside of this namespace of processes.
   package private(set) var serverProcess: Int32?
+  private var answerSeconds = Self.longestAnswerSeconds
   private var prefix = ""
   /// podman's own API has the version of its release. Nil with Docker, and with a podman that is too old.
   private var podmanPrefix: String?
@@ -54,6 +55,13 @@ package struct EngineClient {
     product = "\(isPodman ? "podman" : "Docker") \(release), API 1.\(agreed)"
   }
 
+  /// The same client for calls that a removal must not wait for.
+  package func waiting(atMostSeconds seconds: Int64) -> EngineClient {
+    var client = self
+    client.answerSeconds = seconds
+    return client
+  }
+
   /// Whether a target may begin with `/libpod/`.
   package var hasPodmanAPI: Bool { podmanPrefix != nil }
 
@@ -65,7 +73,7 @@ package struct EngineClient {
   /// Throws unless the engine has done it. A blank answer is `null`.
   @discardableResult
   package func call(_ method: String, _ target: String) throws(EngineFailure) -> JSONValue {
-    let patience = EngineExchange.Patience(seconds: Self.answerSeconds, isStopped: isStopped)
+    let patience = EngineExchange.Patience(seconds: answerSeconds, isStopped: isStopped)
     let (exchange, head) = try begin(method, target, patience)
     let body = try exchange.readBody(after: head, maxBytes: Self.maxAnswerBytes, patience)
     let isBlank = body.allSatisfy { $0 <= UInt8(ascii: " ") }

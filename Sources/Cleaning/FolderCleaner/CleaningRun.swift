@@ -3,6 +3,7 @@ import FolderIO
 import Glibc
 import Primitives
 import SpaceRule
+import SystemCalls
 
 /// Cleans some folders to the same limits. The size limit is that of each folder. Folders on one disk share the minimum free
 /// space, and the least recently used entries of all of them go first.
@@ -22,16 +23,23 @@ package final class CleaningRun {
 
   /// Entries that turn out to be in use leave a gap, which the next round fills.
   private static let maxRounds = 4
+  /// Clones, compression and the reserve of root make a deletion free less than its size, so the disk is measured again after
+  /// each step. The later steps double, which bounds their number.
+  private static let plainSteps = 8
+  private static let maxSteps = 24
+  private static let pollMilliseconds: Int64 = 50
   /// A disk's own bookkeeping moves its free space a little, so a hundredth more is freed than is missing.
   private static let slackShare: Int64 = 100
 
   package let cleaners: [FolderCleaner]
   package let limits: Limits
-  /// The disk has gained less than half of what was deleted for it.
+  /// The last step that deleted something has freed next to nothing.
   package private(set) var hasFreedLittle = false
   /// The disks whose minimum free space the last plan cannot reach.
   package private(set) var shortfalls: [Shortfall] = []
   private var isApproved = false
+  /// The multiple of the missing space that a step is planned for.
+  private var stepFactor: Int64 = 1
 
   package init(_ cleaners: [FolderCleaner], _ limits: Limits) {
     self.cleaners = cleaners
@@ -58,7 +66,6 @@ package final class CleaningRun {
   package func preview(awaitsApproval: Bool = false) {
     inRounds {
       for cleaner in cleaners { cleaner.preview(awaitsApproval: awaitsApproval) }
-      return true
     }
   }
 
@@ -68,27 +75,50 @@ package final class CleaningRun {
     for cleaner in cleaners { cleaner.approve() }
   }
 
+  /// Deletes, measures, and repeats that while a disk is short and something can go.
   package func delete() {
-    let missingBefore = cleaners.map(missingFreeBytes)
-    func deleteOnce() -> Bool {
-      for cleaner in cleaners { cleaner.delete() }
-      for cleaner in cleaners where missingFreeBytes(of: cleaner) > 0 { cleaner.folder.root.syncDisk() }
-      hasFreedLittle = zip(cleaners, missingBefore).contains { cleaner, before in
-        let missing = missingFreeBytes(of: cleaner)
-        let gainedBytes = max(0, before - missing)
-        return missing > 0 && 2 * gainedBytes < cleaner.report.deleted.bytes
-      }
-      return !hasFreedLittle
+    for step in 1...Self.maxSteps {
+      let deletedBefore = deletedBytes
+      let unusedBefore = unusedBytes
+      if isApproved { deleteOnce() } else { inRounds(deleteOnce) }
+      let deleted = deletedBytes - deletedBefore
+      guard deleted > 0, staysShort() else { return }
+      hasFreedLittle = SpaceRelease.isFruitless(deletedBytes: deleted, gainedBytes: unusedBytes - unusedBefore)
+      if isApproved { return }
+      if step >= Self.plainSteps { stepFactor *= 2 }
     }
-    if isApproved { _ = deleteOnce() } else { inRounds(deleteOnce) }
   }
 
-  /// Plans and runs `body`, and repeats both while entries stay that the plan has counted on. `body` returns false to end that.
-  private func inRounds(_ body: () -> Bool) {
+  private var deletedBytes: Int64 { cleaners.reduce(0) { $0 + $1.deletedBytes } }
+
+  private var unusedBytes: Int64 {
+    let disks = Dictionary(grouping: cleaners.map(\.folder.root), by: \.mount.pool).values
+    return disks.reduce(0) { $0 + ($1[0].space?.unusedBytes ?? 0) }
+  }
+
+  private var shortCleaners: [FolderCleaner] { cleaners.filter { missingFreeBytes(of: $0) > 0 } }
+
+  private func deleteOnce() {
+    for cleaner in cleaners { cleaner.delete() }
+    for cleaner in shortCleaners { cleaner.folder.root.syncDisk() }
+  }
+
+  /// Waits for the file systems that free late.
+  private func staysShort() -> Bool {
+    let end = monotonicMilliseconds() + (shortCleaners.map(\.folder.root.mount.releaseMilliseconds).max() ?? 0)
+    let pause = Wakeup()
+    while !shortCleaners.isEmpty, monotonicMilliseconds() < end {
+      pause.wait(atMostMilliseconds: Self.pollMilliseconds)
+    }
+    return !shortCleaners.isEmpty
+  }
+
+  /// Plans and runs `body`, and repeats both while entries stay that the plan has counted on.
+  private func inRounds(_ body: () -> Void) {
     for _ in 1...Self.maxRounds {
       planSpace()
       let refusedBefore = cleaners.map(\.refusedKeys.count)
-      guard body() else { return }
+      body()
       let hasGap = zip(cleaners, refusedBefore).contains { cleaner, before in
         cleaner.retention.spaceCutoff != nil && cleaner.refusedKeys.count > before
       }
@@ -102,14 +132,17 @@ package final class CleaningRun {
     for sharingDisk in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
       let first = sharingDisk[0]
       let missingBytes = missingFreeBytes(of: first)
+      let extraBytes = min(missingBytes, Int64.max >> Self.maxSteps) * (stepFactor - 1)
       let missing = UseOrder.Gain(
-        diskBytes: missingBytes + missingBytes / Self.slackShare, inodes: missingInodes(of: first))
+        diskBytes: missingBytes + extraBytes + missingBytes / Self.slackShare, inodes: missingInodes(of: first))
       let isNeeded = limits.maxBytes != nil || missing.diskBytes > 0 || missing.inodes > 0
       let stores = sharingDisk.map { cleaner in
         cleaner.retention.needsInodes = missing.inodes > 0
         var store = isNeeded ? cleaner.rank() : SpacePlan.Store()
         store.sizeLimit = cleaner.retention.sizeLimit
         store.missing = missing
+        store.slack.diskBytes = extraBytes
+        store.isStalled = hasFreedLittle
         return store
       }
       let plan = SpacePlan(for: stores, now: first.retention.nowMilliseconds)

@@ -28,6 +28,9 @@ package final class FolderCleaner {
     self.progress = progress
   }
 
+  /// Zero after a preview.
+  var deletedBytes: Int64 { hasDeleted ? report.deleted.bytes : 0 }
+
   /// Whether the times of the files can show a read.
   package var seesReads: Bool { retention.recording != .never }
 

@@ -111,7 +111,7 @@ struct CleanDialogue {
       if report.remainingBytes > maxBytes {
         return "\(root) still has \(Figures.bytes(report.remainingBytes)): \(rest)"
       }
-      let keptBytes = report.kept.undecidedBytes
+      let keptBytes = report.kept.notEntryBytes
       if KeptGroups.defeat(limitBytes: maxBytes, keptBytes: keptBytes, entryBytes: report.remainingBytes) {
         return
           "\(root) still has \(Figures.bytes(report.remainingBytes + keptBytes)), because \(Figures.bytes(keptBytes)) "

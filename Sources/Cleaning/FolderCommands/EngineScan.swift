@@ -33,9 +33,8 @@ struct EngineScan {
       client = try EngineClient(address)
       usage = try client.usage()
     } catch { throw CommandFailure(error, at: address) }
-    let logs = usage.containers.compactMap { [client] container in
-      client.logBytes(ofContainer: container.name).map { container.with(bytes: $0) }
-    }
+    let logBytes = client.logBytes(ofContainers: usage.containers.map(\.name))
+    let logs = usage.containers.compactMap { container in logBytes[container.name].map { container.with(bytes: $0) } }
     let ofContainers = "kept: Leasehold never removes a container"
     var rows = [
       Self.row("images", usage.images, bytes: usage.imageBytes),

@@ -1,40 +1,49 @@
-import Primitives
-
-/// Compares what was unlinked for the minimum free space with what the disk has gained.
-///
-/// Unlinked bytes count as free until the disk shows them, because btrfs and ZFS release blocks late. If the free space
-/// did not move at all, a snapshot or another link holds the blocks, and evictions pause until it rises.
+/// Compares what was unlinked on a disk that is short with what the disk has gained. Times are on a monotonic clock.
 package struct SpaceRelease: Sendable {
   /// Less than this disappears among the other changes of a disk.
   private static let minJudgedBytes: Int64 = 1 << 20
-  /// Twice the interval of btrfs' commits.
-  private static let releaseMilliseconds: Int64 = 60_000
+  /// Compressed files free more than this part of their size.
+  private static let fruitfulShare: Int64 = 16
 
+  /// Unlinked bytes that the disk has not shown yet. They count as free for a short wait, which no later deletion prolongs.
   package private(set) var unreleasedBytes: Int64 = 0
-  package private(set) var isStalled = false
-  private var lowestFreeBytes = Int64.max
-  private var validUntil = Int64.min
-  /// A writer may have hidden the gain, so one more round is tried after each pause.
-  private var pauses = Backoff(firstMilliseconds: 1_800_000, longestMilliseconds: FileTimes.dayMilliseconds)
+  /// The sum of the deletions that have freed next to nothing.
+  package private(set) var fruitlessBytes: Int64 = 0
+  private var waitsUntil = Int64.min
+  private var lastFreeBytes: Int64 = 0
+  private var stalledAtFreeBytes: Int64?
 
   package init() {}
 
-  package mutating func unlinked(_ bytes: Int64, freeBefore: Int64, freeAfter: Int64, at now: Int64) {
-    unreleasedBytes += bytes
-    lowestFreeBytes = min(lowestFreeBytes, freeBefore)
-    validUntil = max(validUntil, now + Self.releaseMilliseconds)
+  /// The last deletions have freed next to nothing, and the free space has not moved since. A snapshot or a clone holds the
+  /// blocks.
+  package var isStalled: Bool { stalledAtFreeBytes != nil }
+
+  package static func isFruitless(deletedBytes: Int64, gainedBytes: Int64) -> Bool {
+    deletedBytes >= minJudgedBytes && abs(gainedBytes) < deletedBytes / fruitfulShare
+  }
+
+  package mutating func unlinked(
+    _ bytes: Int64, freeBefore: Int64, freeAfter: Int64, waitMilliseconds: Int64, at now: Int64
+  ) {
+    let gainedBytes = freeAfter - freeBefore
+    if unreleasedBytes == 0 { waitsUntil = now + waitMilliseconds }
+    unreleasedBytes += min(bytes, max(0, bytes - gainedBytes))
+    lastFreeBytes = freeAfter
+    if Self.isFruitless(deletedBytes: bytes, gainedBytes: gainedBytes) {
+      fruitlessBytes += bytes
+      stalledAtFreeBytes = freeAfter
+    }
     measured(freeBytes: freeAfter, at: now)
-    guard !isStalled, unreleasedBytes >= Self.minJudgedBytes, abs(freeAfter - freeBefore) < bytes / 4 else { return }
-    (isStalled, validUntil) = (true, now + pauses.nextMilliseconds())
   }
 
   package mutating func measured(freeBytes: Int64, at now: Int64) {
-    guard unreleasedBytes > 0 else { return }
-    lowestFreeBytes = min(lowestFreeBytes, freeBytes)
-    if freeBytes - lowestFreeBytes >= unreleasedBytes / 2 {
-      self = SpaceRelease()
-    } else if now >= validUntil {
-      (unreleasedBytes, isStalled, lowestFreeBytes) = (0, false, .max)
+    let releasedBytes = min(unreleasedBytes, max(0, freeBytes - lastFreeBytes))
+    if isStalled { fruitlessBytes = max(0, fruitlessBytes - releasedBytes) }
+    unreleasedBytes = now < waitsUntil ? unreleasedBytes - releasedBytes : 0
+    lastFreeBytes = freeBytes
+    if let stalledAt = stalledAtFreeBytes, abs(freeBytes - stalledAt) >= Self.minJudgedBytes {
+      stalledAtFreeBytes = nil
     }
   }
 }

@@ -25,6 +25,8 @@ package struct TrashQueue: Sendable {
   private var order: Deque<String> = []
   /// The latest item of each key. An older one has outdated content.
   private var names: [Bytes: String] = [:]
+  /// The same for the keys whose entries have not ended yet.
+  private var unevicted: [Bytes: String] = [:]
   /// How far from the newest item `nextKeys` goes on.
   private var askedCount = 0
 
@@ -39,7 +41,10 @@ package struct TrashQueue: Sendable {
     remove(item.name)
     items[item.name] = item
     order.append(item.name)
-    if let key = item.key { names[key] = item.name }
+    if let key = item.key {
+      names[key] = item.name
+      unevicted[key] = nil
+    }
     bytes += item.bytes
     inodes += item.inodes
   }
@@ -48,6 +53,7 @@ package struct TrashQueue: Sendable {
   package mutating func remove(_ name: String) -> Item? {
     guard let item = items.removeValue(forKey: name) else { return nil }
     if let key = item.key, names[key] == name { names[key] = nil }
+    if let key = item.key, unevicted[key] == name { unevicted[key] = nil }
     bytes -= item.bytes
     inodes -= item.inodes
     while let first = order.first, items[first] == nil { order.removeFirst() }
@@ -58,7 +64,17 @@ package struct TrashQueue: Sendable {
   package func name(of key: Bytes) -> String? { names[key] }
 
   /// No hit brings back what the trash has of this key.
-  package mutating func forget(_ key: Bytes) { names[key] = nil }
+  package mutating func forget(_ key: Bytes) {
+    names[key] = nil
+    unevicted[key] = nil
+  }
+
+  /// The same until `allowReturn`. A key that lives on, perhaps for another machine's copy, is not a sign of a hit.
+  package mutating func awaitEviction(of key: Bytes) { unevicted[key] = names.removeValue(forKey: key) }
+
+  package mutating func allowReturn(of key: Bytes) {
+    if let name = unevicted.removeValue(forKey: key) { names[key] = name }
+  }
 
   /// The oldest items whose grace is over. Others follow until they make up for what is missing on the disk.
   package mutating func due(

@@ -2,7 +2,7 @@ import FolderCore
 import Glibc
 import SystemCalls
 
-/// Deletion without a grace period, for `clean`. A folder without a trash only finds out what would happen.
+/// Deletion without a grace period, for `clean` and on a disk that is short. A folder without a trash only finds out what would happen.
 extension CacheFolder {
   /// Deletes an entry if the verdict permits it. Returns why it stays, or nil. `walk` is given if it has just returned the entry.
   package func removeAtOnce(_ entry: FolderEntry, _ request: DeletionRequest, from walk: FolderWalk? = nil)
@@ -22,6 +22,29 @@ extension CacheFolder {
       current.times = root.times(of: status)
       return removeFile(current, request, place.name, in: place.folder, status)
     } catch { return error.isAbsence ? nil : .undeletable(error.description) }
+  }
+
+  /// Unlinks a watched file with a few system calls, by the role that the tracker has for its folder. Nil if the file is not
+  /// that simple, or stays: `remove` then decides.
+  package func unlinkPlainFile(_ path: FolderPath, _ request: DeletionRequest) -> FolderEntry? {
+    guard let tracker, trash != nil else { return nil }
+    closeJudgement()
+    // The look at the processes may take long, so the kernel's events are taken after it.
+    openFiles.refresh()
+    tracker.catchUp()
+    guard let above = tracker.role(ofFolder: path.parentPath), above.isOpenOrPlain else { return nil }
+    let role = rules.role(ofFile: path, in: above)
+    guard role.protection == nil, role.membership == nil, let place = try? root.place(path) else { return nil }
+    defer { extendLifetime(place) }
+    guard let status = try? stat(place.name, in: place.folder), status.isFile, status.st_nlink == 1 else { return nil }
+    // The kernel reports no mount.
+    let folders = sequence(first: path.parentPath, next: \.parentPath).prefix { !$0.isEmpty }
+    guard !folders.contains(where: { root.isMount($0.cString, in: root.descriptor, status) }) else { return nil }
+    let entry = root.entry(path, status)
+    guard removeFile(entry, request, place.name, in: place.folder, status) == nil else { return nil }
+    tracker.willMove(path)
+    forget(path)
+    return entry
   }
 
   private func removeFile(

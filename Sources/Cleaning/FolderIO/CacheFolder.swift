@@ -24,6 +24,8 @@ package final class CacheFolder {
   package var jobEntries = JobEntries()
   /// Whether anything but the files' times reports use. If not, no read is taken for a backup.
   package var isReported = true
+  /// Whether the size limit counts lengths, as it did in an earlier release. Blocks could evict most of such a cache at once.
+  package var countsLengths = false
   /// Whether a pin covers a part of an entry.
   package var hasPin: (FolderEntry) -> Bool = { _ in false }
   /// Whether a container mounts a part of the directory at this absolute path.

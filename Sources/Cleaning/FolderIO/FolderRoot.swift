@@ -195,5 +195,5 @@ package final class FolderRoot: Sendable {
   }
 
   /// Makes btrfs and XFS release the blocks of deleted files now. If it fails, they do so later.
-  package func syncDisk() { leasehold_sync_disk(descriptor) }
+  package func syncDisk() { if mount.releaseMilliseconds > 0 { leasehold_sync_disk(descriptor) } }
 }

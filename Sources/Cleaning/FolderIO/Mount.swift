@@ -14,6 +14,12 @@ package struct Mount: Sendable {
   ]
   /// Btrfs, XFS, ZFS and bcachefs.
   private static let cloning: Set<UInt32> = [btrfs, 0x5846_5342, 0x2fc1_2fc1, 0xca45_1a4e]
+  /// ext2 to ext4, tmpfs and ramfs show the blocks of a deleted file as free at once.
+  private static let prompt: Set<UInt32> = [0xef53, 0x0102_1994, 0x8584_58f6]
+  private static let zfs: UInt32 = 0x2fc1_2fc1
+  private static let releaseAfterSyncMilliseconds: Int64 = 250
+  /// Two of the transaction groups of ZFS, which may also be behind a file server.
+  private static let lateReleaseMilliseconds: Int64 = 10_000
   private static let overlayMagic: UInt32 = 0x794c_7630
   /// Linux's ST_NOATIME and ST_RELATIME, which the C library defines for GNU sources only.
   private static let (withoutAccessTimes, relative): (UInt, UInt) = (1_024, 4_096)
@@ -66,6 +72,12 @@ package struct Mount: Sendable {
   }
 
   package var isLocal: Bool { Self.local.contains(magic) }
+
+  /// How long the blocks of a deleted file may take to show as free.
+  package var releaseMilliseconds: Int64 {
+    if Self.prompt.contains(magic) { return 0 }
+    return isLocal && magic != Self.zfs ? Self.releaseAfterSyncMilliseconds : Self.lateReleaseMilliseconds
+  }
   /// Whether `cp` and others copy a file by sharing its blocks, which changes none of its times.
   package var mayClone: Bool { Self.cloning.contains(magic) }
   /// Each subvolume numbers its own inodes.

@@ -39,6 +39,8 @@ package final class UseTracker {
   private static let memoryMilliseconds: Int64 = 30_000
   /// `rm -rf` and its like pause for less than this between two files.
   private static let emptyingMilliseconds: Int64 = 1_000
+  /// A build that keeps removing its lock files looks the same, and never ends.
+  private static let maxEmptyingMilliseconds: Int64 = 10_000
   private static let calmMilliseconds: Int64 = 3_000
 
   package var filter = SweepFilter(quietMilliseconds: 0)
@@ -68,6 +70,8 @@ package final class UseTracker {
   private var walk = 0
   /// When another program has last deleted a file, unless one was created since. A build does both.
   private var emptiedAt: Int64?
+  /// The time of the latest series of such deletions without a calm moment.
+  private var deletions = Int64.min / 2...Int64.min / 2
   /// When another program has last deleted something or listed the root, as `rm -rf` does first.
   private var disturbedAt = monotonicMilliseconds()
   /// The folders whose role may have changed.
@@ -81,7 +85,10 @@ package final class UseTracker {
     root.own.withLock { ($0.opens, $0.countsPassing) = ([:], countsPassing) }
   }
 
-  var isBeingEmptied: Bool { emptiedAt.map { monotonicMilliseconds() - $0 < Self.emptyingMilliseconds } ?? false }
+  var isBeingEmptied: Bool {
+    guard let emptiedAt, emptiedAt - deletions.lowerBound < Self.maxEmptyingMilliseconds else { return false }
+    return monotonicMilliseconds() - emptiedAt < Self.emptyingMilliseconds
+  }
   var isCalm: Bool { monotonicMilliseconds() - disturbedAt >= Self.calmMilliseconds }
 
   /// Returns what has happened since the last call.
@@ -124,6 +131,11 @@ package final class UseTracker {
     numbers[path] = number
     if !path.isEmpty, let parent = numbers[path.parentPath] { folders[parent]?.children.insert(number) }
     return number
+  }
+
+  /// Nil for a folder that is not watched, and while events may be missing.
+  func role(ofFolder path: FolderPath) -> FolderRules.Role? {
+    completeSince == nil ? nil : numbers[path].flatMap { folders[$0]?.role }
   }
 
   /// Announces that the janitor moves or unlinks this path.
@@ -212,7 +224,7 @@ package final class UseTracker {
     let isOwn = leaves && own.moves.remove(path) != nil
     if event.has(IN_CREATE) { emptiedAt = nil }
     if event.has(IN_DELETE), !isOwn { disturbedAt = monotonicMilliseconds() }
-    if event.has(IN_DELETE), !isOwn, !isFolder { emptiedAt = disturbedAt }
+    if event.has(IN_DELETE), !isOwn, !isFolder { noteDeletion() }
     if mayChangeRoles(event, in: folder) {
       doubted.formUnion(sequence(first: folder.path, next: \.parentPath).prefix(FolderRoot.signDepth))
     }
@@ -238,6 +250,12 @@ package final class UseTracker {
         leaves && folder.role.membership == nil ? .removed : .written, role.membership == nil ? [] : .compound,
       ])
     }
+  }
+
+  private func noteDeletion() {
+    let goesOn = disturbedAt - deletions.upperBound < 2 * Self.emptyingMilliseconds
+    deletions = (goesOn ? deletions.lowerBound : disturbedAt)...disturbedAt
+    emptiedAt = disturbedAt
   }
 
   private func mayChangeRoles(_ event: KernelEvents.Event, in folder: Folder) -> Bool {

@@ -158,7 +158,6 @@ final class HostedJanitors: Sendable {
     var program = JanitorProgram(cache: cache, root: store.source, eventSocketPath: eventsPath)
     if case .folder(let settings) = store {
       program.folder = settings
-      program.fruitlessBytes = watch?.fruitlessBytes ?? 0
       program.judgementFile = JudgementFile(cache: cache, dataDirectory: dataDirectory)
       program.remedyStep = { Self.step(of: $0, in: cache) }
       if let watch { program.remedyStep = watch.console.remedyStep }

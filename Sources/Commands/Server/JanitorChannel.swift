@@ -3,6 +3,7 @@ import DeliveryCore
 import Dispatch
 import HostSupport
 import Janitors
+import Primitives
 import SidecarCore
 import SidecarServer
 import Synchronization
@@ -38,6 +39,11 @@ final class JanitorChannel: JanitorHost {
     func close() { connection.close() }
   }
 
+  private static let sliceMilliseconds: Int64 = 200
+  /// A store that takes longer for a question before a deletion counts as unreachable for `slowMilliseconds`.
+  private static let briefMilliseconds: Int64 = 1_000
+  private static let slowMilliseconds: Int64 = 5_000
+
   let link: JanitorLink
   let localDisks: LocalDisks
   let runningJobs: RunningJobs
@@ -45,6 +51,9 @@ final class JanitorChannel: JanitorHost {
   private let sidecar: any HostingSidecar
   private let own: SidecarCache
   private let store: HostedStore
+  private var slowUntil = Int64.min
+  /// Nil until the store has said.
+  private var hasReferences: Bool?
   /// The latest one.
   private var connection: DirectConnection?
   /// Nil after the first scan.
@@ -80,9 +89,41 @@ final class JanitorChannel: JanitorHost {
 
   func forEachKey(_ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { sidecar.forEachKey(of: own, body) }
 
-  func answer(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer {
+  func answer(_ request: JanitorRequest, meanwhile: () -> Void) throws(IndexClient.Failure) -> JanitorAnswer {
+    switch request {
     // An idle janitor sends nothing else, and this wakes no other thread.
-    if case .census(let census) = request { return sidecar.take(census, of: own) }
+    case .census(let census): return sidecar.take(census, of: own)
+    case .living: return try briefAnswer(request)
+    case .standings(let keys): return standings(of: keys)
+    default: return try ask(request, meanwhile: meanwhile)
+    }
+  }
+
+  /// Only the store knows the references, so a cache that has some waits for it. Without an answer, the pins and the hits
+  /// in this process count.
+  private func standings(of keys: [Bytes]) -> JanitorAnswer {
+    let needsStore = hasReferences != false || own.policy.refs.readsFiles
+    guard let answer = try? needsStore ? ask(.standings(keys)) : briefAnswer(.standings(keys)) else {
+      var answer = JanitorAnswer(own.policy, isReported: true)
+      answer.standings = own.completed(Standings(.memory, keys: keys))
+      return answer
+    }
+    if let stored = answer.standings, stored.source == .store { hasReferences = stored.hasReferences }
+    return answer
+  }
+
+  private func briefAnswer(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer {
+    guard monotonicMilliseconds() >= slowUntil else { throw .away("the store is slow") }
+    do { return try ask(request, withinMilliseconds: Self.briefMilliseconds) } catch {
+      slowUntil = monotonicMilliseconds() + Self.slowMilliseconds
+      throw error
+    }
+  }
+
+  private func ask(
+    _ request: JanitorRequest, withinMilliseconds time: Int64 = IndexClient.answerTimeout.nanoseconds / 1_000_000,
+    meanwhile: () -> Void = {}
+  ) throws(IndexClient.Failure) -> JanitorAnswer {
     let reply = Reply()
     let perform: @Sendable () -> Void = { [sidecar, own] in
       Task {
@@ -101,7 +142,11 @@ final class JanitorChannel: JanitorHost {
     } else {
       perform()
     }
-    _ = reply.arrival.wait(timeout: .now() + .nanoseconds(Int(IndexClient.answerTimeout.nanoseconds)))
+    let end = monotonicMilliseconds() + time
+    while reply.arrival.wait(timeout: .now() + .milliseconds(Int(Self.sliceMilliseconds))) == .timedOut {
+      guard monotonicMilliseconds() < end else { break }
+      meanwhile()
+    }
     do { return try reply.result.withLock { $0 }.get() } catch { throw .away(error.description) }
   }
 

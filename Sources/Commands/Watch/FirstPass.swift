@@ -20,8 +20,6 @@ enum FirstPass {
   struct Result {
     /// For `why`.
     let sentence: String
-    /// See `JanitorProgram.fruitlessBytes`.
-    let fruitlessBytes: Int64
     /// It was made before the deletions, after which a few strays might look like a project.
     let judgement: FolderJudgement?
   }
@@ -104,7 +102,7 @@ enum FirstPass {
       let root = cleaner.folder.root.path
       results[root] = Result(
         sentence: sentence(cleaner.report, policy),
-        fruitlessBytes: cleaning.hasFreedLittle ? cleaner.report.deleted.bytes : 0, judgement: judgements[root])
+        judgement: judgements[root])
     }
     return Outcome(shownRoots: shownRoots, results: results)
   }

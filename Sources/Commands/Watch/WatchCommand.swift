@@ -243,7 +243,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let (termination, hangUps) = (await Termination.listen(), await ReloadRequests.listen())
     defer { extendLifetime(hangUps) }
     let disks = SharedDisks(sidecarCount: all.count)
-    let localDisks = LocalDisks()
+    let localDisks = LocalDisks(janitorCount: all.count)
     let jobs = RunningJobs(engineCount: all.count { $0.engine != nil })
     let open = Atomic(all.count)
     let question = WatchQuestion(placeCount: all.count)
@@ -261,7 +261,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       return WatchSession(
         console: console, disks: disks, localDisks: localDisks, jobs: jobs, countsDowntime: folder.countsDowntime,
         wasOff: try folder.takeShutdown(),
-        isNew: !folder.hasData, fruitlessBytes: passes[folder.root]?.fruitlessBytes ?? 0)
+        isNew: !folder.hasData)
     }
     let consoles = sessions.map(\.console)
     let reaching = Task {

@@ -18,8 +18,6 @@ struct WatchSession {
   let wasOff: Bool
   /// The node has no data yet.
   let isNew: Bool
-  /// See `JanitorProgram.fruitlessBytes`.
-  let fruitlessBytes: Int64
   let termination = Termination()
   /// Set when it is open.
   var node: Node?

@@ -108,8 +108,22 @@ struct WatchedFolder {
       throw CommandFailure(
         "\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir, or \(room)")
     }
+    keepReserve()
     if named.divertedWatch == nil { try recordPlace() }
     if let downtime = downtime ?? (isNew ? .count : nil) { try watch.write(.downtime, downtime.rawValue) }
+  }
+
+  /// XFS needs free blocks even for a socket, so the watch could not start again when it is needed most.
+  func keepReserve() {
+    guard setup.policy.freeSpace != nil, (try? FolderRoot(path: watch.dataDirectory))?.mount.type == "XFS" else {
+      return
+    }
+    if !hasRoom(forDataOf: 1) {
+      watch.note(.reserve, nil)
+      (try? FolderRoot(path: watch.dataDirectory))?.syncDisk()
+    } else if hasRoom(forDataOf: 4) {
+      watch.note(.reserve, String(repeating: " ", count: Int(Self.minFreeBytes)))
+    }
   }
 
   private func recordPlace() throws {

@@ -1,3 +1,4 @@
+import HostSupport
 import SidecarCore
 
 extension Sidecar {
@@ -22,6 +23,7 @@ extension Sidecar {
     if !added.isEmpty { caches.add(added) }
     context.clock.gate?.wake()
     try await rules.load()
+    for cache in caches.values { cache.janitor?.wakeup.signal() }
     // `rules` only reports changed policies. A new cache may still have the policy with which it was created.
     if !added.isEmpty { roster.takePolicies() }
     try await takeBackEvictions()
@@ -40,6 +42,7 @@ extension Sidecar {
   ) async throws(SidecarStoreError) -> TTLChanges.Effect? {
     defer { surveys.forget(cache.name) }
     try await rules.setPolicy(settings, of: cache)
+    cache.janitor?.wakeup.signal()
     try await context.clock.repeating { () async throws(SidecarStoreError) in try await ttlChanges.takeBack(in: cache) }
     return appliesNow ? try await ttlChanges.shorten(in: cache) : nil
   }

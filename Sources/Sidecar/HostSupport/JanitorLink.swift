@@ -18,6 +18,8 @@ package final class JanitorLink: Sendable {
   package let firstPass: String?
   /// See `FillRate`.
   package let isHurried = Atomic(false)
+  /// Whether the janitor keeps the limits on space, whichever other machines the cache has.
+  package let keepsSpace = Atomic(false)
   /// False while the sidecar keeps only the hard mark of the size limit.
   package let trustsOrderOfUse = Atomic(true)
   package let usage: Mutex<DiskUsage>

@@ -3,6 +3,7 @@
 import json
 import os
 import shutil
+import threading
 import time
 
 from container_engines import Docker, OlderPodman, Podman
@@ -33,6 +34,43 @@ class Relayed(AsksDoctor, EngineSite):
 
     def heal(self):
         self.fails = lambda method, path: False
+
+
+@with_engines(ALL, in_ci=[Docker])
+class UnansweredCalls(Relayed):
+    megabytes = 96
+
+    def test_removals_go_on_although_the_engine_never_answers_about_a_container(self):
+        engine, ended = self.engine, threading.Event()
+        self.addCleanup(ended.set)
+        container = engine.create(engine.make("held"))
+        for name in ("first", "second"):
+            engine.make(name, 10 * 1_024)
+        self.fails = lambda method, path: path.endswith(f"/containers/{container}/json") and ended.wait()
+        self.watch_through_relay(MINIMUM, "--set", "hold=0s", ttl="1h")
+        for left in (2, 1):
+            fill(engine, engine.disk)
+            self.wait(lambda: len(engine.names()) <= left, "a removal")
+        fill(engine, engine.disk)
+        self.wait_for_finding("fault", "minimum free space")
+
+
+@with_engines(ALL, in_ci=[Docker])
+class NewVolumes(EngineSite):
+    megabytes = 96
+
+    def test_a_shortage_takes_no_more_new_volumes_than_it_needs(self):
+        engine = self.engine
+        engine.create(engine.make("held"))
+        self.watch(MINIMUM, "--volumes", "cache-*", "--set", "hold=0s", ttl="1h")
+        for name in ("cache-1", "cache-2", "cache-3"):
+            engine.make_volume(name)
+            (engine.outside(engine.get(f"/volumes/{name}")["Mountpoint"]) / "file").write_bytes(bytes(10 * MEGABYTE))
+            self.wait(lambda: f"volume/{name}" in self.keys(), "the entry")
+        fill(engine, engine.disk)
+        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum")
+        self.outlive({"held"}, lambda: True)
+        self.assertEqual({"cache-2", "cache-3"}, engine.volumes())
 
 
 @with_engines(ALL, in_ci=[Podman])

@@ -127,12 +127,13 @@ class Btrfs(Disks):
         self.wait(lambda: self.free() >= floor, "the free space", 40)
         self.assert_no_more_go(needed)
 
-    def test_with_a_snapshot_eviction_stops_and_names_the_cause(self):
+    def test_with_a_snapshot_recent_files_stay_and_doctor_names_the_cause(self):
         self.fill("btrfs")
         self.as_root("btrfs", "subvolume", "snapshot", self.root, self.top / "snapshot")
         _, needed = self.want_more_space()
         self.wait_for_finding("disk", "fault", "snapshots")
-        self.assert_no_more_go(needed)
+        # The first pass and the janitor each need one step to see that.
+        self.assert_no_more_go(2 * needed)
         self.server.stop()
         self.assertIn("freed 0 B", self.server.text())
 

@@ -54,14 +54,15 @@ class Healing:
             self.assertGreater(entry["remaining"], 6 * DAY)
 
     def test_files_that_are_deleted_by_hand_do_not_count_towards_the_limit(self):
-        self.begin(ttl="1h", size="high=1MB")
-        good = self.write(names("good/", 30), size=10_000)
-        self.wait_known(good + self.write(names("junk/", 60), size=10_000))
+        # Whole blocks: 90 files are within the limit, and 110 are not.
+        self.begin(ttl="1h", size="high=1200KiB")
+        good = self.write(names("good/", 30), size=12 << 10)
+        self.wait_known(good + self.write(names("junk/", 60), size=12 << 10))
         shutil.rmtree(self.root / "junk")
         self.wait_known(good)
-        good += self.write(names("new/", 20), size=10_000)
+        good += self.write(names("new/", 20), size=12 << 10)
         self.wait_known(good)
-        self.wait(lambda: self.size() == 500_000, "the size of the folder")
+        self.wait(lambda: self.size() == 600 << 10, "the size of the folder")
         self.assertEqual(good, self.present(good))
 
     def test_a_file_that_was_deleted_and_written_again_goes_like_any_other(self):

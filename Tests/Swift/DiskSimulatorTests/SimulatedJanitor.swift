@@ -138,7 +138,7 @@ final class SimulatedJanitor {
     let standings = standings(of: keys)
     for victim in own?.confirm(standings) ?? [] {
       guard ([victim.key] + victim.referrers).allSatisfy(mayDelete) else {
-        own?.ledger.noteUse(of: victim.key, at: world.now)
+        own?.ledger.noteRefusal(of: victim.key, at: world.now)
         store.blobs[victim.key]?.neededAt = world.now
         continue
       }

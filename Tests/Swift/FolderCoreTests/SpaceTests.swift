@@ -42,26 +42,26 @@ import Testing
   }
 
   @Test(
-    "Evictions pause only if the free space has not moved",
-    arguments: [(10, 0, false), (6, 0, false), (3, 10, false), (0, 10, true), (-20, 10, false)]
-      as [(Int64, Int64, Bool)])
+    "What the disk has not shown counts as free until it does",
+    arguments: [(10, 0, false), (2, 8, false), (0, 10, true), (-20, 10, false)] as [(Int64, Int64, Bool)])
   func gain(gained: Int64, unreleased: Int64, isStalled: Bool) {
     var release = SpaceRelease()
-    release.unlinked(10 * mebibyte, freeBefore: 50 * mebibyte, freeAfter: (50 + gained) * mebibyte, at: 0)
+    release.unlinked(
+      10 * mebibyte, freeBefore: 50 * mebibyte, freeAfter: (50 + gained) * mebibyte, waitMilliseconds: 500, at: 0)
     #expect(release.unreleasedBytes == unreleased * mebibyte && release.isStalled == isStalled)
-    release.measured(freeBytes: (60 + gained) * mebibyte, at: 30_000)
-    #expect(release.unreleasedBytes == 0 && !release.isStalled, "the blocks were released late")
+    release.measured(freeBytes: (60 + gained) * mebibyte, at: 300)
+    #expect(release.unreleasedBytes == 0 && !release.isStalled && release.fruitlessBytes == 0)
   }
 
-  @Test("A snapshot that stays for a week costs few rounds")
+  @Test("No deletion prolongs the wait for the disk, and a writer ends the stall")
   func lastingSnapshot() {
-    var (release, rounds) = (SpaceRelease(), 0)
-    for now in stride(from: 0, to: 7 * FileTimes.dayMilliseconds, by: 60_000) {
-      release.measured(freeBytes: mebibyte, at: now)
-      guard !release.isStalled else { continue }
-      release.unlinked(10 * mebibyte, freeBefore: mebibyte, freeAfter: mebibyte, at: now)
-      rounds += 1
+    var release = SpaceRelease()
+    for now: Int64 in [0, 400] {
+      release.unlinked(mebibyte, freeBefore: 9 * mebibyte, freeAfter: 9 * mebibyte, waitMilliseconds: 500, at: now)
     }
-    #expect(rounds == 12)
+    release.measured(freeBytes: 9 * mebibyte, at: 500)
+    #expect(release.unreleasedBytes == 0 && release.isStalled && release.fruitlessBytes == 2 * mebibyte)
+    release.measured(freeBytes: 7 * mebibyte, at: 600)
+    #expect(!release.isStalled)
   }
 }

@@ -29,11 +29,8 @@ final class EngineHolders {
     guard let client = monitor.session?.client else { return nil }
     let begun = monotonicMilliseconds()
     guard begun >= measuresAgainAt else { return last }
-    last = (try? client.usage()).map { usage in
-      let logs = usage.containers.compactMap { container in
-        client.logBytes(ofContainer: container.name).map { (container.name, $0) }
-      }
-      return Measurement(usage: usage, logBytes: Dictionary(logs, uniquingKeysWith: max))
+    last = (try? client.waiting(atMostSeconds: EngineMonitor.measurementSeconds).usage()).map { usage in
+      Measurement(usage: usage, logBytes: client.logBytes(ofContainers: usage.containers.map(\.name)))
     }
     let ended = monotonicMilliseconds()
     measuresAgainAt = ended + max(Self.pauseMilliseconds, Self.restShare * (ended - begun))

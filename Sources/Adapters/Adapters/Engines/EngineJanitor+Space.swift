@@ -15,10 +15,13 @@ extension EngineJanitor {
     let space = monitor.space
     let disk = monitor.measureDisk()
     space.followSidecar(disk: disk)
-    hasVictimsLeft = false
+    let isInPlan = exchange(&hasVictimsLeft, with: false)
     if space.isDeciding {
       let isHearing = monitor.isHearing
       space.update { $0.mayDelete = isHearing }
+      if isHearing, !isInPlan, disk.isShort(under: monitor.policy) {
+        monitor.attempt { [monitor] () throws(EngineMonitor.Failure) in try monitor.measureVolumesForPlan() }
+      }
       if isHearing, space.needsWalk || weighedVersion != monitor.marksVersion { weighAll() }
       buildCache.noteDisk(isShort: disk.isShort(under: monitor.policy))
       // One at a time, so that the janitor hears of each use in between.
@@ -26,7 +29,10 @@ extension EngineJanitor {
       hasVictimsLeft = space.endRound(on: monitor.measureDisk())
     }
     if monitor.isHearing {
-      space.watchLimits(on: monitor.session?.disk?.measure()) { monitor.holders.holders(isExceeded: $0) }
+      // No removal waits for the engine to explain the shortage.
+      space.watchLimits(on: monitor.session?.disk?.measure()) {
+        monitor.holders.holders(isExceeded: $0 && !hasVictimsLeft)
+      }
     }
     if let line = space.takeLogLine() { monitor.control.report(line) }
   }
@@ -53,7 +59,9 @@ extension EngineJanitor {
       let obstacles = monitor.obstacles(isForSpace: true)
       switch monitor.ledger.decideForSpace(key, plannedUse: lastUse ?? 0, obstacles: obstacles) {
       case .absent: monitor.space.forget(key)
-      case .keep: monitor.space.update { $0.ledger.noteUse(of: key, at: wallMilliseconds()) }
+      case .keep:
+        monitor.space.noteRefusal(of: key)
+        monitor.space.needsWalk = true
       case .remove(let things):
         guard try remove(things, for: .ownPlan) == .removed else { return }
         monitor.wantPrune(afterRemovalOfIdleMilliseconds: wallMilliseconds() - (lastUse ?? 0))

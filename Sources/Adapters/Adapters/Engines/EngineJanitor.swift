@@ -219,6 +219,7 @@ struct EngineJanitor: JanitorStore {
     // Without an engine, the other caches of the disk have to make the room.
     told.fits = monitor.isHearing ? true : nil
     told.disk = monitor.session?.disk?.measure()
+    told.isAboveHardMark = monitor.space.isAboveHardMark
     told.duty = monitor.space.duty
     hasReportedShortage = told.disk?.isShort(under: monitor.policy) == true
     return told

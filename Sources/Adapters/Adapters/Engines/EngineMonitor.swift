@@ -30,6 +30,9 @@ final class EngineMonitor {
   private static let roundMilliseconds: Int64 = 200
   /// The pause after the lists were read, as a multiple of the time that it took.
   private static let restShare: Int64 = 4
+  private static let volumePauseMilliseconds: Int64 = 5_000
+  /// How long removals wait for the engine to measure what it has.
+  static let measurementSeconds: Int64 = 20
   /// Holds end in batches, so each may last longer by this part.
   private static let holdShare: Int64 = 10
   private static let rescanMilliseconds: ClosedRange<Int64> = 1_000...3_600_000
@@ -59,6 +62,7 @@ final class EngineMonitor {
   private var measureFailure: String?
   private var imageReader = ImageReader()
   private var volumeBytes: [String: Int64] = [:]
+  private var volumesDueAt = Int64.min
   private var waitingEvents: [EngineEvent] = []
   private var unsentNews: [JanitorNews] = []
   /// The images that got their first leases from this process.
@@ -336,12 +340,34 @@ final class EngineMonitor {
     host.note(.scanned)
   }
 
+  /// A volume that is new since the last rescan has no size, and a plan for space needs one. If the engine does not measure
+  /// in time, the plan goes by the former sizes.
+  func measureVolumesForPlan() throws(Failure) {
+    let begun = monotonicMilliseconds()
+    guard !ledger.settings.volumes.isEmpty, begun >= volumesDueAt, let client = session?.client else { return }
+    defer {
+      let ended = monotonicMilliseconds()
+      volumesDueAt = ended + max(Self.volumePauseMilliseconds, Self.restShare * (ended - begun))
+    }
+    do { noteSizes(ofVolumesIn: try client.waiting(atMostSeconds: Self.measurementSeconds).usage()) } catch {
+      measureFailure = error.description
+      return
+    }
+    try readLists(all: true)
+    try sendNews()
+    space.needsWalk = true
+  }
+
+  private func noteSizes(ofVolumesIn usage: EngineUsage) {
+    volumeBytes = Dictionary(usage.volumes.map { ($0.name, $0.bytes) }, uniquingKeysWith: max)
+  }
+
   /// Also does what takes the engine long: it measures volumes and containers.
   private func rescan() throws(Failure) {
     let begun = monotonicMilliseconds()
     measureFailure = nil
     if !ledger.settings.volumes.isEmpty, let usage = try measure({ try $0.usage() }) {
-      volumeBytes = Dictionary(usage.volumes.map { ($0.name, $0.bytes) }, uniquingKeysWith: max)
+      noteSizes(ofVolumesIn: usage)
     }
     refusals = [:]
     try compare(with: try storedEntries())
@@ -355,7 +381,7 @@ final class EngineMonitor {
     lastRescan = (end, end - begun)
   }
 
-  /// Nil if the engine cannot measure something. No decision needs these sizes.
+  /// Nil if the engine cannot measure something.
   private func measure<Answer>(_ call: (EngineClient) throws -> Answer) throws(Failure) -> Answer? {
     do { return try ask(call) } catch {
       guard case .engine(let failure) = error, failure.isAnswer else { throw error }

@@ -73,10 +73,11 @@ package struct KeptGroups: Sendable {
     return groups.filter { !$0.areEntries && !others.contains($0.reason) }
   }
 
-  /// The bytes that a limit cannot touch, because nothing shows that they are a cache, or because only their tool can delete them.
-  package var undecidedBytes: Int64 {
-    let undecided = groups.filter { $0.reason.doubt != nil || $0.tool?.hasNoEntries == true }
-    return undecided.reduce(largeProgramFiles?.bytes ?? 0) { $0 + $1.bytes }
+  /// The bytes that a limit cannot touch. A tool's few settings and locks are not worth a failure.
+  package var notEntryBytes: Int64 {
+    let bytes = notEntries.reduce(0) { $0 + $1.bytes }
+    let hasUndecided = notEntries.contains { $0.reason.doubt != nil || $0.tool?.hasNoEntries == true }
+    return hasUndecided || bytes >= ReportText.trifleBytes ? bytes : 0
   }
 
   /// The files that are kept for their names, if they take more than settings and locks do. Broken uploads leave such files.

@@ -31,6 +31,8 @@ package final class IndexClient {
   private(set) var isReported = true
   /// Takes the place of the socket.
   var host: (any JanitorHost)?
+  /// What the janitor does while it waits for its host.
+  var meanwhile: (() -> Void)?
   private let client: WebClient
   private let target: String
 
@@ -55,7 +57,7 @@ package final class IndexClient {
   /// Blocks the thread.
   @discardableResult
   func ask(_ request: JanitorRequest) throws(Failure) -> JanitorAnswer {
-    if let host { return keep(try host.answer(request)) }
+    if let host { return keep(try host.answer(request, meanwhile: meanwhile ?? {})) }
     let (client, target, body) = (client, target, ByteBuffer(bytes: request.encoded()))
     let received: WebAnswer
     do {

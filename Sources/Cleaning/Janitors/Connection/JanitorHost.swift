@@ -34,7 +34,8 @@ package protocol JanitorHost {
   /// Begins a connection for the event protocol.
   func connect() -> any JanitorLines
   func note(_ tracking: UseTracking)
-  func answer(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer
+  /// Calls `meanwhile` several times a second while it waits. The questions that come before a deletion wait only briefly.
+  func answer(_ request: JanitorRequest, meanwhile: () -> Void) throws(IndexClient.Failure) -> JanitorAnswer
   /// Visits the keys of the entries with the revisions of their last changes, until `body` returns false. It reads no record, and
   /// takes a tenth of a second for a million keys. Returns the store's revision; nil if the store is not in this process.
   func forEachKey(_ body: (_ key: UnsafeBufferPointer<UInt8>, _ modRevision: Int64) -> Bool) -> Int64?
@@ -43,6 +44,10 @@ package protocol JanitorHost {
 }
 
 extension JanitorHost {
+  package func answer(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer {
+    try answer(request) {}
+  }
+
   /// What to do when another janitor has the name of the one for this `root` or `engine`.
   package func remedyForSecondJanitor(of setting: String) -> String {
     if isAttached { return "another sidecar may have this one's name: give each its own `name`" }

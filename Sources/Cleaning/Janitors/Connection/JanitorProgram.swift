@@ -34,8 +34,6 @@ package struct JanitorProgram: Sendable {
   package var emptiedAtMilliseconds: Int64?
   /// Whether this janitor empties the trash of earlier runs.
   package var takesLeftovers = true
-  /// What was deleted for free space just before the start, without a gain on the disk.
-  package var fruitlessBytes: Int64 = 0
   /// Nil for a separate janitor, which has no data directory, and judges its folder at each start.
   package var judgementFile: JudgementFile?
   package var remedyStep: Remedy.Step = { remedy in

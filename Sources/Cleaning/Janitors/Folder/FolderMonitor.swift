@@ -22,6 +22,9 @@ package final class FolderMonitor {
   private static let untrackedIntervalMilliseconds: Int64 = 6 * 3_600_000
   /// The pause before an early scan, as a multiple of the time that the last one took: after lost events, and after new links.
   private static let (restShare, linkRestShare): (Int64, Int64) = (10, 100)
+  /// How long a disk that is short waits for the uses that only the store knows.
+  private static let orderPatienceMilliseconds: Int64 = 5_000
+  private static let reportDelayMilliseconds: Int64 = 3_000
   private static let watchRetryMilliseconds: Int64 = 10_000
   /// A sweep may pause for an eighth of the TTL, within these bounds.
   private static let quietMilliseconds: ClosedRange<Int64> = 500...600_000
@@ -75,9 +78,11 @@ package final class FolderMonitor {
   /// Directories whose size has changed, and when each may be measured again.
   private var unmeasured: [FolderPath: Int64] = [:]
   private var notBefore = Int64.min
-  /// Both are for the time without a cluster.
+  /// These are for the time without a cluster.
   private var nextLoneWalkAt = Int64.min
+  private var hasEarlyLedger = false
   private var compactedCount = 0
+  private var talkedAt = Int64.min / 2
   private var nextJobLookAt = Int64.min
   private var roundAt = Int64.min / 2
   /// The last call of `tick` was a whole round.
@@ -102,6 +107,7 @@ package final class FolderMonitor {
     let hearsKernel = program.folder.kernel == .on || program.folder.kernel == .auto && root.mount.isLocal
     space = SpaceKeeper(
       cache: program.cache, root: program.folder.root, hearing: hearsKernel ? .kernel : .sidecar,
+      knowsAllEntries: hearsKernel && program.folder.adopts && !layout.needsFileHeads,
       isDryRun: program.isDryRun, host: host, ask: index.ask)
     walker = hearsKernel ? nil : LedgerWalker(folder, layout, space)
     guard let link = host?.link else { return }
@@ -119,8 +125,8 @@ package final class FolderMonitor {
   /// Nil until a sidecar in another process has answered.
   var policy: CachePolicy? { host?.link.rules().policy ?? index.policy }
 
-  /// Under `noatime`, only the cluster knows the uses before the start, so it is asked first if it answers.
-  var hasOrderOfUse: Bool { result != nil || space.isCutOff }
+  /// Under `noatime`, only the cluster knows the uses before the start, so it is asked first if there is time.
+  var hasOrderOfUse: Bool { result != nil || space.isCutOff || hasEarlyLedger }
   var hearsAllUses: Bool { fault == .some(nil) }
   /// What counts towards the size limit; nil if a separate janitor does not know that.
   var countedBytes: Int64? { host?.link.countedBytes ?? space.update { $0.ledger.totalBytes } }
@@ -184,10 +190,29 @@ package final class FolderMonitor {
       keepSpace()
       if space.isCutOff { status.sayFaults(space.faults) }
     }
+    // The reports can wait for the end of a plan on a disk that is short.
+    if isForced, now - talkedAt < Self.reportDelayMilliseconds, isShort { return }
+    talkedAt = now
     guard now >= notBefore, host?.isCutOff != true else { return }
     if isRound { weighNewShares() }
     if isRound, folder.trash != nil { storeJudgement() }
     if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
+    withoutActuallyEscaping(keepSpace) { keepSpace in
+      index.meanwhile = { self.keepSpaceWhileWaiting(keepSpace) }
+      defer { index.meanwhile = nil }
+      talkToSidecar(trash, isRound: isRound, at: now)
+    }
+  }
+
+  /// A slow store must not let the disk fill. This only appends to `changes`, whose beginning may be on its way.
+  private func keepSpaceWhileWaiting(_ keepSpace: () -> Void) {
+    guard feedsLedger, hasOrderOfUse, root.isCurrent else { return }
+    catchUp()
+    collectChanges(at: monotonicMilliseconds())
+    keepSpace()
+  }
+
+  private func talkToSidecar(_ trash: TrashQueue, isRound: Bool, at now: Int64) {
     do throws(IndexClient.Failure) {
       if isRound { try status.send(to: index, host?.link, space, at: now) }
       if isRound, !space.isDeciding { collectChanges(at: now) }
@@ -229,6 +254,7 @@ package final class FolderMonitor {
 
   /// Reports the last uses, if the sidecar still answers.
   func finish() {
+    running = nil
     catchUp()
     collectChanges(at: monotonicMilliseconds())
     do { try sendChanges() } catch { status.sayOnce("the last uses were not reported: \(error)") }
@@ -304,7 +330,10 @@ package final class FolderMonitor {
       isStale = true
     }
     guard space.isDeciding, let policy else { return }
+    followUnitOfSize(under: policy)
     collectChanges(at: now)
+    if isShortWithoutOrder, !space.needsWalk, !hasNewLinks { hasEarlyLedger = true }
+    if mustMakeRoomFirst { walkAlone() }
     let isHostedWithoutCluster = space.isCutOff && host != nil
     let adopts = hasAdopted ?? (isHostedWithoutCluster && program.folder.adopts)
     if hasOrderOfUse { walker?.walkIfDue(under: policy, adopts: adopts) }
@@ -317,6 +346,23 @@ package final class FolderMonitor {
     changes.removeAll { space.unreported.contains($0.key) }
     compactedCount = changes.count
   }
+
+  private func followUnitOfSize(under policy: CachePolicy) {
+    let isBesideStore = host?.isAttached == false
+    let countsLengths = isBesideStore ? countsLengths(policy) : program.folder.predatesJudgements
+    if exchange(&folder.countsLengths, with: countsLengths) != countsLengths { isStale = true }
+  }
+
+  /// A disk that is short cannot wait until the first scan has been compared with the store.
+  private var mustMakeRoomFirst: Bool {
+    guard isShortWithoutOrder, running?.scan.isWalking != true else { return false }
+    let timesShowUse = root.mount.recording != .never
+    let hasWaited = wallMilliseconds() - space.begunAtMilliseconds >= Self.orderPatienceMilliseconds
+    return timesShowUse || hasWaited
+  }
+
+  var isShort: Bool { policy.flatMap { folder.disk?.isShort(under: $0) } == true }
+  private var isShortWithoutOrder: Bool { !hasOrderOfUse && feedsLedger && folder.trash != nil && isShort }
 
   /// Watches the folders and fills the ledger, as a scan does when the cluster answers.
   private func walkAlone() {
@@ -331,6 +377,7 @@ package final class FolderMonitor {
     }
     folder.endScan()
     space.endWalk()
+    hasEarlyLedger = true
     let ended = monotonicMilliseconds()
     nextLoneWalkAt = ended + Self.restShare * (ended - begun)
   }
@@ -343,6 +390,8 @@ package final class FolderMonitor {
   }
 
   private func sendChanges() throws(IndexClient.Failure) {
+    // The walk must not wait for the registration of what it finds.
+    if running?.scan.isWalking == true, isShortWithoutOrder { return }
     try sendDeletionsForSpace()
     compactedCount = 0
     var sent = 0

@@ -35,6 +35,9 @@ final class FolderScan {
     case done
   }
 
+  /// It has the store's entries, and needs no further answer until its walk ends.
+  var isWalking: Bool { if case .walking = phase { true } else { false } }
+
   private static let namesPerStep = 512
   /// The report of a file that is younger may still be under way.
   private static let reportMilliseconds: Int64 = 5_000
@@ -241,12 +244,17 @@ final class FolderScan {
     if let protection = entry.protection { return leave(entry, protection, rules.policy) }
     let usedBytes = count(facts.entry, isKnown: known != nil, rules.policy)
     if forecast != nil, let key { predict(facts, known, as: key, bytes: usedBytes, rules) }
-    let isNewToLedger = fillsLedger && monitor.space.needsWalk
+    let isNewToLedger = fillsLedger && (monitor.space.needsWalk || monitor.result == nil)
     if monitor.host != nil || fillsLedger, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
     guard adopts, let known, known.isLive else { return }
     if isNewToLedger, folder.root.mount.recording == .never, let key {
       let use = lastUse(of: entry, known, rules.policy)
       monitor.space.update { $0.ledger.noteUse(of: key, at: use) }
+    }
+    if isNewToLedger, !facts.sweptTimes.isEmpty, let key {
+      let recorded = known.lastUseMilliseconds(windowMilliseconds: rules.policy.windowMilliseconds)
+      let use = max(entry.times.modified, recorded)
+      monitor.space.update { $0.ledger.correctUse(of: key, to: use) }
     }
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
     if entry.times.hidesReads { hasHiddenReads = true }
@@ -322,10 +330,10 @@ final class FolderScan {
     forecast?.expire(DueEntry(entry, due), bytes: bytes, retention, in: &result.report)
   }
 
-  /// The sidecar tells only up to when it has accounted for uses. For an adopted entry, that is the time of the adoption.
+  /// The times of a file are more exact than the sidecar's record, if they show reads.
   private func lastUse(of entry: FolderEntry, _ known: Reconciliation.Known, _ policy: CachePolicy) -> Int64 {
     guard folder.root.mount.recording == .never else { return min(known.usedUntilMilliseconds, entry.lastUseByTimes) }
-    return known.usedUntilMilliseconds - policy.windowMilliseconds
+    return known.lastUseMilliseconds(windowMilliseconds: policy.windowMilliseconds)
   }
 
   /// What is left of a lease that begins, or has begun, with the last use that the entry's times show.

@@ -37,6 +37,7 @@ extension Janitor {
     told.waiting = Int64(open.count)
     told.fits = evidence.verdictOnRoot
     told.disk = disk
+    told.isAboveHardMark = monitor?.space.isAboveHardMark == true
     told.duty = monitor?.space.duty ?? .sidecar
     return told
   }

@@ -21,15 +21,19 @@ extension Janitor {
   /// Unlinks what has been in the trash for the grace period, and removes the folders that are empty since then. While a
   /// limit is exceeded, the oldest files get no grace. `now` is in milliseconds since 1970.
   package mutating func emptyTrash(now: Int64) {
-    guard !options.isDryRun, !folder.isBeingEmptied else { return }
+    guard !options.isDryRun else { return }
     let grace = options.folder.graceMilliseconds
-    if release.unreleasedBytes > 0, let disk {
-      release.measured(freeBytes: disk.freeBytes, at: monotonicMilliseconds())
+    if release.unreleasedBytes > 0 || release.isStalled, let space = folder.root.space {
+      release.measured(freeBytes: space.unusedBytes, at: monotonicMilliseconds())
     }
+    hasDueTrash = false
+    let missing = missing
+    guard missing.bytes > 0 || missing.inodes > 0 || !folder.isBeingEmptied else { return }
     let due = trash.due(graceMilliseconds: grace, missing: missing, limit: JanitorRequest.maxKeys, now: now)
     hasDueTrash = due.count == JanitorRequest.maxKeys
-    if grace > 0 { bringBack(due.compactMap(\.key)) }
-    if !due.isEmpty { unlink(due.map(\.name), now: now) }
+    if grace > 0 { bringBack(due.compactMap(\.key).filter { trash.name(of: $0) != nil }) }
+    if !due.isEmpty { measuringGain { $0.unlink(due.map(\.name), now: now) } }
+    guard !folder.isBeingEmptied else { return }
     for (item, notBefore) in undeleted where notBefore <= now { trash.add(item) }
     undeleted.removeAll { $0.notBefore <= now }
     if questionsForHits.restart(after: Self.questionMilliseconds, at: monotonicMilliseconds()) {
@@ -50,9 +54,7 @@ extension Janitor {
     }
   }
 
-  /// Below the minimum free space, it also measures what the disk has gained.
   private mutating func unlink(_ names: [String], now: Int64) {
-    let (before, freedBefore) = (disk?.freeBytes ?? .max, totals.freedBytes)
     for name in names {
       guard var item = trash.remove(name) else { continue }
       do {
@@ -65,15 +67,21 @@ extension Janitor {
         undeleted.append((item, now + Self.retryMilliseconds))
       }
     }
-    guard before < floorBytes, case let bytes = totals.freedBytes - freedBefore, bytes > 0 else { return }
-    var after: Int64 { folder.root.space?.freeBytes ?? before }
-    let wasStalled = release.isStalled
-    if !wasStalled, after - before < bytes / 4 * 3 { folder.root.syncDisk() }
-    release.unlinked(bytes, freeBefore: before, freeAfter: after, at: monotonicMilliseconds())
-    guard release.isStalled, !wasStalled else { return }
-    report(
-      "deletions have freed no space, so eviction for free space pauses: look for snapshots and links of \(folder.root.path)"
-    )
+  }
+
+  /// Below the minimum free space, compares what `body` unlinks with what the disk gains.
+  mutating func measuringGain(_ body: (inout Janitor) -> Void) {
+    let root = folder.root
+    let before = root.space
+    let freedBefore = totals.freedBytes
+    body(&self)
+    let bytes = totals.freedBytes - freedBefore
+    guard let before, before.freeBytes < floorBytes, bytes > 0, root.mount.releaseMilliseconds > 0 else { return }
+    var after: Int64 { (root.space ?? before).unusedBytes }
+    if after - before.unusedBytes < bytes / 2 { root.syncDisk() }
+    release.unlinked(
+      bytes, freeBefore: before.unusedBytes, freeAfter: after, waitMilliseconds: root.mount.releaseMilliseconds,
+      at: monotonicMilliseconds())
   }
 
   var disk: JanitorReport.Disk? {
@@ -86,11 +94,13 @@ extension Janitor {
     return disk
   }
 
-  /// How far the disk is below its minimum free space, or the cache with its trash above the hard limit.
+  /// How far the disk is below its minimum free space, or what the cache with its trash has to lose once it is above
+  /// the hard mark. It goes down to the high mark, which leaves room for the trash's list of paths.
   private var missing: (bytes: Int64, inodes: Int64) {
     guard trash.count > 0, let disk else { return (0, 0) }
     let policy = monitor?.policy
-    let excess = (monitor?.countedBytes ?? 0) + trash.bytes - (policy?.ownSize?.hardBytes ?? .max)
+    let bytes = (monitor?.countedBytes ?? 0) + trash.bytes
+    let excess = policy?.ownSize.map { bytes > $0.hardBytes ? bytes - $0.highBytes : 0 } ?? 0
     let inodes = disk.inodes.map { (policy?.freeInodes?.bytes(ofDisk: $0.total) ?? 0) - $0.free }
     return (max(excess, floorBytes - disk.freeBytes), inodes ?? 0)
   }
@@ -125,6 +135,7 @@ extension CacheFolder {
     guard let space = root.space else { return nil }
     var disk = JanitorReport.Disk(
       id: root.mount.pool, freeBytes: space.freeBytes, totalBytes: space.totalBytes, trashBytes: 0)
+    disk.reservedBytes = space.unusedBytes - space.freeBytes
     guard space.f_files > 0 else { return disk }
     disk.inodes = JanitorReport.Inodes(
       free: Int64(clamping: space.f_favail), total: Int64(clamping: space.f_files), trash: 0, perEntry: 1)

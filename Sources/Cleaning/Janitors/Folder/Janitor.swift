@@ -70,6 +70,8 @@ package struct Janitor: JanitorStore {
   var hasDueTrash = false
   /// The same for the deletions for space.
   var hasVictimsLeft = false
+  /// One entry for each set of locks that has kept an entry from going for space.
+  var heldLocks: [Membership] = []
   /// The journal's epoch, which is part of the names in the trash.
   private var epoch: UInt32 = 0
 
@@ -81,9 +83,6 @@ package struct Janitor: JanitorStore {
     (layout, evidence) = (try JanitorLayout(options.folder.layout), options.evidence)
     do { try folder.beginDeleting() } catch { throw .directory(error.path, error.reason) }
     if let error = followRoot() { throw .directory(error.path, error.reason) }
-    guard options.fruitlessBytes > 0, let free = disk?.freeBytes else { return }
-    release.unlinked(options.fruitlessBytes, freeBefore: free, freeAfter: free, at: monotonicMilliseconds())
-    totals.freedBytes = options.fruitlessBytes
   }
 
   package var hasUrgentWork: Bool { hasDueTrash || hasVictimsLeft || monitor?.hasUrgentWork == true }
@@ -179,7 +178,14 @@ package struct Janitor: JanitorStore {
     let path: FolderPath
     do { path = try layout.path(of: key) } catch { return refuse(event, error.description, &reply) }
     let busySince = busy.removeValue(forKey: event.sequence)?.since ?? now
-    if folder.isBeingEmptied, !event.isDeletedByCache { return busy[event.sequence] = (event, now, nil) }
+    if event.cause == .space, monitor?.space.isUnknown(key) == true, options.folder.adopts, folder.root.lacks(path) {
+      // The janitor has deleted it itself. The entry has ended now, so a hit or a veto means that the blob is wanted.
+      trash.allowReturn(of: key)
+      noteFound(key, &reply, now)
+      return forget(event, &reply)
+    }
+    let canWait = event.cause != .space && !event.isDeletedByCache
+    if canWait, folder.isBeingEmptied { return busy[event.sequence] = (event, now, nil) }
     if mayHaveMissedUse(before: event), folder.finder.entry(path) != nil {
       noteFound(key, &reply, now)
       totals.newer += 1
@@ -300,9 +306,13 @@ package struct Janitor: JanitorStore {
       trash.add(
         .init(name: part, bytes: bytes, inodes: inodes, movedAtMilliseconds: now, key: part == name ? key : nil))
     }
-    if !layout.keepsFolders {
-      for folder in folder.rules.droppableFolders(of: entry) { folders?.note(folder, now: now) }
-    }
+    noteFolders(of: entry)
+  }
+
+  /// They are removed later, if they stay empty.
+  mutating func noteFolders(of entry: FolderEntry) {
+    guard !layout.keepsFolders else { return }
+    for folder in folder.rules.droppableFolders(of: entry) { folders?.note(folder, now: wallMilliseconds()) }
   }
 
   private mutating func refuse(_ event: EvictEvent, _ why: String, _ reply: inout JanitorReply) {
@@ -330,7 +340,9 @@ package struct Janitor: JanitorStore {
     let wasOpen = open.removeValue(forKey: of) != nil || busy.removeValue(forKey: of) != nil
     guard !options.isDryRun, !wasOpen, let path = try? layout.path(of: entry.key)
     else { return reply.acknowledge([sequence]) }
-    let name = trashName(of)
+    trash.allowReturn(of: entry.key)
+    let ofOwnPlan = trash.name(of: entry.key).flatMap { $0.hasPrefix(Self.ownPlanPrefix) ? $0 : nil }
+    let name = ofOwnPlan ?? trashName(of)
     let restoration: Trash.Restoration
     do { restoration = try restore(name, to: path, entry.key) } catch {
       // Its grace does not end while it is owed.
@@ -370,7 +382,7 @@ package struct Janitor: JanitorStore {
       options.isDryRun
       ? ["would delete \(Figures.count(totals.moved, noun)), \(Figures.bytes(totals.movedBytes))"]
       : [
-        "freed \(Figures.bytes(totals.freedBytes - release.unreleasedBytes)) in \(Figures.count(totals.freed, noun))"
+        "freed \(Figures.bytes(totals.freedBytes - release.fruitlessBytes)) in \(Figures.count(totals.freed, noun))"
       ]
     if trash.count > 0 {
       parts.append("\(Figures.bytes(trash.bytes)) in \(Figures.count(trash.count, noun)) wait in the trash")

@@ -66,20 +66,26 @@ extension JanitorProgram {
     defer { monitor.finish() }
     monitor.mayEvictForSpace = owner == nil || isDryRun
     var hasShownPreview = false
-    func tick(until isReached: () -> Bool) -> Bool {
+    // Where no question is asked, a disk that is short need not wait for the end of the first scan.
+    let needsNoAnswer = owner == nil || !isFirst && !monitor.wantsPreview
+    var janitor: Janitor?
+    func tick(until isReached: () -> Bool) throws(JanitorError) -> Bool {
       while !control.isStopped() {
-        monitor.tick()
+        if janitor == nil, needsNoAnswer, !isDryRun, monitor.isShort {
+          janitor = try Janitor(self, folder, monitor: monitor, report: control.report)
+        }
+        if janitor == nil { monitor.tick() } else { janitor?.keepHouse() }
         if isReached() { return true }
         let maySleep = isDryRun && hasShownPreview
         let time = max(Self.pollMilliseconds, maySleep ? monitor.idleMilliseconds ?? 0 : 0)
-        if !monitor.hasUrgentWork { host.link.wakeup.wait(atMostMilliseconds: time) }
+        if !(janitor?.hasUrgentWork ?? monitor.hasUrgentWork) { host.link.wakeup.wait(atMostMilliseconds: time) }
       }
       return false
     }
-    // The trash marks a folder whose first start is over, so it is made only afterwards.
+    // The trash marks a folder whose first start is over, so it is made only afterwards, unless the disk is short.
     if isFirst || owner != nil {
       if !monitor.wantsPreview { owner?.jointPreview.pass(cache) }
-      guard tick(until: { monitor.result != nil }), var result = monitor.result else { return }
+      guard try tick(until: { monitor.result != nil }), var result = monitor.result else { return }
       let policy = host.link.rules().policy
       var outcome: SpaceForecast.Outcome?
       if let forecast = monitor.forecast.take(), let joint = owner?.jointPreview {
@@ -88,7 +94,8 @@ extension JanitorProgram {
           outcome = joint.outcome(for: cache)
           return outcome != nil
         }
-        guard hasOutcome() || tick(until: hasOutcome), let outcome else { return }
+        if !hasOutcome(), try !tick(until: hasOutcome) { return }
+        guard let outcome else { return }
         forecast.name(victimsOf: outcome.decision, in: &result.report)
       }
       var preview = FolderPreview(result, of: folder, policy, step: remedyStep)
@@ -97,9 +104,13 @@ extension JanitorProgram {
     }
     hasShownPreview = true
     func mayDelete() -> Bool { !isDryRun && owner?.agrees() != false }
-    guard mayDelete() || tick(until: mayDelete) else { return }
+    if !mayDelete(), try !tick(until: mayDelete) { return }
     monitor.storeJudgement()
     monitor.mayEvictForSpace = true
+    if let janitor = janitor.take() {
+      try run(janitor, in: host, control)
+      return
+    }
     try run(Janitor(self, folder, monitor: monitor, report: control.report), in: host, control)
   }
 }

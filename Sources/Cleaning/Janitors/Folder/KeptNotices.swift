@@ -18,9 +18,8 @@ struct KeptNotices {
   init(_ report: CleaningReport, root: String, step: @escaping Remedy.Step) {
     self.root = root
     text = ReportText(report, root: root, step: step)
-    let sized = report.kept.notEntries.map { (group: $0, bytes: $0.bytes) }
-    keptBytes = sized.reduce(0) { $0 + $1.bytes }
-    largest = sized.max { $0.bytes < $1.bytes }?.group
+    keptBytes = report.kept.notEntryBytes
+    largest = report.kept.notEntries.max { $0.bytes < $1.bytes }
     let (large, trifles) = ReportText.separateTrifles(of: report.kept.byFolder.filter { Self.covers($0.reason) })
     folders = large.map(notice(about:)) + [notice(aboutTrifles: trifles)].compactMap(\.self)
     if let files = report.kept.largeProgramFiles {

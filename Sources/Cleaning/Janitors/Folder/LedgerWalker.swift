@@ -70,8 +70,10 @@ struct LedgerWalker {
 extension CacheFolder {
   func weight(of entry: FolderEntry) -> SpaceLedger.Weight {
     let diskBytes = links.diskBytes(of: entry)
-    // Earlier releases and separate janitors have counted lengths. Counting blocks could evict most of such a cache at once.
-    let bytes = rules.settings.predatesJudgements ? min(diskBytes, entry.sizeBytes) : diskBytes
-    return SpaceLedger.Weight(bytes: bytes, inodes: entry.inodes, isUndeletable: isStuck(entry))
+    var weight = SpaceLedger.Weight(
+      bytes: countsLengths ? min(diskBytes, entry.sizeBytes) : diskBytes, inodes: entry.inodes,
+      isUndeletable: isStuck(entry))
+    weight.holdMilliseconds = rules.settings.holdMilliseconds(of: entry)
+    return weight
   }
 }

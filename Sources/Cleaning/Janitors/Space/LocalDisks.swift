@@ -14,6 +14,8 @@ package final class LocalDisks: Sendable {
     var holders: [SpaceHolder] = []
     /// Its sidecar has left the decisions to it.
     var isLeftAlone = false
+    /// It knows its entries, and may delete them.
+    var hasStarted = false
   }
 
   private struct State {
@@ -22,8 +24,10 @@ package final class LocalDisks: Sendable {
     var neighbours: [String: Neighbour] = [:]
     /// By disk, on the monotonic clock.
     var nextPlanAt: [String: Int64] = [:]
+    var firstShortageAt: Int64?
   }
 
+  private static let startMilliseconds: Int64 = 20_000
   /// The pause after a plan, as a multiple of the time that it took.
   private static let planShare: Int64 = 4
   /// The pause after a plan that has found nothing to delete.
@@ -31,7 +35,19 @@ package final class LocalDisks: Sendable {
 
   private let state = Mutex(State())
 
-  package init() {}
+  private let janitorCount: Int
+
+  /// The first plan for free space waits a while for this many janitors. The first one would otherwise make all the room.
+  package init(janitorCount: Int = 0) { self.janitorCount = janitorCount }
+
+  private func waitsForJanitors(on disk: JanitorReport.Disk, _ state: inout State, at now: Int64) -> Bool {
+    let isShort = state.space.stores.values.contains { $0.disk?.id == disk.id && disk.isShort(under: $0.rules.policy) }
+    let awaited = janitorCount - state.neighbours.values.count { $0.hasStarted || $0.diskID ?? disk.id != disk.id }
+    guard isShort, awaited > 0 else { return false }
+    let since = state.firstShortageAt ?? now
+    state.firstShortageAt = since
+    return now - since < Self.startMilliseconds
+  }
 
   func set(_ neighbour: Neighbour?, of cache: String) { state.withLock { $0.neighbours[cache] = neighbour } }
   func set(_ store: OwnSpace?, of cache: String) { state.withLock { $0.space.stores[cache] = store } }
@@ -55,6 +71,7 @@ package final class LocalDisks: Sendable {
       let begun = monotonicMilliseconds()
       let now = wallMilliseconds()
       guard begun >= state.nextPlanAt[disk.id] ?? .min, state.space.needsPlan(for: disk, at: now) else { return }
+      guard !waitsForJanitors(on: disk, &state, at: begun) else { return }
       let caches = state.space.caches(on: disk)
       guard Self.takeBuildCaches(of: caches, on: disk, &state, clockShift: now - begun) else { return }
       state.space.plan(for: disk, at: now)

@@ -34,6 +34,8 @@ package final class SpaceKeeper {
   private let cache: String
   private let root: String
   private let isDryRun: Bool
+  /// Any other janitor decides only when its sidecar cannot.
+  private let alwaysDecides: Bool
   private let host: (any JanitorHost)?
   private let disks: LocalDisks
   private let ask: Ask
@@ -52,9 +54,10 @@ package final class SpaceKeeper {
   private var hasHadVictims = false
   private var refreshAt = Int64.min
 
-  /// `host` is nil for a separate janitor.
+  /// `host` is nil for a separate janitor. `knowsAllEntries`: the janitor hears of each entry, and can name its key.
   package init(
-    cache: String, root: String, hearing: OwnSpace.Hearing, isDryRun: Bool, host: (any JanitorHost)?, ask: @escaping Ask
+    cache: String, root: String, hearing: OwnSpace.Hearing, knowsAllEntries: Bool = true, isDryRun: Bool,
+    host: (any JanitorHost)?, ask: @escaping Ask
   ) {
     self.cache = cache
     self.root = root
@@ -62,12 +65,15 @@ package final class SpaceKeeper {
     self.isDryRun = isDryRun
     self.host = host
     self.ask = ask
+    alwaysDecides = host != nil && knowsAllEntries && !isDryRun
+    host?.link.keepsSpace.store(alwaysDecides, ordering: .relaxed)
     disks = host?.localDisks ?? LocalDisks()
     neighbour = LocalDisks.Neighbour(link: host?.link)
     disks.set(neighbour, of: cache)
   }
 
   deinit {
+    host?.link.keepsSpace.store(false, ordering: .relaxed)
     endDeciding()
     disks.set(LocalDisks.Neighbour?.none, of: cache)
   }
@@ -77,9 +83,11 @@ package final class SpaceKeeper {
   /// Whether the janitor has to come back soon.
   package var needsAttention: Bool { limits.isExceeded || !log.isEmpty }
 
+  package var isAboveHardMark: Bool { limits.isAboveHardMark }
+
   package var duty: SpaceDuty {
     if isDryRun || rules?.policy.leavesSpaceToRoots == false { return .sidecar }
-    return neighbour.isLeftAlone || hasJoinedNeighbour ? .janitor : .janitorIfShared
+    return alwaysDecides || neighbour.isLeftAlone || hasJoinedNeighbour ? .janitor : .janitorIfShared
   }
 
   // MARK: The duty
@@ -99,7 +107,7 @@ package final class SpaceKeeper {
       let standings = standings(of: [])
       disks.update(cache) { $0.take(standings) }
     }
-    if let host { neighbour.isLeftAlone = mayHaveLimit && host.leavesSpaceToJanitor }
+    if let host { neighbour.isLeftAlone = mayHaveLimit && (alwaysDecides || host.leavesSpaceToJanitor) }
     neighbour.diskID = disk?.id
     disks.set(neighbour, of: cache)
     // One disk needs one plan.
@@ -165,6 +173,11 @@ package final class SpaceKeeper {
 
   package func forget(_ key: Bytes) { update { $0.ledger.remove(key) } }
 
+  package func noteRefusal(of key: Bytes) { update { $0.ledger.noteRefusal(of: key, at: wallMilliseconds()) } }
+
+  /// Whether the janitor has a complete ledger, and this key is not in it.
+  func isUnknown(_ key: Bytes) -> Bool { update { $0.ledger.isComplete && $0.ledger.lastUse(of: key) == nil } == true }
+
   package func endWalk() {
     update { $0.ledger.endWalk() }
     needsWalk = false
@@ -193,7 +206,9 @@ package final class SpaceKeeper {
     let now = monotonicMilliseconds()
     if exchange(&hasHadVictims, with: false) || limits.hasFault, now >= refreshAt { refreshStandings() }
     let nonEntryBytes = host?.link.usage.withLock { $0.keptBytes(under: rules.policy.ownSize) } ?? 0
+    let isOnlyRoot = host?.leavesSpaceToJanitor == false
     update { store in
+      store.isOnlyRoot = isOnlyRoot
       store.rules = rules
       store.disk = disk
       store.nonEntryBytes = nonEntryBytes
@@ -216,7 +231,7 @@ package final class SpaceKeeper {
       return (bytes: store.ledger.totalBytes, hasVictims: store.hasVictims, hasRate: store.rules.policy.emitRate != nil)
     }
     guard let state else { return false }
-    host?.link.usage.withLock { $0.ownBytes = state.bytes }
+    if update({ $0.ledger.isComplete }) == true { host?.link.usage.withLock { $0.ownBytes = state.bytes } }
     return state.hasVictims && !state.hasRate
   }
 
@@ -245,6 +260,8 @@ package final class SpaceKeeper {
   /// Call it in each round in which the janitor may delete. `others` are the things in the store that are not entries. Its
   /// argument says whether a limit is exceeded, so that they are worth an effort.
   package func watchLimits(on disk: JanitorReport.Disk?, others: (_ isExceeded: Bool) -> [SpaceHolder]) {
+    neighbour.hasStarted = true
+    disks.set(neighbour, of: cache)
     guard accountsForSpace, !isDryRun, let policy = rules?.policy else {
       limits = LimitWatch()
       faults = []

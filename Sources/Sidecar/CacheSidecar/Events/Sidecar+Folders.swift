@@ -56,11 +56,12 @@ extension Sidecar {
     } _: { entry in
       let used = entry.record.lastUse.map { $0.at.wallMilliseconds + $0.windowMilliseconds } ?? 0
       let isOld = entry.idleMilliseconds >= aging.ttlMilliseconds(of: entry.record, entry.key)
-      answer.entries.append(
-        JanitorAnswer.Entry(
-          entry.key, isLive: true, sizeBytes: entry.record.sizeBytes,
-          usedUntilMilliseconds: max(used, entry.record.registeredAtMilliseconds),
-          isDue: isOld && !rules.isPinned(entry.key)))
+      var told = JanitorAnswer.Entry(
+        entry.key, isLive: true, sizeBytes: entry.record.sizeBytes,
+        usedUntilMilliseconds: max(used, entry.record.registeredAtMilliseconds),
+        isDue: isOld && !rules.isPinned(entry.key))
+      if used > 0 { told.idleAtAdoptionSeconds = UInt32(clamping: (told.usedUntilMilliseconds - used) / 1_000) }
+      answer.entries.append(told)
     }
     answer.entries += evicting
   }

@@ -55,6 +55,8 @@ final class SizeKeeper: Sendable {
   /// Runs one round.
   func look(isEvictor: Bool) async throws(SidecarStoreError) {
     for (name, cache) in context.caches {
+      let keepsItself = cache.janitor?.keepsSpace.load(ordering: .relaxed) == true && cache.policy.leavesSpaceToRoots
+      if keepsItself, !janitors.roots(of: cache).isShared { continue }
       guard var marks = cache.policy.ownSize, cache.usage.isMeasured else { continue }
       guard janitors.roots(of: cache).needsSizeKept(isEvictor: isEvictor) else {
         _ = context.metrics.setSizeAlarm(name, false)

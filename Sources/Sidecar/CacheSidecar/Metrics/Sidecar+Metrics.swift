@@ -132,8 +132,9 @@ extension Sidecar {
         text.sample([("cache", cache.name), ("state", state.rawValue)], state == known ? 1 : 0)
       }
     }
-    gauge("leasehold_cache_size_alarm", "1 while a cache is above its hard size limit.") {
-      values.sizeAlarms.contains($0.name) ? 1 : 0
+    gauge("leasehold_cache_size_alarm", "1 while a cache is above its hard size limit.") { cache in
+      let reports = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report)
+      return values.sizeAlarms.contains(cache.name) || reports.contains(where: \.isAboveHardMark) ? 1 : 0
     }
     gauge("leasehold_evictions_waiting", "Evictions delayed by emit-rate.") {
       Int64(values.waitingToEmit[$0.name] ?? 0)

@@ -84,6 +84,9 @@ package struct DiskBook: Sendable {
       var shortage = DiskShortage(disk: disk, neededBytes: needed.mapValues(\.amount), mostUnsized: mostUnsized)
       shortage.slackBytes = needed.mapValues(\.slack)
       shortage.resource = resource
+      shortage.isStalled =
+        resource == .bytes
+        && measurements.contains { $0.report.disk?.sparesRecentEntries(under: floors[$0.report.cache]) == true }
       return shortage
     }
   }
@@ -103,7 +106,6 @@ package struct DiskBook: Sendable {
     var needed: [String: Missing] = [:]
     // If the janitor does not find the cache's files, evictions free nothing, and its directory may be on another disk.
     for report in measurements.map(\.report) where report.fits == true && report.duty != .janitor {
-      if resource == .bytes, report.disk?.isStalled == true { continue }
       let missing = Self.missing(for: floors[report.cache], available: available, total: newest.total)
       guard missing.amount > 0 else { continue }
       func ownPart(of amount: Int64) -> Int64 {
@@ -136,6 +138,11 @@ package struct DiskBook: Sendable {
 }
 
 extension JanitorReport.Disk {
+  /// See `SpacePlan.Store.isStalled`. Below half of the minimum, a failed write is the greater risk.
+  func sparesRecentEntries(under floor: FreeSpaceFloor?) -> Bool {
+    isStalled && freeBytes >= (floor?.bytes(ofDisk: totalBytes) ?? 0) / 2
+  }
+
   /// Whether less is free than the policy asks for.
   package func isShort(under policy: CachePolicy) -> Bool {
     DiskResource.allCases.contains { resource in

@@ -20,7 +20,9 @@ package struct JanitorReport: Hashable, Sendable {
     package var trashBytes: Int64
     /// The size of unlinked files that the disk does not show as free.
     package var unreleasedBytes: Int64 = 0
-    /// Deletions free nothing, so more evictions would not help.
+    /// The unused blocks that only root may use. Reports do not carry it.
+    package var reservedBytes: Int64 = 0
+    /// The last deletions have freed nothing, so the entries that a running build may need are spared.
     package var isStalled = false
     /// Nil on file systems without a fixed number of them.
     package var inodes: Inodes?
@@ -69,6 +71,8 @@ package struct JanitorReport: Hashable, Sendable {
   /// Deleted objects that the bucket keeps as old versions.
   package var hidden: Int64 = 0
   package var duty = SpaceDuty.sidecar
+  /// See `LimitWatch.isAboveHardMark`.
+  package var isAboveHardMark = false
 
   package init(cache: String, root: String, layout: String) {
     self.cache = cache
@@ -88,6 +92,7 @@ package struct JanitorReport: Hashable, Sendable {
     writer.member("waiting", waiting)
     if let fits { writer.member("fits", fits) }
     if hidden > 0 { writer.member("hidden", hidden) }
+    if isAboveHardMark { writer.member("above_hard", true) }
     if duty == .janitor { writer.member("keeps_space", true) }
     if duty == .janitorIfShared { writer.member("can_keep_space", true) }
     guard let disk else { return }
@@ -122,6 +127,7 @@ package struct JanitorReport: Hashable, Sendable {
     waiting = try number("waiting") ?? 0
     hidden = try number("hidden") ?? 0
     if fields["can_keep_space"] == .bool(true) { duty = .janitorIfShared }
+    isAboveHardMark = fields["above_hard"] == .bool(true)
     if fields["keeps_space"] == .bool(true) { duty = .janitor }
     if case .bool(let fits)? = fields["fits"] { self.fits = fits }
     guard let free = try number("free"), let total = try number("total") else { return }

@@ -3,8 +3,14 @@ package struct Reconciliation: Sendable {
   package struct Known: Sendable {
     package let sizeBytes: Int64
     package let usedUntilMilliseconds: Int64
+    let idleAtAdoptionSeconds: UInt32
     package let isLive: Bool
     package let isDue: Bool
+
+    /// The last use that the sidecar has recorded.
+    package func lastUseMilliseconds(windowMilliseconds: Int64) -> Int64 {
+      usedUntilMilliseconds - windowMilliseconds - Int64(idleAtAdoptionSeconds) * 1_000
+    }
   }
 
   /// The entries that the listing has not shown yet.
@@ -14,8 +20,8 @@ package struct Reconciliation: Sendable {
 
   package mutating func expect(_ entry: JanitorAnswer.Entry, as name: UInt64) {
     unmatched[name] = Known(
-      sizeBytes: entry.sizeBytes, usedUntilMilliseconds: entry.usedUntilMilliseconds, isLive: entry.isLive,
-      isDue: entry.isDue)
+      sizeBytes: entry.sizeBytes, usedUntilMilliseconds: entry.usedUntilMilliseconds,
+      idleAtAdoptionSeconds: entry.idleAtAdoptionSeconds, isLive: entry.isLive, isDue: entry.isDue)
   }
 
   /// Takes a file of the listing. Returns nil if it has no entry.

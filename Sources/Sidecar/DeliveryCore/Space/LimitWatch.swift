@@ -38,6 +38,9 @@ package struct LimitWatch: Sendable {
   private var excesses: [Limit: Excess] = [:]
   private var disk: JanitorReport.Disk?
 
+  /// The last measurement was above the hard mark of the size limit.
+  package private(set) var isAboveHardMark = false
+
   package init() {}
 
   package var isExceeded: Bool { !excesses.isEmpty }
@@ -45,6 +48,7 @@ package struct LimitWatch: Sendable {
 
   package mutating func take(_ measurement: Measurement, under policy: CachePolicy, at now: Int64) {
     disk = measurement.disk
+    isAboveHardMark = measurement.countedBytes > policy.ownSize?.hardBytes ?? .max
     for limit in Limit.allCases {
       guard let sentence = Self.sentence(about: limit, measurement, policy) else {
         excesses[limit] = nil
@@ -62,7 +66,7 @@ package struct LimitWatch: Sendable {
     switch limit {
     case .freeSpace:
       guard let floor = policy.freeSpace, let disk = measurement.disk else { return nil }
-      let availableBytes = disk.freeBytes &+ disk.trashBytes &+ disk.unreleasedBytes
+      let availableBytes = disk.freeBytes &+ disk.trashBytes
       guard availableBytes < floor.bytes(ofDisk: disk.totalBytes) else { return nil }
       let free = "\(Figures.bytes(disk.freeBytes)) of \(Figures.bytes(disk.totalBytes)) are free"
       return "\(freeSpaceWords) \(floor.shortText) is not kept: \(free)"

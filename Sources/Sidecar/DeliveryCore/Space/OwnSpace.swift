@@ -31,6 +31,8 @@ package struct OwnSpace: Sendable {
   package var disk: JanitorReport.Disk?
   /// False while the kernel or the engine may miss uses.
   package var hearsOwnUses = true
+  /// No other machine has blobs of this cache, so each use that the cluster knows was a use of this store.
+  package var isOnlyRoot = false
   /// False while the janitor cannot delete, or has not learned the earlier uses yet.
   package var mayDelete = false
   /// See `SpacePlan.Store.nonEntryBytes`.
@@ -90,13 +92,12 @@ package struct OwnSpace: Sendable {
   private mutating func take(_ entry: Standings.Entry, isFromStore: Bool) {
     if isFromStore || entry.isPinned { ledger.note(entry.key, isPinned: entry.isPinned) }
     var use = entry.referrers.compactMap(ledger.lastUse).reduce(entry.laterUse, max)
+    // An entry counts as used when it is registered, although nothing may have used it.
+    let isRealUse = entry.storedUse > entry.registeredAt + 2 * Self.toleranceMilliseconds
     switch hearing {
     case .sidecar: return ledger.noteUse(of: entry.key, at: max(use, entry.storedUse))
-    case .kernel: break
-    case .engine(let since):
-      // An image counts as used when it is registered, although nothing may have used it.
-      let isRealUse = entry.storedUse > entry.registeredAt + 2 * Self.toleranceMilliseconds
-      if isRealUse, entry.storedUse < since { use = max(use, entry.storedUse) }
+    case .kernel: if isRealUse, isOnlyRoot { use = max(use, entry.storedUse) }
+    case .engine(let since): if isRealUse, entry.storedUse < since { use = max(use, entry.storedUse) }
     }
     // The sidecar hears the janitor's own reports a moment later.
     let isNews = use - Self.toleranceMilliseconds > ledger.lastUse(of: entry.key) ?? .max
@@ -134,12 +135,11 @@ package struct OwnSpace: Sendable {
     store.sizeLimit = (trustsOrderOfUse ? policy.size : policy.size?.onlyHard)?.limit
     store.nonEntryBytes = nonEntryBytes
     store.minAgeMilliseconds = (policy.freeSpace ?? policy.freeInodes)?.minAgeMilliseconds ?? 0
-    if self.disk?.isStalled == false {
-      let available = neighbours.reduce(disk.freeBytes) { $0 + $1.trashBytes + $1.unreleasedBytes }
-      let missing = DiskBook.missing(for: policy.freeSpace, available: available, total: disk.totalBytes)
-      store.missing.diskBytes = missing.amount
-      store.slack.diskBytes = missing.slack
-    }
+    store.isStalled = self.disk?.sparesRecentEntries(under: policy.freeSpace) == true
+    let available = neighbours.reduce(disk.freeBytes) { $0 + $1.trashBytes + $1.unreleasedBytes }
+    let missing = DiskBook.missing(for: policy.freeSpace, available: available, total: disk.totalBytes)
+    store.missing.diskBytes = missing.amount
+    store.slack.diskBytes = missing.slack
     if let inodes = disk.inodes {
       let available = neighbours.reduce(inodes.free) { $0 + ($1.inodes?.trash ?? 0) }
       let missing = DiskBook.missing(for: policy.freeInodes, available: available, total: inodes.total)

@@ -35,6 +35,11 @@ package struct SpaceHolder: Hashable, Sendable {
 
   /// Adds what else is on the disk.
   package static func withOtherFiles(_ known: [SpaceHolder], on disk: JanitorReport.Disk) -> [SpaceHolder] {
+    let known =
+      known + [
+        SpaceHolder("that the file system reserves", bytes: disk.reservedBytes, remedy: "ask for less free space"),
+        SpaceHolder("in the trash", bytes: disk.trashBytes, remedy: "see the log for why the trash is not emptied"),
+      ]
     let otherBytes = known.reduce(disk.totalBytes &- disk.freeBytes) { $0 &- $1.bytes }
     let remedy = "other files fill the disk: remove some of them, or ask for less free space"
     return known + [SpaceHolder("other files", bytes: otherBytes, remedy: remedy)]

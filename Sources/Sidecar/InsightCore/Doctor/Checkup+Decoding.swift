@@ -118,6 +118,7 @@ extension Checkup.Subscriber {
     isElsewhere = value["elsewhere"] == .bool(true)
     sidecar = value.text("sidecar")
     expires = value["expires"] == .bool(true)
+    toldMilliseconds = value.milliseconds("told")
     parked = Int(value.whole("parked"))
     guard let report = value["janitor"] else { return }
     do throws(OpFailure) { janitor = try JanitorReport(fields: report) } catch {

@@ -139,6 +139,7 @@ extension Checkup.Subscriber {
     if let sidecar { writer.member("sidecar", sidecar) }
     if expires { writer.member("expires", true) }
     writer.member("parked", parked)
+    if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }
     if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }
   }
 }

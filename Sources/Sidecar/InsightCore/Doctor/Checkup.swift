@@ -51,6 +51,8 @@ package struct Checkup: Hashable, Sendable {
     package var expires = false
     package var parked = 0
     package var janitor: JanitorReport?
+    /// The time since that report.
+    package var toldMilliseconds: Int64?
 
     package init(name: String, isConnected: Bool) {
       self.name = name

@@ -39,7 +39,8 @@ struct FolderDiagnosis {
     let ofFolder = folder.hasDirectories ? "directory" : "file"
     let thing = folder.root.hasPrefix("s3://") ? "object" : folder.root.namesEngine ? "item" : ofFolder
     var text = "\(folder.root): "
-    if folder.adopts, cache.isCounted {
+    // With several roots, the cache's entries are not those of this folder.
+    if folder.adopts, cache.isCounted, !cache.keepsEntriesWithoutFile {
       text += "\(Figures.count(cache.liveEntries, "entry")) (\(Figures.bytes(cache.liveBytes))) now; "
     }
     text += Figures.count(folder.entries, thing)

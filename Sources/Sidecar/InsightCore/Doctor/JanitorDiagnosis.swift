@@ -12,6 +12,9 @@ struct JanitorDiagnosis {
   /// A disk with less free space counts as full.
   private static let fullPercent: Int64 = 2
 
+  /// An idle janitor reports three times as often.
+  private static let stuckMilliseconds: Int64 = 60_000
+
   var findings: [Finding] {
     if cache.folders.contains(where: \.isDryRun) { return [dryRun] }
     guard !cache.subscribers.isEmpty else { return stoppedFolders.isEmpty ? [nobody] : [] }
@@ -137,15 +140,19 @@ struct JanitorDiagnosis {
       let percent = Int64(Double(free) / Double(disk.totalBytes) * 100)
       var text = "\(janitor.root): \(Figures.bytes(free)) of \(Figures.bytes(disk.totalBytes)) free (\(percent) %)"
       if disk.trashBytes > 0 { text += ", including \(Figures.bytes(disk.trashBytes)) in the trash" }
-      if disk.isStalled {
+      if let silence = subscriber.toldMilliseconds, silence > Self.stuckMilliseconds, subscriber.isConnected {
         return Finding(
           .fault, cache.name, .disk,
-          "\(text); deleting \(Figures.bytes(disk.unreleasedBytes)) has freed next to nothing",
+          "\(janitor.root): its janitor has not measured the disk for \(Figures.duration(seconds: Double(silence) / 1_000))",
           remedy:
-            "snapshots, hard links, reflinks or open files hold the blocks: remove them; eviction for free space pauses"
-        )
+            "no limit is kept meanwhile: check whether the disk or the container engine hangs, and restart the janitor")
       }
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
+      if disk.isStalled, free < floor?.bytes(ofDisk: disk.totalBytes) ?? 0 {
+        return Finding(
+          .fault, cache.name, .disk, "\(text); the last deletions have freed next to nothing",
+          remedy: "snapshots, hard links, reflinks or open files hold the blocks: remove them. Old entries still go")
+      }
       if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
         text += ", less than size=free=\(floor.shortText)"
         return Finding(

@@ -160,10 +160,10 @@ extension EntryStory {
 
   /// Names the machine and the disk whose space has cost the entry or a copy of it. `stores` are those of the janitors.
   package func sentences(aboutSpace deletion: RecentDeletions.Deletion?, _ stores: [JanitorCensus]) -> [String] {
-    if let deletion {
+    if let deletion, end?.reason != .size {
       return ["Its copy in \(deletion.place) was deleted for space \(Self.time(deletion.wallMilliseconds))."]
     }
-    let places = stores.map(\.place).filter { !$0.isEmpty }
+    let places = deletion.map { [$0.place] } ?? stores.map(\.place).filter { !$0.isEmpty }
     guard end?.reason == .size, places.count == 1 else { return [] }
     return ["Space was short in \(places[0])."]
   }

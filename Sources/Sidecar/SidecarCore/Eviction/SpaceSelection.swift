@@ -71,6 +71,7 @@ package struct SpaceSelection: Sendable {
       if rules.hasPins { hasPins = true }
       var store = SpacePlan.Store()
       store.missing.diskBytes = needed
+      store.isStalled = shortage.isStalled
       store.slack.diskBytes = shortage.slackBytes[name] ?? 0
       store.minAgeMilliseconds = shortage.resource.floor(of: rules.policy)?.minAgeMilliseconds ?? 0
       let idlest = IdlestEntries(neededBytes: needed, mostUnsized: shortage.mostUnsized)

@@ -211,7 +211,9 @@ package struct CheckupAPI: Sendable {
       if subscriber.isElsewhere { subscriber.sidecar = directory.records[name].flatMap { nameOfOwner($0.owner) } }
       subscriber.expires = expiring.contains(name)
       subscriber.parked = known?.parked ?? 0
-      subscriber.janitor = reports.first { $0.subscriber == name }?.measurement.report
+      let last = reports.first { $0.subscriber == name }?.measurement
+      subscriber.janitor = last?.report
+      subscriber.toldMilliseconds = last.map { sidecar.context.clock.monotonicMilliseconds() - $0.toldAtMilliseconds }
       return subscriber
     }
   }

@@ -6,7 +6,7 @@ import TextFormats
 enum APISchemas {
   private static let janitorReport =
     "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? keeps_space:b? can_keep_space:b? "
-    + "disk:s? free:i? total:i? trash:i? unreleased:i? stalled:b? "
+    + "above_hard:b? disk:s? free:i? total:i? trash:i? unreleased:i? stalled:b? "
     + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?"
 
   private static let types: [(name: String, schema: String)] = [
@@ -83,7 +83,9 @@ enum APISchemas {
       )
     ),
     ("Hook", object("kind:log|socket|folder source:s machine:s? prefix:s lines:Lines heard:n? fault:Fault?")),
-    ("Consumer", object("name:s connected:b elsewhere:b sidecar:s? expires:b? parked:i janitor:JanitorReport?")),
+    (
+      "Consumer", object("name:s connected:b elsewhere:b sidecar:s? expires:b? parked:i told:n? janitor:JanitorReport?")
+    ),
     ("JanitorReport", object(janitorReport)),
     (
       "CacheFacts",

@@ -1,0 +1,89 @@
+import Primitives
+
+/// A dictionary for millions of keys. It stores the keys end to end, which takes about half of the memory of an allocation
+/// for each. The slots are `0..<count`, and a removal moves the last one.
+package struct KeyTable<Value: Sendable>: Sendable {
+  private struct Place {
+    let chunk: UInt32
+    let start: UInt16
+    let length: UInt16
+  }
+
+  /// With the head of an array, that fits into 64 KiB.
+  private static var chunkBytes: Int { 65_000 }
+
+  package private(set) var count = 0
+  private var slots = ChunkedArray<(value: Value, place: Place)>()
+  private var index = SlotIndex()
+  private var chunks: [[UInt8]] = []
+  /// The bytes of the chunks that belong to present keys.
+  private var keyBytes = 0
+
+  package init() {}
+
+  package func key(at slot: Int) -> Bytes { Bytes(Array(bytes(at: slot))) }
+
+  package subscript(slot slot: Int) -> Value {
+    get { slots[slot].value }
+    set { slots[slot].value = newValue }
+  }
+
+  package func slot(of key: Bytes) -> Int? {
+    index.slot(of: Self.hash(key.array[...])) { bytes(at: $0) == key.array[...] }
+  }
+
+  /// The key must be new, and not longer than a chunk. Returns its slot.
+  package mutating func add(_ key: Bytes, _ value: Value) -> Int {
+    let slot = (value, Self.store(key.array[...], in: &chunks))
+    if count < slots.count { slots[count] = slot } else { slots.append(slot) }
+    index.insert(count, hash: Self.hash(key.array[...]))
+    keyBytes += key.count
+    count += 1
+    return count - 1
+  }
+
+  package mutating func remove(at slot: Int) {
+    index.remove(slot, hash: Self.hash(bytes(at: slot)))
+    keyBytes -= Int(slots[slot].place.length)
+    count -= 1
+    if slot < count {
+      let hash = Self.hash(bytes(at: count))
+      index.remove(count, hash: hash)
+      index.insert(slot, hash: hash)
+      slots[slot] = slots[count]
+    }
+    if (chunks.count - 2) * Self.chunkBytes > 2 * keyBytes { pack() }
+  }
+
+  private mutating func pack() {
+    var packed: [[UInt8]] = []
+    for slot in 0..<count {
+      let place = Self.store(bytes(at: slot), in: &packed)
+      slots[slot].place = place
+    }
+    chunks = packed
+  }
+
+  private func bytes(at slot: Int) -> ArraySlice<UInt8> {
+    let place = slots[slot].place
+    return chunks[Int(place.chunk)][Int(place.start)..<Int(place.start) + Int(place.length)]
+  }
+
+  private static func store(_ key: ArraySlice<UInt8>, in chunks: inout [[UInt8]]) -> Place {
+    if chunks.isEmpty || chunks[chunks.count - 1].count + key.count > chunkBytes {
+      chunks.append([])
+      chunks[chunks.count - 1].reserveCapacity(chunkBytes)
+    }
+    let last = chunks.count - 1
+    let place = Place(chunk: UInt32(last), start: UInt16(chunks[last].count), length: UInt16(key.count))
+    chunks[last] += key
+    return place
+  }
+
+  /// Clients choose the keys, so the hash has the secret seed of this process. No order depends on it.
+  private static func hash(_ key: ArraySlice<UInt8>) -> UInt32 {
+    var hasher = Hasher()
+    key.withUnsafeBytes { hasher.combine(bytes: $0) }
+    return UInt32(truncatingIfNeeded: hasher.finalize())
+  }
+}

@@ -1,0 +1,40 @@
+import Primitives
+import SpaceRule
+import Testing
+
+@Suite struct LedgerTests {
+  @Test("The table of keys behaves like a dictionary, also across its packings")
+  func table() {
+    var random = SeededGenerator(seed: 1)
+    var table = KeyTable<Int>()
+    var model: [Bytes: Int] = [:]
+    for step in 0..<20_000 {
+      let number = Int.random(in: 0..<900, using: &random)
+      let key = Bytes(String(repeating: "k", count: number))
+      let slot = table.slot(of: key)
+      #expect(slot.map { table[slot: $0] } == model[key])
+      if let slot { table.remove(at: slot) } else { _ = table.add(key, step) }
+      model[key] = slot == nil ? step : nil
+    }
+    #expect((0..<table.count).map(table.key).sorted() == model.keys.sorted())
+  }
+
+  @Test("A refusal and a hold keep one entry for a while, and leave its rank alone")
+  func refusal() {
+    var ledger = SpaceLedger()
+    var held = SpaceLedger.Weight(bytes: 10)
+    held.holdMilliseconds = 9_000
+    ledger.weigh("held", held, firstUse: 1, laterUse: 0)
+    ledger.weigh("refused", SpaceLedger.Weight(bytes: 10), firstUse: 2, laterUse: 0)
+    ledger.weigh("newest", SpaceLedger.Weight(bytes: 10), firstUse: 3, laterUse: 0)
+    ledger.noteRefusal(of: "refused", at: 1_000)
+    for (now, victim): (Int64, Bytes) in [(1_500, "newest"), (5_000, "refused"), (10_000, "held")] {
+      var store = SpacePlan.Store()
+      store.missing.diskBytes = 10
+      ledger.pass(to: now)
+      ledger.fill(&store, now: now, isPinned: nil)
+      let verdict = SpaceVerdict(SpacePlan(for: [store], now: now).decisions[0], for: store, now: now)
+      #expect(ledger.victims(of: verdict, isPinned: nil) == [victim])
+    }
+  }
+}
