@@ -13,6 +13,7 @@ import subprocess
 import time
 from pathlib import Path
 
+import bulk_shortage
 import fleet
 import servers
 import shortage
@@ -144,3 +145,5 @@ def run(context):
         print(f"| {title} | {misses / least:.2f} | {failures} | {sum(late) / len(late):.2f}; {max(late):.2f} |", flush=True)
     print()
     shortage.run(context)
+    print()
+    bulk_shortage.run(context)
