@@ -72,7 +72,8 @@ class FreeSpace(EngineSite):
         self.wait(lambda: len(self.present()) <= len(before) - len(named), "the removals")
         self.assertGreaterEqual(engine.free_bytes(), 24 * MEGABYTE)
         self.assertEqual({re.search(r"image-\d", name)[0] for name in named}, before - self.present(), tail(self.server.log))
-        self.wait(lambda: re.search(r"deleted .* for space: \S*image-1", self.server.text()), "the line in the log")
+        line = f"deleted .* for space: ({'|'.join(map(re.escape, named))})"
+        self.wait(lambda: re.search(line, self.server.text()), "the line in the log")
         self.assertEqual(1, self.server.text().count("[y/N]"))
 
     def test_the_first_start_makes_room_on_a_disk_without_a_free_byte(self):

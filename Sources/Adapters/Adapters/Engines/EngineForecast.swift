@@ -1,5 +1,6 @@
 import AdapterCore
 import DeliveryCore
+import FolderCore
 import HostSupport
 import Janitors
 import Primitives
@@ -27,8 +28,9 @@ struct EngineForecast {
     self.joint = joint
     store = SpaceForecast.store(under: policy)
     let uses = try monitor.usesForSpace()
-    for (number, (key, entry)) in monitor.ledger.entries.sorted(by: { $0.key < $1.key }).enumerated() {
-      let rank = UseOrder.Rank(usedMilliseconds: uses[Bytes(key)] ?? nowMilliseconds, name: UInt64(number))
+    for (key, entry) in monitor.ledger.entries {
+      // The hash orders images of the same second as it does in `SpaceLedger`.
+      let rank = UseOrder.Rank(usedMilliseconds: uses[Bytes(key)] ?? nowMilliseconds, name: pathHash(Array(key.utf8)))
       let gain = UseOrder.Gain(folderBytes: entry.sizeBytes, diskBytes: entry.sizeBytes)
       let candidate = SpaceCandidate(rank, gain, isPinned: false, isUndeletable: monitor.stuckKeys.contains(key))
       store.add(candidate, now: nowMilliseconds)
