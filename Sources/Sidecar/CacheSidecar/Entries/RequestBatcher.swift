@@ -306,7 +306,9 @@ package final class RequestBatcher: Sendable {
         placement: outcomes[place].placements.first, revision: revision, issuedAtMilliseconds: issuedAt)
       uses.add(planned.work, lease, planned.change, revision: revision)
       // An adopted entry's lease must not be renewed. It is not remembered, so the next hit looks the entry up.
-      if terms.idleMilliseconds == 0 { leases[place] = lease }
+      // Nor is a file that a scan has found: there may be millions, and few get a hit within the window.
+      let isFoundByScan = planned.work.hook == .comparison && planned.work.refs.isEmpty
+      if terms.idleMilliseconds == 0, !isFoundByScan { leases[place] = lease }
     }
     uses.report()
     let now = context.clock.monotonicMilliseconds()
