@@ -260,7 +260,8 @@ let package = Package(
     computingTests(
       "EtcdFileTests", ["BoltFormat", "EtcdFile", "Keyspace", "Primitives", "StateMachine", "TestSupport"],
       exclude: ["etcd-3.4.23.db"]),
-    computingTests("DiskSimulatorTests", ["DeliveryCore", "Primitives", "SidecarCore", "SpaceRule"]),
+    computingTests(
+      "DiskSimulatorTests", ["DeliveryCore", "HostSupport", "Janitors", "Primitives", "SidecarCore", "SpaceRule"]),
     tests("FolderCoreTests", ["FolderCore", "Primitives", "SpaceRule"]),
     tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "TestSupport", "ToolProfiles"]),
     tests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),

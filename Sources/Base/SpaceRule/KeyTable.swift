@@ -1,6 +1,6 @@
 import Primitives
 
-/// A dictionary for millions of keys. It stores the keys end to end, which takes about half of the memory of an allocation
+/// A dictionary for millions of keys. It stores them packed and end to end, in a third of the memory of an allocation
 /// for each. The slots are `0..<count`, and a removal moves the last one.
 package struct KeyTable<Value: Sendable>: Sendable {
   private struct Place {
@@ -21,7 +21,7 @@ package struct KeyTable<Value: Sendable>: Sendable {
 
   package init() {}
 
-  package func key(at slot: Int) -> Bytes { Bytes(Array(bytes(at: slot))) }
+  package func key(at slot: Int) -> Bytes { Bytes(PackedKey.unpack(bytes(at: slot))) }
 
   package subscript(slot slot: Int) -> Value {
     get { slots[slot].value }
@@ -29,15 +29,23 @@ package struct KeyTable<Value: Sendable>: Sendable {
   }
 
   package func slot(of key: Bytes) -> Int? {
-    index.slot(of: Self.hash(key.array[...])) { bytes(at: $0) == key.array[...] }
+    let packed = PackedKey.pack(key.array)[...]
+    return slot(of: packed, hash: Self.hash(packed))
   }
 
-  /// The key must be new, and not longer than a chunk. Returns its slot.
-  package mutating func add(_ key: Bytes, _ value: Value) -> Int {
-    let slot = (value, Self.store(key.array[...], in: &chunks))
+  private func slot(of packed: ArraySlice<UInt8>, hash: UInt32) -> Int? {
+    index.slot(of: hash) { bytes(at: $0) == packed }
+  }
+
+  /// A new key gets this value. It must be shorter than a chunk.
+  package mutating func slot(of key: Bytes, adding value: Value) -> Int {
+    let packed = PackedKey.pack(key.array)[...]
+    let hash = Self.hash(packed)
+    if let known = slot(of: packed, hash: hash) { return known }
+    let slot = (value, Self.store(packed, in: &chunks))
     if count < slots.count { slots[count] = slot } else { slots.append(slot) }
-    index.insert(count, hash: Self.hash(key.array[...]))
-    keyBytes += key.count
+    index.insert(count, hash: hash)
+    keyBytes += packed.count
     count += 1
     return count - 1
   }

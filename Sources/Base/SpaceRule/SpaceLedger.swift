@@ -51,7 +51,7 @@ package struct SpaceLedger: Sendable {
   /// `firstUse` counts only for a key that is new. The times of a known file add nothing: a backup may have set them.
   package mutating func weigh(_ key: Bytes, _ weight: Weight, firstUse: Int64, laterUse: Int64) {
     guard key.count <= Limits.maxCacheKeyBytes else { return }
-    let slot = records.slot(of: key) ?? records.add(key, Record(usedMilliseconds: firstUse))
+    let slot = records.slot(of: key, adding: Record(usedMilliseconds: firstUse))
     var record = records[slot: slot]
     totalBytes += weight.bytes - record.bytes
     record.usedMilliseconds = max(record.usedMilliseconds, laterUse)
@@ -168,9 +168,7 @@ package struct SpaceLedger: Sendable {
   private func candidate(at index: Int, isPinned: ((Bytes) -> Bool)?) -> SpaceCandidate {
     let key = records.key(at: index)
     let record = records[slot: index]
-    var hash = WordHash(seed: 0)
-    key.array.withUnsafeBytes { hash.mix($0) }
-    return Self.candidate(record, name: hash.value, isPinned: isPinned?(key) == true)
+    return Self.candidate(record, name: key.array.withUnsafeBytes(UseOrder.Rank.name), isPinned: isPinned?(key) == true)
   }
 
   private static func candidate(_ record: Record, name: UInt64, isPinned: Bool) -> SpaceCandidate {

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Orders entries by their last use, and finds out how many of the oldest must go to free some space.
 package struct UseOrder: Sendable {
   package struct Rank: Comparable, Sendable {
@@ -100,5 +102,14 @@ package struct UseOrder: Sendable {
       return isAboveLow && isBelowHigh
     }
     return left.min { $0.shuffledName < $1.shuffledName }
+  }
+}
+
+extension UseOrder.Rank {
+  /// Orders the entries that have the same time, for a preview as for the janitor.
+  package static func name(of key: UnsafeRawBufferPointer) -> UInt64 {
+    var hash = WordHash(seed: 0)
+    hash.mix(key)
+    return hash.value
   }
 }

@@ -1,4 +1,4 @@
-import Primitives
+import SpaceRule
 
 /// The names below a folder's root, joined by slashes. A name may be invalid UTF-8.
 package typealias FolderPath = [UInt8]
@@ -9,9 +9,7 @@ package let slash = UInt8(ascii: "/")
 package func pathHash(_ path: FolderPath) -> UInt64 { path.withUnsafeBufferPointer(nameHash) }
 
 package func nameHash(_ name: UnsafeBufferPointer<UInt8>) -> UInt64 {
-  var hash = WordHash(seed: 0)
-  hash.mix(UnsafeRawBufferPointer(name))
-  return hash.value
+  UseOrder.Rank.name(of: UnsafeRawBufferPointer(name))
 }
 
 extension FolderPath {
@@ -22,7 +20,7 @@ extension FolderPath {
   /// The index at which the last name begins.
   package var nameStart: Int { withUnsafeBufferPointer { $0.lastIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? 0 } }
   /// Empty for the root, and for what lies in it.
-  package var parentPath: FolderPath { FolderPath(self[..<(lastIndex(of: slash) ?? 0)]) }
+  package var parentPath: FolderPath { FolderPath(self[..<Swift.max(0, nameStart - 1)]) }
   package var pathText: String { String(decoding: self, as: UTF8.self) }
 
   /// Whether this path is the folder, or lies below it. Every path lies below the root.

@@ -1,9 +1,13 @@
 import FolderCore
 import Glibc
+import Primitives
 import SystemCalls
 
 /// Deletion without a grace period, for `clean` and on a disk that is short. A folder without a trash only finds out what would happen.
 extension CacheFolder {
+  /// The kernel's events are taken again after this many files, which is a fraction of a millisecond.
+  private static let filesPerLook = 32
+
   /// Deletes an entry if the verdict permits it. Returns why it stays, or nil. `walk` is given if it has just returned the entry.
   package func removeAtOnce(_ entry: FolderEntry, _ request: DeletionRequest, from walk: FolderWalk? = nil)
     -> KeepReason?
@@ -24,25 +28,39 @@ extension CacheFolder {
     } catch { return error.isAbsence ? nil : .undeletable(error.description) }
   }
 
-  /// Unlinks a watched file with a few system calls, by the role that the tracker has for its folder. Nil if the file is not
-  /// that simple, or stays: `remove` then decides.
-  package func unlinkPlainFile(_ path: FolderPath, _ request: DeletionRequest) -> FolderEntry? {
-    guard let tracker, trash != nil else { return nil }
-    closeJudgement()
-    // The look at the processes may take long, so the kernel's events are taken after it.
-    openFiles.refresh()
-    tracker.catchUp()
-    guard let above = tracker.role(ofFolder: path.parentPath), above.isOpenOrPlain else { return nil }
-    let role = rules.role(ofFile: path, in: above)
-    guard role.protection == nil, role.membership == nil, let place = try? root.place(path) else { return nil }
+  /// Unlinks files of one watched folder with two system calls each, by the role that the tracker has for that folder. The
+  /// result lacks each file that is not that simple, or stays: `remove` then decides.
+  package func unlinkPlainFiles(_ files: [(path: FolderPath, request: DeletionRequest)], in parent: FolderPath)
+    -> [FolderEntry?]
+  {
+    guard let tracker, trash != nil, let first = files.first, let place = try? root.place(first.path) else { return [] }
     defer { extendLifetime(place) }
-    guard let status = try? stat(place.name, in: place.folder), status.isFile, status.st_nlink == 1 else { return nil }
     // The kernel reports no mount.
-    let folders = sequence(first: path.parentPath, next: \.parentPath).prefix { !$0.isEmpty }
-    guard !folders.contains(where: { root.isMount($0.cString, in: root.descriptor, status) }) else { return nil }
+    guard let status = try? stat(".", in: place.folder) else { return [] }
+    let folders = sequence(first: parent, next: \.parentPath).prefix { !$0.isEmpty }
+    guard !folders.contains(where: { root.isMount($0.cString, in: root.descriptor, status) }) else { return [] }
+    closeJudgement()
+    var entries: [FolderEntry?] = []
+    for part in files.parts(of: Self.filesPerLook) {
+      // The look at the processes may take long, so the kernel's events are taken after it.
+      openFiles.refresh()
+      tracker.catchUp()
+      guard let role = tracker.role(ofFolder: parent), role.isOpenOrPlain else { break }
+      for file in part { entries.append(unlinkPlainFile(file.path, file.request, in: place.folder, role)) }
+    }
+    return entries
+  }
+
+  private func unlinkPlainFile(
+    _ path: FolderPath, _ request: DeletionRequest, in folder: Int32, _ folderRole: FolderRules.Role
+  ) -> FolderEntry? {
+    let role = rules.role(ofFile: path, in: folderRole)
+    guard role.protection == nil, role.membership == nil else { return nil }
+    let name = path.lastName.cString
+    guard let status = try? stat(name, in: folder), status.isFile, status.st_nlink == 1 else { return nil }
     let entry = root.entry(path, status)
-    guard removeFile(entry, request, place.name, in: place.folder, status) == nil else { return nil }
-    tracker.willMove(path)
+    guard removeFile(entry, request, name, in: folder, status) == nil else { return nil }
+    tracker?.willMove(path)
     forget(path)
     return entry
   }

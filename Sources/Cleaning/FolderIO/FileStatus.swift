@@ -57,7 +57,11 @@ extension SystemError {
 }
 
 extension Collection<UInt8> {
-  var cString: [CChar] { map { CChar(truncatingIfNeeded: $0) } + [0] }
+  var cString: [CChar] {
+    var text = [CChar](repeating: 0, count: count + 1)
+    text.withUnsafeMutableBytes { $0.copyBytes(from: self) }
+    return text
+  }
 }
 
 extension UnsafePointer<CChar> {

@@ -74,7 +74,7 @@ final class JanitorChannel: JanitorHost {
   }
 
   var isAttached: Bool { sidecar is AttachedHosting }
-  var leavesSpaceToJanitor: Bool { sidecar.leavesSpaceToJanitors(of: own) }
+  var mayHaveOtherRoots: Bool { sidecar.leavesSpaceToJanitors(of: own) }
   var isCutOff: Bool { sidecar.isCutOff }
   var downSince: Int64? { watch == nil ? nil : sidecar.downSince(of: own) }
 

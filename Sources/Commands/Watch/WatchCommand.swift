@@ -242,7 +242,6 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     if all.allSatisfy(\.hasData) { Allocator.returnFreedMemory() } else { Allocator.keepFreedMemory() }
     let (termination, hangUps) = (await Termination.listen(), await ReloadRequests.listen())
     defer { extendLifetime(hangUps) }
-    let disks = SharedDisks(sidecarCount: all.count)
     let localDisks = LocalDisks(janitorCount: all.count)
     let jobs = RunningJobs(engineCount: all.count { $0.engine != nil })
     let open = Atomic(all.count)
@@ -259,7 +258,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
         if !agrees || install && open.subtract(1, ordering: .relaxed).newValue == 0 { termination.request() }
       }
       return WatchSession(
-        console: console, disks: disks, localDisks: localDisks, jobs: jobs, countsDowntime: folder.countsDowntime,
+        console: console, localDisks: localDisks, jobs: jobs, countsDowntime: folder.countsDowntime,
         wasOff: try folder.takeShutdown(),
         isNew: !folder.hasData)
     }

@@ -9,8 +9,7 @@ struct WatchSession {
   private static let minPackedBytes: Int64 = 4 << 20
 
   let console: WatchConsole
-  /// The sidecars of all folders share the first, and their janitors the second.
-  let disks: SharedDisks
+  /// The janitors of all folders share it.
   let localDisks: LocalDisks
   let jobs: RunningJobs
   let countsDowntime: Bool
@@ -23,7 +22,6 @@ struct WatchSession {
   var node: Node?
 
   func complete(_ setup: inout Sidecar.Setup) {
-    setup.disks = disks
     guard countsDowntime, let node else { return }
     setup.downtime = Downtime { await node.advanceLeaseClock(byMilliseconds: $0) }
   }

@@ -29,7 +29,6 @@ package final class Sidecar: Sendable {
     package var downtime: Downtime?
     /// The store's revision when it was last restored, or made a new cluster by force.
     package var restoredRevision: Int64?
-    package var disks = SharedDisks()
 
     package init(policies: [CachePolicy]) { self.policies = policies }
   }
@@ -91,7 +90,7 @@ package final class Sidecar: Sendable {
     committer = AcknowledgementCommitter(
       context: context, journal: journal, roster: roster, batcher: batcher, decider: decider)
     let duties = RootDuties(context: context, roster: roster, hearing: hearing, owner: committer.owner)
-    janitors = JanitorReports(context: context, disks: setup.disks, duties: duties)
+    janitors = JanitorReports(context: context, duties: duties)
     sizes = SizeKeeper(context: context, decider: decider, hearing: hearing, janitors: janitors, logger: logger)
     freeSpace = FreeSpaceKeeper(
       context: context, journal: journal, decider: decider, janitors: janitors, logger: logger)

@@ -23,6 +23,7 @@ package final class JanitorLink: Sendable {
   /// False while the sidecar keeps only the hard mark of the size limit.
   package let trustsOrderOfUse = Atomic(true)
   package let usage: Mutex<DiskUsage>
+  package let buildCache = Mutex(BuildCache.listed([]))
   /// Gives the keys that a name may stand for. Only the entries of an engine have further names.
   package let keysOfName = Mutex<@Sendable (String) -> [String]>({ _ in [] })
   package let rules: @Sendable () -> CacheRules
@@ -56,7 +57,7 @@ package final class JanitorLink: Sendable {
 
   /// Asks the janitor of an engine to do it.
   package func pruneBuildCache(usedUntilMilliseconds: Int64) {
-    usage.withLock { $0.engine.buildCache = .due(usedUntilMilliseconds: usedUntilMilliseconds) }
+    buildCache.withLock { $0 = .due(usedUntilMilliseconds: usedUntilMilliseconds) }
     wakeup.signal()
   }
 

@@ -135,14 +135,14 @@ final class DiskOracle {
     }
   }
 
-  func notePrune(of record: EngineHints.Record, by janitor: SimulatedJanitor) {
+  func notePrune(of record: BuildCache.Record, by janitor: SimulatedJanitor) {
     let time = record.usedAtMilliseconds
     let blob = Blob(bytes: record.bytes, writtenAt: time, usedAt: time)
     deleted.append((Deletion(key: Self.key(of: record), blob: blob, cause: .space, janitor: janitor), time))
     counts.prunes += 1
   }
 
-  private static func key(of record: EngineHints.Record) -> Bytes { Bytes("build cache \(record.usedAtMilliseconds)") }
+  private static func key(of record: BuildCache.Record) -> Bytes { Bytes("build cache \(record.usedAtMilliseconds)") }
 
   func noteRestart(of janitor: SimulatedJanitor) {
     for limit in ["size", "disk"] { stepsExceeded["\(janitor.store.root) \(limit)"] = nil }
@@ -188,16 +188,14 @@ final class DiskOracle {
   // MARK: Previews
 
   /// `watch` shows a preview before a trash or stray files have come, for stores whose uses it hears itself. It names no entries for
-  /// inodes. A sidecar keeps a size limit and a minimum one after the other, and a preview takes them together.
+  /// inodes.
   private func preview(_ machine: SimulatedMachine) {
     guard !machine.isCutOff, !world.hasReferences else { return }
     for disk in machine.disks where disk.trash.isEmpty && disk.stores.allSatisfy({ $0.strayBytes == 0 }) {
       let janitors = machine.janitors.filter { $0.store.disk === disk }
       let policy = janitors[0].rules.policy
-      let isInOrder = janitors.allSatisfy { $0.own == nil || $0.store.kind != .loggedFolder }
-      let isTooLarge = janitors.contains { pressures[$0.store.root]?.isTooLarge == true }
-      let isInTwoParts = janitors[0].own == nil && isTooLarge && disk.isShort(under: policy)
-      guard isInOrder, !isInTwoParts, policy.emitRate == nil, !disk.lacksInodes(under: policy) else { continue }
+      let isInOrder = janitors.allSatisfy { $0.store.kind != .loggedFolder }
+      guard isInOrder, policy.emitRate == nil, !disk.lacksInodes(under: policy) else { continue }
       preview(janitors)
     }
   }

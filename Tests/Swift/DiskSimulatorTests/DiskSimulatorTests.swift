@@ -6,6 +6,24 @@ import Testing
   private static let defaultSeeds: UInt64 = 60
   private static let stepsPerSeed = 400
 
+  @Test("The oracle finds a planted mistake against each promise", arguments: DiskWorld.Mistake.allCases)
+  func planted(mistake: DiskWorld.Mistake) throws {
+    let promise: DiskOracle.Promise =
+      switch mistake {
+      case .forgetsTrash: .onlyWhenShort
+      case .reversesOrder: .oldestFirst
+      case .hidesFaults: .limitOrFault
+      case .countsHalf: .truePreview
+      case .forgetsReferrers: .pinsAndReferences
+      }
+    let isFound = try (1...Self.defaultSeeds).contains { seed in
+      let world = try DiskWorld(seed: seed, mistake: mistake)
+      for _ in 0..<Self.stepsPerSeed { try world.step() }
+      return world.oracle.violations.contains { $0.promise == promise }
+    }
+    #expect(isFound)
+  }
+
   @Test("Only a disk that is short loses entries, the oldest first; limits hold or are faults; previews are true")
   func machinesAndDisks() throws {
     let environment = ProcessInfo.processInfo.environment
@@ -15,7 +33,7 @@ import Testing
     for seed in only.map({ $0...$0 }) ?? 1...count {
       let world = try DiskWorld(seed: seed)
       for step in 0..<Self.stepsPerSeed {
-        world.step()
+        try world.step()
         guard let violation = world.oracle.violations.first else { continue }
         Issue.record("seed \(seed), step \(step): \(violation.promise.rawValue): \(violation.text); \(world.summary)")
         break

@@ -1,16 +1,25 @@
 import DeliveryCore
+import Janitors
 import Primitives
 import SidecarCore
 
 /// Up to three machines with up to two disks each, and two caches whose keys they share. One step is two seconds.
 final class DiskWorld {
+  /// A fault that is planted on purpose.
+  enum Mistake: CaseIterable {
+    case forgetsTrash, reversesOrder, hidesFaults, countsHalf, forgetsReferrers
+  }
+
+  static let begin: Int64 = 1_000_000_000
   static let stepMilliseconds: Int64 = 2_000
   static let cacheWithReferences = "a"
   private static let caches = ["a", "b"]
   private static let keyCount = 40
+  private static let minRoundsPerStep = 5
   private static let maxRoundsPerStep = 40
 
-  private(set) var now: Int64 = 1_000_000_000
+  let mistake: Mistake?
+  private let time = Shared(begin)
   private(set) var machines: [SimulatedMachine] = []
   private(set) lazy var cluster = SimulatedCluster(self)
   private(set) lazy var oracle = DiskOracle(self)
@@ -18,6 +27,12 @@ final class DiskWorld {
   let hasReferences: Bool
   private var generator: SeededGenerator
 
+  private(set) var now: Int64 {
+    get { time.value }
+    set { time.value = newValue }
+  }
+
+  private var clock: SpaceClock { SpaceClock(monotonic: { [time] in time.value }, wall: { [time] in time.value }) }
   var janitors: [SimulatedJanitor] { machines.flatMap(\.janitors) }
 
   var summary: String {
@@ -27,7 +42,8 @@ final class DiskWorld {
     return "\(stores), references: \(hasReferences), grace: \(hasGrace), emit-rate: \(rate), cut off: \(cutOff)"
   }
 
-  init(seed: UInt64) throws {
+  init(seed: UInt64, mistake: Mistake? = nil) throws {
+    self.mistake = mistake
     generator = SeededGenerator(seed: seed)
     let machineCount = Int(seed % 3) + 1
     hasGrace = Int.random(in: 0..<3, using: &generator) == 0
@@ -35,9 +51,9 @@ final class DiskWorld {
     try choosePolicies()
     let kinds = [pick([SimulatedStore.Kind.watchedFolder, .loggedFolder]), pick(SimulatedStore.Kind.allCases)]
     for number in 0..<machineCount {
-      let machine = SimulatedMachine(name: "m\(number)", isAttached: number > 0)
+      let machine = SimulatedMachine(name: "m\(number)", isAttached: number > 0, clock: clock)
       machine.disks = (0..<pick([1, 1, 2])).map { SimulatedDisk(id: "\(machine.name):/disk\($0)") }
-      machine.rules = cluster.rules
+      machine.rules.value = cluster.rules
       for (place, cache) in Self.caches.enumerated() {
         let disk = machine.disks[place % machine.disks.count]
         let store = SimulatedStore(cache: cache, kind: kinds[place], on: disk)
@@ -65,20 +81,18 @@ final class DiskWorld {
   private func number(_ range: ClosedRange<Int64>) -> Int64 { .random(in: range, using: &generator) }
   private func anyKey() -> Bytes { Bytes("k\(number(0...Int64(Self.keyCount)))") }
 
-  func step() {
+  func step() throws {
     now += Self.stepMilliseconds
-    for _ in 0..<number(0...4) { act() }
-    if let machine = machines.first(where: \.isCutOff), number(0...15) == 0 { toggleConnection(of: machine) }
+    for _ in 0..<number(0...4) { try act() }
+    if let machine = machines.first(where: \.isCutOff), number(0...15) == 0 { try toggleConnection(of: machine) }
     cluster.expire()
     for janitor in janitors { janitor.prepare() }
     oracle.beginStep()
-    cluster.keepSpace()
     for round in 0..<Self.maxRoundsPerStep {
-      let time = now + min(Int64(round) * 200, Self.stepMilliseconds - 1)
-      guard janitors.map({ $0.round(at: time) }).contains(true) else { break }
+      guard janitors.map({ $0.round() }).contains(true) || round < Self.minRoundsPerStep else { break }
     }
     for janitor in janitors {
-      janitor.reportToCluster()
+      try janitor.reportToCluster()
       let isPressed = janitor.store.measurement.isShort(under: janitor.rules.policy)
       if isPressed || number(0...20) == 0 { for store in janitor.store.disk.stores { store.trash = [] } }
     }
@@ -88,7 +102,7 @@ final class DiskWorld {
 
   // MARK: What happens
 
-  private func act() {
+  private func act() throws {
     let janitor = pick(janitors)
     let disk = janitor.store.disk
     switch number(0...199) {
@@ -102,7 +116,7 @@ final class DiskWorld {
     case 176..<181: changePin(of: janitor.store.cache)
     case 181..<185: openOrClose(anyKey(), janitor.store)
     case 185..<189: build(janitor.store)
-    case 189..<192: toggleConnection(of: janitor.machine)
+    case 189..<192: try toggleConnection(of: janitor.machine)
     case 192..<194: restart(janitor.machine)
     case 194..<199: now += number(1...700) * 1_000
     default: now += 3_600_000
@@ -155,7 +169,7 @@ final class DiskWorld {
     let bytes = number(50...600)
     guard store.kind == .engine, store.disk.freeBytes >= bytes, store.disk.freeInodes > 0 else { return }
     now += 1
-    store.buildCache.append(EngineHints.Record(usedAtMilliseconds: now, bytes: bytes))
+    store.buildCache.append(BuildCache.Record(usedAtMilliseconds: now, bytes: bytes))
   }
 
   private func changePin(of cache: String) {
@@ -165,25 +179,25 @@ final class DiskWorld {
     } else {
       cluster.rules[cache]?.pins.insert(.key(anyKey()))
     }
-    for machine in machines where !machine.isCutOff { machine.rules = cluster.rules }
+    for machine in machines where !machine.isCutOff { machine.rules.value = cluster.rules }
   }
 
   /// Without the member, no machine has a cluster.
-  private func toggleConnection(of machine: SimulatedMachine) {
+  private func toggleConnection(of machine: SimulatedMachine) throws {
     guard !machine.isAttached || !machines[0].isCutOff else { return }
     let isCutOff = !machine.isCutOff
     for affected in machine.isAttached ? [machine] : machines {
       affected.isCutOff = isCutOff
       if affected.isAttached { affected.hits = [:] }
-      if !isCutOff { catchUp(affected) }
+      if !isCutOff { try catchUp(affected) }
     }
   }
 
   /// The sidecar hears the present rules, and reports what it has seen.
-  private func catchUp(_ machine: SimulatedMachine) {
-    machine.rules = cluster.rules
+  private func catchUp(_ machine: SimulatedMachine) throws {
+    machine.rules.value = cluster.rules
     for janitor in machine.janitors {
-      janitor.reportToCluster()
+      try janitor.reportToCluster()
       for key in janitor.store.blobs.keys.sorted() { report(key, janitor, refs: nil) }
     }
   }
@@ -191,7 +205,7 @@ final class DiskWorld {
   /// A member starts only with its cluster, and references that no file shows are known only from there.
   private func restart(_ machine: SimulatedMachine) {
     guard !machine.isCutOff || machine.isAttached && !hasReferences else { return }
-    machine.space = MachineSpace()
+    machine.localDisks = LocalDisks(clock: clock)
     for janitor in machine.janitors {
       janitor.restart()
       oracle.noteRestart(of: janitor)

@@ -10,10 +10,10 @@ import Testing
     var model: [Bytes: Int] = [:]
     for step in 0..<20_000 {
       let number = Int.random(in: 0..<900, using: &random)
-      let key = Bytes(String(repeating: "k", count: number))
+      let key = Bytes(String(repeating: ["k", "a", "F", "9"][number % 4], count: number) + "\(number)")
       let slot = table.slot(of: key)
       #expect(slot.map { table[slot: $0] } == model[key])
-      if let slot { table.remove(at: slot) } else { _ = table.add(key, step) }
+      if let slot { table.remove(at: slot) } else { _ = table.slot(of: key, adding: step) }
       model[key] = slot == nil ? step : nil
     }
     #expect((0..<table.count).map(table.key).sorted() == model.keys.sorted())

@@ -64,7 +64,7 @@ final class SimulatedStore {
   unowned let disk: SimulatedDisk
   var blobs: [Bytes: Blob] = [:]
   var trash: [Blob] = []
-  var buildCache: [EngineHints.Record] = []
+  var buildCache: [BuildCache.Record] = []
   /// Files in the folder that are not entries, such as those of broken uploads.
   var strayBytes: Int64 = 0
 
@@ -78,15 +78,11 @@ final class SimulatedStore {
   var bytes: Int64 { blobs.values.reduce(0) { $0 + $1.bytes } }
   var buildCacheBytes: Int64 { buildCache.reduce(0) { $0 + $1.bytes } }
 
-  func countedStrayBytes(under policy: CachePolicy) -> Int64 {
-    policy.size?.limit.counted(ofUndeletable: strayBytes) ?? 0
-  }
-
   func isUndeletable(_ blob: Blob, at now: Int64) -> Bool {
     blob.isOpen || kind == .engine && now - blob.usedAt < Self.holdMilliseconds
   }
 
-  func prunableBuildCache(at now: Int64) -> [EngineHints.Record] {
+  func prunableBuildCache(at now: Int64) -> [BuildCache.Record] {
     buildCache.filter { now - $0.usedAtMilliseconds >= Self.holdMilliseconds }
   }
 

@@ -1,82 +1,118 @@
 import DeliveryCore
+import HostSupport
+import Janitors
 import Primitives
 import SidecarCore
 import SpaceRule
+import Synchronization
 
 final class SimulatedMachine {
   let name: String
   let isAttached: Bool
   var disks: [SimulatedDisk] = []
   var janitors: [SimulatedJanitor] = []
-  var space = MachineSpace()
+  var localDisks: LocalDisks
   var isCutOff = false
   /// By cache: the last rules that its sidecar has heard, and the hits that it has in memory.
-  var rules: [String: CacheRules] = [:]
+  let rules = Shared<[String: CacheRules]>([:])
   var hits: [String: [Bytes: Int64]] = [:]
 
-  init(name: String, isAttached: Bool) {
+  init(name: String, isAttached: Bool, clock: SpaceClock) {
     self.name = name
     self.isAttached = isAttached
+    localDisks = LocalDisks(clock: clock)
   }
-
-  func janitor(of cache: String) -> SimulatedJanitor? { janitors.first { $0.store.cache == cache } }
 }
 
-/// Does with the cores what `SpaceKeeper`, `LocalDisks` and `LedgerWalker` do.
+/// A value that the product reads through a closure.
+final class Shared<Value: Sendable>: Sendable {
+  private let stored: Mutex<Value>
+
+  init(_ value: Value) { stored = Mutex(value) }
+
+  var value: Value {
+    get { stored.withLock { $0 } }
+    set { stored.withLock { $0 = newValue } }
+  }
+}
+
+/// Connects the product's `SpaceKeeper` and `LedgerWalker` to a simulated store, disk and sidecar.
 final class SimulatedJanitor {
+  private struct Host: SpaceHost {
+    let link: JanitorLink
+    unowned let machine: SimulatedMachine
+    let mayHaveOtherRoots: Bool
+    var localDisks: LocalDisks { machine.localDisks }
+    var isCutOff: Bool { machine.isCutOff }
+  }
+
   let store: SimulatedStore
   unowned let machine: SimulatedMachine
   unowned let world: DiskWorld
-  var keptBySidecar: SpacePlan.Kept?
-  private(set) var faults: [JanitorCensus.Notice] = []
-  private var limits = LimitWatch()
-  private var pace = WalkPace()
-  private var unreported: Set<Bytes> = []
+  private let link: JanitorLink
+  private lazy var space = makeKeeper()
+  private lazy var walker = makeWalker()
 
   init(_ store: SimulatedStore, on machine: SimulatedMachine, in world: DiskWorld) {
     self.store = store
     self.machine = machine
     self.world = world
+    let rules: @Sendable () -> CacheRules = { [all = machine.rules, cache = store.cache] in all.value[cache]! }
+    link = JanitorLink(lengthLimitBytes: nil, firstPass: nil, rules: rules, liveBytes: { 0 })
   }
 
-  var name: String { "janitor-\(store.cache)" + (machine.isAttached ? "@\(machine.name)" : "") }
-  var duty: SpaceDuty { machine.isAttached || machine.isCutOff ? .janitor : .janitorIfShared }
-  var rules: CacheRules { machine.rules[store.cache]! }
+  var rules: CacheRules { link.rules() }
+  var own: OwnSpace? { space.update { $0 } }
+  var faults: [JanitorCensus.Notice] { world.mistake == .hidesFaults ? [] : space.faults }
 
-  var own: OwnSpace? {
-    get { machine.space.stores[store.cache] }
-    set { machine.space.stores[store.cache] = newValue }
+  private func makeKeeper() -> SpaceKeeper {
+    let host = Host(link: link, machine: machine, mayHaveOtherRoots: world.machines.count > 1)
+    return SpaceKeeper(cache: store.cache, root: store.root, hearing: hearing, isDryRun: false, host: host) {
+      [unowned self] in answer($0)
+    }
+  }
+
+  private func makeWalker() -> LedgerWalker {
+    LedgerWalker(space) { [unowned self] visit in
+      for (key, blob) in store.blobs.sorted(by: { $0.key < $1.key }) {
+        visit(LedgerWalker.File(key, weight(of: blob), writtenAt: blob.writtenAt, usedAt: blob.writtenAt))
+      }
+    }
   }
 
   func restart() {
-    own = nil
-    limits = LimitWatch()
-    faults = []
-    pace = WalkPace()
+    space = makeKeeper()
+    walker = makeWalker()
     prepare()
   }
 
-  // MARK: The ledger
+  // MARK: What the store and the sidecar tell
 
-  /// Begins or ends the ledger, and brings it up to date.
   func prepare() {
-    guard world.cluster.roots(of: store.cache).isLeftToJanitor(duty) else {
-      own = nil
-      return
+    link.usage.withLock { [bytes = store.strayBytes] in $0.keptBytes = bytes }
+    space.followSidecar(disk: measurement)
+    space.update { $0.mayDelete = true }
+    _ = space.endRound(on: measurement)
+    listBuildCache()
+    guard store.kind != .loggedFolder else {
+      return walker.walkIfDue(on: measurement, under: rules.policy, adopts: true) {}
     }
-    let isNew = own == nil
-    if isNew { own = OwnSpace(rules, hearing: hearing) }
-    let standings = standings(of: [])
-    own?.take(standings)
-    own?.rules = machine.rules[store.cache]!
-    own?.mayDelete = true
-    let strayBytes = store.countedStrayBytes(under: rules.policy)
-    own?.nonEntryBytes = strayBytes
-    pace.measured(freeBytes: store.disk.freeBytes)
-    let isShort = store.disk.isShort(under: rules.policy)
-    let headroomBytes = isShort ? -1 : rules.policy.size.map { $0.highBytes - (own?.ledger.totalBytes ?? 0) } ?? .max
-    if isNew || store.kind != .loggedFolder || pace.isDue(headroomBytes: headroomBytes, at: world.now) { list() }
-    refreshStandings(of: own?.ledger.keysKnownAsPinned ?? [])
+    for (key, blob) in store.blobs.sorted(by: { $0.key < $1.key }) {
+      let use = world.mistake == .reversesOrder ? 2 * DiskWorld.begin - blob.usedAt : blob.usedAt
+      space.weigh(key, weight(of: blob), firstUse: use, laterUse: use)
+    }
+    space.endWalk()
+  }
+
+  private var measurement: JanitorReport.Disk {
+    var disk = store.measurement
+    if world.mistake == .forgetsTrash { disk.trashBytes = 0 }
+    return disk
+  }
+
+  private func weight(of blob: Blob) -> SpaceLedger.Weight {
+    let bytes = world.mistake == .countsHalf ? blob.bytes / 2 : blob.bytes
+    return SpaceLedger.Weight(bytes: bytes, isUndeletable: store.isUndeletable(blob, at: world.now))
   }
 
   /// An engine sends its events again after a restart.
@@ -88,23 +124,15 @@ final class SimulatedJanitor {
     }
   }
 
-  private func list() {
-    guard var space = own.take() else { return }
-    space.ledger.beginWalk()
-    for (key, blob) in store.blobs {
-      let weight = SpaceLedger.Weight(bytes: blob.bytes, isUndeletable: store.isUndeletable(blob, at: world.now))
-      let use = store.kind == .loggedFolder ? blob.writtenAt : blob.usedAt
-      space.ledger.weigh(key, weight, firstUse: use, laterUse: use)
+  private func answer(_ request: JanitorRequest) -> JanitorAnswer {
+    var answer = JanitorAnswer(rules.policy, isReported: true)
+    switch request {
+    case .standings(let keys): answer.standings = standings(of: keys)
+    case .deletedForSpace(let keys, _) where world.machines.count == 1:
+      for key in keys where store.blobs[key] == nil { world.cluster.entries[store.cache]?[key] = nil }
+    default: break
     }
-    space.ledger.endWalk()
-    own = space
-    pace.noteWalk(from: world.now, until: world.now)
-    if store.kind == .loggedFolder { refreshStandings(of: space.ledger.keys) }
-  }
-
-  private func refreshStandings(of keys: [Bytes]) {
-    let standings = standings(of: keys)
-    own?.take(standings)
+    return answer
   }
 
   private func standings(of keys: [Bytes]) -> Standings {
@@ -113,90 +141,62 @@ final class SimulatedJanitor {
     for (place, entry) in standings.entries.enumerated() {
       let hits = ([entry.key] + entry.referrers).compactMap { machine.hits[store.cache]?[$0] }
       standings.entries[place].laterUse = hits.reduce(entry.laterUse, max)
+      if world.mistake == .forgetsReferrers { standings.entries[place].referrers = [] }
     }
     return standings
   }
 
   // MARK: Deletions
 
-  /// Returns whether it has had anything to do. `time` is on the monotonic clock.
-  func round(at time: Int64) -> Bool {
-    guard own != nil else { return false }
-    for neighbour in machine.janitors {
-      let measurement = neighbour.store.measurement
-      let buildCache = neighbour.store.prunableBuildCache(at: world.now)
-      neighbour.own?.disk = measurement
-      neighbour.own?.buildCache = buildCache
-    }
-    if machine.space.needsPlan(for: store.measurement, at: world.now) {
-      machine.space.plan(for: store.measurement, at: world.now)
-    }
-    let usedUntil = own?.prunedUntil.take()
-    if let usedUntil { prune(usedUntil: usedUntil) }
-    let keys = own?.nextVictims(atMost: 8, at: time) ?? []
-    guard !keys.isEmpty else { return usedUntil != nil }
-    let standings = standings(of: keys)
-    for victim in own?.confirm(standings) ?? [] {
-      guard ([victim.key] + victim.referrers).allSatisfy(mayDelete) else {
-        own?.ledger.noteRefusal(of: victim.key, at: world.now)
-        store.blobs[victim.key]?.neededAt = world.now
-        continue
+  /// Returns whether there is more to do.
+  func round() -> Bool {
+    let hadVictims = own?.hasVictims == true
+    let victims = space.takeVictims(on: measurement, atMost: 8)
+    for victim in victims {
+      space.delete(victim) { key in
+        guard let blob = store.blobs[key] else { return .absent }
+        guard !store.isUndeletable(blob, at: world.now) else {
+          store.blobs[victim.key]?.neededAt = world.now
+          return .refused
+        }
+        delete(key, cause: key == victim.key ? .space : .reference)
+        return .deleted(bytes: blob.bytes)
       }
-      for referrer in victim.referrers { delete(referrer, cause: .reference) }
-      delete(victim.key, cause: .space)
-      unreported.insert(victim.key)
     }
-    return true
-  }
-
-  private func mayDelete(_ key: Bytes) -> Bool {
-    store.blobs[key].map { !store.isUndeletable($0, at: world.now) } ?? true
+    pruneWhatIsDue()
+    return space.endRound(on: measurement) || hadVictims || !victims.isEmpty
   }
 
   func delete(_ key: Bytes, cause: Deletion.Cause) {
-    own?.ledger.remove(key)
+    if cause == .time { space.forget(key) }
     guard let blob = store.blobs[key] else { return }
     world.oracle.note(Deletion(key: key, blob: blob, cause: cause, janitor: self))
     store.blobs[key] = nil
     if world.hasGrace, store.kind != .engine { store.trash.append(blob) }
   }
 
-  func prune(usedUntil: Int64) {
+  private func listBuildCache() {
+    let records = store.prunableBuildCache(at: world.now)
+    link.buildCache.withLock { $0 = .listed(records) }
+  }
+
+  private func pruneWhatIsDue() {
+    guard case .due(let usedUntil) = link.buildCache.withLock({ $0 }) else { return }
     for record in store.buildCache where record.usedAtMilliseconds <= usedUntil {
       world.oracle.notePrune(of: record, by: self)
     }
     store.buildCache.removeAll { $0.usedAtMilliseconds <= usedUntil }
+    listBuildCache()
   }
 
-  func reportToCluster() {
-    guard !machine.isCutOff else { return }
-    let cluster = world.cluster
-    for key in exchange(&unreported, with: []) where !cluster.roots(of: store.cache).mayHaveCopies {
-      if store.blobs[key] == nil { cluster.entries[store.cache]?[key] = nil }
-    }
-  }
-
-  // MARK: Limits
-
-  var holders: [SpaceHolder] {
-    let bytes = own?.ledger.totalBytes ?? store.bytes
-    let strays = SpaceHolder("stray files of \(store.root)", bytes: store.strayBytes, remedy: "")
-    return SpaceHolder.entries(of: store.root, bytes: bytes, kept: own?.kept ?? keptBySidecar) + [strays]
-  }
+  func reportToCluster() throws { if !machine.isCutOff { try space.reportDeletions(in: store.root) } }
 
   func watchLimits() {
-    var measurement = LimitWatch.Measurement(
-      disk: store.measurement, countedBytes: own?.ledger.totalBytes ?? store.bytes)
-    measurement.countedBytes += store.countedStrayBytes(under: rules.policy)
-    measurement.trustsOrderOfUse = own?.trustsOrderOfUse ?? true
-    measurement.isOutOfReach = (own?.kept ?? keptBySidecar)?.isOutOfReach == true
-    limits.take(measurement, under: rules.policy, at: world.now)
-    let onDisk = machine.janitors.filter { $0.store.disk === store.disk }.flatMap {
-      $0.holders + [SpaceHolder("build cache", bytes: $0.store.buildCacheBytes, remedy: "")]
+    space.watchLimits(on: measurement) { _ in
+      [
+        SpaceHolder("stray files of \(store.root)", bytes: store.strayBytes, remedy: ""),
+        SpaceHolder("build cache", bytes: store.buildCacheBytes, remedy: ""),
+      ]
     }
-    faults = limits.faults(of: store.root, counted: holders, onDisk: onDisk)
-    guard !limits.isExceeded else { return }
-    own?.kept = nil
-    keptBySidecar = nil
   }
 }

@@ -28,9 +28,9 @@ struct BuildCacheKeeper {
     return client.isPodman ? nil : client
   }
 
-  private var state: EngineHints.BuildCache {
-    get { monitor.host.link.usage.withLock { $0.engine.buildCache } }
-    nonmutating set { monitor.host.link.usage.withLock { $0.engine.buildCache = newValue } }
+  private var state: BuildCache {
+    get { monitor.host.link.buildCache.withLock { $0 } }
+    nonmutating set { monitor.host.link.buildCache.withLock { $0 = newValue } }
   }
 
   /// Returns whether a plan has waited for this prune, so that the disk has to be measured again.
@@ -68,14 +68,14 @@ struct BuildCacheKeeper {
     let records = prunableRecords()
     let ended = monotonicMilliseconds()
     listsAgainAt = ended + Self.restShare * (ended - begun)
-    monitor.host.link.usage.withLock { usage in
-      if case .due = usage.engine.buildCache { return }
-      usage.engine.buildCache = .listed(records)
+    monitor.host.link.buildCache.withLock { state in
+      if case .due = state { return }
+      state = .listed(records)
     }
   }
 
   /// `clockShift` turns the times of the monotonic clock into others.
-  func prunableRecords(clockShift: Int64 = 0) -> [EngineHints.Record] {
+  func prunableRecords(clockShift: Int64 = 0) -> [BuildCache.Record] {
     guard let client else { return [] }
     let items: [EngineUsage.Item]
     do { items = try client.usage().buildCache } catch {
@@ -88,7 +88,7 @@ struct BuildCacheKeeper {
       guard !item.isInUse, item.bytes > item.sharedBytes, let wallUse = item.usedAtMilliseconds else { return nil }
       let usedAt = now - (wallNow - wallUse)
       guard usedAt > prunedUntil, now - usedAt >= monitor.ledger.settings.holdMilliseconds else { return nil }
-      return EngineHints.Record(usedAtMilliseconds: usedAt + clockShift, bytes: item.bytes - item.sharedBytes)
+      return BuildCache.Record(usedAtMilliseconds: usedAt + clockShift, bytes: item.bytes - item.sharedBytes)
     }
   }
 }

@@ -18,7 +18,7 @@ struct EngineForecast {
   private let joint: JointPreview
   private var store: SpacePlan.Store
   private var candidates: [(key: String, candidate: SpaceCandidate)] = []
-  private var buildCache: [EngineHints.Record] = []
+  private var buildCache: [BuildCache.Record] = []
   private let nowMilliseconds = wallMilliseconds()
   private var hasOutcome = false
 

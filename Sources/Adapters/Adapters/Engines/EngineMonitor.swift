@@ -227,7 +227,6 @@ final class EngineMonitor {
     ledger.reconcile(with: [:])
     ledger.take([], images: images, at: wallMilliseconds())
     adoptedImages = Set(images.map(\.id))
-    host.link.usage.withLock { $0.engine.adoptedAtMilliseconds = monotonicMilliseconds() }
     try sendNews()
     return ledger.entries.map { JanitorAnswer.Entry(Bytes($0.key), isLive: true, sizeBytes: $0.value.sizeBytes) }
   }
@@ -248,7 +247,7 @@ final class EngineMonitor {
     return entries
   }
 
-  /// By key: the last uses by which the sidecar orders the entries for space, as wall times. See `EngineHints`.
+  /// By key: the last uses by which a preview orders the entries for space, as wall times.
   func usesForSpace() throws(Failure) -> [Bytes: Int64] {
     let stored = try storedEntries().map { ($0.key, $0.usedUntilMilliseconds - policy.windowMilliseconds) }
     return ledger.lastKnownUses(ofImages: adoptedImages).merging(stored) { known, _ in known }
@@ -434,10 +433,7 @@ final class EngineMonitor {
       let pauses = failedRemovals.pauses(at: wallMilliseconds())
       let hindered = Set(obstacles.keys).union(refusals.keys).union(pauses.keys).compactMap { ledger.keys[$0] }
       let stuck = marksAll ? Array(ledger.entries.keys) : hindered
-      let clockShift = monotonicMilliseconds() - wallMilliseconds()
-      let earlierUses = ledger.lastKnownUses(ofImages: adoptedImages).mapValues { $0 + clockShift }
       host.link.usage.withLock { [stuckKeys] usage in
-        usage.engine.earlierUses = earlierUses
         for key in stuckKeys { usage.set(Bytes(key)) }
         for key in stuck { usage.set(Bytes(key), isStuck: true) }
       }

@@ -16,20 +16,14 @@ package enum UseTracking: Sendable {
 
 /// The channel from a janitor to the sidecar in the same process. The sidecar takes lines and requests in the order in which
 /// they were sent. The calls may block.
-package protocol JanitorHost {
-  var link: JanitorLink { get }
+package protocol JanitorHost: SpaceHost {
   /// The wall time since which no process has watched the folder; nil unless that time is to count as idle time.
   var downSince: Int64? { get }
   /// Whether the machine was off for that time.
   var wasOff: Bool { get }
   /// Whether the sidecar is attached to a cluster, and has no store.
   var isAttached: Bool { get }
-  var localDisks: LocalDisks { get }
   var runningJobs: RunningJobs { get }
-  /// Whether the janitor has to keep its limits on space itself. It must not wait.
-  var leavesSpaceToJanitor: Bool { get }
-  /// Whether the sidecar has given up on the cluster for now.
-  var isCutOff: Bool { get }
 
   /// Begins a connection for the event protocol.
   func connect() -> any JanitorLines

@@ -8,7 +8,7 @@ import SidecarCore
 /// Deletes for space while the janitor decides that itself. No event asks for these deletions, and no cluster is needed.
 extension Janitor {
   /// The janitor takes the kernel's events and its messages again after this many deletions.
-  private static let deletionsPerRound = 2_048
+  private static let deletionsPerRound = JanitorRequest.maxKeys
   private static let maxHeldLocks = 16
   /// Begins the names in the trash that have no event.
   static let ownPlanPrefix = "space-"
@@ -36,63 +36,75 @@ extension Janitor {
 
   private mutating func deleteVictims(_ monitor: FolderMonitor, _ policy: CachePolicy) {
     guard let disk, !noticesReleasedLock(monitor) else { return }
-    let skipsTrash = disk.isShort(under: policy)
-    for victim in monitor.space.takeVictims(on: disk, atMost: Self.deletionsPerRound) {
+    var victims = monitor.space.takeVictims(on: disk, atMost: Self.deletionsPerRound)
+    if disk.isShort(under: policy) { victims = unlinkPlainFiles(among: victims, monitor) }
+    for victim in victims {
       if noticesReleasedLock(monitor) { return }
-      // A blob stays if an entry that needs it cannot go.
-      let isFree = victim.referrers.allSatisfy { delete($0, isReferrer: true, skipsTrash: skipsTrash, monitor) }
-      if isFree {
-        delete(victim.key, isReferrer: false, skipsTrash: skipsTrash, monitor)
-      } else {
-        monitor.space.noteRefusal(of: victim.key)
-      }
+      monitor.space.delete(victim) { delete($0, monitor) }
     }
   }
 
-  /// The entries that a lock has kept are older than those that the plan has chosen in their place.
   private mutating func noticesReleasedLock(_ monitor: FolderMonitor) -> Bool {
     guard !heldLocks.allSatisfy(folder.isLocked) else { return false }
     heldLocks = []
-    monitor.space.update { store in
-      store.ledger.forgetRefusals()
-      store.dropPlan()
-    }
+    monitor.space.noteReleasedLock()
     return true
   }
 
-  /// Returns whether the entry's file is gone.
-  @discardableResult
-  private mutating func delete(_ key: Bytes, isReferrer: Bool, skipsTrash: Bool, _ monitor: FolderMonitor) -> Bool {
-    let space = monitor.space
-    // A key without a path has no file here.
-    guard let path = try? layout.path(of: key) else {
-      space.forget(key)
-      return true
+  /// The ledger has each use that is known, so the times of the file need not be asked.
+  private func request(for key: Bytes, _ rules: CacheRules?) -> DeletionRequest {
+    DeletionRequest(.space, lastUseMilliseconds: wallMilliseconds(), isPinned: rules?.isPinned(key) == true)
+  }
+
+  /// Skips the trash, and goes folder by folder. Returns the victims that need a closer look, in their order.
+  private mutating func unlinkPlainFiles(among victims: [OwnSpace.Victim], _ monitor: FolderMonitor)
+    -> [OwnSpace.Victim]
+  {
+    var byFolder: [FolderPath: [(place: Int, path: FolderPath)]] = [:]
+    for (place, victim) in victims.enumerated() where victim.referrers.isEmpty {
+      if let path = try? layout.path(of: victim.key) { byFolder[path.parentPath, default: []].append((place, path)) }
     }
-    // The ledger has each use that is known, so the times of the file need not be asked.
-    let request = DeletionRequest(
-      .space, lastUseMilliseconds: wallMilliseconds(), isPinned: monitor.host?.link.rules().isPinned(key) == true)
-    let unlinked = skipsTrash ? folder.unlinkPlainFile(path, request) : nil
-    let name = unlinked == nil ? Self.ownPlanPrefix + String(UInt64.random(in: 0 ... .max), radix: 16) : ""
-    switch unlinked.map(CacheFolder.Removal.unlinked) ?? folder.remove(path, request, as: name) {
+    var left: [OwnSpace.Victim?] = victims
+    for (parent, files) in byFolder {
+      let rules = monitor.host?.link.rules()
+      let requests = files.map { (path: $0.path, request: request(for: victims[$0.place].key, rules)) }
+      let entries = folder.unlinkPlainFiles(requests, in: parent)
+      for case (let file, let entry?) in zip(files, entries) {
+        let key = victims[file.place].key
+        left[file.place] = nil
+        noteUnlinked(entry)
+        trash.forget(key)
+        monitor.space.noteDeletion(of: key, bytes: entry.ownBytes, isEvicted: false)
+        monitor.host?.link.usage.withLock { $0.set(key) }
+      }
+      if let entry = entries.lazy.compactMap(\.self).first { noteFolders(of: entry) }
+    }
+    return left.compactMap(\.self)
+  }
+
+  private mutating func delete(_ key: Bytes, _ monitor: FolderMonitor) -> SpaceKeeper.Outcome {
+    // A key without a path has no file here.
+    guard let path = try? layout.path(of: key) else { return .absent }
+    let name = Self.ownPlanPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
+    let outcome: SpaceKeeper.Outcome
+    switch folder.remove(path, request(for: key, monitor.host?.link.rules()), as: name) {
     case .moved(let entry):
       noteMoved(entry, as: name, key: key)
       trash.awaitEviction(of: key)
-      space.noteDeletion(of: key, bytes: entry.ownBytes, isEvicted: isReferrer)
+      outcome = .deleted(bytes: entry.ownBytes)
     case .unlinked(let entry):
       noteUnlinked(entry)
       noteFolders(of: entry)
       trash.forget(key)
-      space.noteDeletion(of: key, bytes: entry.ownBytes, isEvicted: isReferrer)
-    case .absent: space.forget(key)
+      outcome = .deleted(bytes: entry.ownBytes)
+    case .absent: outcome = .absent
     case .stays(let facts):
       if facts.entry.membership?.isBuildFolder != true { monitor.weigh(key, facts.entry) }
-      space.noteRefusal(of: key)
       if facts.verdict == .wait(.toolLock), let locked = facts.entry.membership { remember(locked) }
-      return false
+      return .refused
     }
     monitor.host?.link.usage.withLock { $0.set(key) }
-    return true
+    return outcome
   }
 
   private mutating func remember(_ locked: Membership) {

@@ -178,7 +178,7 @@ package struct Janitor: JanitorStore {
     let path: FolderPath
     do { path = try layout.path(of: key) } catch { return refuse(event, error.description, &reply) }
     let busySince = busy.removeValue(forKey: event.sequence)?.since ?? now
-    if event.cause == .space, monitor?.space.isUnknown(key) == true, options.folder.adopts, folder.root.lacks(path) {
+    if event.cause == .space, hasDeletedForSpace(key, at: path) {
       // The janitor has deleted it itself. The entry has ended now, so a hit or a veto means that the blob is wanted.
       trash.allowReturn(of: key)
       noteFound(key, &reply, now)
@@ -228,6 +228,12 @@ package struct Janitor: JanitorStore {
       return leave(facts, event, &reply, now)
     }
     forget(event, &reply)
+  }
+
+  /// In a wrong root too, the ledger lacks the key and the file is absent. But nothing has been deleted there.
+  private func hasDeletedForSpace(_ key: Bytes, at path: FolderPath) -> Bool {
+    let isRightRoot = options.folder.adopts || totals.moved + totals.freed > 0
+    return isRightRoot && monitor?.space.isUnknown(key) == true && folder.root.lacks(path)
   }
 
   /// The cluster does not always wait for an attached sidecar that is stopped, and under `noatime` the reads of that time

@@ -1,79 +1,78 @@
 import DeliveryCore
-import FolderCore
-import FolderIO
-import HostSupport
 import Primitives
 import SidecarCore
 import SpaceRule
 
 /// Fills the ledger of a folder whose files the kernel does not report. It walks the folder when the disk shows that
 /// something may have arrived, and asks the sidecar about each file.
-struct LedgerWalker {
-  private let folder: CacheFolder
-  private let layout: JanitorLayout
+package final class LedgerWalker {
+  package struct File {
+    let key: Bytes
+    let weight: SpaceLedger.Weight
+    let writtenAt: Int64
+    /// By all of its times.
+    let usedAt: Int64
+
+    package init(_ key: Bytes, _ weight: SpaceLedger.Weight, writtenAt: Int64, usedAt: Int64) {
+      self.key = key
+      self.weight = weight
+      self.writtenAt = writtenAt
+      self.usedAt = usedAt
+    }
+  }
+
   private let space: SpaceKeeper
+  private let forEachFile: ((File) -> Void) -> Void
   private var pace = WalkPace()
   /// The files of the last walk that had no entry. Their reports may have been on their way.
   private var unknownCount = 0
 
-  init(_ folder: CacheFolder, _ layout: JanitorLayout, _ space: SpaceKeeper) {
-    self.folder = folder
-    self.layout = layout
+  package init(_ space: SpaceKeeper, forEachFile: @escaping ((File) -> Void) -> Void) {
     self.space = space
+    self.forEachFile = forEachFile
   }
 
-  /// Unless `adopts`, a file without an entry is not the cache's, and is never deleted.
-  mutating func walkIfDue(under policy: CachePolicy, adopts: Bool) {
-    guard let disk = folder.root.space, let ownBytes = space.update({ $0.ledger.totalBytes }) else { return }
+  /// Unless `adopts`, a file without an entry is not the cache's, and is never deleted. A long walk calls `meanwhile` often.
+  package func walkIfDue(on disk: JanitorReport.Disk, under policy: CachePolicy, adopts: Bool, meanwhile: () -> Void) {
+    guard let ownBytes = space.update({ $0.ledger.totalBytes }) else { return }
     pace.measured(freeBytes: disk.freeBytes)
-    let isShort = disk.freeBytes < policy.freeSpace?.bytes(ofDisk: disk.totalBytes) ?? 0
-    let headroomBytes = isShort ? -1 : policy.size.map { $0.highBytes - ownBytes } ?? .max
-    let begun = monotonicMilliseconds()
+    let headroomBytes = disk.isShort(under: policy) ? -1 : policy.size.map { $0.highBytes - ownBytes } ?? .max
+    let begun = space.clock.monotonic()
     guard space.needsWalk || pace.isDue(headroomBytes: headroomBytes, at: begun) else { return }
-    let formerUnknownCount = exchange(&unknownCount, with: 0)
-    walk(adopts: adopts)
-    pace.noteWalk(from: begun, until: monotonicMilliseconds())
-    if unknownCount != formerUnknownCount { pace.noteChange() }
+    unknownCount = 0
+    walk(adopts: adopts, meanwhile)
+    pace.noteWalk(from: begun, until: space.clock.monotonic())
+    // An import may register them at any time, and the disk would not show that.
+    if unknownCount > 0 { pace.noteChange() }
   }
 
-  private mutating func walk(adopts: Bool) {
+  private func walk(adopts: Bool, _ meanwhile: () -> Void) {
     space.update { $0.ledger.beginWalk() }
-    var page: [(key: Bytes, entry: FolderEntry)] = []
-    for entry in FolderWalk(folder.root, folder.rules) where entry.protection == nil {
-      // Such a file belongs to the cache's program, or has just gone.
-      guard let key = try? layout.key(at: entry.path, in: folder.root) else { continue }
-      page.append((key, entry))
-      if page.count == JanitorRequest.maxKeys { take(exchange(&page, with: []), adopts: adopts) }
+    var page: [File] = []
+    forEachFile { file in
+      page.append(file)
+      guard page.count == JanitorRequest.maxKeys else { return }
+      take(exchange(&page, with: []), adopts: adopts)
+      meanwhile()
     }
     take(page, adopts: adopts)
     space.endWalk()
   }
 
-  private mutating func take(_ page: [(key: Bytes, entry: FolderEntry)], adopts: Bool) {
+  private func take(_ page: [File], adopts: Bool) {
     let standings = space.standings(of: page.map(\.key))
     let isFromStore = standings.source == .store
-    for ((key, entry), standing) in zip(page, standings.entries) {
+    for (file, standing) in zip(page, standings.entries) {
       let hasEntry =
-        isFromStore ? standing.registeredAt > 0 : space.update { $0.ledger.lastUse(of: key) != nil } == true
+        isFromStore ? standing.registeredAt > 0 : space.update { $0.ledger.lastUse(of: file.key) != nil } == true
       guard hasEntry || adopts else {
         unknownCount += 1
         continue
       }
       // A backup may have set the other times, so they count only if the sidecar cannot tell.
-      let use = isFromStore && hasEntry ? entry.times.written : entry.lastUseByTimes
-      space.weigh(key, folder.weight(of: entry), firstUse: use, laterUse: use)
+      let use = isFromStore && hasEntry ? file.writtenAt : file.usedAt
+      space.weigh(file.key, file.weight, firstUse: use, laterUse: use)
     }
     space.update { $0.take(standings) }
-  }
-}
-
-extension CacheFolder {
-  func weight(of entry: FolderEntry) -> SpaceLedger.Weight {
-    let diskBytes = links.diskBytes(of: entry)
-    var weight = SpaceLedger.Weight(
-      bytes: countsLengths ? min(diskBytes, entry.sizeBytes) : diskBytes, inodes: entry.inodes,
-      isUndeletable: isStuck(entry))
-    weight.holdMilliseconds = rules.settings.holdMilliseconds(of: entry)
-    return weight
   }
 }

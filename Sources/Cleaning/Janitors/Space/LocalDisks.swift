@@ -12,8 +12,6 @@ package final class LocalDisks: Sendable {
     let link: JanitorLink?
     var diskID: String?
     var holders: [SpaceHolder] = []
-    /// Its sidecar has left the decisions to it.
-    var isLeftAlone = false
     /// It knows its entries, and may delete them.
     var hasStarted = false
   }
@@ -36,9 +34,13 @@ package final class LocalDisks: Sendable {
   private let state = Mutex(State())
 
   private let janitorCount: Int
+  let clock: SpaceClock
 
   /// The first plan for free space waits a while for this many janitors. The first one would otherwise make all the room.
-  package init(janitorCount: Int = 0) { self.janitorCount = janitorCount }
+  package init(janitorCount: Int = 0, clock: SpaceClock = .system) {
+    self.janitorCount = janitorCount
+    self.clock = clock
+  }
 
   private func waitsForJanitors(on disk: JanitorReport.Disk, _ state: inout State, at now: Int64) -> Bool {
     let isShort = state.space.stores.values.contains { $0.disk?.id == disk.id && disk.isShort(under: $0.rules.policy) }
@@ -68,8 +70,8 @@ package final class LocalDisks: Sendable {
   /// Plans for all stores on this disk if one of their limits is exceeded. `disk` is a fresh measurement.
   func planIfNeeded(for disk: JanitorReport.Disk) {
     state.withLock { state in
-      let begun = monotonicMilliseconds()
-      let now = wallMilliseconds()
+      let begun = clock.monotonic()
+      let now = clock.wall()
       guard begun >= state.nextPlanAt[disk.id] ?? .min, state.space.needsPlan(for: disk, at: now) else { return }
       guard !waitsForJanitors(on: disk, &state, at: begun) else { return }
       let caches = state.space.caches(on: disk)
@@ -86,7 +88,7 @@ package final class LocalDisks: Sendable {
         link?.wakeup.signal()
         hasWork = true
       }
-      let ended = monotonicMilliseconds()
+      let ended = clock.monotonic()
       let minPause = hasWork ? 0 : Self.fruitlessPauseMilliseconds
       state.nextPlanAt[disk.id] = ended + max(minPause, Self.planShare * (ended - begun))
     }
@@ -99,11 +101,11 @@ package final class LocalDisks: Sendable {
     var areListed = true
     for cache in caches where state.space.stores[cache]?.isReady == true {
       guard let link = state.neighbours[cache]?.link else { continue }
-      let hints = link.usage.withLock { $0.engine }
-      state.space.stores[cache]?.buildCache = hints.records.map {
-        EngineHints.Record(usedAtMilliseconds: $0.usedAtMilliseconds + clockShift, bytes: $0.bytes)
+      let buildCache = link.buildCache.withLock { $0 }
+      state.space.stores[cache]?.buildCache = buildCache.records.map {
+        BuildCache.Record(usedAtMilliseconds: $0.usedAtMilliseconds + clockShift, bytes: $0.bytes)
       }
-      guard hints.isWaitingForJanitor, disk.isShort(under: link.rules().policy) else { continue }
+      guard buildCache.isWaitingForJanitor, disk.isShort(under: link.rules().policy) else { continue }
       link.wakeup.signal()
       areListed = false
     }

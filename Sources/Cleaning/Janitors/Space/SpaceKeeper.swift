@@ -4,10 +4,17 @@ import Primitives
 import SidecarCore
 import SpaceRule
 
-/// One janitor's part in the limits on space, for a folder or an engine. It finds out whether the janitor has to decide
-/// itself, and then hands it the entries to delete. In any case it logs the deletions, and watches the limits.
+/// One janitor's loop for the limits on space, for a folder or an engine: it takes a measurement, hands out the entries to
+/// delete, and takes the next measurement. Where the sidecar has to decide, it only logs the deletions and watches the limits.
 package final class SpaceKeeper {
   package typealias Ask = (JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer
+
+  /// The result of an attempt to delete an entry.
+  package enum Outcome {
+    case deleted(bytes: Int64)
+    case absent
+    case refused
+  }
 
   /// The time between two questions that name no entry, and between two accounts of what holds the space.
   private static let pollMilliseconds: Int64 = 2_000
@@ -21,11 +28,13 @@ package final class SpaceKeeper {
   /// What does not fit is reported by the next scan.
   private static let maxUnreportedKeys = 100_000
 
-  package let begunAtMilliseconds = wallMilliseconds()
+  package let begunAtMilliseconds: Int64
   /// Whether the janitor decides what goes for space, and so has a ledger. That may change at any time.
   package private(set) var isDeciding = false
   /// Whether only a walk can tell the ledger what is in the store.
   package var needsWalk = false
+  /// The times of the files show no reads, and no scan has taken the uses from the store yet.
+  var lacksEarlierUses = false
   /// The limits that are not kept, for `doctor` and the log.
   package private(set) var faults: [JanitorCensus.Notice] = []
   /// Deleted for space, and not reported to the cluster yet.
@@ -34,13 +43,12 @@ package final class SpaceKeeper {
   private let cache: String
   private let root: String
   private let isDryRun: Bool
-  /// Any other janitor decides only when its sidecar cannot.
-  private let alwaysDecides: Bool
-  private let host: (any JanitorHost)?
+  private let host: (any SpaceHost)?
   private let disks: LocalDisks
   private let ask: Ask
   private var neighbour: LocalDisks.Neighbour
-  private var hasJoinedNeighbour = false
+  /// The sidecar of a separate janitor is of release 0.5 or earlier, and evicts for space itself.
+  private var hasEarlierSidecar = false
   /// For a separate janitor: the policy in the last answer, and whether that answer has come from the store.
   private var answeredPolicy: CachePolicy?
   private var isAnsweredByStore = true
@@ -54,10 +62,10 @@ package final class SpaceKeeper {
   private var hasHadVictims = false
   private var refreshAt = Int64.min
 
-  /// `host` is nil for a separate janitor. `knowsAllEntries`: the janitor hears of each entry, and can name its key.
+  /// `host` is nil for a separate janitor.
   package init(
-    cache: String, root: String, hearing: OwnSpace.Hearing, knowsAllEntries: Bool = true, isDryRun: Bool,
-    host: (any JanitorHost)?, ask: @escaping Ask
+    cache: String, root: String, hearing: OwnSpace.Hearing, isDryRun: Bool,
+    host: (any SpaceHost)?, ask: @escaping Ask
   ) {
     self.cache = cache
     self.root = root
@@ -65,9 +73,9 @@ package final class SpaceKeeper {
     self.isDryRun = isDryRun
     self.host = host
     self.ask = ask
-    alwaysDecides = host != nil && knowsAllEntries && !isDryRun
-    host?.link.keepsSpace.store(alwaysDecides, ordering: .relaxed)
+    host?.link.keepsSpace.store(!isDryRun, ordering: .relaxed)
     disks = host?.localDisks ?? LocalDisks()
+    begunAtMilliseconds = disks.clock.wall()
     neighbour = LocalDisks.Neighbour(link: host?.link)
     disks.set(neighbour, of: cache)
   }
@@ -78,6 +86,7 @@ package final class SpaceKeeper {
     disks.set(LocalDisks.Neighbour?.none, of: cache)
   }
 
+  var clock: SpaceClock { disks.clock }
   private var rules: CacheRules? { host?.link.rules() ?? answeredPolicy.map { CacheRules(policy: $0) } }
   package var isCutOff: Bool { host?.isCutOff ?? (isDeciding && !isAnsweredByStore) }
   /// Whether the janitor has to come back soon.
@@ -86,8 +95,8 @@ package final class SpaceKeeper {
   package var isAboveHardMark: Bool { limits.isAboveHardMark }
 
   package var duty: SpaceDuty {
-    if isDryRun || rules?.policy.leavesSpaceToRoots == false { return .sidecar }
-    return alwaysDecides || neighbour.isLeftAlone || hasJoinedNeighbour ? .janitor : .janitorIfShared
+    let isShare = rules?.policy.leavesSpaceToRoots == false
+    return isDryRun || isShare || hasEarlierSidecar ? .sidecar : .janitor
   }
 
   // MARK: The duty
@@ -103,15 +112,12 @@ package final class SpaceKeeper {
     let doubtsOrder = update { !$0.trustsOrderOfUse } == true
     let wantsNews = isSeparateJanitor || lacksStoresAnswer || doubtsOrder
     let pause = wantsNews ? Self.pollMilliseconds : Self.calmPollMilliseconds
-    if mayHaveLimit, polls.restart(after: pause, at: monotonicMilliseconds()) {
+    if mayHaveLimit, polls.restart(after: pause, at: clock.monotonic()) {
       let standings = standings(of: [])
       disks.update(cache) { $0.take(standings) }
     }
-    if let host { neighbour.isLeftAlone = mayHaveLimit && (alwaysDecides || host.leavesSpaceToJanitor) }
     neighbour.diskID = disk?.id
     disks.set(neighbour, of: cache)
-    // One disk needs one plan.
-    hasJoinedNeighbour = disk.map { disks.neighbours(on: $0.id).contains(where: \.isLeftAlone) } == true
     guard let rules, rules.policy.hasLimitOnSpace, duty == .janitor else {
       endDeciding()
       return false
@@ -142,13 +148,12 @@ package final class SpaceKeeper {
       let answer = try ask(.standings(keys))
       answeredPolicy = answer.policy
       if let answered = answer.standings, answered.entries.map(\.key) == keys { standings = answered }
-      if host == nil { neighbour.isLeftAlone = standings.isLeftToJanitor }
+      hasEarlierSidecar = false
     } catch .away {
       // The janitor's connection reports that.
     } catch {
-      // A sidecar of an earlier release evicts for space itself.
       standings.source = .earlierMember
-      if host == nil { neighbour.isLeftAlone = false }
+      hasEarlierSidecar = host == nil
     }
     isAnsweredByStore = standings.source != .memory
     if isAnsweredByStore {
@@ -173,7 +178,7 @@ package final class SpaceKeeper {
 
   package func forget(_ key: Bytes) { update { $0.ledger.remove(key) } }
 
-  package func noteRefusal(of key: Bytes) { update { $0.ledger.noteRefusal(of: key, at: wallMilliseconds()) } }
+  package func noteRefusal(of key: Bytes) { update { $0.ledger.noteRefusal(of: key, at: clock.wall()) } }
 
   /// Whether the janitor has a complete ledger, and this key is not in it.
   func isUnknown(_ key: Bytes) -> Bool { update { $0.ledger.isComplete && $0.ledger.lastUse(of: key) == nil } == true }
@@ -185,7 +190,7 @@ package final class SpaceKeeper {
 
   /// Asks the sidecar about the pinned entries, or about all if the plans keep choosing the wrong ones.
   private func refreshStandings() {
-    let begun = monotonicMilliseconds()
+    let begun = clock.monotonic()
     let isOutdated = refusedPlans >= Self.maxRefusedPlans
     let keys = update { isOutdated ? $0.ledger.keys : $0.ledger.keysKnownAsPinned } ?? []
     for page in keys.parts(of: JanitorRequest.maxKeys) {
@@ -193,7 +198,7 @@ package final class SpaceKeeper {
       update { $0.take(standings) }
       guard standings.source == .store else { break }
     }
-    let ended = monotonicMilliseconds()
+    let ended = clock.monotonic()
     refreshAt = ended + max(Self.refreshMilliseconds, Self.refreshShare * (ended - begun))
     if isOutdated { refusedPlans = 0 }
   }
@@ -203,12 +208,12 @@ package final class SpaceKeeper {
   /// The next entries to delete, if a limit is exceeded. Call `endRound` afterwards.
   package func takeVictims(on disk: JanitorReport.Disk, atMost count: Int) -> [OwnSpace.Victim] {
     guard isDeciding, let rules else { return [] }
-    let now = monotonicMilliseconds()
+    let now = clock.monotonic()
     if exchange(&hasHadVictims, with: false) || limits.hasFault, now >= refreshAt { refreshStandings() }
     let nonEntryBytes = host?.link.usage.withLock { $0.keptBytes(under: rules.policy.ownSize) } ?? 0
-    let isOnlyRoot = host?.leavesSpaceToJanitor == false
+    let takesStoredUses = lacksEarlierUses || host?.mayHaveOtherRoots == false
     update { store in
-      store.isOnlyRoot = isOnlyRoot
+      store.takesStoredUses = takesStoredUses
       store.rules = rules
       store.disk = disk
       store.nonEntryBytes = nonEntryBytes
@@ -222,6 +227,28 @@ package final class SpaceKeeper {
     let victims = update { $0.confirm(standings) } ?? []
     refusedPlans = 2 * victims.count < keys.count ? refusedPlans + 1 : 0
     return victims
+  }
+
+  /// Deletes the entries that refer to the victim, and then the victim. A blob stays if an entry that needs it cannot go.
+  package func delete(_ victim: OwnSpace.Victim, by remove: (Bytes) -> Outcome) {
+    for key in victim.referrers + [victim.key] {
+      switch remove(key) {
+      case .deleted(let bytes): noteDeletion(of: key, bytes: bytes, isEvicted: key != victim.key)
+      case .absent: forget(key)
+      case .refused:
+        noteRefusal(of: key)
+        noteRefusal(of: victim.key)
+        return
+      }
+    }
+  }
+
+  /// The entries that a tool's lock has kept are older than those that the plan has chosen in their place.
+  package func noteReleasedLock() {
+    update { store in
+      store.ledger.forgetRefusals()
+      store.dropPlan()
+    }
   }
 
   /// Returns whether more entries can be deleted at once.
@@ -242,7 +269,7 @@ package final class SpaceKeeper {
     if !isEvicted, unreported.count < Self.maxUnreportedKeys { unreported.insert(key) }
   }
 
-  package func takeLogLine() -> String? { log.takeLine(about: root, at: monotonicMilliseconds()) }
+  package func takeLogLine() -> String? { log.takeLine(about: root, at: clock.monotonic()) }
 
   /// `place` is that of `JanitorCensus`.
   package func reportDeletions(in place: String) throws(IndexClient.Failure) {
@@ -267,7 +294,7 @@ package final class SpaceKeeper {
       faults = []
       return
     }
-    let now = monotonicMilliseconds()
+    let now = clock.monotonic()
     let own = update {
       (bytes: $0.ledger.totalBytes, kept: $0.kept, trusts: $0.trustsOrderOfUse, waits: $0.waitsForReferences)
     }

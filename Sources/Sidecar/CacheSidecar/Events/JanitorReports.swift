@@ -9,7 +9,7 @@ package final class JanitorReports: Sendable {
   /// A search for live entries reads at most so many records. Millions of evicted ones may be in between.
   private static let maxSampledRecords = 65_536
 
-  package let disks: SharedDisks
+  package let disks = Mutex(DiskBook())
   private let context: SidecarContext
   /// The last live entries that a search has found, by cache.
   private let lastLiving = Mutex<[String: [Bytes]]>([:])
@@ -19,9 +19,8 @@ package final class JanitorReports: Sendable {
   /// By cache.
   private let deletions = Mutex<[String: RecentDeletions]>([:])
 
-  init(context: SidecarContext, disks: SharedDisks, duties: RootDuties) {
+  init(context: SidecarContext, duties: RootDuties) {
     self.context = context
-    self.disks = disks
     self.duties = duties
   }
 

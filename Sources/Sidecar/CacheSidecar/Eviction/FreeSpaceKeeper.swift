@@ -3,9 +3,8 @@ import Logging
 import Primitives
 import SidecarCore
 
-/// Keeps the minimum free space (`size=free=15%`) on disks whose janitors are connected to this sidecar. The janitors
-/// measure, because the sidecar may not see the cache's directory. This therefore runs on every sidecar, not only on
-/// the evictor.
+/// Keeps the minimum free space (`size=free=15%`) for the janitors that only measure their disks: those of shares and of
+/// earlier releases, and users' own programs. It runs on the sidecar to which they report, not only on the evictor.
 final class FreeSpaceKeeper: Sendable {
   /// The pause after each round, as a multiple of the time that it took.
   private static let walkShare: Int64 = 4
@@ -36,31 +35,14 @@ final class FreeSpaceKeeper: Sendable {
   /// Runs until cancelled, or until the store fails.
   func run() async throws {
     var unmeasuredSince: [String: Int64] = [:]
-    let (disks, startedAt) = (janitors.disks, context.clock.monotonicMilliseconds())
-    disks.keepers.withLock { $0.append(self) }
-    defer { disks.keepers.withLock { $0.removeAll { $0 === self } } }
     while true {
       try await context.clock.pause(beforeLimitsOf: context.caches.values)
       let floors = context.caches.all.compactMapValues { $0.policy.freeSpace ?? $0.policy.freeInodes }
       if floors.isEmpty { continue }
       remind(floors, &unmeasuredSince)
       let begun = context.clock.monotonicMilliseconds()
-      // Otherwise the first folder that is ready would have to make all the room.
-      let ready =
-        disks.sidecarCount == 1 ? 1 : caches.keys.count { name in disks.withLock { $0.isMeasured(name, at: begun) } }
-      guard ready >= disks.sidecarCount || begun - startedAt >= Self.patienceMilliseconds,
-        !disks.isBusy.exchange(true, ordering: .acquiring)
-      else { continue }
-      defer { disks.isBusy.store(false, ordering: .releasing) }
       try await look()
       try await context.clock.pause((context.clock.monotonicMilliseconds() - begun) * Self.walkShare)
-    }
-  }
-
-  /// The caches of all sidecars in this process.
-  private var caches: [String: (cache: SidecarCache, keeper: FreeSpaceKeeper)] {
-    (janitors.disks.keepers.withLock { $0 } + [self]).reduce(into: [:]) { all, keeper in
-      for (name, cache) in keeper.context.caches { all[name] = (cache, keeper) }
     }
   }
 
@@ -70,7 +52,7 @@ final class FreeSpaceKeeper: Sendable {
     let now = context.clock.monotonicMilliseconds()
     var served: Set<String> = []
     for resource in DiskResource.allCases {
-      let floors = caches.compactMapValues { resource.floor(of: $0.cache.policy) }
+      let floors = context.caches.all.compactMapValues { resource.floor(of: $0.policy) }
       let shortages = janitors.disks.withLock { $0.shortages(floors, of: resource, shares: shares, at: now) }
       // Evictions for bytes free inodes, too.
       for shortage in shortages where served.insert(shortage.disk).inserted {
@@ -81,28 +63,25 @@ final class FreeSpaceKeeper: Sendable {
 
   /// Evicts entries once. Returns whether all that may be evicted is too little.
   private func makeRoom(for shortage: DiskShortage) async throws(SidecarStoreError) -> Bool {
-    let (names, caches) = (shortage.neededBytes.keys.sorted(), caches)
+    let names = shortage.neededBytes.keys.sorted()
+    let caches = context.caches.all.filter { names.contains($0.key) }
     // All are read before the walks, which take time, so that they fit the measurement of the disk.
-    let usages = caches.filter { names.contains($0.key) }.mapValues(\.cache.usage)
-    for (name, usage) in usages where usage.engine.isWaitingForJanitor { caches[name]?.cache.janitor?.wakeup.signal() }
-    guard usages.values.allSatisfy({ $0.isMeasured && !$0.engine.isWaitingForJanitor }) else { return false }
-    var selection = SpaceSelection(
-      shortage, rules: caches.mapValues(\.cache.rules), usages: usages, now: context.clock.monotonicMilliseconds())
-    for (cache, keeper) in names.compactMap({ caches[$0] }) {
-      try await keeper.context.walk(cache, keeper.context.aging(of: cache)) { selection.add($0, of: cache.name) }
+    let usages = caches.mapValues(\.usage)
+    guard usages.values.allSatisfy(\.isMeasured) else { return false }
+    var selection = SpaceSelection(shortage, rules: caches.mapValues(\.rules), usages: usages)
+    for cache in caches.values {
+      try await context.walk(cache, context.aging(of: cache)) { selection.add($0, of: cache.name) }
     }
     let plan = selection.plan()
-    for name in names {
-      guard let (cache, keeper) = caches[name] else { continue }
-      cache.janitor?.usage.withLock { $0.kept = plan.kept[name] }
-      if let usedUntil = plan.prunedUntil[name] { cache.janitor?.pruneBuildCache(usedUntilMilliseconds: usedUntil) }
-      let victims = plan.victims.filter { $0.cache == name }.prefix(Int(cache.policy.ownEmitRate ?? .max))
+    for cache in names.compactMap({ caches[$0] }) {
+      cache.janitor?.usage.withLock { $0.kept = plan.kept[cache.name] }
+      let victims = plan.victims.filter { $0.cache == cache.name }.prefix(Int(cache.policy.ownEmitRate ?? .max))
       for page in Array(victims).parts(of: Self.evictionPage) {
-        _ = try await keeper.decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)
+        _ = try await decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)
       }
     }
     if !plan.victims.isEmpty {
-      let heads = caches.mapValues(\.keeper.journal.head)
+      let heads = context.caches.all.mapValues { _ in journal.head }
       janitors.disks.withLock { $0.noteEvicted(for: shortage, through: heads) }
       logger.info(
         "entries are evicted to keep a disk's free space",

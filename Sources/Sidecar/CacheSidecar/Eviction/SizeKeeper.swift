@@ -106,8 +106,7 @@ final class SizeKeeper: Sendable {
     at cache: SidecarCache, _ marks: SizeMarks, expectedBytes: Int64
   ) async throws(SidecarStoreError) -> Int64 {
     var selection = SpaceSelection(
-      expectedBytes: expectedBytes, marks: marks, rules: cache.rules, usage: cache.usage,
-      now: context.clock.monotonicMilliseconds())
+      expectedBytes: expectedBytes, marks: marks, rules: cache.rules, usage: cache.usage)
     try await context.walk(cache, context.aging(of: cache)) { selection.add($0) }
     let bytes = selection.liveBytes
     let extraBytes = selection.extraBytes

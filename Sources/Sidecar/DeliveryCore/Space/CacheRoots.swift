@@ -4,7 +4,7 @@ import SidecarCore
 package enum SpaceDuty: Hashable, Sendable {
   /// The sidecar evicts entries for it. That is so for a bucket, a share, a user's own program and an earlier release.
   case sidecar
-  /// The janitor deletes by itself as soon as other machines have a part in the cache.
+  /// A janitor of release 0.6, which deletes by itself as soon as other machines have a part in the cache.
   case janitorIfShared
   case janitor
 }

@@ -31,14 +31,14 @@ package struct OwnSpace: Sendable {
   package var disk: JanitorReport.Disk?
   /// False while the kernel or the engine may miss uses.
   package var hearsOwnUses = true
-  /// No other machine has blobs of this cache, so each use that the cluster knows was a use of this store.
-  package var isOnlyRoot = false
+  /// Whether each use that the cluster knows counts as a use of this store. It was one if the cache has no other root.
+  package var takesStoredUses = false
   /// False while the janitor cannot delete, or has not learned the earlier uses yet.
   package var mayDelete = false
   /// See `SpacePlan.Store.nonEntryBytes`.
   package var nonEntryBytes: Int64 = 0
   /// What the engine could prune, with wall times.
-  package var buildCache: [EngineHints.Record] = []
+  package var buildCache: [BuildCache.Record] = []
   /// The last plan has taken the build cache that was last used up to this time.
   package var prunedUntil: Int64?
   /// What the last plan has left in the store.
@@ -96,7 +96,7 @@ package struct OwnSpace: Sendable {
     let isRealUse = entry.storedUse > entry.registeredAt + 2 * Self.toleranceMilliseconds
     switch hearing {
     case .sidecar: return ledger.noteUse(of: entry.key, at: max(use, entry.storedUse))
-    case .kernel: if isRealUse, isOnlyRoot { use = max(use, entry.storedUse) }
+    case .kernel: if isRealUse, takesStoredUses { use = max(use, entry.storedUse) }
     case .engine(let since): if isRealUse, entry.storedUse < since { use = max(use, entry.storedUse) }
     }
     // The sidecar hears the janitor's own reports a moment later.

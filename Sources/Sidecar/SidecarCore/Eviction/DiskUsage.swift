@@ -20,7 +20,6 @@ package struct DiskUsage: Sendable {
   package var ownBytes: Int64?
   /// What the sidecar's last plan has left in the store.
   package var kept: SpacePlan.Kept?
-  package var engine = EngineHints()
   /// For this long after its last use, a workspace is not evicted for space.
   private var holdMilliseconds: Int64 = 0
   /// These are indexed by the hash of the key.

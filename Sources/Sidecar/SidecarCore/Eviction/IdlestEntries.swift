@@ -8,9 +8,7 @@ struct IdlestEntries: Sendable {
     let key: Bytes
     let sizeBytes: Int64
     let remainingMilliseconds: Int64
-    let idleByLeaseMilliseconds: Int64
-    /// Its place in the order. See `EngineHints` for the difference.
-    var idleMilliseconds: Int64
+    let idleMilliseconds: Int64
 
     /// An entry that is held counts as used when the entry that holds it was.
     init(_ entry: AgedEntry, sizeBytes: Int64) {
@@ -19,7 +17,6 @@ struct IdlestEntries: Sendable {
       remainingMilliseconds = entry.remainingMilliseconds
       let holderIdle = max(0, entry.record.ttlMilliseconds - entry.remainingMilliseconds)
       idleMilliseconds = entry.isHeld ? min(entry.idleMilliseconds, holderIdle) : entry.idleMilliseconds
-      idleByLeaseMilliseconds = idleMilliseconds
     }
 
     /// The rank of the choice at this place of a sorted list, with the present moment as time 0.

@@ -14,8 +14,6 @@ package struct SpaceSelection: Sendable {
 
   package struct Plan: Sendable {
     package var victims: [Victim] = []
-    /// By cache: the build cache that was last used up to this time goes too.
-    package var prunedUntil: [String: Int64] = [:]
     package var kept: [String: SpacePlan.Kept] = [:]
     /// Even all candidates together do not free enough. Those that were used in the last minutes are then not victims.
     package var isTooLittle = false
@@ -38,8 +36,6 @@ package struct SpaceSelection: Sendable {
   package private(set) var extraBytes: Int64 = 0
   /// Nil for a size limit.
   private let shortage: DiskShortage?
-  /// On the clock of `EngineHints`. The plan itself has the present moment as time 0.
-  private let nowMilliseconds: Int64
   /// The size limit by which the entries are counted. See `DiskUsage.lengthLimitBytes`.
   private var marks: SizeMarks?
   private var hasPins = false
@@ -47,10 +43,9 @@ package struct SpaceSelection: Sendable {
 
   /// For a size limit. `expectedBytes` is the approximate size of the cache.
   package init(
-    expectedBytes: Int64, marks: SizeMarks, rules: CacheRules, usage: DiskUsage = DiskUsage(), now: Int64 = 0
+    expectedBytes: Int64, marks: SizeMarks, rules: CacheRules, usage: DiskUsage = DiskUsage()
   ) {
     shortage = nil
-    nowMilliseconds = now
     self.marks = rules.policy.ownSize
     hasPins = rules.hasPins
     liveBytes = usage.keptBytes(under: self.marks)
@@ -62,10 +57,8 @@ package struct SpaceSelection: Sendable {
   }
 
   /// For a disk. If inodes are short, each entry frees one byte.
-  package init(_ shortage: DiskShortage, rules: [String: CacheRules], usages: [String: DiskUsage] = [:], now: Int64 = 0)
-  {
+  package init(_ shortage: DiskShortage, rules: [String: CacheRules], usages: [String: DiskUsage] = [:]) {
     self.shortage = shortage
-    nowMilliseconds = now
     for (name, needed) in shortage.neededBytes.sorted(by: { $0.key < $1.key }) {
       guard let rules = rules[name] else { continue }
       if rules.hasPins { hasPins = true }
@@ -85,9 +78,7 @@ package struct SpaceSelection: Sendable {
     let bytes = caches[place].usage.bytes(of: entry.key, sizeBytes: entry.record.sizeBytes, under: marks)
     liveBytes &+= bytes
     extraBytes &+= bytes &- entry.record.sizeBytes
-    var choice = IdlestEntries.Choice(entry, sizeBytes: shortage?.resource == .inodes ? 1 : bytes)
-    choice.idleMilliseconds = caches[place].usage.engine.idleMilliseconds(
-      of: entry.key, byLease: choice.idleByLeaseMilliseconds, at: nowMilliseconds)
+    let choice = IdlestEntries.Choice(entry, sizeBytes: shortage?.resource == .inodes ? 1 : bytes)
     // In a folder, a size of 0 is not an unknown one.
     let isUnsized = choice.sizeBytes == 0 && shortage != nil && !caches[place].usage.isOfFolder
     let isHeld = caches[place].usage.isHeld(entry.key, idleMilliseconds: choice.idleMilliseconds)
@@ -108,7 +99,7 @@ package struct SpaceSelection: Sendable {
     choices.sort {
       ($1.choice.idleMilliseconds, $0.place, $0.choice.key) < ($0.choice.idleMilliseconds, $1.place, $1.choice.key)
     }
-    var stores = caches.map(storeWithBuildCache)
+    var stores = caches.map(\.store)
     for (number, one) in choices.enumerated() {
       stores[one.place].candidates.add(one.choice.rank(at: number), one.choice.gain)
     }
@@ -117,7 +108,6 @@ package struct SpaceSelection: Sendable {
     plan.isTooLittle = !spacePlan.unreachable.isEmpty
     for (cache, decision) in zip(caches, spacePlan.decisions) {
       plan.victims += cache.oversized.map { Self.victim($0, of: cache.name) }
-      plan.prunedUntil[cache.name] = buildCache(of: cache).lastUse(takenBy: decision, shift: -nowMilliseconds)
       plan.kept[cache.name] = decision.kept
       if decision.isAboveHardMark { plan.isAlarming = true }
     }
@@ -127,20 +117,9 @@ package struct SpaceSelection: Sendable {
     return plan
   }
 
-  private func buildCache(of cache: Cache) -> [EngineHints.Record] { shortage == nil ? [] : cache.usage.engine.records }
-
-  private func storeWithBuildCache(_ cache: Cache) -> SpacePlan.Store {
-    var store = cache.store
-    for record in buildCache(of: cache) {
-      let gain = UseOrder.Gain(diskBytes: shortage?.resource == .inodes ? 1 : record.bytes)
-      store.candidates.add(record.rank(shift: -nowMilliseconds), gain)
-    }
-    return store
-  }
-
   private static func victim(_ choice: IdlestEntries.Choice, of cache: String) -> Victim {
     Victim(
       cache: cache, key: choice.key, sizeBytes: choice.sizeBytes, remainingMilliseconds: choice.remainingMilliseconds,
-      idleMilliseconds: choice.idleByLeaseMilliseconds)
+      idleMilliseconds: choice.idleMilliseconds)
   }
 }

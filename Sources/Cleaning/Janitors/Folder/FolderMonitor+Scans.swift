@@ -1,0 +1,90 @@
+import DeliveryCore
+import FolderCore
+import FolderIO
+import Glibc
+import HostSupport
+import Primitives
+import SidecarCore
+import Synchronization
+
+/// Begins a scan when one is due, runs it in slices, and takes its result.
+extension FolderMonitor {
+  private static let sliceMilliseconds: Int64 = 100
+  /// Between two scans of a folder whose uses the kernel does not report.
+  private static let untrackedIntervalMilliseconds: Int64 = 6 * 3_600_000
+  /// The pause before an early scan, as a multiple of the time that the last one took.
+  static let restShare: Int64 = 10
+  /// The same after new links.
+  private static let linkRestShare: Int64 = 100
+  private static let watchRetryMilliseconds: Int64 = 10_000
+
+  var nextScanAt: Int64 {
+    guard let (endedAt, took) = lastScan, result != nil else { return 0 }
+    let longest =
+      program.folder.adopts && folder.tracker == nil ? Self.untrackedIntervalMilliseconds : FileTimes.dayMilliseconds
+    let rest = Self.restShare * took
+    return endedAt
+      + min(
+        program.folder.adoptEveryMilliseconds ?? min(ttlMilliseconds / 2, longest), isStale ? rest : .max,
+        lacksWatches ? max(rest, Self.watchRetryMilliseconds) : .max, hasNewLinks ? Self.linkRestShare * took : .max,
+        keptGrowth.pauseMilliseconds(afterScanOf: took) ?? .max)
+  }
+
+  func beginTracking() {
+    trackingError = nil
+    do throws(SystemError) {
+      if program.folder.kernel != .off { try folder.beginTracking(waking: host?.link.wakeup) }
+    } catch {
+      trackingError = error
+    }
+  }
+
+  func scan(_ trash: TrashQueue, at now: Int64) throws(IndexClient.Failure) {
+    folder.isReported = index.isReported
+    if running == nil, now >= nextScanAt {
+      beginTracking()
+      let blockBytes = min(Int64(root.space?.f_frsize ?? 1), DiskUsage.maxBlockBytes)
+      host?.link.usage.withLock { $0.blockBytes = max(1, blockBytes) }
+      let hasHeardAll = !isStale && !lacksWatches && folder.tracker != nil && program.folder.adopts && layout == .plain
+      let scan = FolderScan(for: self, after: hasHeardAll ? lastBegin : nil)
+      running = (scan, program.folder.adopts && (isStale || result == nil), now)
+      isStale = false
+      hasNewLinks = false
+      keptGrowth.beginScan()
+    }
+    guard let (scan, isUrgent, begunAt) = running else { return }
+    let end = monotonicMilliseconds() + (isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds)
+    repeat { try scan.step() } while !scan.isDone && monotonicMilliseconds() < end
+    if trash.count > 0 { changes.removeAll { $0.kind == .absent && trash.name(of: $0.key) != nil } }
+    // Keys that come in order are cheaper to store, and fill the pages of the store's index.
+    changes.sort { $0.key < $1.key }
+    try sendChanges()
+    if scan.isDone { try endScan(scan, begunAt: begunAt, at: now) }
+  }
+
+  private func endScan(_ scan: FolderScan, begunAt: Int64, at now: Int64) throws(IndexClient.Failure) {
+    // The first scan has only collected the hard links. The next one can judge by them.
+    let isPreliminary = lastScan == nil && hasNewLinks
+    running = nil
+    lastScan = (monotonicMilliseconds(), monotonicMilliseconds() - begunAt)
+    if isPreliminary {
+      isStale = true
+      return
+    }
+    if scan.hasCaughtUp { host?.note(.caughtUp) }
+    result = scan.result
+    if let found = scan.forecast { forecast = found }
+    laterAge = .byArrival
+    lastBegin = scan.begin
+    status.note(scan.result, adopts: scan.adopts)
+    hasAdopted = scan.adopts
+    host?.link.usage.withLock {
+      $0.isMeasured = mayEvictForSpace
+      $0.extraBytes = scan.result.usedBytes &- scan.result.bytes
+      $0.keptBytes = scan.result.arrivedKeptBytes
+    }
+    host?.note(.scanned)
+    tell(status.trackingFault(trackingError))
+    try status.send(to: index, host?.link, space, at: now)
+  }
+}
