@@ -1,4 +1,4 @@
-# A build cache in one pod: nginx serves the files, and the node hears from the kernel which of them are used and deletes the
+# A build cache in one pod: nginx serves the files, and the node learns from the kernel which of them are used and deletes the
 # others. Only nginx's port and the node's metrics (2381) leave the pod.
 #
 #   Config/package image && podman build --file Config/Containerfile --tag REGISTRY/leasehold:0.7.0 image

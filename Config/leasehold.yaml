@@ -16,7 +16,7 @@ sidecar:
   #strip: [ccache=/cache/]                # what stands before the key in the URLs of those reports
   caches:
     ccache:
-      root: /var/cache/leasehold/ccache   # the node hears what is used in this folder, and deletes the rest
+      root: /var/cache/leasehold/ccache   # the node sees what is used in this folder, and deletes the rest
       unit: uploads        # every file is an entry, whatever its name; leave it out for a folder that is not a server's
       ttl: 7d              # evicted when unused for this long while the cache is in use
       silence: 1d          # without any use for so long the cache does not age until the next one

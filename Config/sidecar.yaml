@@ -15,7 +15,7 @@ sidecar:
   #strip: [ccache=/cache/]                # what stands before the key in the URLs of those reports
   caches:
     ccache:
-      root: /var/cache/leasehold/ccache   # the sidecar hears what is used in this folder, and deletes the rest
+      root: /var/cache/leasehold/ccache   # the sidecar sees what is used in this folder, and deletes the rest
       unit: uploads        # every file is an entry, whatever its name; leave it out for a folder that is not a server's
       ttl: 7d
       silence: 1d

@@ -118,11 +118,19 @@ struct DoctorCommand: AsyncParsableCommand {
   private static func lines(_ findings: [Finding]) -> [String] {
     var table = TextTable([.left(""), .left(""), .left(""), .left("")])
     for finding in findings {
-      let topic = finding.topic == .folder && finding.text.namesEngine ? "engine" : finding.topic.rawValue
-      table.add([finding.mark.sign, finding.cache ?? "", topic, finding.text.printable])
+      table.add([finding.mark.sign, finding.cache ?? "", shownTopic(of: finding), finding.text.printable])
       if let remedy = finding.remedy { table.add(["", "", "", "→ \(remedy.printable)"]) }
     }
     return table.lines(hasHead: false)
+  }
+
+  /// The topic for people. JSON keeps the released name.
+  private static func shownTopic(of finding: Finding) -> String {
+    switch finding.topic {
+    case .hearing: "reports"
+    case .folder where finding.text.namesEngine: "engine"
+    default: finding.topic.rawValue
+    }
   }
 
   private static func jsonText(_ all: [Finding], _ facts: JSONValue) -> String {

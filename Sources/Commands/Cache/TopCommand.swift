@@ -109,7 +109,7 @@ private struct CacheSample {
   func lines(since last: CacheSample?) -> [String] {
     var table = TextTable([
       .left("CACHE"), .left("TTL"), .right("LIVE"), .right("BYTES"), .right("EVICTING"), .right("HITS/S"),
-      .right("EVICTED/S"), .right("HITS"), .right("EVICTED"), .left("HEARING"),
+      .right("EVICTED/S"), .right("HITS"), .right("EVICTED"), .left("REPORTS"),
     ])
     for cache in caches {
       let name = cache["cache"]?.plainText ?? "?"
@@ -124,7 +124,7 @@ private struct CacheSample {
         rate({ $0.counters[name]?.evictions ?? 0 }, last).map(Figures.rate) ?? "-",
         Figures.count(Int64(own.hits)),
         status["evictor"] == .bool(false) && own.evictions == 0 ? "elsewhere" : Figures.count(Int64(own.evictions)),
-        cache["hearing"]?["state"]?.plainText ?? "-",
+        Self.stateOfReports(of: cache),
       ])
     }
     let renewing = rate({ $0.renewals }, last).map { ", \(Figures.rate($0))/s" } ?? ""
@@ -134,6 +134,15 @@ private struct CacheSample {
         + "waiting for the store \(status["backlog"]?.plainText ?? "-"); journal at "
         + (status["journal"]?["head"]?.plainText ?? "-"))
     return lines + faultLines + subscriberLines + nodeLines + attachedLines
+  }
+
+  private static func stateOfReports(of cache: JSONValue) -> String {
+    let state = cache["hearing"]?["state"]?.plainText ?? "-"
+    switch state {
+    case "hears": return "arriving"
+    case "deaf": return "missing"
+    default: return state
+    }
   }
 
   /// Why hits of some caches are not received.

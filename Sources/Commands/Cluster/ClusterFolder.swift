@@ -106,7 +106,7 @@ struct ClusterFolder {
   static let replacementOfService = [
     "That replaces the service's settings, and keeps the former files as /etc/leasehold/NAME.~NUMBER~.",
     "The service's present caches and entries are not taken over, so their blobs would no longer expire. To keep them,",
-    "first read \"Give the service TLS\" in the manual's deploying.md.",
+    "first read \"Give the service TLS\" in docs/install.md of Leasehold's repository.",
   ]
 
   /// The command that starts a member, as a line of instructions.

@@ -91,7 +91,7 @@ class StorageHelper(HelperCase):
         self.assertEqual(len(files), 2, "a manifest and a result")
         wait_until(lambda: {
             key: entry["size"] for key, entry in self.node.entries("counted").items()} == files, "their registration")
-        wait_until(lambda: "✓  counted  hearing" in self.doctor(), self.doctor)
+        wait_until(lambda: "✓  counted  reports" in self.doctor(), self.doctor)
 
         before = self.hits()
         self.assertEqual(self.compile("second", storage), 1)

@@ -64,7 +64,7 @@ class Doctor(unittest.TestCase):
     def test_a_cache_from_its_first_minute_on(self):
         done = self.patient_doctor()
         self.assertEqual(1, done.returncode, done.stdout + done.stderr)
-        self.assertRegex(done.stdout, r"✗ +c +hearing +no use of this cache has ever been reported")
+        self.assertRegex(done.stdout, r"✗ +c +reports +no use of this cache has ever been reported")
         self.assertRegex(done.stdout, rf"→ fetch something .*{self.log}")
         self.assertRegex(done.stdout, r"✗ +c +janitor +no janitor deletes what is evicted")
         self.assertIn(f"leasehold janitor --cache c --root FOLDER --events {self.node.events_path}", done.stdout)
@@ -83,7 +83,7 @@ class Doctor(unittest.TestCase):
         wait_until(lambda: "janitor" not in self.findings(), "the janitor", log=janitor.log)
         done = self.patient_doctor("--cache", "c")
         self.assertEqual(0, done.returncode, done.stdout)
-        self.assertRegex(done.stdout, r"✓ +c +hearing +ab/cd was used .* ago, says ")
+        self.assertRegex(done.stdout, r"✓ +c +reports +ab/cd was used .* ago, says ")
         self.assertRegex(done.stdout, r"✓ +c +disk +.* free")
         janitor.stop()
         wait_until(lambda: "janitor-c is not connected" in self.text("janitor"), "the janitor's end")

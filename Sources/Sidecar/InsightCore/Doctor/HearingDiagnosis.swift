@@ -95,7 +95,7 @@ struct HearingDiagnosis {
       )
     }
     if let latest, latest.heardMilliseconds == heard {
-      let key = latest.lines.latestKey.map { "\($0) was used" } ?? "heard"
+      let key = latest.lines.latestKey.map { "\($0) was used" } ?? "an entry was used"
       return Finding(
         .well, cache.name, .hearing,
         "\(key) \(ago), says \(latest.kind == .folder ? Self.reporter(of: latest) : latest.source)")

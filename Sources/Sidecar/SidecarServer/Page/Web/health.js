@@ -67,7 +67,8 @@ export async function showHealth() {
 
 function findingRow(finding) {
   const remedy = finding.remedy ? element('div', { class: 'soft' }, `→ ${finding.remedy}`) : '';
+  const topic = finding.topic === 'hearing' ? 'reports' : finding.topic;
   return [
-    cell(sign(finding.mark)), cell(finding.cache ?? 'all'), cell(finding.topic, 'soft'),
+    cell(sign(finding.mark)), cell(finding.cache ?? 'all'), cell(topic, 'soft'),
     cell([element('span', { class: `said ${finding.mark}` }, finding.text), remedy], 'wrap')];
 }
