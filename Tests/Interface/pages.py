@@ -29,9 +29,10 @@ def written():
     """The pages with the tables of this program, and the schemas for programs: {path: text}."""
     said = program.tables()
     tables, document = _tables(said)
+    shapes.describe(document)
     found = {
         REPOSITORY / "Config" / name: _json(value, depth) + "\n"
-        for name, value, depth in (("openapi.json", document, 3), ("leasehold.schema.json", config_schema.schema(said), 4))}
+        for name, value, depth in (("openapi.json", document, 5), ("leasehold.schema.json", config_schema.schema(said), 4))}
     for path in sorted(FOLDER.glob("*.md")):
         text = path.read_text()
         unknown = {name for _, name, _ in TABLE.findall(text)} - tables.keys()
@@ -75,7 +76,6 @@ def _tables(said):
         "ignored-settings": _reasons(said, "Accepted without effect"),
         "refused-settings": _reasons(said, "Refused"),
         "operations": _operations(document),
-        "shapes": shapes.sections(document, _table),
         "requests": _code(line.removeprefix("ask ") for line in said["events"]),
         "messages": _code(said["messages"]),
         "node-metrics": _metrics(node_metrics),
@@ -204,14 +204,14 @@ def _operations(document):
                 ["body", _shape(content) + ("" if kind == "application/json" else f" as `{kind}`")]
                 for kind, content in operation.get("requestBody", {}).get("content", {}).items()]
             rows += [
-                [status, text + links.replace(f" {shapes.link('Problem')}", "")]
-                for status, text, links in _answers(operation) if (status, text) not in common]
+                [status, text + names.replace(" `Problem`", "")]
+                for status, text, names in _answers(operation) if (status, text) not in common]
             parts.append("".join(f"- {name}: {text}\n" for name, text in rows))
     return "\n".join(parts).rstrip()
 
 
 def _shape(content):
-    return shapes.link(released_servers.schema_name(content["schema"]))
+    return _cell(released_servers.schema_name(content["schema"]))
 
 
 # ---- metrics ---------------------------------------------------------------------------------------------------------

@@ -1,35 +1,23 @@
-"""Generates the tables of docs/http-shapes.md: names and types from the OpenAPI document, and meanings from shapes.txt."""
+"""Adds the meanings in shapes.txt to the OpenAPI document that the program serves, for Config/openapi.json."""
 
 import re
 from pathlib import Path
 
-PAGE = "http-shapes.md"
 MEANINGS = Path(__file__).with_name("shapes.txt")
 LINE = re.compile(r"(\w+(?:\.(?:[\w-]+|\*))?): +(\S.*)")
 
 
-def link(shape, page=PAGE):
-    return f"[{shape}]({page}#{shape.lower()})"
-
-
-def sections(document, table):
-    """A heading, a description and a table for each shape. `table(heads, rows)` returns the Markdown of a table."""
+def describe(document):
+    """Gives each schema of the document, and each of its fields, a `description`."""
     schemas = document["components"]["schemas"]
     meanings = _read()
     problems = [*_missing(schemas, meanings), *_unused(schemas, meanings)]
     if problems:
         raise AssertionError("\n  ".join([f"{MEANINGS.name} does not match the schemas of the HTTP API:", *problems]))
-    parts = []
-    for shape, schema in sorted(schemas.items()):
-        parts += [f"## {shape}", meanings[shape]]
-        rows = [
-            [f"`{field}`{'' if field in schema['required'] else '?'}", _type(inner), _meaning(meanings, shape, field)]
-            for field, inner in _fields(schema).items()]
-        if rows:
-            parts.append(table(["field", "type", "meaning"], rows))
-        if "oneOf" in schema:
-            parts.append("It is one of these:\n\n" + "\n".join(f"- {_type(choice)}" for choice in schema["oneOf"]))
-    return "\n\n".join(parts)
+    for shape, schema in schemas.items():
+        schema["description"] = meanings[shape]
+        for field, inner in _fields(schema).items():
+            inner["description"] = _meaning(meanings, shape, field)
 
 
 def _read():
@@ -82,13 +70,3 @@ def _unused(schemas, meanings):
             yield from (f"{name} names {one}, which is not a shape" for one in _sources(meanings, shape) if one not in schemas)
         elif field and field not in _fields(schemas[shape]):
             yield f"{name} has a meaning, but the field does not exist"
-
-
-def _type(schema):
-    if "$ref" in schema:
-        return link(schema["$ref"].rsplit("/", 1)[1], page="")
-    if "enum" in schema:
-        return ", ".join(f"`{word}`" for word in schema["enum"])
-    if schema["type"] == "array":
-        return f"list of {_type(schema['items'])}"
-    return schema["type"]
