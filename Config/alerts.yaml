@@ -1,4 +1,4 @@
-# Alert rules for Prometheus: name this file in `rule_files`. docs/guides/operation.md has the steps.
+# Alert rules for Prometheus: name this file in `rule_files`. docs/operation.md has the steps.
 #
 # critical: builds fail, or evictions have stopped. warning: look at it today.
 groups:

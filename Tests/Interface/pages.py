@@ -1,6 +1,6 @@
 """Generates the tables of the manual from the program's own descriptions.
 
-A page in docs/ contains prose and, between two comments, generated tables:
+A page in docs/reference contains prose and, between two comments, generated tables:
     <!-- table NAME: Tests/Interface/run --pages writes it -->
     <!-- end of NAME -->"""
 
@@ -17,7 +17,7 @@ import released_servers
 import shapes
 from harness import REPOSITORY, wait_until
 
-FOLDER = REPOSITORY / "docs"
+FOLDER = REPOSITORY / "docs/reference"
 TABLE = re.compile(r"(<!-- table ([a-z-]+): [^\n]*-->\n).*?(<!-- end of \2 -->)", re.DOTALL)
 # Groups of settings that are shown separately, without defaults and other names.
 SHOWN_AS_REASONS = ["Accepted without effect", "Refused"]
@@ -136,7 +136,7 @@ def _key(names):
 
 
 def _usual_names(flag, command):
-    """The variable and the key that follow from the rule in docs/flags.md."""
+    """The variable and the key that follow from the rule in docs/reference/flags.md."""
     prefix = "ETCD" if command == "node" and not flag.startswith("sidecar-") else "LEASEHOLD"
     return f"{prefix}_{flag.upper().replace('-', '_')}", re.sub("^sidecar-", "sidecar.", flag)
 

@@ -48,7 +48,7 @@ class FreshDebian(unittest.TestCase):
     def install_cache(self, package="/packages/leasehold_new.deb", manual=None):
         """The package with nginx, as the manual says, or said in the commit `manual`."""
         self.install(package, "nginx")
-        self.follow("docs/deploying.md" if manual else "docs/guides/nginx.md", "A cache with nginx", manual)
+        self.follow("docs/deploying.md" if manual else "docs/nginx.md", "A cache with nginx", manual)
 
     def doctor(self):
         return self.machine.run(f"leasehold doctor {API}").stdout
@@ -174,7 +174,7 @@ class FreshDebian(unittest.TestCase):
         self.install_cache()
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
-        self.follow("docs/deploying.md", "A separate janitor")
+        self.follow("docs/install.md", "A separate janitor")
         self.assertEqual(2, len(self.programs()))
         self.put("ef/gh")
         self.wait_for_entry("ef/gh")

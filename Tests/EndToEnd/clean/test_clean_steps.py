@@ -243,7 +243,7 @@ class Guide(Once):
 
     def setUp(self):
         super().setUp()
-        self.github, self.gitlab = re.findall(r"(?ms)^```yml\n(.*?)^```$", (REPOSITORY / "docs/guides/ci.md").read_text())
+        self.github, self.gitlab = re.findall(r"(?ms)^```yml\n(.*?)^```$", (REPOSITORY / "docs/ci-job.md").read_text())
         self.root = self.folder(self.home / "checkout")
         archive = self.folder(self.space / "package/leasehold")
         (archive / "leasehold").symlink_to(leasehold())

@@ -1,4 +1,4 @@
-"""Each row of the table of clients in docs/clients.md holds: what a client uses outlives several TTLs, and all else goes.
+"""Each row of the table of clients in docs/nginx.md holds: what a client uses outlives several TTLs, and all else goes.
 
 The clients, nginx with the shipped site, the node and a janitor have a network of their own.
 `--soak`: also ccache's current release, Gradle 9 and Bazel 9."""
@@ -27,7 +27,7 @@ LEAST_TTL_SECONDS = 4
 
 def row(client):
     """The settings in the client's row: those that lead it to the cache, and those that make its use visible."""
-    (line,) = re.findall(rf"(?m)^\| {client} \|.*", (REPOSITORY / "docs/clients.md").read_text())
+    (line,) = re.findall(rf"(?m)^\| {client} \|.*", (REPOSITORY / "docs/nginx.md").read_text())
     cells = line.replace("HOST", HOST).split(" | ")[1:3]
     return [re.findall(r"`(.+?)`", cell.replace("\\|", "|")) for cell in cells]
 
@@ -222,7 +222,7 @@ class Bazel(ClientCase):
         (remote,), (refs, *_) = row("Bazel")
         self.begin(dict([refs.split("=")]), {"content": ["ccache=/var/cache/leasehold/ccache"]})
         self.bazel = build_tools.Bazel(self.space, self.site.inside, *targets)
-        # docs/bazel.md wants this time shorter than the TTL.
+        # docs/reference/bazel.md wants this time shorter than the TTL.
         self.flags = [remote, f"--experimental_remote_cache_ttl={LEAST_TTL_SECONDS - 1}s"]
 
     def build_from_clean(self, target, *flags):

@@ -294,7 +294,7 @@ class RemoteCaches(unittest.TestCase):
 
     def test_nginx_sends_only_what_is_needed(self):
         """With the configuration in the manual."""
-        manual = (REPOSITORY / "docs/bazel.md").read_text()
+        manual = (REPOSITORY / "docs/reference/bazel.md").read_text()
         (block,) = [text for text in re.findall(r"```nginx\n(.*?)```", manual, re.S) if "grpc_pass" in text]
         port = free_port()
         relay = Relay(self.space, "reapi-nginx", f"grpc://127.0.0.1:{self.server.port}", self.node.api_path)

@@ -246,7 +246,7 @@ class Service(FleetSite):
         wait_until(lambda: "all 3 members answer" in run(*doctor).stdout, lambda: run(*doctor))
         self.assertIn("if that port has TLS, give --cacert", run(*doctor, "--api", "127.0.0.1:7379").stderr)
         self.assertEqual("660\n", checked(*machines["m1"], "stat", "-c", "%a", "/run/leasehold/api.sock"))
-        typed("m1", "guides/operation.md", "leasehold snapshot save")
+        typed("m1", "operation.md", "leasehold snapshot save")
         for member in members:
             member.stop()
         for name in MEMBERS:

@@ -14,9 +14,10 @@ import conda_forge
 from browser import Chromium
 from engine_site import MEGABYTE, EngineSite, environment
 from folder_site import NOBODY, ORDINARY
-from harness import REPOSITORY, SOAK, Background, leasehold, only_in_soak, patient, tail
+from harness import SOAK, Background, leasehold, only_in_soak, patient, tail
 from page_checks import CONTRAST, CUT_OFF, OVERFLOW, texts, turn
 from runner_layouts import RUNNERS, GitHub, Jenkins
+from test_readme import blocks
 
 HOLD_SECONDS = 2
 # A step that touches no file for longer than `hold`.
@@ -168,8 +169,8 @@ class PressureAsRoot(Pressure):
 class Guide(RunnerSite):
     def test_the_guide_works_as_written_on_a_disk_without_a_free_byte(self):
         engine, runner = self.engine, GitHub(self.home)
-        guide = (REPOSITORY / "docs/guides/ci-runner.md").read_text()
-        scan, watch, doctor, ask = re.findall(r"```bash\n(.*?)```", guide, re.DOTALL)
+        (scan, watch), _ = blocks("docs/ci-runner.md", "Watch the runner")
+        (doctor, ask), _ = blocks("docs/ci-runner.md", "Look at it")
         del self.variables["XDG_STATE_HOME"]
         engine.make("postgres:16")
         self.as_runner(runner.install() + runner.past_job("old", days=5, megabytes=30)

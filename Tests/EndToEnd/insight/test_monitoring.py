@@ -14,7 +14,7 @@ from prometheus_server import Prometheus, numbers, with_certificates
 RULES = REPOSITORY / "Config" / "alerts.yaml"
 RULE_TESTS = REPOSITORY / "Tests" / "EndToEnd" / "insight" / "alerts_test.yaml"
 BOARD = json.loads((REPOSITORY / "Config" / "grafana.json").read_text())
-PAGE = REPOSITORY / "docs" / "guides" / "operation.md"
+PAGE = REPOSITORY / "docs" / "operation.md"
 METRIC = re.compile(r"\b(?:leasehold|etcd)_[a-z_]+\b")
 # The values that Grafana puts in when everything is selected.
 VARIABLES = {"$job": ".*", "$instance": ".*", "$cache": ".*", "$__rate_interval": "10s", "$__range": "5m"}

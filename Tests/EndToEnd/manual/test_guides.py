@@ -1,4 +1,4 @@
-"""Follows each page in docs/guides word for word, as an ordinary user of the package under a real systemd."""
+"""Follows the task pages in docs word for word, as an ordinary user of the package under a real systemd."""
 
 import json
 import os
@@ -10,11 +10,23 @@ import unittest
 from harness import REPOSITORY, Background, Workspace, needs_optimized_program, wait_until
 from object_store import rclone
 from test_bucket_logs import record
-from test_readme import another_shell, live, newcomer_shell
+from test_readme import another_shell, blocks, live, newcomer_shell
 
 SETTINGS = "/etc/leasehold/leasehold.yaml"
 CACHES = "/var/cache/leasehold"
 DISK_MEGABYTES = 20
+
+
+class Coverage(unittest.TestCase):
+    def test_a_test_names_each_section_with_commands(self):
+        paths = [*REPOSITORY.glob("Tests/EndToEnd/*/test_*.py"), *REPOSITORY.glob("Tests/Package/test_*.py")]
+        tests = "".join(path.read_text() for path in paths)
+        for page in REPOSITORY.glob("docs/*.md"):
+            for section in page.read_text().split("\n## "):
+                if "```bash" in section:
+                    title = section.splitlines()[0]
+                    call = rf'{re.escape(page.name)}", .*"{re.escape(title)}"'
+                    self.assertTrue(re.search(call, tests), f"no test follows {page.name}: {title}")
 
 
 @unittest.skipUnless(os.geteuid() == 0, "only root can make a fresh machine out of this one")
@@ -29,7 +41,8 @@ class Guides(unittest.TestCase):
         cls.machine, cls.shell = newcomer_shell(cls.space, "ada")
         cls.machine.check(f"mkdir -p {CACHES} && mount -t tmpfs -o size={DISK_MEGABYTES}M,mode=755 none {CACHES}")
         cls.paste("Config/package")
-        cls.paste(re.search(r"```bash\n(.*?)```", (REPOSITORY / "docs/deploying.md").read_text(), re.DOTALL)[1])
+        (install,), _ = blocks("docs/install.md", "Install the package")
+        cls.paste(install)
 
     def setUp(self):
         self.blocks = []
@@ -50,9 +63,9 @@ class Guides(unittest.TestCase):
             raise AssertionError(f"{commands}\n{printed}")
         return printed
 
-    def open(self, page, title=""):
+    def open(self, page, *titles):
         text = (REPOSITORY / "docs" / page).read_text()
-        text = text.split(f"\n## {title}\n")[1].split("\n## ")[0] if title else text
+        text = "".join(text.split(f"\n## {title}\n")[1].split("\n## ")[0] for title in titles)
         self.blocks = re.findall(r"^```(bash|yaml|python)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
         self.addCleanup(lambda: self.assertEqual([], self.blocks, "the test has not followed these steps"))
 
@@ -93,16 +106,14 @@ class Guides(unittest.TestCase):
             self.machine.check(f"head -c {kilobytes}K /dev/zero >{CACHES}/{cache}/{name}")
             wait_until(lambda: name in self.keys(cache), f"the entry of {name}")
 
-    def test_each_guide_has_a_test(self):
-        tests = "".join(path.read_text() for path in (REPOSITORY / "Tests/EndToEnd").glob("*/test_*.py"))
-        for page in (REPOSITORY / "docs/guides").iterdir():
-            self.assertTrue(f'guides/{page.name}"' in tests, page.name)
-        for title in re.findall(r"(?m)^## (.*)", (REPOSITORY / "docs/guides/operation.md").read_text()):
-            self.assertTrue(f'operation.md", "{title}"' in tests, title)
-
     def test_folder(self):
-        self.open("guides/folder.md")
+        self.open("watch.md", "Start watching", "Undo a deletion", "Keep it running", "A shared folder")
         self.shell.paste(self.take("bash"), until="watching /srv/ada/build-cache")
+        second = another_shell(self.space, self.machine, "ada")
+        self.assertIn("evicting", second.paste(self.take("bash")))
+        wait_until(lambda: "build-cache/object" in second.paste("leasehold undo"), "the deletion")
+        self.assertIn("restored", second.paste(self.take("bash")))
+        self.machine.check("grep -q hello ~ada/build-cache/object && rm ~ada/build-cache/object")
         self.shell.press("\x03")
         self.log_in()
         self.assertIn("outlasts a logout", self.follow())
@@ -138,12 +149,12 @@ class Guides(unittest.TestCase):
         self.paste('leasehold watch "$odd" --uninstall; test -e "$odd/keep/old" -a ! -e "$odd/old"')
 
     def test_ci(self):
-        self.open("guides/ci.md")
+        self.open("ci-job.md", "A job of one command")
         self.paste("ccache gcc -DOTHER -O2 -x c -c /usr/include/errno.h -o /tmp/other.o")
         self.assertRegex(self.follow(), r"ccache: deleted [12] of")
 
     def test_ci_engine(self):
-        self.open("guides/ci-engine.md")
+        self.open("ci-engine.md", "Cancel a pipeline", "Stop its jobs", "Wait for an approval", "Lose the leader")
         start = self.take("bash")
         self.assertEqual(6, len(start.replace("\\\n", "").splitlines()))
         self.assertRegex(self.shell.paste(start), '"t":"pipeline-cancel".*build-812')
@@ -157,6 +168,7 @@ class Guides(unittest.TestCase):
         commands = "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"
         of_jobs = "sleep 600|build-81|v1/pipelines"
         wait_until(lambda: not re.search(of_jobs, self.machine.check(commands)), "the end of the jobs' processes")
+        self.assertEqual(["open", "approved", "approved"], re.findall(r'"state":"(\w+)"', self.follow()))
         for _ in range(2):
             self.shell.paste(self.take("bash"))
         self.look(r'(?s)(?=.*pipeline-cancel)(?=.*confirm-timeout)(?=.*"unused").*hello.*m. is down; one more loss', 60)
@@ -174,7 +186,7 @@ class Guides(unittest.TestCase):
         self.wait_for(f"doctor --api https://localhost:7379 {re.search('--cacert.*client.key', said)[0]}", "m3 is down; one more")
 
     def test_nginx(self):
-        self.open("guides/nginx.md")
+        self.open("nginx.md", "A cache with nginx")
         self.follow()
         self.look(r"live .* ab/cd")
         self.ask("evict ab/cd")
@@ -191,7 +203,7 @@ class Guides(unittest.TestCase):
         wait_until(lambda: self.machine.run("curl -s 127.0.0.1:9000").returncode == 0, "the store", log=store.log)
         self.shell.paste("export AWS_ACCESS_KEY_ID=builder AWS_SECRET_ACCESS_KEY=secret AWS_ENDPOINT_URL=http://127.0.0.1:9000")
         self.addCleanup(self.machine.run, "systemctl disable --now leasehold-bucket")
-        self.open("guides/bucket.md")
+        self.open("buckets.md", "Start a janitor")
         self.follow()
         self.wait_for("show --cache objects", "policy late")
         self.follow()
@@ -201,7 +213,7 @@ class Guides(unittest.TestCase):
         wait_until(lambda: self.machine.check(f"ls {data}/builds/ccache").split() == ["used"], "the deletion")
 
     def test_own_server(self):
-        self.open("guides/own-server.md")
+        self.open("cache-server.md", "Add a cache", "Delete what is evicted", "Report uploads and hits", "See an eviction")
         self.follow()
         self.write("/srv/leasehold/subscriber.py", self.take("python"))
         second = another_shell(self.space, self.machine, "ada")
@@ -219,7 +231,7 @@ class Guides(unittest.TestCase):
         self.machine.check(f"""
             install -d -o leasehold -g leasehold -m 2770 {CACHES}/trial
             touch {CACHES}/trial/new && touch -d -30days {CACHES}/trial/old""")
-        self.open("guides/operation.md", "Try it without deleting")
+        self.open("operation.md", "Try it without deleting")
         self.follow()
         wait_until(lambda: "new" in self.keys("trial"), "the adoption")
         self.look(r"(?s)^(?!.*\bnew\b).*\bold\b")
@@ -230,7 +242,7 @@ class Guides(unittest.TestCase):
 
     def test_change_ttl(self):
         self.store("ccache", "object")
-        self.open("guides/operation.md", "Change the TTL")
+        self.open("expiry.md", "Change the TTL")
         self.follow(2)
         self.wait_for("show --json", '"ttl":"3d"')
         self.assertIn("1 entry", self.shell.paste(self.take("bash"), until="[y/N]"))
@@ -238,10 +250,21 @@ class Guides(unittest.TestCase):
         self.assertLess(json.loads(self.ask("show object --json"))["remaining"], 4 * 86_400)
         self.assertEqual({}, json.loads(self.ask("show --json"))["overrides"], "the file still decides")
 
+    def test_pins(self):
+        self.open("expiry.md", "Pins")
+        self.look("It is pinned")
+        self.assertEqual("release/*\n", self.ask("pin"))
+
+    def test_health(self):
+        self.open("operation.md", "Health checks and logs")
+        self.look('"health":"true"')
+        self.open("troubleshooting.md", "Ask the doctor")
+        self.look(r"✓ +ccache +janitor")
+
     def test_disk_full(self):
         names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]
         self.store("ccache", *names, kilobytes=1_024)
-        self.open("guides/operation.md", "The disk is full")
+        self.open("space.md", "The disk is full")
         self.follow()
         wait_until(lambda: int(self.machine.check(f"df --output=pcent {CACHES}").split()[1][:-1]) <= 80, "free space", 60)
         self.look(r"ccache +disk .* free")
@@ -255,7 +278,7 @@ class Guides(unittest.TestCase):
     def test_backup(self):
         self.store("ccache", "before")
         self.ask("pin before")
-        self.open("guides/operation.md", "Backup and restore")
+        self.open("operation.md", "Backup and restore")
         self.follow()
         self.store("ccache", "after")
         self.ask("unpin before")
@@ -268,7 +291,7 @@ class Guides(unittest.TestCase):
             return self.machine.run(f"curl -s '127.0.0.1:9090/api/v1/{path}'").stdout
 
         self.addCleanup(self.machine.run, "systemctl stop prometheus")
-        self.open("guides/operation.md", "Monitoring")
+        self.open("operation.md", "Monitoring")
         self.follow(2)
         for metric in ("leasehold_cache_entries", "etcd_server_has_leader"):
             wait_until(lambda: metric in answer(f"query?query={metric}"), lambda: f"{metric} ({answer('targets')})", 60)
@@ -281,7 +304,7 @@ class Guides(unittest.TestCase):
         self.shell.paste("pushd $(mktemp -d)")
         self.addCleanup(self.shell.paste, "popd")
         self.addCleanup(self.machine.check, f"rm {SETTINGS}")
-        self.open("deploying.md", "Give the service TLS")
+        self.open("install.md", "Give the service TLS")
         said = self.follow()
         self.assertIn("entries are not taken over", said)
         self.assertIn(self.blocks[-1][1].strip(), said)
@@ -293,7 +316,7 @@ class Guides(unittest.TestCase):
         self.paste(f"if {local}; then false; fi; sudo -u www-data {local}")
         self.paste("sudo -u www-data curl -fsS --unix-socket /run/leasehold/events.sock 'http://s/v1/events?name=me&limit=1'")
         self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))
-        self.open("guides/operation.md", "Backup and restore")
+        self.open("operation.md", "Backup and restore")
         self.machine.check("rm -rf /var/lib/leasehold.old")
         self.follow(2)
         self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))

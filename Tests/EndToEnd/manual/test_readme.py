@@ -63,8 +63,8 @@ class Newcomer(unittest.TestCase):
         self.assertEqual([], [match[0] for match in TROUBLE.finditer(printed)], printed)
         return printed
 
-    def attach(self, user):
-        (commands,), shown = blocks("docs/guides/ccache.md")
+    def follow(self, user):
+        (commands,), shown = blocks("docs/nginx.md", "Start with ccache")
         shell = newcomer_shell(self.space, user)[1]
         printed = self.paste(shell, commands)
         heading = shown[0].split()[:6]
@@ -85,10 +85,10 @@ class Newcomer(unittest.TestCase):
         self.assertEqual(1, len(live(shell.paste(ls))))
 
     def test_the_commands_work_when_pasted_into_a_root_shell(self):
-        self.attach("root")
+        self.follow("root")
 
     def test_the_commands_work_when_pasted_into_an_ordinary_shell(self):
-        self.attach("ada")
+        self.follow("ada")
 
 
 if __name__ == "__main__":

@@ -5,13 +5,25 @@ import re
 import unittest
 
 from folder_site import Folder
-from harness import leasehold, run, wait_until
+from harness import leasehold, patient, run, wait_until
 from test_folder_service import ALONE
 from test_readme import blocks
 
 DAY_SECONDS = 86_400
 # What differs between two runs: IDs, times, durations and sizes.
 FIGURES = re.compile(r'(?<="epoch":")\w+|(?<=^lease )\w+|\d[\d.]*(ms|[smhd]| [KMGT]?i?B)?\b( \d+[smh]\b)?|\d+')
+STOP_JOBS = "trap 'kill $(jobs -p); wait' EXIT\n"
+
+
+def until(command, shown):
+    """Shell code that repeats a command until it prints this text, and fails with its last output after a time."""
+    return f"""
+        SECONDS=0
+        until said=$({command.strip()} 2>&1); [[ $said = *'{shown}'* ]]; do
+            (( SECONDS < {int(patient(30))} )) || {{ echo "$said"; exit 1; }}
+            sleep 0.1
+        done
+    """
 
 
 def shape(text):
@@ -45,6 +57,29 @@ class Outputs(Folder):
         self.assertIn(start.splitlines()[1].partition(" &>")[0], printed)
         self.assert_shown(callback + leases, printed.partition("====\n")[2])
 
+    def test_backup(self):
+        (start, _), _ = blocks("README.md", "Hits and callbacks")
+        (save, restore), _ = blocks("docs/operation.md", "Back up a node without the package")
+        api = "--api unix:cluster/m1/api.sock"
+        self.typed("\n".join([
+            STOP_JOBS, start, until(f"leasehold hit saved {api} && echo stored", "stored"), save, "kill $!; wait",
+            restore, start.splitlines()[1], until(f"leasehold ls {api}", "saved")]))
+
+    def test_cluster(self):
+        (start, doctor), _ = blocks("docs/cluster.md", "Form it")
+        (attach, hit), _ = blocks("docs/attached-machines.md", "Start its sidecar")
+        (runners,), _ = blocks("docs/attached-machines.md", "Runners that come and go")
+        (role,), _ = blocks("docs/security.md", "Certificates with a role")
+        (revoke,), _ = blocks("docs/security.md", "Shut out a machine")
+        printed = self.typed("\n".join([
+            STOP_JOBS, start, until(doctor, "all 3 members answer; 1 may fail"), attach, hit, runners, role, revoke]))
+        self.assertRegex(printed, r"(?m)^live .* ab/cd$")
+        self.assertIn("Serial Number", self.typed("openssl crl -noout -text -in cluster/m1/ca.crl"))
+
+    def test_token(self):
+        (commands,), _ = blocks("docs/security.md", "The sidecar's sockets and API")
+        self.assertRegex(self.typed(STOP_JOBS + commands), r"(?m)^live .* ab/cd$")
+
     def test_watch(self):
         (start, look), (shown,) = blocks("README.md", "Without writing a server")
         prepare, watch = start.splitlines()
@@ -62,6 +97,8 @@ class Outputs(Folder):
             self.write([f"go-build/{digest[:2]}/{digest}-d"], megabytes << 20, age=days * DAY_SECONDS, root=caches)
         (commands,), (shown, *_) = blocks("docs/clean.md", "Find your caches")
         self.assert_shown(shown, self.typed(commands))
+        (delete,), _ = blocks("docs/clean.md", "Delete")
+        self.assertIn("deleted 2 of 3 entries", self.typed(delete))
 
 
 if __name__ == "__main__":

@@ -3,7 +3,7 @@ import EtcdClient
 import Foundation
 import Testing
 
-// The example in docs/coordination.md, copied exactly, so that it is compiled.
+// The example in docs/reference/coordination.md, copied exactly, so that it is compiled.
 func schedule(_ client: EtcdClient, queue: any TaskQueue, transport: any TaskTransport) async throws {
   let masters = ServiceDirectory(service: "master", client: client)
   let dispatcher = TaskDispatcher(queue: queue, balancer: Balancer(masters), transport: transport)
@@ -22,7 +22,7 @@ func schedule(_ client: EtcdClient, queue: any TaskQueue, transport: any TaskTra
     let here = URL(filePath: #filePath)
     let root = here.deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
       .deletingLastPathComponent()
-    let page = try String(contentsOf: root.appending(path: "docs/coordination.md"), encoding: .utf8)
+    let page = try String(contentsOf: root.appending(path: "docs/reference/coordination.md"), encoding: .utf8)
     let example = try #require(page.components(separatedBy: "```swift\n").dropFirst().first)
     let code = try #require(example.components(separatedBy: "```").first)
     let compiled = try String(contentsOf: here, encoding: .utf8)

@@ -2,7 +2,7 @@ import EtcdClient
 import Foundation
 import Testing
 
-// The example of docs/client-library.md, copied exactly, to check that it compiles.
+// The example of docs/reference/client-library.md, copied exactly, to check that it compiles.
 func follow() async throws {
   var configuration = try EtcdClientConfiguration(endpoints: ["https://10.0.0.1:2379", "https://10.0.0.2:2379"])
   configuration.tls = .init(authoritiesFile: "pki/ca.crt", certificateFile: "pki/me.crt", keyFile: "pki/me.key")
@@ -23,7 +23,7 @@ func follow() async throws {
     let here = URL(filePath: #filePath)
     let root = here.deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
       .deletingLastPathComponent()
-    let page = try String(contentsOf: root.appending(path: "docs/client-library.md"), encoding: .utf8)
+    let page = try String(contentsOf: root.appending(path: "docs/reference/client-library.md"), encoding: .utf8)
     let example = try #require(page.components(separatedBy: "```swift\n").dropFirst().first)
     let code = try #require(example.components(separatedBy: "```").first)
     let compiled = try String(contentsOf: here, encoding: .utf8)

@@ -10,11 +10,23 @@ struct ManualTests {
     try #require(pages.first { $0.path == path }, "there is a \(path)")
   }
 
-  @Test("The README leads to all others")
-  func readme() throws {
-    let readme = try Self.page("README.md")
-    for page in Self.pages where page.path.hasPrefix("docs/") {
-      #expect(readme.text.contains("(\(page.path))") || readme.text.contains("(\(page.path)#"), "\(page.path)")
+  @Test("The README leads to the table of contents, and that leads to all other pages")
+  func contents() throws {
+    #expect(try Self.page("README.md").text.contains("(docs/README.md)"))
+    let contents = try Self.page("docs/README.md")
+    for page in Self.pages where page.path.hasPrefix("docs/") && page.path != contents.path {
+      let link = page.path.dropFirst("docs/".count)
+      #expect(contents.text.contains("(\(link))"), "\(page.path)")
+    }
+  }
+
+  @Test("Every page that a message, a script or a shipped file names exists")
+  func namedPages() {
+    let existing = Set(Self.pages.map(\.path))
+    for file in SourceTree.texts where !file.path.hasPrefix("Tests/") && file.text.has("docs/") {
+      for match in file.text.matches(of: /docs\/[A-Za-z\/-]+\.md/) {
+        #expect(existing.contains(String(match.output)), "\(file.path) names \(match.output)")
+      }
     }
   }
 
@@ -66,9 +78,9 @@ struct ManualTests {
     #expect(commands.isSuperset(of: ["Examples/quickstart", "Tests/run"]))
   }
 
-  @Test("Types that the architecture page names are in the code")
-  func types() throws {
-    let page = try Self.page("Sources/README.md")
+  @Test("Types that the internals name are in the code", arguments: ["Sources/README.md", "docs/internals/tuning.md"])
+  func types(path: String) throws {
+    let page = try Self.page(path)
     let sources = SourceTree.swift
     for match in page.text.matches(of: /`([A-Z][A-Za-z0-9]+)`/) {
       let name = match.output.1
