@@ -170,7 +170,7 @@ class Guide(RunnerSite):
     def test_the_guide_works_as_written_on_a_disk_without_a_free_byte(self):
         engine, runner = self.engine, GitHub(self.home)
         (scan, watch), _ = blocks("docs/ci-runner.md", "Watch the runner")
-        (doctor, ask), _ = blocks("docs/ci-runner.md", "Look at it")
+        (doctor, ask), (shown,) = blocks("docs/ci-runner.md", "Look at it")
         del self.variables["XDG_STATE_HOME"]
         engine.make("postgres:16")
         self.as_runner(runner.install() + runner.past_job("old", days=5, megabytes=30)
@@ -193,7 +193,6 @@ class Guide(RunnerSite):
         self.assertEqual([], [file for file in [*runner.needs("app"), *runner.own_files()] if not self.exists(file)])
 
         self.wait(lambda: self.typed(doctor, check=False).count("✓") == 2, lambda: self.typed(doctor, check=False))
-        shown = re.search(r"```\n(The disk.*?)```", guide, re.DOTALL)[1]
         self.assertEqual(*(re.sub(r"[\d.]+( [KMG]?i?B)?|/\S+|(?<=It holds).*", "", text) for text in (shown, self.typed(doctor))))
         self.assertRegex(self.typed(ask), r"(?s)_work/app.*postgres:16.*pinned.*a running job needs it")
 

@@ -12,7 +12,8 @@ from test_readme import blocks
 DAY_SECONDS = 86_400
 # What differs between two runs: IDs, times, durations and sizes.
 FIGURES = re.compile(r'(?<="epoch":")\w+|(?<=^lease )\w+|\d[\d.]*(ms|[smhd]| [KMGT]?i?B)?\b( \d+[smh]\b)?|\d+')
-STOP_JOBS = "trap 'kill $(jobs -p); wait' EXIT\n"
+# A whole cluster takes seconds to stop in an orderly way.
+STOP_JOBS = "trap 'kill -9 $(jobs -p); wait' EXIT\n"
 
 
 def until(command, shown):
