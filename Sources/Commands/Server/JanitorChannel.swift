@@ -1,6 +1,5 @@
 import CacheSidecar
 import DeliveryCore
-import Dispatch
 import HostSupport
 import Janitors
 import Primitives
@@ -10,11 +9,6 @@ import Synchronization
 
 /// Passes the lines and the requests of a janitor's thread to the sidecar, in one order.
 final class JanitorChannel: JanitorHost {
-  private final class Reply: Sendable {
-    let result = Mutex<Result<JanitorAnswer, SidecarStoreError>>(.failure(.unavailable("no answer in time")))
-    let arrival = DispatchSemaphore(value: 0)
-  }
-
   private struct Lines: JanitorLines {
     let connection: DirectConnection
     let arrivals: Wakeup
@@ -39,11 +33,6 @@ final class JanitorChannel: JanitorHost {
     func close() { connection.close() }
   }
 
-  private static let sliceMilliseconds: Int64 = 200
-  /// A store that takes longer for a question before a deletion counts as unreachable for `slowMilliseconds`.
-  private static let briefMilliseconds: Int64 = 1_000
-  private static let slowMilliseconds: Int64 = 5_000
-
   let link: JanitorLink
   let localDisks: LocalDisks
   let runningJobs: RunningJobs
@@ -51,9 +40,7 @@ final class JanitorChannel: JanitorHost {
   private let sidecar: any HostingSidecar
   private let own: SidecarCache
   private let store: HostedStore
-  private var slowUntil = Int64.min
-  /// Nil until the store has said.
-  private var hasReferences: Bool?
+  private let patience = StorePatience()
   /// The latest one.
   private var connection: DirectConnection?
   /// Nil after the first scan.
@@ -93,61 +80,38 @@ final class JanitorChannel: JanitorHost {
     switch request {
     // An idle janitor sends nothing else, and this wakes no other thread.
     case .census(let census): return sidecar.take(census, of: own)
-    case .living: return try briefAnswer(request)
     case .standings(let keys): return standings(of: keys)
     default: return try ask(request, meanwhile: meanwhile)
     }
   }
 
-  /// Only the store knows the references, so a cache that has some waits for it. Without an answer, the pins and the hits
-  /// in this process count.
+  /// Without an answer, the pins and the hits in this process count.
   private func standings(of keys: [Bytes]) -> JanitorAnswer {
-    let needsStore = hasReferences != false || own.policy.refs.readsFiles
-    guard let answer = try? needsStore ? ask(.standings(keys)) : briefAnswer(.standings(keys)) else {
-      var answer = JanitorAnswer(own.policy, isReported: true)
-      answer.standings = own.completed(Standings(.memory, keys: keys))
-      return answer
-    }
-    if let stored = answer.standings, stored.source == .store { hasReferences = stored.hasReferences }
+    if let answer = try? ask(.standings(keys)) { return answer }
+    var answer = JanitorAnswer(own.policy, isReported: true)
+    answer.standings = own.completed(Standings(.memory, keys: keys))
     return answer
   }
 
-  private func briefAnswer(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer {
-    guard monotonicMilliseconds() >= slowUntil else { throw .away("the store is slow") }
-    do { return try ask(request, withinMilliseconds: Self.briefMilliseconds) } catch {
-      slowUntil = monotonicMilliseconds() + Self.slowMilliseconds
-      throw error
-    }
-  }
-
-  private func ask(
-    _ request: JanitorRequest, withinMilliseconds time: Int64 = IndexClient.answerTimeout.nanoseconds / 1_000_000,
-    meanwhile: () -> Void = {}
-  ) throws(IndexClient.Failure) -> JanitorAnswer {
-    let reply = Reply()
-    let perform: @Sendable () -> Void = { [sidecar, own] in
-      Task {
-        let result = await Result(awaiting: { () async throws(SidecarStoreError) in
-          try await sidecar.answer(request, about: own)
-        })
-        reply.result.withLock { $0 = result }
-        reply.arrival.signal()
+  private func ask(_ request: JanitorRequest, meanwhile: () -> Void = {}) throws(IndexClient.Failure) -> JanitorAnswer {
+    try patience.answer(to: request, meanwhile: meanwhile) { deliver in
+      let perform: @Sendable () -> Void = { [sidecar, own] in
+        Task {
+          let result = await Result(awaiting: { () async throws(SidecarStoreError) in
+            try await sidecar.answer(request, about: own)
+          })
+          deliver(result.mapError { .away($0.description) })
+        }
+      }
+      if case .standings = request {
+        // A disk that fills cannot wait for lines that wait for the cluster.
+        perform()
+      } else if let connection {
+        connection.inTurn(perform)
+      } else {
+        perform()
       }
     }
-    if case .standings = request {
-      // A disk that fills cannot wait for lines that wait for the cluster.
-      perform()
-    } else if let connection {
-      connection.inTurn(perform)
-    } else {
-      perform()
-    }
-    let end = monotonicMilliseconds() + time
-    while reply.arrival.wait(timeout: .now() + .milliseconds(Int(Self.sliceMilliseconds))) == .timedOut {
-      guard monotonicMilliseconds() < end else { break }
-      meanwhile()
-    }
-    do { return try reply.result.withLock { $0 }.get() } catch { throw .away(error.description) }
   }
 
   func note(_ tracking: UseTracking) {

@@ -31,10 +31,11 @@ package final class IndexClient {
   private(set) var isReported = true
   /// Takes the place of the socket.
   var host: (any JanitorHost)?
-  /// What the janitor does while it waits for its host.
+  /// What the janitor does while it waits for an answer.
   var meanwhile: (() -> Void)?
   private let client: WebClient
   private let target: String
+  private let patience = StorePatience()
 
   package init(socketPath: String, cache: String, answerTimeout: TimeAmount = IndexClient.answerTimeout) {
     var limits = WebClient.Limits()
@@ -58,29 +59,27 @@ package final class IndexClient {
   @discardableResult
   func ask(_ request: JanitorRequest) throws(Failure) -> JanitorAnswer {
     if let host { return keep(try host.answer(request, meanwhile: meanwhile ?? {})) }
-    let (client, target, body) = (client, target, ByteBuffer(bytes: request.encoded()))
-    let received: WebAnswer
-    do {
-      received = try MultiThreadedEventLoopGroup.singleton.any().makeFutureWithTask {
-        try await Self.send(body, to: target, by: client)
-      }.wait()
-    } catch {
-      throw .away("\(error)")
+    let answer = try patience.answer(to: request, meanwhile: meanwhile ?? {}) { [client, target] deliver in
+      Task { deliver(await Self.send(request, to: target, by: client)) }
     }
-    return try read(received)
+    return keep(answer)
   }
 
   @discardableResult
   package func answer(to request: JanitorRequest) async throws(Failure) -> JanitorAnswer {
-    let received: WebAnswer
-    do { received = try await Self.send(ByteBuffer(bytes: request.encoded()), to: target, by: client) } catch {
-      throw .away("\(error)")
-    }
-    return try read(received)
+    keep(try await Self.send(request, to: target, by: client).get())
   }
 
-  private static func send(_ body: ByteBuffer, to target: String, by client: WebClient) async throws -> WebAnswer {
-    try await client.send("POST", target, headers: [("host", "leasehold")], body: body, isIdempotent: true)
+  private static func send(_ request: JanitorRequest, to target: String, by client: WebClient) async
+    -> StorePatience.Answer
+  {
+    let body = ByteBuffer(bytes: request.encoded())
+    do {
+      let headers = [("host", "leasehold")]
+      return .success(try read(await client.send("POST", target, headers: headers, body: body, isIdempotent: true)))
+    } catch {
+      return .failure(error as? Failure ?? .away("\(error)"))
+    }
   }
 
   private func keep(_ answer: JanitorAnswer) -> JanitorAnswer {
@@ -88,7 +87,7 @@ package final class IndexClient {
     return answer
   }
 
-  private func read(_ received: WebAnswer) throws(Failure) -> JanitorAnswer {
+  private static func read(_ received: WebAnswer) throws(Failure) -> JanitorAnswer {
     guard received.status == 200 else {
       let problem = try? JSONValue(parsing: received.body.readableBytesView)
       let reason =
@@ -97,7 +96,7 @@ package final class IndexClient {
       throw received.status >= 500 ? .away(reason) : .refused(reason)
     }
     do {
-      return keep(try JanitorAnswer(decoding: Array(received.body.readableBytesView)))
+      return try JanitorAnswer(decoding: Array(received.body.readableBytesView))
     } catch {
       throw .refused("the sidecar's answer cannot be read: \(error)")
     }

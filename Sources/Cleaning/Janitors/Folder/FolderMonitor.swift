@@ -190,7 +190,7 @@ package final class FolderMonitor {
 
   /// A slow store must not let the disk fill. This only appends to `changes`, whose beginning may be on its way.
   private func keepSpaceWhileWaiting(_ keepSpace: () -> Void) {
-    guard feedsLedger, hasOrderOfUse, root.isCurrent else { return }
+    guard space.isDeciding, hasOrderOfUse, root.isCurrent else { return }
     catchUp()
     collectChanges(at: monotonicMilliseconds())
     keepSpace()

@@ -1,0 +1,68 @@
+import DeliveryCore
+import Dispatch
+import HostSupport
+import SidecarCore
+import Synchronization
+
+/// Bounds a janitor's wait for the store. The questions that come before a deletion wait only briefly.
+package final class StorePatience {
+  package typealias Answer = Result<JanitorAnswer, IndexClient.Failure>
+
+  private final class Reply: Sendable {
+    let answer = Mutex(Answer.failure(.away("no answer in time")))
+    let arrival = DispatchSemaphore(value: 0)
+  }
+
+  private static let sliceMilliseconds = 200
+  /// A store that takes longer for a question before a deletion counts as unreachable for `slowMilliseconds`.
+  private static let briefMilliseconds: Int64 = 1_000
+  private static let slowMilliseconds: Int64 = 5_000
+
+  private var slowUntil = Int64.min
+  /// Only the store knows the references, so a cache that has some waits for it.
+  private var mayHaveReferences = true
+
+  package init() {}
+
+  /// `send` begins the request, and delivers its answer on any thread. A long wait calls `meanwhile` several times a second.
+  package func answer(
+    to request: JanitorRequest, meanwhile: () -> Void, send: (_ deliver: @escaping @Sendable (Answer) -> Void) -> Void
+  ) throws(IndexClient.Failure) -> JanitorAnswer {
+    let isBrief = isBrief(request)
+    if isBrief, monotonicMilliseconds() < slowUntil { throw .away("the store is slow") }
+    let reply = Reply()
+    send { answer in
+      reply.answer.withLock { $0 = answer }
+      reply.arrival.signal()
+    }
+    let time = isBrief ? Self.briefMilliseconds : IndexClient.answerTimeout.nanoseconds / 1_000_000
+    let end = monotonicMilliseconds() + time
+    while reply.arrival.wait(timeout: .now() + .milliseconds(Self.sliceMilliseconds)) == .timedOut {
+      guard monotonicMilliseconds() < end else {
+        if isBrief { slowUntil = monotonicMilliseconds() + Self.slowMilliseconds }
+        break
+      }
+      if !Self.precedesDeletion(request) { meanwhile() }
+    }
+    let answer = try reply.answer.withLock { $0 }.get()
+    if let stored = answer.standings, stored.source == .store {
+      mayHaveReferences = stored.hasReferences || answer.policy.refs.readsFiles
+    }
+    return answer
+  }
+
+  private func isBrief(_ request: JanitorRequest) -> Bool {
+    switch request {
+    case .standings: !mayHaveReferences
+    case .living(let keys): !keys.isEmpty
+    default: false
+    }
+  }
+
+  private static func precedesDeletion(_ request: JanitorRequest) -> Bool {
+    switch request {
+    case .standings, .living: true
+    default: false
+    }
+  }
+}
