@@ -28,15 +28,21 @@ CALM_SECONDS = 10.7
 GOAL_SECONDS = 5
 
 
-def make_disk(place, count, stack):
+def make_disk(place, count, stack, kind="tmpfs"):
     disk = place / "disk"
     disk.mkdir(parents=True)
-    options = f"noatime,size={count * FILE_BYTES + 2 * MINIMUM_BYTES},nr_inodes={2 * count}"
-    subprocess.run(["mount", "-t", "tmpfs", "-o", options, "benchmark", disk], check=True)
+    size = count * FILE_BYTES + 2 * MINIMUM_BYTES
+    source = ["-t", "tmpfs", "-o", f"noatime,size={size},nr_inodes={2 * count}", "benchmark"]
+    if kind == "ext4":
+        source = ["-o", "loop,noatime", place / "image"]
+        subprocess.run(["mkfs.ext4", "-q", "-m0", f"-N{2 * count}", source[-1], f"{size * 5 // 4 >> 10}k"], check=True,
+                       stdout=subprocess.DEVNULL)
+    subprocess.run(["mount", *source, disk], check=True)
     stack.callback(subprocess.run, ["umount", "--lazy", disk], check=True)
     tree = folder.Tree(str(disk / "cache"))
     for number in range(count):
         Path(tree.root, folder.key(number)).write_bytes(b"x")
+    os.sync()
     return disk
 
 

@@ -2,16 +2,23 @@
 
 import contextlib
 import fcntl
+import itertools
 import os
+import shutil
 import signal
 import time
 import unittest
+import zipfile
 
+import pypi
 from folder_site import DAY, ORDINARY, Folder, names, needs_root
-from harness import Sidecar, leasehold, only_in_soak, run, total
+from harness import Sidecar, free_port, leasehold, only_in_soak, patient, run, total
 
 MIB = 1 << 20
 MINIMUM = 24 * MIB
+STEPS = 16
+# The pace of the writers.
+STEP_SECONDS = 0.3
 
 
 class Site(Folder):
@@ -44,13 +51,13 @@ class Site(Folder):
         self.server.start()
 
     def under_janitor(self, size):
-        self.node("7d", size=size)
-        self.janitor("--adopt-every", "1h")
+        self.member = self.node("7d", size=size)
+        self.cleaner = self.janitor("--adopt-every", "1h")
         self.hit(self.keys[-1])
 
 
 @needs_root
-class SmallGains(Site):
+class Disks(Site):
     """On each of these disks, the first deletions free far less than the size of their files."""
 
     def prepare(self, kind, options="relatime", content=None):
@@ -84,6 +91,8 @@ class SmallGains(Site):
         self.as_root("rm", *(self.top / "snapshot/c" / key for key in self.keys[30:]))
         self.leave_free(10)
 
+
+class SmallGains(Disks):
     def check(self, disk, setup):
         getattr(self, disk)()
         if setup == "under_clean":
@@ -100,7 +109,7 @@ class SmallGains(Site):
 
 def add_pairs():
     """CI has each disk with `clean` and with one other set-up."""
-    disks = [name for name in vars(SmallGains) if name.startswith("on_")]
+    disks = [name for name in vars(Disks) if name.startswith("on_")]
     setups = ["under_janitor", "under_root", "under_attached_root", "under_watch"]
     for disk, in_ci in zip(disks, setups):
         for setup in [*setups, "under_clean"]:
@@ -110,6 +119,112 @@ def add_pairs():
 
 
 add_pairs()
+
+
+class Together(Disks):
+    """Work goes on through the trouble, and writes more than is free. Each step of it writes 2 MiB."""
+
+    def with_a_fast_writer(self):
+        return lambda number: self.run_as_user("sh", "-c", f"head -c 2M /dev/urandom >{self.root}/new{number}")
+
+    def with_ccache(self):
+        self.environment |= {"CCACHE_DIR": str(self.root / "ccache"), "CCACHE_MAXSIZE": "0", "CCACHE_NOCOMPRESS": "1"}
+        script = "echo 'char a[2000000] = {{{0} + 1}};' >a.c; ccache gcc -c a.c; ccache --print-stats | grep 'internal_error.0'"
+        return lambda number: self.run_as_user("sh", "-ec", script.format(number))
+
+    def with_uv(self):
+        uv = shutil.copy(pypi.installed(["uv==0.9.0"]) / "bin/uv", self.space / "uv")
+
+        def install(number):
+            path = self.space / f"p-{number}-py3-none-any.whl"
+            files = {"METADATA": f"Metadata-Version: 2.1\nName: p\nVersion: {number}\n", "RECORD": "",
+                     "WHEEL": "Wheel-Version: 1.0\nRoot-Is-Purelib: true\n", "data": os.urandom(2 * MIB)}
+            with zipfile.ZipFile(path, "w") as wheel:
+                for name, content in files.items():
+                    wheel.writestr(f"p-{number}.dist-info/{name}", content)
+            self.run_as_user(uv, "pip", "install", "--offline", "--python=/usr/bin/python3", f"--cache-dir={self.root}/uv",
+                             f"--target=site{number}", path)
+        return install
+
+    def with_nginx(self):
+        port = free_port()
+        temporary = " ".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
+        (self.space / "nginx.conf").write_text(f"""
+            daemon off; master_process off; pid pid; events {{ }}
+            http {{ access_log off; client_max_body_size 0; {temporary}
+                    server {{ listen 127.0.0.1:{port}; root {self.root}; dav_methods PUT; }} }}""")
+        (self.space / "body").write_bytes(os.urandom(2 * MIB))
+        self.background("nginx", "-e", "stderr", "-p", self.space.path, "-c", "nginx.conf")
+        curl = ["curl", "-sS", "--noproxy", "*"]
+        self.wait(lambda: run(*curl, f"127.0.0.1:{port}").returncode == 0, "nginx")
+        return lambda number: self.run_as_user(*curl, "-f", "-T", "body", f"127.0.0.1:{port}/new{number}")
+
+    # Each trouble is given the number of the step that comes next.
+
+    def after_a_restart(self, step):
+        if step == 0:
+            self.server.stop()
+            if self.cleaner:
+                self.cleaner.stop()
+            self.run_as_user("sh", "-c", f"cat /dev/urandom >{self.root}/huge", check=False)
+            self.server.start()
+            if self.cleaner:
+                self.janitor("--adopt-every", "1h")
+            self.wait(lambda: self.free() >= MINIMUM, "the minimum after the restart", 40)
+
+    def after_a_slow_store(self, step):
+        self.member.process.send_signal(signal.SIGSTOP if step % 4 else signal.SIGCONT)
+
+    def after_a_silent_store(self, step):
+        self.member.process.send_signal(signal.SIGSTOP if step < STEPS else signal.SIGCONT)
+
+    def after_a_dead_store(self, step):
+        if step == 0:
+            self.member.kill()
+        if step == STEPS:
+            self.member.start()
+
+    def check(self, setup, disk, work, trouble):
+        self.cleaner = None
+        getattr(self, disk)()
+        getattr(self, setup)(f"free={MINIMUM}")
+        self.wait(lambda: self.free() >= MINIMUM, "the minimum", 40)
+        write = getattr(self, work)()
+        try:
+            for step in range(STEPS):
+                begun = time.monotonic()
+                getattr(self, trouble)(step)
+                write(step)
+                if step == 0:
+                    self.write(["used"])
+                elif not self.cleaner:  # it learns of uses only from the store
+                    self.read("used")
+                time.sleep(max(0, begun + patient(STEP_SECONDS) - time.monotonic()))
+        finally:
+            getattr(self, trouble)(STEPS)
+        self.wait(lambda: self.free() >= MINIMUM, "the minimum", 40)
+        self.wait_for_health()
+
+
+def add_combinations():
+    """CI has each value once, and the soak each pair. Only a store in another process can be slow or dead by itself."""
+    values = [[name for name in dir(Together) if name.startswith(start)] for start in ("under_", "on_", "with_", "after_")]
+    rows = [row for row in itertools.product(*values)
+            if row[3] == "after_a_restart" or row[0] in ("under_attached_root", "under_janitor")]
+    chosen = []
+    for size in (1, 2):
+        def parts(*some, size=size):
+            return {part for row in some for part in itertools.combinations(row, size)}
+
+        while missing := parts(*rows) - parts(*chosen):
+            chosen.append(row := max(rows, key=lambda row: len(parts(row) & missing)))
+
+            def test(self, row=row):
+                self.check(*row)
+            setattr(Together, "test_" + "_".join(row), test if size == 1 else only_in_soak(test))
+
+
+add_combinations()
 
 
 class WorkThatNeverPauses(Site):

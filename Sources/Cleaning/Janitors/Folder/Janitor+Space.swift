@@ -9,6 +9,7 @@ import SidecarCore
 extension Janitor {
   /// The janitor takes the kernel's events and its messages again after this many deletions.
   private static let deletionsPerRound = JanitorRequest.maxKeys
+  private static let syncPauseMilliseconds: Int64 = 500
   private static let maxHeldLocks = 16
   /// Begins the names in the trash that have no event.
   static let ownPlanPrefix = "space-"
@@ -17,6 +18,7 @@ extension Janitor {
   /// then never counts more than the limit.
   mutating func keepSpace(_ monitor: FolderMonitor) {
     let space = monitor.space
+    if !hasVictimsLeft { skipsTrash = false }
     hasVictimsLeft = false
     if space.isDeciding, let policy = monitor.policy, let total = disk?.totalBytes {
       floorBytes = policy.freeSpace?.bytes(ofDisk: total) ?? 0
@@ -26,6 +28,7 @@ extension Janitor {
         store.mayDelete = mayDelete
         store.hearsOwnUses = hearsOwnUses
       }
+      revealUnwrittenBytes()
       emptyTrash(now: wallMilliseconds())
       measuringGain { $0.deleteVictims(monitor, policy) }
       hasVictimsLeft = space.endRound(on: disk)
@@ -34,10 +37,19 @@ extension Janitor {
     if let line = space.takeLogLine() { report(line) }
   }
 
+  /// A sync costs the writers time, so it comes only when they may have used half of the minimum unseen.
+  private mutating func revealUnwrittenBytes() {
+    guard floorBytes > 0, syncs.restart(after: Self.syncPauseMilliseconds, at: monotonicMilliseconds()) else { return }
+    let hiddenBytes = folder.root.mount.maxHiddenBytes
+    guard hiddenBytes > 0, let freeBytes = folder.disk?.freeBytes else { return }
+    if freeBytes - hiddenBytes < floorBytes / 2 { folder.root.syncDisk() }
+  }
+
   private mutating func deleteVictims(_ monitor: FolderMonitor, _ policy: CachePolicy) {
     guard let disk, !noticesReleasedLock(monitor) else { return }
     var victims = monitor.space.takeVictims(on: disk, atMost: Self.deletionsPerRound)
-    if disk.isShort(under: policy) { victims = unlinkPlainFiles(among: victims, monitor) }
+    if disk.isShort(under: policy) { skipsTrash = true }
+    if skipsTrash { victims = unlinkPlainFiles(among: victims, monitor) }
     for victim in victims {
       if noticesReleasedLock(monitor) { return }
       monitor.space.delete(victim) { delete($0, monitor) }

@@ -70,6 +70,9 @@ package struct Janitor: JanitorStore {
   var hasDueTrash = false
   /// The same for the deletions for space.
   var hasVictimsLeft = false
+  /// The present plan has begun on a disk that was short.
+  var skipsTrash = false
+  var syncs = Interval()
   /// One entry for each set of locks that has kept an entry from going for space.
   var heldLocks: [Membership] = []
   /// The journal's epoch, which is part of the names in the trash.
