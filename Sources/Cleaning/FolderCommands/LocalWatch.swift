@@ -52,8 +52,14 @@ package struct LocalWatch: Sendable {
 
   /// Says that it has stopped, and what to type.
   package var absence: String {
-    let start = self[.unit].map { "systemctl --user start \($0.shellWord)" } ?? command
+    let start =
+      systemctlCommand("start") ?? command
     return "\(root ?? cache) is not being watched: start it again with `\(start)`"
+  }
+
+  /// Nil if it has no unit.
+  package func systemctlCommand(_ verb: String) -> String? {
+    self[.unit].map { (UnitScope(of: $0).systemctl + [verb, $0.shellWord]).joined(separator: " ") }
   }
 
   /// The command of its last start.

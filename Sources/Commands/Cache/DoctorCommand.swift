@@ -48,7 +48,7 @@ struct DoctorCommand: AsyncParsableCommand {
     findings += watches.filter { !names.contains($0.cache) }.map {
       Finding(
         .fault, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched",
-        remedy: "see `systemctl --user status \($0[.unit] ?? "")`")
+        remedy: "see `\($0.systemctlCommand("status") ?? "")`")
     }
     let ended = asksAll ? LocalWatch.all.filter { $0.root != nil && $0[.unit] == nil && !names.contains($0.cache) } : []
     findings += ended.map {

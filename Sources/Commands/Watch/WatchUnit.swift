@@ -7,16 +7,15 @@ import Glibc
 import HostSupport
 import Primitives
 
-/// The systemd user unit of a `leasehold watch`.
+/// The systemd unit of a `leasehold watch`.
 enum WatchUnit {
   private static let startPolls = 600
   private static let startPause = Duration.milliseconds(100)
 
   private static var environment: [String: String] { ProcessInfo.processInfo.environment }
-  private static var folder: String {
-    let given = environment["XDG_CONFIG_HOME"].flatMap { $0.hasPrefix("/") ? $0 : nil }
-    return (given ?? "\(environment["HOME"] ?? "")/.config") + "/systemd/user"
-  }
+  private static var user: String { getpwuid(geteuid()).map { String(cString: $0.pointee.pw_name) } ?? "\(geteuid())" }
+
+  private static func path(of unit: String) -> String { "\(UnitScope(of: unit).folder)/\(unit)" }
 
   /// False without systemd.
   static var isMachineStopping: Bool {
@@ -27,16 +26,17 @@ enum WatchUnit {
   static func hasDefaultAsFlag(_ watch: LocalWatch) -> Bool {
     let flag = "--unit=file"
     guard (try? Invocation.arguments())?.contains(flag) == true, let name = watch[.unit] else { return false }
-    let text = try? WholeFile.text("\(folder)/\(name)", maxBytes: Limits.maxConfigFileBytes)
+    let text = try? WholeFile.text(path(of: name), maxBytes: Limits.maxConfigFileBytes)
     return text?.contains(quoted(flag)) == true
   }
 
   /// Replaces the units that these folders have. `confirm` asks the usual questions while none of them runs.
   static func install(_ folders: [WatchedFolder], arguments: [String], confirm: () async throws -> Bool) async throws {
-    do { try systemctl("show-environment") } catch {
-      throw CommandFailure(
-        "\(error). --install needs systemd and a login of this user, not su or sudo; `leasehold clean` also runs from cron"
-      )
+    let scope = UnitScope.ofNewUnits
+    let folder = scope.folder
+    do { try scope.run("show-environment") } catch {
+      let login = scope == .user ? ", and a login of this user or `sudo loginctl enable-linger \(user)`" : ""
+      throw CommandFailure("\(error). --install needs systemd\(login); `leasehold clean` also runs from cron")
     }
     let (watches, name) = (folders.map(\.watch), "leasehold-watch-\(folders[0].watch.cache).service")
     let former = try units(of: watches)
@@ -44,11 +44,11 @@ enum WatchUnit {
       throw CommandFailure(
         "\(folder)/\(name) exists and has other data: remove it, or choose another name with --cache")
     }
-    for unit in former { try systemctl("stop", unit) }
+    for unit in former { try UnitScope(of: unit).run("stop", unit) }
     do {
       guard try await confirm() else { throw CommandFailure("interrupted: nothing was installed") }
     } catch {
-      for unit in former { try systemctl("start", unit) }
+      for unit in former { try UnitScope(of: unit).run("start", unit) }
       throw error
     }
     for unit in former { try remove(unit) }
@@ -58,16 +58,15 @@ enum WatchUnit {
     {
       throw CommandFailure("the unit cannot be written to \(folder): \(reason)")
     }
-    try systemctl("daemon-reload")
-    try systemctl("enable", "--now", "\(folder)/\(name)")
+    try scope.run("daemon-reload")
+    try scope.run("enable", "--now", "\(folder)/\(name)")
     for _ in 0..<startPolls where !watches.allSatisfy(\.isRunning) { try await Task.sleep(for: startPause) }
-    let log = "`journalctl --user-unit \(name)`"
+    let log = "`journalctl \(scope == .user ? "--user-unit" : "--unit") \(name)`"
     guard watches.allSatisfy(\.isRunning) else {
       throw CommandFailure("\(name) is installed, but does not answer: see \(log)")
     }
     Console.say("Installed and started \(folder)/\(name). \(log) shows its log.")
-    let lingers =
-      getpwuid(getuid()).flatMap { realPath("/var/lib/systemd/linger/\(String(cString: $0.pointee.pw_name))") } != nil
+    let lingers = scope == .system || realPath("/var/lib/systemd/linger/\(user)") != nil
     Console.say(
       lingers
         ? "It starts at boot, and outlasts a logout."
@@ -119,7 +118,7 @@ enum WatchUnit {
 
   /// Refuses a unit that also watches other folders.
   private static func units(of watches: [LocalWatch]) throws -> [String] {
-    let units = Set(watches.compactMap { $0[.unit] }).filter { realPath("\(folder)/\($0)") != nil }
+    let units = Set(watches.compactMap { $0[.unit] }).filter { realPath(path(of: $0)) != nil }
     let others = LocalWatch.all(in: Array(watches[0].dataDirectory.utf8).parentPath.pathText).filter { other in
       other[.unit].map(units.contains) == true && !watches.contains { $0.root == other.root }
     }
@@ -131,17 +130,13 @@ enum WatchUnit {
   }
 
   private static func remove(_ unit: String) throws {
-    try systemctl("disable", "--now", unit)
+    let scope = UnitScope(of: unit)
+    let folder = scope.folder
+    try scope.run("disable", "--now", unit)
     if let reason = WholeFile.remove("\(folder)/\(unit)") {
       throw CommandFailure("\(folder)/\(unit) cannot be removed: \(reason)")
     }
-    try systemctl("daemon-reload")
-  }
-
-  private static func systemctl(_ words: String...) throws(CommandFailure) {
-    let command = ["systemctl", "--user"] + words
-    let (succeeded, text) = try ChildProcess.output(of: command)
-    if !succeeded { throw CommandFailure("`\(command.joined(separator: " "))` has failed: \(text)") }
+    try scope.run("daemon-reload")
   }
 
   /// The path by which the program was started. A link is kept, because an upgrade may remove the version that it leads to.
@@ -177,7 +172,7 @@ enum WatchUnit {
       RestartSec=30
 
       [Install]
-      WantedBy=default.target
+      WantedBy=\(UnitScope.ofNewUnits == .user ? "default" : "multi-user").target
 
       """
   }

@@ -98,7 +98,11 @@ class StandIns(unittest.TestCase):
         variables = environment(self.space) | {"PATH": f"{self.space}:{os.environ['PATH']}"}
         self.answers["/volumes"] = {"Volumes": None}
         flags = ["--engine", self.engine.address, "--yes", "--install", "--volumes=cache-*", "--exclude=a"]
-        install = self.space.own(Background(self.space, "install", [leasehold(), "watch", *flags], env=variables))
+        # Root gets a system unit, which must not reach this machine's own folder of units.
+        unit.parent.mkdir(parents=True)
+        script = f'mount --bind {unit.parent} /etc/systemd/system; exec "$@"'
+        prefix = ["unshare", "--mount", "sh", "-ec", script, "sh"] if os.geteuid() == 0 else []
+        install = self.space.own(Background(self.space, "install", [*prefix, leasehold(), "watch", *flags], env=variables))
         wait_until(lambda: calls.exists() and "enable --now" in calls.read_text(), "the start of the unit", log=install.log)
         command = shlex.split(re.search(r"ExecStart=(.*)", unit.read_text())[1])
         watch = self.space.own(Background(self.space, "unit", command, env=variables))
