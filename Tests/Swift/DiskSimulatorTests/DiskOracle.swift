@@ -58,6 +58,7 @@ final class DiskOracle {
   private var pressures: [String: Pressure] = [:]
   private var previews: [String: Set<Bytes>] = [:]
   private var stepsExceeded: [String: Int64] = [:]
+  private var earlierHolders: [String: [Int64]] = [:]
   private var deleted: [(deletion: Deletion, use: Int64)] = []
 
   init(_ world: DiskWorld) { self.world = world }
@@ -289,6 +290,9 @@ final class DiskOracle {
       ]
     }
     holders.sort { $0.bytes > $1.bytes }
+    // A janitor has its neighbours' figures from their last round.
+    let sizes = holders.map(\.bytes)
+    guard earlierHolders.updateValue(sizes, forKey: janitor.store.root) == sizes else { return }
     guard holders[0].bytes > 2 * holders[1].bytes else { return }
     let first = fault.text.split(separator: "held by ").last?.prefix { $0 != ";" } ?? ""
     expect(

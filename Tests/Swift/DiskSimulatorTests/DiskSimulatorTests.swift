@@ -18,8 +18,10 @@ import Testing
       }
     let isFound = try (1...Self.defaultSeeds).contains { seed in
       let world = try DiskWorld(seed: seed, mistake: mistake)
-      for _ in 0..<Self.stepsPerSeed { try world.step() }
-      return world.oracle.violations.contains { $0.promise == promise }
+      return try (0..<Self.stepsPerSeed).contains { _ in
+        try world.step()
+        return world.oracle.violations.contains { $0.promise == promise }
+      }
     }
     #expect(isFound)
   }

@@ -94,6 +94,8 @@ final class SimulatedJanitor {
     space.update { $0.mayDelete = true }
     _ = space.endRound(on: measurement)
     listBuildCache()
+    // The janitor hears only under pressure that a pinned entry has stopped referring to a blob.
+    for key in own?.ledger.keysKnownAsPinned ?? [] where world.hasReferences { store.blobs[key]?.neededAt = world.now }
     guard store.kind != .loggedFolder else {
       return walker.walkIfDue(on: measurement, under: rules.policy, adopts: true) {}
     }
@@ -156,7 +158,7 @@ final class SimulatedJanitor {
       space.delete(victim) { key in
         guard let blob = store.blobs[key] else { return .absent }
         guard !store.isUndeletable(blob, at: world.now) else {
-          store.blobs[victim.key]?.neededAt = world.now
+          for refused in [key, victim.key] { store.blobs[refused]?.neededAt = world.now }
           return .refused
         }
         delete(key, cause: key == victim.key ? .space : .reference)

@@ -72,6 +72,7 @@ package final class LocalDisks: Sendable {
     state.withLock { state in
       let begun = clock.monotonic()
       let now = clock.wall()
+      Self.takeLimits(on: disk, &state)
       guard begun >= state.nextPlanAt[disk.id] ?? .min, state.space.needsPlan(for: disk, at: now) else { return }
       guard !waitsForJanitors(on: disk, &state, at: begun) else { return }
       let caches = state.space.caches(on: disk)
@@ -91,6 +92,16 @@ package final class LocalDisks: Sendable {
       let ended = clock.monotonic()
       let minPause = hasWork ? 0 : Self.fruitlessPauseMilliseconds
       state.nextPlanAt[disk.id] = ended + max(minPause, Self.planShare * (ended - begun))
+    }
+  }
+
+  /// A plan also covers the stores whose janitors have not had a round since their pins or limits changed.
+  private static func takeLimits(on disk: JanitorReport.Disk, _ state: inout State) {
+    for cache in state.space.caches(on: disk) {
+      guard let link = state.neighbours[cache]?.link else { continue }
+      let rules = link.rules()
+      state.space.stores[cache]?.rules = rules
+      state.space.stores[cache]?.nonEntryBytes = link.usage.withLock { $0.keptBytes(under: rules.policy.ownSize) }
     }
   }
 

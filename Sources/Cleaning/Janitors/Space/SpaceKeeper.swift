@@ -209,14 +209,13 @@ package final class SpaceKeeper {
   package func takeVictims(on disk: JanitorReport.Disk, atMost count: Int) -> [OwnSpace.Victim] {
     guard isDeciding, let rules else { return [] }
     let now = clock.monotonic()
-    if exchange(&hasHadVictims, with: false) || limits.hasFault, now >= refreshAt { refreshStandings() }
-    let nonEntryBytes = host?.link.usage.withLock { $0.keptBytes(under: rules.policy.ownSize) } ?? 0
+    let isUnderPressure = exchange(&hasHadVictims, with: false) || limits.isExceeded
+    if isUnderPressure, now >= refreshAt { refreshStandings() }
     let takesStoredUses = lacksEarlierUses || host?.mayHaveOtherRoots == false
     update { store in
       store.takesStoredUses = takesStoredUses
       store.rules = rules
       store.disk = disk
-      store.nonEntryBytes = nonEntryBytes
       if !store.mayDelete { store.dropPlan() }
     }
     disks.planIfNeeded(for: disk)
