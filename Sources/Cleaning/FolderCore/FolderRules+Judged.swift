@@ -57,6 +57,8 @@ extension FolderRules {
   private func isOfLaterTool(_ path: FolderPath, _ content: some FolderContent) -> Bool {
     guard knowsTools || classifies, let tool = ToolFolder(at: path, in: catalog, has: content.has) else { return false }
     if Self.isConfirmed(tool, content) { return true }
+    // Beside the unproven mark of a checkout, the name would keep the whole folder.
+    if Self.isCheckout(content.has) { return false }
     let names = content.sample(.names)
     let numbered = names.numberedFiles + names.numberedFolders
     let isStore = numbered > FolderSample.maxOwnFiles && 2 * numbered > names.files.total + names.folders.total

@@ -156,6 +156,7 @@ import Testing
     Row("a backup", files: "x/index/#1 x/data/#2", kept: "x/config"),
     Row("the sign of a tool", files: "cas/#{1..9} blob1", kept: "pyvenv.cfg cas/pyvenv.cfg"),
     Row("the mark of a checkout", files: "cas/#{1..9} blob1", kept: ".git/HEAD cas/.git/HEAD"),
+    Row("both in a new folder", files: "cas/#1", kept: "cas/.git/HEAD cas/pyvenv.cfg"),
     Row("a real checkout", files: "cas/#{1..9}", kept: "x/.git/HEAD x/.git/objects/a x/picture.png"),
     Row("a personal folder", files: "cas/#{1..9}", kept: "cas/.ssh/id"),
     Row("a real environment", files: "cas/#{1..9}", whole: "e/pyvenv.cfg e/bin/python e/lib/a.py"),
