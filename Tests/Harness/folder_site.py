@@ -232,7 +232,7 @@ class Folder(unittest.TestCase):
         return [key for key in keys if os.path.lexists(self.root / key)]
 
     def trash(self):
-        return [name for name in os.listdir(self.root / TRASH) if not name.startswith("paths-")]
+        return [name for name in os.listdir(self.root / TRASH) if not name.startswith(("paths-", "rules-"))]
 
     # Processes
 

@@ -1,5 +1,5 @@
 """Shell scripts that do to a runner's folder what the runners of GitHub Actions, GitLab and Jenkins do. They follow the runners'
-sources: none of the three programs can be installed without its server."""
+sources, and what GitLab Runner 19.4 was seen to leave."""
 
 SECRET = "credentials"
 
@@ -111,7 +111,12 @@ class GitLab(Runner):
         return f"mkdir -p {workspace}.tmp/git-template; touch {workspace}.tmp/gitlab_runner_env; {self.checkout(job)}"
 
     def end(self, job):
-        return f"rm {self.workspace(job)}.tmp/gitlab_runner_env; "
+        archive = self.archive(job)
+        return (f"mkdir -p {archive.parent}; echo zip > {archive}; echo '{{}}' > {archive.parent}/metadata.json; "
+                f"rm {self.workspace(job)}.tmp/gitlab_runner_env; ")
+
+    def archive(self, job):
+        return self.home / "cache/team/tools" / job / "main-protected/cache.zip"
 
     def mounts(self, job):
         return [self.folder]

@@ -11,6 +11,8 @@ package struct EngineUsage: Sendable {
     package var sharedBytes: Int64 = 0
     /// A wall time. Only build cache has one.
     package var usedAtMilliseconds: Int64?
+    /// It is a volume in which GitLab's runner has a workspace or a cache.
+    package var isOfGitLabRunner = false
   }
 
   package let images: [Item]
@@ -41,7 +43,8 @@ package struct EngineUsage: Sendable {
     volumes = items("Volumes", "VolumeUsage").map {
       Item(
         name: Self.text($0["Name"]), bytes: Self.count($0["UsageData"]?["Size"]),
-        isInUse: Self.count($0["UsageData"]?["RefCount"]) > 0)
+        isInUse: Self.count($0["UsageData"]?["RefCount"]) > 0,
+        isOfGitLabRunner: $0["Labels"]?["com.gitlab.gitlab-runner.type"] == .text("cache"))
     }
     buildCache = items("BuildCache", "BuildCacheUsage").map {
       let bytes = Self.count($0["Size"])

@@ -24,6 +24,7 @@ package final class FolderCleaner {
     var settings = settings
     settings.sparesKeptFolders = true
     folder = try CacheFolder(settings)
+    folder.keepRestOfPrograms()
     retention = folder.root.retention(by: settings)
     self.progress = progress
   }

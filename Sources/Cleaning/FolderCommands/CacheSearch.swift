@@ -55,17 +55,19 @@ struct CacheSearch {
   }
 
   /// How Leasehold has come to a root, which decides what it may recommend there.
-  private enum Origin {
+  private enum Origin: Equatable {
     /// `clean` treats the root as this search does: the user has named it, or it is the cache home.
     case asInClean
     /// A profile has the place. If nothing knows its content, nobody has said that it is a cache.
     case placeOfTool
+    /// This tool's settings name it as a cache of plain blobs.
+    case plainCache(tool: String)
     /// A data folder or a hidden folder. A build folder in it may be an installed program.
     case other
 
     func recommends(_ cache: CleaningReport.Cache) -> Bool {
       switch self {
-      case .asInClean: true
+      case .asInClean, .plainCache: true
       case .placeOfTool: cache.tool != nil
       case .other: cache.tool != nil && cache.tool?.layout.whole == nil
       }
@@ -89,6 +91,7 @@ struct CacheSearch {
     let places = UsualPlaces(runners: measuresUse ? RunnerPlaces.find() : [])
     var roots = places.ofTools.map { ($0, Origin.placeOfTool) } + places.others.map { ($0, Origin.other) }
     if let cacheHome = places.cacheHome { roots.append((cacheHome, .asInClean)) }
+    roots += places.plainCaches.map { ($0.key, .plainCache(tool: $0.value)) }
     for (root, origin) in roots {
       let inner = places.all.compactMap { $0.path(below: root) }.filter { !$0.isEmpty }
       do { try add(root, origin, without: inner) } catch let error as FolderError {
@@ -101,6 +104,8 @@ struct CacheSearch {
   private mutating func add(_ root: String, _ origin: Origin, without inner: [String]) throws {
     let keeper = FolderKeeper(of: root)
     var settings = try options.settings(root: root)
+    let isRepository = origin == .asInClean && !settings.hasExplicitUnit && RootGuard.isCheckout(root)
+    if isRepository { settings.unit = .projects }
     settings.isDryRun = true
     settings.opensNoEntries = keeper != nil
     settings.cleansRunners = true
@@ -110,6 +115,7 @@ struct CacheSearch {
     ProgressLine.show { CleaningRun([cleaner], limits).preview() }
     if measuresUse, origin != .other { complain(about: cleaner) }
     var found = Self.rows(of: cleaner, origin, hasFlags: !options.words.isEmpty)
+    for index in found.indices where isRepository { found[index].target?.isBuildFolder = true }
     for index in found.indices where keeper != nil {
       found[index].target = nil
       found[index].advice = keeper?.advice ?? ""
@@ -159,6 +165,10 @@ struct CacheSearch {
         tool: cache.tool?.profile.name, kind: cache.place.isEmpty ? "files" : "cache", place: root.shown(cache.place),
         entries: cache.all.entries, bytes: cache.all.bytes, idleBytes: cache.idleBytes, target: target,
         holdsDownloads: target.holdsDownloads)
+      if isRest, case .plainCache(let tool) = origin {
+        rows[cache.place]?.tool = tool
+        rows[cache.place]?.target?.isDryRun = false
+      }
     }
     for group in report.kept.groups.sorted(by: { $0.bytes > $1.bytes }) where !group.areEntries {
       guard group.reason != .protected(.keptElsewhere), group.reason != .protected(.excluded) else { continue }
@@ -167,6 +177,8 @@ struct CacheSearch {
       let place = isPartOfRoot ? [] : group.place
       if rows[place] == nil {
         rows[place] = row(for: group, at: root.shown(place), describesPlace: group.place == place)
+        // `clean` takes only folders.
+        if (try? root.status(place))?.isFolder != true { rows[place]?.target = nil }
       }
       rows[place]?.bytes += group.bytes
       if rows[place]?.isSideIssue == true { rows[place]?.idleBytes? &+= group.idleBytes }
@@ -182,7 +194,6 @@ struct CacheSearch {
       // Only `watch` sees the runner's jobs.
       rows[place]?.target = nil
       rows[place]?.reason = nil
-      rows[place]?.advice = RunnerPlaces.command(for: [row.place])
       rows[place]?.isUnwatchedRunner = true
     }
     return rows.values.filter { $0.entries + $0.bytes > 0 }.map { row in
@@ -210,7 +221,7 @@ struct CacheSearch {
       row.idleBytes = SIMD3()
     } else if group.reason == .protected(.checkout) {
       row.kind = "sources"
-      row.reason = "it is a checkout; --unit projects finds its build folders"
+      row.reason = "it is a checkout; `scan` with its path shows any build folders"
     } else if group.isWholeFolder || !group.place.isEmpty {
       row.kind = group.reason.doubt?.label ?? "other"
       row.reason = group.reason.explanation.text

@@ -1,5 +1,6 @@
 import CommandSupport
 import EngineAPI
+import Glibc
 import Primitives
 import SystemCalls
 import TextFormats
@@ -19,6 +20,11 @@ struct EngineScan {
   /// The engines' folders, by the word for `--engine`.
   private static let usualFolders = [("docker", "/var/lib/docker"), ("podman", "/var/lib/containers/storage")]
 
+  /// The second is for a machine on which other volumes fit the first.
+  private static let patternsOfGitLab = ["runner-*-cache-*", "runner-*-cache-\(String(repeating: "?", count: 32))*"]
+
+  /// What `watch` needs for this engine.
+  private(set) var flags: [String]
   private let client: EngineClient
   private let rows: [Row]
   private var notes = [
@@ -36,12 +42,20 @@ struct EngineScan {
     let logBytes = client.logBytes(ofContainers: usage.containers.map(\.name))
     let logs = usage.containers.compactMap { container in logBytes[container.name].map { container.with(bytes: $0) } }
     let ofContainers = "kept: Leasehold never removes a container"
+    let others = usage.volumes.filter { !$0.isOfGitLabRunner }
+    let pattern = Self.patternsOfGitLab.first { pattern in others.allSatisfy { fnmatch(pattern, $0.name, 0) != 0 } }
+    let ofRunner = pattern == nil ? [] : usage.volumes.filter(\.isOfGitLabRunner)
+    flags = ["--engine", text]
     var rows = [
       Self.row("images", usage.images, bytes: usage.imageBytes),
       Self.row("build cache", usage.buildCache),
-      Self.row("volumes", usage.volumes, reason: "kept, unless --volumes names them"),
+      Self.row("volumes", ofRunner.isEmpty ? usage.volumes : others, reason: "kept, unless --volumes names them"),
       Self.row("containers", usage.containers, reason: ofContainers),
     ]
+    if let pattern, !ofRunner.isEmpty {
+      flags += ["--volumes", pattern]
+      rows.insert(Self.row("volumes of GitLab Runner", ofRunner), at: 0)
+    }
     if !logs.isEmpty { rows.append(Self.row("container logs", logs, reason: ofContainers)) }
     self.rows = rows
     let sharedBytes = usage.buildCache.reduce(0) { $0 + $1.sharedBytes }

@@ -140,7 +140,7 @@ struct CleaningOptions: ParsableArguments {
     }
     settings.anchorExcludedPaths()
     settings.sweeps = .use
-    settings.groupsSmallFolders = true
+    settings.mayGroupSmallFolders = true
     settings.excluded += FolderKeeper.watchedFolders(below: root).map { "/" + $0 }
     return settings
   }

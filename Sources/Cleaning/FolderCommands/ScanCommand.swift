@@ -30,21 +30,29 @@ package struct ScanCommand: ParsableCommand {
 
   package func run() throws {
     let engineScan = try engine.map(EngineScan.init)
-    let roots = engine != nil && folders.isEmpty ? RunnerPlaces.find() : folders.map(resolvedPath)
+    let roots = engine != nil && folders.isEmpty ? RunnerPlaces.find() : folders.flatMap(Self.roots)
     try CleanCommand.checkProcessLimits()
     var search = CacheSearch(rules)
     var hasFailed = false
     if engine == nil, folders.isEmpty { try search.addUsualPlaces() }
-    for root in roots {
+    var seen: Set<String> = []
+    for root in roots where seen.insert(root).inserted {
       do { try search.add(named: root) } catch let error as FolderError {
         Console.complain(error.description.printable)
         hasFailed = !folders.isEmpty
       }
     }
     var rows = search.rows.sorted { ($1.bytes, $0.place) < ($0.bytes, $1.place) }
+    let runners = rows.filter(\.isUnwatchedRunner).map(\.place)
+    let command = RunnerPlaces.command(for: runners, engineFlags: engineScan?.flags ?? [])
+    for runner in runners.sorted(by: { RunnerPlaces.folders(of: $0).count < RunnerPlaces.folders(of: $1).count }) {
+      let places = RunnerPlaces.folders(of: runner) + [runner]
+      for index in rows.indices where places.contains(rows[index].place) {
+        rows[index].target = nil
+        rows[index].advice = engineScan == nil ? RunnerPlaces.command(for: [runner]) : command
+      }
+    }
     if let engineScan {
-      let command = RunnerPlaces.command(for: rows.filter(\.isUnwatchedRunner).map(\.place), engine: engine)
-      for index in rows.indices where rows[index].isUnwatchedRunner { rows[index].advice = command }
       for line in json ? engineScan.jsonLines(command: command) : engineScan.lines(command: command) { print(line) }
       if folders.isEmpty, rows.isEmpty { return }
     }
@@ -56,6 +64,14 @@ package struct ScanCommand: ParsableCommand {
       engine == nil ? EngineScan.hints(tools: rows.compactMap(\.tool), looksAtUsualPlaces: folders.isEmpty) : []
     for line in json ? rows.map(json) : table.lines + hints { print(line) }
     if hasFailed { throw ExitCode.failure }
+  }
+
+  /// A runner's folder stands for its work folder too. A home is never scanned itself.
+  private static func roots(of named: String) -> [String] {
+    let root = resolvedPath(named)
+    let ofRunner = RunnerPlaces.existingFolders(ofRunnerIn: root)
+    if !ofRunner.isEmpty, RootGuard.refusal(of: FolderSettings(root: root)) != nil { return ofRunner }
+    return [root] + ofRunner.filter { (try? FolderRoot(path: root))?.reaches($0) == false }
   }
 
   private func json(_ row: CacheSearch.Row) -> String {

@@ -14,19 +14,30 @@ struct UsualPlaces {
   let cacheHome: String?
   /// The places of the profiles, without those inside the cache home or inside another.
   let ofTools: [String]
+  /// The folders of plain blobs that the settings of a tool name, with the name of that tool.
+  private(set) var plainCaches: [String: String] = [:]
   /// The other folders in the data home, and the other hidden folders of the home.
   let others: [String]
 
   /// `runners` are the folders of CI runners, which count as places of tools.
   init(runners: [String]) {
     let cacheHome = Self.expand("$XDG_CACHE_HOME").first
-    let configured = Profile.all.flatMap(\.placeSettings).flatMap(Self.places)
+    for profile in Profile.all {
+      for setting in profile.placeSettings {
+        guard let sign = setting.signOfPlainCache else { continue }
+        for place in Self.places(by: setting).flatMap(Self.expand) where realPath("\(place)/\(sign)") != nil {
+          plainCaches[place] = profile.name
+        }
+      }
+    }
+    let configured = Profile.all.flatMap(\.placeSettings).filter { $0.signOfPlainCache == nil }.flatMap(Self.places)
     let all = Set((Profile.all.flatMap(\.places) + configured).flatMap(Self.expand) + runners)
     let ofTools = all.filter { place in
       let isInCacheHome = cacheHome.flatMap(place.path(below:)) != nil
       return !isInCacheHome && !all.contains { $0 != place && place.path(below: $0) != nil }
     }
-    let covered = ofTools.union([cacheHome].compactMap(\.self))
+    plainCaches = plainCaches.filter { $0.key != cacheHome && !ofTools.contains($0.key) }
+    let covered = ofTools.union([cacheHome].compactMap(\.self)).union(plainCaches.keys)
     let hidden = Self.subfolders(of: "~").filter { $0.name.hasPrefix(".") && $0.name != ".local" }
     let local = Self.subfolders(of: "~/.local").filter { $0.name != "share" }
     let candidates = (hidden + local + Self.subfolders(of: "$XDG_DATA_HOME")).map(\.path)
@@ -35,7 +46,7 @@ struct UsualPlaces {
     others = Set(candidates).filter { folder in !covered.contains { folder.path(below: $0) != nil } }.sorted()
   }
 
-  var all: [String] { ofTools + others + [cacheHome].compactMap(\.self) }
+  var all: [String] { ofTools + others + plainCaches.keys + [cacheHome].compactMap(\.self) }
 
   /// The existing paths that a place stands for. A variable may have a list, or one path with a comma in it.
   private static func expand(_ place: String) -> [String] {

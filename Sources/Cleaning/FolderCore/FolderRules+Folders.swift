@@ -26,8 +26,8 @@ extension FolderRules {
     let byUnit = roleByUnit(ofFolder: path, in: parent, content) { Self.isCheckout(content.has) }
     if let byUnit, byUnit.protection != nil { return byUnit }
     if let byProfile = roleByProfile(ofFolder: path, content, in: catalog) {
-      let wasKept = parent.kept != nil && byProfile.tool?.profile.isNewInThisRelease == true
-      return wasKept && isOfEarlierRelease ? .leftOut(.needsConsent) : byProfile
+      let isLaterTool = byProfile.tool.map { settings.awaitsConsent(since: $0.profile.since) } == true
+      return parent.kept != nil && isLaterTool ? .leftOut(.needsConsent) : byProfile
     }
     return byUnit ?? roleByContent(ofFolder: path, in: parent, content)
   }

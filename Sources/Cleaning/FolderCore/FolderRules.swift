@@ -103,7 +103,9 @@ package final class FolderRules: Sendable {
       let role = tool.role(of: path, isFolder: false) { _ in false }
       guard role.tool != nil else { return role }
       if isExcluded(path, isFolder: false) { return .leftOut(.excluded) }
-      let unit = isOfEarlierRelease ? tool.part(at: tool.inner(path), isFolder: false) { _ in false }?.unit : nil
+      if tool.layout.runner != nil, !settings.cleansRunners { return .leftOut(.ofRunner) }
+      let mayAwaitConsent = settings.awaitsConsent(since: .current)
+      let unit = mayAwaitConsent ? tool.part(at: tool.inner(path), isFolder: false) { _ in false }?.unit : nil
       return unit.map(awaitsConsent) == true || needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
     }
   }
@@ -167,31 +169,19 @@ package final class FolderRules: Sendable {
 
   /// Whether an empty folder or a dangling link at this path of a plain folder may go. An earlier release has kept both.
   package func dropsDebris(at path: FolderPath, isFolder: Bool) -> Bool {
-    guard settings.adopts, !hasDirectories, settings.layout == "{key}",
-      !settings.predatesProfiles || settings.tools == .on
-    else { return false }
+    guard settings.adopts, !hasDirectories, settings.layout == "{key}", settings.dropsDebris else { return false }
     guard isFolder else { return true }
     return !settings.keepsFolders && !programFiles.contains(path) && !programFiles.contains(path + [slash])
   }
 
-  /// Whether an earlier release has watched the folder, and the user has not agreed to what later profiles delete.
-  var isOfEarlierRelease: Bool {
-    settings.tools == .auto
-      && (settings.predatesJudgements || settings.predatesRecentUnits || settings.predatesProfiles)
-  }
-
-  /// Whether the release that first watched the folder has kept the paths of this unit.
-  private func awaitsConsent(_ unit: Unit) -> Bool {
-    guard isOfEarlierRelease else { return false }
-    return unit.isNewInThisRelease || unit.isRecent && (settings.predatesRecentUnits || settings.predatesProfiles)
-  }
+  private func awaitsConsent(_ unit: Unit) -> Bool { settings.awaitsConsent(since: unit.since) }
 
   /// Whether only a profile makes this entry deletable, and nobody has asked for that.
   private func needsConsent(_ key: FolderPath, wasKept: Bool) -> Bool {
     guard settings.tools == .auto else { return false }
     switch settings.unit {
-    case .file: return settings.predatesProfiles && wasKept
-    case .depth(let depth): return settings.predatesProfiles && key.names.count != depth
+    case .file: return settings.awaitsConsentToProfiles && wasKept
+    case .depth(let depth): return settings.awaitsConsentToProfiles && key.names.count != depth
     case .marker: return true
     case .projects: return false
     }

@@ -57,8 +57,8 @@ extension FolderSettings {
         "hold", "duration", DurationText.text(milliseconds: defaultHoldMilliseconds),
         """
         For this long after its last use, an image, a volume or an entry of a CI runner is not deleted to meet a size or \
-        free-space limit. If you set it, or `watch` has a container engine, it also covers the directories that `unit` \
-        makes entries.
+        free-space limit. It also covers the directories that `unit` makes entries, if you set it or \
+        `delete-checkouts`, or if `watch` has a container engine.
         """),
       \.holdMilliseconds, forms: "a duration such as 30m"
     ) { text -> Int64?? in DurationText.milliseconds(text).map { .some($0) } },

@@ -1,4 +1,5 @@
 import Primitives
+import ToolProfiles
 
 /// How a cache's folder is kept. These settings stand beside the cache's policy, but belong to the process that has the
 /// folder. The HTTP API cannot change them.
@@ -67,8 +68,8 @@ package struct FolderSettings: Hashable, Sendable {
   package var takesEveryName = false
   /// False where a folder of this name can only be an upload.
   package var mayHaveLostAndFound = true
-  /// Whether a small folder with a digest as its name is one entry. The entries of an existing set-up keep their keys.
-  package var groupsSmallFolders = false
+  /// Whether a small folder with a digest as its name can be one entry: nothing reports its single files.
+  package var mayGroupSmallFolders = false
   /// Nil where the present content decides, as for `clean`.
   package var judgement: FolderJudgement?
   /// If there are any, only the entries at and below these paths can go.
@@ -92,12 +93,8 @@ package struct FolderSettings: Hashable, Sendable {
   package var kernel = Kernel.auto
   package var sweeps = Sweeps.auto
   package var tools = Tools.auto
-  /// The folder may have been kept by a release without profiles.
-  package var predatesProfiles = false
-  /// The same for a release without the units that are marked as recent.
-  package var predatesRecentUnits = false
-  /// The same for release 0.5.
-  package var predatesJudgements = false
+  /// The release whose rules the folder follows. `FolderSettings+Release.swift` says what that means.
+  package var release = Release.current
   /// The sidecar reads the narinfo files (`refs=nix`), so the profile of Nix does not apply.
   package var hasNixReferences = false
   package var ignoresTimes = false
@@ -120,7 +117,7 @@ package struct FolderSettings: Hashable, Sendable {
   /// For this long after its last use, the entry is not deleted for space. Nil if that does not apply to it.
   package func holdMilliseconds(of entry: FolderEntry) -> Int64? {
     guard let membership = entry.membership, membership.mayBeOfJob else { return nil }
-    return holdMilliseconds ?? (membership.isOfRunner ? Self.defaultHoldMilliseconds : nil)
+    return holdMilliseconds ?? (membership.isOfRunner || deletesCheckouts ? Self.defaultHoldMilliseconds : nil)
   }
 
   /// Whether `onlyPaths` covers this entry.

@@ -7,7 +7,7 @@ extension CacheFolder {
   /// Whether this kept path is such a file. No preview has named it, so it ages from the folder's first start at the earliest.
   package func isAbandoned(_ entry: FolderEntry, ttlMilliseconds: Int64, at now: Int64) -> Bool {
     guard entry.protection == .programFile, entry.tool == nil, !entry.isDirectory, !entry.hasLinks else { return false }
-    guard let judgement = rules.settings.judgement, judgement.isOfStore, !rules.settings.predatesJudgements else {
+    guard let judgement = rules.settings.judgement, judgement.isOfStore, rules.settings.dropsAbandonedUploads else {
       return false
     }
     guard Self.temporarySuffixes.contains(where: { entry.path.suffix($0.utf8.count).elementsEqual($0.utf8) }) else {

@@ -22,6 +22,11 @@ extension CacheFolder {
     adopt(root.judge(by: rules.settings), isStored: false)
   }
 
+  /// For `clean`, which stores no judgement.
+  package func keepRestOfPrograms() {
+    if let judgement = root.judgementOfPrograms(by: rules.settings) { adopt(judgement, isStored: true) }
+  }
+
   /// Judges the directory that has taken the root's path. A tool may have removed its folder, and be filling it again.
   func judgeReplacement(after former: FolderJudgement?) {
     guard var judgement = root.judge(by: rules.settings) else { return }

@@ -98,14 +98,20 @@ package final class CacheFolder {
     guard !rules.settings.isDryRun else { return }
     wantsTrashFolder = true
     trash = try Trash(in: root)
+    try makeTrashFolder()
+  }
+
+  private func makeTrashFolder() throws(FolderError) {
     try trash?.makeFolder()
+    // A separate janitor does not know which release has set the folder up.
+    if judgementFile != nil { trash?.mark(with: rules.settings.release) }
   }
 
   /// Makes a trash that another program has removed again, once the folder is in use and nobody is emptying it.
   package func restoreTrash() {
     guard let trash, !trash.hasFolder, let tracker, tracker.extent.files > 0, tracker.isCalm else { return }
     // The next deletion tries again, and reports its own failure.
-    do { try trash.makeFolder() } catch { return }
+    do { try makeTrashFolder() } catch { return }
   }
 
   /// Whether another program is deleting the files. A deletion or a new name in the trash could make that program fail.
@@ -364,8 +370,8 @@ package final class CacheFolder {
   private func move(_ entry: FolderEntry, to trash: Trash, as name: String, _ facts: inout EntryFacts)
     throws(SystemError) -> Removal
   {
-    if wantsTrashFolder {
-      do { try trash.makeFolder() } catch {
+    if wantsTrashFolder, !trash.hasFolder {
+      do { try makeTrashFolder() } catch {
         facts.entry.obstacle = error.description
         return .stays(facts)
       }

@@ -106,6 +106,7 @@ final class FolderListing {
       return true
     }
     if first == UInt8(ascii: "."), path.hasPrefix("../") { return true }
+    if first == UInt8(ascii: "!") { return true }
     guard initials & Self.bit(first) != 0 else { return false }
     return path.withCString { wanted in
       let count = Int(strcspn(wanted, "/*"))

@@ -19,7 +19,7 @@ extension FolderRoot {
   }
 
   /// Whether it has nothing but a tag and Leasehold's own names.
-  var isEmpty: Bool {
+  package var isEmpty: Bool {
     guard let listing = try? list([]) else { return false }
     var hasName = false
     listing.peek { name, _ in
@@ -57,7 +57,7 @@ private struct Survey {
     case .inTool(let tool): return FolderJudgement(.tool(tool.profile.name))
     case .kept(let kept): return FolderJudgement(.kept(kept.doubtOfRoot))
     case .open: judgement.root = .open
-    case .plain: judgement.root = .plain
+    case .plain: if let kept = root.judgementOfPrograms(by: withPatterns.settings) { return kept }
     case .amongSources, .inEntry, .leftOut: return nil
     }
     judgement.mayBecomeTools = root.isEmpty

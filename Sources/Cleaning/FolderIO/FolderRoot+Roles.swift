@@ -14,6 +14,7 @@ extension FolderRoot {
 
   /// Whether a folder has this sign: see `Layout.signs`. A cache tag counts only if it is valid.
   func has(_ sign: String, in folder: FolderPath) -> Bool {
+    if sign.utf8.first == UInt8(ascii: "!") { return !has(String(sign.dropFirst()), in: folder) }
     if sign.hasPrefix("../=") { return has(String(sign.dropFirst("../".count)), in: folder.appending(name: "..".utf8)) }
     if sign.utf8.first == UInt8(ascii: "=") {
       let isBelow = !folder.isEmpty && folder.last != UInt8(ascii: ".")
@@ -139,6 +140,8 @@ extension FolderRoot {
       let inside = FolderPath(names: Array(names[depth...]))
       let tool = ToolFolder(at: [], rootInside: inside, in: rules.catalog) { has($0, in: ancestor(depth)) }
       guard let tool, tool.layout.runner == nil, rules.knowsTools || !tool.profile.isRunner else { continue }
+      let isCacheInPackages = names[depth - 1].pathText == "node_modules" && inside.starts(with: ".cache/".utf8)
+      if isCacheInPackages, rules.settings.admitsCachesInPackages { continue }
       // A project may be its own build folder.
       if let whole = tool.layout.whole {
         let probe = UnitProbe(root: self, folder: ancestor(depth), unit: whole)

@@ -41,7 +41,7 @@ package enum RootGuard {
       + "echo '\(FolderRules.cacheTagSignature)' >\(root)/\(FolderRules.cacheTag)"
   }
 
-  private static func isCheckout(_ root: String) -> Bool {
+  package static func isCheckout(_ root: String) -> Bool {
     FolderRules.isCheckout { access("\(root)/\($0)", F_OK) == 0 }
   }
 
@@ -110,10 +110,20 @@ package enum RootGuard {
     return (["HOME"].compactMap(variable) + others).compactMap(realPath)
   }
 
+  private static func listsOfFolders(in home: String) -> [String] {
+    (["\(home)/.config"] + ["XDG_CONFIG_HOME"].compactMap(variable)).map { "\($0)/user-dirs.dirs" }
+  }
+
+  /// A sentence for each person's list of folders that has to be ignored.
+  package static var warnings: [String] {
+    Set(homes.flatMap(listsOfFolders)).filter { ForeignFile($0) == .unfit }.sorted().map {
+      "\($0) is not a small, ordinary file, and is ignored: only the usual personal folders are protected there"
+    }
+  }
+
   private static var places: ProtectedPlaces {
     let homes = homes.map { home in
-      let folders = ["\(home)/.config"] + ["XDG_CONFIG_HOME"].compactMap(variable)
-      return (path: home, userDirs: folders.map { text("\($0)/user-dirs.dirs") }.joined(separator: "\n"))
+      (path: home, userDirs: listsOfFolders(in: home).map { ForeignFile($0).bytes.pathText }.joined(separator: "\n"))
     }
     return ProtectedPlaces(homes: homes, variable: variable, resolve: resolvedPath)
   }

@@ -169,14 +169,17 @@ package final class Trash {
     if !failures.isEmpty { failures[path] = nil }
     do { return try destroy(name, in: descriptor) } catch {
       if error.code == ENOENT { return nil }
-      failures[path] = error.description
-      throw FolderError(path: path, reason: error.description)
+      let isTooDeep = error.code == ENAMETOOLONG
+      let reason = isTooDeep ? "it is more than \(FolderRules.maxDepth) folders deep" : error.description
+      failures[path] = reason
+      throw FolderError(path: path, reason: reason)
     }
   }
 
   /// Unlinks a file, or a directory with all that is in it. It follows no link, and enters no other mount. After an error
   /// it goes on with the rest.
-  private func destroy(_ name: UnsafePointer<CChar>, in parent: Int32) throws(SystemError) -> Int64 {
+  private func destroy(_ name: UnsafePointer<CChar>, in parent: Int32, depth: Int = 0) throws(SystemError) -> Int64 {
+    guard depth <= FolderRules.maxDepth + 1 else { throw SystemError(ENAMETOOLONG) }
     let status = try stat(name, in: parent)
     var bytes = status.isFolder || status.st_nlink == 1 ? status.diskBytes : 0
     if status.isFolder {
@@ -186,7 +189,9 @@ package final class Trash {
       let listing = try FolderListing(openat(parent, name, FolderRoot.folderFlags), order: .inodes)
       var failure: SystemError?
       while let inner = try listing.next() {
-        do { bytes += try destroy(inner, in: listing.descriptor) } catch { if error.code != ENOENT { failure = error } }
+        do { bytes += try destroy(inner, in: listing.descriptor, depth: depth + 1) } catch {
+          if error.code != ENOENT { failure = error }
+        }
       }
       if let failure { throw failure }
     }
@@ -235,7 +240,8 @@ package final class Trash {
       let listing = try root.list(Self.path)
       while let name = try listing.next() {
         guard let status = try? stat(name, in: descriptor),
-          !name.nameBytes.starts(with: EmptiedFolders.recordPrefix.utf8)
+          !name.nameBytes.starts(with: EmptiedFolders.recordPrefix.utf8),
+          !name.nameBytes.starts(with: ReleaseMark.namePrefix.utf8)
         else { continue }
         if name.nameBytes.starts(with: TrashRecord.filePrefix.utf8) {
           let file = String(cString: name)

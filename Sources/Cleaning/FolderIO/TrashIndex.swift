@@ -6,7 +6,7 @@ import SystemCalls
 package final class TrashIndex {
   private static let maxFileBytes = 1 << 20
   /// One record may be larger than a full file.
-  private static let maxReadBytes = 256 << 20
+  private static let maxReadBytes = 8 << 20
   /// An entry is moved at most this long after its record was written.
   private static let moveMilliseconds: Int64 = 10_000
 
@@ -42,8 +42,9 @@ package final class TrashIndex {
   func adopt(_ name: String, _ status: stat) throws(SystemError) -> [TrashRecord] {
     written[name] = status.times.changed
     guard status.isFile else { return [] }
+    guard status.st_size <= Self.maxReadBytes else { throw SystemError(EFBIG) }
     let path = Trash.path.appending(name: name.utf8)
-    return TrashRecord.all(in: try root.head(of: path, maxBytes: min(Int(status.st_size), Self.maxReadBytes)))
+    return TrashRecord.all(in: try root.head(of: path, maxBytes: Int(status.st_size)))
   }
 
   /// Removes the files that only tell of entries from before this wall time.

@@ -54,6 +54,7 @@ extension Profile {
     tox,
     turborepo,
     uv,
+    vcpkg,
     verdaccio,
     virtualEnvironments,
     yarn,

@@ -16,8 +16,8 @@ package struct Profile: Sendable {
   package var ownCleaner: String?
   /// The files that the tool keeps among its blobs. They stay in every plain folder, because a tool's remote storage has no signs.
   package var ownFiles = OwnFiles()
-  /// Release 0.5 did not know the tool. It kept the tool's folder inside a kept folder, such as `~/.cache`, and cleaned it elsewhere.
-  package var isNewInThisRelease = false
+  /// Earlier releases did not know the tool. They kept its folder inside a kept folder, such as `~/.cache`.
+  package var since = Release.v03
   /// What the tool's caches hold, unless a layout says otherwise.
   package var holds = CacheContent.buildResults
   package let layouts: [Layout]
@@ -48,6 +48,8 @@ package struct PlaceSetting: Sendable {
   package let key: String
   /// The tool's folder below the value, such as `/pkg/mod`.
   package var suffix = ""
+  /// Set for a folder of plain blobs, which has no layout: a name that the tool makes in it.
+  package var signOfPlainCache: String?
 }
 
 /// Settings, statistics, locks, and files that are being written.
@@ -76,7 +78,8 @@ package struct OwnFiles: Sendable {
 package struct Layout: Sendable {
   /// The folder is recognised if all paths of one of these lists exist. A path may begin with `../`, and each of its names may
   /// have one `*`, or a `?` for each of some bytes. That costs a listing, so it should not be the first path of its list. `=NAME` asks for the folder's own name, and
-  /// `../=NAME` for its parent's. No cleaning may remove the signs, because the rest would then be taken for plain files.
+  /// `../=NAME` for its parent's. `!PATH` must be absent.
+  /// No cleaning may remove the signs, because the rest would then be taken for plain files.
   package let signs: [[String]]
   package var units: [Unit] = []
   /// Set for a build folder, which is an entry itself and goes whole. Its `parts` are not used. If one of its `keeps` holds, the
@@ -193,10 +196,8 @@ package struct Unit: Sendable {
   /// The beginnings of the names of programs that load its files late and keep none open, such as `python`. A directory stays
   /// while one of them works in its project or runs a script of it. It always stays while a process runs that was started from it.
   package var interpreters: [String] = []
-  /// Release 0.4 kept these paths, so a folder that it has watched needs `tools=on` for them.
-  package var isRecent = false
-  /// The same for release 0.5.
-  package var isNewInThisRelease = false
+  /// Earlier releases kept these paths, so a folder that follows their rules needs `tools=on` for them.
+  package var since = Release.v03
   /// The ends of paths that the tool reads without using the unit.
   package var idleReads: [String] = []
   /// The checkouts in it are clones that the tool makes again.

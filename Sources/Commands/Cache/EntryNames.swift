@@ -34,7 +34,7 @@ struct EntryNames {
     try folder?.take(["unit", "layout", "tools"].compactMap { name in facts[name].map { (name, $0.plainText) } })
     folder?.hasExplicitUnit = facts["unit-given"] != nil
     folder?.takesEveryName = facts["unit-given"]?.plainText == FolderSettings.uploadsUnit
-    folder?.groupsSmallFolders = facts["small-folders"] != nil
+    folder?.mayGroupSmallFolders = facts["small-folders"] != nil
     if facts["judged"] != nil { folder?.judgement = FolderJudgement(.plain) }
   }
 

@@ -198,7 +198,7 @@ final class AttachedProgram: Sendable {
         folders
         ?? HostedJanitors(
           plan, AttachedHosting(sidecar: sidecar, api: api), eventsPath: settings.sidecar.eventsPath,
-          dataDirectory: settings.dataDirectory, watch: nil, logger: logger)
+          dataDirectory: settings.dataDirectory, watch: nil, hasEarlierData: false, logger: logger)
       folders = present
       return present
     }

@@ -45,7 +45,7 @@ struct CacheSetup {
     } catch { throw SidecarPlan.Fault(error) }
     // Reports and references name single files.
     let hasKeysFromKernel = folder?.kernel != .off && !policy.refs.readsFiles
-    folder?.groupsSmallFolders = hasKeysFromKernel
+    folder?.mayGroupSmallFolders = hasKeysFromKernel
     folder?.cleansRunners = true
     folder?.hasNixReferences = policy.refs == .nix
     // A rule for tmp/ says that this folder has entries.

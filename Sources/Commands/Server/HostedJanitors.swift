@@ -30,6 +30,8 @@ final class HostedJanitors: Sendable {
   private let sidecar: any HostingSidecar
   private let eventsPath: String
   private let dataDirectory: String
+  /// See `ReleaseMark.read`.
+  private let hasEarlierData: Bool
   private let watch: WatchSession?
   private let disks: LocalDisks
   private let jobs: RunningJobs
@@ -40,8 +42,9 @@ final class HostedJanitors: Sendable {
   /// Nothing expires in the plan's folders until `take` has started their janitors, and these have watched every folder.
   init(
     _ plan: SidecarPlan, _ sidecar: any HostingSidecar, eventsPath: String, dataDirectory: String, watch: WatchSession?,
-    logger: Logger
+    hasEarlierData: Bool, logger: Logger
   ) {
+    self.hasEarlierData = hasEarlierData
     (self.sidecar, self.eventsPath, self.watch, self.logger) = (sidecar, eventsPath, watch, logger)
     self.dataDirectory = dataDirectory
     disks = watch?.localDisks ?? LocalDisks()
@@ -97,11 +100,10 @@ final class HostedJanitors: Sendable {
 
   /// What a janitor keeps in the data directory.
   static func fileNames(of cache: String) -> [String] {
-    [lengthLimitName(of: cache), profilesName(of: cache), JudgementFile.name(of: cache)]
+    [lengthLimitName(of: cache), ReleaseMark.nameOfCopy(for: cache), JudgementFile.name(of: cache)]
   }
 
   private static func lengthLimitName(of cache: String) -> String { "length-limit-\(cache)" }
-  private static func profilesName(of cache: String) -> String { "profiles-\(cache)" }
 
   /// The size limit that a folder had when a release that counts blocks first found it in use. Counting blocks could evict
   /// most of such a cache at once. The file is empty for a folder that began with blocks, or has had another limit since.
@@ -110,7 +112,9 @@ final class HostedJanitors: Sendable {
     let file = "\(dataDirectory)/\(Self.lengthLimitName(of: cache.name))"
     let limit = cache.policy.ownSize?.highBytes
     let stored = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes)
-    let kept = stored.map { Int64($0) == limit } ?? RootGuard.hasBeenKept(settings.root) ? limit : nil
+    let isSameLimit = stored.flatMap { Int64($0) } == limit
+    let isFromEarlierRelease = stored == nil && withRelease(settings, of: cache.name).hadLimitOnLengths
+    let kept = isSameLimit || isFromEarlierRelease ? limit : nil
     if case let text = kept.map(String.init) ?? "", text != stored,
       let reason = WholeFile.replace(file, with: Array(text.utf8))
     {
@@ -124,23 +128,16 @@ final class HostedJanitors: Sendable {
     return kept
   }
 
-  /// A file tells with which profiles a folder was first kept. It is missing for release 0.3, and empty for 0.4.
-  private func noteProfiles(of cache: String, in settings: inout FolderSettings) {
-    let file = "\(dataDirectory)/\(Self.profilesName(of: cache))"
-    let present = "0.6"
-    if let stored = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes) {
-      settings.predatesProfiles = false
-      settings.predatesRecentUnits = stored.isEmpty
-      settings.predatesJudgements = stored != present
-      return
-    }
-    settings.predatesProfiles = RootGuard.hasBeenKept(settings.root)
-    settings.predatesJudgements = settings.predatesProfiles
-    if !settings.predatesProfiles, let reason = WholeFile.replace(file, with: Array(present.utf8)) {
+  private func withRelease(_ given: FolderSettings, of cache: String) -> FolderSettings {
+    let mark = ReleaseMark(root: given.root, cache: cache, dataDirectory: dataDirectory)
+    var settings = given
+    settings.release = mark.read(hasEarlierData: hasEarlierData)
+    if let reason = mark.keepCopy(of: settings.release) {
       logger.warning(
         "cannot write to the data directory: at the next start, this cache may need the setting tools=on",
         metadata: ["reason": "\(reason)"])
     }
+    return settings
   }
 
   /// A remedy in the words of a config file.
@@ -148,8 +145,7 @@ final class HostedJanitors: Sendable {
     guard remedy.folder.isEmpty, let unit = remedy.unit else {
       return "move \(remedy.folder.pathText) out of the root, and make it the root of a cache of its own"
     }
-    let tools = remedy.word == .unitFileWithoutTools ? " and `tools: off`" : ""
-    return "set `unit: \(unit)`\(tools) for the cache \(cache), and reload"
+    return "set `unit: \(unit)` for the cache \(cache), and reload"
   }
 
   private func start(_ cache: String, _ store: HostedStore) -> Running {
@@ -157,14 +153,13 @@ final class HostedJanitors: Sendable {
     let one = Running(store, sidecar.target.caches[cache]?.janitor?.wakeup)
     var program = JanitorProgram(cache: cache, root: store.source, eventSocketPath: eventsPath)
     if case .folder(let settings) = store {
-      program.folder = settings
+      program.folder = withRelease(settings, of: cache)
       program.judgementFile = JudgementFile(cache: cache, dataDirectory: dataDirectory)
       program.remedyStep = { Self.step(of: $0, in: cache) }
       if let watch { program.remedyStep = watch.console.remedyStep }
-      noteProfiles(of: cache, in: &program.folder)
-      if program.folder.predatesJudgements { program.folder.groupsSmallFolders = false }
     }
     program.name = sidecar.target.caches[cache].map(sidecar.janitorName)
+    program.absentFolders = watch?.absentFolders ?? []
     program.expireMilliseconds = sidecar.janitorPatienceMilliseconds
     one.thread.start()
     one.thread.submit { [self, program] state in

@@ -50,8 +50,10 @@ struct NodeProgram {
     Self.chooseEventLoops
     let tls = try ClientTLS.load(settings.clientTLS, settings.tls, visitors: visitors, logger: logger)
     let auth = try Credentials.load(settings)
-    if !DataDirectory.isEstablished(at: settings.dataDirectory) { try await checkFirstStart() }
-    let host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger)
+    let isNew = !DataDirectory.isEstablished(at: settings.dataDirectory)
+    if isNew { try await checkFirstStart() }
+    var host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger)
+    host?.hasNewStore = isNew
     try checkPorts()
     let group = MultiThreadedEventLoopGroup.singleton
     let access = try PeerAccess(settings, group: group, logger: logger)

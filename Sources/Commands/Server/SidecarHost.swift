@@ -31,6 +31,7 @@ struct SidecarHost {
   var questions: SidecarQuestions?
   var attachments: AttachmentService?
   var restoredRevision: Int64?
+  var hasNewStore = false
   /// How others reach an API that listens on all addresses.
   var publicHost = ElectCommand.hostName
   var clock = SidecarClock.system
@@ -125,7 +126,8 @@ struct SidecarHost {
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: logger)
     let access = access
     let folders = HostedJanitors(
-      plan, sidecar, eventsPath: settings.eventsPath, dataDirectory: dataDirectory, watch: watch, logger: logger)
+      plan, sidecar, eventsPath: settings.eventsPath, dataDirectory: dataDirectory, watch: watch,
+      hasEarlierData: !hasNewStore, logger: logger)
     let beats = beats(of: sidecar, name: name, certificates, logger)
     // Evictions and their delivery give way to callers, who wait for an answer.
     let hub = Task(priority: .utility) { await sidecar.hub.run() }

@@ -63,7 +63,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   )
   var dryRun = false
 
-  @Flag(help: "Create and start a systemd user unit that runs `watch` with these flags.")
+  @Flag(help: "Create and start a systemd unit that runs `watch` with these flags. Root gets a system unit.")
   var install = false
 
   @Flag(
@@ -135,6 +135,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   func run() async throws {
     let named = try presentFolders()
+    for warning in RootGuard.warnings { Console.complain("Warning: \(warning.printable)") }
     let roots = named.map(\.root)
     let watches = try dataPlaces.watches(of: named)
     if uninstall { return try WatchUnit.uninstall(Array(zip(roots, watches))) }
@@ -183,7 +184,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     try InterimData.startAgain()
   }
 
-  /// A new folder that does not exist is left out, if there are others and no unit would lose it.
+  /// A new folder that does not exist is left out, if there are others and no unit would lose it. `doctor` has a fault
+  /// for it.
   private func presentFolders() throws -> [NamedFolder] {
     let addresses = try (folders.filter(Self.isEngine) + engine).map { try EngineAddress(flag: $0).description }
     let known = dataPlaces.known
@@ -246,6 +248,9 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let jobs = RunningJobs(engineCount: all.count { $0.engine != nil })
     let open = Atomic(all.count)
     let question = WatchQuestion(placeCount: all.count)
+    let absent = folders.filter { !Self.isEngine($0) && realPath($0) == nil }.map(resolvedPath).filter { path in
+      !all.contains { $0.root == path || $0.watch[.link] == path }
+    }
     let sessions = try all.map { folder in
       try folder.prepare(downtime: downtime)
       if let sentence = passes[folder.root]?.sentence { folder.watch.note(.firstPass, sentence) }
@@ -260,7 +265,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       return WatchSession(
         console: console, localDisks: localDisks, jobs: jobs, countsDowntime: folder.countsDowntime,
         wasOff: try folder.takeShutdown(),
-        isNew: !folder.hasData)
+        isNew: !folder.hasData, absentFolders: folder.root == all[0].root ? absent : [])
     }
     let consoles = sessions.map(\.console)
     let reaching = Task {

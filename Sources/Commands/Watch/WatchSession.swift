@@ -17,6 +17,8 @@ struct WatchSession {
   let wasOff: Bool
   /// The node has no data yet.
   let isNew: Bool
+  /// See `JanitorProgram.absentFolders`.
+  let absentFolders: [String]
   let termination = Termination()
   /// Set when it is open.
   var node: Node?

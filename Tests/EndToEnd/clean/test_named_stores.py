@@ -74,14 +74,15 @@ class Layouts(Once):
     def test_the_printed_remedy_cleans_the_others_and_keeps_the_users_exclusions(self):
         for name, layout in CLEANED_BY_REMEDY.items():
             with self.subTest(name):
-                before = self.fill(*layout)
+                self.fill(*layout)
                 excluded = self.write(["job-3/it's mine"], age=OLD)
+                self.run_as_user("find", self.root, "-type", "d", "-exec", "touch", "-d", "40 days ago", "{}", "+")
                 output = self.clean("--ttl", "30d", "--exclude", excluded[0], "--yes", "--quiet")
                 self.assertRegex(output, "Warning: .* are never cleaned")
                 self.assertIn("Nothing is known to make these files again", output)
                 (remedy,) = self.remedies(output)
                 self.run_as_user(leasehold(), *remedy, "--yes")
-                self.assertLessEqual(self.disk_usage(), 0.05 * before)
+                self.assertEqual(["job-3"], os.listdir(self.root), "the package with the excluded file stays whole")
                 self.assertEqual(excluded, self.present(excluded))
 
     def test_in_the_cache_home_the_remedy_names_the_folder(self):

@@ -197,6 +197,25 @@ class Guide(RunnerSite):
         self.assertRegex(self.typed(ask), r"(?s)_work/app.*postgres:16.*pinned.*a running job needs it")
 
 
+class DockerExecutor(RunnerSite):
+    watch_user = []
+
+    def test_the_command_of_scan_cleans_the_volumes_of_gitlab_and_no_others(self):
+        engine = self.engine
+        ours = [f"runner-{number:032x}-cache-{number:032x}" for number in (1, 2)]
+        others = ["database", "runner-my-cache-data"]
+        labels = [f"--label=com.gitlab.gitlab-runner.{label}" for label in ("managed=true", "type=cache")]
+        for name in ours + others:
+            engine("volume", "create", *(labels if name in ours else []), name)
+        engine("run", "--log-driver=local", "--network=none", "base", "/bin/sh", "-c",
+               "i=0; while [ $i -lt 40000 ]; do i=$((i+1)); echo $i; done")
+        table = self.typed("leasehold scan --engine docker")
+        self.assertRegex(table, r"container logs +1 +\d\.\d MiB")
+        command = re.search("volumes of GitLab Runner .*(leasehold watch .*)", table)[1]
+        self.start(f"{command} --ttl 2s --set window=250ms --set hold=0s --yes")
+        self.wait(lambda: sorted(engine("volume", "ls", "--quiet").split()) == others, "the removal of the runner's volumes")
+
+
 class Disk(RunnerSite):
     megabytes = 256
     watch_user = []

@@ -274,6 +274,7 @@ class NoDeadEnds(Folder):
         code, said = self.said("clean", self.space / "absent", self.root, "--yes", "--quiet")
         self.assertEqual((1, [], True, False), (code, self.present(keys), "absent" in said, "deleted" in said), said)
         self.assertIn("absent does not exist", self.watch(self.space / "absent").text())
+        self.wait_for_finding("folder", f"fault: {self.space}/absent did not exist")
         self.assertIn(f"mkdir -p {self.space}/new", self.said("watch", "new")[1])
 
     def test_a_mistyped_command_gets_a_suggestion(self):

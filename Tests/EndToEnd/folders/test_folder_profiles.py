@@ -47,7 +47,8 @@ class Profiles(Folder):
         self.wait(lambda: self.entry(crate("used")[2])["idle"] >= 4, "four seconds without a use")
         self.hit(crate("used")[2])
         self.server.stop()
-        # Earlier releases have not written this file.
+        # Earlier releases have not written these files.
+        next(self.root.glob(".leasehold-trash/rules-*")).unlink()
         (self.server.data / "profiles-c").unlink()
         self.watch(ttl="1h")
         self.wait_known([".package-cache", SECRET, *keys("used", "pinned", "unused")])

@@ -186,7 +186,8 @@ class Units(RunnerSite):
             with self.subTest(runner.name):
                 row, = [row for row in rows if row["place"] == str(runner.folder)]
                 self.assertEqual(runner.name, row["tool"])
-                self.assertEqual(f"leasehold watch {runner.folder} --min-free 20%", row["command"])
+                cache = f" {self.home}/cache" if isinstance(runner, GitLab) else ""
+                self.assertEqual(f"leasehold watch {runner.folder}{cache} --min-free 20%", row["command"])
                 self.assertGreaterEqual(row["unused_30d"], 2 * MEGABYTE)
                 self.assertIn("it belongs to a CI runner", self.run_as_user(leasehold(), "clean", runner.folder, "--yes").stdout)
                 self.run_as_user(leasehold(), "clean", "--all", "--yes")

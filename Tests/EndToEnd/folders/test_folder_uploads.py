@@ -188,10 +188,11 @@ class StuckBeforeTheUpgrade(Folder):
         self.watch("--max-size", "2MB", "--unit", "uploads", ttl="1h")
         self.assert_freed()
 
-    def test_beside_a_key_the_step_is_to_take_the_uploads_away(self):
+    def test_a_key_is_named_but_nothing_advises_its_removal(self):
         self.get_stuck("config.json", "cert.pem")
         self.start()
-        self.wait_for_finding("folder", "fault", "uploaded cert.pem and config.json, remove that, and restart")
+        self.wait_for_finding("folder", "fault", "(cert.pem, config.json)")
+        self.assertNotRegex(self.findings("folder"), "remove|--unit")
         self.server.stop()
         for name in ("config.json", "cert.pem"):
             (self.root / name).unlink()

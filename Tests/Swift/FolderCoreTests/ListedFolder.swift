@@ -68,7 +68,7 @@ extension FolderRules {
   convenience init(_ text: String, isJob: Bool = false, judgement: FolderJudgement? = nil) throws {
     var settings = try FolderSettings(text)
     settings.seesOnlyOpens = isJob
-    settings.groupsSmallFolders = true
+    settings.mayGroupSmallFolders = true
     settings.judgement = judgement
     self.init(settings) { fnmatch($0, $1, 0) == 0 }
   }

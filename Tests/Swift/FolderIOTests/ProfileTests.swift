@@ -91,8 +91,8 @@ import ToolProfiles
     for root in Set(keys.keys.flatMap { path in path.indices.filter { path[$0] == "/" }.map { String(path[..<$0]) } }) {
       let inner = Array("\(root)/x".utf8)
       guard let folder = finder.tool(at: inner) ?? finder.membership(of: inner)?.tool else { continue }
-      // Jobs have their own caches in the folder of a runner.
-      if folder.layout.runner != nil { continue }
+      // Jobs have their own caches in the folder of a runner, and tools in `node_modules/.cache`.
+      if folder.layout.runner != nil || root.contains("node_modules/.cache/") { continue }
       let found = parts(FolderWalk(try FolderRoot(path: "\(tree.path)/\(root)"), FolderRules(try tree.settings())))
       #expect(Set(found.map { "\(root)/\($0)" }).subtracting(all) == [], "\(root)")
     }
@@ -106,7 +106,7 @@ import ToolProfiles
     let tree = try Tree(Self.cargoHome)
     func entries(_ tools: FolderSettings.Tools) throws -> [String] {
       var settings = try tree.settings()
-      (settings.predatesProfiles, settings.tools) = (true, tools)
+      (settings.release, settings.tools) = (.v03, tools)
       return try CacheFolder(settings).beginScan().filter { $0.protection == nil }.map(\.path.pathText).sorted()
     }
     #expect(try entries(.auto) == ["c/registry/src/i/a"])
@@ -125,9 +125,9 @@ import ToolProfiles
     }
     #expect(try protection { _ in } == .some(nil))
     #expect(try protection { $0.cleansRunners = false } == .ofRunner)
-    #expect(try protection { $0.predatesJudgements = true } == .needsConsent)
+    #expect(try protection { $0.release = .v05 } == .needsConsent)
     let agreed = try protection { settings in
-      settings.predatesJudgements = true
+      settings.release = .v05
       settings.tools = .on
     }
     #expect(agreed == .some(nil))

@@ -53,6 +53,8 @@ final class EngineMonitor {
   var pruneAgeMilliseconds: Int64?
   /// False until the owner has agreed. Such evictions would outlast a "no".
   var mayEvictForSpace = false
+  /// What is wrong with the command that has started the janitor.
+  var faultsOfSetUp: [JanitorCensus.Notice] = []
   /// What the engine has refused to remove, with its reason. The next rescan forgets it.
   var refusals: [EngineLedger.Thing: String] = [:] {
     didSet { marksDueAt = 0 }
@@ -452,7 +454,7 @@ final class EngineMonitor {
   private var faults: [JanitorCensus.Notice] {
     let troubles = EngineTroubles(address: address, ledger: ledger)
     let lacksRoom = hasMarkedAll && !stuckKeys.isEmpty
-    return (lacksRoom ? [troubles.lackOfRoom] : []) + troubles.faults(failedRemovals) + space.faults
+    return (lacksRoom ? [troubles.lackOfRoom] : []) + troubles.faults(failedRemovals) + space.faults + faultsOfSetUp
   }
 
   private func sendCensus() throws(Failure) {

@@ -22,6 +22,7 @@ extension JanitorProgram {
     _ control: Control
   ) {
     let monitor = EngineMonitor(address, settings, host: host, control)
+    monitor.faultsOfSetUp = noticesOfAbsentFolders
     defer { monitor.finish() }
     func tick(atLeastEveryMilliseconds longest: Int64 = .max, until isReached: () -> Bool) -> Bool {
       while !control.isStopped() {

@@ -54,6 +54,8 @@ package struct Doubt: Hashable, Sendable {
 
   package var isAboutSources: Bool { kind == .sources || kind == .knownProject }
 
+  package var isAboutCode: Bool { isAboutSources || kind == .programs || kind == .projects }
+
   /// Completes "it stays because …".
   package var text: String {
     let reason =

@@ -33,7 +33,7 @@ package enum FolderKind: Int, Sendable {
     .programs: "bin sbin",
     .code: "lib source sources src",
     .installation: "etc include info lib64 libexec man share",
-    .packages: "dist-packages node_modules site-packages",
+    .packages: "_tool dist-packages node_modules site-packages",
     .plugins: "addons extensions plugins",
     .personal: ".aws .azure .config .docker .gnupg .kube .mozilla .password-store .pki .ssh .thunderbird",
     .shared: ".cache .local",

@@ -14,6 +14,8 @@ package struct KeptGroups: Sendable {
     package fileprivate(set) var example: FolderPath
     /// The bytes that have been unused for each of `CleaningReport.Cache.idleDays`.
     package fileprivate(set) var idleBytes = SIMD3<Int64>()
+    /// Only for what stays for lack of evidence.
+    fileprivate(set) var content = KeptContent()
     fileprivate var exampleBytes: Int64 = -1
     fileprivate var ownBytes: Int64 = 0
     /// The blocks of the files with several links, by inode.
@@ -39,6 +41,7 @@ package struct KeptGroups: Sendable {
 
     mutating func add(_ other: Group) {
       count += other.count
+      content.add(other.content)
       ownBytes += other.ownBytes
       idleBytes &+= other.idleBytes
       linkedBytes.merge(other.linkedBytes) { known, _ in known }
@@ -133,6 +136,7 @@ package struct KeptGroups: Sendable {
       lastIndex = index(of: group)
     }
     groups[lastIndex].count += 1
+    if let doubt = reason.doubt { groups[lastIndex].content.add(entry, namedDepth: doubt.isInCacheHome ? 1 : 0) }
     groups[lastIndex].ownBytes += entry.ownBytes
     groups[lastIndex].idleBytes &+= CleaningReport.Cache.idleBytes(of: entry.ownBytes, idleFor: idleMilliseconds)
     for (inode, file) in entry.linked { groups[lastIndex].linkedBytes[inode] = file.diskBytes }

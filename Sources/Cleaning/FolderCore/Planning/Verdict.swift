@@ -112,9 +112,9 @@ package enum KeepReason: Hashable, Sendable {
     case .programFile: ("it looks like one of the cache program's own files (see the setting `include`)", .well, "")
     case .symbolicLink: ("it is a symbolic link", .well, "")
     case .specialFile: ("it is a socket, a pipe or a device", .well, "")
-    case .checkout: ("it belongs to a source checkout", .note, "unit=projects cleans the build folders of checkouts")
+    case .checkout: ("it belongs to a source checkout", .note, Remedies.Setting.buildFolders.rawValue)
     case .holdsCheckout:
-      ("it is or holds a source checkout", .note, "if these are disposable, set delete-checkouts=true")
+      ("it is or holds a source checkout", .note, Remedies.Setting.checkouts.rawValue)
     case .tracked: ("git tracks files in it", .note, "remove them from git if they are build output")
     case .unknownCheckout: ("the list of tracked files of its checkout cannot be read", .note, "clean it yourself")
     case .invalidTag:
@@ -124,24 +124,21 @@ package enum KeepReason: Hashable, Sendable {
     case .doubted(let doubt): (doubt.text, .note, "")
     case .personalFolder: ("a folder of this name holds personal keys or settings", .note, "")
     case .holdsPersonalFolder:
-      ("it holds a folder such as .ssh or .config", .note, "if these are disposable, set delete-checkouts=true")
+      ("it holds a folder such as .ssh or .config", .note, "")
     case .irreplaceable(let reason): (reason, .well, "")
     case .holdsCache: ("it holds the cache of a known tool", .note, "clean that cache by its own path")
-    case .needsConsent: ("earlier versions have kept this path", .note, "set tools=on to delete it")
+    case .needsConsent: ("earlier versions have kept this path", .note, Remedies.Setting.consent.rawValue)
     case .notAUnit(let tool, nil): ("the profile of \(tool) does not name it as an entry", .well, "")
     case .notAUnit(let tool, let cleaner?): ("it is left to \(tool) itself", .note, "if it grows large, use \(cleaner)")
     case .partOutside(let tool):
-      ("it is a part of a larger entry of \(tool)", .note, "name a folder above it, or set tools=off")
+      ("it is a part of a larger entry of \(tool)", .note, "name a folder above it")
     case .leftover:
       (
         "it was left behind by a `leasehold clean` that was killed", .note,
         "delete it, or run `leasehold clean --yes` again"
       )
     case .ofRunner:
-      (
-        "it belongs to a CI runner", .note,
-        "`leasehold watch` cleans it, and sees which job is running; or set delete-checkouts=true"
-      )
+      ("it belongs to a CI runner", .note, Remedies.Setting.runner.rawValue)
     case .keptElsewhere: ("`leasehold watch` or a janitor manages it", .note, "change its limits with `leasehold set`")
     case .mount:
       (

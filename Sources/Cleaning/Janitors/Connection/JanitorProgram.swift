@@ -40,8 +40,10 @@ package struct JanitorProgram: Sendable {
     guard remedy.folder.isEmpty, let unit = remedy.unit else {
       return "make \(remedy.folder.pathText) a cache of its own"
     }
-    return "start the janitor with --unit \(unit)" + (remedy.word == .unitFileWithoutTools ? " --tools off" : "")
+    return "start the janitor with --unit \(unit)"
   }
+  /// The other folders on the command line that did not exist at the start.
+  package var absentFolders: [String] = []
   package var isVerbose = false
   /// A dry run ends when nothing has arrived for this long.
   package var dryRunQuietMilliseconds: Int64 = 2_000
@@ -51,8 +53,10 @@ package struct JanitorProgram: Sendable {
     (self.cache, self.eventSocketPath) = (cache, eventSocketPath)
     // An absolute path, for readers of the reports. Links are kept, because they may be changed to another folder.
     folder = FolderSettings(root: FileAccess.absolute(root))
-    (folder.kernel, folder.adopts, folder.predatesProfiles) = (.off, false, true)
-    folder.predatesJudgements = true
+    folder.kernel = .off
+    folder.adopts = false
+    // It has no data that could show that its set-up is new.
+    folder.release = .v03
   }
 
   package var isDryRun: Bool { folder.isDryRun }

@@ -5,6 +5,7 @@ import Glibc
 import HostSupport
 import Primitives
 import SidecarCore
+import SpaceRule
 import Synchronization
 
 /// Tells the limits on space what the entries take, and when they were used.
@@ -50,7 +51,7 @@ extension FolderMonitor {
 
   private func followUnitOfSize(under policy: CachePolicy) {
     let isBesideStore = host?.isAttached == false
-    let countsLengths = isBesideStore ? countsLengths(policy) : program.folder.predatesJudgements
+    let countsLengths = isBesideStore ? countsLengths(policy) : program.folder.countsLengthsAwayFromStore
     if exchange(&folder.countsLengths, with: countsLengths) != countsLengths { isStale = true }
   }
 
@@ -63,7 +64,9 @@ extension FolderMonitor {
     space.update { $0.ledger.beginWalk() }
     for entry in folder.beginScan() {
       folder.scanned(EntryFacts(entry, DeletionRequest(nil, lastUseMilliseconds: .max), now: wallMilliseconds()))
-      if entry.protection == nil, let key = try? layout.key(at: entry.path, in: root) { weigh(key, entry) }
+      if entry.protection == nil, let key = try? layout.key(at: entry.path, in: root) {
+        weighInLedger(key, entry, folder.weight(of: entry))
+      }
     }
     folder.endScan()
     space.endWalk()
@@ -74,13 +77,17 @@ extension FolderMonitor {
 
   /// Tells the size limits what an entry takes on the disk. Call it before its length is reported.
   func weigh(_ key: Bytes, _ entry: FolderEntry) {
-    if !folder.links.knows(entry) { hasNewLinks = true }
     let bytes = folder.links.diskBytes(of: entry)
     let weight = folder.weight(of: entry)
     host?.link.usage.withLock { usage in
       usage.set(key, sizeBytes: entry.sizeBytes, diskBytes: bytes, isStuck: weight.isUndeletable)
       if let hold = weight.holdMilliseconds { usage.hold(key, forMilliseconds: hold) }
     }
+    weighInLedger(key, entry, weight)
+  }
+
+  private func weighInLedger(_ key: Bytes, _ entry: FolderEntry, _ weight: SpaceLedger.Weight) {
+    if !folder.links.knows(entry) { hasNewLinks = true }
     folder.note(measured: entry)
     guard feedsLedger else { return }
     guard entry.protection == nil else { return space.forget(key) }

@@ -27,10 +27,13 @@ struct FolderStatus {
   /// What the last scan has found to stay.
   private var kept: KeptNotices?
   private var wrongUnit: Notice?
+  private var setUp: SetUpNotices?
+  private let absentFolders: [Notice]
   private var said: Set<String> = []
 
   init(_ folder: CacheFolder, _ program: JanitorProgram, report: @escaping (String) -> Void) {
     remedyStep = program.remedyStep
+    absentFolders = program.noticesOfAbsentFolders
     let settings = folder.rules.settings
     self.folder = folder
     self.report = report
@@ -71,6 +74,7 @@ struct FolderStatus {
       Notice("well", "\(census.root): \($0.tool) has \($0.amount.text("entry"))", remedy: "")
     }
     kept = KeptNotices(found.report, root: census.root, step: remedyStep)
+    setUp = SetUpNotices(folder.root, found.report)
     wrongUnit = folder.rules.hasDirectories ? folder.root.runner().flatMap(notice(aboutUnitIn:)) : nil
   }
 
@@ -98,7 +102,8 @@ struct FolderStatus {
       let outOfReach = link.flatMap { kept?.limitOutOfReach($0, disk: folder.root.space) }
       let limits = [link.flatMap(size), outOfReach, wrongUnit].compactMap(\.self)
       census.notices = tools + (kept?.folders ?? []) + keptPaths + directoriesOfOtherUsers
-      census.notices += cautions + limits + space.faults
+      census.notices += cautions + limits + space.faults + absentFolders
+      census.notices += setUp?.notices(under: link?.rules().policy ?? index.policy) ?? []
     }
     sayFaults(census.notices)
     if let sent, sent.census == census, now - sent.at < Self.repeatMilliseconds { return }
@@ -140,7 +145,7 @@ struct FolderStatus {
   private func notice(aboutUnitIn runner: ToolFolder) -> Notice? {
     let unit = folder.rules.settings.unit
     let start = "\(census.root) is a folder of \(runner.profile.name), and unit=\(unit.text)"
-    let remedy = "leave out the unit and delete-checkouts, and set tools=on. An entry is then \(runner.profile.summary)"
+    let remedy = "\(Remedies.Setting.profileOfRunner.rawValue). An entry is then \(runner.profile.summary)"
     switch unit {
     case .depth(let depth) where depth != runner.layout.runner?.fittingDepth:
       return Notice("fault", "\(start) does not fit it: used and unused files stay or go together", remedy: remedy)

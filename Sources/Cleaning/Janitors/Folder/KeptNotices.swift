@@ -22,12 +22,15 @@ struct KeptNotices {
     largest = report.kept.notEntries.max { $0.bytes < $1.bytes }
     let (large, trifles) = ReportText.separateTrifles(of: report.kept.byFolder.filter { Self.covers($0.reason) })
     folders = large.map(notice(about:)) + [notice(aboutTrifles: trifles)].compactMap(\.self)
+    for group in report.kept.byFolder where group.tool?.layout.runner != nil && group.bytes >= ReportText.trifleBytes {
+      folders.append(notice(about: group))
+    }
     if let files = report.kept.largeProgramFiles {
       let sentence = files.reason.sentence(about: text.absolute(files.example), count: files.count)
       folders.append(
         Notice(
           "note", "\(sentence); that is \(Figures.bytes(files.bytes))",
-          remedy: "if these are left from broken uploads, set include=*.tmp or the like"))
+          remedy: Remedies.Setting.brokenUploads.rawValue))
     }
   }
 
@@ -89,19 +92,8 @@ struct KeptNotices {
     return isOutOfReach ? "minimum free space of \(floor.shortText)" : nil
   }
 
-  /// The one step that frees a folder which a few uploaded names have stopped.
   private func wayOut(of group: KeptGroups.Group) -> String {
-    guard let doubt = group.reason.doubt else {
-      let ownRemedy = group.reason.explanation.remedy
-      return ownRemedy.isEmpty ? "move that data away, or let its own program clean it" : ownRemedy
-    }
-    if let remedy = text.remedies.remedy(for: group.example, doubt) { return text.sentence(offering: remedy) }
-    guard keepsRoot(group), doubt.kind != .partOfStore, !doubt.signs.isEmpty else {
-      let mayBeOffered = keepsRoot(group) && !doubt.hasCredentials
-      return mayBeOffered
-        ? text.sentence(offering: Remedy(.unitFile)) : "move that data away, or let its own program clean it"
-    }
-    let names = doubt.signs.joined(separator: " and ")
-    return "if the folder is a cache into which a client has uploaded \(names), remove that, and restart Leasehold"
+    let remedy = text.remedy(for: group.example, because: group.reason)
+    return remedy.isEmpty ? Remedies.ownProgram : remedy
   }
 }

@@ -4,7 +4,10 @@ extension Profile {
     name: "Bazel", triedWith: "9", places: ["$XDG_CACHE_HOME/bazel"],
     placeSettings: ["startup --output_user_root", "build --repository_cache", "common --repository_cache"].map {
       PlaceSetting(files: ["~/.bazelrc", "/etc/bazel.bazelrc"], key: $0)
-    },
+    }
+      + ["build", "common", "test"].map {
+        PlaceSetting(files: ["~/.bazelrc", "/etc/bazel.bazelrc"], key: "\($0) --disk_cache", signOfPlainCache: "cas")
+      },
     manifests: ["MODULE.bazel", "WORKSPACE", "WORKSPACE.bazel"],
     summary: "an output base; an install base; a download in the repository cache",
     ownCleaner: "`--repo_contents_cache_gc_max_age`, for unpacked repositories",
@@ -47,7 +50,7 @@ extension Profile {
   /// The folder `contents` beside the downloads stays, because output bases have symbolic links into it.
   private static func bazelDownloads(in prefix: String) -> [Unit] {
     bazelHashes.map { name, digits in
-      Unit(parts: ["\(prefix)content_addressable/\(name)/{hash:\(digits)}/"], isRecent: name != "sha256")
+      Unit(parts: ["\(prefix)content_addressable/\(name)/{hash:\(digits)}/"], since: name != "sha256" ? .v05 : .v03)
     }
   }
 }

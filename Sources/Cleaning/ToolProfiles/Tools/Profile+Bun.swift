@@ -27,7 +27,7 @@ extension Profile {
         // The link goes first. If it dangles, a script without `node_modules` fails instead of fetching the package.
         Unit(
           parts: ["\(prefix)\(name)/\(version)", "\(prefix)\(name)@\(version)/"], key: "\(prefix)\(name)@\(version)",
-          isRecent: true, isUsedByLinks: true)
+          since: .v05, isUsedByLinks: true)
       }
     }
     return unpublished + packages + [Unit(parts: ["\(prefix){package}.npm"])]

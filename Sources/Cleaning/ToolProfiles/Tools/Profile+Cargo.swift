@@ -13,12 +13,12 @@ extension Profile {
       Layout(
         // The lock file is missing before the first build, and where CI has restored only the registry.
         signs: [[".package-cache"], ["=.cargo"], ["registry/cache", "registry/index"]], units: cargoHomeUnits),
-      cargoTarget(signs: [[".rustc_info.json", "CACHEDIR.TAG"]], isRecent: false),
+      cargoTarget(signs: [[".rustc_info.json", "CACHEDIR.TAG"]], since: .v03),
       // cargo tags only a folder that it has created, and an editor may be first. `.rustc_info.json` is missing with
       // `CARGO_CACHE_RUSTC_INFO=0`, and moves with `build.build-dir`.
       cargoTarget(
         signs: [[".rustc_info.json"], ["=target", "*/.cargo-lock"], ["=target", "*/*/.cargo-lock"]]
-          + ["debug", "release"].map { ["CACHEDIR.TAG", "\($0)/.cargo*lock"] }, isRecent: true),
+          + ["debug", "release"].map { ["CACHEDIR.TAG", "\($0)/.cargo*lock"] }, since: .v05),
     ])
 
   /// The ends of the names of git's packs and loose objects. A local clone has hard links to them, so a read in any clone
@@ -30,15 +30,15 @@ extension Profile {
     let downloads = [
       Unit(parts: ["registry/src/{index}/{crate}/", "registry/cache/{index}/{crate}.crate"], locks: locks),
       // The index of crates.io was a clone at first, and its folder has changed its name twice.
-      Unit(parts: ["registry/index/{index}/"], locks: locks, isRecent: true, holdsClones: true),
+      Unit(parts: ["registry/index/{index}/"], locks: locks, since: .v05, holdsClones: true),
       // Each build opens the clone and the checkout of its revision. Neither needs the other to stay valid.
-      Unit(parts: ["git/db/{name}/"], locks: locks, isRecent: true, holdsClones: true),
+      Unit(parts: ["git/db/{name}/"], locks: locks, since: .v05, holdsClones: true),
       Unit(
-        parts: ["git/checkouts/{name}/{revision}/"], locks: locks, isRecent: true, idleReads: gitObjectEndings,
+        parts: ["git/checkouts/{name}/{revision}/"], locks: locks, since: .v05, idleReads: gitObjectEndings,
         holdsClones: true),
     ]
     // This is `{cargo-cache-home}/build/{workspace-path-hash}`, where scripts are built by default.
-    let builds = cargoProfiles.flatMap { cargoUnits(in: "build/{start:2}/{workspace:14}/\($0)", isRecent: true) }
+    let builds = cargoProfiles.flatMap { cargoUnits(in: "build/{start:2}/{workspace:14}/\($0)", since: .v05) }
     return downloads + builds
   }()
 
@@ -53,14 +53,14 @@ extension Profile {
     "*/.cargo*lock", "*/debug/.cargo*lock", "*/release/.cargo*lock",
   ]
 
-  private static func cargoTarget(signs: [[String]], isRecent: Bool) -> Layout {
+  private static func cargoTarget(signs: [[String]], since: Release) -> Layout {
     let profiles = ["debug", "release"]
     // Beside each final program or library, a `.d` file has the absolute paths of its sources.
     let lists = ["*/*.d"] + profiles.map { "*/\($0)/*.d" }
     return Layout(
       signs: signs,
-      units: cargoProfiles.flatMap { cargoUnits(in: $0, isRecent: false) }
-        + cargoInnerProfiles.flatMap { cargoUnits(in: $0, isRecent: true) },
+      units: cargoProfiles.flatMap { cargoUnits(in: $0, since: .v03) }
+        + cargoInnerProfiles.flatMap { cargoUnits(in: $0, since: .v05) },
       whole: Unit(
         locks: profiles.flatMap(cargoBuildLocks),
         keeps: [
@@ -68,14 +68,14 @@ extension Profile {
           .unlessHas(["../Cargo.toml", "*/.cargo*lock", "*/*/.cargo*lock"]),
         ],
         sources: [.sign("../Cargo.toml"), .inCache] + lists.map { .pathIn($0, after: ": ") },
-        isEmptiedUnlessHas: "../Cargo.toml", isRecent: isRecent))
+        isEmptiedUnlessHas: "../Cargo.toml", since: since))
   }
 
   private static func cargoBuildLocks(in profile: String) -> [PathPattern] {
     ["\(profile)/.cargo-lock", "\(profile)/.cargo-build-lock"]
   }
 
-  private static func cargoUnits(in profile: String, isRecent: Bool) -> [Unit] {
+  private static func cargoUnits(in profile: String, since: Release) -> [Unit] {
     let locks = cargoBuildLocks(in: profile)
     return [
       // An idle build opens the fingerprint and trusts a build script's output, so the fingerprint goes first.
@@ -83,12 +83,12 @@ extension Profile {
         parts: [
           "\(profile)/.fingerprint/*-{hash:16}/", "\(profile)/build/*-{hash:16}/", "\(profile)/deps/*-{hash:16}",
           "\(profile)/deps/*-{hash:16}.*", "\(profile)/examples/*-{hash:16}", "\(profile)/examples/*-{hash:16}.*",
-        ], key: "\(profile)/.fingerprint/{hash:16}", locks: locks, isRecent: isRecent),
+        ], key: "\(profile)/.fingerprint/{hash:16}", locks: locks, since: since),
       // The new layout has a fingerprint and its files in one folder.
-      Unit(parts: ["\(profile)/build/{package}/{hash:16}/"], marker: "fingerprint", locks: locks, isRecent: true),
+      Unit(parts: ["\(profile)/build/{package}/{hash:16}/"], marker: "fingerprint", locks: locks, since: .v05),
       // It only speeds up the build after an edit. The lock file tells it from a folder in `doc`, or one of the user's.
       Unit(
-        parts: ["\(profile)/incremental/{crate}-{id}/"], marker: "../../.cargo*lock", locks: locks, isRecent: isRecent),
+        parts: ["\(profile)/incremental/{crate}-{id}/"], marker: "../../.cargo*lock", locks: locks, since: since),
     ]
   }
 }

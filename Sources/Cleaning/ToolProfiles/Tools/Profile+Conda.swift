@@ -36,7 +36,7 @@ extension Profile {
     // Both tools ignore the other files of an index without the first, and then fetch it again.
     let index = ["json", "msgpack.zst", "solv", "state.json", "info.json"].map { "\(prefix)cache/{channel:8}.\($0)" }
     return packages + [
-      Unit(parts: index.map { "\($0)" }, locks: ["\(prefix)*.lock", "\(prefix)cache/*.lock"], isRecent: true)
+      Unit(parts: index.map { "\($0)" }, locks: ["\(prefix)*.lock", "\(prefix)cache/*.lock"], since: .v05)
     ]
   }
 }

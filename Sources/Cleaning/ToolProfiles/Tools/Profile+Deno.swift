@@ -10,7 +10,7 @@ extension Profile {
         signs: [["dep_analysis_cache_v2"], ["dep_analysis_cache_v1"], ["=deno", "npm", "gen"], ["=deno", "remote"]],
         units: [
           // Deno runs a package where it lies, and trusts it if its folder exists. Registries and scopes add levels above it.
-          Unit(parts: ["npm/{registry}/{package**}/{version}/"], marker: "package.json", isRecent: true),
+          Unit(parts: ["npm/{registry}/{package**}/{version}/"], marker: "package.json", since: .v05),
           Unit(parts: ["npm/{registry}/{package**}/registry.json"]),
           Unit(parts: ["remote/{scheme}/{host}/{hash:64}"]),
           // Deno 1 has the headers in a second file.

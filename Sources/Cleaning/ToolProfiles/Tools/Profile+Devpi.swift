@@ -1,7 +1,7 @@
 extension Profile {
   static let devpi = Profile(
     name: "devpi", triedWith: "6.22", places: ["$DEVPISERVER_SERVERDIR", "~/.devpi/server"],
-    summary: "a file of a mirror; uploads stay", isNewInThisRelease: true,
+    summary: "a file of a mirror; uploads stay", since: .v06,
     holds: .downloads,
     layouts: [
       // Uploads have the same paths as mirrored files, and any index may be of either kind. devpi fetches a missing file of

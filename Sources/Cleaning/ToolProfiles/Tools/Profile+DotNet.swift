@@ -9,7 +9,7 @@ extension Profile {
         whole: Unit(
           keeps: [.ifOtherThan(dotNetIntermediates)],
           sources: [.sign("../*proj"), .pathIn("project.nuget.cache", after: #""projectFilePath": ""#)],
-          isRecent: true)),
+          since: .v05)),
       dotNetBin(
         signs: ["Debug", "Release"].flatMap {
           [["=bin", "\($0)/net*/*.deps.json"], ["=bin", "\($0)/net*/linux-*/*.deps.json"]]
@@ -31,10 +31,10 @@ extension Profile {
   /// The next build copies its own assemblies again, but not a plugin that somebody has put beside them.
   private static func dotNetBin(signs: [[String]], outputs: [String], source: String) -> Layout {
     let units = outputs.map {
-      Unit(parts: ["\($0)/*.dll", "\($0)/*.pdb", "\($0)/runtimes/"], key: "\($0)/assemblies", isRecent: true)
+      Unit(parts: ["\($0)/*.dll", "\($0)/*.pdb", "\($0)/runtimes/"], key: "\($0)/assemblies", since: .v05)
     }
     let keep = Unit.Keep.always("programs keep their data and settings in bin, so only the build's assemblies go")
-    let whole = Unit(keeps: [keep], sources: [.sign(source)], isRecent: true)
+    let whole = Unit(keeps: [keep], sources: [.sign(source)], since: .v05)
     return Layout(signs: signs, units: units, whole: whole, record: .dotNetOutputs)
   }
 }

@@ -28,10 +28,10 @@ extension Profile {
       // It has another name, and only private modules. Their paths have any number of names.
       goModules(
         in: "", signs: (1...5).map { ["cache/download", "cache/download/\(String(repeating: "*/", count: $0))@v"] },
-        isRecent: true),
+        since: .v05),
     ])
 
-  private static func goModules(in prefix: String, signs: [[String]], isRecent: Bool = false) -> Layout {
+  private static func goModules(in prefix: String, signs: [[String]], since: Release = .v03) -> Layout {
     let download = "\(prefix)cache/download/{module**}/@v/v{version}"
     // The tree goes first, because Go would trust an incomplete one without its `.partial`.
     let tree: PathPattern = "\(prefix){module**}@v{version}/"
@@ -41,8 +41,8 @@ extension Profile {
     return Layout(
       signs: signs,
       units: [
-        Unit(parts: [tree] + files, locks: ["\(download).lock"], isRecent: isRecent),
-        Unit(parts: ["\(clone)/", "\(clone).info"], locks: ["\(clone).lock"], isRecent: true, holdsClones: true),
+        Unit(parts: [tree] + files, locks: ["\(download).lock"], since: since),
+        Unit(parts: ["\(clone)/", "\(clone).info"], locks: ["\(clone).lock"], since: .v05, holdsClones: true),
       ])
   }
 }

@@ -14,23 +14,23 @@ extension Profile {
         signs: [["=.gradle", "buildOutputCleanup"]],
         whole: Unit(
           keeps: [.ifOtherThan(gradleProjectState)],
-          sources: gradleScripts.map { .sign("../\($0)") }, isRecent: true)),
+          sources: gradleScripts.map { .sign("../\($0)") }, since: .v05)),
       Layout(signs: [["=.gradle"]], units: gradleHomeUnits),
       Layout(signs: [["modules-2/files-2.1"]], units: [gradleBuildCache(in: "build-cache-1/")], holds: .buildResults),
       Layout(signs: [["=build-cache-1"]], units: [gradleBuildCache(in: "")], holds: .buildResults),
       Layout(
         signs: gradleNewOutputs.flatMap { name in gradleBuildSigns.map { ["=build", name, $0] } },
-        whole: gradleBuildFolder(isNew: true)),
-      Layout(signs: gradleBuildSigns.map { ["=build", $0] }, whole: gradleBuildFolder(isNew: false)),
+        whole: gradleBuildFolder(since: .v06)),
+      Layout(signs: gradleBuildSigns.map { ["=build", $0] }, whole: gradleBuildFolder(since: .v05)),
     ])
 
   /// Only the mapping of a released Android app can decode its crash reports. A subproject needs no script of its own.
-  private static func gradleBuildFolder(isNew: Bool) -> Unit {
+  private static func gradleBuildFolder(since: Release) -> Unit {
     let scripts = ["../*.gradle.kts", "../build.gradle", "../settings.gradle", "../../settings.gradle*"]
     return Unit(
       locks: ["../\(gradleBuildLock)", "../../\(gradleBuildLock)"],
       keeps: [.ifOtherThan(gradleOutputs + gradleNewOutputs), .ifHas("outputs/mapping"), .ifInstalled],
-      sources: scripts.map { .sign($0) }, interpreters: ["java"], isRecent: true, isNewInThisRelease: isNew)
+      sources: scripts.map { .sign($0) }, interpreters: ["java"], since: since)
   }
 
   private static let gradleScripts = ["build.gradle", "build.gradle.kts", "settings.gradle", "settings.gradle.kts"]
@@ -41,7 +41,7 @@ extension Profile {
     // distribution may be the user's.
     Unit(
       parts: ["wrapper/dists/{name}/{hash}/"], locks: ["wrapper/dists/{name}/{hash}/*.lck"],
-      keeps: ["*/init.d/*.gradle", "*/init.d/*.kts", "*/gradle.properties"].map { .ifHas($0) }, isRecent: true),
+      keeps: ["*/init.d/*.gradle", "*/init.d/*.kts", "*/gradle.properties"].map { .ifHas($0) }, since: .v05),
   ]
 
   private static let gradleProjectState = [

@@ -28,7 +28,7 @@ extension Profile {
     huggingFaceKinds.map {
       Unit(
         parts: ["\(prefix)\($0)--{name}/"], keeps: [.ifHas("../blobs/.huggingface-shared-blobs")],
-        isRecent: $0 == "kernels")
+        since: $0 == "kernels" ? .v05 : .v03)
     }
   }
 }

@@ -12,7 +12,7 @@ extension Profile {
         signs: [["=target", "maven-status"], ["=target", "maven-archiver"], ["=target", "classes", "../pom.xml"]],
         whole: Unit(
           keeps: [.ifOtherThan(mavenOutputs), .ifInstalled], sources: [.sign("../pom.xml")], interpreters: ["java"],
-          isRecent: true)),
+          since: .v05)),
     ])
 
   /// A repository has no file of its own. Nearly every build fetches this plugin, and its folder outlives its versions.

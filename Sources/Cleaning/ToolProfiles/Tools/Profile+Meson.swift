@@ -11,7 +11,7 @@ extension Profile {
           locks: ["meson-private/meson.lock"],
           keeps: [.ifHas("meson.build"), .ifOlderThan(".hgignore", except: [".gitignore"])],
           sources: [.sign("../meson.build"), .pathIn("meson-info/intro-buildsystem_files.json", after: "\"")],
-          isRecent: true)),
+          since: .v05)),
       Layout(signs: [["meson-private/coredata.dat"]]),
     ])
 }

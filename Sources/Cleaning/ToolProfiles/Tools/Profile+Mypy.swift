@@ -7,9 +7,9 @@ extension Profile {
       Layout(
         signs: [["=.mypy_cache"]]
           + ["@plugins_snapshot.json", "cache.db", "cache.0.db"].map { ["CACHEDIR.TAG", "3.*/\($0)"] },
-        units: [Unit(parts: ["3.{minor}/"], isRecent: true)],
+        units: [Unit(parts: ["3.{minor}/"], since: .v05)],
         whole: Unit(
           keeps: [.ifOtherThan(["3.*", ".gitignore", "CACHEDIR.TAG", "missing_stubs", ".worker_options.*"])],
-          isRecent: true))
+          since: .v05))
     ])
 }

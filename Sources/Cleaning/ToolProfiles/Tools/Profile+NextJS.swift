@@ -3,16 +3,16 @@ extension Profile {
     name: "Next.js", triedWith: "not run", manifests: ["package.json"],
     summary: "all of `.next`, unless it has a standalone server",
     layouts: [
-      Layout(signs: nextJSWorkers.map { ["=.next", $0] }, whole: nextJSFolder(isNew: true)),
-      Layout(signs: [["=.next"]], whole: nextJSFolder(isNew: false)),
+      Layout(signs: nextJSWorkers.map { ["=.next", $0] }, whole: nextJSFolder(since: .v06)),
+      Layout(signs: [["=.next"]], whole: nextJSFolder(since: .v05)),
     ])
 
   /// A deployed site has `.next` and `package.json` too, but no pages to build from. Its server loads each page at its first request.
-  private static func nextJSFolder(isNew: Bool) -> Unit {
+  private static func nextJSFolder(since: Release) -> Unit {
     Unit(
       locks: ["lock", "dev/lock"], keeps: [.ifOtherThan(nextJSOutputs + nextJSWorkers), .ifInstalled],
       sources: ["app", "pages", "src/app", "src/pages"].map { .sign("../\($0)") },
-      interpreters: ["node", "bun", "deno"], isRecent: true, isNewInThisRelease: isNew)
+      interpreters: ["node", "bun", "deno"], since: since)
   }
 
   /// The scripts with which Turbopack runs PostCSS and the loaders of webpack.

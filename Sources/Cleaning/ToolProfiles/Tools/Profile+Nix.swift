@@ -2,7 +2,7 @@ extension Profile {
   /// A binary cache. Nix trusts a narinfo: it does not upload the archive again, and cannot copy a path without its references.
   package static let nix = Profile(
     name: "Nix", triedWith: "2.8",
-    summary: "a file of a binary cache, after each narinfo that needs it", isNewInThisRelease: true,
+    summary: "a file of a binary cache, after each narinfo that needs it", since: .v06,
     layouts: [
       // A web server may answer for `nix-cache-info` without a file.
       Layout(

@@ -20,12 +20,12 @@ extension Profile {
         }, whole: Unit(keeps: nodeKeeps + unlistedPackages, interpreters: nodeInterpreters)),
       Layout(
         signs: ["../package.json", ".deno"].map { ["=node_modules", "../deno.lock", $0] },
-        whole: Unit(keeps: nodeKeeps, interpreters: nodeInterpreters, isRecent: true, isNewInThisRelease: true)),
+        whole: Unit(keeps: nodeKeeps, interpreters: nodeInterpreters, since: .v06)),
       // npm 6 and Bun leave no file of their own in it, and no installer does in a member of a workspace.
       Layout(
         signs: [["=node_modules", "../package.json"]],
         whole: Unit(
-          keeps: nodeKeeps + linkedMembers, sources: nodeLockFiles, interpreters: nodeInterpreters, isRecent: true)),
+          keeps: nodeKeeps + linkedMembers, sources: nodeLockFiles, interpreters: nodeInterpreters, since: .v05)),
     ])
 
   private static let nodeInterpreters = ["node", "bun", "deno"]

@@ -23,6 +23,6 @@ extension Profile {
     let hooks = ["preactivate", "postactivate", "predeactivate", "postdeactivate", "get_env_details"]
     return Unit(
       keeps: [managedEnvironmentKeep] + hooks.map { .ifScriptHasCommands("bin/\($0)") } + keeps, sources: sources,
-      interpreters: ["python", "pypy"], isRecent: true)
+      interpreters: ["python", "pypy"], since: .v05)
   }
 }

@@ -9,8 +9,8 @@ extension Profile {
       Layout(
         signs: [["=ms-playwright"], [".links", "ffmpeg*"]],
         units: [["chromium", "chromium_headless_shell"], ["firefox"], ["webkit"]].map {
-          playwrightBrowser($0, isRecent: false)
-        } + playwrightVariants.map { playwrightBrowser($0, isRecent: true) })
+          playwrightBrowser($0, since: .v03)
+        } + playwrightVariants.map { playwrightBrowser($0, since: .v05) })
     ])
 
   /// A system that the newest revision has left behind gets a `special` one. Of two names that fit a folder, the first counts.
@@ -20,7 +20,7 @@ extension Profile {
     ["webkit_{host}_special"],
   ]
 
-  private static func playwrightBrowser(_ names: [String], isRecent: Bool) -> Unit {
-    Unit(parts: names.map { "\($0)-{revision}/" }, marker: "INSTALLATION_COMPLETE", isRecent: isRecent)
+  private static func playwrightBrowser(_ names: [String], since: Release) -> Unit {
+    Unit(parts: names.map { "\($0)-{revision}/" }, marker: "INSTALLATION_COMPLETE", since: since)
   }
 }

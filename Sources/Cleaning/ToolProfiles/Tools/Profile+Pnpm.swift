@@ -28,7 +28,7 @@ extension Profile {
   private static let pnpmRecentCaches: [Unit] = {
     let endings = ["", "-full", "-v1.1", "-v1.2", "-full-v1.3", "-ff-v1.3"]
     let paths = endings.map { "metadata\($0)/{package**}.json" } + ["v11/metadata*/{package**}.jsonl", "dlx/{key}/"]
-    return paths.map { Unit(parts: ["\($0)"], isRecent: true) }
+    return paths.map { Unit(parts: ["\($0)"], since: .v05) }
   }()
 
   /// pnpm downloads a package again if one of its files is missing. It remembers which folders it has made, so empty ones stay.
@@ -39,13 +39,13 @@ extension Profile {
     let files = ["v10", "v11", "v3"].flatMap { store in
       ["", "-exec"].map { ending in
         Unit(
-          parts: ["\(prefix)\(store)/files/{start:2}/{rest:126}\(ending)"], isRecent: store != "v10",
+          parts: ["\(prefix)\(store)/files/{start:2}/{rest:126}\(ending)"], since: store != "v10" ? .v05 : .v03,
           isUsedByLinks: true, listedBy: lists)
       }
     }
     return files + [
       Unit(parts: ["\(prefix)v10/index/{start:2}/{package}.json"]),
-      Unit(parts: ["\(prefix)v3/files/{start:2}/{package}-index.json"], isRecent: true),
+      Unit(parts: ["\(prefix)v3/files/{start:2}/{package}-index.json"], since: .v05),
     ]
   }
 }

@@ -5,6 +5,6 @@ extension Profile {
       // A plugin's values in `v` may describe its files in `d`. `pytest --cache-clear` removes both too.
       Layout(
         signs: [["=.pytest_cache"]],
-        whole: Unit(keeps: [.ifOtherThan(["v", "d", "README.md", ".gitignore", "CACHEDIR.TAG"])], isRecent: true))
+        whole: Unit(keeps: [.ifOtherThan(["v", "d", "README.md", ".gitignore", "CACHEDIR.TAG"])], since: .v05))
     ])
 }

@@ -4,7 +4,7 @@ extension Profile {
     layouts: [
       // ruff never removes the folder of another version. Early versions shared `content`.
       Layout(
-        signs: [["=.ruff_cache"]], units: [Unit(parts: ["0.{minor}.{patch}/"], isRecent: true)],
-        whole: Unit(keeps: [.ifOtherThan(["0.*", "content", ".gitignore", "CACHEDIR.TAG"])], isRecent: true))
+        signs: [["=.ruff_cache"]], units: [Unit(parts: ["0.{minor}.{patch}/"], since: .v05)],
+        whole: Unit(keeps: [.ifOtherThan(["0.*", "content", ".gitignore", "CACHEDIR.TAG"])], since: .v05))
     ])
 }

@@ -22,10 +22,10 @@ extension Profile {
       units: [
         Unit(
           parts: ["{name}/"], marker: "pyvenv.cfg", locks: locks,
-          keeps: [.ifOtherThan(installed + marks + ownNamesInEach)], isRecent: true)
+          keeps: [.ifOtherThan(installed + marks + ownNamesInEach)], since: .v05)
       ],
       whole: Unit(
         keeps: [.ifOtherThan(["*/pyvenv.cfg"] + marks + ownNames)], sources: settings.map { .sign("../\($0)") },
-        interpreters: ["python", "pypy"], isRecent: true))
+        interpreters: ["python", "pypy"], since: .v05))
   }
 }

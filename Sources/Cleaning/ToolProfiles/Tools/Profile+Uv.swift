@@ -24,9 +24,9 @@ extension Profile {
           // Since 0.14, most files of an archive have a second name here, by which uv finds equal files. It keeps their space
           // after the archive has gone. An archive does not need it.
           Unit(
-            parts: ["files-v0/{shard:2}/{hash:64}"], locks: [".lock"], isNewInThisRelease: true, isUsedByLinks: true),
-        ] + uvUnits(uvPackages(wheels: "8", simple: "28", sources: ["sdists-v11"]), isRecent: false)
-          + uvUnits(uvPackages(wheels: "{n}", simple: "{n}", sources: uvSources) + uvOthers, isRecent: true) + uvClones)
+            parts: ["files-v0/{shard:2}/{hash:64}"], locks: [".lock"], since: .v06, isUsedByLinks: true),
+        ] + uvUnits(uvPackages(wheels: "8", simple: "28", sources: ["sdists-v11"]), since: .v03)
+          + uvUnits(uvPackages(wheels: "{n}", simple: "{n}", sources: uvSources) + uvOthers, since: .v05) + uvClones)
     ])
 
   /// The second is the name until 0.4.
@@ -46,10 +46,10 @@ extension Profile {
   /// uv clones again if either is missing. The `.ok` file says that a checkout is complete, so it goes first.
   private static let uvClones = [
     Unit(
-      parts: ["git-v{n}/db/{url}/"], locks: [".lock", "git-v{n}/locks/{url}"], isRecent: true, holdsClones: true),
+      parts: ["git-v{n}/db/{url}/"], locks: [".lock", "git-v{n}/locks/{url}"], since: .v05, holdsClones: true),
     Unit(
       parts: ["git-v{n}/checkouts/{url}/{commit}.ok", "git-v{n}/checkouts/{url}/{commit}/"],
-      key: "git-v{n}/checkouts/{url}/{commit}", locks: [".lock", "git-v{n}/locks/*"], isRecent: true,
+      key: "git-v{n}/checkouts/{url}/{commit}", locks: [".lock", "git-v{n}/locks/*"], since: .v05,
       idleReads: gitObjectEndings, holdsClones: true),
   ]
 
@@ -61,7 +61,7 @@ extension Profile {
     return ofIndexes + ["wheels-v\(wheels)/url/{url}/"]
   }
 
-  private static func uvUnits(_ paths: [String], isRecent: Bool) -> [Unit] {
-    paths.map { Unit(parts: ["\($0)"], locks: [".lock"], isRecent: isRecent) }
+  private static func uvUnits(_ paths: [String], since: Release) -> [Unit] {
+    paths.map { Unit(parts: ["\($0)"], locks: [".lock"], since: since) }
   }
 }

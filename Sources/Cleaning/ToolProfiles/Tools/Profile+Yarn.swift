@@ -23,7 +23,7 @@ extension Profile {
     [
       Unit(parts: ["\(prefix)cache/{package}-npm-{version}.zip"]),
       // Yarn patches some packages by itself, such as TypeScript, and makes the copy again from the original.
-      Unit(parts: ["\(prefix)cache/{package}-patch-{hash}.zip"], isRecent: true),
+      Unit(parts: ["\(prefix)cache/{package}-patch-{hash}.zip"], since: .v05),
       Unit(parts: ["\(prefix)metadata/npm/{package**}.json"]),
     ]
   }

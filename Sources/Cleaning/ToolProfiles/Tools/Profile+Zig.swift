@@ -9,15 +9,15 @@ extension Profile {
         signs: ["=zig*", "=.zig*"].map { ["p", $0, "p/*"] },
         units: [
           Unit(
-            parts: ["h/", "o/", "z/", "b/"], key: "outputs", marker: "../h", isRecent: true, isNewInThisRelease: true)
+            parts: ["h/", "o/", "z/", "b/"], key: "outputs", marker: "../h", since: .v06)
         ], whole: zigWithPackages),
       Layout(signs: [["h/timestamp", "p/*"]], whole: zigWithPackages),
       // The name has had its dot since 0.13.
       Layout(
         signs: [["=.zig-cache", "h"], ["=zig-cache", "h"]],
-        whole: Unit(keeps: [zigForeignNames], sources: [.sign("../build.zig")], isRecent: true)),
+        whole: Unit(keeps: [zigForeignNames], sources: [.sign("../build.zig")], since: .v05)),
       Layout(
-        signs: [["h/timestamp", "o"], ["=zig", "h", "o"]], whole: Unit(keeps: [zigForeignNames], isRecent: true)),
+        signs: [["h/timestamp", "o"], ["=zig", "h", "o"]], whole: Unit(keeps: [zigForeignNames], since: .v05)),
     ])
 
   /// `zig fetch FILE` supplies a package whose address Zig cannot reach, and leaves no note of that.
