@@ -59,6 +59,10 @@ struct Leasehold: AsyncParsableCommand {
 
   static func main() async {
     muteSystemLog()
+    await withTaskExecutorPreference(CommandThread.shared) { await runNamedCommand() }
+  }
+
+  private static func runNamedCommand() async {
     do {
       let environment = ProcessInfo.processInfo.environment
       let arguments = try Invocation.arguments()
