@@ -97,11 +97,21 @@ final class LearntCluster: Sendable {
   /// Orders lists by their age. Nil unless the authorities that this sidecar trusts have signed them, so that no member
   /// can shut out the others.
   private func rank(of bytes: [UInt8]) -> (signed: Int64, entries: Int)? {
-    guard let authoritiesFile, let authorities = try? Certificate.load(authoritiesFile),
-      let all = try? RevocationList.parse(bytes, source: revocationsPath),
-      all.allSatisfy({ list in authorities.contains(where: list.isSigned) })
-    else { return nil }
-    return (all.map(\.lastUpdate).max() ?? 0, all.map(\.count).reduce(0, +))
+    guard let authoritiesFile, !bytes.isEmpty else { return nil }
+    do {
+      let authorities = try Certificate.load(authoritiesFile)
+      let all = try RevocationList.parse(bytes, source: revocationsPath)
+      let areSigned = all.allSatisfy { list in authorities.contains(where: list.isSigned) }
+      guard areSigned else {
+        logger.warning("the cluster's revocation list is ignored: no authority in \(authoritiesFile) has signed it")
+        return nil
+      }
+      return (all.map(\.lastUpdate).max() ?? 0, all.map(\.count).reduce(0, +))
+    } catch {
+      logger.warning(
+        "the cluster's revocation list is ignored: \(error); repair that file, and restart this sidecar")
+      return nil
+    }
   }
 }
 

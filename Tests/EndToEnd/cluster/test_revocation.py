@@ -102,6 +102,18 @@ class Revoked(FleetSite):
         self.assertEqual(403, self.status("runner", "POST", "/v1/pipelines/p/cancel"))
         self.expect_shut_out(former)
 
+    def test_a_runner_says_that_it_ignores_a_list(self):
+        self.form()
+        self.fleet.start(*MEMBERS)
+        self.attach("runner", "--role", "runner")
+        self.hit("runner", "k")
+        (self.space / "runner/ca.crt").unlink()
+        self.fleet.cluster("attach", "other")
+        command = re.search(r"until you run: leasehold (.*)", self.fleet.cluster("remove", "other"))[1]
+        checked(leasehold(), *command.split())
+        runner = self.machines["runner"]
+        wait_until(lambda: re.search("revocation list is ignored: .*ca.crt", runner.text()), "the warning", log=runner.log)
+
 
 class Expiry(FleetSite):
     def forge(self, name, subject, days_left, **options):
