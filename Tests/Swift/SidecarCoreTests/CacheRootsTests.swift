@@ -25,7 +25,8 @@ struct CacheRootsTests {
     let program = try roots(Subscriber("server", server: .other))
     let share = try roots(janitor("janitor-c", at: .other, .sidecar), settings: ",share=1/2")
     for roots in [program, share] {
-      #expect(roots.needsSizeKept(isEvictor: true) && !roots.needsSizeKept(isEvictor: false))
+      #expect(roots.needsSizeKept(isEvictor: true))
+      #expect(!roots.needsSizeKept(isEvictor: false))
     }
   }
 
@@ -33,14 +34,17 @@ struct CacheRootsTests {
   func onlyRoot() throws {
     let others = (log: Subscriber("log", server: .other), command: Subscriber("janitor-c-exec", server: .other))
     let beside = try roots(janitor("janitor-c", at: .this, .janitorIfShared), others.log, others.command)
-    #expect(beside.needsSizeKept(isEvictor: false) && !beside.isShared && !beside.mayHaveCopies)
+    #expect(beside.needsSizeKept(isEvictor: false))
+    #expect(!beside.isShared)
+    #expect(!beside.mayHaveCopies)
     #expect(try !roots(janitor("janitor-c", at: .other, nil), others.log).needsSizeKept(isEvictor: true))
   }
 
   @Test("The entries of a machine whose janitor has not subscribed yet cost no other root its files")
   func newRoot() throws {
     let roots = try roots(janitor("janitor-c", at: .this, .janitorIfShared), mayGainRoots: true)
-    #expect(roots.isLeftToJanitor(.janitorIfShared) && !roots.needsSizeKept(isEvictor: true))
+    #expect(roots.isLeftToJanitor(.janitorIfShared))
+    #expect(!roots.needsSizeKept(isEvictor: true))
   }
 
   @Test("Among several roots, the sum is kept only for one that cannot keep its own size")

@@ -35,14 +35,22 @@ import Testing
     #expect(try UseSample(decoding: full.encoded()) == full)
   }
 
-  @Test("A damaged value is refused or gives an advice", arguments: 1...40 as ClosedRange<UInt64>)
-  func damage(seed: UInt64) throws {
-    var generator = SeededGenerator(seed: seed)
-    var bytes = sample(keys: 0..<200, sidecar: 1, from: 0).encoded().array
-    for _ in 0..<3 { bytes[Int.random(in: 0..<60, using: &generator)] = UInt8.random(in: 0...255, using: &generator) }
-    guard let damaged = try? UseSample(decoding: Bytes(bytes)) else { return }
+  @Test("A damaged value is refused or gives an advice")
+  func damage() throws {
     let advisor = Advisor(policy: try CachePolicy(flag: "c:ttl=1d,size=1kB"), source: .cache(Advisor.Facts()))
-    #expect(!advisor.advice(damaged, at: 3 * Self.day).text.isEmpty)
+    let intact = sample(keys: 0..<200, sidecar: 1, from: 0).encoded().array
+    let seeds: ClosedRange<UInt64> = 1...40
+    var acceptedCount = 0
+    for seed in seeds {
+      var generator = SeededGenerator(seed: seed)
+      var bytes = intact
+      for _ in 0..<3 { bytes[Int.random(in: 0..<60, using: &generator)] = UInt8.random(in: 0...255, using: &generator) }
+      guard let damaged = try? UseSample(decoding: Bytes(bytes)) else { continue }
+      acceptedCount += 1
+      #expect(!advisor.advice(damaged, at: 3 * Self.day).text.isEmpty, "seed \(seed)")
+    }
+    #expect(acceptedCount > 0, "some damaged values reach the advisor")
+    #expect(acceptedCount < seeds.count, "some are refused")
   }
 
   @Test("A thinned sample begins again when its busy time is forgotten, also on the sidecars that join it")
