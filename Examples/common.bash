@@ -71,7 +71,6 @@ watched_build() {
 
 # ---- installing and building -----------------------------------------------------------------------------------------
 Config/install-packages "$1"
-case :$PATH: in *:/usr/sbin:*) ;; *) export PATH=$PATH:/usr/sbin ;; esac
 if [ -n "${LEASEHOLD:-}" ]; then
   leasehold=$(realpath --no-symlinks "$(command -v "$LEASEHOLD")")
 else
@@ -88,6 +87,8 @@ else
   fi
   tell "built $("$leasehold" --version)"
 fi
+# Only after the build, because SwiftPM compiles some packages again when a variable has changed.
+export PATH=$repository/.build-servers/usr/bin:$repository/.build-servers/usr/sbin:$PATH:/usr/sbin
 
 # ---- a private CA, a TLS node, the sidecar ---------------------------------------------------------------------------
 pki=$work/pki events=$work/events.sock hits=$work/hits.sock api=$work/api.sock

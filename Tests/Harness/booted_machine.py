@@ -4,7 +4,7 @@ import shutil
 import unittest
 from pathlib import Path
 
-from harness import REPOSITORY, run, spawn, tail, wait_until
+from harness import REPOSITORY, SERVERS, run, spawn, tail, wait_until
 
 BOOT_SECONDS = 60
 _ENVIRONMENT = ["env", "-i", "TERM=xterm", "HOME=/root", "PATH=/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin", "LANG=C.UTF-8"]
@@ -47,6 +47,13 @@ class Machine:
     def copy(self, file, path):
         """Copies a file of this machine into the other."""
         shutil.copy(file, f"/proc/{self._first_process()}/root{path}")
+
+    def install(self, server):
+        """Installs a server's packages, which are only unpacked on this machine."""
+        folder = self.check("mktemp -d").strip()
+        for package in (SERVERS / "packages" / server).glob("*.deb"):
+            self.copy(package, folder)
+        self.check(f"DEBIAN_FRONTEND=noninteractive dpkg --force-confold --install {folder}/*.deb")
 
     def run(self, script, seconds=60):
         """Runs a bash script as root."""

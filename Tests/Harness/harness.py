@@ -27,7 +27,16 @@ from pathlib import Path
 from gateway_client import GatewayClient
 
 REPOSITORY = Path(__file__).resolve().parents[2]
-# nginx and etcd may be in /usr/sbin, which is not in a user's PATH.
+# Where Config/install-packages unpacks etcd, nginx and the other servers.
+SERVERS = REPOSITORY / ".build-servers"
+
+
+def prefer_servers(folder):
+    os.environ["PATH"] = f"{folder}/usr/bin:{folder}/usr/sbin:{os.environ['PATH']}"
+
+
+prefer_servers(SERVERS)
+# An ordinary user's PATH lacks these.
 os.environ["PATH"] += ":/usr/sbin:/sbin"
 
 
@@ -36,7 +45,7 @@ os.environ["PATH"] += ":/usr/sbin:/sbin"
 PATIENCE = float(os.environ.get("TEST_PATIENCE", "1"))
 SOAK = "SOAK" in os.environ
 only_in_soak = unittest.skipUnless(SOAK, "only with --soak")
-needs_optimized_program = unittest.skipIf("TEST_UNOPTIMIZED" in os.environ, "Tests/run --quick builds without optimization")
+needs_optimized_program = unittest.skipIf("TEST_UNOPTIMIZED" in os.environ, "it needs the optimized program: Tests/run --all")
 # Where tests share the processors, any process may stand still for seconds. A limit costs nothing while the test passes.
 LEAST_SHARED_SECONDS = 60.0
 
@@ -361,7 +370,7 @@ def with_numbers(answer):
 
 
 class Etcd(Server):
-    """The control: Debian's etcd."""
+    """The control: etcd 3.4.23 of Debian 12."""
 
     program = "etcd"
 

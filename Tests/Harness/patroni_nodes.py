@@ -1,9 +1,8 @@
 """Debian's Patroni nodes, each with its own PostgreSQL, using the JSON gateway of Leasehold members over mutual TLS.
 
-PostgreSQL refuses to run as root. In that case both run as the package's user `postgres`, in folders that this user can access."""
+PostgreSQL refuses to run as root. In that case both run as the user `nobody`, in folders that this user can access."""
 
 import contextlib
-import glob
 import http.client
 import json
 import os
@@ -21,17 +20,26 @@ SCOPE = "batman"
 # In seconds. Patroni requires loop_wait + 2 * retry_timeout <= ttl. It gives up the lead when the store or this machine stands
 # still for retry_timeout.
 TTL, LOOP_WAIT, RETRY_TIMEOUT = 19, 1, 9
-USER = "postgres"
+USER = 65_534
+
+
+def prefix():
+    """The folder `usr` with Patroni and PostgreSQL."""
+    return Path(shutil.which("patroni")).parents[1]
 
 
 def programs():
-    """The program folder of the newest installed PostgreSQL; None without one."""
-    found = sorted(glob.glob("/usr/lib/postgresql/*/bin/postgres"), key=lambda path: int(path.split("/")[4]))
-    return Path(found[-1]).parent if found else None
+    """The program folder of the newest PostgreSQL; None without one."""
+    return max(prefix().glob("lib/postgresql/*/bin"), key=lambda path: int(path.parent.name), default=None)
 
 
 def is_installed():
-    return programs() is not None and shutil.which("patroni") is not None
+    return shutil.which("patroni") is not None and programs() is not None
+
+
+def with_modules(program):
+    """The command for a program of Patroni, whose modules Python does not find by itself."""
+    return ["env", f"PYTHONPATH={prefix()}/lib/python3/dist-packages", program]
 
 
 class OpenWorkspace(Workspace):
@@ -112,7 +120,7 @@ class PatroniNode:
                 "parameters": parameters}}
 
     def start(self):
-        arguments = as_postgres(["patroni", str(self.configuration)])
+        arguments = as_postgres([*with_modules("patroni"), str(self.configuration)])
         self.background = Background(self.group.space, f"patroni-{self.name}", arguments, cwd=str(self.group.folder))
         return self
 
@@ -271,7 +279,7 @@ class PatroniGroup:
         said = []
 
         def is_done():
-            done = run("patronictl", "-c", self.nodes[0].configuration, *arguments, timeout=60)
+            done = run(*with_modules("patronictl"), "-c", self.nodes[0].configuration, *arguments, timeout=60)
             said[:] = [done.stdout + done.stderr]
             return until()
 

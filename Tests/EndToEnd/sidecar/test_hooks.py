@@ -88,7 +88,7 @@ class Hooks(unittest.TestCase):
         folder.mkdir()
         os.chmod(folder, 0o777)
         # Squid contacts only nginx, sends no pings, and has a table for as many descriptors as it needs here: with the limit of
-        # some containers the table would not fit into memory.
+        # some containers the table would not fit into memory. Its helpers are not installed, and it does not call them.
         (folder / "squid.conf").write_text(f"""
 http_port 127.0.0.1:{port} accel defaultsite=cache.local no-vhost
 cache_peer 127.0.0.1 parent {self.origin.port} 0 no-query no-digest no-netdb-exchange originserver name=origin
@@ -96,6 +96,8 @@ never_direct allow all
 http_access allow all
 max_filedescriptors 1024
 pinger_enable off
+unlinkd_program /bin/true
+logfile_daemon /bin/true
 access_log stdio:{self.space}/squid.log squid
 cache_log {folder}/cache.log
 cache_store_log none
@@ -115,7 +117,8 @@ visible_hostname cache.local
         port = free_port()
         folder = self.space / "varnish"
         varnish = Background(self.space, "varnish-process", [
-            "varnishd", "-F", "-n", folder, "-a", f"127.0.0.1:{port}", "-b", f"127.0.0.1:{self.origin.port}", "-s", "malloc,20m"])
+            "varnishd", "-F", "-j", "none", "-n", folder, "-a", f"127.0.0.1:{port}",
+            "-b", f"127.0.0.1:{self.origin.port}", "-s", "malloc,20m"])
         self.addCleanup(varnish.stop)
         wait_until(lambda: run("varnishadm", "-n", folder, "status").stdout.startswith("Child in state running"), "Varnish", 30)
         ncsa = Background(self.space, "varnishncsa", ["varnishncsa", "-a", "-n", folder, "-w", self.space / "varnish.log"])

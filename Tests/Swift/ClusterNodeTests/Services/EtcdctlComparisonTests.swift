@@ -9,7 +9,7 @@ import Wire
 
 /// The same etcdctl commands must print the same for our services and for Debian's etcd 3.4. IDs and terms are masked.
 /// Commands whose output differs between 3.4 and 3.5 are left out.
-@Suite("etcdctl sees no difference", .enabled(if: Control.isInstalled, "needs etcd-server and etcd-client"))
+@Suite("etcdctl sees no difference", .enabled(if: Control.isInstalled, "run Config/install-packages main-tests"))
 struct EtcdctlComparisonTests {
   /// One command per line. The text after `<` is its standard input. `@` ends the command after a second.
   static let script = """
@@ -103,7 +103,11 @@ struct Control {
   let process: Process
   let directory: URL
 
-  static let isInstalled = ["/usr/bin/etcd", "/usr/bin/etcdctl"].allSatisfy(FileManager.default.isExecutableFile)
+  private static let programs = URL(filePath: #filePath).deletingLastPathComponent()
+    .appending(path: "../../../../.build-servers/usr/bin").path
+  static let serverPath = programs + "/etcd"
+  static let clientPath = programs + "/etcdctl"
+  static let isInstalled = [serverPath, clientPath].allSatisfy(FileManager.default.isExecutableFile)
 
   static func start() async throws -> Control {
     // If another process takes one of the ports first, etcd ends, and others are tried.
@@ -118,7 +122,7 @@ struct Control {
     let directory = FileManager.default.temporaryDirectory.appending(path: "control-\(UUID().uuidString)")
     let (port, peerPort) = (try freePort(), try freePort())
     let process = Process()
-    process.executableURL = URL(filePath: "/usr/bin/etcd")
+    process.executableURL = URL(filePath: serverPath)
     process.arguments = [
       "--data-dir", directory.path, "--listen-client-urls", "http://127.0.0.1:\(port)", "--advertise-client-urls",
       "http://127.0.0.1:\(port)", "--listen-peer-urls", "http://127.0.0.1:\(peerPort)",
@@ -192,10 +196,10 @@ private func run(_ line: String, port: Int, seconds: Int) throws -> Output {
   let process = Process()
   if words[0].hasPrefix("@") {
     words[0].removeFirst()
-    words = ["\(seconds)", "/usr/bin/etcdctl"] + words
+    words = ["\(seconds)", Control.clientPath] + words
     process.executableURL = URL(filePath: "/usr/bin/timeout")
   } else {
-    process.executableURL = URL(filePath: "/usr/bin/etcdctl")
+    process.executableURL = URL(filePath: Control.clientPath)
   }
   process.environment = [
     "ETCDCTL_API": "3", "ETCDCTL_ENDPOINTS": "http://127.0.0.1:\(port)", "ETCDCTL_DIAL_TIMEOUT": "30s",

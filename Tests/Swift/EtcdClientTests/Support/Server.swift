@@ -13,10 +13,15 @@ enum Program: String, CaseIterable, CustomTestStringConvertible {
 
   fileprivate var path: String {
     switch self {
-    case .etcd: "/usr/bin/etcd"
-    case .leasehold: ProcessInfo.processInfo.environment["LEASEHOLD"] ?? Self.root + "/.build/release/leasehold"
+    case .etcd: FileManager.default.fileExists(atPath: Self.unpackedEtcd) ? Self.unpackedEtcd : "/usr/bin/etcd"
+    case .leasehold: ProcessInfo.processInfo.environment["LEASEHOLD"] ?? Self.builtWithTests
     }
   }
+
+  /// `Config/install-packages main-tests` puts it there.
+  private static let unpackedEtcd = root + "/.build-servers/usr/bin/etcd"
+  private static let builtWithTests = URL(filePath: CommandLine.arguments[0]).deletingLastPathComponent()
+    .appending(path: "leasehold").path
 
   private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent().path
