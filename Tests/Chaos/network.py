@@ -13,6 +13,7 @@ from pathlib import Path
 
 import shared  # noqa: F401
 from harness import free_port, spawn, wait_until
+from privileges import has_namespaces
 
 FOLDER = Path(__file__).resolve().parent
 CLONE_NEWNET = 0x4000_0000
@@ -142,7 +143,7 @@ class Namespaces:
     @staticmethod
     def is_possible():
         """Tries it in a child process, because leaving the namespace is irreversible."""
-        if os.geteuid() != 0 or not os.path.exists("/dev/net/tun"):
+        if not has_namespaces() or not os.path.exists("/dev/net/tun"):
             return False
         try:
             return subprocess.run(

@@ -16,7 +16,8 @@ import unittest
 from pathlib import Path
 
 import debian_programs
-from harness import Background, UnixHTTP, patient, run, wait_until
+from harness import Background, UnixHTTP, patient, wait_until
+from privileges import require_namespaces
 
 PACKAGES = ["docker.io", "docker-cli", "docker-buildx", "containerd", "crun", "busybox-static", "podman", "conmon",
             "netavark", "docker-registry"]
@@ -65,9 +66,7 @@ class Engine:
     is_current = True
 
     def __init__(self, space, megabytes=256):
-        allowed = run(*UNSHARE, "mount", "-t", "tmpfs", "none", "/run")
-        if allowed.returncode != 0:
-            raise unittest.SkipTest(f"namespaces are not allowed here: {allowed.stderr.strip()}")
+        require_namespaces()
         self.space = space
         self.files = debian_programs.of_unstable(PACKAGES) if self.is_current else debian_programs.of_this_release(OLDER_PACKAGES)
         self.daemon = None

@@ -13,6 +13,7 @@ import sys
 from pathlib import Path
 
 from harness import run, spawn, wait_until
+from privileges import has_namespaces
 
 DISK_BYTES = 512 << 20
 BLOCK_BYTES = 4096
@@ -112,7 +113,7 @@ class FailingDevice:
             file.truncate(DISK_BYTES)
         self._exits = contextlib.ExitStack()
         space.own(self)
-        if not os.access("/dev/fuse", os.W_OK) or os.geteuid() != 0:
+        if not os.access("/dev/fuse", os.W_OK) or not has_namespaces():
             raise self.Unavailable("there is no /dev/fuse, or not for this user")
         server = spawn([sys.executable, __file__, self._fuse, store, self.bad], self.log)
         self._exits.callback(server.wait, 10)

@@ -9,6 +9,7 @@ import threading
 import time
 
 from harness import Background, LineClient, UnixHTTP, free_port, leasehold, run, wait_until
+from privileges import has_namespaces
 
 MEMBERS = ["m1", "m2", "m3"]
 CURL_TIMEOUT = 28
@@ -45,7 +46,7 @@ class Namespaces:
     @staticmethod
     def is_possible():
         probe = "ip link add probe type veth && ip rule add blackhole from 198.18.0.1"
-        return os.geteuid() == 0 and run("unshare", "--net", "sh", "-c", probe).returncode == 0
+        return has_namespaces() and run("unshare", "--net", "sh", "-c", probe).returncode == 0
 
     def _namespace(self, name):
         holder = self._space.own(Background(self._space, f"holder-{name}", ["unshare", "--net", "sleep", "infinity"]))

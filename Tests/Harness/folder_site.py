@@ -11,6 +11,7 @@ import unittest
 from urllib.parse import quote
 
 from harness import STOP_SECONDS, Background, Node, SidecarPorts, Workspace, leasehold, patient, run, spawn, tail, wait_until
+from privileges import require_namespaces
 
 TTL = 3.0
 WINDOW = 0.25
@@ -169,15 +170,17 @@ class Folder(unittest.TestCase):
 
     def mount(self, options="noatime", at=None, source=("-t", "tmpfs", "leasehold-test")):
         """Gives the folder a file system of its own. Under `noatime` only the kernel can tell that a file is read."""
+        require_namespaces()
         at = self.folder(at or self.root)
         owner = f",uid={NOBODY},gid={NOBODY},mode=755" if "tmpfs" in source else ""
         done = run("mount", "-o", options + owner, *source, at)
         if done.returncode != 0:
-            self.skipTest(f"no permission to mount: {done.stderr.strip()}")
+            self.skipTest(f"this kernel cannot mount it: {done.stderr.strip()}")
         self.addCleanup(run, "umount", "--lazy", at)
 
     def disk(self, kind, options="relatime", at=None):
         """Gives the folder a real file system of 320 MiB."""
+        require_namespaces()
         image, at = self.space / self.unique("image"), at or self.root
         with open(image, "wb") as file:
             file.truncate(320 << 20)

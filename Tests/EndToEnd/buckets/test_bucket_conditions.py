@@ -3,7 +3,6 @@
 Amazon's servers are known by their names. A mock plays them as the proxy of a program whose network has nothing but that mock."""
 
 import hashlib
-import os
 import socket
 import sys
 import time
@@ -12,12 +11,13 @@ from email.utils import formatdate
 from urllib.parse import urlsplit
 from xml.etree import ElementTree
 
-from harness import Background, leasehold, patient, run, wait_until
+from harness import Background, leasehold, patient, wait_until
+from privileges import require_namespaces
 from refusing_store import RefusingStore
 from test_buckets import BucketCase
 from web_mocks import EMPTY_LISTING, Mock
 
-OWN_NETWORK = ["unshare", "--net", *([] if os.geteuid() == 0 else ["--map-root-user"])]
+OWN_NETWORK = ["unshare", "--net"]
 # Hands a listening socket of its network to the test, and becomes the program.
 WITH_PROXY = """
 import os, socket, subprocess, sys
@@ -88,8 +88,7 @@ class Conditions(BucketCase):
 
     def start_at_amazon(self, answer, *arguments):
         """Returns the program and the mock."""
-        if run(*OWN_NETWORK, "true").returncode != 0:
-            self.skipTest("a network namespace cannot be made here")
+        require_namespaces()
         ours, theirs = socket.socketpair()
         with ours, theirs:
             program = Background(

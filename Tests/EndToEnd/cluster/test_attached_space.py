@@ -6,6 +6,7 @@ import unittest
 from fleet import MEMBERS, Fleet, Subscriber, checked
 from folder_site import needs_root
 from harness import Workspace, leasehold, run, wait_until
+from privileges import require_namespaces
 
 MIB = 1 << 20
 FILE_BYTES = 256 << 10
@@ -23,9 +24,9 @@ class Disks(unittest.TestCase):
         """Under `noatime`, only the kernel tells of a read."""
         path = self.space / f"disk-{name}"
         path.mkdir()
+        require_namespaces()
         done = run("mount", "-t", "tmpfs", "-o", f"noatime,size={mebibytes}m", "leasehold-test", path)
-        if done.returncode != 0:
-            self.skipTest(f"no permission to mount: {done.stderr.strip()}")
+        self.assertEqual(0, done.returncode, done.stderr)
         self.addCleanup(run, "umount", "--lazy", path)
         return path
 

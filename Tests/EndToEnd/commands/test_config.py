@@ -8,6 +8,7 @@ import unittest
 
 import yaml
 from harness import READY, PKI, Background, Node, Workspace, free_port, leasehold, run, wait_until
+from privileges import needs_namespaces
 from shipped import CONFIG, manifest, reported
 
 
@@ -100,7 +101,7 @@ class Kubernetes(unittest.TestCase):
         self.assertEqual([], [volume for volume in self.pod["volumes"] if "secret" in volume])
         self.assertRegex(yaml.safe_load(self.data["node.yaml"])["listen-client-urls"], r"^unix://[^,]*$")
 
-    @unittest.skipUnless(os.geteuid() == 0, "only root can make a namespace of processes")
+    @needs_namespaces
     def test_a_changed_config_map_reloads_the_node(self):
         """Replaces the files as a kubelet does, with the script of the container `reload` beside the node."""
         space = Workspace()

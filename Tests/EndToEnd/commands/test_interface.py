@@ -1,4 +1,4 @@
-"""The interfaces on which programs rely since a release still exist: Sources/CONTRIBUTING.md describes how names change."""
+"""The interfaces on which programs rely since a release still exist: CONTRIBUTING.md describes how names change."""
 
 import sys
 import unittest

@@ -10,6 +10,7 @@ from pathlib import Path
 from etcd_client import EtcdClient, rpc
 from harness import Node, Workspace, leasehold, run, wait_until
 from preloads import compiled
+from privileges import require_namespaces
 
 CALLERS = 200
 # libdispatch looks at its threads in /proc once a second, and only if tasks are waiting at that moment.
@@ -24,10 +25,8 @@ class Sandboxes(unittest.TestCase):
         self.addCleanup(self.space.close)
 
     def without_proc(self):
-        prefix = ["unshare", "--map-root-user", "--mount", "sh", "-ec", 'mount -t tmpfs none /proc; exec "$@"', "sh"]
-        if run(*prefix, "true").returncode != 0:
-            self.skipTest("this user cannot make a mount namespace")
-        return prefix
+        require_namespaces()
+        return ["unshare", "--map-root-user", "--mount", "sh", "-ec", 'mount -t tmpfs none /proc; exec "$@"', "sh"]
 
     def assert_arguments_count(self, *prefix):
         self.assertRegex(run(*prefix, leasehold(), "--version").stdout, r"^leasehold \S+ \(etcd API")

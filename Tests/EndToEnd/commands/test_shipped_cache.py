@@ -8,6 +8,7 @@ import unittest
 from pathlib import Path
 
 from harness import READY, Background, SidecarPorts, Workspace, leasehold, run, total, wait_until
+from privileges import require_namespaces
 from shipped import CONFIG, manifest, reported
 
 URL = "http://127.0.0.1:8080/cache"
@@ -26,18 +27,15 @@ class Container(SidecarPorts):
     def __init__(self, space, settings, site, megabytes):
         self.space, self.node, self.starts = space, None, 0
         self.api_path, self.events_path = space / "api.sock", space / "events.sock"
-        is_root = os.geteuid() == 0
-        unshare = ["unshare", "--net", "--mount", *([] if is_root else ["--map-root-user"])]
+        require_namespaces()
+        unshare = ["unshare", "--net", "--mount"]
         (space / "disk").mkdir()
         mount = f"mount -t tmpfs -o size={megabytes}m tmpfs {space}/disk"
-        if run(*unshare, "sh", "-c", mount).returncode != 0:
-            raise unittest.SkipTest("this user cannot make namespaces and mount in them")
         holder = space.own(Background(space, "namespaces", [
             *unshare, "sh", "-ec", f"{mount}; mkdir {space}/disk/ccache; ip link set lo up; echo ready; exec sleep infinity"]))
         wait_until(lambda: "ready" in holder.text(), "the namespaces", log=holder.log)
         self.inside = [
-            "nsenter", "--target", holder.process.pid, "--net", "--mount",
-            *([] if is_root else ["--user", "--preserve-credentials"])]
+            "nsenter", "--target", holder.process.pid, "--net", "--mount"]
         self.disk = Path(f"/proc/{holder.process.pid}/root{space}/disk")
         (space / "node.yaml").write_text(self.moved(settings))
         self.start_nginx(self.moved(site))

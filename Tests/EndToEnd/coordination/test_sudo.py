@@ -9,7 +9,8 @@ import threading
 import time
 import unittest
 
-from harness import Node, Workspace, leasehold, run, spawn, wait_until
+from harness import Node, Workspace, leasehold, spawn, wait_until
+from privileges import needs_namespaces
 
 # `nobody` may run every command as root with sudo, with a separate terminal (Debian's setting) or without.
 ENTER = """
@@ -45,11 +46,8 @@ class Lateness(threading.Thread):
         return self._seconds
 
 
-def can_change_mounts():
-    return os.geteuid() == 0 and run("unshare", "-m", "true").returncode == 0
-
-
-@unittest.skipUnless(shutil.which("sudo") and can_change_mounts(), "needs sudo, and root to make rules for it")
+@needs_namespaces
+@unittest.skipUnless(shutil.which("sudo"), "sudo is not installed")
 class Sudo(unittest.TestCase):
     def setUp(self):
         self.space = Workspace()

@@ -4,12 +4,13 @@ import os
 import unittest
 
 from harness import Workspace, leasehold, run, spawn, tail, wait_until
+from privileges import needs_namespaces
 from test_readme import blocks
 
 KEYS = 50
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can make a network of its own")
+@needs_namespaces
 class Moving(unittest.TestCase):
     def setUp(self):
         self.space = Workspace()

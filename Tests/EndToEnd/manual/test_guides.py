@@ -1,7 +1,6 @@
 """Follows the task pages in docs word for word, as an ordinary user of the package under a real systemd."""
 
 import json
-import os
 import re
 import shlex
 import time
@@ -9,6 +8,7 @@ import unittest
 
 from harness import REPOSITORY, Background, Workspace, needs_optimized_program, wait_until
 from object_store import rclone
+from privileges import needs_namespaces
 from test_bucket_logs import record
 from test_readme import another_shell, blocks, live, newcomer_shell
 
@@ -29,7 +29,7 @@ class Coverage(unittest.TestCase):
                     self.assertTrue(re.search(call, tests), f"no test follows {page.name}: {title}")
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can make a fresh machine out of this one")
+@needs_namespaces
 @needs_optimized_program
 class Guides(unittest.TestCase):
     """The tests share one machine. Each begins with the shipped settings, and with neither leases nor files."""
@@ -290,6 +290,7 @@ class Guides(unittest.TestCase):
         def answer(path):
             return self.machine.run(f"curl -s '127.0.0.1:9090/api/v1/{path}'").stdout
 
+        self.machine.install("prometheus")
         self.addCleanup(self.machine.run, "systemctl stop prometheus")
         self.open("operation.md", "Monitoring")
         self.follow(2)

@@ -1,12 +1,12 @@
 """Follows the README's link to a running cache for ccache, like a user who has read nothing else."""
 
-import os
 import re
 import unittest
 from pathlib import Path
 
 from booted_machine import Machine
 from harness import REPOSITORY, Workspace, leasehold, needs_optimized_program, wait_until
+from privileges import needs_namespaces
 from terminal import PROMPT, Terminal
 
 # The limit for the commands after the build. A user also needs time to read.
@@ -40,6 +40,7 @@ def newcomer_shell(space, user, options=()):
         echo 'ada ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/ada
         chown -R ada: /srv/leasehold
     """)
+    machine.install("nginx")
     return machine, another_shell(space, machine, user)
 
 
@@ -51,7 +52,7 @@ def another_shell(space, machine, user):
         "sh", "-c", "exec bash --norc -i 2>&1")))
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can make a fresh machine out of this one")
+@needs_namespaces
 @needs_optimized_program
 class Newcomer(unittest.TestCase):
     def setUp(self):

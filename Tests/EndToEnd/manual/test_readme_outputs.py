@@ -5,7 +5,8 @@ import re
 import unittest
 
 from folder_site import Folder
-from harness import leasehold, patient, run, wait_until
+from harness import leasehold, patient, wait_until
+from privileges import require_namespaces
 from test_folder_service import ALONE
 from test_readme import blocks
 
@@ -37,8 +38,7 @@ class Outputs(Folder):
 
     def setUp(self):
         super().setUp()
-        if run(*ALONE, "true").returncode != 0:
-            self.skipTest("no permission to make namespaces")
+        require_namespaces()
         self.mount("relatime,size=20G", at=self.home)
         (self.folder(self.space / "bin") / "leasehold").symlink_to(leasehold())
         self.environment = {"HOME": str(self.home), "PATH": f"{self.space}/bin:/usr/bin:/bin"}

@@ -11,6 +11,7 @@ import unittest
 from pathlib import Path
 
 from harness import PKI, Background, Nginx, Node, Workspace, free_port, leasehold, patient, run, spawn, wait_until
+from privileges import require_namespaces
 
 
 class Import(unittest.TestCase):
@@ -232,8 +233,7 @@ http {{
         root = self.space / "noatime"
         root.mkdir()
         mount = ["mount", "-t", "tmpfs", "-o", "noatime", "none", root]
-        if run("unshare", "--mount", *mount).returncode != 0:
-            self.skipTest("nothing can be mounted here")
+        require_namespaces()
         script = f'{" ".join(map(str, mount))} && touch -d "10 days ago" {root}/old && exec "$@"'
         for flags, days in ([], 0), (["--ignore-atime"], 10):
             result = run(

@@ -6,6 +6,7 @@ import time
 import unittest
 
 from harness import PKI, Background, Node, Workspace, leasehold, run, tail, total, wait_until
+from privileges import require_namespaces
 
 
 class Janitors(unittest.TestCase):
@@ -193,8 +194,7 @@ class Janitors(unittest.TestCase):
         are evicted."""
         root = self.folder(f"{cache}-root", [])
         mount = f"mount -t tmpfs -o size=64m none '{root}'"
-        if run("unshare", "--mount", "sh", "-c", mount).returncode != 0:
-            self.skipTest("nothing can be mounted here")
+        require_namespaces()
         janitor = self.janitor(cache, root, prefix=["unshare", "--mount", "sh", "-c", f'{mount} && exec "$@"', "sh"])
         wait_until(
             lambda: self.standing(cache).get("total") == 64 << 20, "the first measurement", log=janitor.log)

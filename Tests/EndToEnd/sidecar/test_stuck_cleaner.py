@@ -11,6 +11,7 @@ import unittest
 
 import aging_site
 from harness import Workspace, only_in_soak, run, total, wait_until
+from privileges import require_namespaces
 
 SMALL_QUOTA = ["--quota-backend-bytes", str(16 << 20)]
 
@@ -119,9 +120,9 @@ class FullDisk(aging_site.Site):
     def setUp(self):
         disk = Workspace()
         self.addCleanup(disk.close)
+        require_namespaces()
         mounted = run("mount", "-t", "tmpfs", "-o", "size=64m", "leasehold-test", disk.path)
-        if mounted.returncode != 0:
-            self.skipTest("mounting is not allowed here")
+        self.assertEqual(0, mounted.returncode, mounted.stderr)
         self.addCleanup(subprocess.run, ["umount", "-l", str(disk.path)])
         self.disk = disk.path
 

@@ -17,6 +17,7 @@ from etcd_client import EtcdClient, rpc
 from harness import Node, Workspace, leasehold, run, tail, wait_until
 from oracle_run import OracleRun
 from preloads import compiled
+from privileges import require_namespaces
 
 
 class FailingDisk(unittest.TestCase):
@@ -131,10 +132,9 @@ class FailingDisk(unittest.TestCase):
         """A real file system: 200 MB of memory, where mounting is permitted."""
         folder = Path(tempfile.mkdtemp(prefix="lh-full-"))
         self.addCleanup(shutil.rmtree, folder, ignore_errors=True)
+        require_namespaces()
         mounted = run("mount", "-t", "tmpfs", "-o", "size=200m", "leasehold-test", folder)
-        if mounted.returncode != 0:
-            print(f"  skipped: {mounted.stderr.strip()}", flush=True)
-            self.skipTest("mounting is not allowed here")
+        self.assertEqual(0, mounted.returncode, mounted.stderr)
         self.addCleanup(subprocess.run, ["umount", "-l", str(folder)])
         oracle_run = self.under_load(data=folder / "data")
         oracle_run.load.bulk.set()
