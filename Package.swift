@@ -49,6 +49,9 @@ let ownSync = ["-Xlinker", "--export-dynamic-symbol=fdatasync"]
 /// libdispatch must call the program's own `open` (`DispatchMonitor.swift`).
 let ownOpen = ["-Xlinker", "--wrap=open"]
 
+/// The program must not need glibc's `hypotf` (`OlderGlibc.swift`).
+let ownHypotenuse = ["-Xlinker", "--wrap=hypotf"]
+
 let nioCore = Target.Dependency.product(name: "NIOCore", package: "swift-nio")
 let nioPosix = Target.Dependency.product(name: "NIOPosix", package: "swift-nio")
 let nioEmbedded = Target.Dependency.product(name: "NIOEmbedded", package: "swift-nio")
@@ -227,6 +230,7 @@ let package = Package(
     // Tests
     support("CacheReplays", ["InsightCore", "Primitives", "SidecarCore", "SpaceRule"]),
     support("NodeTestSupport", ["ClusterNode", "Keyspace", "LogStorage", "Primitives", "StateMachine", nioCore]),
+    support("SerialByDefault", []),
     support("TestSupport", ["Keyspace", "LogStorage", "Primitives", "StateMachine"]),
     computingTests("BoltFormatTests", ["BoltFormat", "Primitives"]),
     tests(
@@ -352,7 +356,7 @@ for target in package.targets where ["leasehold", "leasehold-lite"].contains(tar
   let libraries = [
     "_FoundationCShims", "_FoundationCollections", "_FoundationICU", "CoreFoundation", "FoundationInternationalization",
   ]
-  let ofServers = target.name == "leasehold" ? ownSync : []
+  let ofServers = target.name == "leasehold" ? ownSync + ownHypotenuse : []
   let flags =
     ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ownOpen + ofServers
     + libraries.map { "-l\($0)" }
@@ -362,6 +366,7 @@ for target in package.targets where ["leasehold", "leasehold-lite"].contains(tar
 // All tests are one program, so these settings apply to all. They get the linker and the allocator of the product.
 for target in package.targets where target.name == "StateStorageTests" {
   target.linkerSettings = [.unsafeFlags(ownSync + ["-use-ld=lld"]), .linkedLibrary("mimalloc")]
+  target.dependencies.append("SerialByDefault")
 }
 
 // Examples/BuildEngine is a package of its own. Whoever has built everything here need not build it all again for that one:

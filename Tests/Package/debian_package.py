@@ -13,10 +13,12 @@ PACKAGE_SECONDS = 300
 DEBOOTSTRAP_SECONDS = 1_200
 DOWNLOAD_SECONDS = 600
 MIRROR = "http://deb.debian.org/debian"
+SUITES = {12: "bookworm", 13: "trixie"}
 # Beside what every Debian has.
 BASE = "systemd-sysv,dbus,curl,ca-certificates"
+QUICKSTART = ["ccache", "netcat-openbsd", "gcc", "python3", "etcd-client"]
 # What the tests install from Debian. The machines have no network, so it is downloaded before.
-OTHERS = ["nginx", "etcd-server"]
+OTHERS = ["nginx", "etcd-server", "libmimalloc-dev", *QUICKSTART]
 
 
 @functools.cache
@@ -61,15 +63,15 @@ def released(folder, commit):
     return path
 
 
-def fresh_debian():
-    """The folder of a Debian 12 with systemd, on which nothing was installed. Its apt has the packages that ours needs."""
+def fresh_debian(release=12):
+    """The folder of a Debian with systemd, on which nothing was installed. Its apt has the packages that ours needs."""
     caches = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "leasehold-builds"
-    root = caches / "debian-12"
+    root = caches / f"debian-{release}"
     if not root.exists():
         caches.mkdir(parents=True, exist_ok=True)
-        print(f"making a Debian 12 in {root}, which is kept: this takes minutes", flush=True)
-        unfinished = Path(tempfile.mkdtemp(prefix="debian-12.", dir=caches))
-        output("debootstrap", "--variant=minbase", f"--include={BASE}", "bookworm", unfinished, MIRROR,
+        print(f"making a Debian {release} in {root}, which is kept: this takes minutes", flush=True)
+        unfinished = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=caches))
+        output("debootstrap", "--variant=minbase", f"--include={BASE}", SUITES[release], unfinished, MIRROR,
                seconds=DEBOOTSTRAP_SECONDS)
         unfinished.chmod(0o755)
         unfinished.rename(root)

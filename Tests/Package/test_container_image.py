@@ -8,8 +8,10 @@ import unittest
 import yaml
 from debian_package import built, fresh_debian, output
 from harness import REPOSITORY, Background, Workspace, run, wait_until
+from privileges import needs_namespaces
 
 INSTALL_SECONDS = 300
+UNKNOWN_USER = "4321:4321"
 
 
 def instructions():
@@ -18,15 +20,15 @@ def instructions():
     return [tuple(line.split(maxsplit=1)) for line in text.splitlines() if line and not line.startswith("#")]
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can start a system in a container")
+@needs_namespaces
 class ContainerImage(unittest.TestCase):
-    def test_its_steps_make_a_node(self):
+    def test_its_steps_make_an_image_that_any_user_can_run(self):
         space = Workspace()
         self.addCleanup(space.close)
         steps = instructions()
-        self.assertEqual(["FROM", "COPY", "RUN", "USER", "VOLUME", "ENTRYPOINT", "CMD"], [word for word, _ in steps])
+        self.assertEqual(["ARG", "FROM", "COPY", "RUN", "ENV", "USER", "VOLUME", "ENTRYPOINT", "CMD"], [word for word, _ in steps])
         values = dict(steps)
-        self.assertEqual("debian:12-slim", values["FROM"])
+        self.assertEqual(("BASE=debian:12-slim", "$BASE"), (values["ARG"], values["FROM"]))
         pattern, folder = values["COPY"].split()
         self.assertTrue(built().match(pattern))
 
@@ -55,12 +57,22 @@ class ContainerImage(unittest.TestCase):
             self.assertEqual("/run/leasehold/hits.sock", sidecar["syslog"])
 
         words = [word for name in ("ENTRYPOINT", "CMD") for word in re.findall(r'"([^"]*)"', values[name])]
-        chroot = f"chroot --userspec={values['USER']} {image}/root"
-        # With a network of its own, as in a container.
-        start = f"ip link set lo up; exec {chroot} {shlex.join(words)}"
-        space.own(Background(space, "node", [*inside, f"exec unshare --net bash -c {shlex.quote(start)}"]))
-        shown = f"{chroot} leasehold show --api unix:/run/leasehold/api.sock --cache ccache --json"
-        wait_until(lambda: '"ttl":"7d"' in run(*inside, shown).stdout, "the node's start", log=space / "node.log")
+        volumes = " ".join(f"{image}/root{path}" for path in values["VOLUME"].split())
+
+        def assert_serves(user, command, flags):
+            output(*inside, f"find {volumes} -mindepth 1 -delete")
+            chroot = f"env HOME=/ {values['ENV']} chroot --userspec={user} {image}/root"
+            # With a network of its own, as in a container.
+            start = f"ip link set lo up; exec {chroot} {command}"
+            server = space.own(Background(space, "server", [*inside, f"exec unshare --net bash -c {shlex.quote(start)}"]))
+            shown = f"unshare --net {chroot} leasehold show {flags} --json"
+            wait_until(lambda: '"ttl":"7d"' in run(*inside, shown).stdout, f"`{command}` as {user}", log=server.log)
+            server.stop()
+
+        for user in (values["USER"], UNKNOWN_USER):
+            assert_serves(user, shlex.join(words), "--api unix:/run/leasehold/api.sock --cache ccache")
+        output(*inside, f"mkdir {image}/root/srv/blobs; chown {UNKNOWN_USER} {image}/root/srv/blobs")
+        assert_serves(UNKNOWN_USER, "leasehold watch /srv/blobs --ttl 7d --yes", "--cache blobs")
 
 
 if __name__ == "__main__":

@@ -1,12 +1,12 @@
 """The package on a fresh Debian 12 with a real systemd and without Swift: installation, reload, upgrade, removal."""
 
-import os
 import re
 import unittest
 
 from booted_machine import Machine
 from debian_package import built, fresh_debian, output, released
 from harness import REPOSITORY, Workspace, wait_until
+from privileges import needs_namespaces
 
 API = "--api unix:/run/leasehold/api.sock"
 URL = "http://127.0.0.1:8080/cache"
@@ -25,7 +25,7 @@ def commands(page, title, commit=None):
     return re.search(r"^```(?:bash)?\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[1]
 
 
-@unittest.skipUnless(os.geteuid() == 0, "only root can start a system in a container")
+@needs_namespaces
 class FreshDebian(unittest.TestCase):
     @classmethod
     def setUpClass(cls):

@@ -1,5 +1,6 @@
 """What is in the package."""
 
+import re
 import unittest
 
 from debian_package import built, output
@@ -18,6 +19,12 @@ FILES = {
 # Foundation's language data alone has 40 MB. It comes along when a file of ours or of a dependency imports Foundation instead of
 # FoundationEssentials.
 MOST_MEGABYTES = 48
+# The symbol versions of glibc 2.34 and GCC 11, which RHEL 9 and Amazon Linux 2023 have.
+NEWEST_SYMBOLS = {"GLIBC": "2.34", "GLIBCXX": "3.4.29", "CXXABI": "1.3.13", "GCC": "7.0.0", "XCRYPT": "2.0", "ZLIB": "1.2.9"}
+
+
+def numbers(version):
+    return [int(part) for part in version.split(".")]
 
 
 class PackageFiles(unittest.TestCase):
@@ -25,6 +32,8 @@ class PackageFiles(unittest.TestCase):
     def setUpClass(cls):
         cls.fields = dict(
             line.split(": ", 1) for line in output("dpkg-deb", "--field", built()).splitlines() if ": " in line[:20])
+        folder = built().parent
+        output("tar", "-xzf", next(folder.glob("leasehold-*.tar.gz")), "-C", folder)
 
     def test_files_are_where_they_belong(self):
         listing = [line.split()[5] for line in output("dpkg-deb", "--contents", built()).splitlines()]
@@ -39,15 +48,30 @@ class PackageFiles(unittest.TestCase):
         needed = self.fields["Depends"]
         self.assertIn("libc6", needed)
         self.assertNotIn("swift", needed)
+        self.assertNotIn("mimalloc", needed, "its name differs between the releases of Debian")
         self.assertLess(int(self.fields["Installed-Size"]) / 1_000, MOST_MEGABYTES)
 
     def test_the_archive_has_every_library_that_the_smallest_debian_lacks(self):
         folder = built().parent
-        output("tar", "-xzf", next(folder.glob("leasehold-*.tar.gz")), "-C", folder)
         lines = [line for line in output("ldd", folder / "leasehold/leasehold").splitlines() if "=>" in line]
         outside = {line.split()[0].split(".")[0] for line in lines if str(folder) not in line}
         self.assertLessEqual(outside, {"libc", "libm", "libpthread", "libcrypt", "libz", "libstdc++", "libgcc_s"})
         self.assertIn("leasehold", output(folder / "leasehold/leasehold", "--version"))
+
+    def test_no_file_of_the_archive_needs_more_than_glibc_2_34(self):
+        if not self.fields["Version"].endswith("~debian12"):
+            self.skipTest("only a build on Debian 12 promises glibc 2.34")
+        files = [path for path in (built().parent / "leasehold").rglob("*") if path.is_file()]
+        binaries = [path for path in files if path.read_bytes().startswith(b"\x7fELF")]
+        self.assertGreater(len(binaries), 1, "the program and its libraries")
+        for path in binaries:
+            headers = output("objdump", "--private-headers", path, environment={"LC_ALL": "C"})
+            needs = re.findall(r"^ +0x.* ([A-Z]+)_(\S+)$", headers.split("Version References:")[1], re.MULTILINE)
+            self.assertIn("GLIBC", dict(needs), path.name)
+            for family, version in needs:
+                # libcrypto is in the archive.
+                if family != "OPENSSL":
+                    self.assertLessEqual(numbers(version), numbers(NEWEST_SYMBOLS[family]), f"{path.name}: {family}_{version}")
 
     def test_lintian_finds_no_error(self):
         output("lintian", "--allow-root", "--fail-on", "error", built(), seconds=300)

@@ -1,0 +1,1 @@
+// SwiftPM needs a folder of headers. This target has nothing to declare.
