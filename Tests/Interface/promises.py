@@ -4,7 +4,7 @@ from pathlib import Path
 
 FOLDER = Path(__file__).resolve().parent
 GAP = "  "
-HELP = "Sources/CONTRIBUTING.md says how things change"
+HELP = "CONTRIBUTING.md says how things change"
 
 
 def releases():

@@ -94,14 +94,15 @@ struct CertificateAuthorityTests {
     let shop = try Workshop()
     let authority = try shop.authority("my CA")
     let issued = try authority.issue(name: "node1", purpose: .peer, subjectAlternativeNames: ["node1", "10.0.0.1"])
-    let root = try shop.openssl("x509", "-in", authority.certificatePath, "-noout", "-text").output
+    // The default form of names differs between the versions of OpenSSL.
+    let root = try shop.openssl("x509", "-in", authority.certificatePath, "-text", "-nameopt", "oneline").output
     for part in [
       "Issuer: CN = my CA", "Subject: CN = my CA", "CA:TRUE, pathlen:0", "Certificate Sign, CRL Sign",
       "Basic Constraints: critical", "Key Usage: critical", "Subject Key Identifier", "ecdsa-with-SHA256",
       "NIST CURVE: P-256",
       "Version: 3",
     ] { #expect(root.contains(part), "\(part)") }
-    let leaf = try shop.openssl("x509", "-in", issued.certificatePath, "-noout", "-text").output
+    let leaf = try shop.openssl("x509", "-in", issued.certificatePath, "-text", "-nameopt", "oneline").output
     for part in [
       "Subject: CN = node1", "CA:FALSE", "Digital Signature",
       "TLS Web Server Authentication, TLS Web Client Authentication",
