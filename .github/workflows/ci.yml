@@ -1,0 +1,47 @@
+# Runs all tests, and publishes a release for a tag. actionlint accepts this file, but it has never run on GitHub.
+name: CI
+
+on:
+  pull_request:
+  push:
+    branches: [main]
+    tags: ["v*"]
+
+permissions:
+  contents: read
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      # What is built on Debian 12 runs on the most systems. The tests make namespaces and mounts.
+      image: swift:6.3-bookworm
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+      # The checkout belongs to another user than the container's.
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: Tests/run --all
+      - if: github.ref_type == 'tag'
+        run: Config/release "$GITHUB_REF_NAME" release
+      - if: github.ref_type == 'tag'
+        uses: actions/upload-artifact@v4
+        with:
+          name: release
+          path: release
+
+  publish:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          name: release
+          path: release
+      - run: gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes
+        env:
+          GH_TOKEN: ${{ github.token }}
