@@ -170,6 +170,9 @@ class SizeLimit(aging_site.Site):
 
     def test_min_age_counts_from_the_last_use(self):
         self.begin(ttl="7d", silence=None, size="high=40;low=5;hard=1000;min-age=1h")
+        for key in ("old", "used"):
+            (self.root / key).write_bytes(bytes(20))
+            os.utime(self.root / key, (time.time() - 7_200,) * 2)
         self.assertEqual(200, self.register(["old", "used"], size=20, idle=7_200))
         self.use(["used"])
         self.upload("new", 1)
@@ -177,12 +180,20 @@ class SizeLimit(aging_site.Site):
         self.assertEqual({"used", "new0"}, set(self.server.entries("c", "live")))
 
     def test_a_limit_that_cannot_work_is_a_fault(self):
-        self.begin(ttl="7d", size="high=100")
+        self.begin(has_janitor=False, ttl="7d", size="high=100")
         self.use(["a", "b"])
         self.wait_for_finding("size", "fault: the size limit of 100B cannot work: 2 of 2 entries have no size")
         self.assertEqual(0, self.command("pin", "--cache", "c", "*").returncode)
         self.assertEqual(200, self.register(["a", "b"], size=80))
         self.wait_for_finding("size", "fault", "pins keep 2 entries (160 B)")
+
+    def test_a_janitor_needs_no_reported_sizes(self):
+        self.begin(ttl="7d", size="high=100")
+        for key in "ab":
+            (self.root / key).write_bytes(bytes(80))
+        self.use(["a", "b"])
+        wait_until(lambda: len(self.present("ab")) == 1, "the size limit")
+        self.assertNotIn("fault", self.findings("size"))
 
 
 class Outcome(aging_site.Site):

@@ -82,7 +82,9 @@ struct AgingDiagnosis {
   // MARK: Size
 
   private var marks: Finding? {
-    guard let high = cache.highBytes else { return nil }
+    // Such a janitor measures the files of its root, and reports a limit that is not kept.
+    let isLeftToJanitor = cache.subscribers.contains { $0.janitor?.duty == .janitor }
+    guard let high = cache.highBytes, !isLeftToJanitor else { return nil }
     let limit = "the size limit of \(ByteSizeText.shortText(bytes: high)) cannot work"
     if !cache.hasSizes {
       return Finding(
@@ -90,9 +92,7 @@ struct AgingDiagnosis {
         "\(limit): \(Figures.count(cache.unsizedEntries)) of \(Figures.count(cache.liveEntries)) entries have no size",
         remedy: "report sizes with the uses, or run `leasehold import`; size=free=15% needs no sizes")
     }
-    // The pinned entries may lie in several roots, each with the whole limit.
-    let isLeftToJanitor = cache.subscribers.contains { $0.janitor?.duty == .janitor }
-    guard !isLeftToJanitor, let pinned = cache.survey?.pinned, pinned.bytes > high else { return nil }
+    guard let pinned = cache.survey?.pinned, pinned.bytes > high else { return nil }
     return Finding(
       .fault, cache.name, .size, "\(limit): pins keep \(Self.words(pinned))",
       remedy: "unpin some entries, or raise the limit")
