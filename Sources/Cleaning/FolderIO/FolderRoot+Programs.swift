@@ -11,6 +11,7 @@ extension FolderRoot {
   package func judgementOfPrograms(by settings: FolderSettings) -> FolderJudgement? {
     let rules = FolderRules(settings)
     guard settings.keepsRestOfPrograms, case .plain = role(of: [], in: .open, rules) else { return nil }
+    guard FolderProbe(root: self, path: [], rules: rules, readsFiles: false).sample(.tree).showsCode else { return nil }
     var programBytes: Int64 = 0
     var plainBytes: Int64 = 0
     var entryCount = 0

@@ -202,6 +202,8 @@ package struct FolderSample: Sendable {
   var pairedFiles: Int { stems.count - Set(stems).count }
   var comparedFiles: Int { stems.count }
 
+  package var showsCode: Bool { FolderEvidence(self).codeSigns > 0 }
+
   package var subfolderCount: Int { folders.total }
 
   /// Hidden subfolders belong to other programs.
