@@ -227,7 +227,7 @@ class Deafness(Folder):
         wait_until(lambda: os.path.ismount(self.root), "the mount", log=server.log)
         unused = self.write(["unused"])
         self.watch()
-        self.wait_for_finding("hearing", "fault", "FUSE", "kernel=", "Linux 6.5")
+        self.wait_for_finding("hearing", "fault", "FUSE", "kernel=", "report uses")
         self.stay(unused, ttls=2)
         self.server.stop()
         self.watch(kernel="on")

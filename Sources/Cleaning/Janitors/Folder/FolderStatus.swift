@@ -199,8 +199,8 @@ struct FolderStatus {
       return .folder(
         reason: "it is on \(folder.root.mount.type), where the kernel may miss the uses of other machines",
         remedy:
-          "run Leasehold on the file server (for NFS with Linux 6.5 or later), or set kernel=on if only this machine uses "
-          + "the folder, or kernel=off and report uses by a log or over HTTP")
+          "set kernel=off and report uses by a log or over HTTP, or kernel=on if only this machine uses the folder; "
+          + "a watch on the file server would miss the reads that its clients have cached")
     }
     guard let tracker = folder.tracker, tracker.unwatchedCount > 0 else { return nil }
     let wanted = max(1 << 20, 2 * (tracker.folderCount + tracker.unwatchedCount))
