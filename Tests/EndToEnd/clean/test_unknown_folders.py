@@ -8,6 +8,7 @@ import unittest
 
 from folder_site import DAY, as_user, names, needs_root
 from harness import leasehold
+from privileges import require_namespaces
 from test_clean import Once
 
 MIB = 1 << 20
@@ -123,8 +124,7 @@ class NamedFolders(Once):
         accounts.write_text(f"runner:x:998:998::{self.root}:/bin/sh\n")
         script = 'mount --bind "$0" /etc/passwd; exec "$@"'
         as_root = ["unshare", "--mount", "sh", "-ec", script, accounts, leasehold(), "clean", "--yes"]
-        if self.run_as_user("true", prefix=["unshare", "--mount"], check=False).returncode != 0:
-            self.skipTest("no permission to make namespaces")
+        require_namespaces()
         self.as_root(*as_root, self.root / ".cache")
         self.as_root(*as_root, self.root)
         self.assertEqual(kept, self.present(kept + blobs))

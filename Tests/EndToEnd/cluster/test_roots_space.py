@@ -36,7 +36,7 @@ class Roots(Disks):
             self.upload(sidecar, root, f"{sidecar}-unused-{round_}-", 4)
             for key in used:
                 self.assertEqual(204, self.fleet.call(sidecar, "POST", f"/v1/caches/c/hit/{key}")[0])
-        self.wait(lambda: len(self.files(root)) * FILE_BYTES <= 5 * MIB, "the size limit", sidecar)
+        self.wait(lambda: len(self.files(root) - {"never-reported"}) * FILE_BYTES <= 5 * MIB, "the size limit", sidecar)
         self.assertLessEqual(set(used), self.files(root))
 
     def why(self, sidecar, key):

@@ -10,6 +10,7 @@ import unittest
 from engine_site import EngineWatch, StandIn, environment
 from folder_site import ORDINARY, needs_root
 from harness import Background, Workspace, leasehold, only_in_soak, patient, wait_until
+from privileges import require_namespaces
 
 IMAGE = "sha256:" + "a" * 64
 
@@ -102,6 +103,8 @@ class StandIns(unittest.TestCase):
         unit.parent.mkdir(parents=True)
         script = f'mount --bind {unit.parent} /etc/systemd/system; exec "$@"'
         prefix = ["unshare", "--mount", "sh", "-ec", script, "sh"] if os.geteuid() == 0 else []
+        if prefix:
+            require_namespaces()
         install = self.space.own(Background(self.space, "install", [*prefix, leasehold(), "watch", *flags], env=variables))
         wait_until(lambda: calls.exists() and "enable --now" in calls.read_text(), "the start of the unit", log=install.log)
         command = shlex.split(re.search(r"ExecStart=(.*)", unit.read_text())[1])

@@ -1,19 +1,17 @@
 """What a new user types without reading: no address, no cache name, sizes and durations as people write them."""
 
 import json
-import os
 import re
 import unittest
 
 from harness import Background, Node, Workspace, leasehold, run, wait_until
+from privileges import require_namespaces
 from test_folder_service import ALONE
 
 
 class NoSettings(unittest.TestCase):
-    @unittest.skipUnless(os.geteuid() == 0, "only root can give the node a network of its own")
     def test_the_shortest_start_has_an_api_that_commands_find(self):
-        if run(*ALONE, "true").returncode != 0:
-            self.skipTest("no permission to make namespaces")
+        require_namespaces()
         space = Workspace()
         self.addCleanup(space.close)
         here = [*ALONE, "env", f"--chdir={space.path}", f"HOME={space.path}", leasehold()]

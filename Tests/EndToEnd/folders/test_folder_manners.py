@@ -10,6 +10,7 @@ import unittest
 from folder_site import DAY, ORDINARY, TRASH, Folder, as_user, names, needs_root
 from harness import Background, leasehold, run, wait_until
 from preloads import days_ahead, faketime_library
+from privileges import require_namespaces
 from test_folder_profiles import crate
 from test_folder_service import ALONE
 
@@ -233,8 +234,7 @@ class Flags(Folder):
 class NoDeadEnds(Folder):
     def setUp(self):
         super().setUp()
-        if run(*ALONE, "true").returncode != 0:
-            self.skipTest("no permission to make namespaces")
+        require_namespaces()
 
     def said(self, *arguments, limits="true"):
         done = self.run_as_user("sh", "-c", f'{limits}; exec "$@"', "sh", leasehold(), *arguments, prefix=ALONE, check=False)

@@ -1,7 +1,6 @@
 """What a person protects stays: paths in any form, excludes from any source, and the flags of the latest start."""
 
 import json
-import shutil
 import subprocess
 import unittest
 
@@ -114,8 +113,9 @@ class Rules(Folder):
 
     def test_a_limit_from_an_earlier_release_evicts_nothing_more_until_it_is_changed(self):
         self.watch(ttl="1h").stop()
-        # The trash shows that the folder was kept, and nothing says that blocks were counted.
-        shutil.rmtree(self.server.data)
+        # Release 0.3 has left a store and a trash, and none of these files.
+        for path in (self.server.data / "profiles-c", self.server.data / "length-limit-c", *self.root.glob(".*/rules-*")):
+            path.unlink()
         keys = self.write([str(number) for number in range(500)], size=100)
         for _ in range(2):
             self.watch("--max-size", "1MB", ttl="1h")

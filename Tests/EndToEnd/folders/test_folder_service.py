@@ -10,6 +10,7 @@ from pathlib import Path
 import yaml
 from folder_site import DAY, ORDINARY, POLICY, Folder, names, needs_root, state_of
 from harness import Background, Node, leasehold, run, wait_until
+from privileges import require_namespaces
 
 # Without --api the commands also try the places of an installed sidecar. In these namespaces there is none.
 ALONE = ["unshare", "--net", "--mount", "sh", "-ec", 'ip link set lo up; mount -t tmpfs none /run; exec "$@"', "sh"]
@@ -19,8 +20,7 @@ ALONE = ["unshare", "--net", "--mount", "sh", "-ec", 'ip link set lo up; mount -
 class Commands(Folder):
     def setUp(self):
         super().setUp()
-        if run(*ALONE, "true").returncode != 0:
-            self.skipTest("no permission to make namespaces")
+        require_namespaces()
 
     def typed(self, *arguments, check=True):
         return self.run_as_user(leasehold(), *arguments, prefix=ALONE, check=check)

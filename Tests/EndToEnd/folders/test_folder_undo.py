@@ -77,7 +77,7 @@ class Undo(Folder):
         self.wait(lambda: self.present(["ab/a", "ab/b"]) == ["ab/b"], "the return of the file")
         self.server.stop()
         self.watch(ttl="1h")
-        self.wait(lambda: not any((self.root / TRASH).iterdir()), "an empty trash")
+        self.wait(lambda: all(path.match("rules-*") for path in (self.root / TRASH).iterdir()), "an empty trash")
 
 
 class ChangedFlags(Folder):

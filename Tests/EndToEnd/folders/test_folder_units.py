@@ -6,6 +6,7 @@ import unittest
 
 from folder_site import ORDINARY, TRASH, Folder, names, needs_root
 from harness import Background, leasehold, run, wait_until
+from privileges import require_namespaces
 
 # Each of them holds the file or the folder that it is given, and then says so.
 HOLDERS = {
@@ -157,8 +158,7 @@ class BusyOnOtherDisks(Held):
 @needs_root
 class BusyInOtherContainers(Held):
     def assert_seen_from(self, ways, *prefix):
-        if run(*prefix, "true").returncode != 0:
-            self.skipTest("no permission to make namespaces")
+        require_namespaces()
         holders = {way: self.hold(way, prefix=()) for way in ways}
         self.addCleanup(self.watch("--unit", "depth=1", ttl="1s", prefix=prefix).kill)
         self.assertIn("--pid=host", run(leasehold(), "doctor", "--api", f"unix:{self.server.api_path}").stdout)

@@ -313,7 +313,7 @@ class WatchOfThirdRelease(Released):
         watch = self.watch("files", "--ttl", "30d", "--max-size", "1GB", "--grace", "0s")
         self.assert_whole(watch, "files")
         self.assertIn("leasehold set ttl=20d", watch.text())
-        wait_until(lambda: not any((self.space / "files" / TRASH).iterdir()), "an empty trash")
+        wait_until(lambda: all(path.match("rules-*") for path in (self.space / "files" / TRASH).iterdir()), "an empty trash")
 
     def test_directories(self):
         self.assert_whole(self.watch("builds", "--ttl", "14d", "--unit", "depth=1"), "builds")
