@@ -117,9 +117,10 @@ class ByTimes(Once):
             counting = ["env", f"LD_PRELOAD={compiled(self.space, 'count_allocations')}"]
             return calls, int(re.findall(r"allocations (\d+)", self.clean("--yes", prefix=counting))[-1])
 
-        base = costs(100)
+        # A sample has a fixed cost more once a folder no longer fits into one listing, so both folders are larger than that.
+        base = costs(1_100)
         self.assertGreater(base[1], 0, "the allocations are not counted")
-        calls, allocations = ((many - few) / 1_000 for few, many in zip(base, costs(1_100)))
+        calls, allocations = ((many - few) / 1_000 for few, many in zip(base, costs(2_100)))
         # In a container, each due file is opened to test its locks.
         sees_machine = os.stat("/proc/self/ns/pid").st_ino == 0xEFFFFFFC
         self.assertTrue(3 <= calls < (3.1 if sees_machine else 11), f"{calls} calls for a new and a due file")
