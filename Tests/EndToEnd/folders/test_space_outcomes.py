@@ -12,7 +12,7 @@ import zipfile
 
 import pypi
 from folder_site import DAY, ORDINARY, Folder, names, needs_root
-from harness import Sidecar, free_port, leasehold, only_in_soak, patient, run, total
+from harness import PATIENCE, Sidecar, free_port, leasehold, only_in_soak, run, total
 
 MIB = 1 << 20
 MINIMUM = 24 * MIB
@@ -199,7 +199,7 @@ class Together(Disks):
                     self.write(["used"])
                 elif not self.cleaner:  # it learns of uses only from the store
                     self.read("used")
-                time.sleep(max(0, begun + patient(STEP_SECONDS) - time.monotonic()))
+                time.sleep(max(0, begun + STEP_SECONDS * min(PATIENCE, 2) - time.monotonic()))
         finally:
             getattr(self, trouble)(STEPS)
         self.wait(lambda: self.free() >= MINIMUM, "the minimum", 40)
