@@ -202,6 +202,8 @@ class Together(Disks):
                 time.sleep(max(0, begun + STEP_SECONDS * min(PATIENCE, 2) - time.monotonic()))
         finally:
             getattr(self, trouble)(STEPS)
+        if self.cleaner:  # a node that is killed may forget the only hit so far
+            self.hit(self.write(["last"])[0])
         self.wait(lambda: self.free() >= MINIMUM, "the minimum", 40)
         self.wait_for_health()
 
