@@ -117,7 +117,8 @@ package struct FolderSettings: Hashable, Sendable {
   /// For this long after its last use, the entry is not deleted for space. Nil if that does not apply to it.
   package func holdMilliseconds(of entry: FolderEntry) -> Int64? {
     guard let membership = entry.membership, membership.mayBeOfJob else { return nil }
-    return holdMilliseconds ?? (membership.isOfRunner || deletesCheckouts ? Self.defaultHoldMilliseconds : nil)
+    let hasDefaultHold = membership.isOfRunner || deletesCheckouts
+    return holdMilliseconds ?? (hasDefaultHold ? Self.defaultHoldMilliseconds : nil)
   }
 
   /// Whether `onlyPaths` covers this entry.

@@ -222,7 +222,8 @@ package final class UseTracker {
     let path = folder.path.appending(name: event.name)
     if event.has(IN_OPEN), isOwnOpen(path) { return }
     let isOwn = leaves && own.moves.remove(path) != nil
-    let isOwnPlainFile = isOwn && !isFolder && folder.role.isOpenOrPlain && !rules.isDecisive(event.name)
+    let isPlainFile = !isFolder && folder.role.isOpenOrPlain
+    let isOwnPlainFile = isOwn && isPlainFile && !rules.isDecisive(event.name)
     if isOwnPlainFile { return didList(event.folder, fileCount: max(0, folder.fileCount - 1)) }
     if event.has(IN_CREATE) { emptiedAt = nil }
     if event.has(IN_DELETE), !isOwn { disturbedAt = monotonicMilliseconds() }

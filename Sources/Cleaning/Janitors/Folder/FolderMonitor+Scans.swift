@@ -45,7 +45,9 @@ extension FolderMonitor {
       beginTracking()
       let blockBytes = min(Int64(root.space?.f_frsize ?? 1), DiskUsage.maxBlockBytes)
       host?.link.usage.withLock { $0.blockBytes = max(1, blockBytes) }
-      let hasHeardAll = !isStale && !lacksWatches && folder.tracker != nil && program.folder.adopts && layout == .plain
+      let hasAllEvents = !isStale && !lacksWatches && folder.tracker != nil
+      let pathsAreKeys = program.folder.adopts && layout == .plain
+      let hasHeardAll = hasAllEvents && pathsAreKeys
       let scan = FolderScan(for: self, after: hasHeardAll ? lastBegin : nil)
       running = (scan, program.folder.adopts && (isStale || result == nil), now)
       isStale = false

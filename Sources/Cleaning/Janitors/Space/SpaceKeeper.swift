@@ -96,7 +96,8 @@ package final class SpaceKeeper {
 
   package var duty: SpaceDuty {
     let isShare = rules?.policy.leavesSpaceToRoots == false
-    return isDryRun || isShare || hasEarlierSidecar ? .sidecar : .janitor
+    let sidecarDecides = isDryRun || isShare || hasEarlierSidecar
+    return sidecarDecides ? .sidecar : .janitor
   }
 
   // MARK: The duty
