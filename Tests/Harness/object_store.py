@@ -44,7 +44,8 @@ class ObjectStore(Background):
 
     def keys(self, bucket):
         root = self.folder / bucket
-        return {str(path.relative_to(root)) for path in root.rglob("*") if path.is_file()}
+        # The store removes folders that have become empty, which `os.walk` tolerates.
+        return {os.path.relpath(f"{folder}/{name}", root) for folder, _, names in os.walk(root) for name in names}
 
     def client(self):
         return SigningClient(self.port, self.key, self.secret)
