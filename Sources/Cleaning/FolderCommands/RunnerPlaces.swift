@@ -47,9 +47,17 @@ enum RunnerPlaces {
     let isRefused = RootGuard.refusal(of: FolderSettings(root: own)) != nil
     if root.reaches(work) { return isRefused ? [work] : [own] }
     // A job can change the runner's settings, and must not get any other folder into root's command.
-    let isWorkFolder = (try? FolderRoot(path: work)).map { $0.runner() != nil || $0.isEmpty } ?? true
+    let isWorkFolder =
+      (try? FolderRoot(path: work)).map { $0.runner() != nil || $0.isEmpty } ?? canMake(work, asOwnerOf: root)
     guard isWorkFolder else { return [own] }
     return isRefused || work.path(below: own) != nil ? [work] : [own, work]
+  }
+
+  private static func canMake(_ path: String, asOwnerOf runner: FolderRoot) -> Bool {
+    let parents = sequence(first: FolderPath(path.utf8).parentPath, next: \.parentPath).prefix { !$0.isEmpty }
+    guard let above = parents.compactMap({ try? FolderRoot(path: $0.pathText).status([]) }).first else { return false }
+    let isOwnersFolder = above.st_uid == (try? runner.status([]))?.st_uid
+    return isOwnersFolder || above.st_mode & S_IWOTH != 0
   }
 
   private static func subfolders(of path: String) -> [String] { UsualPlaces.subfolders(of: path).map(\.path) }

@@ -79,6 +79,14 @@ class Scan(Site):
     def test_work_by_the_runners_settings(self):
         self.check_work_elsewhere(self.space / "disk", f"""echo '\ufeff{{"workFolder": "{self.space}/disk"}}' >.runner""")
 
+    def test_a_job_cannot_get_a_path_of_another_user_into_the_command(self):
+        runner = GitHub(self.home)
+        self.sh(runner.install() + runner.past_job("old", 30))
+        own = self.home / "new/work"
+        for path in (own, "/var/lib/not-installed-yet"):
+            self.sh(f"""echo '{{"workFolder": "{path}"}}' >{runner.folder}/.runner""")
+            self.assertEqual(path == own, f" {path} && " in self.sh(f"{leasehold()} scan --json"), path)
+
     def test_work_on_a_mount(self):
         self.check_work_elsewhere(self.home / "actions-runner/_work")
 
