@@ -119,8 +119,7 @@ class WithoutKernel(Roots):
         self.assertEqual(set(keys), self.files(roots["b"]))
         self.assertEqual(keys, [key for key in keys if self.is_live(key)])
         self.wait(lambda: f"Its copy in {roots['a']} on {socket.gethostname()}" in self.why("a", keys[0]), "the story")
-        # A janitor doubts its root for as long as it is shown only keys of the other root.
-        self.wait(lambda: "✗" not in self.fleet.doctor("a"), lambda: self.fleet.doctor("a"))
+        self.assertNotIn("✗", self.fleet.doctor("a"))
 
 
 class References(Roots):

@@ -22,6 +22,11 @@ extension Janitor {
     return nil
   }
 
+  /// Among several roots, a sample of the live entries may have only those of the others.
+  private var walkedEntryWithFile: Bytes? {
+    monitor?.walker?.registeredFile.flatMap { hasFile($0.key) ? $0.key : nil }
+  }
+
   private func hasFile(_ key: Bytes) -> Bool {
     guard let status = try? folder.root.status(layout.path(of: key)) else { return false }
     return folder.rules.knowsTools || (folder.rules.hasDirectories ? status.isFolder : status.isFile)
@@ -29,6 +34,7 @@ extension Janitor {
 
   package mutating func makeReport(_ reply: inout JanitorReply, at now: Int64) -> JanitorReport? {
     if followRoot() == nil, let key = openEntryWithFile { noteProof(key, &reply, now) }
+    if !evidence.fits(at: now), let key = walkedEntryWithFile { noteProof(key, &reply, now) }
     if !open.isEmpty, evidence.fits(at: now) { reconsider(&reply, now) }
     if evidence.state == .misses, explanations.isOver(Self.reminderMilliseconds, at: now) { explain(now) }
     var told = JanitorReport(cache: options.cache, root: folder.root.path, layout: layout.description)
@@ -45,7 +51,7 @@ extension Janitor {
   /// Checks whether any of these live entries has its file.
   package mutating func look(for keys: [Bytes], _ reply: inout JanitorReply, at now: Int64) {
     missingKey = keys.first
-    if let found = keys.first(where: hasFile) {
+    if let found = keys.first(where: hasFile) ?? walkedEntryWithFile {
       noteProof(found, &reply, now)
       reconsider(&reply, now)
     } else if evidence.foundNothing(ofLiving: keys.count, evictionsWait: !open.isEmpty) {

@@ -26,6 +26,8 @@ package final class LedgerWalker {
   private var pace = WalkPace()
   /// The files of the last walk that had no entry. Their reports may have been on their way.
   private var unknownCount = 0
+  /// The youngest file of the last walk that had a live entry. It shows that the folder is the cache's.
+  private(set) var registeredFile: File?
 
   package init(_ space: SpaceKeeper, forEachFile: @escaping ((File) -> Void) -> Void) {
     self.space = space
@@ -40,6 +42,7 @@ package final class LedgerWalker {
     let begun = space.clock.monotonic()
     guard space.needsWalk || pace.isDue(headroomBytes: headroomBytes, at: begun) else { return }
     unknownCount = 0
+    registeredFile = nil
     walk(adopts: adopts, meanwhile)
     pace.noteWalk(from: begun, until: space.clock.monotonic())
     // An import may register them at any time, and the disk would not show that.
@@ -69,6 +72,7 @@ package final class LedgerWalker {
         unknownCount += 1
         continue
       }
+      if isFromStore, hasEntry, file.writtenAt > registeredFile?.writtenAt ?? .min { registeredFile = file }
       // A backup may have set the other times, so they count only if the sidecar cannot tell.
       let use = isFromStore && hasEntry ? file.writtenAt : file.usedAt
       space.weigh(file.key, file.weight, firstUse: use, laterUse: use)
