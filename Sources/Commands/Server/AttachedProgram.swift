@@ -187,8 +187,12 @@ final class AttachedProgram: Sendable {
     self.hooks.withLock { $0 = hooks }
     await folders.take(plan)
     let newCaches = Task { [sidecar, changes] in for await _ in sidecar.cacheChanges { changes.continuation.yield() } }
-    let following = Task { for await _ in changes.stream { await follow(hooks, folders) } }
-    let remembering = Task { for await _ in sidecar.ruleChanges { rememberRules() } }
+    let following = Task(executorPreference: BlockingThreads.shared) { [self] in
+      for await _ in changes.stream { await follow(hooks, folders) }
+    }
+    let remembering = Task(executorPreference: BlockingThreads.shared) { [self] in
+      for await _ in sidecar.ruleChanges { rememberRules() }
+    }
     tasks.withLock { $0 += [newCaches, following, remembering] }
   }
 

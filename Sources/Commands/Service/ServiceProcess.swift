@@ -1,4 +1,5 @@
 import Glibc
+import HostSupport
 import Settings
 
 /// What `leasehold node` and `leasehold sidecar` have in common: a configuration that can be read again, a log, and
@@ -41,6 +42,6 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
   ) -> Task<Void, Never> {
     guard let arguments else { return Task { for await _ in requests.all {} } }
     let reload = ConfigurationReload(arguments: arguments, start: configuration, log: log, reporter: reporter, use: use)
-    return Task { await reload.run(requests) }
+    return Task(executorPreference: BlockingThreads.shared) { await reload.run(requests) }
   }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import HostSupport
 import Logging
 
 /// SIGTERM and SIGINT ask the process to stop gracefully; a second signal ends it at once.
@@ -36,7 +37,7 @@ struct Termination: Sendable {
   func signalled<Started: Sendable>(
     starting start: sending @escaping () async throws -> Started, _ logger: Logger, _ reporter: ServiceReporter
   ) async -> Result<Started, any Error> {
-    let starting = Task {
+    let starting = Task(executorPreference: BlockingThreads.shared) {
       do { return try await start() } catch {
         request()
         throw error

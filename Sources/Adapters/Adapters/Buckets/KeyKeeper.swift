@@ -23,7 +23,9 @@ actor KeyKeeper {
   /// - Parameter wereRefused: the store has refused the last ones.
   func keys(wereRefused: Bool) async throws(BucketFault) -> BucketCredentials {
     if wereRefused { renewal.noteRefusal() }
-    if fetching == nil, renewal.isDue(at: wallMilliseconds()) { fetching = Task { await renew() } }
+    if fetching == nil, renewal.isDue(at: wallMilliseconds()) {
+      fetching = Task(executorPreference: BlockingThreads.shared) { await self.renew() }
+    }
     await fetching?.value
     guard let current = renewal.current(at: wallMilliseconds()) else { preconditionFailure("a fetch has a result") }
     return try current.get()

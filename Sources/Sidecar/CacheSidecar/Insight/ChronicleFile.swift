@@ -82,9 +82,8 @@ final class ChronicleFile: Sendable {
     return nil
   }
 
-  /// Calls `body` with the blocks of these numbers that are still there, the oldest first. Lets other tasks run in
-  /// between, because there may be 64 MiB.
-  func read(from first: UInt64 = 1, through last: UInt64, _ body: (ChronicleBlock) -> Void) async {
+  /// Calls `body` with the blocks of these numbers that are still there, the oldest first. There may be 64 MiB.
+  func read(from first: UInt64 = 1, through last: UInt64, _ body: (ChronicleBlock) -> Void) {
     var next = max(first, last >= UInt64(ringCount) ? last - UInt64(ringCount) + 1 : 1)
     while next <= last {
       // A read ends where the ring begins anew.
@@ -96,7 +95,6 @@ final class ChronicleFile: Sendable {
         body(block)
       }
       next += count
-      await Task.yield()
     }
   }
 }

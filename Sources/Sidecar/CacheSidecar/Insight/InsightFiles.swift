@@ -5,7 +5,7 @@ import Primitives
 import Synchronization
 
 /// The two files of each cache in the data folder: the chronicle, and what `InsightRecord` has. A file that cannot be
-/// used costs this memory and nothing else.
+/// used costs this memory and nothing else. Its calls wait for the disk.
 final class InsightFiles: Sendable {
   private struct Files {
     var chronicle: ChronicleFile?
@@ -41,7 +41,7 @@ final class InsightFiles: Sendable {
   // MARK: Start
 
   /// Does nothing without a folder, if the policy wants no memory, or if the files are open.
-  func open(_ cache: SidecarCache) async {
+  func open(_ cache: SidecarCache) {
     let (name, insight) = (cache.name, cache.insight)
     guard let folder, cache.startPolicy.chronicleMilliseconds > 0,
       files.withLock({ $0[name] == nil })
@@ -59,7 +59,7 @@ final class InsightFiles: Sendable {
     do throws(ChronicleFile.Failure) {
       let file = try ChronicleFile(path: "\(folder)/chronicle-\(name).ring")
       let known = insight.update { book, _ in book.record.chronicleNumber }
-      await file.read(from: known, through: file.lastNumber) { block in insight.update { $0.recall(block, at: $1) } }
+      file.read(from: known, through: file.lastNumber) { block in insight.update { $0.recall(block, at: $1) } }
       insight.update { book, _ in
         book.pages = ChroniclePages(nextNumber: file.lastNumber + 1, epoch: 0, ringCount: file.ringCount)
       }
@@ -164,7 +164,7 @@ final class InsightFiles: Sendable {
 
   // MARK: Reading
 
-  func search(_ key: Bytes, in cache: String, epoch: UInt32) async -> ChronicleSearch? {
+  func search(_ key: Bytes, in cache: String, epoch: UInt32) -> ChronicleSearch? {
     noteAcknowledgements(epoch: epoch)
     flush()
     guard let file = files.withLock({ $0[cache]?.chronicle }), let insight = context.caches[cache]?.insight else {
@@ -175,7 +175,7 @@ final class InsightFiles: Sendable {
       return ((book.pages?.nextNumber ?? 1) - 1, UInt32(clamping: oldest))
     }
     var search = ChronicleSearch(key, oldestSeconds: oldest)
-    await file.read(through: last) { search.add($0) }
+    file.read(through: last) { search.add($0) }
     for (name, record) in roster.directory.records { search.noteStart(record.start, of: name) }
     return search
   }

@@ -1,3 +1,4 @@
+import HostSupport
 import InsightCore
 import Keyspace
 import Logging
@@ -49,7 +50,7 @@ package final class InsightKeeper: Sendable {
 
   /// Reads the cache's files. Must be called when the journal is open, and before the cache's first request.
   func remember(_ cache: SidecarCache) async {
-    await files.open(cache)
+    await BlockingThreads.run { self.files.open(cache) }
     let epoch = journal.epoch
     let checksum = CRC32C.checksum(Array(hearing.name.utf8))
     cache.insight.update { book, _ in
@@ -60,7 +61,7 @@ package final class InsightKeeper: Sendable {
 
   /// What the chronicle knows of an entry; nil if the cache has none.
   package func search(_ key: Bytes, in cache: SidecarCache) async -> ChronicleSearch? {
-    await files.search(key, in: cache.name, epoch: journal.epoch)
+    await BlockingThreads.run { self.files.search(key, in: cache.name, epoch: self.journal.epoch) }
   }
 
   // MARK: Advice
@@ -191,16 +192,28 @@ package final class InsightKeeper: Sendable {
     var minute: Int64 = 0
     while true {
       do { try await context.clock.pauseUntilTick() } catch { break }
-      files.flush()
       if hasCompany { ticks.continuation.yield() }
       let last = exchange(&minute, with: (context.clock.monotonicMilliseconds() - begun) / Self.minuteMilliseconds)
-      if minute > last { passMinute() }
-      if minute / Self.forgetMinutes > last / Self.forgetMinutes { forgetOld() }
-      if minute / Self.saveMinutes > last / Self.saveMinutes { files.save(at: position, isLast: false) }
+      // An idle sidecar wakes no further thread.
+      guard minute > last || hasUnwrittenRecords else { continue }
+      await BlockingThreads.run { [minute] in self.writeFiles(inMinute: minute, after: last) }
     }
-    passMinute()
+    await BlockingThreads.run { [self] in
+      passMinute()
+      files.flush()
+      files.save(at: position, isLast: true)
+    }
+  }
+
+  private var hasUnwrittenRecords: Bool {
+    context.caches.values.contains { $0.insight.update { book, _ in book.pages?.hasChanged == true } }
+  }
+
+  private func writeFiles(inMinute minute: Int64, after last: Int64) {
     files.flush()
-    files.save(at: position, isLast: true)
+    if minute > last { passMinute() }
+    if minute / Self.forgetMinutes > last / Self.forgetMinutes { forgetOld() }
+    if minute / Self.saveMinutes > last / Self.saveMinutes { files.save(at: position, isLast: false) }
   }
 
   /// What this sidecar has written itself is included, although `follow` may not have passed it yet.

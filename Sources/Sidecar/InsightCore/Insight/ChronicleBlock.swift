@@ -179,4 +179,6 @@ package struct ChroniclePages: Sendable {
     guard isDirty, let open else { return full }
     return full + [open]
   }
+
+  package var hasChanged: Bool { isDirty || !full.isEmpty }
 }
