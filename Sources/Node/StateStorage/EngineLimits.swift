@@ -14,8 +14,8 @@ enum EngineLimits {
   static let runLength = 1 << 20
   /// Approximate bytes that a walk over versions reads before it releases its lane.
   static let walkBytes = 1 << 20
-  /// Approximate bytes that defragmentation writes in one transaction. LMDB holds them in memory.
-  static let copyTransactionBytes = 16 << 20
+  /// Approximate bytes that defragmentation writes in one transaction. LMDB keeps that much memory afterwards.
+  static let copyTransactionBytes = 4 << 20
   /// Free space on the disk above which an I/O error does not count as lack of space (see `Environment.isOutOfSpace`).
   static let spaceProbeBytes = 128 << 20
 }

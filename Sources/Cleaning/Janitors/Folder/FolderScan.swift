@@ -124,6 +124,7 @@ final class FolderScan {
       for _ in 0..<Self.namesPerStep {
         if measured != nil { measure() } else if let entry = walk.step() { sort(entry, rules) }
       }
+      if monitor.result == nil, knownKeys == nil, adopts { finishFolder(of: walk, rules) }
       let isAtEnd = walk.isAtEnd && measured == nil
       if isAtEnd || changedEntries.count >= Self.namesPerStep { try takeChangedEntries(rules) }
       guard isAtEnd else { return }
@@ -141,6 +142,12 @@ final class FolderScan {
     case .done: break
     }
     if isDone { monitor.changes += exchange(&adoptions, with: [:]).values }
+  }
+
+  /// Keys that are registered between earlier ones would leave the nodes of the store's index half empty.
+  private func finishFolder(of walk: FolderWalk, _ rules: CacheRules) {
+    let end = monotonicMilliseconds() + FolderMonitor.roundMilliseconds
+    while measured == nil, monotonicMilliseconds() < end, let entry = walk.step() { sort(entry, rules) }
   }
 
   private var phaseAfterWalk: Phase {
