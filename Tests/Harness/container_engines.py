@@ -38,7 +38,13 @@ done
 for group in $(findmnt -rn -t cgroup,cgroup2 -o TARGET); do mount -o remount,bind,ro $group; done
 # The engines are giving up cgroups v1. Where the machine has both versions, they see only the second.
 if mountpoint -q /sys/fs/cgroup/unified; then mount --bind /sys/fs/cgroup/unified /sys/fs/cgroup; fi
-mount -t tmpfs -o size=$2M,mode=755 none $1
+if [ $4 = tmpfs ]; then
+  mount -t tmpfs -o size=$2M,mode=755 none $1
+else
+  truncate -s $2M $1.image
+  mkfs.$4 -q $1.image
+  mount -o loop $1.image $1
+fi
 # podman searches the lists of all packages whenever it is asked for its version.
 if [ -d /var/lib/dpkg ]; then mount -t tmpfs none /var/lib/dpkg; fi
 mkdir -p /run/bin /etc/containers
@@ -65,7 +71,7 @@ class Engine:
     name = ""
     is_current = True
 
-    def __init__(self, space, megabytes=256):
+    def __init__(self, space, megabytes=256, file_system="tmpfs"):
         require_namespaces()
         self.space = space
         self.files = debian_programs.of_unstable(PACKAGES) if self.is_current else debian_programs.of_this_release(OLDER_PACKAGES)
@@ -73,7 +79,7 @@ class Engine:
         self.disk, self.socket = space / "disk", space / "engine.sock"
         self.address = f"unix://{self.socket}"
         self.disk.mkdir()
-        preparation = ["bash", "-c", PREPARATION, "-", self.disk, megabytes, self.files]
+        preparation = ["bash", "-c", PREPARATION, "-", self.disk, megabytes, self.files, file_system]
         self.holder = space.own(Background(space, "namespaces", [*UNSHARE, *preparation]))
         wait_until(lambda: "prepared" in self.holder.text() or self.holder.process.poll() is not None, "the namespaces")
         if "prepared" not in self.holder.text():

@@ -94,11 +94,12 @@ class EngineSite(unittest.TestCase):
 
     kind = Docker
     megabytes = 256
+    file_system = "tmpfs"
 
     def setUp(self):
         self.space = Workspace()
         self.addCleanup(self.space.close)
-        self.engine = self.kind(self.space, self.megabytes).start()
+        self.engine = self.kind(self.space, self.megabytes, self.file_system).start()
         self.server, self.cache = None, self.kind.name
 
     def watcher(self, *flags, address=None, ttl=f"{TTL}s", **settings):

@@ -29,17 +29,19 @@ package struct KeyTable<Value: Sendable>: Sendable {
   }
 
   package func slot(of key: Bytes) -> Int? {
-    let packed = PackedKey.pack(key.array)[...]
-    return slot(of: packed, hash: Self.hash(packed))
+    PackedKey.with(key.array) { slot(of: $0, hash: Self.hash($0)) }
   }
 
-  private func slot(of packed: ArraySlice<UInt8>, hash: UInt32) -> Int? {
-    index.slot(of: hash) { bytes(at: $0) == packed }
+  private func slot(of packed: UnsafeRawBufferPointer, hash: UInt32) -> Int? {
+    index.slot(of: hash) { slot in bytes(at: slot).withUnsafeBytes { $0.elementsEqual(packed) } }
   }
 
   /// A new key gets this value. It must be shorter than a chunk.
   package mutating func slot(of key: Bytes, adding value: Value) -> Int {
-    let packed = PackedKey.pack(key.array)[...]
+    PackedKey.with(key.array) { slot(ofPacked: $0, adding: value) }
+  }
+
+  private mutating func slot(ofPacked packed: UnsafeRawBufferPointer, adding value: Value) -> Int {
     let hash = Self.hash(packed)
     if let known = slot(of: packed, hash: hash) { return known }
     let slot = (value, Self.store(packed, in: &chunks))
@@ -51,11 +53,11 @@ package struct KeyTable<Value: Sendable>: Sendable {
   }
 
   package mutating func remove(at slot: Int) {
-    index.remove(slot, hash: Self.hash(bytes(at: slot)))
+    index.remove(slot, hash: bytes(at: slot).withUnsafeBytes(Self.hash))
     keyBytes -= Int(slots[slot].place.length)
     count -= 1
     if slot < count {
-      let hash = Self.hash(bytes(at: count))
+      let hash = bytes(at: count).withUnsafeBytes(Self.hash)
       index.remove(count, hash: hash)
       index.insert(slot, hash: hash)
       slots[slot] = slots[count]
@@ -66,7 +68,7 @@ package struct KeyTable<Value: Sendable>: Sendable {
   private mutating func pack() {
     var packed: [[UInt8]] = []
     for slot in 0..<count {
-      let place = Self.store(bytes(at: slot), in: &packed)
+      let place = bytes(at: slot).withUnsafeBytes { Self.store($0, in: &packed) }
       slots[slot].place = place
     }
     chunks = packed
@@ -77,7 +79,7 @@ package struct KeyTable<Value: Sendable>: Sendable {
     return chunks[Int(place.chunk)][Int(place.start)..<Int(place.start) + Int(place.length)]
   }
 
-  private static func store(_ key: ArraySlice<UInt8>, in chunks: inout [[UInt8]]) -> Place {
+  private static func store(_ key: UnsafeRawBufferPointer, in chunks: inout [[UInt8]]) -> Place {
     if chunks.isEmpty || chunks[chunks.count - 1].count + key.count > chunkBytes {
       chunks.append([])
       chunks[chunks.count - 1].reserveCapacity(chunkBytes)
@@ -89,9 +91,9 @@ package struct KeyTable<Value: Sendable>: Sendable {
   }
 
   /// Clients choose the keys, so the hash has the secret seed of this process. No order depends on it.
-  private static func hash(_ key: ArraySlice<UInt8>) -> UInt32 {
+  private static func hash(_ key: UnsafeRawBufferPointer) -> UInt32 {
     var hasher = Hasher()
-    key.withUnsafeBytes { hasher.combine(bytes: $0) }
+    hasher.combine(bytes: key)
     return UInt32(truncatingIfNeeded: hasher.finalize())
   }
 }

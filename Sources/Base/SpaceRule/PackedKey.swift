@@ -5,21 +5,27 @@ enum PackedKey {
   private static let noDigit = UInt8.max
   private static let values = (0...UInt8.max).map { digits.firstIndex(of: $0).map(UInt8.init) ?? noDigit }
 
-  static func pack(_ key: [UInt8]) -> [UInt8] {
+  /// Lends the packed form, which needs no allocation.
+  static func with<Result>(_ key: [UInt8], _ body: (UnsafeRawBufferPointer) -> Result) -> Result {
+    withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 1 + key.count) { packed in
+      body(UnsafeRawBufferPointer(start: packed.baseAddress, count: pack(key, into: packed)))
+    }
+  }
+
+  /// Returns the length.
+  private static func pack(_ key: [UInt8], into packed: UnsafeMutableBufferPointer<UInt8>) -> Int {
     let values = values
     var start = key.count
     while start > 0, values[Int(key[start - 1])] != noDigit { start -= 1 }
     let pairs = min((key.count - start) / 2, Int(UInt8.max))
     let plain = key.count - 2 * pairs
-    return [UInt8](unsafeUninitializedCapacity: 1 + plain + pairs) { packed, count in
-      packed[0] = UInt8(pairs)
-      for place in 0..<plain { packed[1 + place] = key[place] }
-      for pair in 0..<pairs {
-        let place = plain + 2 * pair
-        packed[1 + plain + pair] = values[Int(key[place])] << 4 | values[Int(key[place + 1])]
-      }
-      count = 1 + plain + pairs
+    packed[0] = UInt8(pairs)
+    for place in 0..<plain { packed[1 + place] = key[place] }
+    for pair in 0..<pairs {
+      let place = plain + 2 * pair
+      packed[1 + plain + pair] = values[Int(key[place])] << 4 | values[Int(key[place + 1])]
     }
+    return 1 + plain + pairs
   }
 
   static func unpack(_ packed: ArraySlice<UInt8>) -> [UInt8] {

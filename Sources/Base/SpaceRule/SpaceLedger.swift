@@ -36,6 +36,7 @@ package struct SpaceLedger: Sendable {
   package private(set) var isComplete = false
   private var records = KeyTable<Record>()
   private var walk: UInt8 = 0
+  private var hasHadPins = false
   private var holds: [Bytes: Int64] = [:]
   private var refused: Set<Bytes> = []
   private var refusalTimes: (first: Int64, last: Int64)?
@@ -101,9 +102,14 @@ package struct SpaceLedger: Sendable {
     if let slot = records.slot(of: key) { body(&records[slot: slot]) }
   }
 
-  package mutating func note(_ key: Bytes, isPinned: Bool) { change(key) { $0.isKnownAsPinned = isPinned } }
+  package mutating func note(_ key: Bytes, isPinned: Bool) {
+    if isPinned { hasHadPins = true }
+    if hasHadPins { change(key) { $0.isKnownAsPinned = isPinned } }
+  }
 
-  package var keysKnownAsPinned: [Bytes] { slots.filter { records[slot: $0].isKnownAsPinned }.map(records.key) }
+  package var keysKnownAsPinned: [Bytes] {
+    hasHadPins ? slots.filter { records[slot: $0].isKnownAsPinned }.map(records.key) : []
+  }
 
   package mutating func forgetPins() { for key in keysKnownAsPinned { note(key, isPinned: false) } }
 
@@ -143,30 +149,32 @@ package struct SpaceLedger: Sendable {
     needed.folderBytes = store.sizeLimit.map { store.remainingBytes &+ store.nonEntryBytes &- $0.lowBytes } ?? 0
     let isAmongOldest = ages.oldest(freeing: needed)
     for index in slots where isAmongOldest(now &- records[slot: index].usedMilliseconds) {
-      let candidate = candidate(at: index, isPinned: isPinned)
+      let candidate = candidate(records.key(at: index), at: index, isPinned: isPinned)
       if store.fate(of: candidate, now: now) == .ranked { store.candidates.add(candidate.rank, candidate.gain) }
     }
   }
 
-  /// The entries that the plan for this store takes, the least recently used first.
-  package func victims(of verdict: SpaceVerdict, isPinned: ((Bytes) -> Bool)?) -> [Bytes] {
+  /// The entries that the plan for this store takes, the least recently used first. More than `maxSortedCount` come
+  /// folder by folder, as the walk has found them, in which order a disk deletes faster.
+  package func victims(of verdict: SpaceVerdict, isPinned: ((Bytes) -> Bool)?, maxSortedCount: Int = .max) -> [Bytes] {
     var taken: [(rank: UseOrder.Rank, key: Bytes)] = []
     for index in slots {
       let record = records[slot: index]
       guard verdict.mayTake(bytes: record.bytes, usedAt: record.usedMilliseconds) else { continue }
-      let candidate = candidate(at: index, isPinned: isPinned)
-      if verdict.takes(candidate) { taken.append((candidate.rank, records.key(at: index))) }
+      let key = records.key(at: index)
+      let candidate = candidate(key, at: index, isPinned: isPinned)
+      if verdict.takes(candidate) { taken.append((candidate.rank, key)) }
     }
-    return taken.sorted { $0.rank < $1.rank }.map(\.key)
+    if taken.count <= maxSortedCount { taken.sort { $0.rank < $1.rank } }
+    return taken.map(\.key)
   }
 
   /// Whether the plan still takes this entry, after all that has become known since.
   package func isVictim(_ key: Bytes, of verdict: SpaceVerdict, isPinned: ((Bytes) -> Bool)?) -> Bool {
-    records.slot(of: key).map { verdict.takes(candidate(at: $0, isPinned: isPinned)) } ?? false
+    records.slot(of: key).map { verdict.takes(candidate(key, at: $0, isPinned: isPinned)) } ?? false
   }
 
-  private func candidate(at index: Int, isPinned: ((Bytes) -> Bool)?) -> SpaceCandidate {
-    let key = records.key(at: index)
+  private func candidate(_ key: Bytes, at index: Int, isPinned: ((Bytes) -> Bool)?) -> SpaceCandidate {
     let record = records[slot: index]
     return Self.candidate(record, name: key.array.withUnsafeBytes(UseOrder.Rank.name), isPinned: isPinned?(key) == true)
   }

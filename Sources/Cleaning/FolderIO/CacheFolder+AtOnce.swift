@@ -41,6 +41,7 @@ extension CacheFolder {
     guard !folders.contains(where: { root.isMount($0.cString, in: root.descriptor, status) }) else { return [] }
     closeJudgement()
     var entries: [FolderEntry?] = []
+    entries.reserveCapacity(files.count)
     for part in files.parts(of: Self.filesPerLook) {
       // The look at the processes may take long, so the kernel's events are taken after it.
       openFiles.refresh()

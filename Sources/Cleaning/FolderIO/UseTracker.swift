@@ -77,7 +77,7 @@ package final class UseTracker {
   /// The folders whose role may have changed.
   private var doubted: Set<FolderPath> = []
   /// What this process has done itself since the last `catchUp`.
-  private var own: (opens: [FolderPath: Int], moves: Set<FolderPath>) = ([:], [])
+  private var own: (opens: [FolderPath: Int], moves: Set<Bytes>) = ([:], [])
 
   init(_ root: FolderRoot, _ rules: FolderRules, wakeup: Wakeup?) throws(SystemError) {
     (self.root, self.rules, events) = (root, rules, try KernelEvents(arrival: wakeup))
@@ -139,7 +139,7 @@ package final class UseTracker {
   }
 
   /// Announces that the janitor moves or unlinks this path.
-  func willMove(_ path: [UInt8]) { own.moves.insert(path) }
+  func willMove(_ path: [UInt8]) { own.moves.insert(Bytes(path)) }
 
   func assign(_ role: FolderRules.Role, to number: Int32) {
     extent.entries -= folders[number]?.entryCount ?? 0
@@ -221,7 +221,7 @@ package final class UseTracker {
     guard !isFolder || arrives || leaves else { return }
     let path = folder.path.appending(name: event.name)
     if event.has(IN_OPEN), isOwnOpen(path) { return }
-    let isOwn = leaves && own.moves.remove(path) != nil
+    let isOwn = leaves && own.moves.remove(Bytes(path)) != nil
     let isPlainFile = !isFolder && folder.role.isOpenOrPlain
     let isOwnPlainFile = isOwn && isPlainFile && !rules.isDecisive(event.name)
     if isOwnPlainFile { return didList(event.folder, fileCount: max(0, folder.fileCount - 1)) }

@@ -94,23 +94,29 @@ final class JanitorChannel: JanitorHost {
   }
 
   private func ask(_ request: JanitorRequest, meanwhile: () -> Void = {}) throws(IndexClient.Failure) -> JanitorAnswer {
-    try patience.answer(to: request, meanwhile: meanwhile) { deliver in
-      let perform: @Sendable () -> Void = { [sidecar, own] in
-        Task {
-          let result = await Result(awaiting: { () async throws(SidecarStoreError) in
-            try await sidecar.answer(request, about: own)
-          })
-          deliver(result.mapError { .away($0.description) })
-        }
+    try patience.answer(to: request, meanwhile: meanwhile) { send(request, deliver: $0) }
+  }
+
+  func prepareStandings(of keys: [Bytes]) {
+    patience.sendAhead(.standings(keys)) { send(.standings(keys), deliver: $0) }
+  }
+
+  private func send(_ request: JanitorRequest, deliver: @escaping @Sendable (StorePatience.Answer) -> Void) {
+    let perform: @Sendable () -> Void = { [sidecar, own] in
+      Task {
+        let result = await Result(awaiting: { () async throws(SidecarStoreError) in
+          try await sidecar.answer(request, about: own)
+        })
+        deliver(result.mapError { .away($0.description) })
       }
-      if case .standings = request {
-        // A disk that fills cannot wait for lines that wait for the cluster.
-        perform()
-      } else if let connection {
-        connection.inTurn(perform)
-      } else {
-        perform()
-      }
+    }
+    if case .standings = request {
+      // A disk that fills cannot wait for lines that wait for the cluster.
+      perform()
+    } else if let connection {
+      connection.inTurn(perform)
+    } else {
+      perform()
     }
   }
 

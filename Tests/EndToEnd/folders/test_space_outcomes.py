@@ -206,6 +206,9 @@ class Together(Disks):
             self.hit(self.write(["last"])[0])
         self.wait(lambda: self.free() >= MINIMUM, "the minimum", 40)
         self.wait_for_health()
+        # The file that has filled the disk for the restart may go as a whole.
+        is_huge_gone = trouble == "after_a_restart" and not self.present(["huge"])
+        self.assertLess(self.free(), MINIMUM + (48 if is_huge_gone else 16) * MIB)
 
 
 def add_combinations():
@@ -270,6 +273,21 @@ class OnePlan(Site):
         self.watch(other, "--max-size", "8MiB", "--min-free", "30%", ttl="7d", grace="2m")
         self.wait_gone(keys[:40])
         self.stay([other / key for key in older])
+
+    def test_a_plan_of_many_rounds_spares_hits_and_pins(self):
+        keys = [f"{number % 16:02x}/{number:062x}" for number in range(7_000)]
+        self.write(keys, 1, age=2 * DAY)
+        self.under_watch("high=1GiB")
+        self.stay(keys[:1])
+        wanted = keys[::701]
+        self.command("pin", wanted[0])
+        for key in wanted[1:]:
+            self.hit(key)
+        self.command("set", "size=high=4MiB")
+        self.wait(lambda: len(self.present(keys)) <= 896, "the low mark")
+        self.assertEqual(wanted, self.present(wanted))
+        self.assertGreater(len(self.present(keys)), 850)
+        self.wait_for_health()
 
     def test_a_hit_restores_what_went_for_space(self):
         keys = self.old_files(names("", 10), bytes(100 << 10))

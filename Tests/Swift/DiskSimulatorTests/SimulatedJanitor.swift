@@ -39,6 +39,8 @@ final class Shared<Value: Sendable>: Sendable {
 /// Connects the product's `SpaceKeeper` and `LedgerWalker` to a simulated store, disk and sidecar.
 final class SimulatedJanitor {
   private struct Host: SpaceHost {
+    func prepareStandings(of keys: [Bytes]) {}
+
     let link: JanitorLink
     unowned let machine: SimulatedMachine
     let mayHaveOtherRoots: Bool

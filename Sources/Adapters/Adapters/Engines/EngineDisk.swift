@@ -12,14 +12,23 @@ struct EngineDisk {
   /// See `Mount.pool`.
   private let pool: String
   let mount: Mount?
+  private let readablePath: String?
 
   /// Nil if there is no such folder.
   init?(path: String) {
     guard let device = Self.device(of: path) else { return nil }
     self.path = path
     let places = [path, resolvedPath(path + "/..")].filter { Self.device(of: $0) == device }
-    mount = places.lazy.compactMap { try? FolderRoot(path: $0) }.first?.mount
+    let root = places.lazy.compactMap { try? FolderRoot(path: $0) }.first
+    readablePath = root?.path
+    mount = root?.mount
     pool = mount?.pool ?? String(device, radix: 16)
+  }
+
+  /// Nil unless the disk shows changes of its free space late. It is not kept open, which would prevent an unmount.
+  var rootForSync: FolderRoot? {
+    guard let mount, mount.releaseMilliseconds > 0 else { return nil }
+    return readablePath.flatMap { try? FolderRoot(path: $0) }
   }
 
   private static func device(of path: String) -> UInt64? {

@@ -1,5 +1,6 @@
 import AdapterCore
 import DeliveryCore
+import FolderIO
 import HostSupport
 import Janitors
 import Primitives
@@ -10,9 +11,11 @@ import SpaceRule
 extension EngineJanitor {
   /// The engine does not say how many inodes an image has, so a shortage of them removes one at a time.
   private static let inodesPerEntry = Int64(Int32.max)
+  private static let syncPauseMilliseconds: Int64 = 500
 
   mutating func keepSpace() {
     let space = monitor.space
+    revealUnwrittenBytes()
     let disk = monitor.measureDisk()
     space.followSidecar(disk: disk)
     let isInPlan = exchange(&hasVictimsLeft, with: false)
@@ -25,7 +28,13 @@ extension EngineJanitor {
       if isHearing, space.needsWalk || weighedVersion != monitor.marksVersion { weighAll() }
       buildCache.noteDisk(isShort: disk.isShort(under: monitor.policy))
       // One at a time, so that the janitor hears of each use in between.
-      for victim in space.takeVictims(on: disk, atMost: 1) { removeForSpace(victim.key) }
+      for victim in space.takeVictims(on: disk, atMost: 1) {
+        removeForSpace(victim.key)
+        // The next plan must see what this one has freed.
+        if !space.hasUrgentVictims, monitor.measureDisk().isShort(under: monitor.policy) {
+          monitor.session?.disk?.rootForSync?.syncDisk()
+        }
+      }
       hasVictimsLeft = space.endRound(on: monitor.measureDisk())
     }
     if monitor.isHearing {
@@ -35,6 +44,13 @@ extension EngineJanitor {
       }
     }
     if let line = space.takeLogLine() { monitor.control.report(line) }
+  }
+
+  private mutating func revealUnwrittenBytes() {
+    guard monitor.space.isDeciding, let floor = monitor.policy.freeSpace else { return }
+    guard syncs.restart(after: Self.syncPauseMilliseconds, at: monotonicMilliseconds()) else { return }
+    let floorBytes = floor.bytes(ofDisk: monitor.measureDisk().totalBytes)
+    monitor.session?.disk?.rootForSync?.revealUnwrittenBytes(floorBytes: floorBytes)
   }
 
   /// An image whose use is unknown counts as used when it was tagged or made, and such a volume when it was first seen.

@@ -36,6 +36,7 @@ struct EngineJanitor: JanitorStore {
   /// The `EngineMonitor.marksVersion` that the ledger of space has.
   var weighedVersion: Int?
   var hasVictimsLeft = false
+  var syncs = Interval()
   /// Whether the last report has shown a short disk; nil once the build cache has been told.
   private var hasReportedShortage: Bool?
   private var hasPruned = false

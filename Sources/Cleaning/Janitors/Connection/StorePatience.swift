@@ -7,34 +7,54 @@ import Synchronization
 /// Bounds a janitor's wait for the store. The questions that come before a deletion wait only briefly.
 package final class StorePatience {
   package typealias Answer = Result<JanitorAnswer, IndexClient.Failure>
+  /// Begins a request, and delivers its answer on any thread.
+  package typealias Send = (_ deliver: @escaping @Sendable (Answer) -> Void) -> Void
 
   private final class Reply: Sendable {
     let answer = Mutex(Answer.failure(.away("no answer in time")))
     let arrival = DispatchSemaphore(value: 0)
+    let sentAt = monotonicMilliseconds()
+
+    init(_ send: Send) {
+      send { [self] delivered in
+        answer.withLock { $0 = delivered }
+        arrival.signal()
+      }
+    }
   }
 
   private static let sliceMilliseconds = 200
   /// A store that takes longer for a question before a deletion counts as unreachable for `slowMilliseconds`.
   private static let briefMilliseconds: Int64 = 1_000
   private static let slowMilliseconds: Int64 = 5_000
+  /// A request that was sent ahead earlier than this is sent again: its answer may lack a hit.
+  private static let freshMilliseconds: Int64 = 200
 
+  private var ahead: (request: JanitorRequest, reply: Reply)?
   private var slowUntil = Int64.min
   /// Only the store knows the references, so a cache that has some waits for it.
   private var mayHaveReferences = true
 
   package init() {}
 
-  /// `send` begins the request, and delivers its answer on any thread. A long wait calls `meanwhile` several times a second.
-  package func answer(
-    to request: JanitorRequest, meanwhile: () -> Void, send: (_ deliver: @escaping @Sendable (Answer) -> Void) -> Void
-  ) throws(IndexClient.Failure) -> JanitorAnswer {
+  /// Begins a request whose answer will be wanted next.
+  package func sendAhead(_ request: JanitorRequest, send: Send) {
+    // Only the store knows of a new reference, so that answer must not age.
+    if isBrief(request), monotonicMilliseconds() >= slowUntil { ahead = (request, Reply(send)) }
+  }
+
+  private func takeReply(to request: JanitorRequest) -> Reply? {
+    guard ahead?.request == request, let reply = ahead.take()?.reply else { return nil }
+    return monotonicMilliseconds() - reply.sentAt <= Self.freshMilliseconds ? reply : nil
+  }
+
+  /// A long wait calls `meanwhile` several times a second.
+  package func answer(to request: JanitorRequest, meanwhile: () -> Void, send: Send) throws(IndexClient.Failure)
+    -> JanitorAnswer
+  {
     let isBrief = isBrief(request)
     if isBrief, monotonicMilliseconds() < slowUntil { throw .away("the store is slow") }
-    let reply = Reply()
-    send { answer in
-      reply.answer.withLock { $0 = answer }
-      reply.arrival.signal()
-    }
+    let reply = takeReply(to: request) ?? Reply(send)
     let time = isBrief ? Self.briefMilliseconds : IndexClient.answerTimeout.nanoseconds / 1_000_000
     let end = monotonicMilliseconds() + time
     while reply.arrival.wait(timeout: .now() + .milliseconds(Self.sliceMilliseconds)) == .timedOut {

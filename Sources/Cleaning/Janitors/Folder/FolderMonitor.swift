@@ -73,7 +73,7 @@ package final class FolderMonitor {
   var nextLoneWalkAt = Int64.min
   var hasEarlyLedger = false
   var compactedCount = 0
-  private var talkedAt = Int64.min / 2
+  private var postponedSince: Int64?
   var nextJobLookAt = Int64.min
   private var roundAt = Int64.min / 2
   /// The last call of `tick` was a whole round.
@@ -174,9 +174,7 @@ package final class FolderMonitor {
       keepSpace()
       if space.isCutOff { status.sayFaults(space.faults) }
     }
-    // The reports can wait for the end of a plan on a disk that is short.
-    if isForced, now - talkedAt < Self.reportDelayMilliseconds, isShort { return }
-    talkedAt = now
+    guard !postponesReports(at: now) else { return }
     guard now >= notBefore, host?.isCutOff != true else { return }
     if isRound { weighNewShares() }
     if isRound, folder.trash != nil { storeJudgement() }
@@ -186,6 +184,14 @@ package final class FolderMonitor {
       defer { index.meanwhile = nil }
       talkToSidecar(trash, isRound: isRound, at: now)
     }
+  }
+
+  /// The reports and the scan can wait a while for the end of a plan on a disk that is short.
+  private func postponesReports(at now: Int64) -> Bool {
+    let since = postponedSince.take() ?? now
+    guard space.hasUrgentVictims, now - since < Self.reportDelayMilliseconds, isShort else { return false }
+    postponedSince = since
+    return true
   }
 
   /// A slow store must not let the disk fill. This only appends to `changes`, whose beginning may be on its way.

@@ -8,7 +8,7 @@ import SidecarCore
 /// Deletes for space while the janitor decides that itself. No event asks for these deletions, and no cluster is needed.
 extension Janitor {
   /// The janitor takes the kernel's events and its messages again after this many deletions.
-  private static let deletionsPerRound = JanitorRequest.maxKeys
+  private static let deletionsPerRound = JanitorRequest.maxKeys / 2
   private static let syncPauseMilliseconds: Int64 = 500
   private static let maxHeldLocks = 16
   /// Begins the names in the trash that have no event.
@@ -28,21 +28,15 @@ extension Janitor {
         store.mayDelete = mayDelete
         store.hearsOwnUses = hearsOwnUses
       }
-      revealUnwrittenBytes()
+      if syncs.restart(after: Self.syncPauseMilliseconds, at: monotonicMilliseconds()) {
+        folder.root.revealUnwrittenBytes(floorBytes: floorBytes)
+      }
       emptyTrash(now: wallMilliseconds())
       measuringGain { $0.deleteVictims(monitor, policy) }
       hasVictimsLeft = space.endRound(on: disk)
     }
     if monitor.hasOrderOfUse { space.watchLimits(on: disk) { _ in monitor.status.holders } }
     if let line = space.takeLogLine() { report(line) }
-  }
-
-  /// A sync costs the writers time, so it comes only when they may have used half of the minimum unseen.
-  private mutating func revealUnwrittenBytes() {
-    guard floorBytes > 0, syncs.restart(after: Self.syncPauseMilliseconds, at: monotonicMilliseconds()) else { return }
-    let hiddenBytes = folder.root.mount.maxHiddenBytes
-    guard hiddenBytes > 0, let freeBytes = folder.disk?.freeBytes else { return }
-    if freeBytes - hiddenBytes < floorBytes / 2 { folder.root.syncDisk() }
   }
 
   private mutating func deleteVictims(_ monitor: FolderMonitor, _ policy: CachePolicy) {
@@ -72,23 +66,27 @@ extension Janitor {
   private mutating func unlinkPlainFiles(among victims: [OwnSpace.Victim], _ monitor: FolderMonitor)
     -> [OwnSpace.Victim]
   {
-    var byFolder: [FolderPath: [(place: Int, path: FolderPath)]] = [:]
+    var byFolder: [Bytes: [(place: Int, path: FolderPath)]] = [:]
     for (place, victim) in victims.enumerated() where victim.referrers.isEmpty {
-      if let path = try? layout.path(of: victim.key) { byFolder[path.parentPath, default: []].append((place, path)) }
+      if let path = try? layout.path(of: victim.key) {
+        byFolder[Bytes(path.parentPath), default: []].append((place, path))
+      }
     }
     var left: [OwnSpace.Victim?] = victims
     for (parent, files) in byFolder {
       let rules = monitor.host?.link.rules()
       let requests = files.map { (path: $0.path, request: request(for: victims[$0.place].key, rules)) }
-      let entries = folder.unlinkPlainFiles(requests, in: parent)
+      let entries = folder.unlinkPlainFiles(requests, in: parent.array)
+      var deletions: [(key: Bytes, bytes: Int64)] = []
       for case (let file, let entry?) in zip(files, entries) {
         let key = victims[file.place].key
         left[file.place] = nil
         noteUnlinked(entry)
         trash.forget(key)
-        monitor.space.noteDeletion(of: key, bytes: entry.ownBytes, isEvicted: false)
-        monitor.host?.link.usage.withLock { $0.set(key) }
+        deletions.append((key, entry.ownBytes))
       }
+      monitor.space.noteDeletions(deletions, areEvicted: false)
+      monitor.host?.link.usage.withLock { usage in for deletion in deletions { usage.set(deletion.key) } }
       if let entry = entries.lazy.compactMap(\.self).first { noteFolders(of: entry) }
     }
     return left.compactMap(\.self)

@@ -1,4 +1,5 @@
 import HostSupport
+import Primitives
 
 /// What a `SpaceKeeper` needs of the sidecar in the same process. No call may wait.
 package protocol SpaceHost {
@@ -8,6 +9,8 @@ package protocol SpaceHost {
   var mayHaveOtherRoots: Bool { get }
   /// Whether the sidecar has given up on the cluster for now.
   var isCutOff: Bool { get }
+  /// Announces the next question, so that the store can read while the janitor deletes.
+  func prepareStandings(of keys: [Bytes])
 }
 
 /// The times that the loop for space goes by, in milliseconds.

@@ -219,6 +219,7 @@ package final class SpaceKeeper {
       store.disk = disk
       if !store.mayDelete { store.dropPlan() }
     }
+    if !neighbour.hasStarted, update({ $0.mayDelete }) == true { noteStart() }
     disks.planIfNeeded(for: disk)
     let keys = update { $0.nextVictims(atMost: count, at: now) } ?? []
     guard !keys.isEmpty else { return [] }
@@ -226,6 +227,9 @@ package final class SpaceKeeper {
     let standings = standings(of: keys)
     let victims = update { $0.confirm(standings) } ?? []
     refusedPlans = 2 * victims.count < keys.count ? refusedPlans + 1 : 0
+    if hasUrgentVictims, let next = update({ $0.nextVictims(atMost: count, at: now) }) {
+      host?.prepareStandings(of: next)
+    }
     return victims
   }
 
@@ -253,20 +257,27 @@ package final class SpaceKeeper {
 
   /// Returns whether more entries can be deleted at once.
   package func endRound(on disk: JanitorReport.Disk?) -> Bool {
-    let state = update { store in
+    let ownBytes = update { store in
       store.disk = disk
-      return (bytes: store.ledger.totalBytes, hasVictims: store.hasVictims, hasRate: store.rules.policy.emitRate != nil)
+      return store.ledger.isComplete ? store.ledger.totalBytes : nil
     }
-    guard let state else { return false }
-    if update({ $0.ledger.isComplete }) == true { host?.link.usage.withLock { $0.ownBytes = state.bytes } }
-    return state.hasVictims && !state.hasRate
+    if case let bytes?? = ownBytes { host?.link.usage.withLock { $0.ownBytes = bytes } }
+    return hasUrgentVictims
   }
+
+  package var hasUrgentVictims: Bool { update { $0.hasVictims && $0.rules.policy.emitRate == nil } == true }
 
   /// `isEvicted`: the sidecar has asked for this deletion, or makes it follow from another.
   package func noteDeletion(of key: Bytes, bytes: Int64, isEvicted: Bool) {
-    forget(key)
-    log.note(key, bytes: bytes)
-    if !isEvicted, unreported.count < Self.maxUnreportedKeys { unreported.insert(key) }
+    noteDeletions([(key, bytes)], areEvicted: isEvicted)
+  }
+
+  func noteDeletions(_ deletions: [(key: Bytes, bytes: Int64)], areEvicted: Bool) {
+    update { store in for deletion in deletions { store.ledger.remove(deletion.key) } }
+    for (key, bytes) in deletions {
+      log.note(key, bytes: bytes)
+      if !areEvicted, unreported.count < Self.maxUnreportedKeys { unreported.insert(key) }
+    }
   }
 
   package func takeLogLine() -> String? { log.takeLine(about: root, at: clock.monotonic()) }
@@ -287,8 +298,7 @@ package final class SpaceKeeper {
   /// Call it in each round in which the janitor may delete. `others` are the things in the store that are not entries. Its
   /// argument says whether a limit is exceeded, so that they are worth an effort.
   package func watchLimits(on disk: JanitorReport.Disk?, others: (_ isExceeded: Bool) -> [SpaceHolder]) {
-    neighbour.hasStarted = true
-    disks.set(neighbour, of: cache)
+    noteStart()
     guard accountsForSpace, !isDryRun, let policy = rules?.policy else {
       limits = LimitWatch()
       faults = []
@@ -315,6 +325,11 @@ package final class SpaceKeeper {
     disks.set(neighbour, of: cache)
     let onDisk = disk.map { disks.neighbours(on: $0.id).flatMap(\.holders) } ?? []
     faults = limits.faults(of: root, counted: entries + (usage?.nonEntryBytes ?? 0 > 0 ? others : []), onDisk: onDisk)
+  }
+
+  private func noteStart() {
+    neighbour.hasStarted = true
+    disks.set(neighbour, of: cache)
   }
 
   private func forgetLastPlan() {

@@ -22,6 +22,8 @@ package struct OwnSpace: Sendable {
 
   /// The store and the sidecar know the time of a use to about a second.
   private static let toleranceMilliseconds: Int64 = 1_000
+  /// In a larger plan, speed matters more than which of its entries goes first.
+  private static let bulkCount = 4_096
 
   package var rules: CacheRules {
     didSet { if rules != oldValue { ledger.forgetPins() } }
@@ -46,7 +48,7 @@ package struct OwnSpace: Sendable {
   /// The last answer of the sidecar, without its entries.
   package private(set) var knowledge = Standings(.store, keys: [])
   package let hearing: Hearing
-  /// What the last plan has chosen, and the janitor has not taken yet. The least recently used is the last.
+  /// What the last plan has chosen, and the janitor has not taken yet. The next is the last.
   private var victims: [Bytes] = []
   private var verdict: SpaceVerdict?
   private var emissions = Interval()
@@ -100,13 +102,13 @@ package struct OwnSpace: Sendable {
     case .engine(let since): if isRealUse, entry.storedUse < since { use = max(use, entry.storedUse) }
     }
     // The sidecar hears the janitor's own reports a moment later.
-    let isNews = use - Self.toleranceMilliseconds > ledger.lastUse(of: entry.key) ?? .max
+    let isNews = use > 0 && use - Self.toleranceMilliseconds > ledger.lastUse(of: entry.key) ?? .max
     if isNews { ledger.noteUse(of: entry.key, at: use) }
   }
 
   // MARK: The plan
 
-  /// The least recently used of the plan's entries. Ask the sidecar about them, and pass the answer to `confirm`.
+  /// The next of the plan's entries. Ask the sidecar about them, and pass the answer to `confirm`.
   /// `now` is on a monotonic clock.
   package mutating func nextVictims(atMost count: Int, at now: Int64) -> [Bytes] {
     guard let rate = rules.policy.ownEmitRate.map(Int.init), hasVictims else { return victims.suffix(count).reversed() }
@@ -163,7 +165,8 @@ package struct OwnSpace: Sendable {
   mutating func adopt(_ decision: SpacePlan.Decision, for store: SpacePlan.Store, now: Int64) {
     let new = SpaceVerdict(decision, for: store, now: now)
     verdict = new
-    victims = ledger.victims(of: new, isPinned: isPinned).reversed()
+    let maxSortedCount = rules.policy.emitRate == nil ? Self.bulkCount : .max
+    victims = ledger.victims(of: new, isPinned: isPinned, maxSortedCount: maxSortedCount).reversed()
     kept = decision.kept
     let isShort = store.missing.diskBytes > 0 || store.missing.inodes > 0
     prunedUntil = isShort ? buildCache.lastUse(takenBy: decision) : nil
