@@ -157,8 +157,8 @@ let package = Package(
         "AttachedSidecars", "AttachmentCore", "CLinux", "CacheSidecar", "DeliveryCore", "HostSupport", "InsightCore",
         "Keyspace", "PKI", "Primitives", "ServerMetrics",
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
-      ], exclude: ["Page/Web"], plugins: ["EmbedPage"]),
-    .plugin(name: "EmbedPage", capability: .buildTool(), path: "Sources/Plugins/EmbedPage"),
+      ], exclude: ["OpenAPI/meanings.txt", "Page/Web"], plugins: ["EmbedFiles"]),
+    .plugin(name: "EmbedFiles", capability: .buildTool(), path: "Sources/Plugins/EmbedFiles"),
     shell(
       "Sidecar/EmbeddedStore",
       [

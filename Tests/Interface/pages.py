@@ -29,7 +29,7 @@ def written():
     """The pages with the tables of this program, and the schemas for programs: {path: text}."""
     said = program.tables()
     tables, document = _tables(said)
-    shapes.describe(document)
+    shapes.check(document)
     found = {
         REPOSITORY / "Config" / name: _json(value, depth) + "\n"
         for name, value, depth in (("openapi.json", document, 5), ("leasehold.schema.json", config_schema.schema(said), 4))}

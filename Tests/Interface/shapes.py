@@ -1,23 +1,19 @@
-"""Adds the meanings in shapes.txt to the OpenAPI document that the program serves, for Config/openapi.json."""
+"""Checks that the served OpenAPI document explains every field, and that meanings.txt has no line too many."""
 
 import re
-from pathlib import Path
 
-MEANINGS = Path(__file__).with_name("shapes.txt")
+from harness import REPOSITORY
+
+MEANINGS = REPOSITORY / "Sources/Sidecar/SidecarServer/OpenAPI/meanings.txt"
 LINE = re.compile(r"(\w+(?:\.(?:[\w-]+|\*))?): +(\S.*)")
 
 
-def describe(document):
-    """Gives each schema of the document, and each of its fields, a `description`."""
+def check(document):
     schemas = document["components"]["schemas"]
     meanings = _read()
-    problems = [*_missing(schemas, meanings), *_unused(schemas, meanings)]
+    problems = [*_missing(schemas), *_unused(schemas, meanings)]
     if problems:
         raise AssertionError("\n  ".join([f"{MEANINGS.name} does not match the schemas of the HTTP API:", *problems]))
-    for shape, schema in schemas.items():
-        schema["description"] = meanings[shape]
-        for field, inner in _fields(schema).items():
-            inner["description"] = _meaning(meanings, shape, field)
 
 
 def _read():
@@ -44,20 +40,12 @@ def _sources(meanings, shape):
     return meanings.get(f"{shape}.*", "").replace(",", " ").split()
 
 
-def _meaning(meanings, shape, field, visited=()):
-    """The field's own text, or else the first from the shapes that this one repeats; None without any."""
-    if shape in visited:
-        return None
-    repeated = (_meaning(meanings, source, field, (*visited, shape)) for source in _sources(meanings, shape))
-    return meanings.get(f"{shape}.{field}") or next(filter(None, repeated), None)
-
-
-def _missing(schemas, meanings):
+def _missing(schemas):
     for shape, schema in schemas.items():
-        if shape not in meanings:
+        if "description" not in schema:
             yield f"the shape {shape} has no description"
-        for field in _fields(schema):
-            if not _meaning(meanings, shape, field):
+        for field, inner in _fields(schema).items():
+            if "description" not in inner:
                 yield f"the field {shape}.{field} has no meaning"
 
 

@@ -36,6 +36,7 @@ class Schemas(unittest.TestCase):
         space = Workspace()
         self.addCleanup(space.close)
         node = space.own(Node(space, None, tls=False, caches=["c:ttl=1h,size=high=1GB;free=1%;free-inodes=1%"]).start())
+        self.assertTrue(DOCUMENT == node.call("GET", "/openapi.json")[1], "the served document differs from Config/openapi.json")
         count = 0
         with contextlib.closing(node.api()) as api:
             for request in examples("requests"):

@@ -5,15 +5,15 @@ import Wire
 /// Serves `/openapi.json`: `APITable` as an OpenAPI 3.1 document.
 enum OpenAPIDocument {
   static func addRoute(to router: inout HTTPRouter) {
-    let response = HTTPResponse.json(bytes)
     router.on("GET", "/openapi.json") { _, responder in responder.respond(response) }
   }
 
-  static let bytes: [UInt8] = {
-    var writer = JSONWriter(reserving: 32 * 1024)
+  /// The first request makes the document, because most processes are never asked for it.
+  private static let response: HTTPResponse = {
+    var writer = JSONWriter(reserving: 192 * 1024)
     writer.value(document)
     writer.endLine()
-    return writer.bytes
+    return .json(writer.bytes)
   }()
 
   private static var document: JSONValue {
@@ -22,6 +22,7 @@ enum OpenAPIDocument {
       let same = APITable.operations.filter { $0.path == operation.path }
       paths.append(JSONMember(operation.path, .object(same.map { JSONMember($0.method.lowercased(), described($0)) })))
     }
+    let schemas = APIMeanings().describing(APISchemas.all)
     return .object([
       JSONMember("openapi", .text("3.1.0")),
       JSONMember(
@@ -40,7 +41,7 @@ enum OpenAPIDocument {
       JSONMember("paths", .object(paths)),
       JSONMember("security", APISchemas.parsed(#"[{},{"token":[]},{"certificate":[]}]"#)),
       JSONMember(
-        "components", .object([JSONMember("schemas", APISchemas.all), JSONMember("securitySchemes", securitySchemes)])),
+        "components", .object([JSONMember("schemas", schemas), JSONMember("securitySchemes", securitySchemes)])),
     ])
   }
 
