@@ -106,7 +106,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            The hook {{ $labels.hook }} of {{ $labels.instance }} has lost reports of use, so entries in use may expire. Let
+            The source {{ $labels.hook }} of {{ $labels.instance }} has lost reports of use, so entries in use may expire. Let
             the sidecar follow a log file (--sidecar-tail) instead of a socket.
 
       - alert: LeaseholdEvictionsLate

@@ -128,6 +128,8 @@ struct DoctorCommand: AsyncParsableCommand {
   private static func shownTopic(of finding: Finding) -> String {
     switch finding.topic {
     case .hearing: "reports"
+    case .janitor: "subscriber"
+    case .sweeps: "bulk reads"
     case .folder where finding.text.namesEngine: "engine"
     default: finding.topic.rawValue
     }

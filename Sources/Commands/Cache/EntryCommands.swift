@@ -114,8 +114,11 @@ struct ShowCommand: AsyncParsableCommand {
   private static func rows(_ value: JSONValue, prefix: String) -> [[String]] {
     guard case .object(let members) = value else { return [[prefix, value.plainText]] }
     return members.flatMap { member -> [[String]] in
-      let name = prefix.isEmpty ? member.name : "\(prefix) \(member.name)"
+      // The names of labels are the user's own.
+      let word = prefix == "labels" ? member.name : ShownWords.field(member.name)
+      let name = prefix.isEmpty ? word : "\(prefix) \(word)"
       switch member.value {
+      case .text(let state) where name == "reports state": return [[prefix, ShownWords.stateOfReports(state)]]
       case .object where value["counted"] == .bool(false) && ["entries", "bytes"].contains(name):
         return [[name, "counting"]]
       case .object: return rows(member.value, prefix: name)

@@ -137,12 +137,7 @@ private struct CacheSample {
   }
 
   private static func stateOfReports(of cache: JSONValue) -> String {
-    let state = cache["hearing"]?["state"]?.plainText ?? "-"
-    switch state {
-    case "hears": return "arriving"
-    case "deaf": return "missing"
-    default: return state
-    }
+    ShownWords.stateOfReports(cache["hearing"]?["state"]?.plainText ?? "-")
   }
 
   /// Why hits of some caches are not received.

@@ -211,7 +211,7 @@ tests:
           - exp_labels: {severity: warning, job: cache, instance: 'a:7379', hook: syslog}
             exp_annotations:
               summary: >-
-                The hook syslog of a:7379 has lost reports of use, so entries in use may expire. Let the sidecar follow a log
+                The source syslog of a:7379 has lost reports of use, so entries in use may expire. Let the sidecar follow a log
                 file (--sidecar-tail) instead of a socket.
 
   - interval: 1m

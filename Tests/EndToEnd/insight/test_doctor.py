@@ -66,7 +66,7 @@ class Doctor(unittest.TestCase):
         self.assertEqual(1, done.returncode, done.stdout + done.stderr)
         self.assertRegex(done.stdout, r"✗ +c +reports +no use of this cache has ever been reported")
         self.assertRegex(done.stdout, rf"→ fetch something .*{self.log}")
-        self.assertRegex(done.stdout, r"✗ +c +janitor +no janitor deletes what is evicted")
+        self.assertRegex(done.stdout, r"✗ +c +subscriber +no subscriber deletes what is evicted")
         self.assertIn(f"leasehold janitor --cache c --root FOLDER --events {self.node.events_path}", done.stdout)
         self.assertRegex(done.stdout, r"✓ +store")
 
@@ -179,8 +179,9 @@ class Doctor(unittest.TestCase):
             log=top.log)
         self.assertIsNone(top.process.poll(), tail(top.log))
         shown = run(leasehold(), "show", "--api", f"unix:{node.api_path}", "--cache", "c").stdout
-        self.assertRegex(shown, r"hearing state +deaf")
-        self.assertRegex(shown, r"hearing faults reason +the file does not exist")
+        self.assertRegex(shown, r"reports +missing")
+        self.assertRegex(shown, r"reports faults reason +the file does not exist")
+        self.assertNotRegex(shown, "hearing|window_keys")
 
 
 if __name__ == "__main__":

@@ -146,7 +146,8 @@ class Views(unittest.TestCase):
         self.turn(page, "health")
         doctor = run(leasehold(), "doctor", "--json", "--api", f"unix:{self.node.api_path}")
         findings = json.loads(doctor.stdout)["findings"]
-        topics = [finding["topic"].replace("hearing", "reports") for finding in findings]
+        shown = {"hearing": "reports", "janitor": "subscriber", "sweeps": "bulk reads"}
+        topics = [shown.get(finding["topic"], finding["topic"]) for finding in findings]
         self.assertCountEqual(texts(page, "#findings td:nth-child(3)"), topics)
         self.turn(page, "store")
         self.assertIn(self.node.name, page.text("#members"))

@@ -129,7 +129,7 @@ class Guides(unittest.TestCase):
         self.follow()
         self.wait_for("show --cache builds", " 100GB")
         self.store("builds", "object")
-        self.look(r"✓ +builds +janitor")
+        self.look(r"✓ +builds +subscriber +janitor")
         self.ask("evict object --cache builds")
         wait_until(lambda: not self.files("builds"), "the deletion")
 
@@ -259,7 +259,7 @@ class Guides(unittest.TestCase):
         self.open("operation.md", "Health checks and logs")
         self.look('"health":"true"')
         self.open("troubleshooting.md", "Ask the doctor")
-        self.look(r"✓ +ccache +janitor")
+        self.look(r"✓ +ccache +subscriber +janitor")
 
     def test_disk_full(self):
         names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]

@@ -140,7 +140,7 @@ package final class EventHub: Sendable {
     let name = roster.cursorName(subscription.name, in: subscription.cache, at: subscription.attachedSidecar)
     guard Subscription.isValidName(name) else {
       throw OpFailure(
-        .nosub, "\(name) is not a valid name for a cursor: a node's name has only letters, digits and . _ - : @")
+        .nosub, "\(name) is not a valid subscriber name: a node's name has only letters, digits and . _ - : @")
     }
     let known = directory.records[name]
     if let record = known {

@@ -48,11 +48,11 @@ extension Sidecar {
   }
 
   fileprivate static func addHooks(_ values: SidecarMetrics.Values, to text: inout MetricsText) {
-    text.family("leasehold_hook_lost_total", "counter", "Log lines that a hook dropped because it could not keep up.")
+    text.family("leasehold_hook_lost_total", "counter", "Log lines that were dropped because they came too fast.")
     for hook in HookKind.allCases {
       text.sample([("hook", hook.rawValue)], Int64(values.lostByHook[hook] ?? 0))
     }
-    text.family("leasehold_hook_unparsable_total", "counter", "Lines that a hook could not read.")
+    text.family("leasehold_hook_unparsable_total", "counter", "Log lines that were not understood.")
     for hook in HookKind.allCases {
       text.sample([("hook", hook.rawValue)], Int64(values.unparsableByHook[hook] ?? 0))
     }
@@ -68,7 +68,7 @@ extension Sidecar {
     }
     text.family(
       "leasehold_hook_gaps_total", "counter",
-      "Log files that disappeared before a hook had read them to the end, and overflows of the kernel's queue.")
+      "Log files that disappeared before they were read to the end, and overflows of the kernel's queue.")
     text.sample([("hook", HookKind.tail.rawValue)], Int64(values.gapsByHook[.tail] ?? 0))
   }
 }

@@ -79,8 +79,8 @@ struct JanitorDiagnosis {
 
   private var nobody: Finding {
     Finding(
-      .fault, cache.name, .janitor, "no janitor deletes what is evicted; \(owed)",
-      remedy: "run as the owner of the cache's folder: \(command)")
+      .fault, cache.name, .janitor, "no subscriber deletes what is evicted; \(owed)",
+      remedy: "connect your own subscriber, or run as the owner of the cache's folder: \(command)")
   }
 
   private func finding(_ subscriber: Checkup.Subscriber) -> Finding {

@@ -128,7 +128,7 @@ package final class SyslogHook: Sendable {
   private func warn(of tag: String, _ line: String) {
     logger.warning(
       """
-      syslog hook: hits are lost, because no cache has this tag and no URL prefix identifies their cache: let \
+      syslog: hits are lost, because no cache has this tag and no URL prefix identifies their cache: let \
       tag= name a cache (with _ for - and .), or give --sidecar-strip CACHE=/PREFIX/
       """, metadata: ["path": "\(path)", "tag": "\(tag)", "line": "\(line)"])
   }
@@ -136,7 +136,7 @@ package final class SyslogHook: Sendable {
   private func report(_ code: Int32) {
     guard code != EAGAIN, code != EWOULDBLOCK, code != EINTR else { return }
     logger.error(
-      "syslog hook: cannot read", metadata: ["path": "\(path)", "error": "\(String(cString: strerror(code)))"])
+      "syslog: cannot read", metadata: ["path": "\(path)", "error": "\(String(cString: strerror(code)))"])
     usleep(useconds_t(Self.wakeIntervalMicroseconds))
   }
 

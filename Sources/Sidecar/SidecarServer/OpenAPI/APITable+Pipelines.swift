@@ -178,7 +178,7 @@ extension APITable {
       examples: [.init(target: "/v1/cluster", body: "", status: 200)]),
     APIOperation(
       "GET", "/v1/doctor",
-      "Diagnostic data about the sidecar's hooks, subscribers, store, certificates and clock. Times are in seconds.",
+      "Diagnostic data about the sources of reports, subscribers, store, certificates and clock. Times are in seconds.",
       [.json(200, "The raw data that `leasehold doctor` evaluates.", "Checkup")],
       examples: [.init(target: "/v1/doctor", body: "", status: 200)]),
     APIOperation(

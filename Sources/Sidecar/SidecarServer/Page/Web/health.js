@@ -65,9 +65,12 @@ export async function showHealth() {
   };
 }
 
+/** The topics that `leasehold doctor` prints under another name than the API has. */
+const SHOWN_TOPICS = { hearing: 'reports', janitor: 'subscriber', sweeps: 'bulk reads' };
+
 function findingRow(finding) {
   const remedy = finding.remedy ? element('div', { class: 'soft' }, `→ ${finding.remedy}`) : '';
-  const topic = finding.topic === 'hearing' ? 'reports' : finding.topic;
+  const topic = SHOWN_TOPICS[finding.topic] ?? finding.topic;
   return [
     cell(sign(finding.mark)), cell(finding.cache ?? 'all'), cell(topic, 'soft'),
     cell([element('span', { class: `said ${finding.mark}` }, finding.text), remedy], 'wrap')];
