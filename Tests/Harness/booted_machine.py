@@ -20,11 +20,11 @@ class Machine:
             ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc",
              REPOSITORY / "Tests" / "Harness" / "boot_machine", self._name, folder, root, *options], self._log)
         space.own(self)
-        wait_until(lambda: self._first_process() or self.process.poll() is not None, "the start of systemd", log=self._log)
+        wait_until(lambda: self.first_process() or self.process.poll() is not None, "the start of systemd", log=self._log)
         # Services of the host may fail in a container. The tests look at their own.
         wait_until(self._has_booted, "the end of the boot", BOOT_SECONDS, log=self._log)
 
-    def _first_process(self):
+    def first_process(self):
         """The ID of the machine's systemd, a child of systemd-nspawn; None if it has not started."""
         number = self.process.pid
         for _ in range(2):
@@ -41,12 +41,12 @@ class Machine:
 
     def inside(self, *command):
         """A command line that runs the command as root of the machine."""
-        return ["nsenter", "--target", self._first_process(), "--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd",
+        return ["nsenter", "--target", self.first_process(), "--mount", "--uts", "--ipc", "--net", "--pid", "--root", "--wd",
                 *_ENVIRONMENT, *command]
 
     def copy(self, file, path):
         """Copies a file of this machine into the other."""
-        shutil.copy(file, f"/proc/{self._first_process()}/root{path}")
+        shutil.copy(file, f"/proc/{self.first_process()}/root{path}")
 
     def install(self, server):
         """Installs a server's packages, which are only unpacked on this machine."""

@@ -5,6 +5,7 @@ import http.client
 import json
 import os
 import re
+import shlex
 import threading
 import time
 
@@ -56,19 +57,23 @@ class Namespaces:
 
     def _machine(self, name):
         if name not in self._machines:
-            number, inside = len(self._machines) + 1, self._namespace(name)
-            process = inside[1].split("/")[2]
-            checked(*self._router, "sh", "-ec", f"""
-                ip link add to{number} type veth peer name eth netns {process}
-                ip address add 198.18.{number}.1/30 dev to{number}
-                ip link set to{number} up""")
-            checked(*inside, "sh", "-ec", f"""
-                ip address add 198.18.{number}.2/30 dev eth
-                ip link set eth up
-                ip link set lo up
-                ip route add default via 198.18.{number}.1""")
-            self._machines[name] = (f"198.18.{number}.2", inside)
+            self.connect(name, self._namespace(name)[1].split("/")[2])
         return self._machines[name]
+
+    def connect(self, name, process):
+        """Makes a machine of the network namespace that this process is in."""
+        number = len(self._machines) + 1
+        inside = ["nsenter", f"--net=/proc/{process}/ns/net"]
+        checked(*self._router, "sh", "-ec", f"""
+            ip link add to{number} type veth peer name eth netns {process}
+            ip address add 198.18.{number}.1/30 dev to{number}
+            ip link set to{number} up""")
+        checked(*inside, "sh", "-ec", f"""
+            ip address add 198.18.{number}.2/30 dev eth
+            ip link set eth up
+            ip link set lo up
+            ip route add default via 198.18.{number}.1""")
+        self._machines[name] = (f"198.18.{number}.2", inside)
 
     def address(self, machine):
         return self._machine(machine)[0]
@@ -110,6 +115,11 @@ class Fleet:
     def cluster(self, *arguments):
         """Runs `leasehold cluster …` on the operator's machine."""
         return checked(*self.network.on("operator"), leasehold(), "cluster", *arguments, "--dir", self.folder)
+
+    def typed(self, command):
+        """Runs a line of the manual on the operator's machine, beside the cluster's folder."""
+        script = f'leasehold() {{ {shlex.quote(os.path.abspath(leasehold()))} "$@"; }}\n{command}'
+        return checked(*self.network.on("operator"), "env", f"--chdir={self.space.path}", "sh", "-c", script)
 
     def spawn(self, name, program=None):
         is_member = (self.folder / name / "leasehold.yaml").exists()

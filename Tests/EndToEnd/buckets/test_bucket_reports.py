@@ -9,6 +9,7 @@ import unittest
 import conda_forge
 from harness import Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
 from pypi import installed
+from task_pages import fenced, filled, quoted
 from test_buckets import SOAK, BucketCase
 from test_compiler_caches import SCCACHE
 
@@ -120,17 +121,19 @@ class MinIO(unittest.TestCase):
         self.addCleanup(self.space.close)
         api, self.url = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
         self.cache_url, events = f"http://{api}/v1/caches/c", self.space / "events.sock"
+        own = {"127.0.0.1:7379": api, "/ccache/": "/c/"}
+        flags = quoted("docs/buckets.md", "^--sidecar-api", own).split()
+        (variables,) = fenced("docs/buckets.md", "Hits", "ini")
+        variables = filled(variables, own | {"/var/lib/minio/audit": self.space / "queue"})
         self.node = self.space.own(Node(self.space, None, tls=False, extra=[
-            "--cache", f"c:{policy}", "--sidecar-api", api, "--sidecar-events", events, "--sidecar-strip", "/builds/c/"]).start())
+            "--cache", f"c:{policy}", "--sidecar-events", events, *flags]).start())
         self.environment = {
             "PATH": os.environ["PATH"], "HOME": str(self.space), "AWS_ACCESS_KEY_ID": self.KEY,
             "AWS_SECRET_ACCESS_KEY": self.SECRET}
         store = self.space.own(Background(self.space, "minio", [
             program, "server", "--address", self.url.removeprefix("http://"), self.space / "minio"], env={
                 "HOME": str(self.space), "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_ROOT_USER": self.KEY,
-                "MINIO_ROOT_PASSWORD": self.SECRET, "MINIO_AUDIT_WEBHOOK_ENABLE": "on",
-                "MINIO_AUDIT_WEBHOOK_ENDPOINT": f"{self.cache_url}/log",
-                "MINIO_AUDIT_WEBHOOK_QUEUE_DIR": str(self.space / "queue")}))
+                "MINIO_ROOT_PASSWORD": self.SECRET, **dict(line.split("=", 1) for line in variables.splitlines())}))
         wait_until(lambda: self.s3("", "-X", "PUT").returncode == 0, "the bucket", 60, log=store.log)
         self.janitor = self.space.own(Background(self.space, "janitor", [
             leasehold(), "janitor", "--cache", "c", "--s3", "builds/c", "--endpoint", self.url, "--events", events,

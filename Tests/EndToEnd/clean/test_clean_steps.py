@@ -15,8 +15,9 @@ from pathlib import Path
 import conda_forge
 import yaml
 from folder_site import ORDINARY
-from harness import REPOSITORY, leasehold, patient, run, wait_until
+from harness import leasehold, patient, run, wait_until
 from preloads import days_ahead, faketime_library
+from task_pages import fenced
 from test_clean import Once
 
 PYTHON = "/usr/bin/python3"
@@ -243,7 +244,8 @@ class Guide(Once):
 
     def setUp(self):
         super().setUp()
-        self.github, self.gitlab = re.findall(r"(?ms)^```yml\n(.*?)^```$", (REPOSITORY / "docs/ci-job.md").read_text())
+        (self.github,) = fenced("docs/ci-job.md", "GitHub Actions", "yml")
+        (self.gitlab,) = fenced("docs/ci-job.md", "GitLab CI", "yml")
         self.root = self.folder(self.home / "checkout")
         archive = self.folder(self.space / "package/leasehold")
         (archive / "leasehold").symlink_to(leasehold())

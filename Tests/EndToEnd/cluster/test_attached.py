@@ -9,6 +9,7 @@ import unittest
 
 from fleet import MEMBERS, Fleet, Repeater, Subscriber, checked
 from harness import Background, LineClient, UnixHTTP, Workspace, leasehold, parse_metrics, run, total, wait_until
+from task_pages import quoted
 
 # The time for which a sidecar looks for another member, less the interval of the member's beats.
 HOLD_SECONDS = 3.5
@@ -252,7 +253,7 @@ class Rights(Attached):
                        "--cert", self.fleet.folder / "a/client.crt")
         self.assertIn("m1, m2, m3", said)
         wait_until(lambda: self.fleet.call("a", "POST", "/v1/caches/c/hit/k")[0] == 503, "the end of the session")
-        self.assertIn("a is revoked, and stays so", self.fleet.cluster("renew"))
+        self.assertIn("a is revoked, and stays so", self.fleet.typed(quoted("docs/cluster.md", "cluster renew")))
         self.assertEqual(0, self.fleet.curl("m1", "GET", "/v1/status", holder="a")[0])
         self.assertEqual(200, self.fleet.curl("m1", "GET", "/v1/status")[0])
 
@@ -281,13 +282,13 @@ class Members(Attached):
         self.fleet.cluster("attach", "a")
         file = self.fleet.folder / "m1/leasehold.yaml"
         file.write_text(file.read_text() + "log-level: info    # the user's own line\n")
-        said = self.fleet.cluster("add", self.fleet.network.address("m4"))
-        self.assertIn(f"leasehold node --config-file {self.fleet.folder}/m4/leasehold.yaml", said)
+        said = self.fleet.typed(quoted("docs/cluster.md", "leasehold cluster add", {"10.0.0.4": self.fleet.network.address("m4")}))
+        self.assertIn("leasehold node --config-file cluster/m4/leasehold.yaml", said)
         self.assertIn("the user's own line", (self.fleet.folder / "m4/leasehold.yaml").read_text())
         self.fleet.start("m4")
         self.assertEqual([*MEMBERS, "m4"], self.names())
         self.assertEqual(1, len(list(self.fleet.folder.glob("m4/data*/member/IDENTITY"))))
-        self.fleet.cluster("remove", "m1")
+        self.fleet.typed(quoted("docs/cluster.md", "cluster remove", {"m2": "m1"}))
         self.fleet.processes["m1"].process.wait(30)
         self.assertEqual(["m2", "m3", "m4"], self.names())
         hearers = checked("etcdctl", *self.fleet.tls(), "--endpoints", self.fleet.url("m2", port=0),

@@ -11,6 +11,7 @@ import unittest
 from fleet import MEMBERS, Fleet, Namespaces, Poller, Repeater, Subscriber, checked
 from harness import Background, Workspace, leasehold, run, wait_until
 from proxies import PROXIES
+from task_pages import quoted
 
 TTL = 8
 RUNNERS = ["runner1", "runner2"]
@@ -171,7 +172,7 @@ class Installation(unittest.TestCase):
     def replace_a_member(self):
         self.fleet.kill("m2")
         shutil.rmtree(self.fleet.folder / "m2/data")
-        self.fleet.cluster("replace", "m2")
+        self.fleet.typed(quoted("docs/cluster.md", "cluster replace m2"))
         self.fleet.start("m2")
         self.add_work()
 

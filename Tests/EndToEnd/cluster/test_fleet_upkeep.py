@@ -12,6 +12,7 @@ import unittest
 from fleet import MEMBERS, Namespaces, checked
 from fleet_site import FleetSite
 from harness import REPOSITORY, Background, LineClient, free_port, leasehold, run, total, wait_until
+from task_pages import fenced, quoted
 
 BALANCER = "127.0.0.100"
 
@@ -35,7 +36,7 @@ class Replacement(FleetSite):
 
     def test_sidecars_outlive_all_three_members_without_a_copied_file_and_the_new_members_can_be_restored(self):
         self.form()
-        self.fleet.cluster("renew", "--host", BALANCER)
+        self.fleet.typed(quoted("docs/attached-machines.md", "renew --host", {"cluster.example": BALANCER}))
         self.fleet.start(*MEMBERS)
         balancer = self.start_balancer(MEMBERS + [f"new-{name}" for name in MEMBERS])
         self.attach("server")
@@ -50,8 +51,8 @@ class Replacement(FleetSite):
         for name in MEMBERS:
             self.fleet.kill(name)
             lost = self.copy(name, f"lost-{name}")
-            self.assertIn("Revoked 2 former certificates", self.fleet.cluster(
-                "replace", f"{name}={self.fleet.network.address(f'new-{name}')}"))
+            move = quoted("docs/cluster.md", "^replace m2=", {"m2": name, "10.0.0.5": self.fleet.network.address(f"new-{name}")})
+            self.assertIn("Revoked 2 former certificates", self.fleet.typed(f"leasehold cluster {move}"))
             self.fleet.start(name)
             self.expect_shut_out(lost, "member", [f"new-{name}"])
             self.hit("server", name)
@@ -176,13 +177,14 @@ class Verdict(FleetSite):
         self.add_root("runners", None, "--temporary")
         self.hit("runners", "k")
         listener = self.space.own(LineClient(self.space / "runners/events.sock"))
-        listener.send("sub job kinds=pipeline-cancel expire=1h")
+        (request,) = fenced("docs/attached-machines.md", "Runners that come and go", "text")
+        listener.send(request.strip())
         listener.expect("hello")
         self.expect_finding(["m1"], "well", "janitor-c@.* is connected")
         self.machines["runners"].stop()
         self.expect_finding(MEMBERS, "note", "janitor-c@.* is not connected.*removed by itself")
         self.expect_faults(MEMBERS)
-        wait_until(lambda: total(self.metrics("m1"), "leasehold_subscriber_expires", subscriber="job") == 1, "the metric")
+        wait_until(lambda: total(self.metrics("m1"), "leasehold_subscriber_expires", subscriber="runner-17") == 1, "the metric")
         said = self.fleet.cluster("remove", "runners")
         self.assertNotIn("Nothing waits", said)
         self.assertIn("janitor-c@", said)
@@ -200,13 +202,15 @@ class LostQuorum(FleetSite):
             self.fleet.kill(name)
         config = self.fleet.folder / "m1/leasehold.yaml"
         usual = config.read_text()
-        config.write_text(usual + "force-new-cluster: true\n")
+        config.write_text(usual + quoted("docs/cluster.md", "^force-new-cluster") + "\n")
         self.fleet.start("m1")
         config.write_text(usual)
         refused = run(leasehold(), "cluster", "add", "m2=127.0.0.3", "--dir", self.fleet.folder)
         self.assertIn("`leasehold cluster replace m2=127.0.0.3`", refused.stderr)
-        self.fleet.cluster("replace", "m2")
-        self.fleet.start("m2")
+        for name in ("m2", "m3"):
+            self.fleet.typed(quoted("docs/cluster.md", "replace NAME", {"NAME": name}))
+            self.fleet.start(name)
+        self.expect_finding(["m1"], "well", "all 3 members answer")
         self.hit("a", "later")
         self.assertEqual(200, self.status("m2", "GET", "/v1/caches/c/entries/k"))
 

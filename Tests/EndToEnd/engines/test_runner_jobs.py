@@ -17,7 +17,7 @@ from folder_site import NOBODY, ORDINARY
 from harness import SOAK, Background, leasehold, only_in_soak, patient, tail
 from page_checks import CONTRAST, CUT_OFF, OVERFLOW, texts, turn
 from runner_layouts import RUNNERS, GitHub, Jenkins
-from test_readme import blocks
+from task_pages import blocks
 
 HOLD_SECONDS = 2
 # A step that touches no file for longer than `hold`.

@@ -5,7 +5,7 @@ import unittest
 
 from harness import Workspace, leasehold, run, spawn, tail, wait_until
 from privileges import needs_namespaces
-from test_readme import blocks
+from task_pages import blocks
 
 KEYS = 50
 

@@ -10,7 +10,7 @@ from booted_machine import Machine
 from folder_site import DAY, TRASH, Folder, as_user, names, needs_root
 from harness import leasehold, wait_until
 from runner_layouts import GitHub, GitLab, Jenkins
-from test_readme import blocks
+from task_pages import blocks
 
 MIB = 1 << 20
 

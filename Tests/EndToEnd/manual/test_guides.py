@@ -9,24 +9,13 @@ import unittest
 from harness import REPOSITORY, Background, Workspace, needs_optimized_program, wait_until
 from object_store import rclone
 from privileges import needs_namespaces
+from task_pages import blocks, fenced, quoted
 from test_bucket_logs import record
-from test_readme import another_shell, blocks, live, newcomer_shell
+from test_readme import another_shell, live, newcomer_shell
 
 SETTINGS = "/etc/leasehold/leasehold.yaml"
 CACHES = "/var/cache/leasehold"
 DISK_MEGABYTES = 20
-
-
-class Coverage(unittest.TestCase):
-    def test_a_test_names_each_section_with_commands(self):
-        paths = [*REPOSITORY.glob("Tests/EndToEnd/*/test_*.py"), *REPOSITORY.glob("Tests/Package/test_*.py")]
-        tests = "".join(path.read_text() for path in paths)
-        for page in REPOSITORY.glob("docs/*.md"):
-            for section in page.read_text().split("\n## "):
-                if "```bash" in section:
-                    title = section.splitlines()[0]
-                    call = rf'{re.escape(page.name)}", .*"{re.escape(title)}"'
-                    self.assertTrue(re.search(call, tests), f"no test follows {page.name}: {title}")
 
 
 @needs_namespaces
@@ -84,7 +73,9 @@ class Guides(unittest.TestCase):
 
     def look(self, shows, seconds=20):
         """Repeats a step that changes nothing until it prints what a reader would see a moment later."""
-        commands = self.take("bash")
+        self.repeat(self.take("bash"), shows, seconds)
+
+    def repeat(self, commands, shows, seconds=20):
         wait_until(
             lambda: re.search(shows, self.shell.paste(commands)), lambda: f"{shows} in {self.shell.paste(commands)}", seconds)
 
@@ -158,6 +149,7 @@ class Guides(unittest.TestCase):
         start = self.take("bash")
         self.assertEqual(6, len(start.replace("\\\n", "").splitlines()))
         self.assertRegex(self.shell.paste(start), '"t":"pipeline-cancel".*build-812')
+        self.assertNotIn("evictions wait for", self.shell.paste("leasehold doctor --api unix:cluster/m2/api.sock"))
         attach = self.take("bash")
         self.assertEqual(2, len(attach.splitlines()))
         self.shell.paste(attach)
@@ -189,7 +181,12 @@ class Guides(unittest.TestCase):
         self.open("nginx.md", "A cache with nginx")
         self.follow()
         self.look(r"live .* ab/cd")
-        self.ask("evict ab/cd")
+        (lines,) = fenced("docs/nginx.md", "A cache with nginx", "nginx")
+        location = f"location / {{ root {CACHES}/ccache; dav_methods PUT; create_full_put_path on; {lines} }}"
+        self.write("/etc/nginx/conf.d/own.conf", f"server {{ listen 127.0.0.1:8081; {location} }}")
+        self.machine.check("systemctl restart nginx && curl -fsS -T /etc/hostname 127.0.0.1:8081/own/site")
+        self.wait_for("ls", "own/site")
+        self.ask("evict ab/cd own/site")
         wait_until(lambda: not self.files("ccache"), "the deletion")
 
     def test_bucket(self):
@@ -208,7 +205,8 @@ class Guides(unittest.TestCase):
         self.wait_for("show --cache objects", "policy late")
         self.follow()
         wait_until(lambda: self.keys("objects") == {"used", "unused"}, lambda: f"the adoption ({self.ask('doctor')})")
-        self.wait_for("doctor --cache objects", "used was used")
+        self.repeat(quoted("docs/buckets.md", "leasehold doctor"), "used was used")
+        self.assertIn("TTL", self.paste(quoted("docs/buckets.md", "advise --cache")))
         self.ask("evict unused --cache objects")
         wait_until(lambda: self.machine.check(f"ls {data}/builds/ccache").split() == ["used"], "the deletion")
 
@@ -249,6 +247,9 @@ class Guides(unittest.TestCase):
         self.assertIn("applies to all entries", self.shell.press("y\n"))
         self.assertLess(json.loads(self.ask("show object --json"))["remaining"], 4 * 86_400)
         self.assertEqual({}, json.loads(self.ask("show --json"))["overrides"], "the file still decides")
+        self.paste("sudo " + quoted("docs/expiry.md", "set ttl="))
+        self.assertEqual("100", json.loads(self.ask("show --json"))["overrides"]["emit-rate"])
+        self.assertRegex(self.paste("sudo " + quoted("docs/expiry.md", "show KEY", {"KEY": "object"})), r"(?m)^age .*\nidle ")
 
     def test_pins(self):
         self.open("expiry.md", "Pins")
@@ -260,6 +261,15 @@ class Guides(unittest.TestCase):
         self.look('"health":"true"')
         self.open("troubleshooting.md", "Ask the doctor")
         self.look(r"✓ +ccache +subscriber +janitor")
+        self.assertIn("✓  well", self.paste(quoted("docs/operation.md", "check-config", {"FILE": SETTINGS})))
+
+    def test_web_page(self):
+        remote = quoted("docs/operation.md", "^ssh ").partition(" HOST ")[2]
+        for command, port in (quoted("docs/operation.md", "^sudo leasehold open"), r"\d+"), (remote, "8000"):
+            address = re.search(rf"http://127.0.0.1:{port}/", self.shell.paste(command, until="#token="))[0]
+            page = self.machine.run(f"curl -fsS {address}").stdout
+            self.shell.press("\x03")
+            self.assertIn("<title>", page)
 
     def test_disk_full(self):
         names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]
@@ -272,7 +282,7 @@ class Guides(unittest.TestCase):
         self.assertIn(names[-1], kept)
         self.assertNotIn(names[0], kept)
         self.assertGreater(len(kept), len(names) // 2)
-        self.ask("set size=")
+        self.paste("sudo " + quoted("docs/space.md", "set size=$"))
         self.assertEqual({"free": "5%", "min-age": "0s"}, json.loads(self.ask("show --json"))["policy"]["size"])
 
     def test_backup(self):

@@ -1,13 +1,13 @@
 """The subscriber that docs/cache-server.md prints, run word for word."""
 
 import contextlib
-import re
 import signal
 import sqlite3
 import sys
 import unittest
 
-from harness import REPOSITORY, Background, Node, Workspace, wait_until
+from harness import Background, Node, Workspace, wait_until
+from task_pages import fenced
 
 # More than a subscriber's default of unanswered events.
 CANCELS = 300
@@ -20,7 +20,7 @@ class OwnSubscriber(unittest.TestCase):
         node = space.own(Node(space, None, tls=False, caches=["c:ttl=1h"]).start())
         store = sqlite3.connect(space / "blobs.db", timeout=60, isolation_level=None)
         self.addCleanup(store.close)
-        (script,) = re.findall(r"```python\n(.*?)```", (REPOSITORY / "docs/cache-server.md").read_text(), re.DOTALL)
+        (script,) = fenced("docs/cache-server.md", "Delete what is evicted", "python")
         subscriber = space.own(Background(
             space, "subscriber", [sys.executable, "-c", script, node.events_path, "c", space / "blobs.db"]))
 

@@ -7,21 +7,13 @@ from pathlib import Path
 from booted_machine import Machine
 from harness import REPOSITORY, Workspace, leasehold, needs_optimized_program, wait_until
 from privileges import needs_namespaces
+from task_pages import blocks
 from terminal import PROMPT, Terminal
 
 # The limit for the commands after the build. A user also needs time to read.
 MOST_SECONDS = 90
 # Matches the output of failed commands.
 TROUBLE = re.compile(r"^.*(\berror\b|cannot|denied|not found|no such|fail).*$", re.IGNORECASE | re.MULTILINE)
-
-
-def blocks(page, title=""):
-    """The commands to paste and their expected output, from a page or one of its sections."""
-    text = (REPOSITORY / page).read_text()
-    if title:
-        text = text.split(f"\n## {title}\n")[1].split("\n## ")[0]
-    found = re.findall(r"^```(\w*)\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
-    return [block for kind, block in found if kind == "bash"], [block for kind, block in found if not kind]
 
 
 def live(printed):

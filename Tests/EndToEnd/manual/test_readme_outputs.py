@@ -7,8 +7,8 @@ import unittest
 from folder_site import Folder
 from harness import leasehold, patient, wait_until
 from privileges import require_namespaces
+from task_pages import blocks, quoted
 from test_folder_service import ALONE
-from test_readme import blocks
 
 DAY_SECONDS = 86_400
 # What differs between two runs: IDs, times, durations and sizes.
@@ -54,9 +54,13 @@ class Outputs(Folder):
         (look,), (leases,) = blocks("docs/cluster.md", "Look at the leases with etcdctl")
         # A busy machine needs longer from one command to the next.
         look = look.replace('"5s"', '"15s"').replace("timeout 10", "timeout 30")
-        printed = self.typed(f"trap 'kill $!; wait' EXIT\n{start}echo ====\n{hit}{look}")
+        keys = quoted("docs/cluster.md", "etcdctl get")
+        forget = quoted("docs/cache-server.md", "forget") + " " + quoted("docs/cache-server.md", "^--api")
+        printed = self.typed(f"trap 'kill $!; wait' EXIT\n{start}echo ====\n{hit}{look}echo ====\n{keys}\n{forget}")
         self.assertIn(start.splitlines()[1].partition(" &>")[0], printed)
-        self.assert_shown(callback + leases, printed.partition("====\n")[2])
+        _, shown, listed = printed.split("====\n")
+        self.assert_shown(callback + leases, shown)
+        self.assertIn("/leasehold/r/blobs/ef/01", listed)
 
     def test_backup(self):
         (start, _), _ = blocks("README.md", "Hits and callbacks")
@@ -80,6 +84,7 @@ class Outputs(Folder):
     def test_token(self):
         (commands,), _ = blocks("docs/security.md", "The sidecar's sockets and API")
         self.assertRegex(self.typed(STOP_JOBS + commands), r"(?m)^live .* ab/cd$")
+        self.assertIn("ca.crl", self.typed(quoted("docs/troubleshooting.md", "pki revoke")))
 
     def test_watch(self):
         (start, look), (shown,) = blocks("README.md", "Without writing a server")
