@@ -18,7 +18,7 @@ SUITES = {12: "bookworm", 13: "trixie"}
 BASE = "systemd-sysv,dbus,curl,ca-certificates"
 QUICKSTART = ["ccache", "netcat-openbsd", "gcc", "python3", "etcd-client"]
 # What the tests install from Debian. The machines have no network, so it is downloaded before.
-OTHERS = ["nginx", "etcd-server", "libmimalloc-dev", *QUICKSTART]
+OTHERS = ["nginx", "etcd-server", "libmimalloc-dev", "procps", *QUICKSTART]
 
 
 @functools.cache

@@ -1,4 +1,4 @@
-"""The steps of Config/Containerfile, on a fresh Debian 12 and without a container engine."""
+"""Config/Containerfile on a fresh Debian 12: step by step without a container engine, and with podman as the manual says."""
 
 import os
 import re
@@ -6,9 +6,11 @@ import shlex
 import unittest
 
 import yaml
+from container_engines import Podman
 from debian_package import built, fresh_debian, output
-from harness import REPOSITORY, Background, Workspace, run, wait_until
+from harness import REPOSITORY, Background, Workspace, leasehold, run, wait_until
 from privileges import needs_namespaces
+from task_pages import blocks
 
 INSTALL_SECONDS = 300
 UNKNOWN_USER = "4321:4321"
@@ -22,6 +24,25 @@ def instructions():
 
 @needs_namespaces
 class ContainerImage(unittest.TestCase):
+    def test_the_commands_of_the_manual_build_it(self):
+        (commands,), _ = blocks("docs/install.md", "Containers")
+        space = Workspace()
+        self.addCleanup(space.close)
+        podman = Podman(space, megabytes=2_048).start()
+        # By default, a build asks for higher limits than some machines grant.
+        settings = podman.outside("/etc/containers/containers.conf")
+        settings.write_text(settings.read_text().replace("ulimits = []", 'ulimits = ["nproc=4096:4096", "nofile=1024:1024"]'))
+        # The engine has no network. This Debian has the downloads of the build, and stands in for the base image.
+        podman.shell("sh", "-c", f"tar -c -C {fresh_debian()} . | podman import - {dict(instructions())['ARG'].split('=')[1]}")
+        output("cp", "-r", REPOSITORY / "Config", REPOSITORY / "Examples", space.path)
+        shell = ["env", f"--chdir={space.path}", f"LEASEHOLD={os.path.abspath(leasehold())}", "DPKG_DEB_COMPRESSOR_TYPE=none",
+                 "BUILDAH_ISOLATION=chroot", "bash", "-ec"]
+        package, build = commands.splitlines()
+        # The engine's namespaces hide the list of installed packages.
+        output(*shell, package, seconds=INSTALL_SECONDS)
+        podman.shell(*shell, build)
+        self.assertEqual(output(leasehold(), "--version").strip(), podman("run", "--rm", "leasehold", "--version"))
+
     def test_its_steps_make_an_image_that_any_user_can_run(self):
         space = Workspace()
         self.addCleanup(space.close)

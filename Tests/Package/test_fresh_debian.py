@@ -7,6 +7,7 @@ from booted_machine import Machine
 from debian_package import built, fresh_debian, output, released
 from harness import REPOSITORY, Workspace, wait_until
 from privileges import needs_namespaces
+from task_pages import blocks, quoted
 
 API = "--api unix:/run/leasehold/api.sock"
 URL = "http://127.0.0.1:8080/cache"
@@ -42,13 +43,17 @@ class FreshDebian(unittest.TestCase):
     def install(self, *packages):
         self.machine.check(f"{APT} install {' '.join(packages)}", INSTALL_SECONDS)
 
-    def follow(self, page, title, commit=None):
-        self.machine.check("set -e; sudo() { \"$@\"; }\n" + commands(page, title, commit), INSTALL_SECONDS)
+    def paste(self, block):
+        self.machine.check("set -e; sudo() { \"$@\"; }\n" + block, INSTALL_SECONDS)
+
+    def follow(self, page, title):
+        (block,), _ = blocks(page, title)
+        self.paste(block)
 
     def install_cache(self, package="/packages/leasehold_new.deb", manual=None):
         """The package with nginx, as the manual says, or said in the commit `manual`."""
         self.install(package, "nginx")
-        self.follow("docs/deploying.md" if manual else "docs/nginx.md", "A cache with nginx", manual)
+        self.paste(commands("docs/deploying.md" if manual else "docs/nginx.md", "A cache with nginx", manual))
 
     def doctor(self):
         return self.machine.run(f"leasehold doctor {API}").stdout
@@ -204,16 +209,16 @@ class FreshDebian(unittest.TestCase):
         self.assert_purge_leaves_nothing()
 
     def assert_purge_leaves_nothing(self):
-        self.machine.check(f"{APT} purge leasehold", INSTALL_SECONDS)
+        self.machine.check(quoted("docs/install.md", "purge", {"apt-get": APT}), INSTALL_SECONDS)
         self.machine.check("systemctl restart nginx")
         self.assertEqual("", self.machine.check("find / -xdev -name '*leasehold*' -not -path '/packages*' -not -path '/proc/*'"))
         self.assertEqual("", self.machine.run("getent passwd leasehold; getent group leasehold").stdout)
 
     def test_the_sidecar_works_on_an_existing_etcd(self):
         self.install_cache()
-        self.machine.check("systemctl disable --now leasehold-node")
+        self.machine.check(quoted("docs/install.md", "systemctl disable"))
         self.install("etcd-server")
-        self.machine.check("systemctl enable --now leasehold-sidecar")
+        self.machine.check(quoted("docs/install.md", "systemctl enable"))
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
         self.assert_eviction_deletes("ab/cd")
