@@ -68,7 +68,7 @@ package struct KeyspaceLoader: Sendable {
       throw .malformed(offset: 0, "a key version that is newer than the current revision")
     }
     guard lease == 0 || !reference.isTombstone else {
-      throw .malformed(offset: 0, "a deleted key that is attached to a lease")
+      throw .malformed(offset: 0, "a deleted key that is on a lease")
     }
     // After `endOrder`, a key may be above all others now and come again behind a higher one.
     let order = isInOrder ? last.map { Self.compare(key, $0.key) } ?? 1 : -1

@@ -79,7 +79,7 @@ package struct LeaseHalf: Sendable {
   }
 
   private static func refusal(of lease: LeaseID) -> DecodingFailure {
-    .malformed(offset: 0, "a key attached to lease \(lease), which does not exist")
+    .malformed(offset: 0, "a key on lease \(lease), which does not exist")
   }
 
   /// Attaches the waiting keys and places the leases in the wheels. Call it after the last key.

@@ -62,7 +62,7 @@ package struct StateAssembly: Sendable {
   /// Returns the state. Throws when a key refers to an unknown lease.
   package consuming func finish() throws(DecodingFailure) -> StateMachine {
     if let key = moves.strandedKey {
-      throw .malformed(offset: 0, "a key attached to a lease that does not exist: \(key)")
+      throw .malformed(offset: 0, "a key on a lease that does not exist: \(key)")
     }
     machine.keepLastingLeases()
     return machine

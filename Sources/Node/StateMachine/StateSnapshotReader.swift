@@ -153,7 +153,7 @@ package struct StateSnapshotReader: Sendable {
   package consuming func finish() throws(DecodingFailure) -> StateMachine {
     guard case .done = part else { throw .truncated(offset: offset + pending.count) }
     if let key = moves.strandedKey {
-      throw .malformed(offset: offset, "a key attached to a lease that does not exist: \(key)")
+      throw .malformed(offset: offset, "a key on a lease that does not exist: \(key)")
     }
     machine.keepLastingLeases()
     return machine

@@ -163,7 +163,7 @@ package struct StateVerification {
       keyCount += 1
       if reference.lease == 0 { return }
       guard try stored(.leases, LeaseRecord.key(reference.lease)) != nil else {
-        throw damage("key \(Bytes(key)) is attached to lease \(reference.lease), which does not exist")
+        throw damage("key \(Bytes(key)) is on lease \(reference.lease), which does not exist")
       }
     }
     var longKeys: [[UInt8]: ReferenceRecord] = [:]
