@@ -207,7 +207,9 @@ final class EngineMonitor {
     let heardUntil = heardUntil ?? newestUse
     // The uses within the hold are needed again, because only this process knows them.
     // Without the store, only the engine's memory tells of any earlier use.
-    let knownUntil = heardUntil ?? (host.isCutOff ? 0 : now)
+    // The store lacks the uses within the window after a renewal.
+    let storedUntil = newestUse.map { $0 - policy.windowMilliseconds }
+    let knownUntil = self.heardUntil ?? storedUntil ?? (host.isCutOff ? 0 : now)
     let since = min(max(knownUntil, now - policy.ttlMilliseconds), now - ledger.settings.holdMilliseconds)
     do throws(EngineFailure) {
       let client = try EngineClient(address, isStopped: control.isStopped)
