@@ -1,6 +1,8 @@
 import CFolders
+import Dispatch
 import FolderCore
 import Glibc
+import Synchronization
 import SystemCalls
 
 extension FolderRoot {
@@ -32,10 +34,13 @@ extension FolderRoot {
 }
 
 /// One walk that makes a judgement.
-private struct Survey {
+private struct Survey: Sendable {
+  /// With this many folders waiting, all processors take a part.
+  private static let minSharedFolders = 16
+
   private let root: FolderRoot
   /// The user's patterns may change from start to start, so these rules have none.
-  private let rules: FolderRules
+  private var rules: FolderRules
   private let withPatterns: FolderRules
   private var judgement = FolderJudgement(.plain)
   private var waiting: [(path: FolderPath, above: FolderRules.Role)] = []
@@ -62,12 +67,32 @@ private struct Survey {
     }
     judgement.mayBecomeTools = root.isEmpty
     do { try read(listing, of: [], role) } catch { return nil }
-    while let folder = waiting.popLast() {
-      do { try visit(folder.path, in: folder.above) } catch {
-        if !error.isAbsence { judgement.unjudged.insert(folder.path) }
+    while (1..<Self.minSharedFolders).contains(waiting.count) { visitNext() }
+    return waiting.isEmpty ? judgement : finishOnAllProcessors()
+  }
+
+  private func finishOnAllProcessors() -> FolderJudgement {
+    let shared = Mutex((waiting: waiting, judgement: judgement))
+    DispatchQueue.concurrentPerform(iterations: min(Int(leasehold_processors()), Self.minSharedFolders)) { _ in
+      var part = self
+      part.rules = rules.copy()
+      while let folder = shared.withLock({ $0.waiting.popLast() }) {
+        part.waiting = [folder]
+        while !part.waiting.isEmpty { part.visitNext() }
+      }
+      shared.withLock { [found = part.judgement] in
+        $0.judgement.doubts.merge(found.doubts) { known, _ in known }
+        $0.judgement.unjudged.formUnion(found.unjudged)
       }
     }
-    return judgement
+    return shared.withLock { $0.judgement }
+  }
+
+  private mutating func visitNext() {
+    guard let folder = waiting.popLast() else { return }
+    do { try visit(folder.path, in: folder.above) } catch {
+      if !error.isAbsence { judgement.unjudged.insert(folder.path) }
+    }
   }
 
   private mutating func visit(_ path: FolderPath, in above: FolderRules.Role) throws(SystemError) {
