@@ -130,7 +130,10 @@ package struct GoneTable: Hashable, Sendable {
     let at = reader.offset
     skippedBits = Int(try reader.readByte())
     guard skippedBits < 32 else { throw .malformed(offset: at, "a sample of nothing") }
-    for _ in 0..<(try reader.readCount(minimumSize: 13)) {
+    let storedCount = try reader.readCount(minimumSize: 13)
+    // The entries come in the order of their homes, and would pile up at the beginning of a table that still grows.
+    while bits < maxBits, 4 * storedCount > 3 * slots.count { makeRoom() }
+    for _ in 0..<storedCount {
       let tag: UInt32 = try reader.readFixed()
       let used: UInt32 = try reader.readFixed()
       let size = CompactSize(bitPattern: try reader.readFixed())
