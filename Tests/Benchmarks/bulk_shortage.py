@@ -65,20 +65,22 @@ def compare(context, kind):
         time.sleep(shortage.CALM_SECONDS)
         leave_free(disk, shortage.MIB)
         first = moment(lambda: free(disk) > shortage.MIB)
-        freed_files = (shortage.MINIMUM_BYTES - shortage.MIB) / shortage.FILE_BYTES
+        freed_files = (shortage.MINIMUM_BYTES - free(disk)) / shortage.FILE_BYTES
         rate = freed_files / (moment(lambda: free(disk) >= shortage.MINIMUM_BYTES) - first)
         time.sleep(shortage.CALM_SECONDS)
         calls = calls_per_file(disk, watch, place / "calls")
         watch.terminate()
         watch.wait()
         leave_free(disk, shortage.MINIMUM_BYTES - shortage.TAKEN_BYTES)
+        # Both programs find the inodes in the kernel's cache.
+        seconds("find", disk / "cache", "-atime", "+7")
+        walk = seconds("find", disk / "cache", "-atime", "+7")
         begun = time.monotonic()
         with subprocess.Popen(watch.args, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL) as again:
             try:
                 restart = moment(lambda: free(disk) >= shortage.MINIMUM_BYTES) - begun
             finally:
                 again.kill()
-        walk = seconds("find", disk / "cache", "-atime", "+7")
         before = free(disk)
         deletion = seconds("find", disk / "cache", "-type", "f", "-delete")
         peers_rate = (free(disk) - before) / shortage.FILE_BYTES / deletion

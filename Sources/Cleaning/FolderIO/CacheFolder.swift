@@ -249,7 +249,7 @@ package final class CacheFolder {
   /// Whether a size limit need not try this entry, however long it has been unused.
   package func isStuck(_ entry: FolderEntry) -> Bool {
     var facts = EntryFacts(entry, DeletionRequest(.space, lastUseMilliseconds: .max), now: 0)
-    facts.isLinkedOutside = links.isLinkedOutside(entry)
+    facts.isLinkedOutside = entry.hasLinks && links.isLinkedOutside(entry)
     facts.request.isPinned = mayHavePinElsewhere(entry) && hasPin(entry)
     return facts.verdict != .delete(.space)
   }

@@ -196,7 +196,8 @@ package final class UseTracker {
       guard rules.settings.sweeps != .use else { return }
       filter.listed(event.folder, isRoot: folder.path.isEmpty, extent, at: event.atMilliseconds, uses: &uses)
     }
-    own = ([:], [])
+    own.opens = [:]
+    own.moves.removeAll(keepingCapacity: true)
     filter.pass(wallMilliseconds(), uses: &uses)
     for entry in uses { changes[entry, default: []].insert(.used) }
     for path in exchange(&doubted, with: []).sorted(by: { $0.count < $1.count }) { review(path) }

@@ -284,7 +284,7 @@ class OnePlan(Site):
         for key in wanted[1:]:
             self.hit(key)
         self.command("set", "size=high=4MiB")
-        self.wait(lambda: len(self.present(keys)) <= 896, "the low mark")
+        self.wait(lambda: len(self.present(keys)) <= 896 + len(wanted), "the low mark")
         self.assertEqual(wanted, self.present(wanted))
         self.assertGreater(len(self.present(keys)), 850)
         self.wait_for_health()

@@ -186,10 +186,10 @@ package final class FolderMonitor {
     }
   }
 
-  /// The reports and the scan can wait a while for the end of a plan on a disk that is short.
+  /// The reports and the scan can wait a while for the deletions on a disk that is short.
   private func postponesReports(at now: Int64) -> Bool {
     let since = postponedSince.take() ?? now
-    guard space.hasUrgentVictims, now - since < Self.reportDelayMilliseconds, isShort else { return false }
+    guard space.isAtFullSpeed, now - since < Self.reportDelayMilliseconds, isShort else { return false }
     postponedSince = since
     return true
   }

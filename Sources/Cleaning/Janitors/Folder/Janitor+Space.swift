@@ -33,7 +33,9 @@ extension Janitor {
       }
       emptyTrash(now: wallMilliseconds())
       measuringGain { $0.deleteVictims(monitor, policy) }
-      hasVictimsLeft = space.endRound(on: disk)
+      // A writer may have taken what the plan has freed.
+      let needsNextPlan = space.isAtFullSpeed && monitor.isShort
+      hasVictimsLeft = space.endRound(on: disk) || needsNextPlan
     }
     if monitor.hasOrderOfUse { space.watchLimits(on: disk) { _ in monitor.status.holders } }
     if let line = space.takeLogLine() { report(line) }

@@ -265,6 +265,9 @@ package final class SpaceKeeper {
     return hasUrgentVictims
   }
 
+  /// Whether this round has had victims, and no rate holds back the next.
+  var isAtFullSpeed: Bool { hasHadVictims && update { $0.rules.policy.emitRate == nil } == true }
+
   package var hasUrgentVictims: Bool { update { $0.hasVictims && $0.rules.policy.emitRate == nil } == true }
 
   /// `isEvicted`: the sidecar has asked for this deletion, or makes it follow from another.
