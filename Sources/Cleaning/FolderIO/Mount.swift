@@ -23,7 +23,7 @@ package struct Mount: Sendable {
   private static let overlayMagic: UInt32 = 0x794c_7630
   /// Linux's ST_NOATIME and ST_RELATIME, which the C library defines for GNU sources only.
   private static let (withoutAccessTimes, relative): (UInt, UInt) = (1_024, 4_096)
-  private static let maxTableBytes = 64 << 20
+  static let maxTableBytes = 64 << 20
 
   package let type: String
   /// Where it is mounted; nil without /proc.

@@ -18,6 +18,7 @@ package struct OpenFiles {
     identity("/proc/self/ns/pid", in: AT_FDCWD)?.inode == firstNamespace && access("/proc/locks", R_OK) == 0
 
   private static let hintCount: UInt64 = 1 << 14
+  private static let fieldsBeforeDevice = 3
 
   private var validUntil = Int64.min
   /// Whether any of the sets has an inode with this remainder. It spares nearly all files three look-ups.
@@ -53,9 +54,27 @@ package struct OpenFiles {
       processIDs.append(number)
       for link in ["../cwd", "../root", "../exe"] { add(link, in: descriptors.descriptor) }
       while let link = try? descriptors.next() { add(link, in: descriptors.descriptor) }
-      // `7f00-7f01 r--p 00000000 fe:00 1234 /path`
-      let lines = (Mount.table("/proc/\(number)/maps") ?? []).filter { $0.count > 5 }
-      mapped.formUnion(Set(lines.map { "\($0[3]):\($0[4])" }).compactMap(Self.identity(numbers:)))
+      if let table = try? WholeFile.read("/proc/\(number)/maps", maxBytes: Mount.maxTableBytes).get() {
+        table.withUnsafeBufferPointer { addMappedFiles(in: $0) }
+      }
+    }
+  }
+
+  /// A line is like `7f00-7f01 r--p 00000000 fe:00 1234 /path`. A busy machine has tens of thousands, so none is copied.
+  private mutating func addMappedFiles(in table: UnsafeBufferPointer<UInt8>) {
+    var rest = table[...]
+    func take(until separator: Unicode.Scalar) -> Slice<UnsafeBufferPointer<UInt8>> {
+      let end = UInt8(ascii: separator)
+      let field = rest.prefix { $0 != end && $0 != UInt8(ascii: "\n") }
+      rest = rest[field.endIndex...]
+      if rest.first == end { rest.removeFirst() }
+      return field
+    }
+    while !rest.isEmpty {
+      for _ in 0..<Self.fieldsBeforeDevice { _ = take(until: " ") }
+      let file = Self.identity(high: take(until: ":"), low: take(until: " "), inode: take(until: " "))
+      if let file, file.inode != 0 { mapped.insert(file) }
+      _ = take(until: "\n")
     }
   }
 
@@ -124,9 +143,14 @@ package struct OpenFiles {
 
   /// The two halves of a device's number in hex, and an inode.
   private static func identity(numbers: String) -> FileIdentity? {
-    let texts = numbers.split(separator: ":")
-    guard texts.count == 3, let high = UInt32(texts[0], radix: 16), let low = UInt32(texts[1], radix: 16),
-      let inode = UInt64(texts[2])
+    let texts = numbers.utf8.split(separator: UInt8(ascii: ":"))
+    return texts.count == 3 ? identity(high: texts[0], low: texts[1], inode: texts[2]) : nil
+  }
+
+  private static func identity<Digits: Collection<UInt8>>(high: Digits, low: Digits, inode: Digits) -> FileIdentity? {
+    guard let high = UInt32(String(decoding: high, as: UTF8.self), radix: 16),
+      let low = UInt32(String(decoding: low, as: UTF8.self), radix: 16),
+      let inode = UInt64(String(decoding: inode, as: UTF8.self))
     else { return nil }
     return FileIdentity(device: leasehold_device(high, low), inode: inode)
   }
