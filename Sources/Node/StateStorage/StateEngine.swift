@@ -125,7 +125,6 @@ package final class StateEngine: Sendable {
       guard var now = living else { preconditionFailure("defragment after close") }
       let copy = try Defragmentation.run(from: now.environment, now.record, files: files, mapBytes: options.mapBytes)
       now = Living(environment: copy.environment, record: copy.record, blocks: now.blocks, runs: now.runs.merged)
-      now.memory.note(changedBytes: min(sizes.inUseBytes, Int64(EngineLimits.copyTransactionBytes)))
       living = now
       return publish(now)
     }

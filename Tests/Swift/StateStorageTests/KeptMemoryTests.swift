@@ -28,11 +28,10 @@ import Testing
     #expect(firstDifference(world.machine.encoded(), state) == nil)
   }
 
-  @Test("The memory of a defragmentation is given back too")
+  @Test("A defragmentation leaves no memory to give back")
   func afterDefragmentation() throws {
     var world = try largeWorld()
     _ = try world.engine.defragment()
-    #expect(world.engine.releaseMemory())
     #expect(!world.engine.releaseMemory())
     let state = world.machine.encoded()
     try world.reopen()

@@ -238,7 +238,6 @@ final class EngineWriter: Sendable {
       logger.warning("defragmentation failed: \(error)")
       return error
     }
-    progress.releaseStart = MonotonicTime.now.advanced(byMilliseconds: Self.releaseMilliseconds)
     let sizes = load.sizes
     logger.info(
       "defragmented",
