@@ -17,15 +17,23 @@ extension FolderRoot {
     if sign.utf8.first == UInt8(ascii: "!") { return !has(String(sign.dropFirst()), in: folder) }
     if sign.hasPrefix("../=") { return has(String(sign.dropFirst("../".count)), in: folder.appending(name: "..".utf8)) }
     if sign.utf8.first == UInt8(ascii: "=") {
-      let isBelow = !folder.isEmpty && folder.last != UInt8(ascii: ".")
-      return Self.name(
-        isBelow ? folder.lastName : Array(resolvedPath(shown(folder)).utf8).lastName, fits: sign.utf8.dropFirst())
+      return Self.name(realName(of: folder), fits: sign.utf8.dropFirst())
     }
     if sign.utf8.first == Self.star, sign == Layout.anyFile { return hasFile(in: folder) }
     if sign.utf8.contains(where: Self.isWildcard) { return !paths(matching: FolderPath(sign.utf8), in: folder).isEmpty }
     let path = folder.appending(name: sign.utf8)
     guard sign == FolderRules.cacheTag else { return (try? stat(path.cString, in: descriptor)) != nil }
     return file(at: path, beginsWith: FolderRules.cacheTagSignature)
+  }
+
+  /// The path may end with `..`.
+  private func realName(of folder: FolderPath) -> ArraySlice<UInt8> {
+    let isBelow = !folder.isEmpty && folder.last != UInt8(ascii: ".")
+    if isBelow { return folder.lastName }
+    let steps = folder.split(separator: slash)
+    let leadsOnlyUp = steps.allSatisfy { $0.elementsEqual("..".utf8) }
+    guard leadsOnlyUp else { return Array(resolvedPath(shown(folder)).utf8).lastName }
+    return realNames.dropLast(steps.count).last?[...] ?? []
   }
 
   private func hasFile(in folder: FolderPath) -> Bool {
@@ -58,7 +66,7 @@ extension FolderRoot {
   func toolOfRoot(named name: String) -> ToolFolder? {
     let rules = FolderRules(FolderSettings(root: path), catalog: ProfileCatalog.all.only(name)) { _, _ in false }
     let own = ToolFolder(at: [], in: rules.catalog) { has($0, in: []) }
-    return own ?? roleInsideTool(Array(resolvedPath(path).utf8).names, own: .open, rules)?.tool
+    return own ?? roleInsideTool(realNames, own: .open, rules)?.tool
   }
 
   /// The existing paths of this pattern, each of whose names may have one `*`.
@@ -123,7 +131,7 @@ extension FolderRoot {
   /// A folder above the root may have a say, so that a path has the same fate from each root.
   private func roleOfRoot(own: FolderRules.Role, _ probe: FolderProbe) -> FolderRules.Role {
     let rules = probe.rules
-    let names = Array(resolvedPath(path).utf8).names
+    let names = realNames
     if rules.knowsTools || rules.classifies, let role = roleInsideTool(names, own: own, rules) {
       return rules.knowsTools ? role : .open
     }

@@ -52,6 +52,8 @@ package final class FolderRoot: Sendable {
   package let path: String
   package let mount: Mount
   let descriptor: Int32
+  /// The names in its path without links, when it was opened.
+  let realNames: [[UInt8]]
   let own = Mutex(OwnTraces())
   let toolLockTurn = ToolLockTurn()
   /// Spares the threads of a walk the lock.
@@ -69,6 +71,7 @@ package final class FolderRoot: Sendable {
         path: path, reason: isNotText ? "its path is not valid UTF-8: rename that folder" : describe(errno))
     }
     (self.path, self.descriptor, identity) = (path, descriptor, status.identity)
+    realNames = Array(resolvedPath(path).utf8).names
     mount = Mount(of: descriptor, at: path, device: identity.device)
   }
 
