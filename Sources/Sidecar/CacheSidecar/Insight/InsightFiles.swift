@@ -38,6 +38,11 @@ final class InsightFiles: Sendable {
     self.logger = logger
   }
 
+  /// Runs calls of this class off Swift's pool. Without a folder, as in the simulator, they wait for nothing.
+  func work<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value {
+    folder == nil ? body() : await BlockingThreads.run(body)
+  }
+
   // MARK: Start
 
   /// Does nothing without a folder, if the policy wants no memory, or if the files are open.

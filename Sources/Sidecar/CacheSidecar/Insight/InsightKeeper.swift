@@ -1,4 +1,3 @@
-import HostSupport
 import InsightCore
 import Keyspace
 import Logging
@@ -50,7 +49,7 @@ package final class InsightKeeper: Sendable {
 
   /// Reads the cache's files. Must be called when the journal is open, and before the cache's first request.
   func remember(_ cache: SidecarCache) async {
-    await BlockingThreads.run { self.files.open(cache) }
+    await files.work { self.files.open(cache) }
     let epoch = journal.epoch
     let checksum = CRC32C.checksum(Array(hearing.name.utf8))
     cache.insight.update { book, _ in
@@ -61,7 +60,7 @@ package final class InsightKeeper: Sendable {
 
   /// What the chronicle knows of an entry; nil if the cache has none.
   package func search(_ key: Bytes, in cache: SidecarCache) async -> ChronicleSearch? {
-    await BlockingThreads.run { self.files.search(key, in: cache.name, epoch: self.journal.epoch) }
+    await files.work { self.files.search(key, in: cache.name, epoch: self.journal.epoch) }
   }
 
   // MARK: Advice
@@ -196,9 +195,9 @@ package final class InsightKeeper: Sendable {
       let last = exchange(&minute, with: (context.clock.monotonicMilliseconds() - begun) / Self.minuteMilliseconds)
       // An idle sidecar wakes no further thread.
       guard minute > last || hasUnwrittenRecords else { continue }
-      await BlockingThreads.run { [minute] in self.writeFiles(inMinute: minute, after: last) }
+      await files.work { [minute] in self.writeFiles(inMinute: minute, after: last) }
     }
-    await BlockingThreads.run { [self] in
+    await files.work { [self] in
       passMinute()
       files.flush()
       files.save(at: position, isLast: true)
