@@ -25,7 +25,7 @@ package struct EngineClient {
   private var prefix = ""
   /// podman's own API has the version of its release. Nil with Docker, and with a podman that is too old.
   private var podmanPrefix: String?
-  private let isStopped: () -> Bool
+  private var isStopped: () -> Bool
 
   /// Agrees on the newest version that both sides speak. `isStopped` ends any wait.
   package init(_ address: EngineAddress, isStopped: @escaping () -> Bool = { false }) throws(EngineFailure) {
@@ -62,6 +62,13 @@ package struct EngineClient {
     return client
   }
 
+  /// The same client with another reason to end a wait as `stopped`.
+  package func stopping(when isOver: @escaping () -> Bool) -> EngineClient {
+    var client = self
+    client.isStopped = { [isStopped] in isStopped() || isOver() }
+    return client
+  }
+
   /// Whether a target may begin with `/libpod/`.
   package var hasPodmanAPI: Bool { podmanPrefix != nil }
 
@@ -90,6 +97,11 @@ package struct EngineClient {
     }
     let answer = try call("GET", target + "&type=image&type=volume&type=build-cache")
     return try EngineUsage(answer, containers: try call("GET", "/containers/json?all=1"))
+  }
+
+  /// Since version 1.42, the engine measures nothing else for this.
+  package func buildCache() throws(EngineFailure) -> [EngineUsage.Item] {
+    EngineUsage.buildCache(in: try call("GET", "/system/df?verbose=1&type=build-cache"))
   }
 
   /// Begins an answer that may be endless, and returns it with the bytes of its body that have arrived.

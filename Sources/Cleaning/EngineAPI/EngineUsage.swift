@@ -26,7 +26,7 @@ package struct EngineUsage: Sendable {
   init(_ answer: JSONValue, containers listed: JSONValue? = nil) throws(EngineFailure) {
     guard answer["Images"] != nil || answer["ImageUsage"] != nil else { throw .nonsense("it does not list images") }
     func items(_ older: String, _ newer: String) -> [JSONValue] {
-      if case .array(let items)? = answer[newer]?["Items"] ?? answer[older] { items } else { [] }
+      Self.items(older, newer, in: answer)
     }
     // podman lists an image once for each of its names.
     var seen: Set<String> = []
@@ -46,15 +46,22 @@ package struct EngineUsage: Sendable {
         isInUse: Self.count($0["UsageData"]?["RefCount"]) > 0,
         isOfGitLabRunner: $0["Labels"]?["com.gitlab.gitlab-runner.type"] == .text("cache"))
     }
-    buildCache = items("BuildCache", "BuildCacheUsage").map {
-      let bytes = Self.count($0["Size"])
-      return Item(
-        name: Self.text($0["ID"]), bytes: bytes, isInUse: $0["InUse"] == .bool(true),
-        sharedBytes: $0["Shared"] == .bool(true) ? bytes : 0,
-        usedAtMilliseconds: Self.milliseconds($0["LastUsedAt"]))
-    }
+    buildCache = Self.buildCache(in: answer)
     let total = Self.count(answer["ImageUsage"]?["TotalSize"] ?? answer["LayersSize"])
     layerBytes = total > 0 ? total : nil
+  }
+
+  static func buildCache(in answer: JSONValue) -> [Item] {
+    items("BuildCache", "BuildCacheUsage", in: answer).map {
+      let bytes = count($0["Size"])
+      return Item(
+        name: text($0["ID"]), bytes: bytes, isInUse: $0["InUse"] == .bool(true),
+        sharedBytes: $0["Shared"] == .bool(true) ? bytes : 0, usedAtMilliseconds: milliseconds($0["LastUsedAt"]))
+    }
+  }
+
+  private static func items(_ older: String, _ newer: String, in answer: JSONValue) -> [JSONValue] {
+    if case .array(let items)? = answer[newer]?["Items"] ?? answer[older] { items } else { [] }
   }
 
   /// The engines write -1 for what they have not measured.

@@ -76,7 +76,9 @@ final class JanitorChannel: JanitorHost {
 
   func forEachKey(_ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { sidecar.forEachKey(of: own, body) }
 
-  func answer(_ request: JanitorRequest, meanwhile: () -> Void) throws(IndexClient.Failure) -> JanitorAnswer {
+  func answer(_ request: JanitorRequest, meanwhile: StorePatience.Meanwhile) throws(IndexClient.Failure)
+    -> JanitorAnswer
+  {
     switch request {
     // An idle janitor sends nothing else, and this wakes no other thread.
     case .census(let census): return sidecar.take(census, of: own)
@@ -93,7 +95,9 @@ final class JanitorChannel: JanitorHost {
     return answer
   }
 
-  private func ask(_ request: JanitorRequest, meanwhile: () -> Void = {}) throws(IndexClient.Failure) -> JanitorAnswer {
+  private func ask(_ request: JanitorRequest, meanwhile: StorePatience.Meanwhile = {}) throws(IndexClient.Failure)
+    -> JanitorAnswer
+  {
     try patience.answer(to: request, meanwhile: meanwhile) { send(request, deliver: $0) }
   }
 

@@ -3,7 +3,7 @@
 import signal
 import time
 
-from engine_site import MEGABYTE, EngineSite, environment
+from engine_site import MEGABYTE, EngineSite, StandIn, environment, relayed
 from fleet import MEMBERS, Fleet
 from harness import Background, leasehold, only_in_soak, tail
 
@@ -86,6 +86,25 @@ class OnExt4(EngineSite):
         self.work()
         self.fleet.start(*MEMBERS)
         self.check_outcome()
+
+
+@only_in_soak
+class SilentEngine(EngineSite):
+    def test_a_measurement_that_never_ends_stops_no_removal(self):
+        engine = self.engine
+        engine.create(engine.make("held"))
+        engine.make("old", kilobytes=20 << 10)
+
+        def answer(method, path):
+            measures_containers = "size=" in path or "/system/df" in path and "type=" not in path
+            return None if measures_containers else relayed(engine, method, path)
+
+        relay = self.space.own(StandIn(self.space / "relay.sock", answer))
+        self.watcher("--yes", f"--min-free={MINIMUM}", address=relay.address, ttl="7d", hold="0s", engine_disk=engine.disk).spawn()
+        self.wait(lambda: any("size=" in path for _, path in relay.requests), "the measurement")
+        engine.shell("fallocate", "-l", engine.free_bytes() - MINIMUM + MEGABYTE, engine.disk / "other")
+        self.wait(lambda: engine.free_bytes() >= MINIMUM, lambda: f"the minimum, after {relay.requests[-3:]}", 70)
+        self.assertEqual({"held"}, engine.names())
 
 
 class OnXFS(OnExt4):

@@ -6,7 +6,7 @@ import SidecarCore
 /// Prunes an engine's build cache. While the disk is short, it offers the records to the plan for that disk, so
 /// that they have their place in the one order of use.
 struct BuildCacheKeeper {
-  /// The engine measures all that it has for one list. The pause after that is this multiple of the time that it took.
+  /// An older engine measures all that it has for one list. The pause after that is this multiple of the time that it took.
   private static let restShare: Int64 = 20
   /// Docker 28 rounds the time of a prune down to a whole second. A prune that must reach a record asks for this much more.
   static let slackMilliseconds: Int64 = 1_100
@@ -78,7 +78,7 @@ struct BuildCacheKeeper {
   func prunableRecords(clockShift: Int64 = 0) -> [BuildCache.Record] {
     guard let client else { return [] }
     let items: [EngineUsage.Item]
-    do { items = try client.usage().buildCache } catch {
+    do { items = try client.waiting(atMostSeconds: EngineMonitor.measurementSeconds).buildCache() } catch {
       monitor.status.pruneFailure = error.description
       return []
     }

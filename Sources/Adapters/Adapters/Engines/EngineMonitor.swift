@@ -82,6 +82,7 @@ final class EngineMonitor {
   private var marksDueAt: Int64 = 0
   /// Times on the monotonic clock.
   private var retryAt: Int64 = 0
+  private var slowUntil = Int64.min
   private var listsDueAt: Int64 = 0
   private var lastRescan: (endedAt: Int64, tookMilliseconds: Int64)?
   private var censusSent: (census: JanitorCensus, at: Int64)?
@@ -137,7 +138,7 @@ final class EngineMonitor {
   var idleMilliseconds: Int64 {
     let now = monotonicMilliseconds()
     if now < retryAt { return retryAt - now }
-    guard isHearing, !host.isCutOff else { return Self.roundMilliseconds }
+    guard isHearing, !isWithoutStore else { return Self.roundMilliseconds }
     let lists = waitingEvents.isEmpty ? rescanAt : min(rescanAt, listsDueAt)
     let census = (censusSent?.at ?? now) + Self.censusMilliseconds
     return max(1, min(min(lists, census) - now, marksDueAt - wallMilliseconds()))
@@ -149,7 +150,7 @@ final class EngineMonitor {
         if session == nil { try connect() }
         try catchUp(isUrgent: false)
         if host.isCutOff { lastRescan = nil }
-        if isHearing, !host.isCutOff, monotonicMilliseconds() >= rescanAt { try rescan() }
+        if isHearing, !isWithoutStore, monotonicMilliseconds() >= rescanAt { try rescan() }
         markStuckEntries()
         if !host.isCutOff { try sendCensus() }
       }
@@ -184,7 +185,26 @@ final class EngineMonitor {
 
   @discardableResult
   func askSidecar(_ request: JanitorRequest) throws(Failure) -> JanitorAnswer {
-    do { return try host.answer(request) } catch { throw .sidecar(error) }
+    do { return try answerUnlessSlow(request) } catch { throw .sidecar(error) }
+  }
+
+  private var isWithoutStore: Bool { host.isCutOff || monotonicMilliseconds() < slowUntil }
+
+  /// Nothing is removed during the wait, so a slow store counts as unreachable while removals are needed.
+  private func answerUnlessSlow(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer {
+    let begun = monotonicMilliseconds()
+    return try host.answer(request) { () throws(IndexClient.Failure) in
+      let now = monotonicMilliseconds()
+      guard now - begun >= StorePatience.briefMilliseconds, needsRemovals else { return }
+      slowUntil = now + StorePatience.slowMilliseconds
+      throw .away("the store is slow")
+    }
+  }
+
+  private var needsRemovals: Bool {
+    var disk = measureDisk()
+    disk.freeBytes -= session?.disk?.mount?.maxHiddenBytes ?? 0
+    return disk.isShort(under: policy) || space.isAboveHardMark
   }
 
   /// Reports the last uses, as far as the lists that are known explain them.
@@ -384,11 +404,15 @@ final class EngineMonitor {
     lastRescan = (end, end - begun)
   }
 
-  /// Nil if the engine cannot measure something.
+  /// Nil if the engine cannot measure something, or takes long while removals are needed.
   private func measure<Answer>(_ call: (EngineClient) throws -> Answer) throws(Failure) -> Answer? {
-    do { return try ask(call) } catch {
-      guard case .engine(let failure) = error, failure.isAnswer else { throw error }
-      measureFailure = failure.description
+    let end = monotonicMilliseconds() + Self.measurementSeconds * 1_000
+    let isOverdue = { [self] in monotonicMilliseconds() >= end && needsRemovals }
+    do { return try ask { try call($0.stopping(when: isOverdue)) } } catch {
+      guard case .engine(let failure) = error else { throw error }
+      let hasGivenUp = failure == .stopped && !control.isStopped()
+      guard failure.isAnswer || hasGivenUp else { throw error }
+      measureFailure = (hasGivenUp ? .unanswered(seconds: Self.measurementSeconds) : failure).description
       return nil
     }
   }
@@ -399,8 +423,8 @@ final class EngineMonitor {
     unsentNews += ledger.takeNews()
     // A limit must not choose what has just come.
     if !unsentNews.isEmpty { markStuckEntries() }
-    guard !host.isCutOff else { return keepNewsForLater() }
-    do { try space.reportDeletions(in: place) } catch { throw .sidecar(error) }
+    guard !isWithoutStore else { return keepNewsForLater() }
+    do { try space.reportDeletions(in: place, by: answerUnlessSlow) } catch { throw .sidecar(error) }
     while !unsentNews.isEmpty {
       let part = Array(unsentNews.prefix(JanitorRequest.maxKeys))
       try askSidecar(.report(part))

@@ -96,7 +96,7 @@ package struct EnginePreview: Sendable {
 
   private mutating func addBuildCache(_ monitor: EngineMonitor) throws(EngineMonitor.Failure) {
     guard monitor.ledger.settings.prunesBuildCache, monitor.session?.client.isPodman == false else { return }
-    let records = try monitor.ask { try $0.usage() }.buildCache
+    let records = try monitor.ask { try $0.buildCache() }
     guard !records.isEmpty else { return }
     let dueBefore = wallMilliseconds() - monitor.policy.ttlMilliseconds
     let due = records.filter { !$0.isInUse && $0.usedAtMilliseconds ?? 0 < dueBefore }

@@ -28,8 +28,9 @@ package protocol JanitorHost: SpaceHost {
   /// Begins a connection for the event protocol.
   func connect() -> any JanitorLines
   func note(_ tracking: UseTracking)
-  /// Calls `meanwhile` several times a second while it waits. The questions that come before a deletion wait only briefly.
-  func answer(_ request: JanitorRequest, meanwhile: () -> Void) throws(IndexClient.Failure) -> JanitorAnswer
+  /// The questions that come before a deletion wait only briefly.
+  func answer(_ request: JanitorRequest, meanwhile: StorePatience.Meanwhile) throws(IndexClient.Failure)
+    -> JanitorAnswer
   /// Visits the keys of the entries with the revisions of their last changes, until `body` returns false. It reads no record, and
   /// takes a tenth of a second for a million keys. Returns the store's revision; nil if the store is not in this process.
   func forEachKey(_ body: (_ key: UnsafeBufferPointer<UInt8>, _ modRevision: Int64) -> Bool) -> Int64?

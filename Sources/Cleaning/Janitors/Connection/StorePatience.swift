@@ -9,6 +9,8 @@ package final class StorePatience {
   package typealias Answer = Result<JanitorAnswer, IndexClient.Failure>
   /// Begins a request, and delivers its answer on any thread.
   package typealias Send = (_ deliver: @escaping @Sendable (Answer) -> Void) -> Void
+  /// Runs several times a second during a long wait, and ends the wait if it throws.
+  package typealias Meanwhile = () throws(IndexClient.Failure) -> Void
 
   private final class Reply: Sendable {
     let answer = Mutex(Answer.failure(.away("no answer in time")))
@@ -25,8 +27,8 @@ package final class StorePatience {
 
   private static let sliceMilliseconds = 200
   /// A store that takes longer for a question before a deletion counts as unreachable for `slowMilliseconds`.
-  private static let briefMilliseconds: Int64 = 1_000
-  private static let slowMilliseconds: Int64 = 5_000
+  package static let briefMilliseconds: Int64 = 1_000
+  package static let slowMilliseconds: Int64 = 5_000
   /// A request that was sent ahead earlier than this is sent again: its answer may lack a hit.
   private static let freshMilliseconds: Int64 = 200
 
@@ -48,8 +50,7 @@ package final class StorePatience {
     return monotonicMilliseconds() - reply.sentAt <= Self.freshMilliseconds ? reply : nil
   }
 
-  /// A long wait calls `meanwhile` several times a second.
-  package func answer(to request: JanitorRequest, meanwhile: () -> Void, send: Send) throws(IndexClient.Failure)
+  package func answer(to request: JanitorRequest, meanwhile: Meanwhile, send: Send) throws(IndexClient.Failure)
     -> JanitorAnswer
   {
     let isBrief = isBrief(request)
@@ -62,7 +63,7 @@ package final class StorePatience {
         if isBrief { slowUntil = monotonicMilliseconds() + Self.slowMilliseconds }
         break
       }
-      if !Self.precedesDeletion(request) { meanwhile() }
+      if !Self.precedesDeletion(request) { try meanwhile() }
     }
     let answer = try reply.answer.withLock { $0 }.get()
     if let stored = answer.standings, stored.source == .store {

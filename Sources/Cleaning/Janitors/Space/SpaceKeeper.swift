@@ -286,7 +286,8 @@ package final class SpaceKeeper {
   package func takeLogLine() -> String? { log.takeLine(about: root, at: clock.monotonic()) }
 
   /// `place` is that of `JanitorCensus`.
-  package func reportDeletions(in place: String) throws(IndexClient.Failure) {
+  package func reportDeletions(in place: String, by otherAsk: Ask? = nil) throws(IndexClient.Failure) {
+    let ask: Ask = otherAsk ?? self.ask
     for part in unreported.sorted().parts(of: JanitorRequest.maxKeys / 4) {
       _ = try ask(.deletedForSpace(Array(part), place: place))
       unreported.subtract(part)
