@@ -28,6 +28,8 @@ IDLE_SECONDS, QUICK_IDLE_SECONDS = 300, 60
 SETTLE_SECONDS = 20
 # It stores its state once more a minute after the start. The idle sample must not multiply that.
 START_SECONDS = 65
+# Begins the name of a file that stays in the trash.
+RELEASE_MARK = "rules-"
 READ_FILES = 20_000
 MIB = 1 << 20
 
@@ -54,7 +56,7 @@ class Tree:
                     os.utime(file.fileno(), (then, then))
 
     def count(self):
-        return sum(len(names) for _, _, names in os.walk(self.root))
+        return sum(not name.startswith(RELEASE_MARK) for _, _, names in os.walk(self.root) for name in names)
 
     def read(self, names):
         """Returns the time and CPU time of a program that reads these files."""
@@ -135,9 +137,12 @@ class Watch:
                 raise SystemExit(f"{method} {path}: {answer.status} {answer.read()}")
             return json.load(answer)
 
+    def is_trash_empty(self):
+        return all(name.startswith(RELEASE_MARK) for name in os.listdir(self.trash))
+
     def await_entries(self, live):
         wanted = {"live": live, "evicting": 0}
-        until(lambda: self.ask("GET", "/v1/caches/c")["entries"] == wanted and not os.listdir(self.trash))
+        until(lambda: self.ask("GET", "/v1/caches/c")["entries"] == wanted and self.is_trash_empty())
 
     def compared_at(self):
         return self.ask("GET", "/v1/doctor")["caches"][0]["folders"][0].get("compared")
