@@ -1,5 +1,4 @@
 import Glibc
-import HostSupport
 import Logging
 
 /// SIGTERM and SIGINT ask the process to stop gracefully; a second signal ends it at once.
@@ -37,7 +36,7 @@ struct Termination: Sendable {
   func signalled<Started: Sendable>(
     starting start: sending @escaping () async throws -> Started, _ logger: Logger, _ reporter: ServiceReporter
   ) async -> Result<Started, any Error> {
-    let starting = Task(executorPreference: BlockingThreads.shared) {
+    let starting = Task(executorPreference: CommandThread.shared) {
       do { return try await start() } catch {
         request()
         throw error

@@ -268,7 +268,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
         isNew: !folder.hasData, absentFolders: folder.root == all[0].root ? absent : [])
     }
     let consoles = sessions.map(\.console)
-    let reaching = Task(executorPreference: BlockingThreads.shared) {
+    let reaching = Task(executorPreference: CommandThread.shared) {
       guard await goal?({ consoles.allSatisfy(\.hasAgreed) }) == true else { return false }
       termination.request()
       return true
