@@ -19,6 +19,12 @@ extension FolderMonitor {
   /// Whether the scans and the kernel's events fill the ledger.
   var feedsLedger: Bool { space.isDeciding && walker == nil }
 
+  /// False if all that can change a plan wakes the janitor: the kernel's events, and the store in this process.
+  var pollsForSpace: Bool {
+    let isWokenByChanges = feedsLedger && host?.isAttached == false
+    return space.update { !isWokenByChanges || !$0.trustsOrderOfUse } == true
+  }
+
   var isShort: Bool { policy.flatMap { folder.disk?.isShort(under: $0) } == true }
 
   var isShortWithoutOrder: Bool {

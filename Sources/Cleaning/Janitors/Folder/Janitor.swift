@@ -100,7 +100,7 @@ package struct Janitor: JanitorStore {
       time = min(time, oldest + options.folder.graceMilliseconds - wallMilliseconds())
     }
     if policy.freeSpace ?? policy.freeInodes != nil { time = min(time, Self.diskPollMilliseconds) }
-    let hasSpaceToWatch = monitor.space.isDeciding || monitor.space.needsAttention
+    let hasSpaceToWatch = monitor.pollsForSpace || monitor.space.needsAttention
     if trash.count > 0 || folders?.isEmpty == false || hasSpaceToWatch {
       time = min(time, Self.trashPollMilliseconds)
     }
