@@ -225,11 +225,13 @@ final class EngineMonitor {
     let now = wallMilliseconds()
     let newestUse = stored.map { $0.usedUntilMilliseconds - policy.windowMilliseconds }.max()
     let heardUntil = heardUntil ?? newestUse
-    // The uses within the hold are needed again, because only this process knows them.
-    // Without the store, only the engine's memory tells of any earlier use.
     // The store lacks the uses within the window after a renewal.
     let storedUntil = newestUse.map { $0 - policy.windowMilliseconds }
-    let knownUntil = self.heardUntil ?? storedUntil ?? (host.isCutOff ? 0 : now)
+    let recordedUntil = self.heardUntil ?? storedUntil
+    // Without the store, only the engine's memory tells of any earlier use.
+    let startWithoutRecord = host.isCutOff ? 0 : now
+    let knownUntil = recordedUntil ?? startWithoutRecord
+    // The uses within the hold are needed again, because only this process knows them.
     let since = min(max(knownUntil, now - policy.ttlMilliseconds), now - ledger.settings.holdMilliseconds)
     do throws(EngineFailure) {
       let client = try EngineClient(address, isStopped: control.isStopped)
