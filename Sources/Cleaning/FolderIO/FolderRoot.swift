@@ -1,5 +1,4 @@
 import CFolders
-import Dispatch
 import FolderCore
 import Glibc
 import Synchronization
@@ -47,7 +46,6 @@ package final class FolderRoot: Sendable {
   /// With Linux's O_PATH.
   static let passingFlags = 0o10_000_000 | folderFlags
   private static let maxUnlinks = 250_000
-  private static let maxSyncSeconds = 10
 
   package let path: String
   package let mount: Mount
@@ -59,7 +57,6 @@ package final class FolderRoot: Sendable {
   /// Spares the threads of a walk the lock.
   private let hasUnlinks = Atomic(false)
   private let identity: FileIdentity
-  private let syncs = DispatchGroup()
 
   /// `path` itself may be a link.
   package init(path: String) throws(FolderError) {
@@ -203,10 +200,7 @@ package final class FolderRoot: Sendable {
   /// Makes btrfs and XFS release the blocks of deleted files now. If it fails, they do so later.
   package func syncDisk() {
     guard mount.releaseMilliseconds > 0 else { return }
-    let hasLastOneEnded = syncs.wait(timeout: .now()) == .success
-    if hasLastOneEnded { DispatchQueue(label: "sync").async(group: syncs) { leasehold_sync_disk(self.descriptor) } }
-    // A sync that takes longer goes on beside the deletions.
-    _ = syncs.wait(timeout: .now() + .seconds(Self.maxSyncSeconds))
+    DiskSyncs.shared.run(on: mount.pool) { leasehold_sync_disk(self.descriptor) }
   }
 
   /// A sync costs the writers time, so it comes only when they may have used half of the minimum free space unseen.

@@ -11,7 +11,6 @@ import SpaceRule
 extension EngineJanitor {
   /// The engine does not say how many inodes an image has, so a shortage of them removes one at a time.
   private static let inodesPerEntry = Int64(Int32.max)
-  private static let syncPauseMilliseconds: Int64 = 500
 
   mutating func keepSpace() {
     let space = monitor.space
@@ -48,7 +47,7 @@ extension EngineJanitor {
 
   private mutating func revealUnwrittenBytes() {
     guard monitor.space.isDeciding, let floor = monitor.policy.freeSpace else { return }
-    guard syncs.restart(after: Self.syncPauseMilliseconds, at: monotonicMilliseconds()) else { return }
+    guard syncs.restart(after: DiskSyncs.pauseMilliseconds, at: monotonicMilliseconds()) else { return }
     let floorBytes = floor.bytes(ofDisk: monitor.measureDisk().totalBytes)
     monitor.session?.disk?.rootForSync?.revealUnwrittenBytes(floorBytes: floorBytes)
   }

@@ -9,7 +9,6 @@ import SidecarCore
 extension Janitor {
   /// The janitor takes the kernel's events and its messages again after this many deletions.
   private static let deletionsPerRound = JanitorRequest.maxKeys / 2
-  private static let syncPauseMilliseconds: Int64 = 500
   private static let maxHeldLocks = 16
   /// Begins the names in the trash that have no event.
   static let ownPlanPrefix = "space-"
@@ -28,7 +27,7 @@ extension Janitor {
         store.mayDelete = mayDelete
         store.hearsOwnUses = hearsOwnUses
       }
-      if syncs.restart(after: Self.syncPauseMilliseconds, at: monotonicMilliseconds()) {
+      if syncs.restart(after: DiskSyncs.pauseMilliseconds, at: monotonicMilliseconds()) {
         folder.root.revealUnwrittenBytes(floorBytes: floorBytes)
       }
       emptyTrash(now: wallMilliseconds())
