@@ -60,6 +60,7 @@ struct CleaningPass: Sendable {
   var refusedKeys: Set<UInt64> = []
   /// The links that an earlier walk has found, without which an entry with hard links cannot be ranked.
   var knownLinks: Links?
+  var draft: JudgementDraft?
 
   func run() -> Findings {
     let sum = Mutex(Findings(report: CleaningReport(detail: detail)))

@@ -13,6 +13,10 @@ package final class FolderCleaner {
   /// The result of the last preview, or of all deletions.
   package private(set) var report = CleaningReport()
   package var detail = CleaningReport.Detail.totals
+  /// Whether the first `delete` also makes `judgement`.
+  package var judges = false
+  /// What the folder was before the deletions. Nil if a signal has stopped the walk.
+  package private(set) var judgement: FolderJudgement?
   package internal(set) var retention: Retention
   /// The entries that a pass has found to be kept by something. A plan for space counts on others in their place.
   private(set) var refusedKeys: Set<UInt64> = []
@@ -49,7 +53,10 @@ package final class FolderCleaner {
   func approve() { retention.approvedKeys = exchange(&previewedKeys, with: []) }
 
   package func delete() {
-    var findings = pass(.delete).run()
+    var pass = pass(.delete)
+    if judges, !hasDeleted { pass.draft = JudgementDraft(of: folder.root, folder.rules.settings) }
+    var findings = pass.run()
+    if let draft = pass.draft, !progress.isStopped { judgement = draft.judgement }
     for path in findings.emptiedFolders where !findings.occupiedFolders.contains(pathHash(path)) {
       EmptiedFolders.remove(path, in: folder.root)
     }

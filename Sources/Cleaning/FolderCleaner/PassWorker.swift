@@ -28,6 +28,7 @@ final class PassWorker {
 
   func run(_ walk: FolderWalk) {
     walk.traces = traces
+    walk.draft = pass.draft
     while let entry = next(of: walk) {
       if pass.settings.selects(entry.path) { take(entry, from: walk) }
     }

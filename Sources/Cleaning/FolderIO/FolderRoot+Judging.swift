@@ -12,12 +12,16 @@ extension FolderRoot {
   /// Classifies the root and its subfolders as they are now. It lists the folders of a store, and reads no times. Nil
   /// if the root is not entered at all, or cannot be read.
   package func judge(by settings: FolderSettings) -> FolderJudgement? {
-    var survey = Survey(of: self, settings)
-    guard var judgement = survey.run() else { return nil }
-    judgement.identity = lastingIdentity
-    judgement.basis = settings.basisOfJudgement
-    judgement.madeAtMilliseconds = wallMilliseconds()
-    return judgement
+    var settings = settings
+    settings.judgement = nil
+    let draft = JudgementDraft(of: self, settings)
+    if let kept = judgementOfPrograms(by: settings) {
+      draft.begin(with: kept)
+    } else {
+      var survey = Survey(of: self, settings, for: draft)
+      survey.run()
+    }
+    return draft.judgement
   }
 
   /// Whether it has nothing but a tag and Leasehold's own names.
@@ -33,97 +37,66 @@ extension FolderRoot {
   }
 }
 
-/// One walk that makes a judgement.
+/// A walk that only makes a judgement.
 private struct Survey: Sendable {
   /// With this many folders waiting, all processors take a part.
   private static let minSharedFolders = 16
 
   private let root: FolderRoot
-  /// The user's patterns may change from start to start, so these rules have none.
+  private let draft: JudgementDraft
   private var rules: FolderRules
   private let withPatterns: FolderRules
-  private var judgement = FolderJudgement(.plain)
-  private var waiting: [(path: FolderPath, above: FolderRules.Role)] = []
+  private var waiting: [(path: FolderPath, above: FolderRules.Role)] = [([], .open)]
 
-  init(of root: FolderRoot, _ settings: FolderSettings) {
-    var bare = settings
-    bare.judgement = nil
-    withPatterns = FolderRules(bare)
-    bare.excluded = []
-    bare.included = []
-    rules = FolderRules(bare)
+  init(of root: FolderRoot, _ settings: FolderSettings, for draft: JudgementDraft) {
+    withPatterns = FolderRules(settings)
+    rules = draft.rules
+    self.draft = draft
     self.root = root
   }
 
-  mutating func run() -> FolderJudgement? {
-    guard let listing = try? FolderListing(root.open([], flags: O_DIRECTORY), order: .inodes) else { return nil }
-    let role = root.role(of: [], in: .open, rules, listing)
-    switch role {
-    case .inTool(let tool): return FolderJudgement(.tool(tool.profile.name))
-    case .kept(let kept): return FolderJudgement(.kept(kept.doubtOfRoot))
-    case .open: judgement.root = .open
-    case .plain: if let kept = root.judgementOfPrograms(by: withPatterns.settings) { return kept }
-    case .amongSources, .inEntry, .leftOut: return nil
-    }
-    judgement.mayBecomeTools = root.isEmpty
-    do { try read(listing, of: [], role) } catch { return nil }
+  mutating func run() {
     while (1..<Self.minSharedFolders).contains(waiting.count) { visitNext() }
-    return waiting.isEmpty ? judgement : finishOnAllProcessors()
+    if !waiting.isEmpty { finishOnAllProcessors() }
   }
 
-  private func finishOnAllProcessors() -> FolderJudgement {
-    let shared = Mutex((waiting: waiting, judgement: judgement))
+  private func finishOnAllProcessors() {
+    let shared = Mutex(waiting)
     DispatchQueue.concurrentPerform(iterations: min(Int(leasehold_processors()), Self.minSharedFolders)) { _ in
       var part = self
       part.rules = rules.copy()
-      while let folder = shared.withLock({ $0.waiting.popLast() }) {
+      while let folder = shared.withLock({ $0.popLast() }) {
         part.waiting = [folder]
         while !part.waiting.isEmpty { part.visitNext() }
       }
-      shared.withLock { [found = part.judgement] in
-        $0.judgement.doubts.merge(found.doubts) { known, _ in known }
-        $0.judgement.unjudged.formUnion(found.unjudged)
-      }
     }
-    return shared.withLock { $0.judgement }
   }
 
   private mutating func visitNext() {
     guard let folder = waiting.popLast() else { return }
     do { try visit(folder.path, in: folder.above) } catch {
-      if !error.isAbsence { judgement.unjudged.insert(folder.path) }
+      if !error.isAbsence { draft.noteUnread(folder.path) }
     }
   }
 
-  private mutating func visit(_ path: FolderPath, in above: FolderRules.Role) throws(SystemError) {
-    guard rules.protection(ofFolder: path, in: above) == nil else { return }
-    let isMount = root.isMount(path.cString, in: root.descriptor, try root.status(path))
+  private func mayEnter(_ path: FolderPath, in above: FolderRules.Role) throws(SystemError) -> Bool {
+    guard !path.isEmpty else { return true }
     let isTooDeep = path.names.count > FolderRules.maxDepth
-    guard !isMount, !isTooDeep, !withPatterns.isExcluded(path, isFolder: true) else {
-      judgement.unjudged.insert(path)
-      return
-    }
-    let listing = try FolderListing(root.open(path, flags: O_DIRECTORY), order: .inodes)
-    let role = root.role(of: path, in: above, rules, listing)
-    let isTagged = above != .open && listing.mayHave(FolderRules.cacheTag) && root.has(FolderRules.cacheTag, in: path)
-    switch role {
-    case .kept(let kept) where kept.doubt.kind != .cacheHome: judgement.doubts[path] = kept.doubt
-    case .inEntry(let entry) where entry.tool == nil: break
-    case .open where above == .open, .plain where !isTagged: try read(listing, of: path, role)
-    default: judgement.unjudged.insert(path)
-    }
+    guard !isTooDeep, withPatterns.protection(ofFolder: path, in: above) == nil else { return false }
+    return !root.isMount(path.cString, in: root.descriptor, try root.status(path))
   }
 
-  private mutating func read(_ listing: FolderListing, of folder: FolderPath, _ role: FolderRules.Role)
-    throws(SystemError)
-  {
+  private mutating func visit(_ folder: FolderPath, in above: FolderRules.Role) throws(SystemError) {
+    guard try mayEnter(folder, in: above) else { return draft.noteSkipped(folder, in: above) }
+    let listing = try FolderListing(root.open(folder, flags: O_DIRECTORY), order: .inodes)
+    let role = root.role(of: folder, in: above, rules, listing)
+    guard draft.note(folder: folder, role, in: above, listing) else { return }
     while let name = try listing.next() {
       let path = folder.appending(name: name.nameBytes)
       if listing.isFolder(name) {
         waiting.append((path, role))
-      } else if case .doubted(let doubt)? = rules.role(ofFile: path, in: role).protection, doubt.kind != .personalFile {
-        // The name of a personal file protects it in any case.
-        judgement.doubts[path] = doubt
+      } else {
+        draft.note(file: path, in: role, by: rules)
       }
     }
   }

@@ -1,4 +1,5 @@
 import FolderCore
+import Glibc
 
 extension FolderRoot {
   /// More entries than this are a store of their own. That also bounds the walk in a large cache.
@@ -10,8 +11,9 @@ extension FolderRoot {
   /// any other folder.
   package func judgementOfPrograms(by settings: FolderSettings) -> FolderJudgement? {
     let rules = FolderRules(settings)
-    guard settings.keepsRestOfPrograms, case .plain = role(of: [], in: .open, rules) else { return nil }
-    guard FolderProbe(root: self, path: [], rules: rules, readsFiles: false).sample(.tree).showsCode else { return nil }
+    guard settings.keepsRestOfPrograms, showsCode(rules), case .plain = role(of: [], in: .open, rules) else {
+      return nil
+    }
     var programBytes: Int64 = 0
     var plainBytes: Int64 = 0
     var entryCount = 0
@@ -24,5 +26,11 @@ extension FolderRoot {
     }
     let isNearlyAll = programBytes >= max(ReportText.trifleBytes, Self.minProgramRatio * plainBytes)
     return plainBytes > 0 && isNearlyAll ? FolderJudgement(.kept(Doubt(.projects))) : nil
+  }
+
+  /// Each cleaning waits for this before it starts, so it reads only the first names of a large root.
+  private func showsCode(_ rules: FolderRules) -> Bool {
+    guard let listing = try? FolderListing(open([], flags: O_DIRECTORY), order: .sample) else { return false }
+    return FolderProbe(root: self, path: [], rules: rules, listing: listing, readsFiles: false).sample(.tree).showsCode
   }
 }

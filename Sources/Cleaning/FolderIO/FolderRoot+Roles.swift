@@ -15,10 +15,11 @@ extension FolderRoot {
   /// Whether a folder has this sign: see `Layout.signs`. A cache tag counts only if it is valid.
   func has(_ sign: String, in folder: FolderPath) -> Bool {
     if sign.utf8.first == UInt8(ascii: "!") { return !has(String(sign.dropFirst()), in: folder) }
-    if sign.hasPrefix("../=") { return has(String(sign.dropFirst("../".count)), in: folder.appending(name: "..".utf8)) }
     if sign.utf8.first == UInt8(ascii: "=") {
-      return Self.name(realName(of: folder), fits: sign.utf8.dropFirst())
+      var sign = sign
+      return sign.withUTF8 { Self.name(realName(of: folder), fits: $0.dropFirst()) }
     }
+    if sign.hasPrefix("../=") { return has(String(sign.dropFirst("../".count)), in: folder.appending(name: "..".utf8)) }
     if sign.utf8.first == Self.star, sign == Layout.anyFile { return hasFile(in: folder) }
     if sign.utf8.contains(where: Self.isWildcard) { return !paths(matching: FolderPath(sign.utf8), in: folder).isEmpty }
     let path = folder.appending(name: sign.utf8)

@@ -65,6 +65,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   package var sortedAfter: FolderPath?
   /// Set for a walk whose entries are judged by their times.
   package var traces: ReadTraces?
+  /// Learns what each folder and file is, before the walk returns an entry of it.
+  package var draft: JudgementDraft?
   /// Learns of each folder before it is listed.
   var tracker: UseTracker?
   /// Gets every file and folder of the entries.
@@ -179,7 +181,9 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   private func unreadable(_ path: FolderPath, _ error: SystemError) -> FolderEntry? {
     var entry = FolderEntry(path, protection: .unreadable(error.description))
     entry.isDirectory = true
-    return error.isAbsence ? nil : found(entry)
+    guard !error.isAbsence else { return nil }
+    draft?.noteUnread(path)
+    return found(entry)
   }
 
   private func take(
@@ -198,6 +202,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     if status.isFolder { return try enter(entry, status, name, in: folder, above) }
     lastFile = levels.isEmpty ? nil : (name, folder, status)
     let role = rules.role(ofFile: path, in: above)
+    let mayBeDoubted = role.protection != nil || !rules.settings.included.isEmpty
+    if mayBeDoubted, let draft { draft.note(file: path, in: above, by: draft.rules) }
     let membership = role.membership
     if let membership {
       entry.protection = rules.protection(ofPart: path, of: membership, isFolder: false, isOrdinary: status.isFile) {
@@ -244,7 +250,10 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     entry.protection = rules.protection(ofFolder: path, in: above)
     if entry.protection == nil, !path.isEmpty, root.isMount(name, in: parent, status) { entry.protection = .mount }
     if entry.protection == nil, depth > FolderRules.maxDepth { entry.protection = .tooDeep }
-    guard entry.protection == nil else { return leftOut(entry) }
+    guard entry.protection == nil else {
+      draft?.noteSkipped(path, in: above)
+      return leftOut(entry)
+    }
     if above.membership != nil, directory != nil, isClosed(name, in: parent, status, to: R_OK | X_OK) {
       entry.isOfAnotherUser = true
       return found(entry)
@@ -254,6 +263,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       root.open(path, name, in: parent, flags: O_DIRECTORY), order: sortedAfter == nil ? .inodes : .names)
     let role = root.role(of: path, in: above, rules, listing)
     if let watched { tracker?.assign(role, to: watched) }
+    draft?.note(folder: path, role, in: above, listing)
     entry.protection = role.protection
     guard entry.protection == nil else { return leftOut(entry) }
     let level = Level(listing: listing, path: path, role: role, depth: depth)

@@ -73,7 +73,7 @@ package enum RootGuard {
 
   /// Whether many programs have their caches in this folder. A home that /etc/passwd lacks shows by its files.
   package static func isCacheHome(_ root: String) -> Bool {
-    if cacheHomes.contains(where: { realPath($0) == root }) { return true }
+    if cacheHomes.contains(where: { access($0, F_OK) == 0 && realPath($0) == root }) { return true }
     guard root.hasSuffix("/.cache") else { return false }
     return [".profile", ".bashrc", ".zshrc", ".ssh"].contains { access("\(root)/../\($0)", F_OK) == 0 }
   }

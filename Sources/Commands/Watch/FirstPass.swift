@@ -20,7 +20,7 @@ enum FirstPass {
   struct Result {
     /// For `why`.
     let sentence: String
-    /// It was made before the deletions, after which a few strays might look like a project.
+    /// It shows the folder before the deletions, after which a few strays might look like a project.
     let judgement: FolderJudgement?
   }
 
@@ -86,10 +86,7 @@ enum FirstPass {
       guard WatchQuestion.ask(WatchQuestion.aboutFolders) else { throw WatchConsole.refusal }
       cleaning.approve()
     }
-    var judgements: [String: FolderJudgement] = [:]
-    for folder in cleaners.map(\.folder) where folder.rules.settings.needsJudgement {
-      judgements[folder.root.path] = folder.root.judge(by: folder.rules.settings)
-    }
+    for cleaner in cleaners { cleaner.judges = cleaner.folder.rules.settings.needsJudgement }
     CleaningSignals.handle()
     ProgressLine.show { cleaning.delete() }
     if mode == .asks {
@@ -100,9 +97,7 @@ enum FirstPass {
     var results: [String: Result] = [:]
     for cleaner in affected {
       let root = cleaner.folder.root.path
-      results[root] = Result(
-        sentence: sentence(cleaner.report, policy),
-        judgement: judgements[root])
+      results[root] = Result(sentence: sentence(cleaner.report, policy), judgement: cleaner.judgement)
     }
     return Outcome(shownRoots: shownRoots, results: results)
   }

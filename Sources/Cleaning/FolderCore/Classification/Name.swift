@@ -115,11 +115,11 @@ struct NameTable<Value: Sendable>: Sendable {
 
 extension UInt8 {
   var isDigit: Bool { UInt8(ascii: "0")...UInt8(ascii: "9") ~= self }
-  /// It has no branch, because the processor cannot predict the digits of a digest.
+  /// It does not tell digits from letters by a branch, which the processor cannot predict in a digest.
   var isHexDigit: Bool {
-    let asDigit = self &- UInt8(ascii: "0") < 10 ? 1 : 0
-    let asLetter = (self | 0x20) &- UInt8(ascii: "a") < 6 ? 1 : 0
-    return asDigit | asLetter == 1
+    // One bit for each character from "0" on: the ten digits, "A" to "F", and "a" to "f".
+    let hexDigits: UInt64 = 0x3ff | 0x3f << 17 | 0x3f << 49
+    return hexDigits >> (self &- UInt8(ascii: "0")) & 1 == 1
   }
 
   fileprivate var isSmallLetter: Bool { UInt8(ascii: "a")...UInt8(ascii: "z") ~= self }
