@@ -37,7 +37,7 @@ package final class FilePoll {
     guard let watch else {
       polls += 1
       // One more poll follows, so no change is missed.
-      if polls % quietPolls == 0 { watch = beginWatch() }
+      if polls % quietPolls == 0 { watch = await beginWatch() }
       return try await SidecarClock.system.pause(intervalMilliseconds)
     }
     await watch.changed.wait(atMostMilliseconds: Self.longestMilliseconds, on: .system)
@@ -46,11 +46,8 @@ package final class FilePoll {
   }
 
   /// Watches the files and all that leads to them, until the first event. Nil if that is not possible.
-  private func beginWatch() -> (any DispatchSourceRead, Bell)? {
-    let descriptor = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
-    guard descriptor >= 0 else { return nil }
-    guard (paths + paths.map(resolvedPath)).allSatisfy({ Self.add($0, to: descriptor) }) else {
-      close(descriptor)
+  private func beginWatch() async -> (any DispatchSourceRead, Bell)? {
+    guard let descriptor = await BlockingThreads.run({ [paths] in Self.descriptor(watching: paths) }) else {
       return nil
     }
     let (source, changed) = (DispatchSource.makeReadSource(fileDescriptor: descriptor, queue: .global()), Bell())
@@ -61,6 +58,16 @@ package final class FilePoll {
     source.setCancelHandler { close(descriptor) }
     source.activate()
     return (source, changed)
+  }
+
+  private static func descriptor(watching paths: [String]) -> Int32? {
+    let descriptor = inotify_init1(Int32(IN_NONBLOCK | IN_CLOEXEC))
+    guard descriptor >= 0 else { return nil }
+    guard (paths + paths.map(resolvedPath)).allSatisfy({ add($0, to: descriptor) }) else {
+      close(descriptor)
+      return nil
+    }
+    return descriptor
   }
 
   private static func add(_ path: String, to descriptor: Int32) -> Bool {
