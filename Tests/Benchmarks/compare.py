@@ -4,6 +4,7 @@ markdown.
 Sections, in their order:
   clean      `leasehold clean` and `scan` beside find, bfs, systemd-tmpfiles and du
   folder     `leasehold watch` beside find, tmpreaper and systemd-tmpfiles, on a million files
+  releases   `clean` and the first pass of `watch` beside the builds of --against; only where --only names it
   decisions  the evictions beside other policies, and `advise` beside replays, on builds from a git history; only where
              --only names it
   engine     `leasehold watch --engine` beside `docker system df`, on a thousand images; only where --only names it
@@ -46,6 +47,7 @@ import folder as folder_job
 import footprint
 import goals
 import loads
+import releases
 import sampling
 import scale
 import servers
@@ -61,13 +63,14 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"clean", "decisions", "engine", "fleet", "folder", "scale", "space", "hits", "callbacks"}
+ALONE = {"clean", "decisions", "engine", "fleet", "folder", "releases", "scale", "space", "hits", "callbacks"}
 
 
 def options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--leasehold", required=True, help="the executable (Tests/Benchmarks/run builds it)")
     parser.add_argument("--etcd", help="another etcd, or a server with its flags; default: the newest packaged one")
+    parser.add_argument("--against", action="append", default=[], metavar="PROGRAM", help="another build, for releases")
     parser.add_argument("--quick", action="store_true", help="one short round, a tenth of the leases")
     parser.add_argument("--rounds", type=int, help="default 3, with --quick 1")
     parser.add_argument("--seconds", type=float, help=f"of each measurement; default about {ROUND_SECONDS}")
@@ -97,6 +100,7 @@ class Context:
         self.seconds = chosen.seconds or (QUICK_SECONDS if chosen.quick else ROUND_SECONDS)
         self.rounds = chosen.rounds or (1 if chosen.quick else 3)
         self.leasehold = chosen.leasehold
+        self.other_builds = chosen.against
         self.names = [name.strip() for name in chosen.only.split(",") if name.strip()]
         self.is_alone = bool(self.names) and ALONE.issuperset(self.names)
         self.tool = None if self.is_alone else tools.benchmark()
@@ -251,6 +255,7 @@ def cluster(context):
 SECTIONS = {
     "clean": when_named("clean", whole("clean", clean)), "decisions": when_named("decisions", whole("decisions", decisions)),
     "folder": whole("folder", folder_job), "engine": when_named("engine", whole("engine", engine)),
+    "releases": when_named("releases", whole("releases", releases)),
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
@@ -283,7 +288,7 @@ WIRES = {None: ", cleartext", "mutual": ", mutual TLS", "server": ", TLS without
 
 def setting(context):
     """How many members are measured, and how they are reached."""
-    if context.names in (["clean"], ["decisions"], ["engine"], ["folder"], ["scale"]):
+    if context.names in (["clean"], ["decisions"], ["engine"], ["folder"], ["releases"], ["scale"]):
         return "One process"
     if context.names == ["goals"]:
         return "One member or three, in cleartext or by mutual TLS, as the rows say"
