@@ -349,6 +349,11 @@ for target in package.targets where target.type != .system && target.type != .pl
     ]
 }
 
+// These run once for each command. Optimized for size, they compile a quarter faster.
+for target in package.targets where ["Commands", "FolderCommands", "Settings"].contains(target.name) {
+  target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
+}
+
 // The release build of a program contains Swift's libraries, so it runs on machines without Swift. The linker takes only what
 // is used: without `import Foundation` that is half the size, because language data belongs to Foundation, and not to
 // FoundationEssentials.
