@@ -7,6 +7,7 @@ import Testing
     for n in $(seq 10 49); do f $n/0123456789abcdef0123456789$n $n/fedcba9876543210fedcba9876$n; done
     f 10/README.txt 11/notes.txt; f 12/site/package.json 12/site/index.js 12/site/lib/a.js
     git init -q 13/checkout; tag 14/tagged; f 14/tagged/0123456789abcdef0123456789; git init -q 14/tagged/inner
+    git init -q checkout; f site/package.json site/index.js
     f 15/.hidden/state 16/.ssh/id_rsa; ln -s nowhere 17/link
     """
 
@@ -21,8 +22,8 @@ import Testing
     var settings = try tree.settings()
     try settings.take(options)
     let wanted = try #require(root.judge(by: settings))
-    #expect(wanted.unjudged.contains(Array("13/checkout".utf8)))
-    if options.isEmpty { #expect(wanted.doubts[Array("12/site".utf8)] != nil) }
+    #expect(wanted.unjudged.contains(Array("checkout".utf8)))
+    if options.isEmpty { #expect(wanted.doubts[Array("site".utf8)] != nil) }
 
     let draft = JudgementDraft(of: root, settings)
     WalkQueue(root, FolderRules(settings)) { walks in
