@@ -349,7 +349,7 @@ for target in package.targets where target.type != .system && target.type != .pl
     ]
 }
 
-// These run once for each command. Optimized for size, they compile a quarter faster.
+// These run once for each command. They are optimized for size, to shorten the build.
 for target in package.targets where ["Commands", "FolderCommands", "Settings"].contains(target.name) {
   target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
 }
