@@ -18,8 +18,13 @@ package final class DiskSyncs: Sendable {
 
   package init(waitMilliseconds: Int) { self.waitMilliseconds = waitMilliseconds }
 
-  /// Starts `body` unless the disk's last sync is still running. All callers together wait only once for a sync that hangs.
+  /// Waits for a sync that begins after this call, because an earlier one misses the caller's last deletions. That is `body`,
+  /// or the sync of another caller. All callers together wait only once for a sync that hangs.
   package func run(on disk: String, _ body: @escaping @Sendable () -> Void) {
+    let deadline = DispatchTime.now() + .milliseconds(waitMilliseconds)
+    if let earlier = running.withLock({ $0[disk] }) {
+      guard earlier.group.wait(timeout: earlier.deadline) == .success else { return }
+    }
     let sync = running.withLock { syncs in
       if let sync = syncs[disk] { return sync }
       let sync = Sync(deadline: .now() + .milliseconds(waitMilliseconds))
@@ -27,7 +32,7 @@ package final class DiskSyncs: Sendable {
       DispatchQueue(label: "sync").async(group: sync.group) { self.perform(body, on: disk) }
       return sync
     }
-    _ = sync.group.wait(timeout: sync.deadline)
+    _ = sync.group.wait(timeout: min(deadline, sync.deadline))
   }
 
   private func perform(_ body: () -> Void, on disk: String) {

@@ -21,6 +21,23 @@ import Testing
     #expect(started.wait(timeout: .now()) == .timedOut)
   }
 
+  @Test("A caller who comes during a sync gets another one")
+  func arrivingLate() {
+    let syncs = DiskSyncs(waitMilliseconds: 3_600_000)
+    let firstStarted = DispatchSemaphore(value: 0)
+    let secondEnded = DispatchSemaphore(value: 0)
+    DispatchQueue(label: "first caller").async {
+      syncs.run(on: "disk") {
+        firstStarted.signal()
+        // This wait uses the signal up if both syncs run at once.
+        _ = secondEnded.wait(timeout: .now() + .milliseconds(100))
+      }
+    }
+    firstStarted.wait()
+    syncs.run(on: "disk") { secondEnded.signal() }
+    #expect(secondEnded.wait(timeout: .now()) == .success)
+  }
+
   @Test("The caller waits for a sync that ends in time, and the next call starts another")
   func ending() {
     let syncs = DiskSyncs(waitMilliseconds: 3_600_000)
