@@ -1,5 +1,4 @@
 import FolderCore
-import Glibc
 
 extension FolderRoot {
   /// More entries than this are a store of their own. That also bounds the walk in a large cache.
@@ -28,9 +27,7 @@ extension FolderRoot {
     return plainBytes > 0 && isNearlyAll ? FolderJudgement(.kept(Doubt(.projects))) : nil
   }
 
-  /// Each cleaning waits for this before it starts, so it reads only the first names of a large root.
   private func showsCode(_ rules: FolderRules) -> Bool {
-    guard let listing = try? FolderListing(open([], flags: O_DIRECTORY), order: .sample) else { return false }
-    return FolderProbe(root: self, path: [], rules: rules, listing: listing, readsFiles: false).sample(.tree).showsCode
+    FolderProbe(root: self, path: [], rules: rules, readsFiles: false).sample(.tree).showsCode
   }
 }

@@ -36,4 +36,20 @@ import Testing
     found.madeAtMilliseconds = wanted.madeAtMilliseconds
     #expect(found == wanted)
   }
+
+  @Test("The few files beside a program are kept, also if thousands of excluded names surround it")
+  func programAmongManyNames() throws {
+    let tree = try Tree(
+      """
+      logs() { seq -f '\(String(repeating: "long.", count: 40))%g.log' "$@" | xargs touch; }
+      logs 1 1500
+      f app/package.json app/index.js $(seq -f infos/info%g 5) $(seq -f notes/info%g 5)
+      logs 1501 3000
+      head -c 2M /dev/urandom >app/bundle.js
+      """)
+    var settings = try tree.settings()
+    try settings.take([("exclude", "*.log")])
+    let judgement = try FolderRoot(path: tree.path).judgementOfPrograms(by: settings)
+    #expect(judgement?.root == .kept(Doubt(.projects)))
+  }
 }
