@@ -1,7 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// A target may import only what it lists here: `Config/compile` refuses anything else. Sources/README.md explains
+// A target may import only what it lists here: `Tests/run` refuses anything else. Sources/README.md explains
 // the folders.
 
 /// A target that touches a clock, a disk, a socket or a C library. `path` is below `Sources`, and ends with its name.
