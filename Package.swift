@@ -1,8 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-// A target may import only what it lists here: `Tests/run` refuses anything else. Sources/README.md explains
-// the folders.
+// A target may import only what it lists here. Sources/README.md explains the folders, and what checks the imports.
 
 /// A target that touches a clock, a disk, a socket or a C library. `path` is below `Sources`, and ends with its name.
 func shell(

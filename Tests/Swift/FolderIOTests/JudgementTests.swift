@@ -39,6 +39,7 @@ import Testing
 
   @Test("The few files beside a program are kept, also if thousands of excluded names surround it")
   func programAmongManyNames() throws {
+    // Long names fill many buffers of a listing. Without their dots, they would count as digests.
     let tree = try Tree(
       """
       logs() { seq -f '\(String(repeating: "long.", count: 40))%g.log' "$@" | xargs touch; }
