@@ -1,8 +1,8 @@
 # A build cache in one pod: nginx serves the files, and the node learns from the kernel which of them are used and deletes the
 # others. Only nginx's port and the node's metrics (2381) leave the pod.
 #
-#   Config/package image && podman build --file Config/Containerfile --tag REGISTRY/leasehold:0.7.0 image
-#   podman push REGISTRY/leasehold:0.7.0              # and name it below; give each new image a tag of its own
+#   Config/package image && podman build --file Config/Containerfile --tag REGISTRY/leasehold:0.8.0 image
+#   podman push REGISTRY/leasehold:0.8.0              # and name it below; give each new image a tag of its own
 #   kubectl apply -f Config/kubernetes.yaml
 #   kubectl exec build-cache-0 -c leasehold -- leasehold doctor
 #
@@ -115,7 +115,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: folders
-          image: &image leasehold:0.7.0
+          image: &image leasehold:0.8.0
           imagePullPolicy: IfNotPresent
           command: [sh, -c, "mkdir -p /data/cache/ccache /data/node"]
           resources:

@@ -415,6 +415,26 @@ class JobsOfSixthRelease(JobsOfFourthRelease):
     release = released.SIXTH
 
 
+class MemberOfSeventhRelease(MemberOfSixthRelease):
+    release = released.SEVENTH
+
+
+class SnapshotOfSeventhRelease(Snapshot):
+    release = released.SEVENTH
+
+
+class ThreeMembersOfSeventhRelease(ThreeMembers):
+    release = released.SEVENTH
+
+
+class WatchOfSeventhRelease(WatchOfFourthRelease):
+    release = released.SEVENTH
+
+
+class JobsOfSeventhRelease(JobsOfFourthRelease):
+    release = released.SEVENTH
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -453,6 +473,10 @@ class GrowthOfFifthRelease(Growth):
 
 class GrowthOfSixthRelease(Growth):
     release = released.SIXTH
+
+
+class GrowthOfSeventhRelease(Growth):
+    release = released.SEVENTH
 
 
 class OneAtATime:
