@@ -7,7 +7,6 @@ import Janitors
 
 /// The user has agreed to deletions at one path without links, on one file system. Any other place may hold anything.
 struct WatchConsent: Sendable {
-  private static let inMemory = ["TMPFS ", "RAMFS "]
 
   let watch: LocalWatch
   /// The flag that another command needs to find this watch.
@@ -33,8 +32,8 @@ struct WatchConsent: Sendable {
     let present = root.mount.identity
     // The trash comes along when the folder is moved or restored.
     if present == agreed || RootGuard.hasBeenKept(root.path) { return true }
-    let areInMemory = [agreed, present].allSatisfy { Self.inMemory.contains(where: $0.hasPrefix) }
-    return areInMemory && root.hasOnlyNewFiles
+    // A scratch disk is formatted at each boot, and has nothing that the user could lose.
+    return root.hasOnlyNewFiles
   }
 
   /// Shows what would be deleted in the folder as it is now, and asks. A running watch then goes on by itself.

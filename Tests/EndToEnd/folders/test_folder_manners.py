@@ -145,6 +145,17 @@ class Consent(Folder):
         self.server.spawn().wait_for(lambda: "--agree" in self.server.text(), "the pause")
         self.stay(photos)
 
+    def test_a_scratch_disk_that_is_formatted_again_needs_no_agreement(self):
+        self.disk("ext4")
+        self.watch("--min-free", "20%")
+        self.server.stop()
+        self.as_root("umount", self.root)
+        self.disk("ext4")
+        keys = self.write(["of-an-early-job"])
+        self.server.start()
+        self.wait_gone(keys + self.write(["of-a-later-job"]))
+        self.assertNotIn("fault", self.findings("hearing"))
+
     def go_on_with_the_pin(self):
         keys = self.write(["pinned", "unused"])
         self.wait_gone(keys[1:])
