@@ -4,6 +4,9 @@ import SidecarCore
 
 /// The members of a new cluster, and their config files.
 struct ClusterPlan {
+  /// As in the package's settings.
+  private static let pauseOverHolidays: CachePolicy.Setting = ("silence", "1d")
+
   /// Keeps the members of two clusters apart.
   let token = String(UInt32.random(in: 0 ... .max), radix: 16)
   private(set) var members: [MemberPlace] = []
@@ -31,7 +34,8 @@ struct ClusterPlan {
           + "and add refs to the config files afterwards")
     }
     let name = setup.policy.name
-    guard caches.updateValue(try ConfigText.line(ofCache: flag), forKey: name) == nil else {
+    let line = try ConfigText.line(ofCache: flag, defaults: [Self.pauseOverHolidays])
+    guard caches.updateValue(line, forKey: name) == nil else {
       throw MemberPlace.usage("--cache '\(name)' is given twice")
     }
   }

@@ -16,12 +16,12 @@ enum LocalSidecar {
   private static let probePatienceSeconds = 2
 
   /// The first that is there: the port, the package's socket, a service that was started in this folder without
-  /// `--data-dir`, and a package whose service has stopped. A port with TLS gives way to the package's socket, unless
-  /// the command has certificates.
+  /// `--data-dir`, and a package whose service has stopped. A port with TLS gives way to the package's socket, or to
+  /// that of a member in the folder `cluster`, unless the command has certificates.
   static func find(hasTLS: Bool = false) -> String {
     if let port = connected(to: port) {
-      let isUsable = hasTLS || !hasSocket || !refusesPlainHTTP(port)
-      if isUsable { return address }
+      guard !hasTLS, let other = hasSocket ? socket : socketOfMember, refusesPlainHTTP(port) else { return address }
+      return "unix:\(other)"
     }
     if hasSocket { return "unix:\(socket)" }
     let folders = (try? FileManager.default.contentsOfDirectory(atPath: ".")) ?? []
@@ -44,6 +44,12 @@ enum LocalSidecar {
   /// Also true for users who may not look into its folder, so that they learn that permission is missing.
   private static func mayExist(_ path: String) -> Bool { access(path, F_OK) == 0 || errno == EACCES }
   private static var hasSocket: Bool { mayExist(socket) }
+
+  /// The socket of a running member that `cluster init` has made in the working directory.
+  private static var socketOfMember: String? {
+    let members = (try? FileManager.default.contentsOfDirectory(atPath: "cluster")) ?? []
+    return members.sorted().map { "cluster/\($0)/api.sock" }.first(where: accepts)
+  }
 
   /// A server with TLS closes the connection, or sends an alert.
   private static func refusesPlainHTTP(_ port: borrowing LocalSocket) -> Bool {

@@ -62,6 +62,11 @@ class Outputs(Folder):
         self.assert_shown(callback + leases, shown)
         self.assertIn("/leasehold/r/blobs/ef/01", listed)
 
+    def test_commands_find_the_node_and_a_holiday_does_not_empty_it(self):
+        (start, _), _ = blocks("README.md", "Hits and callbacks")
+        self.typed("\n".join([STOP_JOBS, start, until("leasehold hit ab/cd && leasehold ls", "ab/cd")]))
+        self.assertIn("A time without any use counts as at most 1d", (self.home / "node.log").read_text())
+
     def test_backup(self):
         (start, _), _ = blocks("README.md", "Hits and callbacks")
         (save, restore), _ = blocks("docs/operation.md", "Back up a node without the package")
