@@ -42,7 +42,8 @@ groups:
         annotations:
           summary: >-
             An eviction of the cache {{ $labels.cache }} has waited {{ $value | humanizeDuration }} for a subscriber. Run
-            leasehold ls --subscribers to see which one, and restart it. If it is gone for good, remove it with unsub forget.
+            leasehold ls --subscribers to see which one, and restart it. If it is gone for good, remove it with
+            leasehold forget NAME.
 
       - alert: LeaseholdSubscriberAway
         expr: >-
@@ -54,7 +55,7 @@ groups:
         annotations:
           summary: >-
             The subscriber {{ $labels.subscriber }} is not connected, and {{ printf "%.0f" $value }} events wait for it. Start it again. If
-            it is gone for good, remove it with unsub forget.
+            it is gone for good, remove it with leasehold forget {{ $labels.subscriber }}.
 
       - alert: LeaseholdSubscriberParked
         expr: max by (job, subscriber) (leasehold_subscriber_parked) > 0
@@ -73,6 +74,15 @@ groups:
           summary: >-
             The janitor {{ $labels.subscriber }} finds no file of the cache {{ $labels.cache }} and holds {{ printf "%.0f" $value }}
             evictions back. Check its --root and --layout, and whether the disk is mounted.
+
+      - alert: LeaseholdCannotDelete
+        expr: max by (job, cache, subscriber) (leasehold_janitor_undeletable) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The janitor {{ $labels.subscriber }} cannot delete or read {{ printf "%.0f" $value }} files or folders of the cache
+            {{ $labels.cache }}, so they stay. Run leasehold doctor, which names them and the remedy.
 
       - alert: LeaseholdNobodyEvicts
         expr: sum by (job) (leasehold_evictor_leader) == 0
@@ -100,6 +110,15 @@ groups:
           summary: >-
             Only {{ $value | humanizePercentage }} of the disk with the cache {{ $labels.cache }} is free. Make room, or let
             its policy keep some free with size=free=15%.
+
+      - alert: LeaseholdInodesExhausted
+        expr: min by (job, cache) (leasehold_disk_free_inodes / leasehold_disk_total_inodes) < 0.02
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            Only {{ $value | humanizePercentage }} of the inodes of the disk with the cache {{ $labels.cache }} are free, and
+            uploads fail without one. Let its policy keep some free with size=free-inodes=5%.
 
       - alert: LeaseholdReportsLost
         expr: sum by (job, instance, hook) (increase(leasehold_hook_lost_total[10m])) > 0

@@ -31,8 +31,9 @@ data:
           ttl: 7d
           window: 1h
           silence: 1d
-          size: {free: 10%}
-  # Config/nginx-cache.conf without its comments, on all addresses. A test fails when the two differ.
+          size: {free: 10%, free-inodes: 5%}
+  # Config/nginx-cache.conf without its comments, on all addresses. A test fails when the two differ. It has no password, so every
+  # pod that reaches the Service can replace cached objects: limit that with a NetworkPolicy, or add that file's `limit_except`.
   default.conf: |
     server {
       listen 8080;

@@ -29,5 +29,5 @@ sidecar:
       rules:               # the first prefix that a key has
         - {prefix: tmp/, ttl: 1h}
         - {prefix: release/, pin: true}
-      size: {high: 80GiB, low: 70GiB, hard: 90GiB, min-age: 6h, free: 5%}   # of the disk, which the janitor measures
+      size: {high: 80GiB, low: 70GiB, hard: 90GiB, min-age: 6h, free: 5%, free-inodes: 5%}   # the janitor measures the disk
       #subscribers: [janitor-ccache]      # evictions wait for these, besides all that have subscribed

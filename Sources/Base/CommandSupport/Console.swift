@@ -2,6 +2,9 @@ import Glibc
 
 /// Standard output and standard error of a command.
 package enum Console {
+  /// Whether somebody can answer a question. A job in the background would be stopped when it reads.
+  package static var hasPerson: Bool { isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO)) }
+
   /// Returns true if the user answers with yes.
   package static func asks(_ question: String) -> Bool {
     flush()

@@ -18,6 +18,15 @@ package struct SpaceLedger: Sendable {
     }
   }
 
+  /// The keys that a plan must leave alone. Reading a key is what takes time in a plan, so a test is nil if no key meets it.
+  package struct Exemptions {
+    package var isPinned: ((Bytes) -> Bool)?
+    /// It cannot go for now.
+    package var isWaiting: ((Bytes) -> Bool)?
+
+    package init() {}
+  }
+
   private struct Record {
     var usedMilliseconds: Int64
     var bytes: Int64 = 0
@@ -134,13 +143,13 @@ package struct SpaceLedger: Sendable {
   // MARK: Space
 
   /// Completes a store that has its limits. It gets no more candidates than would meet all of them alone.
-  ///
-  /// `isPinned` is nil without pins. Reading a key is what takes time here, so that is done only where it is needed.
-  package func fill(_ store: inout SpacePlan.Store, now: Int64, isPinned: ((Bytes) -> Bool)?) {
+  package func fill(_ store: inout SpacePlan.Store, now: Int64, sparing exempt: Exemptions) {
     var ages = AgeHistogram()
     for index in slots {
       let record = records[slot: index]
-      let candidate = Self.candidate(record, name: 0, isPinned: isPinned?(records.key(at: index)) == true)
+      let candidate = Self.candidate(
+        record, name: 0, isPinned: exempt.isPinned?(records.key(at: index)) == true,
+        isWaiting: exempt.isWaiting?(records.key(at: index)) == true)
       if store.count(candidate, now: now) == .ranked {
         ages.add(candidate.gain, ageMilliseconds: now &- record.usedMilliseconds)
       }
@@ -149,20 +158,20 @@ package struct SpaceLedger: Sendable {
     needed.folderBytes = store.sizeLimit.map { store.remainingBytes &+ store.nonEntryBytes &- $0.lowBytes } ?? 0
     let isAmongOldest = ages.oldest(freeing: needed)
     for index in slots where isAmongOldest(now &- records[slot: index].usedMilliseconds) {
-      let candidate = candidate(records.key(at: index), at: index, isPinned: isPinned)
+      let candidate = candidate(records.key(at: index), at: index, exempt)
       if store.fate(of: candidate, now: now) == .ranked { store.candidates.add(candidate.rank, candidate.gain) }
     }
   }
 
   /// The entries that the plan for this store takes, the least recently used first. More than `maxSortedCount` come
   /// folder by folder, as the walk has found them, in which order a disk deletes faster.
-  package func victims(of verdict: SpaceVerdict, isPinned: ((Bytes) -> Bool)?, maxSortedCount: Int = .max) -> [Bytes] {
+  package func victims(of verdict: SpaceVerdict, sparing exempt: Exemptions, maxSortedCount: Int = .max) -> [Bytes] {
     var taken: [(rank: UseOrder.Rank, key: Bytes)] = []
     for index in slots {
       let record = records[slot: index]
       guard verdict.mayTake(bytes: record.bytes, usedAt: record.usedMilliseconds) else { continue }
       let key = records.key(at: index)
-      let candidate = candidate(key, at: index, isPinned: isPinned)
+      let candidate = candidate(key, at: index, exempt)
       if verdict.takes(candidate) { taken.append((candidate.rank, key)) }
     }
     if taken.count <= maxSortedCount { taken.sort { $0.rank < $1.rank } }
@@ -170,20 +179,23 @@ package struct SpaceLedger: Sendable {
   }
 
   /// Whether the plan still takes this entry, after all that has become known since.
-  package func isVictim(_ key: Bytes, of verdict: SpaceVerdict, isPinned: ((Bytes) -> Bool)?) -> Bool {
-    records.slot(of: key).map { verdict.takes(candidate(key, at: $0, isPinned: isPinned)) } ?? false
+  package func isVictim(_ key: Bytes, of verdict: SpaceVerdict, sparing exempt: Exemptions) -> Bool {
+    records.slot(of: key).map { verdict.takes(candidate(key, at: $0, exempt)) } ?? false
   }
 
-  private func candidate(_ key: Bytes, at index: Int, isPinned: ((Bytes) -> Bool)?) -> SpaceCandidate {
+  private func candidate(_ key: Bytes, at index: Int, _ exempt: Exemptions) -> SpaceCandidate {
     let record = records[slot: index]
-    return Self.candidate(record, name: key.array.withUnsafeBytes(UseOrder.Rank.name), isPinned: isPinned?(key) == true)
+    return Self.candidate(
+      record, name: key.array.withUnsafeBytes(UseOrder.Rank.name), isPinned: exempt.isPinned?(key) == true,
+      isWaiting: exempt.isWaiting?(key) == true)
   }
 
-  private static func candidate(_ record: Record, name: UInt64, isPinned: Bool) -> SpaceCandidate {
+  private static func candidate(_ record: Record, name: UInt64, isPinned: Bool, isWaiting: Bool) -> SpaceCandidate {
     SpaceCandidate(
       UseOrder.Rank(usedMilliseconds: record.usedMilliseconds, name: name),
       UseOrder.Gain(folderBytes: record.bytes, diskBytes: record.bytes, inodes: Int64(record.inodes)),
-      isPinned: isPinned || record.isKnownAsPinned, isUndeletable: record.isUndeletable || record.isWaiting)
+      isPinned: isPinned || record.isKnownAsPinned, isUndeletable: record.isUndeletable || record.isWaiting || isWaiting
+    )
   }
 }
 

@@ -50,6 +50,9 @@ package struct NixKey: Hashable, Sendable {
   /// The list of the files in the nar, which Nix uploads with `write-nar-listing`.
   package var listing: Bytes { folder + hash + Bytes(".ls") }
 
+  /// The file by which clients recognise this narinfo's cache.
+  package var cacheInfo: Bytes { folder + Bytes(Self.cacheInfo) }
+
   /// The keys that clients need if they get this narinfo. `nar` is the one without which they cannot use it; nil if the
   /// file may be on another server.
   package func needs(of info: NarInfo) -> (all: [Bytes], nar: Bytes?) {

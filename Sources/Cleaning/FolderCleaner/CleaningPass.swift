@@ -30,6 +30,8 @@ struct CleaningPass: Sendable {
     /// The hashes of the keys that were due or ranked, and that something keeps.
     var refusedKeys: Set<UInt64> = []
     var emptiedFolders: Set<FolderPath> = []
+    /// See `FolderWalk.emptyFolders`.
+    var emptyFolders: [FolderPath] = []
     /// The hashes of the folders in which a file stays, so that nobody tries to remove them.
     var occupiedFolders: Set<UInt64> = []
     /// The due entries that have to wait for the end of the walk.
@@ -44,6 +46,7 @@ struct CleaningPass: Sendable {
       deletedKeys.formUnion(part.deletedKeys)
       refusedKeys.formUnion(part.refusedKeys)
       emptiedFolders.formUnion(part.emptiedFolders)
+      emptyFolders += part.emptyFolders
       occupiedFolders.formUnion(part.occupiedFolders)
       postponed += part.postponed
     }

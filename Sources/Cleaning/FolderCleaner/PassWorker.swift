@@ -33,7 +33,12 @@ final class PassWorker {
       if pass.settings.selects(entry.path) { take(entry, from: walk) }
     }
     findings.report.matchedPatterns.formUnion(walk.matchedPatterns)
-    for debris in walk.debris where pass.settings.selects(debris.path) && !pass.progress.isStopped {
+    findings.emptyFolders += walk.emptyFolders
+    deleteIfDue(walk.debris)
+  }
+
+  private func deleteIfDue(_ all: [Debris]) {
+    for debris in all where pass.settings.selects(debris.path) && !pass.progress.isStopped {
       if retention.isDue(emptyFolderOrLink: debris.times) { delete(debris) }
     }
   }
@@ -143,6 +148,7 @@ final class PassWorker {
   /// Decides about the postponed entries, with all that the walk has found.
   func finish() {
     findings.report.addSharedBlocks(findings.links.blocks)
+    deleteIfDue(pass.root.surplus(ofEmptyFolders: findings.emptyFolders))
     let postponed = exchange(&findings.postponed, with: [])
     var deleted = deleteBuildFolders(among: postponed)
     let deletedBuildFolders = Set(deleted.map(\.entry.path))

@@ -1,3 +1,5 @@
+import ToolProfiles
+
 /// The role of a folder. A stored judgement decides first, then a profile, then the user's word, and last the folder's
 /// class.
 extension FolderRules {
@@ -25,11 +27,18 @@ extension FolderRules {
     if let judged = judgedRole(ofFolder: path, in: parent, content) { return judged }
     let byUnit = roleByUnit(ofFolder: path, in: parent, content) { Self.isCheckout(content.has) }
     if let byUnit, byUnit.protection != nil { return byUnit }
-    if let byProfile = roleByProfile(ofFolder: path, content, in: catalog) {
+    let byProfile = roleByProfile(ofFolder: path, content, in: catalog)
+    if let byProfile, parent.kept != nil || !leavesToReferences(byProfile.tool) {
       let isLaterTool = byProfile.tool.map { settings.awaitsConsent(since: $0.profile.since) } == true
       return parent.kept != nil && isLaterTool ? .leftOut(.needsConsent) : byProfile
     }
     return byUnit ?? roleByContent(ofFolder: path, in: parent, content)
+  }
+
+  /// Whether the references in the store take the place of this profile, which would read all narinfo files again and
+  /// again. In a folder that is kept, such as `~/.cache`, only the profile makes the files deletable.
+  func leavesToReferences(_ tool: ToolFolder?) -> Bool {
+    settings.hasNixReferences && tool?.profile.name == Profile.nix.name
   }
 
   package func role(of tool: ToolFolder) -> Role {

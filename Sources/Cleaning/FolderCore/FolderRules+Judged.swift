@@ -34,7 +34,9 @@ extension FolderRules {
     case .tool: return roleByProfile(ofFolder: [], content, in: catalogOfRoot) ?? roleOfEmptiedRunner(content)
     case .plain, .open:
       let tool = judgement.mayBecomeTools ? ToolFolder(at: [], in: catalog, has: content.has) : nil
-      if let tool, Self.isConfirmed(tool, content) { return roleByProfile(ofFolder: [], content, in: catalog) }
+      if let tool, !leavesToReferences(tool), Self.isConfirmed(tool, content) {
+        return roleByProfile(ofFolder: [], content, in: catalog)
+      }
       guard judgement.root == .plain else { return .open }
       return .plain(PlainFolder(judgedWith: content.sample(.names), isRoot: true), placeLength: 0)
     }
@@ -56,6 +58,7 @@ extension FolderRules {
   /// One name such as `pyvenv.cfg` among the numbered files of a store is an upload, and not a tool's folder.
   private func isOfLaterTool(_ path: FolderPath, _ content: some FolderContent) -> Bool {
     guard knowsTools || classifies, let tool = ToolFolder(at: path, in: catalog, has: content.has) else { return false }
+    if leavesToReferences(tool) { return false }
     if Self.isConfirmed(tool, content) { return true }
     // Beside the unproven mark of a checkout, the name would keep the whole folder.
     if Self.isCheckout(content.has) { return false }

@@ -160,10 +160,12 @@ package final class FolderRules: Sendable {
     return FolderSample.isDigest(name) ? FolderPath(folder) : nil
   }
 
-  /// The folders that may be removed if the deletion of this entry leaves them empty.
+  /// The folders that may be removed if the deletion of this entry leaves them empty. For `unit=uploads`, see
+  /// `UploadFolders`.
   package func droppableFolders(of entry: FolderEntry) -> [FolderPath] {
     let isInPlainFolder = !entry.isDirectory || entry.membership?.isSmallFolder == true
-    guard !settings.keepsFolders, entry.tool?.layout.dropsEmptyFolders ?? isInPlainFolder else { return [] }
+    guard !settings.keepsFolders, !settings.takesEveryName else { return [] }
+    guard entry.tool?.layout.dropsEmptyFolders ?? isInPlainFolder else { return [] }
     return entry.membership == nil ? [entry.path.parentPath] : entry.parts.map(\.path.parentPath)
   }
 

@@ -89,7 +89,7 @@ extension FolderSettings {
     row(
       .init("layout", "text", "{key}", "How keys map to file paths. The layout `nginx` needs `kernel=off`."), \.layout
     ) { $0 },
-    flag("keep-folders", "Keep folders that become empty.", \.keepsFolders),
+    flag("keep-folders", "Keep all folders that become empty, also those that uploads have made.", \.keepsFolders),
   ]
 
   private typealias Field<Value> = WritableKeyPath<FolderSettings, Value> & Sendable

@@ -95,7 +95,7 @@ package struct FolderSettings: Hashable, Sendable {
   package var tools = Tools.auto
   /// The release whose rules the folder follows. `FolderSettings+Release.swift` says what that means.
   package var release = Release.current
-  /// The sidecar reads the narinfo files (`refs=nix`), so the profile of Nix does not apply.
+  /// The sidecar knows what the narinfo files name. See `FolderRules.leavesToReferences`.
   package var hasNixReferences = false
   package var ignoresTimes = false
   /// Leaves out the folders below the root that have a trash, because their pins are not known here.

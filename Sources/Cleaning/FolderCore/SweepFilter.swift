@@ -39,6 +39,9 @@ package struct SweepFilter: Sendable {
     package var files: Int
     let kinds: UInt8
 
+    /// False if it has only changed attributes.
+    package var hasRead: Bool { kinds & FileTimes.Touch.access.bit != 0 }
+
     /// Whether the sweep may have set this time.
     package func explains(_ touch: FileTimes.Touch, at time: Int64) -> Bool {
       let tolerance = files > 0 ? EntryFacts.toleranceMilliseconds : 0

@@ -14,6 +14,9 @@ package final class CacheFolder {
     case absent(isBlocked: Bool)
   }
 
+  /// The kernel dates files by a clock that lags by up to this much.
+  private static let clockTickMilliseconds: Int64 = 10
+
   package private(set) var rules: FolderRules
   package private(set) var root: FolderRoot
   package private(set) var trash: Trash?
@@ -28,6 +31,8 @@ package final class CacheFolder {
   package var countsLengths = false
   /// Whether a pin covers a part of an entry.
   package var hasPin: (FolderEntry) -> Bool = { _ in false }
+  /// Whether the janitor may have read this file for its references. That sets the access time of another user's file.
+  package var isReadForReferences: (FolderPath) -> Bool = { _ in false }
   /// Whether a container mounts a part of the directory at this absolute path.
   package var isMountedByContainer: (String) -> Bool = { _ in false }
   /// Says why another directory that has taken the root's path must not be cleaned; nil if it may.
@@ -184,6 +189,22 @@ package final class CacheFolder {
     note(entry, staysBecause: entry.isOfAnotherUser ? .ofAnotherUser : nil)
   }
 
+  /// Takes what has arrived in folders that cannot be cleaned, so that `doctor` need not wait for a scan.
+  package func noteClosedArrivals() {
+    guard let tracker, !tracker.closedArrivals.isEmpty else { return }
+    for (path, reason) in exchange(&tracker.closedArrivals, with: [:]) { note(FolderEntry(path), staysBecause: reason) }
+  }
+
+  /// The entry of a file that the kernel has reported as written.
+  package func arrival(at path: FolderPath, _ status: stat) -> FolderEntry {
+    var entry = root.entry(path, status)
+    entry.obstacle = tracker?.obstacle(beside: path)
+    guard let obstacle = entry.obstacle else { return entry }
+    note(FolderEntry(path.parentPath), staysBecause: nil)
+    note(entry, staysBecause: .undeletable(obstacle))
+    return entry
+  }
+
   /// Takes an entry that has gone.
   package func forget(_ path: FolderPath) {
     jobEntries.remove(path)
@@ -256,6 +277,8 @@ package final class CacheFolder {
 
   private func isSwept(_ touch: FileTimes.Touch, of entry: FolderEntry) -> Bool {
     let time = entry.times[touch]
+    let wouldBeReported = tracker?.completeSince.map { time >= $0 - Self.clockTickMilliseconds } == true
+    if touch == .access, wouldBeReported, !entry.hasLinks, isReadForReferences(entry.path) { return true }
     guard rules.settings.sweeps != .use else { return false }
     if tracker?.filter.sweeps.contains(where: { $0.explains(touch, at: time) }) == true { return true }
     // The kernel would have reported a sweep, so this time comes from a use through another hard link.

@@ -40,6 +40,12 @@ package struct EmptiedFolders {
     if isNew, let folder = trash.folder { _ = symlinkat(path.cString, folder, record) }
   }
 
+  package mutating func forgetAll() {
+    for folder in exchange(&folders, with: [:]).values {
+      if let records = trash.folder { unlinkat(records, folder.record, 0) }
+    }
+  }
+
   /// Removes the empty folders whose grace period is over. Returns their number.
   package mutating func remove(graceMilliseconds: Int64, now: Int64) -> Int {
     guard now < looked.at || now - looked.earliest >= graceMilliseconds else { return 0 }

@@ -10,11 +10,6 @@ extension FolderRoot {
   private static let narInfoEnding = ".narinfo".utf8
   private static let maxNarInfoBytes = 1 << 20
 
-  /// Whether the root itself is such a cache.
-  package var isNixCache: Bool {
-    ToolFolder(at: [], in: .all) { has($0, in: []) }?.profile.name == Profile.nix.name
-  }
-
   func narInfoGraph(of tool: ToolFolder) -> NarInfoGraph {
     var paths: [FolderPath: NarInfoGraph.StorePath] = [:]
     var unreadable: FolderPath?

@@ -10,11 +10,8 @@ extension FolderRules {
     return ProfileCatalog(Profile.all.filter { $0.name != name })
   }()
 
-  private static let catalogWithoutNix = ProfileCatalog(Profile.all.filter { $0.name != Profile.nix.name })
-
   /// The rules with the C library's shell patterns.
   package convenience init(_ settings: FolderSettings, includeWins: Bool = false) {
-    let catalog = settings.hasNixReferences ? Self.catalogWithoutNix : Self.catalogInForce
-    self.init(settings, catalog: catalog, includeWins: includeWins) { fnmatch($0, $1, 0) == 0 }
+    self.init(settings, catalog: Self.catalogInForce, includeWins: includeWins) { fnmatch($0, $1, 0) == 0 }
   }
 }

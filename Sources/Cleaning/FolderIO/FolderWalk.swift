@@ -74,6 +74,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   /// Takes work for other threads, which this walk then skips.
   var queue: WalkQueue?
   package private(set) var debris: [Debris] = []
+  /// Those under `unit=uploads`, for `FolderRoot.surplus(ofEmptyFolders:)`.
+  package private(set) var emptyFolders: [FolderPath] = []
   /// The patterns of `exclude` that have protected something.
   package private(set) var matchedPatterns: Set<String> = []
   /// Where the last file is. It is valid until the next step.
@@ -269,6 +271,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let level = Level(listing: listing, path: path, role: role, depth: depth)
     level.watched = watched
     level.obstacle = role.membership == nil ? obstacle(in: listing.descriptor) : nil
+    if let watched { tracker?.note(obstacle: level.obstacle, in: watched) }
     levels.append(level)
     guard let membership = role.membership else {
       if !listing.isAtEnd { try shareBatches(of: level) }
@@ -356,6 +359,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
 
   private func noteDebris(_ path: FolderPath, isFolder: Bool) {
     guard !path.isEmpty, rules.dropsDebris(at: path, isFolder: isFolder) else { return }
+    if isFolder, rules.settings.takesEveryName { return emptyFolders.append(path) }
     // A program may need its empty folder, as a mailbox needs `new`.
     guard !isFolder || root.isTagged(path.parentPath) else { return }
     guard var found = Debris(path, in: root), !root.mayBeSign(path), let place = try? root.place(path) else { return }

@@ -28,6 +28,8 @@ package final class UseTracker {
     var role = FolderRules.Role.leftOut(.notAnEntry)
     var children: Set<Int32> = []
     var fileCount = 0
+    /// See `FolderEntry.obstacle`.
+    var obstacle: String?
     /// The number of the last walk that has met it.
     var walk = 0
 
@@ -50,6 +52,8 @@ package final class UseTracker {
   package var hasLostFolders = false
   /// Something has arrived among the entries that is kept, and that `doctor` should name.
   package var hasKeptArrivals = false
+  /// The folders that have arrived among the entries, and that this user cannot clean. The janitor takes them away.
+  package var closedArrivals: [FolderPath: KeepReason] = [:]
   /// The folders for which the kernel had no watch left since `beginWalk`.
   package private(set) var unwatchedCount = 0
   package private(set) var extent = SweepFilter.Extent()
@@ -76,6 +80,10 @@ package final class UseTracker {
   private var disturbedAt = monotonicMilliseconds()
   /// The folders whose role may have changed.
   private var doubted: Set<FolderPath> = []
+  /// The folders whose rights may have changed.
+  private var changedFolders: Set<FolderPath> = []
+  /// Whether a folder has ever had an obstacle.
+  private var hasObstacles = false
   /// What this process has done itself since the last `catchUp`.
   private var own: (opens: [FolderPath: Int], moves: Set<Bytes>) = ([:], [])
 
@@ -150,6 +158,16 @@ package final class UseTracker {
     for child in folders[number]?.children ?? [] { drop(child) }
   }
 
+  func note(obstacle: String?, in number: Int32) {
+    if obstacle != nil { hasObstacles = true }
+    if hasObstacles { folders[number]?.obstacle = obstacle }
+  }
+
+  /// Why no file can be deleted beside this one, as of the last look at its folder.
+  package func obstacle(beside path: FolderPath) -> String? {
+    hasObstacles ? numbers[path.parentPath].flatMap { folders[$0]?.obstacle } : nil
+  }
+
   func didList(_ number: Int32, fileCount: Int) {
     guard let former = folders[number]?.fileCount else { return }
     folders[number]?.fileCount = fileCount
@@ -191,6 +209,7 @@ package final class UseTracker {
       guard let folder = folders[event.folder] else { return }
       if event.has(IN_IGNORED) { return drop(event.folder) }
       guard event.name.isEmpty else { return take(event, in: folder, &uses, &arrived) }
+      if event.has(IN_ATTRIB), folder.path.isEmpty { changedFolders.insert([]) }
       guard event.has(IN_OPEN), !isOwnOpen(folder.path) else { return }
       if folder.path.isEmpty { disturbedAt = monotonicMilliseconds() }
       guard rules.settings.sweeps != .use else { return }
@@ -202,6 +221,17 @@ package final class UseTracker {
     for entry in uses { changes[entry, default: []].insert(.used) }
     for path in exchange(&doubted, with: []).sorted(by: { $0.count < $1.count }) { review(path) }
     for path in arrived { explore(path) }
+    for path in exchange(&changedFolders, with: []) where hasOtherRights(path) { hasLostFolders = true }
+  }
+
+  /// Whether a folder that could not be cleaned can be now, or the other way round.
+  private func hasOtherRights(_ path: FolderPath) -> Bool {
+    let above = numbers[path.parentPath].flatMap { folders[$0]?.role } ?? .open
+    guard path.isEmpty || rules.protection(ofFolder: path, in: above) == nil, !root.lacks(path) else { return false }
+    let folder = numbers[path].flatMap { folders[$0] }
+    guard folder?.role.membership == nil else { return false }
+    let wasOpen = folder != nil && folder?.obstacle == nil
+    return wasOpen != (root.refusal(toClean: path) == nil)
   }
 
   private func isOwnOpen(_ path: FolderPath) -> Bool {
@@ -218,6 +248,9 @@ package final class UseTracker {
     let (arrives, leaves) = (event.has(IN_CREATE | IN_MOVED_TO), event.has(IN_DELETE | IN_MOVED_FROM))
     if folder.path.isEmpty, event.name == Trash.path[...], event.has(IN_OPEN), !isOwnOpen(Trash.path) {
       filter.enteredTrash(uses: &uses)
+    }
+    if isFolder, event.has(IN_ATTRIB), folder.role.isOpenOrPlain {
+      changedFolders.insert(folder.path.appending(name: event.name))
     }
     guard !isFolder || arrives || leaves else { return }
     let path = folder.path.appending(name: event.name)
@@ -317,12 +350,16 @@ package final class UseTracker {
     walk.tracker = self
     for entry in walk {
       if let protection = entry.protection {
+        if case .unreadable = protection { closedArrivals[entry.path] = .protected(protection) }
         hasKeptArrivals = hasKeptArrivals || above.isOpenOrPlain && KeepReason.protected(protection).isAboutFolder
         continue
       }
       filter.written(Bytes(entry.path))
       changes[Bytes(entry.path)]?.remove(.regrouped)
       changes[Bytes(entry.path), default: []].formUnion([.written, entry.membership == nil ? [] : .compound])
+    }
+    if let folder = numbers[path].flatMap({ folders[$0] }), folder.fileCount == 0, let obstacle = folder.obstacle {
+      closedArrivals[path] = .undeletable(obstacle)
     }
   }
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Settings
+import SidecarCore
 
 /// `leasehold check-config`: finds out whether a service could start with a configuration, without starting it.
 struct CheckConfigCommand: ParsableCommand {
@@ -39,11 +40,21 @@ struct CheckConfigCommand: ParsableCommand {
     }
   }
 
+  /// A cache whose settings cannot be read has a fault instead.
+  private static func warningsAboutSizes(in raw: RawSettings) -> [String] {
+    (raw.values["cache"] ?? []).compactMap { flag in
+      guard let (name, settings) = try? CachePolicy.settings(ofFlag: flag),
+        let warning = settings.first(where: { $0.key == "size" }).flatMap({ CachePolicy.warning(aboutSize: $0.value) })
+      else { return nil }
+      return raw.places.located("cache \"\(name)\": \(warning)", ["cache \(name) size", "cache \(name)", "cache"])
+    }
+  }
+
   private static func check<Settings: ServiceSettings>(_ kind: Settings.Type, _ arguments: [String]) throws {
     var faults: [SettingsError] = []
     do throws(SettingsError) {
       let raw = try Configuration<Settings>.read(arguments)
-      for warning in raw.warnings { print("!  \(warning)") }
+      for warning in raw.warnings + warningsAboutSizes(in: raw) { print("!  \(warning)") }
       faults = Configuration<Settings>.faults(in: raw)
     } catch {
       faults = [error]

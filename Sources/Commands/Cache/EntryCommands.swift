@@ -149,25 +149,6 @@ struct ShowCommand: AsyncParsableCommand {
   }
 }
 
-struct EvictCommand: AsyncParsableCommand {
-  static let configuration = CommandConfiguration(
-    commandName: "evict", abstract: "Evict entries now, and notify every subscriber.")
-
-  @OptionGroup var options: CacheOptions
-  @Argument(help: "Keys or paths. A folder stands for all entries in it that are not pinned.")
-  var keys: [String]
-
-  mutating func run() async throws {
-    let names = try await EntryNames(&options, for: keys.first)
-    for argument in keys {
-      for key in try await names.keys(argument, forEviction: true) {
-        _ = try await names.succeed(.DELETE, "entries", key)
-        options.say("evicting", key: key.text ?? "\(key)")
-      }
-    }
-  }
-}
-
 struct ListCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "ls", abstract: "List the entries, and when they expire.")

@@ -17,6 +17,20 @@ struct EntryNames {
     case part(of: String)
   }
 
+  struct Listed {
+    let key: Bytes
+    let sizeBytes: Int64
+    let isPinned: Bool
+
+    init?(_ entry: JSONValue) {
+      let encoded = entry["key64"].flatMap { Base64.bytes(of: $0.plainText[...]) }
+      guard let key = entry["key"].map({ Bytes($0.plainText) }) ?? encoded else { return nil }
+      self.key = key
+      sizeBytes = entry["size"]?.whole ?? 0
+      isPinned = entry["pinned"] == .bool(true)
+    }
+  }
+
   let client: SidecarClient
   private let options: CacheOptions
   private var folder: FolderSettings?
@@ -95,21 +109,15 @@ struct EntryNames {
     return !exists(fromRoot) && exists(Array(fromHere.utf8).parentPath.pathText) ? fromHere : fromRoot
   }
 
-  /// The keys that the argument means. `forEviction` spares what the user has not named: pins in a folder, and the rest of a
-  /// directory. With `explains`, a folder without entries stands for itself.
-  func keys(_ argument: String, forEviction: Bool = false, explains: Bool = false) async throws -> [Bytes] {
+  /// The keys that the argument means. With `explains`, a folder without entries stands for itself.
+  func keys(_ argument: String, explains: Bool = false) async throws -> [Bytes] {
     switch try target(argument) {
-    case .part(let key) where forEviction:
-      throw CommandFailure(
-        "\(argument) is a part of the entry \(key), which can only be deleted as a whole: name that entry", code: .usage
-      )
     case .key(let key), .part(let key): return [Bytes(Invocation.typedBytes(of: key))]
     case .prefix(let prefix):
-      let keys = try await keys(withPrefix: prefix, sparesPins: forEviction)
+      let keys = try await entries(withPrefix: prefix).map(\.key)
       guard keys.isEmpty else { return keys }
       if explains, !prefix.isEmpty { return [Bytes(String(prefix.dropLast()))] }
-      throw CommandFailure(
-        "the folder \(argument) has no entries\(forEviction ? " without a pin" : "")", code: .unknown)
+      throw CommandFailure("the folder \(argument) has no entries", code: .unknown)
     }
   }
 
@@ -122,22 +130,15 @@ struct EntryNames {
     }
   }
 
-  func keys(withPrefix prefix: String, sparesPins: Bool = false) async throws -> [Bytes] {
-    var keys: [Bytes] = []
+  func entries(withPrefix prefix: String) async throws -> [Listed] {
+    var entries: [Listed] = []
     // The API takes only text as a prefix.
     let text = String(prefix.unicodeScalars.prefix { $0 != "\u{fffd}" })
-    try await options.pages(client, query: text.isEmpty ? "" : "&prefix=\(text.percentEncodedPath)") {
-      entries in
-      keys += entries.filter { !sparesPins || $0["pinned"] != .bool(true) }.compactMap { entry in
-        if case .text(let key)? = entry["key"] {
-          Bytes(key)
-        } else {
-          entry["key64"].flatMap { Base64.bytes(of: $0.plainText[...]) }
-        }
-      }
+    try await options.pages(client, query: text.isEmpty ? "" : "&prefix=\(text.percentEncodedPath)") { page in
+      entries += page.compactMap(Listed.init)
     }
     let typed = Bytes(Invocation.typedBytes(of: prefix))
-    return keys.filter { $0.hasPrefix(typed) }
+    return entries.filter { $0.key.hasPrefix(typed) }
   }
 
   /// Sends a request about one entry.

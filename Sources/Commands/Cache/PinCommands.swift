@@ -1,12 +1,17 @@
 import AdapterCore
 import ArgumentParser
+import InsightCore
 import NIOHTTP1
 import Primitives
 import TextFormats
 
 struct PinCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "pin", abstract: "Keep entries from expiring. Without a key, list the existing pins.")
+    commandName: "pin", abstract: "Keep entries from expiring. Without a key, list the existing pins.",
+    discussion: """
+      A pin also cancels an eviction for age or size that no subscriber has carried out. The exit code is 4 if an \
+      entry is being deleted all the same.
+      """)
 
   @OptionGroup var options: CacheOptions
   @OptionGroup var place: PinPlace
@@ -20,21 +25,49 @@ struct PinCommand: AsyncParsableCommand {
   mutating func run() async throws {
     let names = try await EntryNames(&options, for: key)
     guard let key else { return try await list(names.client) }
+    var isTooLate = false
     for argument in [key] + more {
       let (text, isPrefix) = try place.pin(argument, names)
       _ = try await names.client.succeed(.PUT, options.path(place.path(text, isPrefix: isPrefix)))
       options.say("pinned", key: text + (isPrefix ? "*" : ""))
+      if try await warnOfLosses(text, isPrefix: isPrefix, names) { isTooLate = true }
       guard !options.json, let count = try await coveredCount(text, isPrefix: isPrefix, names) else { continue }
       // Scripts compare the standard output.
       let line = "\(text.printable)\(isPrefix ? "*" : "") covers \(Figures.count(count, "entry")) now"
       Console.complain(count > 0 ? line : "Warning: \(line), so it protects nothing yet; `leasehold ls` shows the keys")
     }
+    if isTooLate { throw ExitCode(CommandFailure.Code.evicting.rawValue) }
+  }
+
+  /// Says so if the pin has come too late for a blob. Returns whether an eviction is still under way. A token may permit
+  /// pins only, and then nothing is known.
+  private func warnOfLosses(_ text: String, isPrefix: Bool, _ names: EntryNames) async throws -> Bool {
+    let advice = "the pin holds for the next upload" + (names.hasFolder ? ", and `leasehold undo` lists the trash" : "")
+    guard isPrefix else {
+      let key = Bytes(Invocation.typedBytes(of: text))
+      let answer = try await names.client.send(.GET, options.path(EntryNames.path(of: key, in: "why")))
+      let state = answer.status == 200 ? try JSONValue.answer(answer.body)["state"]?.plainText : nil
+      let isEvicting = state == EntryStory.State.evicting.rawValue
+      guard isEvicting || state == EntryStory.State.gone.rawValue else { return false }
+      Console.complain(
+        "Warning: \(text.printable) \(isEvicting ? "is being deleted" : "was deleted") already; \(advice)")
+      return isEvicting
+    }
+    let query = "/entries?state=evicting&limit=1&prefix=\(text.percentEncodedPath)"
+    let answer = try await names.client.send(.GET, options.path(query))
+    guard answer.status == 200, case .array(let entries)? = try JSONValue.answer(answer.body)["entries"],
+      let example = entries.first?["key"]?.plainText
+    else { return false }
+    Console.complain("Warning: some entries, such as \(example.printable), are being deleted already; \(advice)")
+    return true
   }
 
   /// Nil in a cache that has neither a folder nor an engine in the sidecar's process.
   private func coveredCount(_ text: String, isPrefix: Bool, _ names: EntryNames) async throws -> Int? {
     if names.hasFolder {
-      return try await names.keys(withPrefix: text).count { isPrefix || $0.array == Invocation.typedBytes(of: text) }
+      return try await names.entries(withPrefix: text).count {
+        isPrefix || $0.key.array == Invocation.typedBytes(of: text)
+      }
     }
     let pin = isPrefix ? text + "*" : text
     // A token may permit pins only.

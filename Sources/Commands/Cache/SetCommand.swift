@@ -11,8 +11,8 @@ struct SetCommand: AsyncParsableCommand {
     commandName: "set", abstract: "Change the TTL or a limit of a running cache.",
     discussion: """
       If the change shortens the TTL of existing entries, the command shows how many would expire immediately, and \
-      asks first. These settings override the flags and the config file. They persist across restarts, and apply \
-      on all machines of a cluster.
+      asks first. It also shows what a new `size` would evict, and asks if it runs on a terminal. These settings \
+      override the flags and the config file. They persist across restarts, and apply on all machines of a cluster.
       """)
 
   @OptionGroup var options: CacheOptions
@@ -39,17 +39,26 @@ struct SetCommand: AsyncParsableCommand {
     let clients = try options.clients(limits: limits)
     let cache = try JSONValue.answer(try await clients[0].succeed(.GET, try options.path("")).body)
     let body = try overrides(of: cache)
-    var (shortened, due) = (EntryAmount(), EntryAmount())
+    var shortened = EntryAmount()
+    var due = EntryAmount()
+    var overLimit = EntryAmount()
     for client in clients {
       let effect = try JSONValue.answer(try await client.succeed(.POST, try options.path("/preview"), body: body).body)
       shortened += Self.amount(effect["shortened"])
       due += Self.amount(effect["due"])
+      overLimit += Self.amount(effect["over_limit"])
     }
+    for setting in settings where setting.hasPrefix("size=") {
+      let warning = CachePolicy.warning(aboutSize: String(setting.dropFirst("size=".count)))
+      if let warning { Console.complain("Warning: \(warning.printable)") }
+    }
+    if overLimit.entries > 0 { tell("The new limit evicts \(Self.words(overLimit)) at once.") }
     if shortened.entries > 0 {
       let part = cache["policy"]?["share"].map { clients.count == 1 ? " in the share \($0.plainText)" : "" } ?? ""
-      try confirm(
-        "\(Self.words(shortened))\(part) get a shorter TTL, and \(Self.words(due)) of them become due at once.")
+      tell("\(Self.words(shortened))\(part) get a shorter TTL, and \(Self.words(due)) of them become due at once.")
     }
+    // Scripts that set a size have never had to answer.
+    if shortened.entries > 0 || overLimit.entries > 0 && Console.hasPerson { try confirm() }
     var answer = ""
     for client in clients { answer = try await client.succeed(.PUT, try options.path("?apply=now"), body: body).body }
     if options.json { return print(answer, terminator: "") }
@@ -67,15 +76,19 @@ struct SetCommand: AsyncParsableCommand {
       let value = String(setting.dropFirst(name.count + 1))
       // The API prints `1w` as `7d`.
       let printed = DurationText.milliseconds(value).map(DurationText.text) ?? value
-      if overrides[name] == nil, cache["policy"]?[name]?.plainText == printed { continue }
+      // The policy shows `refs=renew` also where the keys decide.
+      if overrides[name] == nil, name != "refs", cache["policy"]?[name]?.plainText == printed { continue }
       overrides[name] = value.isEmpty && CachePolicy.knownSettings.contains(name) ? nil : value
     }
     let fields = overrides.map { "\(JSONValue.text($0.key).jsonText):\(JSONValue.text($0.value).jsonText)" }
     return Array("{\(fields.joined(separator: ","))}".utf8)
   }
 
-  private func confirm(_ effect: String) throws {
+  private func tell(_ effect: String) {
     if options.json { Console.complain(effect) } else { print(effect) }
+  }
+
+  private func confirm() throws {
     guard yes || Console.asks("Apply it?") else {
       throw CommandFailure("nothing was changed; answer y, or give --yes to apply it without the question")
     }

@@ -76,7 +76,7 @@ struct JanitorCommand: ParsableCommand {
   var tools = "auto"
   @Flag(help: "With --unit: also delete directories that contain a checkout.")
   var deleteCheckouts = false
-  @Flag(help: "Keep folders that become empty, for a server that does not create folders.")
+  @Flag(help: "Keep all folders that become empty, also those that uploads have made.")
   var keepFolders = false
   @Flag(help: "Confirm that the cache was emptied on purpose, so the files of its current entries may be missing.")
   var emptied = false

@@ -8,13 +8,13 @@ import Primitives
 import SidecarCore
 import TextFormats
 
-struct UndoCommand: ParsableCommand {
+struct UndoCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "undo", abstract: "List the trash, or restore what is in it.",
     discussion: """
-      Without arguments, the command lists the trash of the current folder, or of all folders that you watch. An \
-      entry stays in the trash for the time set by --grace. Restoring never overwrites a file. `leasehold watch` \
-      does not have to be running.
+      Without arguments, the command lists the trash of the current folder, or else of all folders that you or \
+      the service watch. An entry stays in the trash for the time set by --grace. Restoring never overwrites a \
+      file. Neither `leasehold watch` nor the service has to be running.
       """)
 
   @Argument(
@@ -30,12 +30,17 @@ struct UndoCommand: ParsableCommand {
   @Flag(help: "Print JSON, one object for each entry.")
   var json = false
 
+  @Option(help: "Only the trash of the cache with this name.")
+  var cache: String?
+
+  @OptionGroup var connection: APIOptions
+
   private typealias Found = (trash: Trash, record: TrashRecord, path: String, item: TrashQueue.Item)
 
-  func run() throws {
+  func run() async throws {
     if paths.contains("") { throw ValidationError("a path is empty") }
-    let usual =
-      Self.root(of: resolvedPath(".")).map { [$0] } ?? LocalWatch.all.compactMap(\.root).filter(RootGuard.hasBeenKept)
+    let isEachInCache = !paths.isEmpty && paths.allSatisfy { Self.root(of: resolvedPath($0)) != nil }
+    let usual = isEachInCache ? [] : try await usualRoots()
     // A path outside of every cache may be a key.
     let wanted = paths.map { path in
       Self.root(of: resolvedPath(path)) == nil ? usual.map { resolvedPath("\($0)/\(path)") } : [resolvedPath(path)]
@@ -50,6 +55,18 @@ struct UndoCommand: ParsableCommand {
     let found = entries.filter { paths.isEmpty || Self.matches($0, places) }
     guard !found.isEmpty else { return json ? () : Console.say("The trash is empty.") }
     if list || paths.isEmpty && !all { show(found) } else { try restore(found) }
+  }
+
+  private func usualRoots() async throws -> [String] {
+    if cache == nil, !connection.isGiven, let here = Self.root(of: resolvedPath(".")) { return [here] }
+    let roots = try await KnownRoots.find(connection).filter { cache == nil || $0.cache == cache }.map(\.path)
+    if let cache, roots.isEmpty {
+      throw CommandFailure("no cache \(cache.printable) has a folder here", code: .unknown)
+    }
+    for root in roots where access("\(root)/\(FolderRules.trashName)", R_OK | X_OK) != 0 && errno == EACCES {
+      Console.complain("Warning: this user may not read the trash of \(root.printable): run the command with sudo")
+    }
+    return roots.filter { RootGuard.hasBeenKept($0) && access("\($0)/\(FolderRules.trashName)", R_OK | X_OK) == 0 }
   }
 
   private static func matches(_ found: Found, _ places: [String]) -> Bool {

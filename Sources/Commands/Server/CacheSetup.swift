@@ -47,7 +47,7 @@ struct CacheSetup {
     let hasKeysFromKernel = folder?.kernel != .off && !policy.refs.readsFiles
     folder?.mayGroupSmallFolders = hasKeysFromKernel
     folder?.cleansRunners = true
-    folder?.hasNixReferences = policy.refs == .nix
+    folder?.hasNixReferences = policy.reads(.nix)
     // A rule for tmp/ says that this folder has entries.
     let prefixes = policy.rules.map(\.prefix)
     folder?.included += ProgramFiles.all.folders.filter { name in prefixes.contains { $0.hasPrefix(Bytes(name)) } }.map

@@ -108,6 +108,7 @@ struct AttachedHosting: HostingSidecar {
       // A member of release 0.5 knows only that the files are gone.
       return try await answer(.report(keys.map { JanitorNews($0, .removed) }), about: cache)
     }
+    if response.status == 400, request.isAboutReferences { throw .refused("the member is of an earlier release") }
     guard response.status == 200 else { throw .unavailable(String(buffer: response.body).trimmed) }
     do { return try JanitorAnswer(decoding: Array(response.body.readableBytesView)) } catch {
       throw .refused("the member's answer cannot be read: \(error)")

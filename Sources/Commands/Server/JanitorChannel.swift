@@ -111,7 +111,7 @@ final class JanitorChannel: JanitorHost {
         let result = await Result(awaiting: { () async throws(SidecarStoreError) in
           try await sidecar.answer(request, about: own)
         })
-        deliver(result.mapError { .away($0.description) })
+        deliver(result.mapError { Self.failure($0, of: request) })
       }
     }
     if case .standings = request {
@@ -122,6 +122,12 @@ final class JanitorChannel: JanitorHost {
     } else {
       perform()
     }
+  }
+
+  /// A janitor repeats a request for as long as the sidecar is away. It must not do so with references that are refused.
+  private static func failure(_ error: SidecarStoreError, of request: JanitorRequest) -> IndexClient.Failure {
+    if case .unavailable = error { return .away(error.description) }
+    return request.isAboutReferences ? .refused(error.description) : .away(error.description)
   }
 
   func note(_ tracking: UseTracking) {

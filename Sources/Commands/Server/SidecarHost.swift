@@ -251,7 +251,7 @@ struct SidecarHost {
   func listen(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async throws {
     let api = settings.api
     let limits = SidecarAccess.limits
-    let router = ConnectionReserve(of: server, limits).guarding(router)
+    let router = ConnectionReserve(of: server, limits).guarding(PlainBodies.guarding(router))
     switch api {
     case .tcp(let host, let port):
       let services = WireServices(

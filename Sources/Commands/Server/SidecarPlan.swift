@@ -17,7 +17,7 @@ struct SidecarPlan {
   private(set) var stores: [String: HostedStore]
   /// The access logs to follow.
   private(set) var tails: [NodeSettings.CachePath]
-  /// Where the caches with `refs=bazel` or `nix` can be read.
+  /// Where the caches can be read if they have `refs=bazel` or `nix`, now or after `leasehold set`.
   let contents: [String: CacheContent]
   private let formats: [String: AccessLogFormat]
   private let stripped: [String: [String]]
@@ -56,7 +56,7 @@ struct SidecarPlan {
         places: ["sidecar-tail", "sidecar-strip", "sidecar-format"])
     }
     var readable = settings
-    for policy in policies where policy.refs.readsFiles && settings.contents[policy.name] == nil {
+    for policy in policies where settings.contents[policy.name] == nil {
       readable.contents[policy.name] = caches.first { $0.policy.name == policy.name }?.folder.map { .folder($0.root) }
     }
     contents = try Self.contents(readable, policies)

@@ -29,9 +29,17 @@ enum FirstPass {
     let policy = folder.setup.policy
     guard folder.isNew, folder.setup.folder?.layout == "{key}" else { return false }
     let hasOtherSubscribers = policy.subscribers.contains { $0 != JanitorProgram.subscriber(of: policy.name) }
-    return !hasOtherSubscribers && policy.rules.isEmpty && !policy.refs.readsFiles
+    let goesByTimes =
+      !hasOtherSubscribers && policy.rules.isEmpty && !policy.refs.readsFiles
       && policy.share == nil && policy.emitRate == nil && policy.lateMilliseconds == 0
       && (policy.size?.minAgeMilliseconds ?? policy.freeSpace?.minAgeMilliseconds ?? 0) == 0
+    return goesByTimes && !mayHaveReferences(folder)
+  }
+
+  /// The times of an output or an archive do not show that a small file still needs it.
+  private static func mayHaveReferences(_ folder: WatchedFolder) -> Bool {
+    guard folder.setup.policy.findsActionsByKey, let root = try? FolderRoot(path: folder.root) else { return false }
+    return root.hasFile(inFoldersNamed: ActionKind.allCases.map(\.blobFolder)) { ReferenceRole(Bytes($0)) != nil }
   }
 
   static func limits(of policy: CachePolicy) -> CleaningRun.Limits {
@@ -55,6 +63,8 @@ enum FirstPass {
     guard let policy = folders.first?.setup.policy else { return Outcome() }
     var settings = folders.compactMap(\.setup.folder)
     for index in settings.indices where sparesRunners { settings[index].cleansRunners = false }
+    // A server may rely on each folder that is there at the first start.
+    for index in settings.indices where settings[index].takesEveryName { settings[index].keepsFolders = true }
     // Where uses may come from other machines, the watch says so and lets nothing expire.
     let cleaners = try settings.map { try FolderCleaner($0, progress: cleaningProgress) }
       .filter { $0.folder.root.mount.isLocal || $0.folder.rules.settings.kernel == .on }

@@ -12,7 +12,7 @@ enum FlagChanges {
       for line in lines { Console.say("  \(line)") }
     }
     let dropsExclusion = folders.contains { $0.flags.dropped.contains { $0[0] == "--exclude" } }
-    guard dropsExclusion, asks, WatchQuestion.hasPerson else { return }
+    guard dropsExclusion, asks, Console.hasPerson else { return }
     guard WatchQuestion.ask("Go on without these exclusions? [y/N]") else {
       throw CommandFailure("nothing was changed; give all flags that you want to keep")
     }

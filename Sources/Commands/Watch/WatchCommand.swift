@@ -392,10 +392,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     where places.count == 1 && text.contains("/") && base.pathBelowRoot(text) == nil && realPath(text) != nil {
       Console.say("\(text) is outside of the folder, so --exclude takes it as a pattern below \(root).")
     }
-    let needsReferences = !given.contains { $0.key == "refs" } && (try? FolderRoot(path: root))?.isNixCache == true
-    let implied: [CachePolicy.Setting] = needsReferences ? [("refs", "nix")] : []
     do {
-      let setup = try CacheSetup(watch.cache, Self.withPause(given) + implied, base: base)
+      let setup = try CacheSetup(watch.cache, Self.withPause(given), base: base)
       return (setup, recorded(given))
     } catch { throw CommandFailure(error.description, code: .usage) }
   }

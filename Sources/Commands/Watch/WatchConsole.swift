@@ -91,7 +91,7 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
     if hadFirstPass { return false }
     // A separate janitor may have kept the folder so far, or the data may be lost. Only a person is asked then.
     let hasNewFlags = watch[.agreed] == nil || folder.flags.haveChanged
-    return isFirst || WatchQuestion.hasPerson && !hasAgreed && hasNewFlags
+    return isFirst || Console.hasPerson && !hasAgreed && hasNewFlags
   }
 
   func show(_ preview: FolderPreview, wasWanted: Bool) {

@@ -69,9 +69,6 @@ final class WatchQuestion: Sendable {
     state.asking = (previews.map(\.place), [])
   }
 
-  /// A job in the background would be stopped when it reads.
-  static var hasPerson: Bool { isatty(STDIN_FILENO) == 1 && [-1, getpgrp()].contains(tcgetpgrp(STDIN_FILENO)) }
-
   /// Waits for the answer.
   static func ask(_ question: String) -> Bool {
     Console.say(question)

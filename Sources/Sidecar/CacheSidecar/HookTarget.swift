@@ -46,6 +46,8 @@ extension Sidecar: HookTarget {
   package var ownReads: OwnReads { actions.ownReads }
 
   package func note(_ lookups: Lookups, of cache: String) {
-    if lookups != Lookups() { caches[cache]?.insight.update { $0.note(lookups, at: $1) } }
+    guard lookups != Lookups(), let known = caches[cache] else { return }
+    metrics.count(lookups, of: cache)
+    known.insight.update { $0.note(lookups, at: $1) }
   }
 }

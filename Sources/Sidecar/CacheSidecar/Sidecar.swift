@@ -82,7 +82,7 @@ package final class Sidecar: Sendable {
     ttlChanges = TTLChanges(context: context, journal: journal, hearing: hearing, logger: logger)
     quiet = QuietKeeper(context: context, hearing: hearing, decider: decider, logger: logger)
     batcher = RequestBatcher(context: context, journal: journal, decider: decider)
-    actions = ActionReader(context: context, batcher: batcher, contents: setup.contents, logger: logger)
+    actions = ActionReader(context: context, batcher: batcher, roster: roster, contents: setup.contents, logger: logger)
     cancels = PipelineCancels(context: context, journal: journal, prefix: setup.cancelPrefix, logger: logger)
     clockOrigin = ClockOrigin(context: context)
     confirmations = Confirmations(context: context, journal: journal, cancels: cancels, origin: clockOrigin)

@@ -29,8 +29,12 @@ struct PolicyAPI: Sendable {
   func preview(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
     answer(cache, request, responder) { _, policy throws(SidecarStoreError) in
       let effect = try await sidecar.ttlChanges.preview(policy, of: cache)
+      let overLimit = try await sidecar.previewLimits(of: policy, in: cache)
       var writer = JSONWriter(reserving: 128)
-      writer.object { effect.encode(into: &$0) }
+      writer.object { writer in
+        effect.encode(into: &writer)
+        writer.object("over_limit") { overLimit.encode(into: &$0) }
+      }
       writer.endLine()
       return .json(writer.bytes)
     }

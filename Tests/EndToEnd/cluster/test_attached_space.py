@@ -3,6 +3,7 @@
 import os
 import unittest
 
+from bazel_client import Action
 from fleet import MEMBERS, Fleet, Subscriber, checked
 from folder_site import needs_root
 from harness import Workspace, leasehold, run, wait_until
@@ -176,6 +177,44 @@ class WithoutCluster(Disks):
 
 
 @unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "needs the program of release 0.5: Tests/run --soak")
+class References(Disks):
+    """The members cannot read the files of an attached root."""
+
+    def upload(self, root, name):
+        """Returns the keys of an output and of its result."""
+        action = Action(name, [name.encode().ljust(FILE_BYTES)])
+        for key, content in (action.blobs | {action.key: action.result}).items():
+            (root / key).parent.mkdir(exist_ok=True)
+            (root / key).write_bytes(content)
+        keys = [*action.blobs, action.key]
+        self.wait(lambda: (self.fleet.call("a", "GET", f"/v1/caches/c/entries/{action.key}")[1] or {}).get("refs") == keys[:1],
+                  "the references")
+        return keys
+
+    def test_outputs_stay_with_and_without_the_cluster_and_the_other_entries_keep_the_limit(self):
+        self.begin("c:ttl=7d,size=free=30%")
+        root = self.attach("a", self.disk("a", 20))
+        used, unused = self.upload(root, "used"), self.upload(root, "unused")
+        for round_ in range(4):
+            self.wait_live(self.write(root, f"with-{round_}-", 20)[-1:])
+            (root / used[-1]).read_bytes()
+            self.wait(lambda: self.free_share(root) >= 0.3, "the minimum free space")
+        self.assertEqual(used, [key for key in used + unused if (root / key).exists()])
+        for name in MEMBERS:
+            self.fleet.kill(name)
+        for round_ in range(6):
+            self.write(root, f"without-{round_}-", 20)
+            self.wait(lambda: self.free_share(root) >= 0.3, "the minimum free space")
+        self.assertEqual(used, [key for key in used if (root / key).exists()])
+
+    def test_set_refs_works(self):
+        self.begin("c:ttl=7d")
+        root = self.attach("a", self.disk("a", 20))
+        checked(leasehold(), "set", "refs=bazel", "--api", f"unix:{self.fleet.folder}/m1/api.sock")
+        self.upload(root, "used")
+        self.assertNotIn("✗", self.fleet.doctor("a"))
+
+
 class Upgrade(Disks):
     released = os.environ.get("LEASEHOLD_RELEASED")
 

@@ -76,6 +76,8 @@ class Kubernetes(unittest.TestCase):
 
     def test_the_site_is_that_of_the_package_on_all_addresses(self):
         site = (CONFIG / "nginx-cache.conf").read_text().replace("listen 127.0.0.1:8080;", "listen 8080;")
+        # The pod's clients are other pods, and it has no password.
+        site = re.sub(r"(?s)satisfy any;\s*limit_except.*?}", "", site)
         self.assertEqual(directives(site), directives(self.data["default.conf"]))
 
     def test_the_node_cleans_the_folder_that_nginx_serves(self):

@@ -168,7 +168,7 @@ class Package(Shipped):
 
     def check_names(self, settings):
         """Returns the uploads with odd names that are left after many blobs."""
-        settings = settings.replace("{free: 5%}", "{high: 10MB, free: 20%}").replace("/var/lib/leasehold", "/run/leasehold")
+        settings = settings.replace("{free: 5%,", "{high: 10MB, free: 20%,").replace("/var/lib/leasehold", "/run/leasehold")
         site = self.begin(settings, (CONFIG / "nginx-cache.conf").read_text(), megabytes=40)
         self.start()
         for name in ODD_NAMES:

@@ -22,6 +22,9 @@ tests:
       - {series: 'leasehold_cache_size_alarm{job="cache", instance="a:7379", cache="c"}', values: '0x130'}
       - {series: 'leasehold_disk_free_bytes{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '20x130'}
       - {series: 'leasehold_disk_total_bytes{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '100x130'}
+      - {series: 'leasehold_disk_free_inodes{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '5x130'}
+      - {series: 'leasehold_disk_total_inodes{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '100x130'}
+      - {series: 'leasehold_janitor_undeletable{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '0x130'}
       - {series: 'leasehold_hook_lost_total{job="cache", instance="a:7379", hook="syslog"}', values: '7x130'}
       - {series: 'leasehold_eviction_lag_seconds_bucket{job="cache", instance="a:7379", le="0.1"}', values: '0+10x130'}
       - {series: 'leasehold_eviction_lag_seconds_bucket{job="cache", instance="a:7379", le="+Inf"}', values: '0+10x130'}
@@ -51,6 +54,8 @@ tests:
       - {eval_time: 2h, alertname: LeaseholdNobodyEvicts}
       - {eval_time: 2h, alertname: LeaseholdCacheTooLarge}
       - {eval_time: 2h, alertname: LeaseholdDiskFull}
+      - {eval_time: 2h, alertname: LeaseholdInodesExhausted}
+      - {eval_time: 2h, alertname: LeaseholdCannotDelete}
       - {eval_time: 2h, alertname: LeaseholdReportsLost}
       - {eval_time: 2h, alertname: LeaseholdEvictionsLate}
       - {eval_time: 2h, alertname: LeaseholdStoreSilent}
@@ -120,7 +125,7 @@ tests:
             exp_annotations:
               summary: >-
                 An eviction of the cache c has waited 1h 10m 0s for a subscriber. Run leasehold ls --subscribers to see which
-                one, and restart it. If it is gone for good, remove it with unsub forget.
+                one, and restart it. If it is gone for good, remove it with leasehold forget NAME.
 
   - interval: 1m
     input_series:
@@ -134,7 +139,7 @@ tests:
             exp_annotations:
               summary: >-
                 The subscriber s is not connected, and 5 events wait for it. Start it again. If it is gone for good, remove it
-                with unsub forget.
+                with leasehold forget s.
 
   - interval: 1m
     input_series:
@@ -160,6 +165,29 @@ tests:
               summary: >-
                 The janitor janitor-c finds no file of the cache c and holds 7 evictions back. Check its --root and --layout,
                 and whether the disk is mounted.
+
+  - interval: 1m
+    input_series:
+      - {series: 'leasehold_janitor_undeletable{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '32x20'}
+      - {series: 'leasehold_disk_free_inodes{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '1x20'}
+      - {series: 'leasehold_disk_total_inodes{job="cache", instance="a:7379", cache="c", subscriber="s"}', values: '100x20'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: LeaseholdCannotDelete
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cache, cache: c, subscriber: s}
+            exp_annotations:
+              summary: >-
+                The janitor s cannot delete or read 32 files or folders of the cache c, so they stay. Run leasehold doctor, which
+                names them and the remedy.
+      - eval_time: 11m
+        alertname: LeaseholdInodesExhausted
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cache, cache: c}
+            exp_annotations:
+              summary: >-
+                Only 1% of the inodes of the disk with the cache c are free, and uploads fail without one. Let its policy keep
+                some free with size=free-inodes=5%.
 
   - interval: 1m
     input_series:

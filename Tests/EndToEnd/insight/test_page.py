@@ -167,6 +167,15 @@ class Views(unittest.TestCase):
         story = self.api("/v1/caches/c/why/" + quote("ac/000001"))["text"]
         self.assertEqual(texts(page, "#why-story li")[0], story[0])
 
+    def test_the_box_finds_a_url_in_another_cache(self):
+        page = self.open()
+        self.turn(page, "forecast", "fresh")
+        page.value("document.querySelector('#key').focus()")
+        page.type("http://host:8080/cache/ac/000001")
+        page.press("Enter")
+        page.wait("document.body.dataset.shown === 'why'", "the answer")
+        self.assertEqual(["c", "ac/000001"], [page.value("document.querySelector('#cache').value"), page.text("#why-key")])
+
     def test_a_new_user_gets_the_one_command(self):
         page = self.open()
         self.turn(page, "forecast", "fresh")

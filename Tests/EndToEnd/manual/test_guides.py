@@ -1,21 +1,37 @@
 """Follows the task pages in docs word for word, as an ordinary user of the package under a real systemd."""
 
+import base64
 import json
 import re
 import shlex
 import time
 import unittest
 
+from cache_clients import MadeUpBazel, MadeUpGradle, MadeUpNix
 from harness import REPOSITORY, Background, Workspace, needs_optimized_program, wait_until
 from object_store import rclone
 from privileges import needs_namespaces
-from task_pages import blocks, fenced, quoted
+from task_pages import blocks, quoted
 from test_bucket_logs import record
 from test_readme import another_shell, live, newcomer_shell
 
 SETTINGS = "/etc/leasehold/leasehold.yaml"
 CACHES = "/var/cache/leasehold"
 DISK_MEGABYTES = 20
+OWN_SITE = "/etc/nginx/conf.d/own.conf"
+
+
+class SiteInMachine:
+    def __init__(self, machine, url):
+        self.machine, self.url = machine, url
+
+    def request(self, method, key):
+        answer = self.machine.check(f"curl -s -X {method} -w %{{http_code}} {self.url}/{key} | base64")
+        content = base64.b64decode(answer)
+        return int(content[-3:]), content[:-3]
+
+    def put(self, key, content):
+        self.machine.check(f"echo {base64.b64encode(content).decode()} | base64 -d | curl -fsS -T - {self.url}/{key}")
 
 
 @needs_namespaces
@@ -89,8 +105,8 @@ class Guides(unittest.TestCase):
     def keys(self, cache):
         return {entry[-1] for entry in live(self.ask(f"ls --cache {cache}"))}
 
-    def files(self, cache):
-        return set(self.machine.check(f"find {CACHES}/{cache} -name '.*' -prune -o -type f -printf '%P\\n'").split())
+    def files(self, cache, folder=CACHES):
+        return set(self.machine.check(f"find {folder}/{cache} -name '.*' -prune -o -type f -printf '%P\\n'").split())
 
     def store(self, cache, *names, kilobytes=1):
         for name in names:
@@ -178,16 +194,64 @@ class Guides(unittest.TestCase):
         self.wait_for(f"doctor --api https://localhost:7379 {re.search('--cacert.*client.key', said)[0]}", "m3 is down; one more")
 
     def test_nginx(self):
-        self.open("nginx.md", "A cache with nginx")
+        self.open("nginx.md", "A cache with nginx", "Open it to other machines")
         self.follow()
         self.look(r"live .* ab/cd")
-        (lines,) = fenced("docs/nginx.md", "A cache with nginx", "nginx")
-        location = f"location / {{ root {CACHES}/ccache; dav_methods PUT; create_full_put_path on; {lines} }}"
-        self.write("/etc/nginx/conf.d/own.conf", f"server {{ listen 127.0.0.1:8081; {location} }}")
-        self.machine.check("systemctl restart nginx && curl -fsS -T /etc/hostname 127.0.0.1:8081/own/site")
-        self.wait_for("ls", "own/site")
-        self.ask("evict ab/cd own/site")
-        wait_until(lambda: not self.files("ccache"), "the deletion")
+        self.ask("evict ab/cd")
+        self.wait_for("undo", f"{CACHES}/ccache/ab/cd")
+        site = "/etc/nginx/sites-available/leasehold"
+        self.addCleanup(self.machine.check, f"cp /usr/share/leasehold/nginx-cache.conf {site}; systemctl restart nginx")
+        self.machine.check(f"ip address add 192.0.2.1 dev lo; sed 's/listen 127.0.0.1:8080/listen 8081/' {site} >{OWN_SITE}")
+        self.machine.check("systemctl restart nginx")
+        self.assertEqual("401", self.status("-T /etc/hostname 192.0.2.1:8081/cache/a"), "only `listen` was changed")
+        self.machine.check(f"rm {OWN_SITE}")
+        password = re.search(r"http://ci:(\w+)@", self.follow())[1]
+        for host in ("127.0.0.1", "192.0.2.1"):
+            url = f"{host}:8080/cache/{host}/a"
+            requests = [
+                f"-T /etc/hostname {url}", f"-T /etc/hostname ci:wrong@{url}", f"-T /etc/hostname ci:{password}@{url}", url,
+                f"-X PROPFIND {url}", f"-X DELETE {url}"]
+            self.assertEqual(["401", "401", "201", "200", "207", "401"], [self.status(request) for request in requests])
+        self.machine.check("systemctl stop leasehold-node")
+        self.assertIn("restored", self.ask("undo ab/cd"))
+
+    def status(self, arguments):
+        return self.machine.check(f"curl -s -o /dev/null -w %{{http_code}} {arguments}")
+
+    def test_an_existing_site(self):
+        """The site of ccache's wiki, whose folders only nginx may enter. All clients have used it for a long time."""
+        location = "location /cache/ { alias /srv/ccache/; dav_methods PUT DELETE; create_full_put_path on; }"
+        self.write(OWN_SITE, f"server {{ listen 127.0.0.1:8081; {location} }}")
+        self.addCleanup(self.machine.check, f"rm -r {OWN_SITE} /srv/ccache; systemctl restart nginx")
+        self.machine.check("install -d -o www-data -m 700 /srv/ccache; systemctl restart nginx")
+        server = SiteInMachine(self.machine, "127.0.0.1:8081/cache")
+        clients = [MadeUpBazel(server, "team/"), MadeUpNix(server), MadeUpGradle(server, "ab/")]
+
+        def build(name):
+            for client in clients:
+                client.build(name)
+
+        build("used")
+        kept = self.files("ccache", "/srv")
+        build("idle")
+        self.machine.check("find /srv/ccache -type f -exec touch -d '-30 days' {} +")
+        everything = self.files("ccache", "/srv")
+        build("used")
+        self.open("nginx.md", "A site that you have already")
+        self.addCleanup(self.machine.run, "leasehold watch /srv/ccache --uninstall")
+        trial = self.shell.paste(self.take("bash"), 90, until="[y/N]")
+        self.assertRegex(trial, "(?s)Installed and started.*would be evicted.*would be deleted")
+        self.assertEqual(everything, self.files("ccache", "/srv"))
+        self.assertIn("Installed and started", self.shell.press("y\n"))
+        server.put("new/folder/file", b"x")
+        self.wait_for("ls", "new/folder/file")
+        build("used")
+        self.ask("set ttl=6s jitter=0 --yes")
+        wait_until(lambda: build("used") or self.files("ccache", "/srv") == kept,
+                   lambda: f"the end of {self.files('ccache', '/srv') ^ kept}", 60)
+        for client in clients:
+            client.fetch("used")
+        self.machine.check("leasehold doctor")
 
     def test_bucket(self):
         data = "/srv/objects"

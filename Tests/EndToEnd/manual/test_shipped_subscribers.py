@@ -10,8 +10,10 @@ import sys
 import time
 import unittest
 
+from cache_clients import Ccache
 from gateway_client import GatewayClient
 from harness import REPOSITORY, Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
+from steady_use import again_after_a_stall, keep_using
 
 KEYS = [f"k{number}" for number in range(300)]
 
@@ -110,6 +112,70 @@ class OfRedis(Shipped, unittest.TestCase):
 
     def stored(self):
         return {name.removeprefix("blob:") for name in run("redis-cli", "-p", self.port, "KEYS", "*").stdout.split()}
+
+
+class RedisWithoutReports(unittest.TestCase):
+    """ccache and sccache cannot report their hits."""
+
+    def begin(self, policy, *redis_flags):
+        self.space = Workspace()
+        self.addCleanup(self.space.close)
+        self.port = free_port()
+        self.node = self.space.own(Node(self.space, None, tls=False, caches=[f"ccache:{policy}"]).start())
+        self.space.own(Background(
+            self.space, "redis", ["redis-server", "--port", self.port, "--bind", "127.0.0.1", "--save", "", *redis_flags]))
+        wait_until(lambda: listens(self.port), "the start of Redis")
+
+    def start(self):
+        self.consumer = self.space.own(Background(self.space, "consumer", [
+            sys.executable, REPOSITORY / "Examples/redis-consumer", "--events", self.node.events_path, "--api", self.node.api_path,
+            "--cache", "ccache", "--prefix", "ccache:", "--redis", f"127.0.0.1:{self.port}"]))
+
+    def redis(self, *arguments):
+        return run("redis-cli", "-p", self.port, *arguments).stdout.split()
+
+    def doctor(self):
+        return run(leasehold(), "doctor", "--api", f"unix:{self.node.api_path}")
+
+    @again_after_a_stall
+    def test_ccache_keeps_what_it_uses_under_silence_and_doctor_is_content(self):
+        self.begin("ttl=6s,window=250ms,jitter=0,silence=3s")
+        ccache = Ccache(self.space, f"redis://127.0.0.1:{self.port}")
+        ccache.build("used")
+        since, kept = time.monotonic(), dict.fromkeys(self.redis("KEYS", "*"))
+        ccache.build("idle")
+        self.start()
+        keep_using(lambda: ccache.fetch("used"), lambda: dict.fromkeys(self.redis("KEYS", "*")), kept, 6, since, self.consumer.log)
+        self.assertEqual(0, self.doctor().returncode, self.doctor().stdout)
+
+    def test_a_keep_is_evidence_of_use(self):
+        self.begin("ttl=1s,jitter=0")
+        subscriber = self.node.subscribe("mine")
+        self.addCleanup(subscriber.close)
+        self.node.call("POST", "/v1/caches/ccache/entries", [{"key": "k", "idle": 0}])
+        wait_until(lambda: self.node.entries("ccache", "evicting"), "the eviction")
+        self.assertIn("has ever been reported", self.doctor().stdout)
+        subscriber.send("keep 1")
+        wait_until(lambda: self.doctor().returncode == 0, lambda: f"no fault in {self.doctor().stdout}")
+
+    def test_deleted_keys_do_not_come_back_after_a_restart(self):
+        self.begin("ttl=1h,size=1MB")
+        keys = [f"k{number}" for number in range(3_000)]
+        self.redis("EVAL", "for n = 0, 2999 do redis.call('SET', 'ccache:k' .. n, string.rep('x', 2000)) end", 0)
+        self.node.call("POST", "/v1/caches/ccache/entries", [{"key": key, "size": 2_000} for key in keys])
+        wait_until(lambda: self.node.totals("ccache")["evicting"] > 2_000, "the evictions that wait")
+        self.start()
+        wait_until(lambda: self.node.totals("ccache")["evicting"] == 0, "the deletions", log=self.consumer.log)
+        stored = {name.removeprefix("ccache:") for name in self.redis("KEYS", "*")}
+        self.assertEqual(set(), stored ^ set(self.node.entries("ccache")))
+        self.assertGreater(len(stored), 400)
+        self.assertEqual(0, self.doctor().returncode, self.doctor().stdout)
+
+    def test_it_says_so_if_redis_cannot_tell_idle_times(self):
+        self.begin("ttl=1h", "--maxmemory-policy", "allkeys-lfu")
+        self.redis("SET", "ccache:k", "x")
+        self.start()
+        wait_until(lambda: "cannot tell idle times" in self.consumer.text(), "the warning", log=self.consumer.log)
 
 
 class OfTheCacheServer(Shipped, unittest.TestCase):

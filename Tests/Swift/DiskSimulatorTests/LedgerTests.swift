@@ -32,9 +32,9 @@ import Testing
       var store = SpacePlan.Store()
       store.missing.diskBytes = 10
       ledger.pass(to: now)
-      ledger.fill(&store, now: now, isPinned: nil)
+      ledger.fill(&store, now: now, sparing: .init())
       let verdict = SpaceVerdict(SpacePlan(for: [store], now: now).decisions[0], for: store, now: now)
-      #expect(ledger.victims(of: verdict, isPinned: nil) == [victim])
+      #expect(ledger.victims(of: verdict, sparing: .init()) == [victim])
     }
   }
 }

@@ -9,6 +9,11 @@ package enum CompressedMessage {
   private static let anyHead: Int32 = 15 + 32
   private static let stepBytes = 4_096
 
+  /// Nil if the file is not valid, or its content is longer than `limit`.
+  package static func unzipped(_ file: [UInt8], limit: Int) -> [UInt8]? {
+    (try? decompress(ByteBuffer(bytes: file), limit: limit)).map { Array($0.readableBytesView) }
+  }
+
   /// Never produces more than `limit` bytes and one: a small message could otherwise fill the memory. The error messages
   /// are grpc-go's.
   package static func decompress(_ compressed: ByteBuffer, limit: Int) throws(GRPCStatus) -> ByteBuffer {

@@ -30,6 +30,8 @@ package struct EntryFacts: Sendable {
   /// A time further ahead would be newer for ever. One that is less ahead may be that of a file server's clock.
   private static let maxAheadMilliseconds: Int64 = 600_000
 
+  private static let maxCacheInfoBytes: Int64 = 1_024
+
   package var entry: FolderEntry
   package var request: DeletionRequest
   package var nowMilliseconds: Int64
@@ -67,6 +69,7 @@ package struct EntryFacts: Sendable {
     if request.cause == .reportedGone { return .keep(.written) }
     let isRequested = request.cause == .request
     if request.isPinned, !isRequested { return .keep(.pinned) }
+    if isSignOfNixCache, !isRequested { return .keep(.signOfNixCache) }
     if let obstacle = entry.obstacle { return .keep(.undeletable(obstacle)) }
     if entry.isOfAnotherUser { return .keep(.ofAnotherUser) }
     if isWithinHold, request.cause == .space { return .keep(.withinHold) }
@@ -82,6 +85,12 @@ package struct EntryFacts: Sendable {
     if isMounted { return .wait(.mounted) }
     if isInJob { return .wait(.inJob) }
     return request.cause.map(Verdict.delete) ?? .keep(.notDue)
+  }
+
+  /// A client must not be able to escape the limits by giving a large upload that name.
+  private var isSignOfNixCache: Bool {
+    guard entry.path.last == UInt8(ascii: "o"), entry.sizeBytes <= Self.maxCacheInfoBytes else { return false }
+    return entry.path.lastName.elementsEqual("nix-cache-info".utf8)
   }
 
   /// The access and change times that show a use unless a sweep has set them.

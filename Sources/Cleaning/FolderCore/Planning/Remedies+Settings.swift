@@ -7,7 +7,6 @@ extension Remedies {
     case consent = "set tools=on to delete it"
     case profileOfRunner = "leave out the unit and delete-checkouts, and set tools=on"
     case brokenUploads = "if these are left from broken uploads, set include=*.tmp or the like"
-    case references = "set refs=bazel"
   }
 
   /// Where nothing is known to be safe.

@@ -32,6 +32,7 @@ package enum KeepReason: Hashable, Sendable {
   case protected(Protection)
   case pinned, notDue, opened, written, openSweep, held, linked, toolLock
   case mounted, inJob, withinHold
+  case signOfNixCache
   /// It is a directory of which this user could delete only a part.
   case ofAnotherUser
   /// Its times are older than the TTL, but they are not evidence.
@@ -48,6 +49,7 @@ package enum KeepReason: Hashable, Sendable {
   package var explanation: (text: String, mark: Mark?, remedy: String) {
     switch self {
     case .pinned: ("it is pinned", nil, "")
+    case .signOfNixCache: ("Nix recognises its cache by this file, and rarely asks for it", nil, "")
     case .notDue: ("it has not expired yet", nil, "")
     case .justUnpacked:
       (

@@ -45,7 +45,7 @@ extension FolderMonitor {
       beginTracking()
       let blockBytes = min(Int64(root.space?.f_frsize ?? 1), DiskUsage.maxBlockBytes)
       host?.link.usage.withLock { $0.blockBytes = max(1, blockBytes) }
-      let hasAllEvents = !isStale && !lacksWatches && folder.tracker != nil
+      let hasAllEvents = !isStale && !lacksWatches && folder.tracker != nil && references.refusal == nil
       let pathsAreKeys = program.folder.adopts && layout == .plain
       let hasHeardAll = hasAllEvents && pathsAreKeys
       let scan = FolderScan(for: self, after: hasHeardAll ? lastBegin : nil)
@@ -53,6 +53,7 @@ extension FolderMonitor {
       isStale = false
       hasNewLinks = false
       keptGrowth.beginScan()
+      references.beginScan()
     }
     guard let (scan, isUrgent, begunAt) = running else { return }
     let end = monotonicMilliseconds() + (isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds)
@@ -61,7 +62,8 @@ extension FolderMonitor {
     // Keys that come in order are cheaper to store, and fill the pages of the store's index.
     changes.sort { $0.key < $1.key }
     try sendChanges()
-    if scan.isDone { try endScan(scan, begunAt: begunAt, at: now) }
+    // Nothing expires before the end of the first scan, so no blob goes before its action is read.
+    if scan.isDone, !references.hasBacklog { try endScan(scan, begunAt: begunAt, at: now) }
   }
 
   private func endScan(_ scan: FolderScan, begunAt: Int64, at now: Int64) throws(IndexClient.Failure) {
@@ -78,6 +80,7 @@ extension FolderMonitor {
     if let found = scan.forecast { forecast = found }
     laterAge = .byArrival
     lastBegin = scan.begin
+    lastScanBegunAt = scan.begunAt
     status.note(scan.result, adopts: scan.adopts)
     hasAdopted = scan.adopts
     host?.link.usage.withLock {
@@ -87,6 +90,6 @@ extension FolderMonitor {
     }
     host?.note(.scanned)
     tell(status.trackingFault(trackingError))
-    try status.send(to: index, host?.link, space, at: now)
+    try sendStatus(at: now)
   }
 }

@@ -35,6 +35,7 @@ extension FolderMonitor {
     tracker.hasOverflowed = false
     tracker.hasLostFolders = false
     if exchange(&tracker.hasKeptArrivals, with: false) { keptGrowth.noteArrival() }
+    folder.noteClosedArrivals()
     if hearsAllUses, lacksWatches { tell(status.trackingFault(trackingError)) }
   }
 
@@ -60,7 +61,7 @@ extension FolderMonitor {
       }
       let file = change.contains(.compound) ? nil : try? root.status(path.array)
       if let file, file.isFile, change != .used {
-        weigh(key, root.entry(path.array, file))
+        weigh(key, folder.arrival(at: path.array, file))
         changes.append(JanitorNews(key, .written, sizeBytes: Int64(file.st_size)))
       } else if change == .used || change.contains(.compound) {
         if change.isUse {
@@ -71,6 +72,7 @@ extension FolderMonitor {
         if mayHaveChanged || mayHaveNewOwner(path), unmeasured[path.array] == nil { unmeasured[path.array] = now }
       } else if change.contains(.removed), root.lacks(path.array) {
         changes.append(JanitorNews(key, .removed))
+        if !folder.kept.groups.isEmpty { folder.forget(path.array) }
       }
     }
     noteInLedger(changes[first...])
@@ -136,6 +138,7 @@ extension FolderMonitor {
     defer { changes.removeFirst(sent) }
     for part in changes.parts(of: Self.reportKeys) {
       try index.ask(.report(Array(part)))
+      references.note(reported: part)
       sent += part.count
     }
   }

@@ -35,6 +35,7 @@ package final class FolderMonitor {
   let space: SpaceKeeper
   /// Nil if the kernel reports the files.
   let walker: LedgerWalker?
+  let references: RootReferences
   /// Whether the last scan has found the folder to be the cache's, and has adopted its files.
   var hasAdopted: Bool?
   var firstAge = FileTimes.Age.byArrival
@@ -59,9 +60,13 @@ package final class FolderMonitor {
   var keptGrowth = KeptGrowth()
   /// What the last scan has found to be older than the TTL.
   var debris: [Debris] = []
+  /// The hashes of the keys whose deletion has failed. Each is logged and counted once.
+  var failedKeys: Set<Int> = []
   var status: FolderStatus
   var result: FolderScan.Result?
   var lastBegin: KnownKeys.Moment?
+  /// The wall time at which the last whole scan began.
+  var lastScanBegunAt: Int64?
   var root: FolderRoot
   /// An urgent scan runs at full speed, any other takes a tenth of the time.
   var running: (scan: FolderScan, isUrgent: Bool, begunAt: Int64)?
@@ -93,13 +98,16 @@ package final class FolderMonitor {
     root = folder.root
     layout = try JanitorLayout(program.folder.layout)
     status = FolderStatus(folder, program, report: report)
+    status.isOfServer = program.folder.takesEveryName
     index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache)
     index.host = host
     let hearsKernel = program.folder.kernel == .on || program.folder.kernel == .auto && root.mount.isLocal
     space = SpaceKeeper(
       cache: program.cache, root: program.folder.root, hearing: hearsKernel ? .kernel : .sidecar,
       isDryRun: program.isDryRun, host: host, ask: index.ask)
-    walker = hearsKernel ? nil : LedgerWalker(space) { [layout] in folder.forEachFile(in: layout, $0) }
+    references = RootReferences(index, evicts: program.folder.adopts)
+    walker = hearsKernel ? nil : Self.walker(for: space, in: folder, layout, references)
+    folder.isReadForReferences = { [references] in references.mayBeRead(Bytes($0)) }
     guard let link = host?.link else { return }
     folder.hasPin = { [unowned folder] entry in
       let rules = link.rules()
@@ -109,6 +117,18 @@ package final class FolderMonitor {
       // The pin of a build folder covers the units in it.
       return entry.parts.contains { rules.hasPin(atOrBelow: Bytes($0.path)) }
         || entry.tool?.whole.map { rules.isPinned(Bytes($0.key)) } == true
+    }
+  }
+
+  /// A limit must not wait for the next scan to learn what a new action names.
+  private static func walker(
+    for space: SpaceKeeper, in folder: CacheFolder, _ layout: JanitorLayout, _ references: RootReferences
+  ) -> LedgerWalker {
+    LedgerWalker(space) { body in
+      folder.forEachFile(in: layout) { file in
+        if references.isAction(file.key), space.isUnknown(file.key) { references.note(walked: file.key, isNew: true) }
+        body(file)
+      }
     }
   }
 
@@ -150,8 +170,10 @@ package final class FolderMonitor {
     guard running == nil, changes.isEmpty, unmeasured.isEmpty, folder.tracker?.hasChanges != true, isUpToDate else {
       return nil
     }
+    if references.hasFreshActions || references.hasBacklog { return nil }
     let pass = folder.tracker?.filter.nextPassAt.map { $0 - wallMilliseconds() }
-    return min(nextScanAt - monotonicMilliseconds(), pass ?? .max, Self.longestSleepMilliseconds)
+    let nextWorkAt = min(nextScanAt, references.nextWorkAt ?? .max)
+    return min(nextWorkAt - monotonicMilliseconds(), pass ?? .max, Self.longestSleepMilliseconds)
   }
 
   /// Must be called several times a second, or after `idleMilliseconds`. An entry whose file waits in `trash` is restored, and not forgotten.
@@ -204,10 +226,12 @@ package final class FolderMonitor {
 
   private func talkToSidecar(_ trash: TrashQueue, isRound: Bool, at now: Int64) {
     do throws(IndexClient.Failure) {
-      if isRound { try status.send(to: index, host?.link, space, at: now) }
+      if isRound { try sendStatus(at: now) }
+      followPolicyOfReferences()
       if isRound, !space.isDeciding { collectChanges(at: now) }
       try sendChanges()
       try scan(trash, at: now)
+      try readReferences()
     } catch .refused(let reason), .unknownCache(let reason) {
       if program.folder.adopts {
         status.sayOnce("the folder cannot be compared with the registered entries: \(reason)")
@@ -217,6 +241,22 @@ package final class FolderMonitor {
       // The janitor's own connection reports a sidecar that is away, and the sidecar a store that is.
       notBefore = now + Self.retryMilliseconds
     }
+  }
+
+  func sendStatus(at now: Int64) throws(IndexClient.Failure) {
+    try status.send(to: index, host?.link, space, references, at: now)
+  }
+
+  private func followPolicyOfReferences() {
+    guard let policy, references.follow(policy, isAttached: host?.isAttached == true) else { return }
+    running = nil
+    isStale = true
+  }
+
+  private func readReferences() throws(IndexClient.Failure) {
+    let end = monotonicMilliseconds() + Self.roundMilliseconds
+    try references.work(
+      on: ActionFiles(root: root, layout: layout), isWalking: running?.scan.isDone == false, until: end)
   }
 
   /// Call it only when deletions are permitted: a dry run and a refused start must leave no judgement behind.
@@ -230,7 +270,12 @@ package final class FolderMonitor {
     running = nil
     catchUp()
     collectChanges(at: monotonicMilliseconds())
-    do { try sendChanges() } catch { status.sayOnce("the last uses were not reported: \(error)") }
+    do {
+      try sendChanges()
+      if references.hasFreshActions { try readReferences() }
+    } catch {
+      status.sayOnce("the last uses were not reported: \(error)")
+    }
   }
 
   /// The keys among these that have live entries; nil if the sidecar does not say.

@@ -47,7 +47,7 @@ final class FolderScan {
   let begin: KnownKeys.Moment?
   private unowned let monitor: FolderMonitor
   private let folder: CacheFolder
-  private let begunAt: Int64
+  let begunAt: Int64
   private var retention: Retention
   /// Nil unless somebody waits for a preview.
   private(set) var forecast: LeaseForecast?
@@ -189,10 +189,12 @@ final class FolderScan {
     forecast?.endWalk(retention, in: &result.report)
     if let forecast { result.delayed = forecast.delayed }
     guard adopts else { return }
+    // Before the first start is over, all folders are the server's own.
+    let surplus = folder.trash == nil ? [] : folder.root.surplus(ofEmptyFolders: walk.emptyFolders)
     // Nobody was asked about these, so they age from their arrival.
     var byArrival = retention
     byArrival.age = .byArrival
-    monitor.debris = walk.debris.filter { debris in
+    monitor.debris = (walk.debris + surplus).filter { debris in
       byArrival.ttlMilliseconds = policy.ttlMilliseconds(for: Bytes(debris.path))
       return byArrival.isDue(emptyFolderOrLink: debris.times)
     }
@@ -241,7 +243,7 @@ final class FolderScan {
       guard key.map(rules.policy.owns) != false else { return }
       if let key {
         retention.ttlMilliseconds = rules.policy.ttlMilliseconds(for: key)
-        if let due = retention.due(entry) { request = due.request }
+        if !monitor.references.mayBeNeeded(key), let due = retention.due(entry) { request = due.request }
         adopt(entry, as: key)
       }
     }
@@ -253,6 +255,9 @@ final class FolderScan {
     if forecast != nil, let key { predict(facts, known, as: key, bytes: usedBytes, rules) }
     let isNewToLedger = fillsLedger && (monitor.space.needsWalk || monitor.result == nil)
     if monitor.host != nil || fillsLedger, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
+    if known?.isLive == true, !monitor.layout.needsFileHeads, let key {
+      monitor.references.note(walked: key, isNew: wasWrittenUnseen(facts))
+    }
     guard adopts, let known, known.isLive else { return }
     if isNewToLedger, folder.root.mount.recording == .never, let key {
       let use = lastUse(of: entry, known, rules.policy)
@@ -266,12 +271,20 @@ final class FolderScan {
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
     if entry.times.hidesReads { hasHiddenReads = true }
     let isUsed = [.written, .touched(.access), .touched(.change)].contains(facts.verdict.reason)
-    if let idle = isUsed ? 0 : idleIfReadUnseen(facts), let key {
+    // Another eviction would fail in the same way, and end with a veto that renews the lease too.
+    let failsAgain = entry.obstacle != nil && key.map { monitor.failedKeys.contains($0.hashValue) } == true
+    if let idle = isUsed || failsAgain ? 0 : idleIfReadUnseen(facts), let key {
       monitor.changes.append(JanitorNews(key, .touched, idleMilliseconds: idle))
     }
     if entry.sizeBytes != known.sizeBytes, let key {
       monitor.changes.append(JanitorNews(key, .found, sizeBytes: entry.sizeBytes))
     }
+  }
+
+  /// Whether a known file may have new content that the kernel has not reported.
+  private func wasWrittenUnseen(_ facts: EntryFacts) -> Bool {
+    guard folder.tracker == nil, let lastScan = monitor.lastScanBegunAt else { return facts.verdict == .keep(.written) }
+    return facts.entry.times.written >= lastScan
   }
 
   /// The size of a folder that stays matters for a preview, among the entries of a store, and under a limit. The sources of
@@ -364,7 +377,9 @@ final class FolderScan {
 
   private func adopt(_ entry: FolderEntry, as key: Bytes) {
     // A scan may take long, and the sidecar counts the idle time back from the report.
-    let idle = retention.idleMilliseconds(of: entry, at: wallMilliseconds())
+    var idle = retention.idleMilliseconds(of: entry, at: wallMilliseconds())
+    // Clients use such a file without reading it, so its times do not show its age.
+    if monitor.references.mayBeNeeded(key) { idle = min(idle, 1) }
     let news = JanitorNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)
     if adopts, entry.membership == nil { monitor.changes.append(news) } else if adopts { adoptions[entry.path] = news }
   }

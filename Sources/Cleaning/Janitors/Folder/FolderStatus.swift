@@ -1,9 +1,11 @@
 import DeliveryCore
 import FolderCore
 import FolderIO
+import Glibc
 import HostSupport
 import Primitives
 import SidecarCore
+import SystemCalls
 
 /// Puts the state of a folder into words, for `doctor`, `why` and the log.
 struct FolderStatus {
@@ -29,6 +31,9 @@ struct FolderStatus {
   private var wrongUnit: Notice?
   private var setUp: SetUpNotices?
   private let absentFolders: [Notice]
+  private let rightsRemedy: String
+  /// Whether another user's program writes to the folder. Otherwise the rights are this user's own choice.
+  var isOfServer = false
   private var said: Set<String> = []
 
   init(_ folder: CacheFolder, _ program: JanitorProgram, report: @escaping (String) -> Void) {
@@ -36,6 +41,7 @@ struct FolderStatus {
     absentFolders = program.noticesOfAbsentFolders
     let settings = folder.rules.settings
     self.folder = folder
+    rightsRemedy = FolderIO.rightsRemedy(for: settings.root)
     self.report = report
     census = JanitorCensus(root: settings.root)
     (census.isDryRun, census.hasDirectories) = (settings.isDryRun, folder.rules.hasDirectories)
@@ -84,12 +90,13 @@ struct FolderStatus {
     if verdicts.all > Self.maxVerdicts { verdicts = (verdicts.all / 2, verdicts.touched / 2) }
   }
 
-  mutating func send(to index: IndexClient, _ link: JanitorLink?, _ space: SpaceKeeper, at now: Int64)
-    throws(IndexClient.Failure)
-  {
+  mutating func send(
+    to index: IndexClient, _ link: JanitorLink?, _ space: SpaceKeeper, _ references: RootReferences, at now: Int64
+  ) throws(IndexClient.Failure) {
     census.place = place
     census.accountsForSpace = space.accountsForSpace
-    let sweep = folder.lastSweep
+    // `chmod -R` is no backup and no build, so there is nothing to say about it.
+    let sweep = folder.lastSweep.flatMap { $0.hasRead || !isOfServer ? $0 : nil }
     (census.sweptAtMilliseconds, census.sweptFiles) = (sweep?.until, Int64(sweep?.files ?? 0))
     if sweep != nil, census.settings["sweeps"] == "auto" {
       sayOnce(
@@ -100,10 +107,11 @@ struct FolderStatus {
     census.keptByTimes = [scanned, verdicts].map { $1 >= WalkOrder.minFiles && 2 * $1 > $0 ? $1 : 0 }.max() ?? 0
     if census.comparedAtMilliseconds != nil {
       let outOfReach = link.flatMap { kept?.limitOutOfReach($0, disk: folder.root.space) }
-      let limits = [link.flatMap(size), outOfReach, wrongUnit].compactMap(\.self)
+      let limits = [link.flatMap(size), outOfReach, wrongUnit, closureInDryRun].compactMap(\.self)
       census.notices = tools + (kept?.folders ?? []) + keptPaths + directoriesOfOtherUsers
       census.notices += cautions + limits + space.faults + absentFolders
-      census.notices += setUp?.notices(under: link?.rules().policy ?? index.policy) ?? []
+      census.notices += setUp?.notices ?? []
+      census.notices += references.notices(about: census.root, rightsRemedy: rightsRemedy)
     }
     sayFaults(census.notices)
     if let sent, sent.census == census, now - sent.at < Self.repeatMilliseconds { return }
@@ -125,8 +133,26 @@ struct FolderStatus {
       }
       return Notice(
         (reason.explanation.mark ?? .note).rawValue, reason.sentence(about: path, count: count),
-        remedy: reason.explanation.remedy)
+        remedy: remedy(for: reason))
     }
+  }
+
+  private func remedy(for reason: KeepReason) -> String {
+    let isAboutRights = [.undeletable(describe(EACCES)), .protected(.unreadable(describe(EACCES)))].contains(reason)
+    return isAboutRights && isOfServer ? "\(rightsRemedy); or exclude it" : reason.explanation.remedy
+  }
+
+  /// The paths that cannot be deleted or read. A folder that cannot be read counts once.
+  var undeletableCount: Int64 {
+    let faults = folder.kept.groups.filter { $0.key.explanation.mark == .fault }
+    let others = folder.kept.bytesOfOtherUsers.count + (folder.trash?.failures.count ?? 0)
+    return Int64(faults.values.reduce(others) { $0 + $1.count })
+  }
+
+  /// A real start would find this out at once.
+  private var closureInDryRun: Notice? {
+    guard census.isDryRun, let closure = folder.root.closure else { return nil }
+    return Notice("fault", "\(closure), so a start without the dry run would fail", remedy: closure.remedy ?? "")
   }
 
   /// The largest one by one, and the last of them with all smaller ones.

@@ -41,6 +41,7 @@ extension Janitor {
     told.found = Int64(totals.found)
     told.absent = Int64(totals.absent)
     told.waiting = Int64(open.count)
+    told.undeletable = monitor?.status.undeletableCount ?? 0
     told.fits = evidence.verdictOnRoot
     told.disk = disk
     told.isAboveHardMark = monitor?.space.isAboveHardMark == true
@@ -65,7 +66,7 @@ extension Janitor {
     noteProof(key, &reply, now)
   }
 
-  private mutating func noteProof(_ key: Bytes, _ reply: inout JanitorReply, _ now: Int64) {
+  mutating func noteProof(_ key: Bytes, _ reply: inout JanitorReply, _ now: Int64) {
     guard evidence.foundFile(at: now), !options.isDryRun else { return }
     report("a file of this cache is found again (\(key)); \(open.count) evictions go on")
     explanations = Interval()

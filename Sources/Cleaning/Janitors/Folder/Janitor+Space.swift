@@ -23,8 +23,10 @@ extension Janitor {
       floorBytes = policy.freeSpace?.bytes(ofDisk: total) ?? 0
       let mayDelete = monitor.hasOrderOfUse
       let hearsOwnUses = monitor.hearsAllUses
+      let hasUnreadActions = monitor.result == nil
       space.update { store in
         store.mayDelete = mayDelete
+        store.hasUnreadActions = hasUnreadActions
         store.hearsOwnUses = hearsOwnUses
       }
       if syncs.restart(after: DiskSyncs.pauseMilliseconds, at: monotonicMilliseconds()) {
@@ -88,7 +90,8 @@ extension Janitor {
       }
       monitor.space.noteDeletions(deletions, areEvicted: false)
       monitor.host?.link.usage.withLock { usage in for deletion in deletions { usage.set(deletion.key) } }
-      if let entry = entries.lazy.compactMap(\.self).first { noteFolders(of: entry) }
+      let earliest = entries.lazy.compactMap(\.self).min { $0.times.modified < $1.times.modified }
+      if let earliest { noteFolders(of: earliest) }
     }
     return left.compactMap(\.self)
   }

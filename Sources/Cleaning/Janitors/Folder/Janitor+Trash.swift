@@ -40,7 +40,10 @@ extension Janitor {
       bringBack(trash.nextKeys(limit: Self.keysPerQuestion))
     }
     folder.trash?.index?.prune(before: trash.oldestMovedAt ?? .max)
+    // The records of an earlier release name every emptied folder, also those that a server needs.
+    if options.folder.takesEveryName { folders?.forgetAll() }
     totals.folders += folders?.remove(graceMilliseconds: grace, now: now) ?? 0
+    totals.folders += uploadFolders?.remove(graceMilliseconds: grace, now: now) ?? 0
   }
 
   mutating func takeLeftovers(of present: Trash) throws(FolderError) {

@@ -64,6 +64,8 @@ package struct Janitor: JanitorStore {
   var undeleted: [(item: TrashQueue.Item, notBefore: Int64)] = []
   /// Nil in a dry run.
   var folders: EmptiedFolders?
+  /// It takes the place of `folders` under `unit=uploads`.
+  var uploadFolders: UploadFolders?
   /// The free space that the cache's policy asks for, as the sidecar has last said.
   var floorBytes: Int64 = 0
   /// More in the trash is due than the last round has deleted.
@@ -101,7 +103,8 @@ package struct Janitor: JanitorStore {
     }
     if policy.freeSpace ?? policy.freeInodes != nil { time = min(time, Self.diskPollMilliseconds) }
     let hasSpaceToWatch = monitor.pollsForSpace || monitor.space.needsAttention
-    if trash.count > 0 || folders?.isEmpty == false || hasSpaceToWatch {
+    let hasFoldersToRemove = folders?.isEmpty == false || uploadFolders?.isEmpty == false
+    if trash.count > 0 || hasFoldersToRemove || hasSpaceToWatch {
       time = min(time, Self.trashPollMilliseconds)
     }
     return time
@@ -129,6 +132,8 @@ package struct Janitor: JanitorStore {
       try folder.reopenIfReplaced()
       guard let present = folder.trash, present !== folders?.trash else { return nil }
       (trash, folders) = (TrashQueue(), EmptiedFolders(in: present))
+      let dropsFolders = !options.folder.keepsFolders && !layout.keepsFolders
+      if options.folder.takesEveryName, dropsFolders { uploadFolders = UploadFolders(in: folder.root) }
       if options.takesLeftovers { try takeLeftovers(of: present) }
     } catch { return error }
     return nil
@@ -193,6 +198,11 @@ package struct Janitor: JanitorStore {
       noteFound(key, &reply, now)
       totals.newer += 1
       say("left alone, it has expired while no use was seen: \(key)")
+      return reply.say("keep", event.sequence)
+    }
+    if event.reason == .expired, monitor?.references.mayBeNeededByUnreadable(key) == true, !folder.root.lacks(path) {
+      totals.newer += 1
+      say("left alone, a file that cannot be read may name it: \(key)")
       return reply.say("keep", event.sequence)
     }
     let request = DeletionRequest(
@@ -278,10 +288,15 @@ package struct Janitor: JanitorStore {
     }
     // The monitor sums up the reasons that may keep thousands of files.
     let isSummed = monitor != nil && (mark ?? .well != .well || facts.entry.protection != nil && event.isDeletedByCache)
-    if !isSummed || options.isVerbose { report("left alone, \(why): \(key)") }
+    let isRepeatedFailure = mark == .fault && monitor?.failedKeys.insert(key.hashValue).inserted == false
+    if !isSummed || options.isVerbose, !isRepeatedFailure { report("left alone, \(why): \(key)") }
     if case .protected = reason { return forget(event, &reply) }
-    noteFound(key, &reply, now)
-    if mark == .fault { totals.failed += 1 } else { totals.newer += 1 }
+    if isRepeatedFailure {
+      noteProof(key, &reply, now)
+    } else {
+      noteFound(key, &reply, now)
+      if mark == .fault { totals.failed += 1 } else { totals.newer += 1 }
+    }
     if let monitor {
       monitor.status.noteVerdict(isTouched: monitor.isSuspect(facts.verdict))
       if facts.entry.membership?.isBuildFolder != true { monitor.weigh(key, facts.entry) }
@@ -294,6 +309,7 @@ package struct Janitor: JanitorStore {
   private func forget(_ event: EvictEvent, _ reply: inout JanitorReply) {
     monitor?.host?.link.usage.withLock { $0.set(event.entry.key) }
     if !options.isDryRun { monitor?.space.forget(event.entry.key) }
+    if monitor?.failedKeys.isEmpty == false { monitor?.failedKeys.remove(event.entry.key.hashValue) }
     reply.acknowledge([event.sequence])
   }
 
@@ -321,6 +337,7 @@ package struct Janitor: JanitorStore {
   /// They are removed later, if they stay empty.
   mutating func noteFolders(of entry: FolderEntry) {
     guard !layout.keepsFolders else { return }
+    uploadFolders?.note(deleted: entry, now: wallMilliseconds())
     for folder in folder.rules.droppableFolders(of: entry) { folders?.note(folder, now: wallMilliseconds()) }
   }
 

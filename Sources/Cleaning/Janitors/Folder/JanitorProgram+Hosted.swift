@@ -29,8 +29,11 @@ extension JanitorProgram {
       var remedy = "check that the cache's root is the right folder, and that this user may read and write it"
       do throws(JanitorError) {
         let folder: CacheFolder
-        do throws(FolderError) { folder = try CacheFolder(self.folder, judgementFile: judgementFile) } catch {
-          remedy = error.remedy ?? remedy
+        do throws(FolderError) {
+          folder = try CacheFolder(self.folder, judgementFile: judgementFile)
+          if !isDryRun, let closure = folder.root.closure { throw closure }
+        } catch {
+          remedy = error.remedy ?? (error.reason == describe(EACCES) ? rightsRemedy(for: self.folder.root) : remedy)
           throw .directory(error.path, error.reason)
         }
         guard let objection = owner?.objection(to: folder.root) else { return try keep(folder, host, owner, control) }
@@ -62,6 +65,7 @@ extension JanitorProgram {
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
     if isFirst { monitor.firstAge = owner == nil && !isDryRun ? .new : .byUse }
     monitor.hasOwner = owner != nil
+    if owner == nil { monitor.status.isOfServer = true }
     monitor.wantsPreview = owner?.wantsPreview(isFirst: isFirst) ?? false
     defer { monitor.finish() }
     monitor.mayEvictForSpace = owner == nil || isDryRun

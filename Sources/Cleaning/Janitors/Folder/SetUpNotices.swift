@@ -17,24 +17,12 @@ struct SetUpNotices {
     workFoldersElsewhere = workFolders.filter { !root.reaches($0) }.sorted()
   }
 
-  /// A new cache gets these folders with its first upload.
-  private var isOfBazel: Bool {
-    ["ac", "cas"].allSatisfy { (try? root.status(FolderPath($0.utf8)))?.isFolder == true }
-  }
-
-  func notices(under policy: CachePolicy?) -> [Notice] {
-    var notices = workFoldersElsewhere.filter { !RootGuard.hasBeenKept($0) }.map {
+  var notices: [Notice] {
+    workFoldersElsewhere.filter { !RootGuard.hasBeenKept($0) }.map {
       Notice(
         "fault", "\(root.path): the runner has its workspaces in \($0), which nothing cleans",
         remedy: "watch that folder; `leasehold scan` with the runner's folder prints the command")
     }
-    if policy?.refs.readsFiles == false, isOfBazel {
-      notices.append(
-        Notice(
-          "note", "\(root.path) looks like a cache of Bazel, whose outputs may go while their results are in use",
-          remedy: Remedies.Setting.references.rawValue))
-    }
-    return notices
   }
 }
 

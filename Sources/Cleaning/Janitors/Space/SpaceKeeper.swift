@@ -174,7 +174,7 @@ package final class SpaceKeeper {
 
   package func weigh(_ key: Bytes, _ weight: SpaceLedger.Weight, firstUse: Int64, laterUse: Int64) {
     unreported.remove(key)
-    update { $0.ledger.weigh(key, weight, firstUse: firstUse, laterUse: laterUse) }
+    update { $0.weigh(key, weight, firstUse: firstUse, laterUse: laterUse) }
   }
 
   package func forget(_ key: Bytes) { update { $0.ledger.remove(key) } }
@@ -324,6 +324,11 @@ package final class SpaceKeeper {
     guard accounts.restart(after: Self.pollMilliseconds, at: now) || limits.hasFault != hadFault else { return }
     var entries = SpaceHolder.entries(of: root, bytes: entryBytes, kept: kept)
     if own?.waits == true { entries = [Self.waitingForReferences(root, bytes: entryBytes)] }
+    if var kept, update({ $0.holdsLinkedEntries && $0.knowledge.source != .store }) == true {
+      let heldBytes = exchange(&kept.undeletableBytes, with: 0)
+      entries = SpaceHolder.entries(of: root, bytes: entryBytes - heldBytes, kept: kept)
+      entries.append(Self.waitingForReferences(root, bytes: heldBytes))
+    }
     let others = others(limits.isExceeded)
     neighbour.holders = entries + others
     disks.set(neighbour, of: cache)

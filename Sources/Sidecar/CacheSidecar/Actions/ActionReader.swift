@@ -1,3 +1,4 @@
+import DeliveryCore
 import InsightCore
 import Keyspace
 import Logging
@@ -45,10 +46,15 @@ package final class ActionReader: Sendable {
   package let ownReads: OwnReads
   let context: SidecarContext
   private let batcher: RequestBatcher
+  private let roster: SubscriberRoster
   private let logger: Logger
   private let states: Mutex<[String: Progress]>
 
-  init(context: SidecarContext, batcher: RequestBatcher, contents: [String: CacheContent], logger: Logger) {
+  init(
+    context: SidecarContext, batcher: RequestBatcher, roster: SubscriberRoster, contents: [String: CacheContent],
+    logger: Logger
+  ) {
+    self.roster = roster
     ownReads = OwnReads(clock: context.clock)
     states = Mutex(contents.mapValues { Progress(content: $0) })
     self.context = context
@@ -68,11 +74,21 @@ package final class ActionReader: Sendable {
     for cache in contents.keys { context.caches[cache]?.unreadActions.ring() }
   }
 
-  package func canRead(_ cache: String) -> Bool { states.withLock { $0[cache]?.content != nil } }
+  package func canRead(_ cache: String) -> Bool { hasContent(cache) || isLeftToAttachedRoot(cache) }
+
+  private func hasContent(_ cache: String) -> Bool { states.withLock { $0[cache]?.content != nil } }
+
+  /// Whether the cache's files are on another machine, whose janitor reads them.
+  private func isLeftToAttachedRoot(_ cache: String) -> Bool {
+    let prefix = CacheRoots.prefixOfAttachedJanitors(of: cache)
+    return !hasContent(cache) && roster.directory.waiters(for: .max, cache: cache).contains { $0.hasPrefix(prefix) }
+  }
 
   package func backlog(of cache: String) -> Backlog { states.withLock { $0[cache]?.backlog ?? Backlog() } }
 
-  package func checkup(of cache: SidecarCache) -> Checkup.Actions {
+  /// Nil unless this reader has a part in the cache.
+  package func checkup(of cache: SidecarCache) -> Checkup.Actions? {
+    guard cache.policy.refs.readsFiles, !isLeftToAttachedRoot(cache.name) else { return nil }
     let state = states.withLock { $0[cache.name] ?? Progress() }
     return Checkup.Actions(
       rule: cache.policy.refs, place: state.content?.description, unread: Int64(state.backlog.unread),
@@ -190,6 +206,7 @@ package final class ActionReader: Sendable {
         }
       }
     }
+    if isLeftToAttachedRoot(cache.name) { live = [] }
     let readings = await readings(of: live.map(\.stored.entry.key), cache)
     var found: [Found] = []
     var used: [Bytes: [Bytes]] = [:]
@@ -233,7 +250,7 @@ package final class ActionReader: Sendable {
     for (place, found) in found.enumerated() {
       guard let revision = outcomes[place].revision else { continue }
       if let blob = absent[place] {
-        await evict(found.stored.entry.key, in: cache, Self.reason(absent: blob))
+        await evict(found.stored.entry.key, in: cache, ActionReading.reason(absent: blob))
         continue
       }
       var stored = found.stored
@@ -247,7 +264,7 @@ package final class ActionReader: Sendable {
   }
 
   /// Returns whether an action was written again meanwhile.
-  private func commit(
+  func commit(
     _ changes: [EntryChange], _ used: [Bytes: [Bytes]], of cache: SidecarCache
   ) async throws(SidecarStoreError) -> Bool {
     if changes.isEmpty { return false }
@@ -263,7 +280,7 @@ package final class ActionReader: Sendable {
   }
 
   /// Registers the trees and carriers of an action. Returns whether the store has taken all of them.
-  private func register(_ parts: [ActionPart], in cache: SidecarCache) async -> Bool {
+  func register(_ parts: [ActionPart], in cache: SidecarCache) async -> Bool {
     if parts.isEmpty { return true }
     let requests = parts.map { part in
       (key: part.key, request: EntryRequest.register(EntryRegistration(sizeBytes: part.sizeBytes, refs: part.refs)))
@@ -273,8 +290,8 @@ package final class ActionReader: Sendable {
   }
 
   /// Clients run the action again when its result is gone.
-  private func evict(_ key: Bytes, in cache: SidecarCache, _ reason: String) async {
-    let subject = cache.policy.refs == .nix ? "a narinfo" : "an action's result"
+  func evict(_ key: Bytes, in cache: SidecarCache, _ reason: String) async {
+    let subject = ReferenceRole(key) == .action(.nix) ? "a narinfo" : "an action's result"
     logger.info(
       "\(subject) is evicted, because the entries that it refers to cannot be retained",
       metadata: ["cache": "\(cache.name)", "key": "\(key)", "reason": "\(reason)"])
@@ -288,8 +305,7 @@ package final class ActionReader: Sendable {
     guard let content = states.withLock({ $0[cache.name]?.content }) else {
       return keys.map { _ in .failed("this sidecar does not know where to read the file: give --sidecar-content") }
     }
-    let rule = cache.policy.refs
-    return await Self.concurrently(keys) { await self.reading(of: $0, cache.name, content, rule) }
+    return await Self.concurrently(keys) { await self.reading(of: $0, cache.name, content) }
   }
 
   private static func concurrently<Item: Sendable, Value: Sendable>(
@@ -306,18 +322,14 @@ package final class ActionReader: Sendable {
     }
   }
 
-  private func reading(of key: Bytes, _ cache: String, _ content: CacheContent, _ rule: CachePolicy.RefsRule) async
-    -> ActionReading
-  {
+  private func reading(of key: Bytes, _ cache: String, _ content: CacheContent) async -> ActionReading {
     let hasActions = states.withLock { $0[cache]?.hasActions ?? false }
     let source = ContentSource(content: content, cache: cache, ownReads: ownReads)
-    let reading = await ActionContents(source: source, fits: hasActions).read(key, by: rule)
+    let reading = await source.reading(of: key, fits: hasActions)
     guard case .found(_, _, let blobs) = reading else { return reading }
     states.withLock { $0[cache]?.hasActions = true }
-    return await absentBlob(of: blobs, source).map { .useless(Self.reason(absent: $0)) } ?? reading
+    return await absentBlob(of: blobs, source).map { .useless(ActionReading.reason(absent: $0)) } ?? reading
   }
-
-  private static func reason(absent blob: Bytes) -> String { "its output \(blob) is not in the cache" }
 
   /// The first absent blob of each action; nil if all are there, or if the place cannot tell.
   private func absentBlobs(of actions: [[Bytes]], _ cache: String) async -> [Bytes?] {

@@ -13,13 +13,7 @@ package struct CacheContent: Sendable, Equatable, CustomStringConvertible {
     case server(host: String, port: Int, path: String)
   }
 
-  package enum Failure: Error, Hashable, Sendable {
-    /// There is nothing under this key.
-    case absent
-    case tooLong
-    /// The place cannot be used, which is probably so for every key.
-    case unusable(String)
-  }
+  package typealias Failure = ContentFailure
 
   /// What a server demands of those who read from it.
   package struct Access: Sendable, Equatable {
@@ -54,7 +48,7 @@ package struct CacheContent: Sendable, Equatable, CustomStringConvertible {
     place = .server(host: host, port: port, path: folder)
     var limits = WebClient.Limits()
     limits.answerTimeout = .seconds(30)
-    limits.maxAnswerBytes = ActionContents.maxMessageBytes
+    limits.maxAnswerBytes = ActionWalk.maxMessageBytes
     let tls = access.isSecure ? try ClientTLSContext(authorities: access.authorities, identity: nil) : nil
     client = WebClient(.tcp(host: host, port: port), tls: tls, limits: limits)
   }
@@ -80,13 +74,27 @@ struct ContentSource: Sendable {
 
   private static let patience = Duration.seconds(30)
 
-  /// Reads a blob as a whole, unless it has more than `ActionContents.maxMessageBytes`.
+  /// Reads an action, and the trees and directories that it names.
+  func reading(of key: Bytes, fits: Bool) async -> ActionReading {
+    var walk = ActionWalk(key, .configured(fits: fits)) {
+      CompressedMessage.unzipped($0, limit: ActionWalk.maxMessageBytes)
+    }
+    while true {
+      switch walk.state {
+      case .done(let reading): return reading
+      case .needs(let next):
+        do { walk.take(.success(Array(try await read(next).readableBytesView))) } catch { walk.take(.failure(error)) }
+      }
+    }
+  }
+
+  /// Reads a blob as a whole, unless it has more than `ActionWalk.maxMessageBytes`.
   func read(_ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
     switch content.place {
     case .folder(let folder):
       ownReads.expectOpening(EntryName(cache: cache, key: key))
       let answer = await within(Self.patience) {
-        await ContentFolder(path: folder).read(key, maxBytes: ActionContents.maxMessageBytes)
+        await ContentFolder(path: folder).read(key, maxBytes: ActionWalk.maxMessageBytes)
       }
       guard let answer else { throw .unusable("no answer within \(Self.patience)") }
       return ByteBuffer(bytes: try answer.get())

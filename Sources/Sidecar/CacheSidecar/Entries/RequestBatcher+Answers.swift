@@ -33,7 +33,7 @@ extension RequestBatcher {
   /// first acknowledgement (`AcknowledgementCommitter`).
   private func touchRefs(of work: EntryWork) {
     let wave = work.wave ?? RefsWave(work.key)
-    for ref in wave.admit(work.refs + work.cache.policy.refs.companions(of: work.key)) {
+    for ref in wave.admit(work.refs + work.cache.policy.companions(of: work.key)) {
       let metrics = context.metrics
       submit([
         EntryWork(

@@ -68,6 +68,10 @@ package final class JanitorReports: Sendable {
     return report.disk.flatMap { context.caches[report.cache]?.policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
   }
 
+  func hasReported(_ subscriber: String, on cache: String) -> Bool {
+    disks.withLock { $0.measurements(of: cache).contains { $0.subscriber == subscriber } }
+  }
+
   func forgetReport(from subscriber: String) { disks.withLock { $0.forget(subscriber) } }
 
   /// Returns at most `count` live entries of this cache after `key`, continuing at the beginning if there are too few.

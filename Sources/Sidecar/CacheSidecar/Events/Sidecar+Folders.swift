@@ -28,6 +28,14 @@ extension Sidecar {
     case .report(let news): try await take(news, of: cache)
     case .deletedForSpace(let keys, let place): try await noteDeletedForSpace(keys, in: place, of: cache)
     case .standings(let keys): answer.standings = await standings(of: keys, in: cache)
+    case .unreadActions(let keys):
+      let unread = try await actions.unread(among: keys, in: cache)
+      answer.entries = unread.map { JanitorAnswer.Entry($0, isLive: true, sizeBytes: 0) }
+    case .references(let news):
+      // A janitor may not have heard yet that the cache is divided.
+      guard cache.policy.share == nil else { break }
+      let spared = try await pins.protected(among: news.compactMap(\.uselessKey), in: cache)
+      try await actions.take(news, sparing: spared, in: cache)
     case .census(let census): janitors.take(census, of: cache.name)
     case .log(let round):
       metrics.countLines(round.lines, cache: cache.name, hook: .tail)

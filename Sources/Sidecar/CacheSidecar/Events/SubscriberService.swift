@@ -318,6 +318,10 @@ package actor SubscriberService {
         return
       }
       let outcome = try await committer.keep(entry, sequence: sequence, ttlMilliseconds: ttl)
+      // A janitor keeps a file for many reasons, and its vetoes must not hide that the reports are missing.
+      if outcome == .kept, !name.hasPrefix(CacheRoots.prefixOfJanitors), !janitors.hasReported(name, on: entry.cache) {
+        committer.context.metrics.countVeto(in: entry.cache)
+      }
       process(.kept(request: request, sequence: sequence, outcome))
     } catch {
       failures.note(

@@ -21,14 +21,17 @@ package struct HearingAccount {
 extension SidecarMetrics.Values {
   /// The number of reports so far, by any hook. Those for other shares count as well: the cache is in use.
   func reportCount(of cache: SidecarCache) -> UInt64 {
-    let own = hits.reduce(cache.coalescedCount) { $1.key.cache == cache.name ? $0 &+ $1.value : $0 }
+    let own = hits.reduce(cache.coalescedCount &+ vetoes[cache.name, default: 0]) {
+      $1.key.cache == cache.name ? $0 &+ $1.value : $0
+    }
     return lines.reduce(own) { $1.key.cache == cache.name ? $0 &+ $1.value.elsewhere : $0 }
   }
 
-  /// The number of uses that programs have reported over the HTTP API. Registrations by an import do not count.
+  /// The number of uses that programs have reported over the HTTP API or by a veto. Registrations by an import do not
+  /// count.
   func toldCount(of cache: SidecarCache) -> UInt64 {
     let registrations = [EntryOutcome.registered, .known, .updated].map(\.label)
-    var told: UInt64 = 0
+    var told = vetoes[cache.name, default: 0]
     // A single call that is coalesced is counted only in its shard.
     var coalesced: UInt64 = 0
     for (labels, count) in hits where labels.cache == cache.name && labels.hook != .attached {

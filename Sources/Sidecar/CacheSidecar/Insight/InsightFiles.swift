@@ -2,6 +2,7 @@ import HostSupport
 import InsightCore
 import Logging
 import Primitives
+import SidecarCore
 import Synchronization
 
 /// The two files of each cache in the data folder: the chronicle, and what `InsightRecord` has. A file that cannot be
@@ -183,5 +184,19 @@ final class InsightFiles: Sendable {
     file.read(through: last) { search.add($0) }
     for (name, record) in roster.directory.records { search.noteStart(record.start, of: name) }
     return search
+  }
+
+  func firstRemembered(among keys: [Bytes], in cache: String) -> Bytes? {
+    flush()
+    guard let file = files.withLock({ $0[cache]?.chronicle }), let insight = context.caches[cache]?.insight else {
+      return nil
+    }
+    let last = insight.update { book, _ in (book.pages?.nextNumber ?? 1) - 1 }
+    var unseen = Set(keys.map(KeyMark.stableHash))
+    file.read(through: last) { block in
+      // swift-format-ignore: ReplaceForEachWithForLoop
+      block.forEach { unseen.remove($0.hash) }
+    }
+    return keys.first { !unseen.contains(KeyMark.stableHash($0)) }
   }
 }

@@ -63,6 +63,11 @@ package final class InsightKeeper: Sendable {
     await files.work { self.files.search(key, in: cache.name, epoch: self.journal.epoch) }
   }
 
+  /// The first of these keys of which the chronicle has a record.
+  func firstRemembered(among keys: [Bytes], in cache: SidecarCache) async -> Bytes? {
+    await files.work { self.files.firstRemembered(among: keys, in: cache.name) }
+  }
+
   // MARK: Advice
 
   /// With several sidecars, the advice comes from the sample in the store, which is the same for all.

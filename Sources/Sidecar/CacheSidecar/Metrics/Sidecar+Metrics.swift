@@ -66,6 +66,11 @@ extension Sidecar {
         text.sample([("cache", labels.cache), ("hook", labels.hook.rawValue), ("meaning", meaning)], Int64(count))
       }
     }
+    text.family("leasehold_lookups_total", "counter", "Reads in a cache's access log, by result: `hit` or `miss`.")
+    for (cache, lookups) in values.lookups.sorted(by: { $0.key < $1.key }) {
+      text.sample([("cache", cache), ("result", "hit")], lookups.hits)
+      text.sample([("cache", cache), ("result", "miss")], lookups.misses)
+    }
     text.family(
       "leasehold_hook_gaps_total", "counter",
       "Log files that disappeared before they were read to the end, and overflows of the kernel's queue.")
@@ -95,6 +100,11 @@ extension Sidecar {
     ) {
       $0.waiting
     }
+    family("leasehold_janitor_undeletable", "gauge", "Files and folders that the janitor cannot delete or read.") {
+      $0.undeletable
+    }
+    family("leasehold_disk_free_inodes", "gauge", "Free inodes of the disk with the cache.") { $0.disk?.inodes?.free }
+    family("leasehold_disk_total_inodes", "gauge", "All inodes of the disk with the cache.") { $0.disk?.inodes?.total }
     family("leasehold_disk_free_bytes", "gauge", "Free space of the disk with the cache.") { $0.disk?.freeBytes }
     family("leasehold_disk_total_bytes", "gauge", "Size of the disk with the cache.") { $0.disk?.totalBytes }
   }

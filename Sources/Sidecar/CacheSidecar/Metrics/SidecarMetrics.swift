@@ -1,3 +1,4 @@
+import InsightCore
 import ServerMetrics
 import SidecarCore
 import Synchronization
@@ -59,6 +60,9 @@ package final class SidecarMetrics: Sendable {
     package var held: UInt64 = 0
     /// Attempts to read what actions refer to, by outcome.
     package var actions: [String: [String: UInt64]] = [:]
+    package var lookups: [String: Lookups] = [:]
+    /// The entries that subscribers other than janitors have kept, by cache.
+    package var vetoes: [String: UInt64] = [:]
     /// Caches above their hard mark, or above their high mark with nothing left that may be evicted.
     package var sizeAlarms: Set<String> = []
     package var waitingToEmit: [String: Int] = [:]
@@ -163,6 +167,12 @@ package final class SidecarMetrics: Sendable {
       }
     values.withLock { $0.touches[label, default: 0] += 1 }
   }
+
+  func count(_ lookups: Lookups, of cache: String) {
+    values.withLock { $0.lookups[cache, default: Lookups()] += lookups }
+  }
+
+  func countVeto(in cache: String) { values.withLock { $0.vetoes[cache, default: 0] += 1 } }
 
   func countAction(_ cache: String, _ outcome: String) {
     values.withLock { $0.actions[cache, default: [:]][outcome, default: 0] += 1 }

@@ -108,7 +108,11 @@ package final class RulesKeeper: Sendable {
     let key = context.layout.pin(pin, of: cache.name)
     for _ in 0..<Self.maxRounds {
       let stored = try await context.store.get([key])[0]
-      if (stored != nil) == isSet { return .unchanged }
+      if (stored != nil) == isSet {
+        // Another sidecar may have set it a moment ago.
+        try await load()
+        return .unchanged
+      }
       if isSet, cache.rules.pins.count >= Limits.maxPins { return .tooMany }
       let operation: Operation = isSet ? .put(PutRequest(key, Bytes())) : .delete(DeleteRequest(.single(key)))
       let isDone = try await change(cache, [.isAt(key, revision: stored?.modRevision ?? 0)], operation)

@@ -4,7 +4,7 @@ import Logging
 import Primitives
 import SidecarCore
 
-/// Brings a changed TTL to the entries that exist. Live entries need nothing for a longer one: the evictor applies it when
+/// Brings a changed TTL or a new pin to the entries that exist. Live entries need nothing for a longer one: the evictor applies it when
 /// their leases end (`Aging`).
 package struct TTLChanges: Sendable {
   /// What a shorter TTL does to the live entries.
@@ -25,13 +25,31 @@ package struct TTLChanges: Sendable {
   let hearing: HearingKeeper
   let logger: Logger
 
-  // MARK: A longer TTL
+  // MARK: A longer TTL, or a pin
 
-  /// Cancels the evictions for age that no subscriber has carried out and that the present TTLs would not have caused. Does
-  /// nothing if the TTLs are those of the last call.
+  /// Cancels the evictions that no subscriber has carried out and that the present TTLs and rules would not have caused.
+  /// Does nothing if these are the ones of the last call.
   func takeBack(in cache: SidecarCache) async throws(SidecarStoreError) {
     let (key, ttls) = (context.layout.checkedTTLs(of: cache.name), Bytes(cache.policy.ttlsText))
     if try await context.store.get([key])[0]?.value == ttls { return }
+    let count = try await takeBackPending(in: cache) { _ in true }
+    _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, ttls))])])
+    guard count > 0 else { return }
+    logger.info(
+      "a longer TTL or a pin has cancelled evictions", metadata: ["cache": "\(cache.name)", "entries": "\(count)"])
+  }
+
+  /// Cancels the evictions for age or size of the entries that this pin covers. The cache must have the pin.
+  package func takeBack(coveredBy pin: Pin, in cache: SidecarCache) async throws(SidecarStoreError) {
+    switch pin {
+    case .key(let key): _ = try await takeBack([cache.entry(key)], in: cache)
+    case .prefix(let prefix): _ = try await takeBackPending(in: cache) { $0.hasPrefix(prefix) }
+    }
+  }
+
+  private func takeBackPending(in cache: SidecarCache, where isConcerned: (Bytes) -> Bool)
+    async throws(SidecarStoreError) -> Int
+  {
     try await journal.catchUp()
     var (next, count) = (journal.first, 0)
     let head = journal.head
@@ -40,14 +58,12 @@ package struct TTLChanges: Sendable {
       guard let last = items.last else { break }
       next = last.sequence + 1
       let names = items.compactMap { _, item -> EntryName? in
-        guard case .evict(let entry, _, .expired, _, _, _, _) = item, entry.cache == cache.name else { return nil }
-        return entry
+        guard case .evict(let entry, _, let reason, _, _, _, _) = item, entry.cache == cache.name else { return nil }
+        return (reason == .expired || reason == .size) && isConcerned(entry.key) ? entry : nil
       }
       count += try await takeBack(names, in: cache)
     }
-    _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, ttls))])])
-    guard count > 0 else { return }
-    logger.info("a longer TTL has cancelled evictions", metadata: ["cache": "\(cache.name)", "entries": "\(count)"])
+    return count
   }
 
   /// What an entry refers to comes back with it. If that has no time left of its own, the evictor holds it.
@@ -56,6 +72,7 @@ package struct TTLChanges: Sendable {
     while !open.isEmpty {
       let aging = try await hearing.aging(of: cache, afresh: false).aging
       let planner = context.planner(of: cache, at: aging.now)
+      let rules = cache.rules
       let distinct = Set(open).sorted { $0.key < $1.key }
       let candidates = try await context.store.readable(distinct, datedBy: aging).compactMap {
         stored -> RevivalCandidate? in
@@ -63,7 +80,9 @@ package struct TTLChanges: Sendable {
         let life = aging.life(
           of: record, stored.entry.key, ttlMilliseconds: aging.ttlMilliseconds(of: record, stored.entry.key))
         let hasTime = life.ttlMilliseconds > record.ttlMilliseconds && life.remainingMilliseconds > 0
-        return hasTime || areReferred ? planner.planTakeBack(stored, life, newLease: context.leaseNumbers.next()) : nil
+        let hasExpiredEarly = if case .evicting(_, .expired) = record.state { hasTime } else { false }
+        let isWanted = hasExpiredEarly || areReferred || rules.isPinned(stored.entry.key)
+        return isWanted ? planner.planTakeBack(stored, life, newLease: context.leaseNumbers.next()) : nil
       }
       // One that has changed meanwhile was used or deleted.
       let revived = zip(candidates, try await journal.revive(candidates)).filter { $1 != nil }.map(\.0)

@@ -66,11 +66,22 @@ package enum JanitorRequest: Hashable, Sendable {
   case deletedForSpace([Bytes], place: String)
   /// Asks for `Standings`.
   case standings([Bytes])
+  /// Asks which of these keys have live entries whose references are not known.
+  case unreadActions([Bytes])
+  case references([ReferenceNews])
 
   package static let path = "/v1/folder"
   /// The most keys in a request or an answer.
   package static let maxKeys = 4_096
   fileprivate static let version: UInt8 = 1
+
+  /// A sidecar of release 0.7 or earlier refuses these requests.
+  package var isAboutReferences: Bool {
+    switch self {
+    case .unreadActions, .references: true
+    default: false
+    }
+  }
 
   package func encoded() -> [UInt8] {
     var writer = ByteWriter()
@@ -104,6 +115,12 @@ package enum JanitorRequest: Hashable, Sendable {
     case .standings(let keys):
       writer.writeByte(7)
       for key in keys { writer.writeBytes(key) }
+    case .unreadActions(let keys):
+      writer.writeByte(8)
+      for key in keys { writer.writeBytes(key) }
+    case .references(let news):
+      writer.writeByte(9)
+      for one in news { one.encode(into: &writer) }
     case .deletedForSpace(let keys, let place):
       writer.writeByte(6)
       writer.writeText(place)
@@ -130,6 +147,8 @@ package enum JanitorRequest: Hashable, Sendable {
       let keys = try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() }
       self = .deletedForSpace(keys, place: place)
     case 7: self = .standings(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
+    case 8: self = .unreadActions(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
+    case 9: self = .references(try reader.readAll(ReferenceNews.init))
     default: throw .malformed(offset: 1, "an unknown kind of request")
     }
     try reader.finish()
@@ -233,7 +252,7 @@ extension ByteReader {
     guard version == JanitorRequest.version else { throw .unknownVersion(UInt64(version)) }
   }
 
-  fileprivate mutating func readKey() throws(DecodingFailure) -> Bytes {
+  mutating func readKey() throws(DecodingFailure) -> Bytes {
     let key = try readBytes()
     guard (1...Limits.maxCacheKeyBytes).contains(key.count) else { throw .malformed(offset: offset, "not a valid key") }
     return key

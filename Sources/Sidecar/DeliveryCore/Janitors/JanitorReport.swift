@@ -65,6 +65,8 @@ package struct JanitorReport: Hashable, Sendable {
   /// Evicted entries that are not acknowledged, because there is no proof that `root` and `layout` lead to the cache's
   /// files.
   package var waiting: Int64
+  /// The paths that the janitor cannot delete or read.
+  package var undeletable: Int64 = 0
   /// Whether `root` and `layout` lead to the cache's files; nil while that is unknown.
   package var fits: Bool?
   package var disk: Disk?
@@ -91,6 +93,7 @@ package struct JanitorReport: Hashable, Sendable {
     writer.member("absent", absent)
     writer.member("waiting", waiting)
     if let fits { writer.member("fits", fits) }
+    if undeletable > 0 { writer.member("undeletable", undeletable) }
     if hidden > 0 { writer.member("hidden", hidden) }
     if isAboveHardMark { writer.member("above_hard", true) }
     if duty == .janitor { writer.member("keeps_space", true) }
@@ -126,6 +129,7 @@ package struct JanitorReport: Hashable, Sendable {
     absent = try number("absent") ?? 0
     waiting = try number("waiting") ?? 0
     hidden = try number("hidden") ?? 0
+    undeletable = try number("undeletable") ?? 0
     if fields["can_keep_space"] == .bool(true) { duty = .janitorIfShared }
     isAboveHardMark = fields["above_hard"] == .bool(true)
     if fields["keeps_space"] == .bool(true) { duty = .janitor }

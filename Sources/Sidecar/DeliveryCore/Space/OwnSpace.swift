@@ -37,6 +37,8 @@ package struct OwnSpace: Sendable {
   package var takesStoredUses = false
   /// False while the janitor cannot delete, or has not learned the earlier uses yet.
   package var mayDelete = false
+  /// True until the janitor has read the actions that were in its folder at the start.
+  package var hasUnreadActions = false
   /// See `SpacePlan.Store.nonEntryBytes`.
   package var nonEntryBytes: Int64 = 0
   /// What the engine could prune, with wall times.
@@ -52,6 +54,8 @@ package struct OwnSpace: Sendable {
   private var victims: [Bytes] = []
   private var verdict: SpaceVerdict?
   private var emissions = Interval()
+  /// What the keys that this store has had look like.
+  private var roles: Set<ReferenceRole> = []
 
   package init(_ rules: CacheRules, hearing: Hearing) {
     self.rules = rules
@@ -69,14 +73,36 @@ package struct OwnSpace: Sendable {
     return hearsOwnUses
   }
 
-  /// A blob must not go while an entry that refers to it stays, and only the store knows those entries.
+  /// A blob must not go while an entry that refers to it stays, and only the store knows those entries. Unless the keys show
+  /// where the references come from, they may concern any entry.
   package var waitsForReferences: Bool {
-    knowledge.source != .store && (knowledge.hasReferences || rules.policy.refs.readsFiles)
+    let mayHaveOtherReferences = knowledge.hasReferences && linkedKinds.isEmpty
+    return knowledge.source != .store && (mayHaveOtherReferences || rules.policy.refs.readsFiles)
   }
 
-  private var isPinned: ((Bytes) -> Bool)? {
-    guard rules.hasPins else { return nil }
-    return { [rules] in rules.isPinned($0) }
+  /// Whether only the files of Bazel or Nix wait for their references. Their small files wait too, because a plan would
+  /// otherwise take all of these for the space that the large ones hold.
+  package var holdsLinkedEntries: Bool { (knowledge.source != .store || hasUnreadActions) && !linkedKinds.isEmpty }
+
+  /// ccache's `layout=bazel` has the keys of results, but no outputs.
+  private var linkedKinds: [ActionKind] {
+    guard !roles.isEmpty, rules.policy.findsActionsByKey else { return [] }
+    return ActionKind.allCases.filter { roles.contains(.action($0)) && ($0 == .nix || roles.contains(.blob($0))) }
+  }
+
+  private var exemptions: SpaceLedger.Exemptions {
+    var exemptions = SpaceLedger.Exemptions()
+    if rules.hasPins { exemptions.isPinned = { [rules] in rules.isPinned($0) } }
+    if holdsLinkedEntries {
+      exemptions.isWaiting = { [linkedKinds] in ReferenceRole($0).map { linkedKinds.contains($0.kind) } == true }
+    }
+    return exemptions
+  }
+
+  /// See `SpaceLedger.weigh`.
+  package mutating func weigh(_ key: Bytes, _ weight: SpaceLedger.Weight, firstUse: Int64, laterUse: Int64) {
+    if let role = ReferenceRole(key) { roles.insert(role) }
+    ledger.weigh(key, weight, firstUse: firstUse, laterUse: laterUse)
   }
 
   // MARK: What the sidecar knows
@@ -121,7 +147,7 @@ package struct OwnSpace: Sendable {
     take(standings)
     victims.removeLast(min(victims.count, standings.entries.count))
     guard let verdict else { return [] }
-    let confirmed = standings.entries.filter { ledger.isVictim($0.key, of: verdict, isPinned: isPinned) }
+    let confirmed = standings.entries.filter { ledger.isVictim($0.key, of: verdict, sparing: exemptions) }
     return confirmed.map { Victim(key: $0.key, referrers: $0.referrers) }
   }
 
@@ -157,7 +183,7 @@ package struct OwnSpace: Sendable {
   }
 
   func fill(_ store: inout SpacePlan.Store, now: Int64) {
-    ledger.fill(&store, now: now, isPinned: isPinned)
+    ledger.fill(&store, now: now, sparing: exemptions)
     guard store.missing.diskBytes > 0 || store.missing.inodes > 0 else { return }
     for record in buildCache { store.candidates.add(record.rank(), UseOrder.Gain(diskBytes: record.bytes, inodes: 1)) }
   }
@@ -166,7 +192,7 @@ package struct OwnSpace: Sendable {
     let new = SpaceVerdict(decision, for: store, now: now)
     verdict = new
     let maxSortedCount = rules.policy.emitRate == nil ? Self.bulkCount : .max
-    victims = ledger.victims(of: new, isPinned: isPinned, maxSortedCount: maxSortedCount).reversed()
+    victims = ledger.victims(of: new, sparing: exemptions, maxSortedCount: maxSortedCount).reversed()
     kept = decision.kept
     let isShort = store.missing.diskBytes > 0 || store.missing.inodes > 0
     prunedUntil = isShort ? buildCache.lastUse(takenBy: decision) : nil

@@ -101,7 +101,7 @@ struct HearingDiagnosis {
         "\(key) \(ago), says \(latest.kind == .folder ? Self.reporter(of: latest) : latest.source)")
     }
     if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
-    let place = isHere ? "by the HTTP API" : "before this sidecar started, or at another sidecar"
+    let place = isHere ? "by the HTTP API or a subscriber's keep" : "before this sidecar started, or at another sidecar"
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
   }
 

@@ -36,6 +36,12 @@ package struct BazelReferences: Hashable, Sendable {
     try read(bytes, .directory)
   }
 
+  /// False if no result begins with this byte, which is the tag of its first field. An entry of ccache never does.
+  package static func mayBeResult(beginningWith byte: UInt8) -> Bool {
+    let isNumberOrBytes = byte & 7 == 0 || byte & 7 == 2
+    return byte < 0x80 && isNumberOrBytes
+  }
+
   // MARK: Messages
 
   fileprivate enum Message { case actionResult, tree, directory }

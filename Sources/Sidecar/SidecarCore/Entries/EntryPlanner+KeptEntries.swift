@@ -29,12 +29,11 @@ extension EntryPlanner {
       stored, record, on: EntryLease(id: newLease, ttlMilliseconds: time, gridMilliseconds: grid), isHold: true)
   }
 
-  /// Cancels an eviction for age that no subscriber has carried out, and gives the entry the time that it has left. Nil for
-  /// any other entry.
+  /// Cancels an eviction for age or size that no subscriber has carried out, and gives the entry the time that it has left.
+  /// Nil for any other entry.
   package func planTakeBack(_ stored: StoredEntry, _ life: Aging.Life, newLease: LeaseID) -> RevivalCandidate? {
-    guard let record = stored.record, case .evicting(let sequence, .expired) = record.state, record.canBeRevived else {
-      return nil
-    }
+    guard let record = stored.record, case .evicting(let sequence, let reason) = record.state else { return nil }
+    guard reason == .expired || reason == .size, record.canBeRevived else { return nil }
     var after = record.revived
     after.ttlMilliseconds = life.ttlMilliseconds
     return RevivalCandidate(

@@ -69,6 +69,9 @@ extension CachePolicy {
         throw CachePolicyError(cache: name, field: own, detail: "set it in the configuration of each sidecar")
       }
     }
+    // A program that sends the whole policy back has not chosen the rule that the answer shows by default.
+    let isWholePolicy = settings["memory"] != nil
+    if isWholePolicy, findsActionsByKey, wanted.refs == refs { overrides["refs"] = nil }
     for (name, plain) in wanted.settings {
       if let text = overrides[name], !Self.isPlain(text, of: name) { overrides[name] = plain }
     }

@@ -24,17 +24,24 @@ extension CachePolicy.RefsRule {
     }
   }
 
-  /// Keys that are renewed with an entry, although it can do without them. Their deletion does not evict it.
-  package func companions(of key: Bytes) -> [Bytes] {
-    guard self == .nix, let narinfo = NixKey(key) else { return [] }
-    return [narinfo.listing]
-  }
-
   /// The files that are read, for messages.
   package var actionsText: String { self == .nix ? "narinfo files of Nix" : "results of Bazel's actions" }
 }
 
 extension CachePolicy {
+  /// Whether the keys tell which files have references. That is so unless the user has written `refs`, or has divided
+  /// the cache. Only the janitor of a folder can read those files.
+  package var findsActionsByKey: Bool { given["refs"] == nil && share == nil }
+
+  /// Whether the references in such files count.
+  package func reads(_ kind: ActionKind) -> Bool { findsActionsByKey || refs == (kind == .nix ? .nix : .bazel) }
+
+  /// Keys that are renewed with an entry, although it can do without them. Their deletion does not evict it.
+  package func companions(of key: Bytes) -> [Bytes] {
+    guard let narinfo = NixKey(key), reads(.nix) else { return [] }
+    return [narinfo.listing, narinfo.cacheInfo]
+  }
+
   /// Whether the policy itself pins this key. Nix remembers `nix-cache-info`, so a cache can be in use for long without
   /// a request for it.
   package func pins(_ key: Bytes) -> Bool {

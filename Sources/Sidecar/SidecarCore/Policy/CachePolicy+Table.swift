@@ -42,7 +42,8 @@ extension CachePolicy {
       "refs", "renew|keep|bazel|nix", "renew",
       """
       Whether a hit also renews the entries that the entry refers to. The values `bazel` and `nix` also renew \
-      those entries, and make the sidecar read the references from the cache's files.
+      those entries, and make the sidecar read the references from the cache's files. In a folder, that happens by \
+      itself for both tools unless you set `refs`.
       """),
     .init(
       "late", "duration", "0s",

@@ -176,7 +176,7 @@ package struct CheckupAPI: Sendable {
     result.keepsEntriesWithoutFile = sidecar.hasSeveralPlaces(cache, with: nil)
     result.settings = Checkup.Cache.sharedSettings(of: policy)
     result.hiddenSettings = cache.hiddenSettings
-    if policy.refs.readsFiles { result.actions = sidecar.actions.checkup(of: cache) }
+    result.actions = sidecar.actions.checkup(of: cache)
     return result
   }
 

@@ -94,7 +94,10 @@ struct EntriesAPI: Sendable {
       HistoryAPI(sidecar: sidecar, answers: answers).history(cache, responder)
     case "why":
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
-      withOwnKey(cache, request, target.rest, responder) { WhyAPI(sidecar: sidecar).why(cache, $0, $1) }
+      let guesses = request.parameter("guess") == "true"
+      withOwnKey(cache, request, target.rest, responder) {
+        WhyAPI(sidecar: sidecar).why(cache, $0, guesses: guesses, $1)
+      }
     case "" where target.rest == nil:
       switch request.method {
       case "GET", "HEAD": responder.respond(StatusAPI(sidecar: sidecar).cache(cache))

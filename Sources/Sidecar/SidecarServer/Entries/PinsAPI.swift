@@ -47,7 +47,9 @@ struct PinsAPI: Sendable {
   private func set(_ pin: Pin, _ isSet: Bool, _ cache: SidecarCache, _ responder: any HTTPResponder) {
     responder.answer { [sidecar] in
       do throws(SidecarStoreError) {
-        switch (try await sidecar.rules.setPin(pin, isSet, of: cache), isSet) {
+        let outcome = try await sidecar.rules.setPin(pin, isSet, of: cache)
+        if isSet, outcome != .tooMany { try await sidecar.ttlChanges.takeBack(coveredBy: pin, in: cache) }
+        switch (outcome, isSet) {
         case (.changed, true): return .json(Self.encoded([pin], isOne: true), status: 201)
         case (.unchanged, true): return .json(Self.encoded([pin], isOne: true))
         case (.changed, false): return .noContent

@@ -12,9 +12,14 @@ struct WhyAPI: Sendable {
 
   private static let maxReferrers: Int64 = 100
 
-  func why(_ cache: SidecarCache, _ key: Bytes, _ responder: any HTTPResponder) {
+  /// `guesses`: a name that is not a key may be a URL or a digest from a build log.
+  func why(_ cache: SidecarCache, _ key: Bytes, guesses: Bool, _ responder: any HTTPResponder) {
     responder.answer {
-      do throws(SidecarStoreError) { return .json(try await answer(cache, key)) } catch { return .storeProblem(error) }
+      do throws(SidecarStoreError) {
+        return .json(try await answer(cache, guesses ? guessedKey(key, in: cache) : key))
+      } catch {
+        return .storeProblem(error)
+      }
     }
   }
 
@@ -24,11 +29,22 @@ struct WhyAPI: Sendable {
     let others = lookUp?(name.text ?? "").map { Bytes($0) }.filter { $0 != name } ?? []
     if others.isEmpty { return name }
     for key in [name] + others {
-      if try await sidecar.entry(key, in: cache) != nil { return key }
-      guard let search = await sidecar.insight.search(key, in: cache) else { continue }
-      if EntryStory(nil, search, referrers: []).state != .unknown { return key }
+      if try await isKnown(key, in: cache) { return key }
     }
     return name
+  }
+
+  private func guessedKey(_ name: Bytes, in cache: SidecarCache) async throws(SidecarStoreError) -> Bytes {
+    guard let guess = name.text.flatMap(KeyGuess.init), try await !isKnown(knownKey(name, in: cache), in: cache) else {
+      return name
+    }
+    return try await sidecar.key(by: guess, in: cache) ?? name
+  }
+
+  private func isKnown(_ key: Bytes, in cache: SidecarCache) async throws(SidecarStoreError) -> Bool {
+    if try await sidecar.entry(key, in: cache) != nil { return true }
+    guard let search = await sidecar.insight.search(key, in: cache) else { return false }
+    return EntryStory(nil, search, referrers: []).state != .unknown
   }
 
   private func answer(_ cache: SidecarCache, _ name: Bytes) async throws(SidecarStoreError) -> [UInt8] {

@@ -5,7 +5,7 @@ import TextFormats
 /// The types of bodies, as JSON Schema. An object may have more members than are named here.
 enum APISchemas {
   private static let janitorReport =
-    "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? keeps_space:b? can_keep_space:b? "
+    "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? undeletable:i? keeps_space:b? can_keep_space:b? "
     + "above_hard:b? disk:s? free:i? total:i? trash:i? unreleased:i? stalled:b? "
     + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?"
 
@@ -104,7 +104,7 @@ enum APISchemas {
     ("FolderNotice", object("mark:s text:s remedy:s")),
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
-    ("TTLEffect", object("shortened:Amount due:Amount")),
+    ("TTLEffect", object("shortened:Amount due:Amount over_limit:Amount?")),
     ("ActionFacts", object("refs:bazel|nix? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s machine:s? begins:s? ends:s? reason:s?")),
     ("RevocationList", object("file:s use:s machine:s? strict:b signed:s? ends:s? entries:i? reason:s?")),

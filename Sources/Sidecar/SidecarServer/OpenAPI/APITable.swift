@@ -59,7 +59,8 @@ package enum APITable {
       jsonBody: "Policy",
       [
         .json(
-          200, "The entries that would get a shorter TTL, and the entries that would expire immediately.", "TTLEffect"),
+          200, "The entries that would get a shorter TTL, expire immediately, or go for a changed limit on space.",
+          "TTLEffect"),
         bad, noCache,
       ]
         + store,
@@ -198,7 +199,8 @@ package enum APITable {
       "POST", "/v1/caches/{cache}/log",
       "Reports uses by sending lines of the cache's access log, or records of MinIO's audit webhook.",
       body: ("text/plain", "Text"),
-      [.json(200, "The numbers of lines, by what they mean for the cache.", "LogLines"), noCache] + store,
+      [.json(200, "The numbers of lines, by what they mean for the cache.", "LogLines"), noCache]
+        + [.problem(415, "The body is compressed.")] + store,
       examples: [.init(target: "/v1/caches/c/log", body: "GET 200 - /new\n", status: 200)]),
   ]
 

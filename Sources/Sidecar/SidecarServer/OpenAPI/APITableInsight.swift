@@ -53,7 +53,10 @@ extension APITable {
     APIOperation(
       "GET", "/v1/caches/{cache}/why/{key}",
       "The history of one entry. It remains available for some time after the entry has been deleted.",
-      query: [("key64", "The key in base64.")],
+      query: [
+        ("key64", "The key in base64."),
+        ("guess", "With `true`, the key may also be a URL or a digest from a build log. The answer has the real key."),
+      ],
       [
         .json(200, "The entry's history. `state` is `unknown` if nothing is recorded for the key.", "Story"), bad,
         noCache,

@@ -68,8 +68,8 @@ import TextFormats
     let (nix, bazel) = (try CachePolicy(flag: "c:refs=nix"), try CachePolicy(flag: "c:refs=bazel"))
     for key: Bytes in ["nix-cache-info", "team/nix-cache-info"] { #expect(nix.pins(key) && !bazel.pins(key)) }
     #expect(!nix.pins("old-nix-cache-info"))
-    #expect(nix.refs.companions(of: Bytes("t/\(own).narinfo")) == [Bytes("t/\(own).ls")])
-    #expect(bazel.refs.companions(of: Bytes("\(own).narinfo")) == [])
+    #expect(nix.companions(of: Bytes("t/\(own).narinfo")) == [Bytes("t/\(own).ls"), "t/nix-cache-info"])
+    #expect(bazel.companions(of: Bytes("\(own).narinfo")) == [])
   }
 
   @Test("Random narinfo files give back their references, and damaged ones give only valid keys")

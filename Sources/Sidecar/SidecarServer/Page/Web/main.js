@@ -11,9 +11,9 @@ import { listenToSlider, showForecast } from './forecast.js';
 import { lookAtHealth, nameTab, showHealth } from './health.js';
 import { showHistory } from './history.js';
 import { endNotice, notices, showProblem } from './notices.js';
-import { link, readRoute, route, whyLink } from './route.js';
+import { link, readRoute, route } from './route.js';
 import { showStore } from './store.js';
-import { showWhy } from './why.js';
+import { findEntry, showWhy } from './why.js';
 
 const PERIOD_MS = 5000;           // Between two looks at what changes all the time.
 
@@ -99,9 +99,9 @@ $('skip').addEventListener('click', (event) => {
 $('cache').addEventListener('change', () => {
   location.hash = link($('cache').value, ['why', 'disks', 'caches'].includes(route.view) ? 'forecast' : route.view);
 });
-$('search').addEventListener('submit', (event) => {
+$('search').addEventListener('submit', async (event) => {
   event.preventDefault();
-  if ($('key').value && route.cache) location.hash = whyLink({ key: $('key').value }, route.cache);
+  if ($('key').value && route.cache) location.hash = await findEntry($('key').value);
 });
 listenToSlider();
 nameTables();

@@ -1,13 +1,28 @@
 // The view of one key's story.
 
-import { api, cachePath } from './api.js';
+import { api, cachePath, known, Problem } from './api.js';
 import { pinCommand, showCommand } from './commands.js';
 import { $, fillList, say } from './elements.js';
 import { CLOCK, DATE, moment, timeOf } from './figures.js';
 import { key64, keyNodes } from './keys.js';
-import { route } from './route.js';
+import { route, whyLink } from './route.js';
 
 const STATES = { live: 'It is here', evicting: 'It is going', gone: 'It has gone', unknown: 'It has not been seen' };
+
+/** The link to the entry that a key, a URL or a digest means: in the selected cache, or else in another one. */
+export async function findEntry(name) {
+  const typed = { key: name };
+  for (const cache of new Set([route.cache, ...known.caches.keys()])) {
+    try {
+      const story = await api.get(cachePath(cache, `why/?guess=true&key64=${key64(typed)}`));
+      if (story.state !== 'unknown') return whyLink(story, cache);
+    } catch (problem) {
+      // The view shows the problem when it asks again.
+      if (!(problem instanceof Problem)) throw problem;
+    }
+  }
+  return whyLink(typed, route.cache);
+}
 
 export async function showWhy() {
   const { cache, entry } = route;

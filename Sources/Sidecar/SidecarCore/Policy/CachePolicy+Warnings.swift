@@ -1,0 +1,13 @@
+extension CachePolicy {
+  /// Nobody means so few bytes. The API itself prints sizes without a unit, so larger ones are taken as they are.
+  private static let maxTinyBytes: Int64 = 1_000_000
+
+  /// Says so if the value of `size` has a number whose unit may have been forgotten.
+  package static func warning(aboutSize text: String) -> String? {
+    let values = text.split(separator: ";").map { $0.split(separator: "=").last ?? "" }
+    guard let bytes = values.compactMap({ Int64($0) }).first(where: { (1..<maxTinyBytes).contains($0) }) else {
+      return nil
+    }
+    return "size=\(text) has no unit, so it means \(bytes) bytes; if that is not meant, write \(bytes)MB or \(bytes)GB"
+  }
+}
