@@ -143,7 +143,8 @@ class Bazel:
 
 class Nix:
     def __init__(self, space, url):
-        succeed(REPOSITORY / "Config/install-packages", "nix")
+        # apt refuses to run twice at once.
+        succeed("flock", REPOSITORY / "Config/install-packages", REPOSITORY / "Config/install-packages", "nix")
         expect(shutil.which("nix"), "nix is missing")
         self.space, self.url, self.count = space, url, 0
 

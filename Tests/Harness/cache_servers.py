@@ -86,7 +86,7 @@ class Apache(WebServer):
             os.chown(folder, SERVER_USER, -1)
         modules = "".join(
             f"LoadModule {name}_module {programs}/usr/lib/apache2/modules/mod_{name}.so\n"
-            for name in ("mpm_prefork", "authz_core", "alias", "dav", "dav_fs"))
+            for name in ("mpm_event", "authz_core", "alias", "dav", "dav_fs"))
         (own / "httpd.conf").write_text(f"""{modules}
             ServerName localhost
             Listen 127.0.0.1:{self.port}
@@ -106,7 +106,8 @@ class Apache(WebServer):
         # Apache loads the driver of its lock database after it has changed its user.
         shutil.copytree(libraries / "apr-util-1", own / "apr-util-1")
         self.launch("apache", [
-            "env", f"LD_LIBRARY_PATH={own}:{libraries}", programs / "usr/sbin/apache2", "-d", own, "-f", own / "httpd.conf", "-X"])
+            "env", f"LD_LIBRARY_PATH={own}:{libraries}", programs / "usr/sbin/apache2", "-d", own, "-f", own / "httpd.conf",
+            "-DFOREGROUND"])
 
 
 class ShippedNode(SidecarPorts):

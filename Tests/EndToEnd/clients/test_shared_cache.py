@@ -2,6 +2,7 @@
 goes: behind the package's nginx site, and behind Apache. `--soak`: with real sccache, Gradle, Bazel and Nix."""
 
 import os
+import re
 import time
 import unittest
 
@@ -53,6 +54,12 @@ class SharedCache(unittest.TestCase):
     def stored(self):
         return {key: written for key, written in self.server.files().items() if key not in OWN_FILES}
 
+    def descriptions(self, keys):
+        """Bazel also uploads the description of each action, and of its command. No result names them, and no client reads them."""
+        actions = {key for key in keys if key.startswith("cas/") and key.replace("cas/", "ac/") in keys}
+        commands = [re.search(rb"[0-9a-f]{64}", (self.server.root / key).read_bytes())[0].decode() for key in actions]
+        return actions | {f"cas/{digest}" for digest in commands}
+
     def check(self, all_):
         def build(name):
             for client in all_:
@@ -62,6 +69,8 @@ class SharedCache(unittest.TestCase):
         idle, since = self.stored(), time.monotonic()
         build("used")
         kept = {key: written for key, written in self.stored().items() if key not in idle}
+        for key in self.descriptions(kept):
+            del kept[key]
         self.assertGreaterEqual(min(len(idle), len(kept)), 2 * len(all_))
         keep_using(lambda: build("used"), self.stored, kept, self.ttl, since, self.node.log)
         self.check_limit(lambda: build("used"), kept)

@@ -100,7 +100,7 @@ class OneNode(unittest.TestCase):
 
     def test_a_reload_and_doctor_say_that_set_hides_the_file(self):
         self.assertEqual(0, self.first.ask("set", "ttl=1h", "--yes").returncode)
-        self.first.file.write_text(self.first.file.read_text().replace('"c": {}', '"c": {ttl: 30d}'))
+        self.first.file.write_text(self.first.file.read_text().replace('"c": {', '"c": {ttl: 30d, '))
         self.first.signal(signal.SIGHUP)
         wait_until(lambda: "ttl=30d is hidden" in self.first.text(), "the warning", log=self.first.log)
         remedy = re.search(r"(?s)ttl=30d is hidden.*?`leasehold (set --cache.*?)`", self.first.ask("doctor").stdout)[1]

@@ -239,7 +239,9 @@ class Guides(unittest.TestCase):
         build("used")
         self.open("nginx.md", "A site that you have already")
         self.addCleanup(self.machine.run, "leasehold watch /srv/ccache --uninstall")
-        trial = self.shell.paste(self.take("bash"), 90, until="[y/N]")
+        # An entry outlives a shortened TTL by the window under which it was last used.
+        block = self.take("bash").replace("--unit uploads", "--unit uploads --set window=200ms")
+        trial = self.shell.paste(block, 90, until="[y/N]")
         self.assertRegex(trial, "(?s)Installed and started.*would be evicted.*would be deleted")
         self.assertEqual(everything, self.files("ccache", "/srv"))
         self.assertIn("Installed and started", self.shell.press("y\n"))
@@ -339,7 +341,8 @@ class Guides(unittest.TestCase):
         names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]
         self.store("ccache", *names, kilobytes=1_024)
         self.open("space.md", "The disk is full")
-        self.follow()
+        self.assertIn("The new limit evicts", self.shell.paste(self.take("bash"), until="[y/N]"))
+        self.assertIn("applies to all entries", self.shell.press("y\n"))
         wait_until(lambda: int(self.machine.check(f"df --output=pcent {CACHES}").split()[1][:-1]) <= 80, "free space", 60)
         self.look(r"ccache +disk .* free")
         kept = self.files("ccache")
@@ -347,7 +350,8 @@ class Guides(unittest.TestCase):
         self.assertNotIn(names[0], kept)
         self.assertGreater(len(kept), len(names) // 2)
         self.paste("sudo " + quoted("docs/space.md", "set size=$"))
-        self.assertEqual({"free": "5%", "min-age": "0s"}, json.loads(self.ask("show --json"))["policy"]["size"])
+        size = json.loads(self.ask("show --json"))["policy"]["size"]
+        self.assertEqual({"free": "5%", "free-inodes": "5%", "min-age": "0s"}, size)
 
     def test_backup(self):
         self.store("ccache", "before")

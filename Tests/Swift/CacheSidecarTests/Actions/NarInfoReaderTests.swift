@@ -78,8 +78,8 @@ import Testing
     #expect(await read(fixture) == .done)
     for _ in 0..<4 {
       try await pass(steps: 1, using: [], in: fixture)
-      // Each path has a nar, a listing and one narinfo below it.
-      try await fixture.sidecar.renewingRefs(3 * 151) { #expect(await fixture.hit(narinfo(150)) == .renewed) }
+      // Each path has a nar, a listing and one narinfo below it. All share `nix-cache-info`.
+      try await fixture.sidecar.renewingRefs(3 * 151 + 1) { #expect(await fixture.hit(narinfo(150)) == .renewed) }
     }
     #expect(try await evicted(fixture) == [narinfo(500), nar(500)])
     try await pass(steps: 4, using: [], in: fixture)
