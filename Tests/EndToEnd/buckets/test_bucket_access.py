@@ -7,7 +7,10 @@ import sys
 import time
 from urllib.parse import parse_qs
 
-from harness import PKI, leasehold, run, wait_until
+from conda_forge import installed
+from harness import PKI, leasehold, only_in_soak, run, wait_until
+from privileges import needs_namespaces
+from task_pages import fenced
 from test_buckets import BucketCase
 from web_mocks import EMPTY_LISTING, Mock, tunnel
 
@@ -105,6 +108,50 @@ class Access(BucketCase):
         self.assertEqual(tokens[:3], ["token-0", "token-1", "token-2"])
         done = self.list(self.store.url, **variables, AWS_ROLE_ARN="arn:aws:iam::1:role/other")
         self.assertRegex(done.stderr, r"gives no keys for arn:aws:iam::1:role/other: .*403 AccessDenied")
+
+    def test_the_agent_of_a_container_gives_keys_for_the_token_of_the_moment(self):
+        token = self.space / "pod-token"
+        token.write_text("token-0")
+
+        def agent(request):
+            if request.path != "/v1/credentials/?id=1" or request.headers["Authorization"] != token.read_text().strip():
+                return 401, {}, "{}"
+            token.write_text(f"token-{time.monotonic_ns()}\n")
+            end = int(time.time()) + LIFE_SECONDS
+            return 200, {}, json.dumps({
+                "AccessKeyId": str(end), "SecretAccessKey": "s", "Token": "t", "AccountId": "1",
+                "Expiration": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(end))})
+
+        uri = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": f"{Mock(self.space, agent).url}/v1/credentials/?id=1"}
+        self.assert_renewed_in_time(**uri, AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE=str(token))
+        store = Mock(self.space, listing)
+        self.assertEqual(0, self.list(store.url, **uri, AWS_CONTAINER_AUTHORIZATION_TOKEN=token.read_text()).returncode)
+        self.assertRegex(self.list(store.url, **uri).stderr, "the container's agent at .* gives no keys, but the status 401")
+
+    @only_in_soak
+    def test_the_guides_file_for_an_instance_role(self):
+        def metadata(request):
+            keys = {"Code": "Success", "AccessKeyId": "of-the-role", "SecretAccessKey": "s", "Token": "t",
+                    "Expiration": time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 3_600))}
+            return 200, {}, json.dumps(keys) if request.path.endswith("/role") else "role"
+
+        (text,) = fenced("docs/buckets.md", "Credentials", "ini")
+        (self.space / "aws.conf").write_text(text)
+        store = Mock(self.space, listing)
+        done = self.list(
+            store.url, AWS_CONFIG_FILE=str(self.space / "aws.conf"), PATH=f"{installed('awscli=2')}/bin:/usr/bin",
+            AWS_EC2_METADATA_SERVICE_ENDPOINT=Mock(self.space, metadata).url, AWS_EC2_METADATA_DISABLED="false")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertEqual("of-the-role", scope(store.requests[0][2])[0])
+
+    @needs_namespaces
+    def test_a_missing_bundle_of_authorities_is_named(self):
+        script = 'mount -t tmpfs none /etc/ssl; exec "$@"'
+        done = run(
+            "unshare", "--mount", "sh", "-ec", script, "-", leasehold(), "import", "--cache", "c", "--dry-run", "--s3", "builds",
+            "--api", f"unix:{self.node.api_path}", "--endpoint", Mock(self.space, listing).url.replace("http", "https"),
+            environment=self.environment(**self.store.environment, AWS_CA_BUNDLE=""))
+        self.assertRegex(done.stderr, "no bundle of certificate authorities.*install ca-certificates")
 
     def test_a_proxy_carries_http_and_tls(self):
         pki = PKI(self.space / "store-pki")

@@ -264,11 +264,13 @@ class Guides(unittest.TestCase):
         store = self.space.own(Background(self.space, "store", self.machine.inside(
             "/srv/rclone", "serve", "s3", "--addr", "127.0.0.1:9000", "--auth-key", "builder,secret", data)))
         wait_until(lambda: self.machine.run("curl -s 127.0.0.1:9000").returncode == 0, "the store", log=store.log)
-        self.shell.paste("export AWS_ACCESS_KEY_ID=builder AWS_SECRET_ACCESS_KEY=secret AWS_ENDPOINT_URL=http://127.0.0.1:9000")
         self.addCleanup(self.machine.run, "systemctl disable --now leasehold-bucket")
         self.open("buckets.md", "Start a janitor")
         self.follow()
         self.wait_for("show --cache objects", "policy late")
+        self.follow()
+        self.machine.check(
+            "sed -i -e s/KEY/builder/ -e s/SECRET/secret/ -e '$a endpoint_url = http://127.0.0.1:9000' /etc/leasehold/aws.conf")
         self.follow()
         wait_until(lambda: self.keys("objects") == {"used", "unused"}, lambda: f"the adoption ({self.ask('doctor')})")
         self.repeat(quoted("docs/buckets.md", "leasehold doctor"), "used was used")

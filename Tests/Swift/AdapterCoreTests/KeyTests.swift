@@ -37,6 +37,27 @@ import Testing
     #expect(throws: BucketFault.self) { try access("web_identity_token_file = /token\n") }
   }
 
+  private func agent(_ environment: [String: String]) throws -> ContainerAgent? {
+    guard case .container(let agent) = try access("", environment).keys else { return nil }
+    return agent
+  }
+
+  @Test("The agent of a container comes last, and plain text goes only to its own addresses")
+  func container() throws {
+    let full = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
+    let ofTask = ["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": "/v2/credentials/1", full: "http://localhost/"]
+    #expect(try agent(ofTask).map { $0.address.server + $0.target } == "http://169.254.170.2/v2/credentials/1")
+    #expect(try access("credential_process = keys\n", ofTask).keys == .process("keys"))
+    #expect(throws: BucketFault.self) { try access("role_arn = arn:r/x\n", ofTask) }
+    for server in ["http://169.254.170.23", "http://[fd00:ec2::23]", "http://127.0.0.2:80", "https://keys.test"] {
+      #expect(try agent([full: "\(server)/v1/credentials"])?.target == "/v1/credentials")
+    }
+    for url in ["http://keys.test/", "http://127.0.0.1.test/", "http://localhost/a b", "/credentials"] {
+      #expect(throws: BucketFault.self) { try agent([full: url]) }
+    }
+    #expect(throws: BucketFault.self) { try ContainerAgent.authorization(Array("a\r\nb: c".utf8)) }
+  }
+
   private static func output(_ expiration: String) -> [UInt8] {
     Array(#"{"Version": 1, "AccessKeyId": "a", "SecretAccessKey": "hidden", "Expiration": "\#(expiration)"}"#.utf8)
   }

@@ -1,5 +1,5 @@
 /// How to reach a store, from the variables and files that AWS' own tools read. The order is theirs: variables first,
-/// then the credentials file, then the config file.
+/// then the credentials file, the config file, and the agent of a container.
 package struct BucketAccess: Hashable, Sendable {
   package var keys: KeySource
   package var region: String
@@ -54,7 +54,11 @@ package struct BucketAccess: Hashable, Sendable {
       // With a role, the keys are only those that may assume it.
       keys = found
     } else {
-      throw .settings(Self.missing(profile, Self.foreignSources.first { setting($0) != nil }))
+      let foreignSource = Self.foreignSources.first { setting($0) != nil }
+      guard foreignSource == nil, let agent = try ContainerAgent(variable) else {
+        throw .settings(Self.missing(profile, foreignSource))
+      }
+      keys = .container(agent)
     }
     let style = setting("s3.addressing_style")
     guard let chosen = BucketAddress.Style(rawValue: style ?? "auto") else {
@@ -107,7 +111,8 @@ package struct BucketAccess: Hashable, Sendable {
   private static func missing(_ profile: String, _ source: String?) -> String {
     guard let source else {
       return "no credentials for the bucket: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or save them or a "
-        + "credential_process for the profile '\(profile)' in ~/.aws/credentials"
+        + "credential_process for the profile '\(profile)' in ~/.aws/credentials. An instance role needs a "
+        + "credential_process too: see docs/buckets.md"
     }
     return
       "the profile '\(profile)' gets its credentials by \(source), which is not supported here: use another profile "

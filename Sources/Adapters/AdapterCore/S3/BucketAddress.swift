@@ -68,6 +68,10 @@ package struct BucketAddress: Hashable, Sendable {
   /// The scheme, host and port.
   package var server: String { (isSecure ? "https://" : "http://") + authority }
 
+  var isLoopback: Bool {
+    host == "localhost" || host == "::1" || host.hasPrefix("127.") && host.allSatisfy { $0.isNumber || $0 == "." }
+  }
+
   /// Amazon's own servers. They delete on condition that an object is unchanged; of others that is not known.
   package var isAmazon: Bool { Self.isAmazon(host) }
 

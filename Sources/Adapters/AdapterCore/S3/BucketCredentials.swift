@@ -31,6 +31,14 @@ package struct BucketCredentials: Hashable, Sendable {
     }
   }
 
+  /// Reads the answer of a `ContainerAgent`.
+  package init(agentAnswer body: [UInt8]) throws(BucketFault) {
+    let value = try? JSONValue(parsing: body, maxBytes: Self.maxAnswerBytes)
+    try self.init(of: "the container's credentials") { name in
+      if case .text(let text)? = value?[name == "SessionToken" ? "Token" : name] { text } else { nil }
+    }
+  }
+
   /// Reads the answer to `AssumeRoleWithWebIdentity`.
   package init(roleAnswer body: [UInt8]) throws(BucketFault) {
     let keys = (try? XMLElement(parsing: body))?.first("AssumeRoleWithWebIdentityResult")?.first("Credentials")
@@ -60,6 +68,7 @@ package enum KeySource: Hashable, Sendable {
   /// A command that prints them.
   case process(String)
   case webIdentity(WebIdentity)
+  case container(ContainerAgent)
 }
 
 /// A role that is assumed with a token from a file, as in a pod of EKS.

@@ -71,6 +71,7 @@ package struct StoreRefusal: Error, Hashable, Sendable, CustomStringConvertible 
     switch (status, code) {
     case (301, _), (_, "AuthorizationHeaderMalformed"), (_, "PermanentRedirect"):
       region.map { "the bucket is in \($0): set AWS_REGION=\($0)" }
+    case (_, "ExpiredToken"): "the keys have ended: give Leasehold a source that renews them, as docs/buckets.md shows"
     case (_, "RequestTimeTooSkewed"): "set this machine's clock"
     case (403, ""): "the credentials must permit GetObject, DeleteObject and ListBucket"
     default: nil

@@ -13,7 +13,7 @@ package struct ProxySettings: Hashable, Sendable {
     func variable(_ name: String) -> String? { environment[name] ?? environment[name.uppercased()] }
     let name = server.isSecure ? "https_proxy" : "http_proxy"
     let exceptions = (variable("no_proxy") ?? "").lowercased().split { $0 == "," || $0 == " " }
-    guard let url = variable(name), !url.isEmpty, !Self.isLoopback(server.host),
+    guard let url = variable(name), !url.isEmpty, !server.isLoopback,
       !exceptions.contains(where: { Self.matches($0, server) })
     else { return nil }
     let rest = url.lowercased().hasPrefix("http://") ? url.dropFirst(7) : url[...]
@@ -27,10 +27,6 @@ package struct ProxySettings: Hashable, Sendable {
       let user = Array(rest[..<at].utf8)
       return "Basic " + Base64.padded(Bytes(PercentEncoding.decoded(user[...]) ?? user))
     }
-  }
-
-  private static func isLoopback(_ host: String) -> Bool {
-    host == "localhost" || host == "::1" || host.hasPrefix("127.") && host.allSatisfy { $0.isNumber || $0 == "." }
   }
 
   /// An exception names a host or its domain, perhaps with a port.

@@ -38,6 +38,7 @@ actor KeyKeeper {
       case .saved(let keys): result = .success(keys)
       case .process(let command): result = .success(try await run(command))
       case .webIdentity(let identity): result = .success(try await assume(identity))
+      case .container(let agent): result = .success(try await ask(agent))
       }
     } catch {
       result = .failure(error)
@@ -67,6 +68,32 @@ actor KeyKeeper {
     let body = Array(answer.body.readableBytesView)
     guard answer.status == 200 else { throw .answer("\(context): \(StoreRefusal(status: answer.status, body: body))") }
     return try BucketCredentials(roleAnswer: body)
+  }
+
+  private func ask(_ agent: ContainerAgent) async throws(BucketFault) -> BucketCredentials {
+    let headers = try authorization(agent.token).map { [("authorization", $0)] } ?? []
+    let context = "the container's agent at \(agent.address.server) gives no keys"
+    let client = try connections.agentClient(for: agent.address)
+    let answer: WebAnswer
+    do throws(WebFailure) { answer = try await client.send("GET", agent.target, headers: headers) } catch {
+      throw .answer("\(context): \(error)")
+    }
+    guard answer.status == 200 else {
+      throw .answer("\(context), but the status \(answer.status): check the role of this task or service account")
+    }
+    return try BucketCredentials(agentAnswer: Array(answer.body.readableBytesView))
+  }
+
+  private func authorization(_ token: ContainerAgent.Token?) throws(BucketFault) -> String? {
+    switch token {
+    case nil: return nil
+    case .text(let text): return try ContainerAgent.authorization(Array(text.utf8))
+    case .file(let path):
+      switch WholeFile.read(path, maxBytes: BucketCredentials.maxAnswerBytes) {
+      case .success(let content): return try ContainerAgent.authorization(content)
+      case .failure(let failure): throw .settings("the container's token, \(path): \(failure.reason)")
+      }
+    }
   }
 
   /// The command's messages go to this program's standard error.

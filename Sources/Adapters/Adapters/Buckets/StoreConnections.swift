@@ -6,6 +6,7 @@ import Wire
 final class StoreConnections: Sendable {
   /// Redirects may lead to any number of servers.
   private static let maxServers = 8
+  private static let agentPatienceSeconds: Int64 = 10
 
   private let environment: [String: String]
   private let authorities: [UInt8]?
@@ -19,12 +20,7 @@ final class StoreConnections: Sendable {
   @discardableResult
   func client(for address: BucketAddress) throws(BucketFault) -> WebClient {
     if let known = clients.withLock({ $0[address.server] }) { return known }
-    var tls: ClientTLSContext?
-    if address.isSecure {
-      do throws(WireError) { tls = try ClientTLSContext(authorities: authorities, identity: nil) } catch {
-        throw .settings(error.description)
-      }
-    }
+    let tls = try tls(for: address)
     let proxy = try ProxySettings(for: address, environment: environment).map {
       WebProxy(host: $0.host, port: $0.port, authorization: $0.authorization)
     }
@@ -34,5 +30,20 @@ final class StoreConnections: Sendable {
       clients[address.server] = client
     }
     return client
+  }
+
+  /// No proxy can reach the agent of a container, or may see its keys.
+  func agentClient(for address: BucketAddress) throws(BucketFault) -> WebClient {
+    var limits = WebClient.Limits()
+    limits.maxAnswerBytes = BucketCredentials.maxAnswerBytes
+    limits.answerTimeout = .seconds(Self.agentPatienceSeconds)
+    return WebClient(.tcp(host: address.host, port: address.port), tls: try tls(for: address), limits: limits)
+  }
+
+  private func tls(for address: BucketAddress) throws(BucketFault) -> ClientTLSContext? {
+    guard address.isSecure else { return nil }
+    do throws(WireError) { return try ClientTLSContext(authorities: authorities, identity: nil) } catch {
+      throw .settings(error.description)
+    }
   }
 }

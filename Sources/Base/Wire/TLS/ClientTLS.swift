@@ -14,6 +14,7 @@ package struct ClientTLSContext: Sendable {
     configuration.minimumTLSVersion = .tlsv12
     configuration.applicationProtocols = ["http/1.1"]
     configuration.shutdownTimeout = .seconds(1)
+    if authorities == nil { try SystemAuthorities.bundle() }
     do {
       if let authorities {
         configuration.trustRoots = .certificates(try NIOSSLCertificate.fromPEMBytes(authorities))

@@ -6,12 +6,6 @@ import Wire
 /// TLS settings from files, which are read each time the client dials. If they cannot be used, the last valid settings
 /// stay in use.
 package final class ClientTLSFiles: Sendable {
-  /// The system's trusted certificates on Debian, Red Hat, SUSE and Alpine.
-  private static let systemAuthorities = [
-    "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-  ]
-
   private let configuration: EtcdClientConfiguration.TLS
   private let revocations: @Sendable () -> [UInt8]?
   private let logger: Logger
@@ -66,10 +60,8 @@ package final class ClientTLSFiles: Sendable {
       guard let lists = revocations() else { return try TrustStore.load(caPath: path) }
       return try TrustStore.load(caPath: path, listed: lists)
     }
-    var failure: (any Error)?
-    for path in Self.systemAuthorities {
-      do { return try TrustStore.load(caPath: path) } catch { failure = failure ?? error }
+    do { return try TrustStore.load(caPath: try SystemAuthorities.bundle()) } catch {
+      throw EtcdError.configuration("the system's CA certificates cannot be read: \(error)")
     }
-    throw EtcdError.configuration("the system's CA certificates cannot be read: \(failure.map { "\($0)" } ?? "none")")
   }
 }
