@@ -1,4 +1,4 @@
-# Runs all tests, and publishes a release for a tag. actionlint accepts this file, but it has never run on GitHub.
+# Runs all tests, and publishes a release and an image for a tag. actionlint accepts this file, but it has never run on GitHub.
 name: CI
 
 on:
@@ -15,9 +15,10 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     container:
-      # What is built on Debian 12 runs on the most systems. The tests make namespaces and mounts.
+      # What is built on Debian 12 runs on the most systems. The tests make namespaces and mounts, and need a /tmp that is
+      # not an overlay.
       image: swift:6.3-bookworm
-      options: --privileged --init
+      options: --privileged --init --shm-size 2g --volume /tmp
     steps:
       - uses: actions/checkout@v4
       # The checkout belongs to another user than the container's.
@@ -37,11 +38,21 @@ jobs:
     runs-on: ubuntu-24.04
     permissions:
       contents: write
+      packages: write
     steps:
+      - uses: actions/checkout@v4
       - uses: actions/download-artifact@v4
         with:
           name: release
           path: release
+      - run: |
+          image="ghcr.io/${GITHUB_REPOSITORY,,}:${GITHUB_REF_NAME#v}"
+          docker build --file Config/Containerfile --tag "$image" release
+          docker run --rm "$image" --version
+          echo "$GH_TOKEN" | docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin
+          docker push "$image"
+        env:
+          GH_TOKEN: ${{ github.token }}
       - run: gh release create "$GITHUB_REF_NAME" release/* --repo "$GITHUB_REPOSITORY" --verify-tag --generate-notes
         env:
           GH_TOKEN: ${{ github.token }}

@@ -165,7 +165,10 @@ class BusyInOtherContainers(Held):
         self.assert_held(holders)
 
     def test_locked_open_and_mapped_files_are_seen_from_another_pid_namespace(self):
-        self.assert_seen_from(["locked", "range", "open", "mapped"], "unshare", "--pid", "--kill-child", "--mount-proc")
+        # On an overlay, the kernel tells of a mapping only in /proc. `doctor` says so.
+        is_overlay = run("findmnt", "-no", "FSTYPE", "--target", self.root).stdout.strip() == "overlay"
+        ways = ["locked", "range", "open"] + ([] if is_overlay else ["mapped"])
+        self.assert_seen_from(ways, "unshare", "--pid", "--kill-child", "--mount-proc")
 
     def test_locks_on_files_of_others_are_seen_without_the_table_of_locks(self):
         for way in ("locked", "range"):

@@ -195,7 +195,7 @@ struct FolderStatus {
           "note",
           """
           \(census.root): /proc hides other containers or the locks, so a directory may be deleted while a \
-          process works in it
+          process works in it or, on overlayfs, has one of its files mapped
           """,
           remedy:
             "locks are still honoured; to see all processes, run it as root with --pid=host and without ProcSubset=pid")
