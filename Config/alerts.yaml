@@ -4,8 +4,17 @@
 groups:
   - name: leasehold-cache
     rules:
+      # A job that scrapes /metrics of nodes whose /sidecar/metrics another job scrapes. Its alerts would repeat those of that job.
+      - record: leasehold:repeated_job
+        expr: >-
+          count by (job) (leasehold_store_answers) == count by (job) (
+          leasehold_store_answers and on (job, instance) leasehold_raft_loop_busy_ratio
+          and on (instance) (leasehold_store_answers unless on (job, instance) leasehold_raft_loop_busy_ratio))
+
       - alert: LeaseholdCacheDeaf
-        expr: max by (job, cache) (leasehold_cache_hearing{state="deaf"}) == 1
+        expr: >-
+          max by (job, cache) (leasehold_cache_hearing{state="deaf"}) == 1
+          unless on (job) leasehold:repeated_job
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -14,7 +23,9 @@ groups:
             its disk may fill up. Run leasehold doctor, which names the cause and the remedy.
 
       - alert: LeaseholdCacheQuiet
-        expr: max by (job, cache) (leasehold_cache_quiet) == 1
+        expr: >-
+          max by (job, cache) (leasehold_cache_quiet) == 1
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -26,6 +37,7 @@ groups:
         expr: >-
           max by (job, cache) (leasehold_cache_entries{state="evicting"}) > 0
           and max by (job, cache) (leasehold_cache_subscribers) == 0
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -37,6 +49,7 @@ groups:
         expr: >-
           max by (job, cache) (leasehold_evictions_oldest_seconds) > 3600
           and max by (job, cache) (leasehold_cache_subscribers) > 0
+          unless on (job) leasehold:repeated_job
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -50,6 +63,7 @@ groups:
           max by (job, subscriber) (leasehold_subscriber_lag) > 0
           and max by (job, subscriber) (leasehold_subscriber_connected) == 0
           unless on (job, subscriber) leasehold_subscriber_expires
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -58,7 +72,9 @@ groups:
             it is gone for good, remove it with leasehold forget {{ $labels.subscriber }}.
 
       - alert: LeaseholdSubscriberParked
-        expr: max by (job, subscriber) (leasehold_subscriber_parked) > 0
+        expr: >-
+          max by (job, subscriber) (leasehold_subscriber_parked) > 0
+          unless on (job) leasehold:repeated_job
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -67,7 +83,9 @@ groups:
             try again with kick.
 
       - alert: LeaseholdJanitorFindsNothing
-        expr: max by (job, cache, subscriber) (leasehold_janitor_waiting) > 0
+        expr: >-
+          max by (job, cache, subscriber) (leasehold_janitor_waiting) > 0
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -76,7 +94,9 @@ groups:
             evictions back. Check its --root and --layout, and whether the disk is mounted.
 
       - alert: LeaseholdCannotDelete
-        expr: max by (job, cache, subscriber) (leasehold_janitor_undeletable) > 0
+        expr: >-
+          max by (job, cache, subscriber) (leasehold_janitor_undeletable) > 0
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -85,7 +105,9 @@ groups:
             {{ $labels.cache }}, so they stay. Run leasehold doctor, which names them and the remedy.
 
       - alert: LeaseholdNobodyEvicts
-        expr: sum by (job) (leasehold_evictor_leader) == 0
+        expr: >-
+          sum by (job) (leasehold_evictor_leader) == 0
+          unless on (job) leasehold:repeated_job
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -94,7 +116,9 @@ groups:
             their store does not answer.
 
       - alert: LeaseholdCacheTooLarge
-        expr: max by (job, cache) (leasehold_cache_size_alarm) == 1
+        expr: >-
+          max by (job, cache) (leasehold_cache_size_alarm) == 1
+          unless on (job) leasehold:repeated_job
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -103,7 +127,9 @@ groups:
             janitor keeps up and whether pins hold too much, or raise the limit.
 
       - alert: LeaseholdDiskFull
-        expr: min by (job, cache) (leasehold_disk_free_bytes / leasehold_disk_total_bytes) < 0.05
+        expr: >-
+          min by (job, cache) (leasehold_disk_free_bytes / leasehold_disk_total_bytes) < 0.05
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -112,7 +138,9 @@ groups:
             its policy keep some free with size=free=15%.
 
       - alert: LeaseholdInodesExhausted
-        expr: min by (job, cache) (leasehold_disk_free_inodes / leasehold_disk_total_inodes) < 0.02
+        expr: >-
+          min by (job, cache) (leasehold_disk_free_inodes / leasehold_disk_total_inodes) < 0.02
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -121,7 +149,9 @@ groups:
             uploads fail without one. Let its policy keep some free with size=free-inodes=5%.
 
       - alert: LeaseholdReportsLost
-        expr: sum by (job, instance, hook) (increase(leasehold_hook_lost_total[10m])) > 0
+        expr: >-
+          sum by (job, instance, hook) (increase(leasehold_hook_lost_total[10m])) > 0
+          unless on (job) leasehold:repeated_job
         labels: {severity: warning}
         annotations:
           summary: >-
@@ -129,7 +159,9 @@ groups:
             the sidecar follow a log file (--sidecar-tail) instead of a socket.
 
       - alert: LeaseholdEvictionsLate
-        expr: histogram_quantile(0.9, sum by (job, le) (rate(leasehold_eviction_lag_seconds_bucket[10m]))) > 60
+        expr: >-
+          histogram_quantile(0.9, sum by (job, le) (rate(leasehold_eviction_lag_seconds_bucket[10m]))) > 60
+          unless on (job) leasehold:repeated_job
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -138,7 +170,9 @@ groups:
             the load of the sidecars and at how fast their store answers.
 
       - alert: LeaseholdStoreSilent
-        expr: leasehold_store_answers == 0
+        expr: >-
+          leasehold_store_answers == 0
+          unless on (job) leasehold:repeated_job
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -147,7 +181,9 @@ groups:
             cluster has a leader and whether the sidecar reaches it.
 
       - alert: LeaseholdStoreSlow
-        expr: avg_over_time(leasehold_store_answer_seconds[10m]) > 0.5
+        expr: >-
+          avg_over_time(leasehold_store_answer_seconds[10m]) > 0.5
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -192,6 +228,7 @@ groups:
           and 4 * (leasehold_attached_certificate_not_after_seconds - time())
           < leasehold_attached_certificate_not_after_seconds - leasehold_attached_certificate_not_before_seconds
           and leasehold_attached_certificate_not_after_seconds > 0)
+          unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: critical}
         annotations:

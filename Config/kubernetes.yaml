@@ -1,13 +1,6 @@
 # A build cache in one pod: nginx serves the files, and the node learns from the kernel which of them are used and deletes the
 # others. Only nginx's port and the node's metrics (2381) leave the pod.
-#
-#   Config/package image && podman build --file Config/Containerfile --tag REGISTRY/leasehold:0.8.0 image
-#   podman push REGISTRY/leasehold:0.8.0              # and name it below; give each new image a tag of its own
-#   kubectl apply -f Config/kubernetes.yaml
-#   kubectl exec build-cache-0 -c leasehold -- leasehold doctor
-#
-# After a change of the ConfigMap and another `kubectl apply`, the node and nginx take the new settings within two minutes,
-# without a restart.
+# docs/containers.md has the commands.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -29,7 +22,6 @@ data:
           root: /var/cache/leasehold/ccache
           unit: uploads
           ttl: 7d
-          window: 1h
           silence: 1d
           size: {free: 10%, free-inodes: 5%}
   # Config/nginx-cache.conf without its comments, on all addresses. A test fails when the two differ. It has no password, so every
@@ -37,6 +29,7 @@ data:
   default.conf: |
     server {
       listen 8080;
+      client_body_temp_path /var/cache/leasehold/arriving;   # on the cache's disk, so that an upload is written once
       location = /healthz { return 204; access_log off; }
       location /cache/.leasehold- { return 403; }
       location /cache/ {
@@ -57,13 +50,6 @@ data:
         }
       }
     }
-  # The kubelet replaces the files of a mounted folder by changing the link `..data`.
-  reload: |
-    last=$(readlink /etc/leasehold/config/..data)
-    while sleep 5; do
-      now=$(readlink /etc/leasehold/config/..data)
-      if [ "$now" != "$last" ] && pkill --signal HUP --full '^(leasehold node|nginx: master)'; then last=$now; fi
-    done
 ---
 # Where the cache's clients go.
 apiVersion: v1
@@ -106,7 +92,6 @@ spec:
       annotations: {prometheus.io/scrape: "true", prometheus.io/port: "2381"}
     spec:
       automountServiceAccountToken: false
-      shareProcessNamespace: true   # for `reload`
       securityContext:        # one user for all: the node deletes what nginx has written
         runAsUser: 101
         runAsGroup: 101
@@ -118,7 +103,7 @@ spec:
         - name: folders
           image: &image leasehold:0.8.0
           imagePullPolicy: IfNotPresent
-          command: [sh, -c, "mkdir -p /data/cache/ccache /data/node"]
+          command: [sh, -c, "rm -rf /data/cache/arriving && mkdir -p /data/cache/ccache /data/node"]
           resources:
             requests: {cpu: 1m, memory: 4Mi}
             limits: {memory: 32Mi}
@@ -148,24 +133,14 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 5
             failureThreshold: 6
-          resources:
-            requests: {cpu: 100m, memory: 128Mi}
+          resources:          # for a million entries
+            requests: {cpu: 100m, memory: 512Mi}
             limits: {memory: 2Gi}
           securityContext: *hardened
           volumeMounts:
             - {name: data, mountPath: /var/lib/leasehold/node, subPath: node}
             - {name: data, mountPath: /var/cache/leasehold, subPath: cache}
             - {name: sockets, mountPath: /run/leasehold}
-            - {name: config, mountPath: /etc/leasehold/config, readOnly: true}
-        - name: reload
-          image: *image
-          imagePullPolicy: IfNotPresent
-          command: [sh, /etc/leasehold/config/reload]
-          resources:
-            requests: {cpu: 1m, memory: 4Mi}
-            limits: {memory: 32Mi}
-          securityContext: *hardened
-          volumeMounts:
             - {name: config, mountPath: /etc/leasehold/config, readOnly: true}
         - name: nginx
           image: nginxinc/nginx-unprivileged:stable

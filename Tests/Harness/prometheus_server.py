@@ -2,13 +2,31 @@
 
 import json
 import math
+import re
+import shutil
 import urllib.error
 import urllib.parse
 import urllib.request
 
-from harness import free_port, spawn, tail
+import yaml
+from harness import REPOSITORY, free_port, run, spawn, tail
 
 SCRAPE_INTERVAL = "1s"
+RULES = REPOSITORY / "Config" / "alerts.yaml"
+METRIC = re.compile(r"\b(?:leasehold|etcd)_[a-z_]+\b")
+
+
+def alerts():
+    """The shipped rules by the name of their alert."""
+    groups = yaml.safe_load(RULES.read_text())["groups"]
+    return {rule["alert"]: rule for group in groups for rule in group["rules"] if "alert" in rule}
+
+
+def lacking_alerts(prometheus):
+    """The alerts that need a metric of which this Prometheus has no series, without `Leasehold` in their names."""
+    present = set(prometheus.ask("label/__name__/values") or [])
+    needed = {name: set(METRIC.findall(rule["expr"].partition("unless")[0])) for name, rule in alerts().items()}
+    return {name.removeprefix("Leasehold") for name, metrics in needed.items() if metrics - present}
 
 
 def with_certificates(pki, ports):
@@ -21,9 +39,10 @@ def with_certificates(pki, ports):
 
 
 class Prometheus:
-    """`jobs`: scrape configurations by job name. `rules`: the path of a file with rules."""
+    """`jobs`: scrape configurations by job name. `rules`: the path of a file with rules. `prefix` enters other namespaces."""
 
-    def __init__(self, space, jobs, rules=None):
+    def __init__(self, space, jobs, rules=None, prefix=()):
+        self.prefix = prefix
         self.port = free_port()
         self.log = space / "prometheus.log"
         (space / "prometheus.yml").write_text(json.dumps({
@@ -31,7 +50,8 @@ class Prometheus:
             "rule_files": [str(rules)] if rules else [],
             "scrape_configs": [{"job_name": name, **job} for name, job in jobs.items()]}))
         self.process = spawn([
-            "prometheus", f"--config.file={space}/prometheus.yml", f"--storage.tsdb.path={space}/prometheus",
+            *prefix, shutil.which("prometheus"), f"--config.file={space}/prometheus.yml",
+            f"--storage.tsdb.path={space}/prometheus",
             f"--web.listen-address=127.0.0.1:{self.port}"], self.log)
 
     def stop(self):
@@ -40,6 +60,9 @@ class Prometheus:
 
     def ask(self, path, **query):
         url = f"http://127.0.0.1:{self.port}/api/v1/{path}?{urllib.parse.urlencode(query)}"
+        if self.prefix:
+            done = run(*self.prefix, "curl", "-fs", "--noproxy", "*", url)
+            return json.loads(done.stdout)["data"] if done.returncode == 0 else None
         try:
             with urllib.request.urlopen(url, timeout=60) as answer:
                 return json.load(answer)["data"]

@@ -17,3 +17,9 @@ def reported(name):
 def manifest(kind):
     """The documents of this kind in kubernetes.yaml."""
     return [document for document in yaml.safe_load_all((CONFIG / "kubernetes.yaml").read_text()) if document["kind"] == kind]
+
+
+def image_instructions():
+    """The instructions of the Containerfile, by their first words."""
+    text = (CONFIG / "Containerfile").read_text().replace("\\\n", " ")
+    return dict(line.split(maxsplit=1) for line in text.splitlines() if line and not line.startswith("#"))

@@ -65,14 +65,23 @@ def released(folder, commit):
 
 def fresh_debian(release=12):
     """The folder of a Debian with systemd, on which nothing was installed. Its apt has the packages that ours needs."""
+    return bootstrapped(f"debian-{release}", release, [f"--include={BASE}"], OTHERS)
+
+
+@functools.cache
+def slim_debian():
+    """The same with only the packages of debian:12-slim."""
+    return bootstrapped("debian-12-slim", 12, [], ["procps", "python3", "nginx"])
+
+
+def bootstrapped(name, release, options, downloads):
     caches = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "leasehold-builds"
-    root = caches / f"debian-{release}"
+    root = caches / name
     if not root.exists():
         caches.mkdir(parents=True, exist_ok=True)
         print(f"making a Debian {release} in {root}, which is kept: this takes minutes", flush=True)
         unfinished = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=caches))
-        output("debootstrap", "--variant=minbase", f"--include={BASE}", SUITES[release], unfinished, MIRROR,
-               seconds=DEBOOTSTRAP_SECONDS)
+        output("debootstrap", "--variant=minbase", *options, SUITES[release], unfinished, MIRROR, seconds=DEBOOTSTRAP_SECONDS)
         unfinished.chmod(0o755)
         unfinished.rename(root)
     copy = root / "root" / built().name
@@ -80,7 +89,7 @@ def fresh_debian(release=12):
     try:
         output("chroot", root, "apt-get", "update", seconds=DOWNLOAD_SECONDS)
         output("chroot", root, "apt-get", "install", "--yes", "--no-install-recommends", "--download-only", f"/root/{copy.name}",
-               *OTHERS, seconds=DOWNLOAD_SECONDS)
+               *downloads, seconds=DOWNLOAD_SECONDS)
     finally:
         copy.unlink()
     return root

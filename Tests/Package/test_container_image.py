@@ -1,99 +1,144 @@
-"""Config/Containerfile on a fresh Debian 12: step by step without a container engine, and with podman as the manual says."""
+"""Config/Containerfile and Config/compose.yaml in a real Docker, by the commands of docs/containers.md."""
 
-import os
+import json
 import re
-import shlex
 import unittest
 
-import yaml
 from container_engines import Podman
-from debian_package import built, fresh_debian, output
-from harness import REPOSITORY, Background, Workspace, leasehold, run, wait_until
+from container_images import BASE, PAGE, build_own_image, docker_with_images, in_checkout, own_image
+from debian_package import output
+from harness import Workspace, leasehold, wait_until
 from privileges import needs_namespaces
 from task_pages import blocks
 
-INSTALL_SECONDS = 300
+VOLUMES = ["--volume", "leases:/var/lib/leasehold", "--volume", "sockets:/run/leasehold"]
 UNKNOWN_USER = "4321:4321"
-
-
-def instructions():
-    """The instructions of the file, as pairs of a word and its text."""
-    text = (REPOSITORY / "Config" / "Containerfile").read_text().replace("\\\n", " ")
-    return [tuple(line.split(maxsplit=1)) for line in text.splitlines() if line and not line.startswith("#")]
+USUAL_FILE = "/etc/leasehold/leasehold.yaml"
 
 
 @needs_namespaces
-class ContainerImage(unittest.TestCase):
+class WithPodman(unittest.TestCase):
     def test_the_commands_of_the_manual_build_it(self):
-        (commands,), _ = blocks("docs/install.md", "Containers")
         space = Workspace()
         self.addCleanup(space.close)
         podman = Podman(space, megabytes=2_048).start()
         # By default, a build asks for higher limits than some machines grant.
         settings = podman.outside("/etc/containers/containers.conf")
         settings.write_text(settings.read_text().replace("ulimits = []", 'ulimits = ["nproc=4096:4096", "nofile=1024:1024"]'))
-        # The engine has no network. This Debian has the downloads of the build, and stands in for the base image.
-        podman.shell("sh", "-c", f"tar -c -C {fresh_debian()} . | podman import - {dict(instructions())['ARG'].split('=')[1]}")
-        output("cp", "-r", REPOSITORY / "Config", REPOSITORY / "Examples", space.path)
-        shell = ["env", f"--chdir={space.path}", f"LEASEHOLD={os.path.abspath(leasehold())}", "DPKG_DEB_COMPRESSOR_TYPE=none",
-                 "BUILDAH_ISOLATION=chroot", "bash", "-ec"]
-        package, build = commands.splitlines()
-        # The engine's namespaces hide the list of installed packages.
-        output(*shell, package, seconds=INSTALL_SECONDS)
-        podman.shell(*shell, build)
-        self.assertEqual(output(leasehold(), "--version").strip(), podman("run", "--rm", "leasehold", "--version"))
+        build_own_image(podman)
+        self.assertEqual(output(leasehold(), "--version").strip(), podman("run", "--rm", own_image(), "--version"))
 
-    def test_its_steps_make_an_image_that_any_user_can_run(self):
-        space = Workspace()
-        self.addCleanup(space.close)
-        steps = instructions()
-        self.assertEqual(["ARG", "FROM", "COPY", "RUN", "ENV", "USER", "VOLUME", "ENTRYPOINT", "CMD"], [word for word, _ in steps])
-        values = dict(steps)
-        self.assertEqual(("BASE=debian:12-slim", "$BASE"), (values["ARG"], values["FROM"]))
-        pattern, folder = values["COPY"].split()
-        self.assertTrue(built().match(pattern))
 
-        # The namespace lives as long as the process, and with it the image.
-        image, debian = space / "image", fresh_debian()
-        image.mkdir()
-        holder = space.own(Background(space, "namespace", ["unshare", "--mount", "sleep", "infinity"]))
-        inside = ["nsenter", "--target", holder.process.pid, "--mount", "bash", "-ec"]
-        outside, namespace = os.readlink("/proc/self/ns/mnt"), f"/proc/{holder.process.pid}/ns/mnt"
-        wait_until(lambda: os.readlink(namespace) != outside, "a namespace of its own")
-        output(*inside, f"""
-            mount -t tmpfs tmpfs {image}
-            mkdir {image}/upper {image}/work {image}/root
-            mount -t overlay overlay -o lowerdir={debian},upperdir={image}/upper,workdir={image}/work {image}/root
-            mount -t proc proc {image}/root/proc
-            cp {built()} {image}/root{folder}
-        """)
-        output(*inside, f"chroot {image}/root sh -c {shlex.quote(values['RUN'])}", seconds=INSTALL_SECONDS)
-        left = output(*inside, f"ls {image}/root{folder} {image}/root/var/lib/apt/lists")
-        self.assertNotIn("leasehold", left)
-        settings = output(*inside, f"cat {image}/root/etc/leasehold/leasehold.yaml")
-        self.assertIn("listen-client-urls: http://127.0.0.1:2379", settings)
-        for name in ("leasehold.yaml", "sidecar.yaml"):
-            sidecar = yaml.safe_load(output(*inside, f"cat {image}/root/etc/leasehold/{name}"))["sidecar"]
-            self.assertNotIn("root", sidecar["caches"]["ccache"], "a new image brings no new way to delete")
-            self.assertEqual("/run/leasehold/hits.sock", sidecar["syslog"])
+@needs_namespaces
+class WithDocker(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.space = Workspace()
+        cls.addClassCleanup(cls.space.close)
+        cls.docker = docker_with_images(cls.space, ["python:3-slim"])
 
-        words = [word for name in ("ENTRYPOINT", "CMD") for word in re.findall(r'"([^"]*)"', values[name])]
-        volumes = " ".join(f"{image}/root{path}" for path in values["VOLUME"].split())
+    def tearDown(self):
+        self.docker.shell("sh", "-c", "docker ps -aq | xargs -r docker rm -f; docker volume prune --all --force")
 
-        def assert_serves(user, command, flags):
-            output(*inside, f"find {volumes} -mindepth 1 -delete")
-            chroot = f"env HOME=/ {values['ENV']} chroot --userspec={user} {image}/root"
-            # With a network of its own, as in a container.
-            start = f"ip link set lo up; exec {chroot} {command}"
-            server = space.own(Background(space, "server", [*inside, f"exec unshare --net bash -c {shlex.quote(start)}"]))
-            shown = f"unshare --net {chroot} leasehold show {flags} --json"
-            wait_until(lambda: '"ttl":"7d"' in run(*inside, shown).stdout, f"`{command}` as {user}", log=server.log)
-            server.stop()
+    def start(self, *options, arguments=()):
+        self.docker("rm", "--force", "node", check=False)
+        self.docker("run", "--detach", "--name", "node", "--network", "none", "--read-only", *VOLUMES, *options, own_image(),
+                    *arguments)
+        wait_until(lambda: self.docker("inspect", "--format", "{{.State.Health.Status}}", "node") == "healthy",
+                   lambda: f"a healthy container: {self.log()}", 30, 0.3)
 
-        for user in (values["USER"], UNKNOWN_USER):
-            assert_serves(user, shlex.join(words), "--api unix:/run/leasehold/api.sock --cache ccache")
-        output(*inside, f"mkdir {image}/root/srv/blobs; chown {UNKNOWN_USER} {image}/root/srv/blobs")
-        assert_serves(UNKNOWN_USER, "leasehold watch /srv/blobs --ttl 7d --yes", "--cache blobs")
+    def log(self):
+        return self.docker.shell("sh", "-c", "docker logs node 2>&1")
+
+    def ask(self, *arguments, check=True):
+        return self.docker("exec", "node", "leasehold", *arguments, check=check)
+
+    def policy(self, *arguments):
+        return json.loads(self.ask("show", "--json", *arguments))["policy"]
+
+    def test_the_base_lacks_what_the_public_one_lacks_and_the_image_has_authorities(self):
+        def has(image, path):
+            return self.docker("run", "--rm", "--network", "none", "--entrypoint", "ls", image, path, check=False)
+
+        for path in ("/etc/ssl/certs/ca-certificates.crt", "/usr/bin/curl", "/usr/bin/pkill", "/usr/bin/systemctl"):
+            self.assertEqual("", has(BASE, path))
+        self.assertTrue(has(own_image(), "/etc/ssl/certs/ca-certificates.crt"))
+
+    def test_a_variable_or_an_argument_is_a_whole_set_up_for_any_user(self):
+        for options, arguments in ((["-e", "LEASEHOLD_CACHE=blobs:ttl=3d"], []),
+                                   (["--user", UNKNOWN_USER], ["node", "--cache", "blobs:ttl=3d"])):
+            self.start(*options, arguments=arguments)
+            self.assertEqual(("3d", []), (self.policy()["ttl"], self.policy()["subscribers"]))
+            self.assertNotIn(" warning ", self.log())
+            self.tearDown()
+
+    def test_the_set_up_of_earlier_releases_keeps_its_cache_its_data_and_its_janitor(self):
+        self.start(arguments=["node", "--config-file", USUAL_FILE])
+        self.ask("hit", "ab/cd", "--cache", "ccache")
+        self.start("-e", "LEASEHOLD_CACHE=ccache")
+        self.assertEqual(["janitor-ccache"], self.policy()["subscribers"])
+        self.assertNotIn("size", self.policy(), "a new image brings no new way to delete")
+        self.assertIn("ab/cd", self.ask("ls"))
+        self.assertIn("hits.sock", self.docker("exec", "node", "ls", "/run/leasehold"))
+        self.assertNotIn("is ignored", self.log())
+        self.assertIn("remove it from the cache's setting `subscribers`", self.ask("doctor", check=False))
+        self.start("-e", "LEASEHOLD_CACHE=ccache:ttl=1d")
+        self.assertIn("ab/cd", self.ask("ls"))
+
+    def test_a_mounted_file_wins_and_is_followed(self):
+        file = self.space / "own.yaml"
+        file.write_text("data-dir: /var/lib/leasehold\nsidecar: {api: 'unix:/run/leasehold/own.sock', caches: {own: {ttl: 2d}}}\n")
+        file.chmod(0o644)
+        self.start("-e", "LEASEHOLD_CACHE=blobs:ttl=3d", "--volume", f"{file}:{USUAL_FILE}:ro")
+        own = ["--cache", "own", "--api", "unix:/run/leasehold/own.sock"]
+        self.assertEqual("2d", self.policy(*own)["ttl"])
+        self.assertIn("LEASEHOLD_CACHE is ignored", self.log())
+        file.write_text(file.read_text().replace("2d", "4d"))
+        wait_until(lambda: self.policy(*own)["ttl"] == "4d", "the new TTL")
+
+    def test_a_folder_in_a_new_volume_is_cleaned(self):
+        folder = ["--volume", "files:/var/cache/leasehold/ccache", "--user", UNKNOWN_USER]
+        self.start(*folder, arguments=["node", "--config-file", "/usr/share/leasehold/leasehold.yaml"])
+        self.docker("exec", "node", "touch", "/var/cache/leasehold/ccache/object")
+        wait_until(lambda: self.ask("evict", "object", check=False), "the entry")
+        wait_until(lambda: not self.docker("exec", "node", "ls", "/var/cache/leasehold/ccache"), "the deletion")
+        self.start(*folder, arguments=["watch", "/var/cache/leasehold/ccache", "--ttl", "2d", "--yes"])
+        wait_until(lambda: '"ttl":"2d"' in self.ask("show", "--json", check=False), lambda: f"the watch: {self.log()}")
+
+    def test_compose_as_it_is_shipped(self):
+        def paste(commands, **variables):
+            return in_checkout(self.docker, commands, COMPOSE_FILE="Config/compose.yaml", **variables)
+
+        def ask(words):
+            return paste(f"docker compose exec -T leasehold leasehold {words}")
+
+        def blobs():
+            return set(paste("docker compose exec -T server ls /var/tmp/blobs").split())
+
+        (start,), _ = blocks(PAGE, "With Compose")
+        (save, restore, *_), _ = blocks(PAGE, "Back up and restore")
+        own = {"CCACHE_DIR": self.space / "ccache", "CCACHE_REMOTE_STORAGE": "http://127.0.0.1:8090", "CCACHE_RESHARE": 1}
+        printed = paste(start.replace("/tmp/hello", f"{self.space}/hello"), TTL="20s", CCACHE_DIR=own["CCACHE_DIR"])
+        self.assertEqual({"✓"}, set(re.findall(r"(?m)^([✓✗!])  ", printed)), printed)
+        used = blobs()
+        paste("echo 'int idle;' >idle.c; ccache gcc -c idle.c", **own)
+        self.assertLess(used, blobs())
+
+        def has_lost_only_the_idle():
+            paste(f"ccache gcc -c {self.space}/hello.c -o {self.space}/hello.o", **own)
+            self.assertLessEqual(used, blobs())
+            return blobs() == used
+
+        wait_until(has_lost_only_the_idle, "the callback", 60, 1)
+        ask("pin '*'")
+        socket = self.docker("volume", "inspect", "--format", "{{.Mountpoint}}/api.sock", "build-cache_sockets")
+        paste(f"curl -fsS --unix-socket {socket} -X POST http://s/v1/pipelines/build-7/cancel")
+        wait_until(lambda: "build-7" in paste("docker compose logs server"), "the cancel")
+        self.assertEqual({"✓"}, set(re.findall(r"(?m)^([✓✗!])  ", ask("doctor"))))
+        paste(save)
+        self.assertIn("restored", paste(restore))
+        self.assertIn("*", ask("pin"))
+        self.assertEqual(len(used), ask("ls").count("live"))
 
 
 if __name__ == "__main__":

@@ -2,7 +2,7 @@ import Glibc
 
 /// Identifies the state of a file without reading it. Follows symbolic links, so that a changed link anywhere in the
 /// path counts as a change. Kubernetes, for example, replaces a whole folder by changing a link.
-struct FileStamp: Hashable {
+package struct FileStamp: Hashable, Sendable {
   private var device: UInt64
   private var number: UInt64
   private var size: Int64
@@ -10,7 +10,7 @@ struct FileStamp: Hashable {
   private var changed: Int64
 
   /// Nil if the file does not exist.
-  init?(_ path: String) {
+  package init?(_ path: String) {
     var found = stat()
     guard stat(path, &found) == 0 else { return nil }
     device = UInt64(truncatingIfNeeded: found.st_dev)

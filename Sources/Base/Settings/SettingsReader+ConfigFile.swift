@@ -3,7 +3,12 @@ extension SettingsReader {
   /// Stands for the folder of the config file in its values.
   package static let folderVariable = "${CONFIG_DIR}"
 
-  func parseFile(_ fileName: String, _ readFile: (String) throws -> String) throws(SettingsError) -> RawSettings {
+  /// Stands for the machine's name, so that the pods of a StatefulSet can share one file.
+  private static let hostVariable = "${HOSTNAME}"
+
+  func parseFile(
+    _ fileName: String, hostName: String, _ readFile: (String) throws -> String
+  ) throws(SettingsError) -> RawSettings {
     let document: YAMLNode?
     do {
       document = try YAMLReader.read(try readFile(fileName))
@@ -25,7 +30,9 @@ extension SettingsReader {
       }
     }
     let folder = fileName.lastIndex(of: "/").map { String(fileName[..<$0]) } ?? "."
-    settings.values = settings.values.mapValues { $0.map { $0.replacing(Self.folderVariable, with: folder) } }
+    settings.values = settings.values.mapValues { values in
+      values.map { $0.replacing(Self.folderVariable, with: folder).replacing(Self.hostVariable, with: hostName) }
+    }
     return settings
   }
 

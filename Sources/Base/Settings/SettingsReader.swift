@@ -28,10 +28,12 @@ package struct SettingsReader {
     var settings = RawSettings()
     try parse(arguments, into: &settings)
     if settings.wantsHelp || settings.wantsVersion { return settings }
-    let fileName = settings.values["config-file"]?.last ?? environment["ETCD_CONFIG_FILE"] ?? ""
+    let fileVariable = byName["config-file"]?.environmentName ?? ""
+    let fileName = settings.values["config-file"]?.last ?? environment[fileVariable] ?? ""
     if !fileName.isEmpty {
-      var fromFile = try parseFile(fileName, readFile)
+      var fromFile = try parseFile(fileName, hostName: environment["HOSTNAME"] ?? "", readFile)
       fromFile.warnings += others(than: "config-file", in: settings)
+      fromFile.warnings += hiddenVariables(environment, by: fileName, fromFile)
       return warned(fromFile)
     }
     try readEnvironment(environment, into: &settings)
@@ -63,7 +65,25 @@ package struct SettingsReader {
     }
     let known = Set(definitions.map(\.environmentName))
     for name in environment.keys.sorted() where name.hasPrefix("ETCD_") && !known.contains(name) {
-      settings.warnings.append("unrecognized environment variable \(name)")
+      if !Self.describesService(name) { settings.warnings.append("unrecognized environment variable \(name)") }
+    }
+  }
+
+  /// Kubernetes sets NAME_SERVICE_HOST, NAME_PORT and the like for each Service, which may be called `etcd`.
+  private static func describesService(_ variable: String) -> Bool {
+    let words = variable.split(separator: "_")
+    return words.contains("PORT") || variable.hasSuffix("_SERVICE_HOST")
+  }
+
+  private func hiddenVariables(_ environment: [String: String], by file: String, _ fromFile: RawSettings) -> [String] {
+    let caches = (fromFile.values["cache"] ?? []).map { String($0.prefix { $0 != ":" }) }
+    return definitions.compactMap { definition in
+      let variable = definition.environmentName
+      guard let value = environment[variable], !value.isEmpty else { return nil }
+      let namesThisFile = definition.name == "config-file" && value == file
+      let choosesCacheForCommands = definition.name == "cache" && caches.contains(value)
+      if namesThisFile || choosesCacheForCommands { return nil }
+      return "\(variable) is ignored, because the config file \(file) is in use: write the setting there"
     }
   }
 

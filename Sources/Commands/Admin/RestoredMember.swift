@@ -12,16 +12,19 @@ import StateMachine
 struct RestoredMember {
   private static let anotherList = "give the present members with --initial-cluster NAME=PEER-URL,…, on every member"
 
-  private let file: String
+  /// Nil for a member that variables configure.
+  private let file: String?
   private let settings: NodeSettings
 
-  init(configFile file: String) throws {
-    self.file = file
-    let raw = try Configuration<NodeSettings>.read(["--config-file=\(file)"])
+  /// `arguments` are those of `leasehold node`.
+  init(arguments: [String]) throws {
+    let raw = try Configuration<NodeSettings>.read(arguments)
+    file = raw.places.file
     if let fault = raw.faults.first { throw fault }
     settings = try NodeSettings(raw)
   }
 
+  var dataDirectory: String { settings.dataDirectory }
   private var token: String { settings.cluster.initial.token }
   private var peerURLs: [String] { settings.advertisePeerURLs.map(\.description) }
 
@@ -56,13 +59,15 @@ struct RestoredMember {
           + "--initial-cluster \(present.text)")
     }
     guard hasPlace else {
-      throw CommandFailure("\(snapshot.path) \(then), and \(file) is not one of them: \(Self.anotherList)")
+      throw CommandFailure(
+        "\(snapshot.path) \(then), and \(file ?? settings.name) is not one of them: \(Self.anotherList)")
     }
     return saved
   }
 
   /// Nil unless the config file is in a folder of `cluster init`.
   private var membersInFolder: InitialCluster? {
+    guard let file else { return nil }
     let parts = resolvedPath(file).split(separator: "/").dropLast(2)
     guard let folder = ClusterFolder(ofAuthority: "/\(parts.joined(separator: "/"))/authority") else { return nil }
     let places = folder.members.map(\.place)

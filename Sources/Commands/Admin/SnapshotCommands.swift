@@ -54,7 +54,7 @@ struct SnapshotCommand: ParsableCommand {
     private static let usualToken = "etcd-cluster"
     private static let usualPeerURL = "http://localhost:2380"
 
-    @Argument(help: "The snapshot file.")
+    @Argument(help: "The snapshot file, or - for standard input.")
     var file: String
     @Option(
       help: """
@@ -62,7 +62,9 @@ struct SnapshotCommand: ParsableCommand {
         in the snapshot, unless --initial-cluster names others.
         """)
     var configFile: String?
-    @Option(help: "The directory to make; it must not exist, or be empty (default: NAME.etcd).")
+    @Option(
+      help:
+        "The directory to make; it must not exist, or be empty (default: NAME.etcd, or that of the container image).")
     var dataDir: String?
     @Option(help: "The member's name.")
     var name: String = Self.usualName
@@ -93,8 +95,7 @@ struct SnapshotCommand: ParsableCommand {
       if name.isEmpty { throw ValidationError("--name must not be empty") }
       if bumpRevision < 0 { throw ValidationError("--bump-revision must not be negative: revisions never go back") }
       if markCompacted, bumpRevision == 0 { throw ValidationError("--mark-compacted needs a --bump-revision above 0") }
-      let identity = [name, initialClusterToken, initialAdvertisePeerUrls]
-      if configFile != nil, dataDir != nil || identity != [Self.usualName, Self.usualToken, Self.usualPeerURL] {
+      if configFile != nil, dataDir != nil || hasIdentityFlags {
         throw ValidationError(
           "--config-file gives --name, --data-dir, --initial-cluster-token and --initial-advertise-peer-urls: leave them out"
         )
@@ -114,27 +115,43 @@ struct SnapshotCommand: ParsableCommand {
       return configuration
     }
 
-    private func prepare() throws -> (SnapshotFile, NodeConfiguration) {
-      guard let configFile else {
-        let configuration = try configurationOfFlags()
-        return (try SnapshotFile(path: file, checksHash: !skipHashCheck), configuration)
+    /// Nil if the flags describe the member. In the container image, a restore without such flags is for the node that
+    /// would start there.
+    private func configuredMember() throws -> RestoredMember? {
+      if let configFile { return try RestoredMember(arguments: ["--config-file=\(configFile)"]) }
+      guard ContainerImage.isPresent, dataDir == nil, !hasIdentityFlags else { return nil }
+      return try RestoredMember(arguments: try ContainerImage.arguments([], of: NodeSettings.self))
+    }
+
+    private var hasIdentityFlags: Bool {
+      [name, initialClusterToken, initialAdvertisePeerUrls] != [Self.usualName, Self.usualToken, Self.usualPeerURL]
+    }
+
+    private func restore(_ member: RestoredMember?) throws -> (SnapshotRestore.Outcome, NodeConfiguration) {
+      let target = try member?.dataDirectory ?? configurationOfFlags().dataDirectory
+      let parent = Paths.parent(of: Paths.withoutTrailingSlashes(target))
+      if member != nil, let reason = WholeFile.makeFolder(parent) {
+        throw CommandFailure("\(parent) cannot be made: \(reason)")
       }
-      let member = try RestoredMember(configFile: configFile)
-      let snapshot = try SnapshotFile(path: file, checksHash: !skipHashCheck)
-      let configuration = try member.configuration(members: initialCluster, from: snapshot)
-      let parent = Paths.parent(of: Paths.withoutTrailingSlashes(configuration.dataDirectory))
-      if let reason = WholeFile.makeFolder(parent) { throw CommandFailure("\(parent) cannot be made: \(reason)") }
-      return (snapshot, configuration)
+      let place = try RestorePlace(in: target)
+      return try place.build {
+        // A snapshot is not read from its start to its end, so a stream has to become a file.
+        let path = SnapshotStream.isInput(file) ? try SnapshotStream.saveInput(in: place.path) : file
+        let snapshot = try SnapshotFile(path: path, checksHash: !skipHashCheck)
+        let configuration = try member?.configuration(members: initialCluster, from: snapshot) ?? configurationOfFlags()
+        let restore = SnapshotRestore(snapshot, configuration: configuration, revisionBump: bumpRevision)
+        return (try restore.fill(place), configuration)
+      }
     }
 
     func run() throws {
-      let (snapshot, configuration) = try prepare()
-      let outcome = try SnapshotRestore(snapshot, configuration: configuration, revisionBump: bumpRevision).run()
+      let member = try configuredMember()
+      let (outcome, configuration) = try restore(member)
       print(
         "restored \(outcome.keyCount) keys and \(outcome.leaseCount) leases at revision \(outcome.revision) into "
           + "\(configuration.dataDirectory) as member \(String(outcome.identity.memberID, radix: 16)) of cluster "
           + String(outcome.identity.clusterID, radix: 16))
-      if configFile != nil { print("its members are \(configuration.initialCluster.text)") }
+      if member != nil { print("its members are \(configuration.initialCluster.text)") }
       if let first = outcome.strandedKeys.first {
         Console.complain(
           "warning: keys whose lease is missing in \(file) are restored without a lease and never expire: "

@@ -16,11 +16,12 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
       """
   )
 
-  @Argument(help: "The snapshot file to write. An existing file is replaced.")
+  @Argument(help: "The snapshot file to write, or - for standard output. An existing file is replaced.")
   var file: String
   @OptionGroup var cluster: ClusterOptions
 
   func run() async throws {
+    if SnapshotStream.isOutput(file) { return try await stream() }
     let client = try cluster.orLocalNode.client()
     let (disk, part) = (POSIXDisk(), file + ".part")
     let output = try disk.open(part, create: true)
@@ -42,5 +43,18 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
       if Paths.exists(part) { try disk.remove(part) }
       throw (error as? EtcdError).map { CommandFailure($0) } ?? error
     }
+  }
+
+  private func stream() async throws {
+    let output = try SnapshotStream()
+    let client = try cluster.orLocalNode.client()
+    do {
+      try await client.downloadSnapshot { try output.write($0) }
+      await client.close()
+    } catch {
+      await client.close()
+      throw (error as? EtcdError).map { CommandFailure($0) } ?? error
+    }
+    try output.finish()
   }
 }

@@ -23,8 +23,15 @@ struct ClusterAdministrator {
       "--endpoints=\(cluster.endpoints)", "--cacert=\(files)/ca.crt", "--cert=\(files)/client.crt",
       "--key=\(files)/client.key",
     ]
-    let settings = try ClusterOptions.parse(flags + (user.map { ["--user=\($0)"] } ?? [])).settings()
-    let layout = cluster.prefix.map { StoreLayout(prefix: Bytes($0)) } ?? StoreLayout()
+    let options = try ClusterOptions.parse(flags + (user.map { ["--user=\($0)"] } ?? []))
+    return try await with(options, cluster.prefix.map { StoreLayout(prefix: Bytes($0)) } ?? StoreLayout(), body)
+  }
+
+  static func with<Value>(
+    _ options: ClusterOptions, _ layout: StoreLayout = StoreLayout(),
+    _ body: (ClusterAdministrator) async throws -> Value
+  ) async throws -> Value {
+    let settings = try options.settings()
     do {
       return try await EtcdClient.withClient(settings.clientConfiguration) {
         try await body(ClusterAdministrator(client: $0, layout: layout))
@@ -64,6 +71,23 @@ struct ClusterAdministrator {
       throw CommandFailure("the cluster does not list \(url) after adding it: try again")
     }
     return (added.id, entries.sorted().joined(separator: ","))
+  }
+
+  /// Removes a member, and adds a new one with the same peer URLs. The new one has no name until it starts, so a second
+  /// call changes nothing.
+  func renew(memberNamed name: String) async throws {
+    let members = try await client.members()
+    guard let lost = members.first(where: { $0.name == name }) else {
+      let names = members.map { $0.name.isEmpty ? "a new one that has not started" : $0.name }.sorted()
+      throw CommandFailure("the cluster has no member \(name), only \(names.joined(separator: ", "))", code: .unknown)
+    }
+    guard try await client.status().header.memberID != lost.id else {
+      throw CommandFailure("\(name) is the member that has answered, so it is not lost", code: .usage)
+    }
+    try await remove(lost)
+    var request = EtcdMemberAddRequest()
+    request.peerUrls = lost.peerURLs
+    try await change("MemberAdd", request.wireBuffer)
   }
 
   func remove(_ member: EtcdClient.Member) async throws {

@@ -54,7 +54,8 @@ extension ClusterCommand {
       commandName: "replace", abstract: "Replace a member that has lost its disk, and write its folder again.",
       discussion: """
         The new member starts with an empty data directory, and receives the data from the other members. All former \
-        certificates of the member are revoked.
+        certificates of the member are revoked. In a container of another member, the command needs no folder: the new \
+        member then has the addresses and the certificate of the lost one.
         """)
 
     @Argument(help: ArgumentHelp("The member's name, or NAME=HOST if it moves to another machine.", valueName: "name"))
@@ -65,6 +66,7 @@ extension ClusterCommand {
     @OptionGroup var access: UserOption
 
     func run() async throws {
+      if ContainerImage.isPresent, realPath(folder.dir) == nil { return try await replaceInPlace() }
       let cluster = try ClusterFolder(folder.dir)
       let name = member.prefix { $0 != "=" }
       guard let former = cluster.members.first(where: { $0.place.name == name }) else {
@@ -90,6 +92,12 @@ extension ClusterCommand {
         "Replaced \(name); its former data directory is no longer used.", place, like: former, after: cluster)
       let news = "Revoked \(Figures.count(revocation.count, "former certificate")) of \(name)."
       for line in [news] + distribution + revocation.limits { Console.say(line) }
+    }
+
+    private func replaceInPlace() async throws {
+      let options = try ClusterOptions.parse(access.user.map { ["--user=\($0)"] } ?? []).orLocalNode
+      try await ClusterAdministrator.with(options) { try await $0.renew(memberNamed: member) }
+      Console.say("Replaced \(member). Start it with an empty data directory, and it gets the data from the others.")
     }
   }
 

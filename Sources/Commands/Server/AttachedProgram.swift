@@ -51,7 +51,9 @@ final class AttachedProgram: Sendable {
     let certificates = OwnCertificates(settings)
     self.certificates = certificates
     let sidecar = AttachedSidecar(hello, clock: .system, logger: logger) { [reporter = process.reporter] in
-      Uplink.Condition(certificates: certificates.current, refusedReload: reporter.refusedReload)
+      Uplink.Condition(
+        certificates: certificates.current, refusedReload: reporter.refusedReload,
+        configDifference: reporter.configDifference)
     }
     self.sidecar = sidecar
     // One thread for the link and all listeners, so that nothing between them needs a lock or a wake-up.
@@ -73,6 +75,7 @@ final class AttachedProgram: Sendable {
       checkup.certificates += await certificates.read()
       checkup.shortQueue = shortQueue
       checkup.refusedReload = reporter.refusedReload
+      checkup.configDifference = reporter.configDifference
       return checkup
     }
     self.api = api

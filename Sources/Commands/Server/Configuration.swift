@@ -11,6 +11,9 @@ protocol ServiceSettings: Sendable {
   static var definitions: [SettingDefinition] { get }
   /// etcd's own variables do not apply to every command.
   static func concerns(variable: String) -> Bool
+  /// What the container image adds to flags and variables, by the names of the flags.
+  static var imageDefaults: [String: String] { get }
+
   init(_ raw: RawSettings) throws(SettingsError)
   var dataDirectory: String { get }
   var logLevel: NodeSettings.LogLevel { get }
@@ -47,9 +50,10 @@ struct Configuration<Settings: ServiceSettings>: Sendable {
 
   /// Reads all settings, and notes faults of the config file in the result. Throws errors of flags and variables.
   static func read(_ arguments: [String]) throws(SettingsError) -> RawSettings {
-    try SettingsReader(Settings.definitions).inspect(
-      arguments: arguments,
-      environment: ProcessInfo.processInfo.environment.filter { Settings.concerns(variable: $0.key) },
+    var environment = ProcessInfo.processInfo.environment.filter { Settings.concerns(variable: $0.key) }
+    environment["HOSTNAME"] = environment["HOSTNAME"] ?? machineName()
+    return try SettingsReader(Settings.definitions).inspect(
+      arguments: arguments, environment: environment,
       readFile: { try WholeFile.text($0, maxBytes: Limits.maxConfigFileBytes) })
   }
 
@@ -72,6 +76,7 @@ struct Configuration<Settings: ServiceSettings>: Sendable {
 extension NodeSettings: ServiceSettings {
   static var definitions: [SettingDefinition] { SettingDefinition.node }
   static func concerns(variable: String) -> Bool { true }
+  static var imageDefaults: [String: String] { ContainerImage.nodeDefaults }
   var hosted: Sidecar? { sidecar }
   func check(_ plan: SidecarPlan) {}
 
@@ -102,6 +107,7 @@ extension NodeSettings: ServiceSettings {
 extension SidecarSettings: ServiceSettings {
   static var definitions: [SettingDefinition] { SettingDefinition.sidecarCommand }
   static func concerns(variable: String) -> Bool { !variable.hasPrefix("ETCD_") }
+  static var imageDefaults: [String: String] { ContainerImage.sidecarDefaults }
   var hosted: NodeSettings.Sidecar? { sidecar }
 
   func check(_ plan: SidecarPlan) throws(SettingsError) {

@@ -24,6 +24,8 @@ struct NodeProgram {
   private static let listingPatience = Duration.seconds(5)
   /// How long the host of a peer URL may be unknown at the first start.
   private static let namePatience = Duration.seconds(30)
+  /// How long a member without data asks whether it replaces a lost one.
+  private static let successionPatience = Duration.seconds(3)
   private static let maxRestoreNoteBytes = 64
   private static let namePause = Duration.seconds(1)
 
@@ -133,6 +135,8 @@ struct NodeProgram {
     if configuration.joinsExisting, !DataDirectory.isEstablished(at: settings.dataDirectory) {
       process.reporter.note(.starting("asking the cluster's members for this member's identity"))
       configuration.joiningAs = try await access.joiningIdentity()
+    } else if !DataDirectory.isEstablished(at: settings.dataDirectory) {
+      configuration.joiningAs = await within(Self.successionPatience) { await access.successorIdentity() } ?? nil
     }
     let progress = OpeningProgress()
     configuration.progress = progress
@@ -302,7 +306,7 @@ struct NodeProgram {
       services.http = HTTPRouter()
     }
     try await listen(settings.listenClientURLs, services, on: server, tls: tls)
-    if settings.hosted != nil { metricsRelay.addRoute(to: &http) }
+    if settings.hosted != nil { http = metricsRelay.added(to: http, ofNode: metrics.registry) }
     for url in settings.listenMetricsURLs {
       let router = NodePage(settings).added(to: http, isSecure: url.isSecure)
       try await listen(url, WireServices(http: router, limits: limits), on: server, tls: tls)

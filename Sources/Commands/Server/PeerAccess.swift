@@ -75,6 +75,21 @@ struct PeerAccess {
     )
   }
 
+  /// The identity that the running cluster has prepared for a new member at this member's URLs. So a member that
+  /// replaces a lost one can start with the settings of the first.
+  func successorIdentity() async -> MemberIdentity? {
+    let initial = settings.cluster.initial
+    let firstIDs = initial.members.map(initial.id(of:))
+    for url in initialPeerURLs {
+      // At the cluster's first start, the others may not be there.
+      guard let cluster = try? await describe(url).cluster, cluster.id == initial.clusterID else { continue }
+      let listed = member(withPeerURLs: settings.advertisePeerURLs.map(\.description), in: cluster)
+      guard let listed, !listed.hasStarted, !firstIDs.contains(listed.id) else { continue }
+      return MemberIdentity(clusterID: cluster.id, memberID: listed.id, name: settings.name)
+    }
+    return nil
+  }
+
   /// Resolves names only if no member has these very URLs.
   private func member(withPeerURLs urls: [String], in cluster: ClusterState) -> ClusterMember? {
     cluster.members.first { Set($0.peerURLs) == Set(urls) }

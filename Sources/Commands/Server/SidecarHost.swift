@@ -158,10 +158,11 @@ struct SidecarHost {
       checkup.cluster = { [witnesses] in (await witnesses?.survey() ?? [], beats.certificatesOfOthers) }
       checkup.shortQueue = shortQueue
       checkup.refusedReload = { reporter.refusedReload }
+      checkup.configDifference = { reporter.configDifference }
       let router = SidecarAPI.router(
         sidecar, checkup: checkup, beats: beats, links: links, webhook: hooks.webhook, local: local)
       try await listen(router, on: server, logger)
-      metricsRelay?.serve(router)
+      metricsRelay?.serve { [checkup] in await SidecarAPI.metricsText(sidecar, checkup) }
       attachments?.serve(sidecar, router)
       if let questions {
         questions.answer(by: checkup)

@@ -190,6 +190,13 @@ final class WitnessRound: Sendable {
       case .diverged(let index): "the committed entries in \(folder) up to entry \(index) differ from the cluster's"
       }
     let folders = [folder, settings.walDirectory].compactMap { $0 }.joined(separator: " and ")
+    if ContainerImage.isPresent {
+      return """
+        member \(settings.name) (\(id)) has lost data and must not vote: \(finding). \
+        Run 'leasehold cluster replace \(settings.name)' in the container of another member, and then give this member \
+        a new, empty volume
+        """
+    }
     let urls = settings.advertisePeerURLs.map(\.description).joined(separator: ",")
     return """
       member \(settings.name) (\(id)) has lost data and must not vote: \(finding). \

@@ -1,12 +1,15 @@
+import HostSupport
 import Logging
+import PKI
 import Settings
 
-/// Reads a service's configuration again on SIGHUP, and changes what can change without a restart. If anything in the
-/// configuration is wrong, nothing changes.
+/// Reads a service's configuration again on SIGHUP, and in the container image also when its file has changed. It
+/// changes what can change without a restart. If anything in the configuration is wrong, nothing changes.
 struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
-  let arguments: [String]
-  /// The configuration with which the service was started.
-  let start: Configuration<Settings>
+  private static var pollMilliseconds: Int64 { 500 }
+  private static var quietPolls: Int { 8 }
+
+  let inForce: SettingsInForce<Settings>
   let log: ServiceLog
   let reporter: ServiceReporter
   /// Applies the settings that may change while the service runs.
@@ -16,21 +19,33 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
 
   /// Serves the requests until the task is cancelled.
   func run(_ requests: ReloadRequests) async {
-    var current = start.raw.values
+    async let following: Void = followFile(requests)
     for await _ in requests.all {
       reporter.reloading()
-      reporter.reloaded(fault: await reload(&current))
+      reporter.reloaded(fault: await reload())
+    }
+    await following
+  }
+
+  /// A container gets no signal when its file changes. A file is read once it has stayed the same for one poll.
+  private func followFile(_ requests: ReloadRequests) async {
+    guard ContainerImage.isPresent, let file = inForce.file else { return }
+    var files = FollowedFiles([file], patientLooks: 0) { requests.add() }
+    // It may have changed during the start.
+    if inForce.difference(hasRefused: false) != nil { requests.add() }
+    let poll = FilePoll([file], intervalMilliseconds: Self.pollMilliseconds, quietPolls: Self.quietPolls)
+    while (try? await poll.pause()) != nil {
+      if files.look() == .used { poll.reset() }
     }
   }
 
-  /// - Parameter current: the settings in use.
   /// - Returns: why nothing was changed; nil if the configuration is in use.
-  private func reload(_ current: inout [String: [String]]) async -> String? {
+  private func reload() async -> String? {
     for fault in log.outputs.reopenFiles() {
       logger.error("a log file cannot be opened again", metadata: ["reason": "\(fault)"])
     }
     let configuration: Configuration<Settings>
-    switch Self.read(arguments) {
+    switch Self.read(inForce.arguments) {
     case .failure(let refusal):
       for fault in refusal.faults {
         logger.error("the new configuration is not used, nothing has changed: \(fault)")
@@ -39,7 +54,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
     case .success(let read): configuration = read
     }
     for warning in configuration.raw.warnings { logger.warning("\(warning)") }
-    let change = SettingsChange(from: current, to: configuration.raw.values, Settings.definitions)
+    let change = SettingsChange(from: inForce.values, to: configuration.raw.values, Settings.definitions)
     if !change.taken.isEmpty {
       do { try await use(configuration) } catch is CancellationError {
         // The service stops.
@@ -49,7 +64,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
         return "\(error)"
       }
     }
-    current = change.result
+    inForce.values = change.result
     // The lines below are written if either the old level or the new one permits.
     let level = configuration.settings.logLevel.forLogger
     log.outputs.level = min(log.outputs.level, level)
@@ -72,7 +87,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
 
   private func tell(_ change: SettingsChange) {
     if change.isEmpty {
-      let hasFile = start.raw.places.file != nil
+      let hasFile = inForce.file != nil
       return logger.info(
         hasFile
           ? "the configuration was read again and has not changed"

@@ -6,7 +6,11 @@ import Glibc
 /// like any other program, unless it was started to outlive the terminal (`nohup`).
 struct ReloadRequests: Sendable {
   let all: AsyncStream<Void>
+  private let continuation: AsyncStream<Void>.Continuation
   private let source: SignalSource
+
+  /// Has the effect of the signal.
+  func add() { continuation.yield() }
 
   static func listen() async -> ReloadRequests {
     let former = unsafeBitCast(signal(SIGHUP, SIG_IGN), to: Int.self)
@@ -15,7 +19,7 @@ struct ReloadRequests: Sendable {
     let source = await SignalSource(SIGHUP) {
       if endsWithTerminal, !hasTerminal { kill(getpid(), SIGTERM) } else { continuation.yield() }
     }
-    return ReloadRequests(all: all, source: source)
+    return ReloadRequests(all: all, continuation: continuation, source: source)
   }
 
   /// Whether this process has a controlling terminal.

@@ -13,8 +13,9 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
 
   /// Runs the service until it ends. Errors before its start are one line.
   static func run(
-    _ command: String, _ arguments: [String], _ body: (ServiceProcess<Settings>) async throws -> Void
+    _ command: String, _ given: [String], _ body: (ServiceProcess<Settings>) async throws -> Void
   ) async throws {
+    let arguments = try ContainerImage.arguments(given, of: Settings.self)
     let raw = try Configuration<Settings>.read(arguments)
     if raw.wantsVersion { return print(Leasehold.configuration.version) }
     if raw.wantsHelp { return print(SettingDefinition.helpText(of: command, Settings.definitions)) }
@@ -28,6 +29,9 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
   ) async throws {
     let log = try ServiceLog(configuration.settings.logLevel, configuration.settings.logging, isForPeople: isForPeople)
     for warning in configuration.raw.warnings { log.logger.warning("\(warning)") }
+    if arguments != nil, let reason = ContainerImage.announce(configuration.settings.hosted) {
+      log.logger.warning("the image's health check cannot find this process: \(reason)")
+    }
     signal(SIGPIPE, SIG_IGN)
     try await ServiceReporter.report(logger: log.logger) { reporter in
       try await body(
@@ -41,7 +45,9 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
     on requests: ReloadRequests, _ use: @escaping @Sendable (Configuration<Settings>) async throws -> Void
   ) -> Task<Void, Never> {
     guard let arguments else { return Task { for await _ in requests.all {} } }
-    let reload = ConfigurationReload(arguments: arguments, start: configuration, log: log, reporter: reporter, use: use)
+    let inForce = SettingsInForce<Settings>(configuration.raw, arguments: arguments)
+    reporter.compareConfiguration { inForce.difference(hasRefused: $0) }
+    let reload = ConfigurationReload(inForce: inForce, log: log, reporter: reporter, use: use)
     return Task(executorPreference: BlockingThreads.shared) { await reload.run(requests) }
   }
 }

@@ -1,6 +1,7 @@
 import ClusterNode
 import FoundationEssentials
 import Glibc
+import InsightCore
 import LogStorage
 import Logging
 import Primitives
@@ -21,6 +22,7 @@ final class ServiceReporter: Sendable {
     var activity: @Sendable () -> ServiceActivity
     var parts: [VitalPart] = []
     var refusedReload: String?
+    var configDifference: @Sendable (_ hasRefused: Bool) -> Checkup.ConfigDifference? = { _ in nil }
   }
 
   private static let startLookMilliseconds: Int64 = 500
@@ -82,6 +84,16 @@ final class ServiceReporter: Sendable {
 
   /// The fault of the last reload.
   var refusedReload: String? { subject.withLock { $0.refusedReload } }
+
+  func compareConfiguration(by difference: @escaping @Sendable (_ hasRefused: Bool) -> Checkup.ConfigDifference?) {
+    subject.withLock { $0.configDifference = difference }
+  }
+
+  /// How the config file differs from the settings in force. It reads the file if that has changed.
+  var configDifference: Checkup.ConfigDifference? {
+    let subject = subject.withLock { $0 }
+    return subject.configDifference(subject.refusedReload != nil)
+  }
 
   /// Reports that the service stops. Further calls have no effect.
   func stop() {

@@ -31,6 +31,7 @@ package final class DataDirectory: Sendable {
   /// - Parameter walDirectory: the directory for the log; nil: the existing one, or `wal` in the data directory.
   package static func open(path: String, walDirectory: String? = nil) throws(StorageError) -> DataDirectory {
     let member = "\(path)/member"
+    if Paths.exists(restoringPath(in: path)), !isEstablished(at: path) { throw .unfinishedRestore(path: path) }
     do throws(DiskFailure) {
       try Paths.createDirectories(path)
       try POSIXDisk().createDirectory(member)
@@ -74,6 +75,9 @@ package final class DataDirectory: Sendable {
       throw .identityMismatch(path: path, field: field, found: found, expected: expected)
     }
   }
+
+  /// The folder of a restore that is under way, or was interrupted.
+  package static func restoringPath(in path: String) -> String { "\(path)/restoring" }
 
   /// The file with the revision at which the directory was made from a snapshot.
   package static func restoreNotePath(in path: String) -> String { "\(path)/member/RESTORED" }

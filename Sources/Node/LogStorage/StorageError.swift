@@ -17,6 +17,7 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case unknownEntry(directory: String, reason: String)
   /// A directory that belongs to another program.
   case foreignDirectory(path: String, reason: String)
+  case unfinishedRestore(path: String)
   case locked(path: String, process: Int32?)
   case identityMismatch(path: String, field: String, found: String, expected: String)
   case corruptIdentity(file: String, reason: String)
@@ -45,6 +46,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
         + "that wrote it, or a later one"
     case .foreignDirectory(let path, let reason):
       "\(path) is not a data directory of leasehold: \(reason); choose another --data-dir"
+    case .unfinishedRestore(let path):
+      "the restore into \(path) has not finished: run it again, or remove \(DataDirectory.restoringPath(in: path)) to start empty"
     case .locked(let path, let process):
       "data directory \(path) is in use by \(process.map { "process \($0)" } ?? "another process")"
     case .identityMismatch(let path, let field, let found, let expected):

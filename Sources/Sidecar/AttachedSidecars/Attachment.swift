@@ -125,6 +125,7 @@ package final class Attachment: Sendable {
     facts.process = hello.process?.id
     facts.version = hello.process?.version
     facts.refusedReload = state.withLock { $0.condition?.refusedReload }
+    facts.configDifference = state.withLock { $0.condition?.configDifference }
     return facts
   }
 

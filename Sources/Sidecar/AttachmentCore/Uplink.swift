@@ -17,8 +17,13 @@ package enum Uplink: Hashable, Sendable {
     /// As they are on its disk, and so as the next session will use them.
     package var certificates: [Checkup.Certificate]
     package var refusedReload: String?
+    package var configDifference: Checkup.ConfigDifference?
 
-    package init(certificates: [Checkup.Certificate] = [], refusedReload: String? = nil) {
+    package init(
+      certificates: [Checkup.Certificate] = [], refusedReload: String? = nil,
+      configDifference: Checkup.ConfigDifference? = nil
+    ) {
+      self.configDifference = configDifference
       self.certificates = certificates
       self.refusedReload = refusedReload
     }
@@ -114,6 +119,10 @@ package enum Uplink: Hashable, Sendable {
       writer.writeByte(3)
       writer.writeList(condition.certificates) { $0.write($1) }
       writer.writeText(condition.refusedReload ?? "")
+      if let difference = condition.configDifference {
+        writer.writeText(difference.text)
+        writer.writeText(difference.remedy)
+      }
     }
     return writer.bytes
   }
@@ -137,7 +146,9 @@ package enum Uplink: Hashable, Sendable {
     case 2: self = .beat(try reader.readList(CacheNews.init(decoding:)))
     case 3:
       let certificates = try reader.readList { reader throws(DecodingFailure) in try reader.readCertificate() }
-      self = .condition(Condition(certificates: certificates, refusedReload: try reader.readOptionalText()))
+      var condition = Condition(certificates: certificates, refusedReload: try reader.readOptionalText())
+      if !reader.isAtEnd { condition.configDifference = .init(try reader.readText(), remedy: try reader.readText()) }
+      self = .condition(condition)
     default: return nil
     }
   }

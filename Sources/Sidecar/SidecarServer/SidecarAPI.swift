@@ -27,4 +27,11 @@ package enum SidecarAPI {
     checkup.addRoutes(to: &router)
     return UnknownNames.warning(in: router)
   }
+
+  /// The answer to `/metrics`.
+  package static func metricsText(_ sidecar: Sidecar, _ checkup: CheckupAPI) async -> String {
+    let subscribers = await sidecar.hub.metricsText()
+    let measured = await checkup.metricsText()
+    return sidecar.metricsText() + sidecar.ageMetricsText() + subscribers + measured
+  }
 }

@@ -14,11 +14,8 @@ struct StatusAPI: Sendable {
     router.on("GET", "/health") { _, responder in health(responder) }
     router.on("GET", "/metrics") { _, responder in
       responder.answer { [sidecar] in
-        let subscribers = await sidecar.hub.metricsText()
-        let measured = await checkup.metricsText()
-        return HTTPResponse(
-          status: 200, contentType: MetricsText.contentType,
-          body: .init(string: sidecar.metricsText() + sidecar.ageMetricsText() + subscribers + measured))
+        let text = await SidecarAPI.metricsText(sidecar, checkup)
+        return HTTPResponse(status: 200, contentType: MetricsText.contentType, body: .init(string: text))
       }
     }
   }

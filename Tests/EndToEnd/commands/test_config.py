@@ -2,13 +2,10 @@
 
 import os
 import re
-import shlex
-import signal
 import unittest
 
 import yaml
-from harness import READY, PKI, Background, Node, Workspace, free_port, leasehold, run, wait_until
-from privileges import needs_namespaces
+from harness import READY, PKI, Background, Node, Workspace, leasehold, run, wait_until
 from shipped import CONFIG, manifest, reported
 
 
@@ -78,7 +75,7 @@ class Kubernetes(unittest.TestCase):
         site = (CONFIG / "nginx-cache.conf").read_text().replace("listen 127.0.0.1:8080;", "listen 8080;")
         # The pod's clients are other pods, and it has no password.
         site = re.sub(r"(?s)satisfy any;\s*limit_except.*?}", "", site)
-        self.assertEqual(directives(site), directives(self.data["default.conf"]))
+        self.assertEqual(directives(site), directives(re.sub("client_body_temp_path.*", "", self.data["default.conf"])))
 
     def test_the_node_cleans_the_folder_that_nginx_serves(self):
         root = yaml.safe_load(self.data["node.yaml"])["sidecar"]["caches"]["ccache"]["root"]
@@ -86,7 +83,7 @@ class Kubernetes(unittest.TestCase):
         for name in ("leasehold", "nginx"):
             self.assertIn(
                 {"name": "data", "mountPath": os.path.dirname(root), "subPath": "cache"}, self.containers[name]["volumeMounts"])
-        self.assertEqual({"leasehold", "nginx", "reload"}, set(self.containers))
+        self.assertEqual({"leasehold", "nginx"}, set(self.containers))
 
     def test_every_container_fits_a_resource_quota_and_is_not_pulled_at_each_start(self):
         for container in [*self.pod["initContainers"], *self.pod["containers"]]:
@@ -102,46 +99,6 @@ class Kubernetes(unittest.TestCase):
     def test_it_needs_no_secret_and_has_no_port_for_etcds_api(self):
         self.assertEqual([], [volume for volume in self.pod["volumes"] if "secret" in volume])
         self.assertRegex(yaml.safe_load(self.data["node.yaml"])["listen-client-urls"], r"^unix://[^,]*$")
-
-    @needs_namespaces
-    def test_a_changed_config_map_reloads_the_node(self):
-        """Replaces the files as a kubelet does, with the script of the container `reload` beside the node."""
-        space = Workspace()
-        self.addCleanup(space.close)
-        folder = space / "config"
-        node, peer_port = Node(space, None, tls=False), free_port()
-        (space / "run").mkdir()
-        _, command, _, file = self.containers["leasehold"]["command"]
-        self.assertEqual(os.path.dirname(file), "/etc/leasehold/config")
-
-        def mount(version, ttl):
-            (folder / version).mkdir(parents=True)
-            (folder / version / "node.yaml").write_text("\n".join([
-                f"data-dir: {space}/data", f"listen-client-urls: {node.endpoint}", f"advertise-client-urls: {node.endpoint}",
-                f"listen-peer-urls: http://127.0.0.1:{peer_port}",
-                f"sidecar: {{api: 'unix:{space}/run/api.sock', caches: {{ccache: {{ttl: {ttl}}}}}}}"]))
-            (folder / version / "reload").write_text(self.data["reload"].replace("/etc/leasehold/config", str(folder)))
-            (folder / "next").symlink_to(version)
-            (folder / "next").replace(folder / "..data")
-
-        mount("..1", "7d")
-        for name in ("node.yaml", "reload"):
-            (folder / name).symlink_to(f"..data/{name}")
-        # The containers see each other's processes, and no others.
-        pod = space.own(Background(space, "pod", [
-            "unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-c",
-            f"sh {folder}/reload & exec -a leasehold {shlex.quote(leasehold())} {command} --config-file {folder}/node.yaml"]))
-        self.addCleanup(pod.signal, signal.SIGKILL)
-        wait_until(lambda: '"ttl":"7d"' in shown(space), "the node's start", log=pod.log)
-
-        def watches():
-            """Whether the script has seen the first version, and sleeps."""
-            script = run("pgrep", "--full", f"^sh {folder}/reload").stdout.split()
-            return script and run("pgrep", "--parent", script[0], "sleep").returncode == 0
-
-        wait_until(watches, "the start of the script", log=pod.log)
-        mount("..2", "3d")
-        wait_until(lambda: '"ttl":"3d"' in shown(space), "the reload", log=pod.log)
 
 
 class Settings(unittest.TestCase):

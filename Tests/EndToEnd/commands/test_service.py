@@ -257,6 +257,38 @@ class Reload(unittest.TestCase):
         wait_until(lambda: "after" in watch.text(), "the watch's event after the reload")
         self.assertIsNone(watch.process.poll())
 
+    def differences(self):
+        done = run(leasehold(), "doctor", "--json", "--api", f"unix:{self.node.api_path}")
+        return [f"{one['text']} → {one['remedy']}" for one in json.loads(done.stdout)["findings"] if one["topic"] == "config"]
+
+    def test_doctor_names_what_the_file_says_and_is_not_in_force(self):
+        self.assertEqual([], self.differences())
+        self.settings["sidecar"]["caches"]["a"]["ttl"] = "2h"
+        self.write()
+        (difference,) = self.differences()
+        self.assertRegex(difference, "node.yaml differs from the settings in force: cache a → reload")
+        self.assertEqual("1h", self.policy("a")["ttl"])
+        self.reload()
+        self.assertEqual([], self.differences())
+        self.settings |= {"max-txn-ops": 5, "initial-cluster-state": "existing"}
+        self.write()
+        self.reload()
+        (difference,) = self.differences()
+        self.assertIn("in force: max-txn-ops → restart", difference)
+        self.file.write_text("no such: setting")
+        (difference,) = self.differences()
+        self.assertIn("cannot be used", difference)
+
+    def test_each_variable_that_the_file_hides_gets_a_warning_but_none_of_a_service(self):
+        of_services = {f"{name}_{end}": "1" for name in ("ETCD", "LEASEHOLD") for end in (
+            "SERVICE_HOST", "SERVICE_PORT", "SERVICE_PORT_API", "PORT", "PORT_7379_TCP", "PORT_7379_TCP_ADDR")}
+        hidden = {"LEASEHOLD_CACHE": "blobs:ttl=1d", "ETCD_NAME": "other"}
+        done = run(leasehold(), "check-config", self.file, environment=of_services | hidden)
+        self.assertEqual(set(hidden), set(re.findall(r"(\w+) is ignored", done.stdout + done.stderr)))
+        for arguments in ([self.file], ["node"]):
+            done = run(leasehold(), "check-config", *arguments, environment=of_services)
+            self.assertNotRegex(done.stdout + done.stderr, "ETCD_|LEASEHOLD_")
+
     def test_a_wrong_file_changes_nothing(self):
         self.settings["sidecar"]["caches"]["a"]["ttl"] = "2h"
         self.settings["sidecar"]["caches"]["b"]["ttl"] = "soon"

@@ -48,7 +48,7 @@ class Container(SidecarPorts):
         return text
 
     def start_nginx(self, site):
-        """As in the pod, uploads arrive on another file system, so nginx copies them to a temporary name in the cache."""
+        """With the package's site, uploads arrive on another file system, so nginx copies them to a temporary name in the cache."""
         space = self.space
         temporary = " ".join(
             f"{kind}_temp_path {space}/{kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))

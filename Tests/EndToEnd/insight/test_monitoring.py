@@ -9,21 +9,14 @@ import unittest
 
 import yaml
 from harness import PKI, REPOSITORY, Background, Node, Workspace, free_port, leasehold, run, wait_until
-from prometheus_server import Prometheus, numbers, with_certificates
+from prometheus_server import METRIC, RULES, Prometheus, alerts, numbers, with_certificates
 
-RULES = REPOSITORY / "Config" / "alerts.yaml"
 RULE_TESTS = REPOSITORY / "Tests" / "EndToEnd" / "insight" / "alerts_test.yaml"
 BOARD = json.loads((REPOSITORY / "Config" / "grafana.json").read_text())
+SOURCE, *CHOICES = BOARD["templating"]["list"]
 PAGE = REPOSITORY / "docs" / "operation.md"
-METRIC = re.compile(r"\b(?:leasehold|etcd)_[a-z_]+\b")
 # The values that Grafana puts in when everything is selected.
 VARIABLES = {"$job": ".*", "$instance": ".*", "$cache": ".*", "$__rate_interval": "10s", "$__range": "5m"}
-
-
-def alerts():
-    """The rules by the name of their alert."""
-    groups = yaml.safe_load(RULES.read_text())["groups"]
-    return {rule["alert"]: rule for group in groups for rule in group["rules"]}
 
 
 def targets():
@@ -37,6 +30,16 @@ def filled(query):
     for name, value in VARIABLES.items():
         query = query.replace(name, value)
     return query
+
+
+def hasty_rules(space):
+    """The path of the shipped rules, without the time for which a condition must hold."""
+    rules = yaml.safe_load(RULES.read_text())
+    for group in rules["groups"]:
+        for rule in group["rules"]:
+            rule.pop("for", None)
+    (space / "alerts.yaml").write_text(json.dumps(rules))
+    return space / "alerts.yaml"
 
 
 class Files(unittest.TestCase):
@@ -54,10 +57,10 @@ class Files(unittest.TestCase):
             self.assertIn(f"`{rule['labels']['severity']}`", PAGE.read_text(), name)
             self.assertTrue(rule["annotations"]["summary"], name)
 
-    def test_the_board_can_be_imported(self):
-        """Grafana asks for each input, and needs panels with their own numbers and places."""
-        inputs = {f"${{{each['name']}}}" for each in BOARD["__inputs"]}
-        plugins = {each["id"] for each in BOARD["__requires"]}
+    def test_the_board_can_be_imported_and_provisioned(self):
+        """Provisioning fills no inputs. Grafana needs panels with their own numbers and places."""
+        self.assertNotIn("__inputs", BOARD)
+        self.assertEqual(("datasource", "prometheus"), (SOURCE["type"], SOURCE["query"]))
         panels = BOARD["panels"]
         self.assertEqual(len(panels), len({panel["id"] for panel in panels}))
         places = [
@@ -65,9 +68,8 @@ class Files(unittest.TestCase):
             for x in range(place["x"], place["x"] + place["w"]) for y in range(place["y"], place["y"] + place["h"])]
         self.assertEqual(len(places), len(set(places)), "panels overlap")
         self.assertLess(max(x for x, _ in places), 24)
-        for thing in [*BOARD["templating"]["list"], *(panel for panel in panels if panel["type"] != "row")]:
-            self.assertIn(thing["datasource"]["uid"], inputs)
-        self.assertLessEqual({panel["type"] for panel in panels} - {"row"}, plugins)
+        for thing in [*CHOICES, *(panel for panel in panels if panel["type"] != "row")]:
+            self.assertEqual(f"${{{SOURCE['name']}}}", thing["datasource"]["uid"])
 
 
 class Monitored(unittest.TestCase):
@@ -88,15 +90,9 @@ class Monitored(unittest.TestCase):
             "--sidecar-events", events, "--sidecar-tail", f"used={cls.log}", "--sidecar-strip", "/cache/"]).start())
         space.own(Background(space, "janitor", [
             leasehold(), "janitor", "--cache", "used", "--root", root, "--events", events, "--grace", "0s"]))
-        # The same rules, without the time for which a condition must hold.
-        rules = yaml.safe_load(RULES.read_text())
-        for group in rules["groups"]:
-            for rule in group["rules"]:
-                rule.pop("for", None)
-        (space / "alerts.yaml").write_text(json.dumps(rules))
         cls.prometheus = space.own(Prometheus(space, {
             "node": with_certificates(pki, [cls.node.port]),
-            "sidecar": {"static_configs": [{"targets": [f"127.0.0.1:{cls.port}"]}]}}, space / "alerts.yaml"))
+            "sidecar": {"static_configs": [{"targets": [f"127.0.0.1:{cls.port}"]}]}}, hasty_rules(space)))
 
     def call(self, method, path):
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)) as api:
@@ -117,7 +113,7 @@ class Monitored(unittest.TestCase):
 
     def test_every_metric_is_served(self):
         queries = [query for _, query, _ in targets()] + [rule["expr"] for rule in alerts().values()]
-        queries += [variable["query"] for variable in BOARD["templating"]["list"]]
+        queries += [variable["query"] for variable in CHOICES]
         asked = {name.removesuffix("_bucket") for query in queries for name in METRIC.findall(query)}
         self.assertGreater(len(asked), 30)
 
@@ -150,7 +146,7 @@ class Monitored(unittest.TestCase):
 
         wanted = [{"sidecar"}, {f"127.0.0.1:{self.port}"}, {"used", "alone"}]
         wait_until(
-            lambda: [values(variable) for variable in BOARD["templating"]["list"]] == wanted, f"the choices {wanted}", 60, 0.3)
+            lambda: [values(variable) for variable in CHOICES] == wanted, f"the choices {wanted}", 60, 0.3)
 
     def test_an_alert_fires_for_a_cache_without_a_janitor(self):
         self.assertEqual(201, self.call("PUT", "/v1/caches/alone/entries/k")[0])
@@ -164,6 +160,33 @@ class Monitored(unittest.TestCase):
         self.assertEqual("LeaseholdEvictionsUnattended", alert["labels"]["alertname"])
         self.assertTrue(alert["annotations"]["summary"].startswith("1 evicted entries of the cache alone"), alert)
         self.assertIn("Start leasehold janitor", alert["annotations"]["summary"])
+
+
+class BothPaths(unittest.TestCase):
+    def test_two_jobs_double_no_sum_and_no_alert(self):
+        space = Workspace()
+        self.addCleanup(space.close)
+        port = free_port()
+        node = space.own(Node(space, PKI(space / "pki"), caches=["c:ttl=1h"],
+                              extra=["--listen-metrics-urls", f"http://127.0.0.1:{port}"]).start())
+        both = run("curl", "-fs", f"http://127.0.0.1:{port}/metrics").stdout
+        samples = [line.rpartition(" ")[0] for line in both.splitlines() if not line.startswith("#")]
+        self.assertEqual(len(samples), len(set(samples)))
+        self.assertLessEqual({"etcd_server_has_leader", "leasehold_evictor_leader"}, set(samples))
+        self.assertNotIn("leasehold_cache_", node.get("/metrics")[1], "the client port has other rules of access")
+
+        targets_ = {"static_configs": [{"targets": [f"127.0.0.1:{port}"]}]}
+        prometheus = space.own(Prometheus(
+            space, {"node": targets_, "sidecar": targets_ | {"metrics_path": "/sidecar/metrics"}}, hasty_rules(space)))
+        wait_until(lambda: prometheus.series("leasehold:repeated_job"), "both scrapes", 60, 0.3)
+        node.call("PUT", "/v1/caches/c/entries/k")
+        node.call("DELETE", "/v1/caches/c/entries/k")
+        firing = wait_until(lambda: prometheus.series('ALERTS{alertname="LeaseholdEvictionsUnattended"}'), "the alert", 60, 0.3)
+        self.assertEqual(["sidecar"], [one["metric"]["job"] for one in firing])
+        (evictors,) = [query for _, query, _ in targets() if query.startswith("sum(") and "evictor_leader" in query]
+        self.assertEqual([1], numbers(prometheus.series(filled(evictors))))
+        for title, query, _ in targets():
+            self.assertNotRegex(query, r"sum( by \([^)]*\) )?\((?!max )", title)
 
 
 if __name__ == "__main__":

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from etcd_client import EtcdClient, rpc
 from harness import Node, Workspace, leasehold, run, total, wait_until
+from privileges import needs_namespaces
 
 KEYS = 5_000
 BUMP = 1_000_000_000
@@ -193,7 +194,7 @@ class Snapshots(unittest.TestCase):
 
 class RestoreIsInterrupted(unittest.TestCase):
     def test_a_killed_restore_leaves_no_member(self):
-        """The data directory gets its final name only when it is complete."""
+        """No node starts from half of a restore, and the next restore begins again."""
         space = Workspace()
         self.addCleanup(space.close)
         node = space.own(Node(space, None, tls=False).start())
@@ -203,7 +204,7 @@ class RestoreIsInterrupted(unittest.TestCase):
             client.ask("Put", rpc.PutRequest(key=b"k%d" % number, value=bytes(1_000_000)))
         self.assertEqual(node.etcdctl("snapshot", "save", space / "file").returncode, 0)
         data = space / "restored"
-        restoring = Path(f"{data}.restoring")
+        restoring = data / "restoring"
 
         def is_killed_in_time():
             """A restore may be faster than the kill."""
@@ -211,19 +212,42 @@ class RestoreIsInterrupted(unittest.TestCase):
             wait_until(lambda: restoring.exists() or killed.poll() is not None, "the beginning", interval=0.0005)
             killed.kill()
             killed.wait()
-            if data.exists():
+            if (data / "member").exists():
                 shutil.rmtree(data)
                 return False
             return True
 
         wait_until(is_killed_in_time, "a restore that is killed in the middle", 60)
         self.assertTrue(restoring.exists())
-        done = run(leasehold(), "snapshot", "restore", space / "file", "--data-dir", data)
+        url = f"unix://{space}/restored.sock"
+        done = run(leasehold(), "node", "--data-dir", data, "--listen-client-urls", url, "--advertise-client-urls", url)
         self.assertEqual(done.returncode, 1)
-        self.assertIn("remove it and try again", done.stderr)
-        shutil.rmtree(restoring)
+        self.assertIn("has not finished: run it again", done.stderr)
         self.assertEqual(run(leasehold(), "snapshot", "restore", space / "file", "--data-dir", data).returncode, 0)
         self.assertEqual(sorted(path.name for path in data.iterdir()), ["member"])
+
+
+@needs_namespaces
+class Streams(unittest.TestCase):
+    def test_a_backup_goes_through_pipes_into_an_empty_mount_point(self):
+        space = Workspace()
+        self.addCleanup(space.close)
+        node = space.own(Node(space, None, tls=False).start())
+        node.etcdctl("put", "k", "v")
+        (space / "volume").mkdir()
+        save = f"{leasehold()} snapshot save - --endpoints {node.endpoint}"
+        restore = f"{leasehold()} snapshot restore - --data-dir volume"
+        done = run("env", "-C", space.path, "unshare", "--mount", "bash", "-eo", "pipefail", "-c", f"""
+            mount -t tmpfs none volume; mkdir volume/lost+found
+            {save} >saved
+            head -c -1 saved | {restore} || ls volume
+            {restore} </dev/null || ls volume
+            {save} >/dev/full || echo full
+            {save} | {restore}
+            ls volume; {leasehold()} verify --data-dir volume | grep verdict""")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertRegex(done.stdout, r"^lost.found\nlost.found\nfull\nrestored 1 keys .*\nlost.found\nmember\nverdict: sound\n$")
+        self.assertRegex(done.stderr, "(?s)not a complete snapshot.*standard input is empty.*No space left")
 
 
 if __name__ == "__main__":

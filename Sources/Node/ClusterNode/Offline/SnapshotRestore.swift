@@ -1,4 +1,3 @@
-import Glibc
 import Keyspace
 import LogStorage
 import Primitives
@@ -7,10 +6,6 @@ import StateStorage
 
 /// Makes a new member's data directory from a snapshot file, for a new cluster with the old one's keys and leases. Run
 /// it for each initial member with the same file, token and list of members: they all start from the same state.
-///
-/// Everything is written to `<data-dir>.restoring` beside the target, synced, and renamed. A crash before the rename
-/// leaves that folder and no data directory, so no member can start from an incomplete state. A crash after the rename
-/// leaves the finished directory.
 package struct SnapshotRestore {
   /// More revisions than a cluster writes between a snapshot and its loss.
   package static let defaultRevisionBump: Int64 = 1_000_000_000
@@ -44,25 +39,14 @@ package struct SnapshotRestore {
     self.revisionBump = revisionBump
   }
 
-  package func run() throws(OfflineFailure) -> Outcome {
-    let target = Paths.withoutTrailingSlashes(configuration.dataDirectory)
-    let place = target + ".restoring"
-    try Self.checkIsFree(target)
-    guard !Paths.exists(place) else {
-      throw OfflineFailure("\(place) exists: left by an interrupted restore; remove it and try again")
-    }
-    do throws(OfflineFailure) {
-      let outcome = try fill(place)
-      try Self.move(place, to: target)
-      return outcome
-    } catch {
-      throw Self.clear(place, after: error)
-    }
+  package func run() throws -> Outcome {
+    let place = try RestorePlace(in: configuration.dataDirectory)
+    return try place.build { try fill(place) }
   }
 
-  private func fill(_ place: String) throws(OfflineFailure) -> Outcome {
-    try OfflineFailure.wrap { () throws(DiskFailure) in try POSIXDisk().createDirectory(place) }
-    let directory = try OfflineFailure.wrap { () throws(StorageError) in try DataDirectory.open(path: place) }
+  /// Writes the member's files into the place.
+  package func fill(_ place: RestorePlace) throws(OfflineFailure) -> Outcome {
+    let directory = try OfflineFailure.wrap { () throws(StorageError) in try DataDirectory.open(path: place.path) }
     defer { directory.close() }
     let identity = configuration.newIdentity
     try OfflineFailure.wrap { () throws(StorageError) in try directory.establish(identity) }
@@ -94,47 +78,5 @@ package struct SnapshotRestore {
     let changes = machine.cut()
     let commit = try OfflineFailure.wrap { () throws(StorageError) in try engine.commit(changes) }
     _ = machine.rebase(onto: commit.archive, below: commit.belowOrdinal, archivedBytes: commit.archivedBytes)
-  }
-
-  // MARK: The directory
-
-  /// The data directory must not exist, or be empty, as for etcdutl.
-  private static func checkIsFree(_ path: String) throws(OfflineFailure) {
-    guard Paths.exists(path) else { return }
-    let names = try OfflineFailure.wrap { () throws(DiskFailure) in try POSIXDisk().list(path) }
-    guard names.isEmpty else {
-      throw OfflineFailure("data directory \(path) is not empty: restore into a new or empty directory")
-    }
-  }
-
-  private static func move(_ place: String, to target: String) throws(OfflineFailure) {
-    try OfflineFailure.wrap { () throws(DiskFailure) in
-      let disk = POSIXDisk()
-      for folder in ["\(place)/member/state", "\(place)/member", place] { try disk.syncDirectory(folder) }
-      // The rename also replaces an empty directory.
-      try disk.rename(place, to: target)
-      try disk.syncDirectory(Paths.parent(of: target))
-    }
-  }
-
-  /// Removes the unfinished directory. If that fails too, the returned error says so.
-  private static func clear(_ place: String, after failure: OfflineFailure) -> OfflineFailure {
-    do throws(DiskFailure) {
-      try removeTree(place)
-      return failure
-    } catch {
-      return OfflineFailure("\(failure); and \(place) could not be removed: \(error)")
-    }
-  }
-
-  private static func removeTree(_ path: String) throws(DiskFailure) {
-    var status = stat()
-    guard lstat(path, &status) == 0 else { return }
-    if status.st_mode & S_IFMT == S_IFDIR {
-      for name in try POSIXDisk().list(path) { try removeTree("\(path)/\(name)") }
-      if rmdir(path) != 0 { throw DiskFailure(operation: "remove", path: path, code: errno) }
-    } else {
-      try POSIXDisk().remove(path)
-    }
   }
 }

@@ -142,6 +142,10 @@ package final class HearingKeeper: HookEars {
     let now = context.clock.monotonicMilliseconds()
     guard let own = states.withLock({ $0[cache.name] }) else { return HearingAccount() }
     var account = HearingAccount(ears: own.ears, toldMilliseconds: own.toldAt.map { now - $0 })
+    // The first report must not have to wait for the next look.
+    if own.toldAt == nil, context.metrics.snapshot.toldCount(of: cache) &+ own.uploadCount > 0 {
+      account.toldMilliseconds = 0
+    }
     guard let looked = own.lookedAt else { return account }
     var others = own.hearing
     account.heardMilliseconds = others.reportedAtMilliseconds.map { max(0, looked.leaseTime - $0 + now - looked.now) }

@@ -38,6 +38,7 @@ extension Checkup {
     certificates = value.elements("certificates").map(Certificate.init)
     strayLines = LineTally(value["stray_lines"])
     refusedReload = value.text("refused_reload")
+    configDifference = ConfigDifference(in: value)
     self.store.isDiskFull = store["disk_full"] == .bool(true)
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
     guard let found = value["listeners"] else { return }
@@ -118,6 +119,7 @@ extension Checkup.Subscriber {
     isElsewhere = value["elsewhere"] == .bool(true)
     sidecar = value.text("sidecar")
     expires = value["expires"] == .bool(true)
+    isRequired = value["required"] == .bool(true)
     toldMilliseconds = value.milliseconds("told")
     parked = Int(value.whole("parked"))
     guard let report = value["janitor"] else { return }

@@ -43,6 +43,7 @@ extension Checkup {
     encodeFleet(into: &writer)
     writer.object("stray_lines") { strayLines.encode(into: &$0) }
     if let refusedReload { writer.member("refused_reload", refusedReload) }
+    configDifference?.encode(asMemberOf: &writer)
     if let shortQueue { writer.member("short_queue", shortQueue) }
     guard listeners.count > 0 else { return }
     writer.object("listeners") { writer in
@@ -138,6 +139,7 @@ extension Checkup.Subscriber {
     writer.member("elsewhere", isElsewhere)
     if let sidecar { writer.member("sidecar", sidecar) }
     if expires { writer.member("expires", true) }
+    if isRequired { writer.member("required", true) }
     writer.member("parked", parked)
     if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }
     if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }

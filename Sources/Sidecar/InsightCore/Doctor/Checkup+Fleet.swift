@@ -11,6 +11,7 @@ extension Checkup {
     package var process: String?
     package var version: String?
     package var refusedReload: String?
+    package var configDifference: ConfigDifference?
 
     package init(name: String, member: String) {
       self.name = name
@@ -21,6 +22,7 @@ extension Checkup {
   /// What only a member's own process knows.
   package struct MemberState: Hashable, Sendable {
     package var refusedReload: String?
+    package var configDifference: ConfigDifference?
     package var isDiskFull = false
   }
 

@@ -37,6 +37,7 @@ extension Checkup.Attached {
     if let process { writer.member("process", process) }
     if let version { writer.member("version", version) }
     if let refusedReload { writer.member("refused_reload", refusedReload) }
+    configDifference?.encode(asMemberOf: &writer)
   }
 
   private init(json value: JSONValue) {
@@ -46,17 +47,20 @@ extension Checkup.Attached {
     process = value.text("process")
     version = value.text("version")
     refusedReload = value.text("refused_reload")
+    configDifference = Checkup.ConfigDifference(in: value)
   }
 }
 
 extension Checkup.MemberState {
   func encode(into writer: inout JSONWriter) {
     if let refusedReload { writer.member("refused_reload", refusedReload) }
+    configDifference?.encode(asMemberOf: &writer)
     writer.member("disk_full", isDiskFull)
   }
 
   init(json value: JSONValue) {
     self.init(refusedReload: value.text("refused_reload"), isDiskFull: value["disk_full"] == .bool(true))
+    configDifference = Checkup.ConfigDifference(in: value)
   }
 }
 

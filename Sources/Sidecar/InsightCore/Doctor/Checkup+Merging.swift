@@ -14,7 +14,9 @@ extension Checkup {
       let member = members[place].name
       let part = all[member]
       guard part != nil || others.keys.contains(member) else { continue }
-      members[place].state = MemberState(refusedReload: part?.refusedReload, isDiskFull: part?.store.isDiskFull == true)
+      members[place].state = MemberState(
+        refusedReload: part?.refusedReload, configDifference: part?.configDifference,
+        isDiskFull: part?.store.isDiskFull == true)
     }
     for (member, part) in parts { add(part, of: member) }
     attached.sort { ($0.name, $0.member) < ($1.name, $1.member) }
@@ -34,7 +36,8 @@ extension Checkup {
       revocationFiles[place].machine = name
     }
     if let place = members.firstIndex(where: { $0.name == name }) {
-      members[place].state = MemberState(refusedReload: refusedReload, isDiskFull: store.isDiskFull)
+      members[place].state = MemberState(
+        refusedReload: refusedReload, configDifference: configDifference, isDiskFull: store.isDiskFull)
     }
     name = sidecar
   }

@@ -49,6 +49,8 @@ package struct Checkup: Hashable, Sendable {
     package var sidecar: String?
     /// It has subscribed with `expire=`, as the janitor of a temporary sidecar does.
     package var expires = false
+    /// The cache's setting `subscribers` names it, so it cannot be forgotten.
+    package var isRequired = false
     package var parked = 0
     package var janitor: JanitorReport?
     /// The time since that report.
@@ -210,6 +212,7 @@ package struct Checkup: Hashable, Sendable {
   package var shortQueue: Int?
   /// Why the last reload of the configuration was refused.
   package var refusedReload: String?
+  package var configDifference: ConfigDifference?
   package var listeners = Listeners()
 
   package static let enoughDatagrams = 128

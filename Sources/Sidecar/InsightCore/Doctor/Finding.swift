@@ -79,6 +79,7 @@ package struct Diagnosis: Hashable, Sendable {
     }
     if let listeners = checkup.listeners.finding { findings.append(listeners) }
     if let fault = checkup.refusedReload { findings.append(Self.refusedReload(fault)) }
+    if let difference = checkup.configDifference { findings.append(difference.finding()) }
     findings.append(Self.store(checkup.store))
     findings += ClusterDiagnosis.findings(checkup.members)
     findings += FleetDiagnosis(checkup: checkup).findings

@@ -60,12 +60,14 @@ struct FleetDiagnosis {
     var findings: [Finding] = []
     for member in checkup.members where member.name != checkup.name {
       if let fault = member.state?.refusedReload { findings.append(Diagnosis.refusedReload(fault, on: member.name)) }
+      if let difference = member.state?.configDifference { findings.append(difference.finding(on: member.name)) }
       if member.state?.isDiskFull == true, !checkup.store.isDiskFull {
         findings.append(Diagnosis.fullDisk(on: member.name))
       }
     }
     for sidecar in checkup.attached where sidecar.name != checkup.name {
       if let fault = sidecar.refusedReload { findings.append(Diagnosis.refusedReload(fault, on: sidecar.name)) }
+      if let difference = sidecar.configDifference { findings.append(difference.finding(on: sidecar.name)) }
     }
     return findings
   }

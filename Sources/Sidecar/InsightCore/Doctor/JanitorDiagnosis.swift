@@ -128,9 +128,11 @@ struct JanitorDiagnosis {
     }
     let start =
       sidecar(ofJanitor: subscriber).map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
+    let removal =
+      subscriber.isRequired ? "from the cache's setting `subscribers`" : "with `leasehold forget \(subscriber.name)`"
     return Finding(
       .fault, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
-      remedy: "evictions wait for that subscriber: \(start), or remove it with `leasehold forget \(subscriber.name)`")
+      remedy: "evictions wait for that subscriber: \(start), or remove it \(removal)")
   }
 
   private var disks: [Finding] {

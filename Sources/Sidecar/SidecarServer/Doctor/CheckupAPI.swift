@@ -26,6 +26,7 @@ package struct CheckupAPI: Sendable {
   package var shortQueue: Int?
   /// See `Checkup.refusedReload`.
   package var refusedReload: @Sendable () -> String? = { nil }
+  package var configDifference: @Sendable () -> Checkup.ConfigDifference? = { nil }
   /// Asks all members, and returns them with the certificates of the others.
   package var cluster: @Sendable () async -> ([Checkup.Member], [Checkup.Certificate]) = { ([], []) }
   /// See `NodeBeats.name(ofOwner:)`.
@@ -103,6 +104,7 @@ package struct CheckupAPI: Sendable {
     checkup.shortQueue = shortQueue
     checkup.listeners = listeners(among: subscribers)
     checkup.refusedReload = refusedReload()
+    checkup.configDifference = configDifference()
     checkup.certificates = certificates
     checkup.strayLines =
       sidecar.metrics.snapshot.lines[SidecarMetrics.LineLabels(cache: "", hook: .syslog)] ?? LineTally()
@@ -210,6 +212,7 @@ package struct CheckupAPI: Sendable {
         hasOtherSidecars && directory.records[name].map(sidecar.hub.isServedElsewhere) ?? false
       if subscriber.isElsewhere { subscriber.sidecar = directory.records[name].flatMap { nameOfOwner($0.owner) } }
       subscriber.expires = expiring.contains(name)
+      subscriber.isRequired = cache.policy.subscribers.contains(name)
       subscriber.parked = known?.parked ?? 0
       let last = reports.first { $0.subscriber == name }?.measurement
       subscriber.janitor = last?.report

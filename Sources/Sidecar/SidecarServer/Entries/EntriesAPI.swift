@@ -283,7 +283,7 @@ struct EntriesAPI: Sendable {
 
 extension HTTPResponder {
   /// Responds with the result of `body`, which runs off the event loop.
-  func answer(_ body: @escaping @Sendable () async -> HTTPResponse) {
+  package func answer(_ body: @escaping @Sendable () async -> HTTPResponse) {
     let bound = NIOLoopBound(self as any HTTPResponder, eventLoop: eventLoop)
     let eventLoop = eventLoop
     Task {

@@ -84,7 +84,8 @@ enum APISchemas {
     ),
     ("Hook", object("kind:log|socket|folder source:s machine:s? prefix:s lines:Lines heard:n? fault:Fault?")),
     (
-      "Consumer", object("name:s connected:b elsewhere:b sidecar:s? expires:b? parked:i told:n? janitor:JanitorReport?")
+      "Consumer",
+      object("name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? parked:i told:n? janitor:JanitorReport?")
     ),
     ("JanitorReport", object(janitorReport)),
     (
@@ -109,9 +110,15 @@ enum APISchemas {
     ("Certificate", object("file:s use:s machine:s? begins:s? ends:s? reason:s?")),
     ("RevocationList", object("file:s use:s machine:s? strict:b signed:s? ends:s? entries:i? reason:s?")),
     ("RefusedClient", object("name:s reason:expired|revoked begins:s ends:s")),
-    ("Attached", object("name:s member:s role:s? temporary:b process:s? version:s? refused_reload:s?")),
+    (
+      "Attached",
+      object(
+        "name:s member:s role:s? temporary:b process:s? version:s? refused_reload:s? config_difference:ConfigDifference?"
+      )
+    ),
     ("Disagreement", object("setting:s values:m")),
-    ("MemberState", object("refused_reload:s? disk_full:b")),
+    ("ConfigDifference", object("text:s remedy:s")),
+    ("MemberState", object("refused_reload:s? config_difference:ConfigDifference? disk_full:b")),
     ("ListenerFacts", object("count:i connected_here:i far_behind:i slowest:s?")),
     ("MemberFacts", object("name:s learner:b lag:i? alarms:[s sidecar:MemberState?")),
     ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s? disk_full:b?")),
@@ -119,7 +126,7 @@ enum APISchemas {
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
-          + "stray_lines:Lines short_queue:i? refused_reload:s? members:[MemberFacts listeners:ListenerFacts? name:s? "
+          + "stray_lines:Lines short_queue:i? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? name:s? "
           + "attached:[Attached revocation_lists:[RevocationList refused_clients:[RefusedClient")
     ),
     (

@@ -171,19 +171,18 @@ import Testing
       try SnapshotRestore(sound, configuration: configuration(), revisionBump: .max).run()
     }
     #expect(try folder.names() == ["file"])
-    // A restore accepts an empty directory, refuses one with content, and reports an unfinished restore.
+    // A restore accepts an empty directory, refuses one with content, and begins an unfinished restore again.
     try folder.makeDirectory("fresh")
     _ = try SnapshotRestore(sound, configuration: configuration()).run()
     let again = #expect(throws: OfflineFailure.self) {
       try SnapshotRestore(sound, configuration: configuration()).run()
     }
     #expect(again?.description.contains("is not empty") == true)
-    try folder.makeDirectory("other.restoring")
-    let left = #expect(throws: OfflineFailure.self) {
-      try SnapshotRestore(sound, configuration: configuration("other")).run()
+    for name in ["other", "other/lost+found", "other/restoring", "other/restoring/member"] {
+      try folder.makeDirectory(name)
     }
-    #expect(left?.description.contains("remove it") == true)
-    #expect(try folder.names() == ["file", "fresh", "other.restoring"])
+    _ = try SnapshotRestore(sound, configuration: configuration("other")).run()
+    #expect(try folder.names() == ["file", "fresh", "other"])
   }
 
   @Test("A data directory in use cannot be verified")

@@ -1,0 +1,33 @@
+# A cache server at http://127.0.0.1:8090, and Leasehold beside it. docs/containers.md has the commands.
+name: build-cache
+services:
+  leasehold:
+    image: leasehold:0.8.0
+    environment:
+      LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=100GB,silence=1d
+    read_only: true
+    restart: unless-stopped
+    volumes:
+      - leases:/var/lib/leasehold
+      - sockets:/run/leasehold
+
+  # Put your own server here. It reports hits to api.sock, and reads its events there or from events.sock.
+  server:
+    image: python:3-slim
+    command: [python3, /cache-server, --root=/var/tmp/blobs, --sidecar=/run/leasehold/api.sock, --host=0.0.0.0]
+    user: "1000"
+    group_add: ["101"]      # the group of Leasehold's sockets
+    read_only: true
+    restart: unless-stopped
+    depends_on:
+      leasehold: {condition: service_healthy}
+    ports: ["127.0.0.1:8090:8090"]
+    volumes:
+      - ../Examples/cache-server:/cache-server:ro
+      - blobs:/var/tmp      # every user may write to a new volume at this path
+      - sockets:/run/leasehold
+
+volumes:
+  leases:
+  blobs:
+  sockets:

@@ -1,0 +1,87 @@
+# A cache server, and Leasehold as its native sidecar (Kubernetes 1.29 or later). Other machines reach Leasehold's API with TLS.
+# docs/containers.md has the commands, which also make the Secret and the ConfigMap cache-server.
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: cache}
+data:
+  leasehold.yaml: |
+    name: n0
+    data-dir: /var/lib/leasehold
+    listen-client-urls: unix:///run/leasehold/etcd.sock
+    advertise-client-urls: unix:///run/leasehold/etcd.sock
+    listen-metrics-urls: http://0.0.0.0:2381
+    auto-compaction-retention: 1h
+    sidecar:
+      api: 0.0.0.0:7379,unix:/run/leasehold/api.sock
+      events: /run/leasehold/events.sock
+      cert-file: /tls/tls.crt
+      key-file: /tls/tls.key
+      trusted-ca-file: /tls/ca.crt
+      caches:
+        blobs: {ttl: 7d, size: 80GiB, silence: 1d}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: cache}
+spec:
+  selector: {app: cache}
+  ports:
+    - {name: http, port: 80, targetPort: 8090}
+    - {name: leasehold, port: 7379}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: cache}
+spec:
+  serviceName: cache
+  selector: {matchLabels: {app: cache}}
+  template:
+    metadata:
+      labels: {app: cache}
+      annotations: {prometheus.io/scrape: "true", prometheus.io/port: "2381"}
+    spec:
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 101          # for the volumes, and for Leasehold's sockets
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: {type: RuntimeDefault}
+      initContainers:
+        - name: leasehold
+          image: leasehold:0.8.0
+          restartPolicy: Always   # it starts before the server, and stops after it
+          args: [node, --config-file=/config/leasehold.yaml]
+          startupProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, failureThreshold: 150}
+          livenessProbe: {httpGet: {path: /livez, port: 2381}, timeoutSeconds: 5, failureThreshold: 6}
+          resources:          # for a million entries
+            requests: {cpu: 100m, memory: 512Mi}
+            limits: {memory: 2Gi}
+          securityContext: &hardened
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/leasehold}
+            - {name: sockets, mountPath: /run/leasehold}
+            - {name: config, mountPath: /config}
+            - {name: tls, mountPath: /tls}
+      containers:
+        - name: server        # put your own server here
+          image: python:3-slim
+          command: [python3, /server/cache-server, --root=/data/blobs, --sidecar=/run/leasehold/api.sock, --host=0.0.0.0]
+          readinessProbe: {tcpSocket: {port: 8090}}
+          securityContext: {<<: *hardened, runAsUser: 1000}
+          volumeMounts:
+            - {name: blobs, mountPath: /data}
+            - {name: sockets, mountPath: /run/leasehold}
+            - {name: server, mountPath: /server}
+      volumes:
+        - {name: sockets, emptyDir: {medium: Memory}}
+        - {name: config, configMap: {name: cache}}
+        - {name: server, configMap: {name: cache-server}}
+        - {name: tls, secret: {secretName: cache-tls}}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}
+    - metadata: {name: blobs}
+      spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 100Gi}}}

@@ -1,0 +1,159 @@
+"""The shipped manifests under a real kubelet at the level `restricted`, by the commands of docs/containers.md."""
+
+import json
+import re
+import threading
+import unittest
+
+from container_images import PAGE, STAND_INS, docker_with_images, own_image
+from harness import Workspace, wait_until
+from kubernetes_node import Kubernetes
+from privileges import needs_namespaces
+from prometheus_server import Prometheus, lacking_alerts
+from task_pages import blocks
+
+TTL_SECONDS = 45
+
+
+@needs_namespaces
+class Manifests(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.space = Workspace()
+        cls.addClassCleanup(cls.space.close)
+        docker = docker_with_images(cls.space, STAND_INS)
+        docker("save", "--output", cls.space / "images.tar", own_image(), *STAND_INS)
+        docker.stop()
+        cls.box = Kubernetes(cls.space, cls.space / "images.tar")
+
+    def setUp(self):
+        self.shell = self.box.shell
+
+    def follow(self, section, file):
+        self.addCleanup(self.shell, f"""
+            kubectl delete --ignore-not-found -f Config/{file}; kubectl delete --all secret,persistentvolumeclaim
+            kubectl delete --ignore-not-found configmap cache-server; rm -rf leasehold-ca""")
+        self.shell(blocks(PAGE, section)[0][0])
+
+    def wait(self, command, pattern, seconds=40):
+        printed = []
+
+        def matches():
+            done = self.box.attempt(command)
+            printed[:] = [done.stdout + done.stderr]
+            return re.search(pattern, printed[0])
+
+        return wait_until(matches, lambda: f"{pattern} from `{command}`:\n{printed[0]}{self.shell('kubectl get pods')}", seconds, 1)
+
+    def wait_until_well(self, pod):
+        self.wait(f"kubectl exec {pod} -c leasehold -- leasehold doctor", r"\A(✓.*\n)+\Z")
+
+    def url(self, service):
+        return "http://" + self.shell(f"kubectl get service {service} -o jsonpath={{.spec.clusterIP}}")
+
+    def upload(self, url):
+        self.wait(f"curl -sS -m 5 -X PUT -d x -w '%{{http_code}}' {url}", "^20")
+
+    def set_ttl(self, file, pod):
+        self.shell(f"sed 's/ttl: 7d/ttl: {TTL_SECONDS}s/' Config/{file} | kubectl apply -f -")
+        self.wait(f"kubectl exec {pod} -c leasehold -- leasehold show", f"policy ttl +{TTL_SECONDS}s")
+
+    def lacking_alerts(self, pod):
+        """Prometheus gets only what the annotations say."""
+        found = json.loads(self.shell(f"kubectl get pod {pod} -o json"))
+        notes = found["metadata"]["annotations"]
+        self.assertEqual("true", notes["prometheus.io/scrape"])
+        job = {"static_configs": [{"targets": [f"{found['status']['podIP']}:{notes['prometheus.io/port']}"]}]}
+        space = Workspace()
+        self.addCleanup(space.close)
+        prometheus = space.own(Prometheus(space, {"pods": job}, prefix=self.box.inside))
+        self.addCleanup(self.box.attempt, "pkill -x prometheus")
+        wait_until(lambda: prometheus.series("leasehold_cache_entries"), "a scrape")
+        return lacking_alerts(prometheus)
+
+    def test_nginx_in_a_pod(self):
+        self.follow("nginx in a pod", "kubernetes.yaml")
+        self.set_ttl("kubernetes.yaml", "build-cache-0")
+        self.upload(f"{self.url('build-cache')}/cache/ab/unused")
+        self.wait_until_well("build-cache-0")
+        self.wait("kubectl exec build-cache-0 -c nginx -- find /var/cache/leasehold/ccache -name unused", r"\A\Z")
+        # The pod has neither certificates nor a log.
+        lacking = {name for name in self.lacking_alerts("build-cache-0") if "Certificate" not in name}
+        self.assertLessEqual(lacking, {"ReportsLost", "RevocationListExpires"})
+
+    def test_a_native_sidecar_with_tls_a_new_secret_and_a_restore(self):
+        self.follow("In a pod, with TLS", "pod.yaml")
+        self.upload(f"{self.url('cache')}/saved")
+        self.wait_until_well("cache-0")
+        self.shell("""leasehold pki issue --dir leasehold-ca --name runner --client
+            leasehold pki issue --dir leasehold-ca --name renewed --server --host cache
+            kubectl create secret generic cache-tls --dry-run=client -o yaml --from-file=leasehold-ca/ca.crt \\
+                --from-file=tls.crt=leasehold-ca/renewed.crt --from-file=tls.key=leasehold-ca/renewed.key | kubectl apply -f -""")
+        self.wait(f"""cd leasehold-ca; curl -fsv --resolve cache:7379:{self.url('cache').removeprefix('http://')} --cacert ca.crt \\
+            --cert runner.crt --key runner.key -X POST https://cache:7379/v1/caches/blobs/hit/saved""",
+                  "(?s)CN ?= ?renewed.*HTTP\\S+ 204")
+        *_, save, restore = blocks(PAGE, "Back up and restore")[0]
+        self.shell("kubectl exec cache-0 -c leasehold -- leasehold pin saved")
+        self.shell(save)
+        self.shell("kubectl exec cache-0 -c leasehold -- leasehold unpin saved")
+        self.shell(restore + "kubectl rollout status statefulset/cache")
+        self.wait("kubectl exec cache-0 -c leasehold -- leasehold pin", "(?m)^saved")
+
+    def cancel(self, pod, pipeline):
+        """Through the pod's socket, as a program beside the member would."""
+        uid = self.shell(f"kubectl get pod {pod} -o jsonpath={{.metadata.uid}}")
+        self.wait(f"cd /var/lib/kubelet/pods/{uid}/volumes/kubernetes.io~empty-dir/sockets; curl -sS --unix-socket api.sock "
+                  f"-H 'Idempotency-Key: {pipeline}' -X POST -w '%{{http_code}}' http://s/v1/pipelines/{pipeline}/cancel", r"20\d$")
+
+    def keep_using(self, url):
+        """Returns the list to which the statuses of the downloads are added."""
+        statuses, end = [], threading.Event()
+
+        def use():
+            while not end.wait(2):
+                statuses.append(self.box.attempt(f"curl -s -m 3 -o /dev/null -w '%{{http_code}}' {url}").stdout)
+
+        thread = threading.Thread(target=use)
+        thread.start()
+        self.addCleanup(thread.join)
+        self.addCleanup(end.set)
+        return statuses
+
+    def assert_expiry_goes_on(self, key):
+        self.upload(f"{self.url('blobs')}/{key}")
+        self.wait("kubectl logs deployment/blobs -c server", f'"evict".*"{key}"')
+        self.wait("kubectl exec deployment/blobs -c server -- ls /data/blobs", r"\Aused[^\n]*\n\Z")
+
+    def test_three_members_through_roll_outs_and_a_lost_claim(self):
+        self.follow("Three members", "cluster.yaml")
+        for number in range(3):
+            self.set_ttl("cluster.yaml", f"leasehold-{number}")
+        self.upload(f"{self.url('blobs')}/used")
+        statuses = self.keep_using(f"{self.url('blobs')}/used")
+        self.wait_until_well("deployment/blobs")
+
+        self.shell("kubectl rollout restart statefulset/leasehold")
+        self.cancel("leasehold-0", "beside-members")
+        self.shell("kubectl rollout status statefulset/leasehold")
+        self.wait("kubectl logs deployment/blobs -c server", "beside-members")
+        self.shell("kubectl rollout restart deployment/blobs")
+        self.wait("kubectl get pods -l app=blobs -o jsonpath={.items..containerStatuses..ready}", r"\A(?!true)")
+        self.cancel("leasehold-1", "beside-the-server")
+        self.shell("kubectl rollout status deployment/blobs")
+        self.wait("kubectl logs deployment/blobs -c server", "beside-the-server")
+        self.assert_expiry_goes_on("after-roll-outs")
+
+        self.shell("kubectl delete persistentvolumeclaim/data-leasehold-2 pod/leasehold-2")
+        self.wait("kubectl logs leasehold-2", "has lost data")
+        self.cancel("leasehold-0", "without-a-member")
+        self.shell(blocks(PAGE, "Replace a member")[0][0])
+        self.wait("kubectl exec leasehold-2 -- leasehold doctor", "all 3 members answer")
+        self.wait("kubectl logs deployment/blobs -c server", "without-a-member")
+        self.assert_expiry_goes_on("after-the-loss")
+        self.wait_until_well("leasehold-2")
+        self.assertIn("200", statuses)
+        self.assertNotIn("404", statuses)
+
+
+if __name__ == "__main__":
+    unittest.main()
