@@ -74,7 +74,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   /// Takes work for other threads, which this walk then skips.
   var queue: WalkQueue?
   package private(set) var debris: [Debris] = []
-  /// Those under `unit=uploads`, for `FolderRoot.surplus(ofEmptyFolders:)`.
+  /// The empty folders under `unit=uploads`, for `FolderRoot.surplus(ofEmptyFolders:)`.
   package private(set) var emptyFolders: [FolderPath] = []
   /// The patterns of `exclude` that have protected something.
   package private(set) var matchedPatterns: Set<String> = []

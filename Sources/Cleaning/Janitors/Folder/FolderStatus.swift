@@ -95,7 +95,7 @@ struct FolderStatus {
   ) throws(IndexClient.Failure) {
     census.place = place
     census.accountsForSpace = space.accountsForSpace
-    // `chmod -R` is no backup and no build, so there is nothing to say about it.
+    // `chmod -R` is neither a backup nor a build, so there is nothing to say about it.
     let sweep = folder.lastSweep.flatMap { $0.hasRead || !isOfServer ? $0 : nil }
     (census.sweptAtMilliseconds, census.sweptFiles) = (sweep?.until, Int64(sweep?.files ?? 0))
     if sweep != nil, census.settings["sweeps"] == "auto" {
