@@ -205,8 +205,8 @@ let package = Package(
       dependencies: [
         "AccessLogs", "AdapterCore", "Adapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
         "CacheSidecar", "ClusterNode",
-        "CommandSupport", "Coordination", "DeliveryCore", "EmbeddedStore", "EngineAPI", "EtcdAPI", "EtcdClient",
-        "EtcdStore",
+        "CommandSupport", "Coordination", "CoordinationCore", "DeliveryCore", "EmbeddedStore", "EngineAPI", "EtcdAPI",
+        "EtcdClient", "EtcdStore",
         "FolderCleaner",
         "FolderCommands", "FolderCore",
         "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",

@@ -16,6 +16,16 @@ struct Leasehold: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "leasehold",
     abstract: "Deletes what your build cache no longer uses.",
+    discussion: """
+      Run it beside a cache, and report each hit. An entry without a hit for seven days becomes an event on a socket:
+
+        leasehold cluster init localhost --cache blobs
+        leasehold node --config-file cluster/m1/leasehold.yaml &
+        leasehold hit ab/cd
+        leasehold ls
+
+      For a folder on this machine, one command is enough: leasehold watch DIR
+      """,
     version: "leasehold \(Version.own) (etcd API \(Version.etcdServer))",
     // These are hidden.
     subcommands: [
@@ -25,12 +35,10 @@ struct Leasehold: AsyncParsableCommand {
   /// Every command states its name. Deriving one from its type costs each start four milliseconds.
   private static let groups = [
     CommandGroup(
-      name: "Everyday",
+      name: "Sidecar",
       subcommands: [
-        ScanCommand.self, CleanCommand.self, WatchCommand.self, UndoCommand.self, DoctorCommand.self, OpenCommand.self,
-        ListCommand.self,
-        ShowCommand.self, WhyCommand.self,
-        SetCommand.self,
+        NodeCommand.self, SidecarCommand.self, DoctorCommand.self, OpenCommand.self, ListCommand.self, ShowCommand.self,
+        WhyCommand.self, SetCommand.self,
       ]),
     CommandGroup(
       name: "Cache",
@@ -39,17 +47,20 @@ struct Leasehold: AsyncParsableCommand {
         UnpinCommand.self, ImportCommand.self, CopyCommand.self, ForgetCommand.self,
       ]),
     CommandGroup(
-      name: "Server",
+      name: "CI engine",
       subcommands: [
-        NodeCommand.self, SidecarCommand.self, JanitorCommand.self, ReapiCommand.self, CcacheStorageCommand.self,
-      ]),
+        PipelineCommand.self, ConfirmCommand.self, LockCommand.self, ElectCommand.self, ServiceCommand.self,
+      ]
+    ),
+    CommandGroup(
+      name: "Folder", subcommands: [WatchCommand.self, ScanCommand.self, CleanCommand.self, UndoCommand.self]),
+    CommandGroup(name: "Adapter", subcommands: [JanitorCommand.self, ReapiCommand.self, CcacheStorageCommand.self]),
     CommandGroup(
       name: "Administration",
       subcommands: [
         ClusterCommand.self, CheckConfigCommand.self, SnapshotCommand.self, VerifyCommand.self, PKICommand.self,
         CompletionsCommand.self,
       ]),
-    CommandGroup(name: "Coordination", subcommands: [ElectCommand.self, LockCommand.self, ServiceCommand.self]),
   ]
 
   /// libdispatch wants a higher priority for its thread of timers (nice -4) than users may give. Where that is refused,

@@ -155,9 +155,12 @@ class Fleet:
         lines.send(line)
         return lines, lines.expect("hello")
 
+    def api(self, sidecar):
+        return contextlib.closing(UnixHTTP(self.folder / sidecar / "api.sock"))
+
     def call(self, sidecar, method, path, body=None):
         """Returns status and JSON from an attached sidecar's socket; (None, None) if it does not answer."""
-        with contextlib.closing(UnixHTTP(self.folder / sidecar / "api.sock")) as api:
+        with self.api(sidecar) as api:
             try:
                 return api.call(method, path, body)
             except (OSError, http.client.HTTPException):

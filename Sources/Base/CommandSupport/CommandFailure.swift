@@ -5,12 +5,16 @@ package struct CommandFailure: Error, CustomStringConvertible {
   /// The codes are those of sysexits.h, if it has a suitable one.
   package enum Code: Int32, CaseIterable, Sendable {
     case failed = 1
-    /// No such entry or cache.
+    /// No such entry, cache or confirmation.
     case unknown = 3
     /// The entry is being evicted and cannot be kept.
     case evicting = 4
     /// `clean` has not reached its size limit or the minimum free space.
     case limitNotReached = 5
+    /// The confirmation was rejected, or the pipeline is cancelled.
+    case refused = 6
+    /// Nobody has decided the confirmation in time.
+    case timedOut = 7
     case usage = 64
     /// The server does not answer, or the store is unavailable.
     case unavailable = 69

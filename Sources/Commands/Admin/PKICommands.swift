@@ -120,7 +120,9 @@ struct PKICommand: ParsableCommand {
 extension CertificateRole: ExpressibleByArgument {
   static let help =
     """
-    Limit what the certificate allows. A runner may report cache use and receive events. An engine may cancel \
-    pipelines, manage confirmations and services, and receive events.
+    Limit what the certificate allows. A worker runs jobs: it reports hits and uploads, cleans its own folder, \
+    registers itself, and asks for confirmations. An engine may cancel pipelines, decide confirmations, register any \
+    service, elect and lock. A runner may report hits and uploads, and evict every entry that is not pinned, also \
+    those of other machines. All may read the API and receive events.
     """
 }

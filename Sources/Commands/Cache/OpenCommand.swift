@@ -60,7 +60,8 @@ struct OpenCommand: AsyncParsableCommand {
   }
 }
 
-/// Passes the page's questions on to the sidecar, with the command's own credentials. It passes only requests that read.
+/// Passes the page's questions on to the sidecar, with the command's own credentials. It passes only requests that read,
+/// and decisions on confirmations.
 private struct PageRelay: Sendable {
   private let client: SidecarClient
   /// Takes the place of `client`.
@@ -91,8 +92,11 @@ private struct PageRelay: Sendable {
 
   var router: HTTPRouter {
     var router = HTTPRouter()
-    router.onPrefix("GET", "/v1/caches", relay)
-    for path in ["/v1/deliveries", "/v1/findings", "/v1/store"] { router.on("GET", path, relay) }
+    for prefix in ["/v1/caches", "/v1/confirmations/"] { router.onPrefix("GET", prefix, relay) }
+    for name in ["deliveries", "findings", "store", "confirmations", "pipelines", "locks", "services"] {
+      router.on("GET", "/v1/\(name)", relay)
+    }
+    router.onPrefix("POST", "/v1/confirmations/", relay)
     return router
   }
 
@@ -105,7 +109,7 @@ private struct PageRelay: Sendable {
     }
     let target = request.query.isEmpty ? request.path : "\(request.path)?\(request.query)"
     let promise = responder.eventLoop.makePromise(of: HTTPResponse.self)
-    promise.completeWithTask { await answer(target) }
+    promise.completeWithTask { await answer(to: request, at: target) }
     promise.futureResult.assumeIsolated().whenSuccess { responder.respond($0) }
   }
 
@@ -115,10 +119,18 @@ private struct PageRelay: Sendable {
     return given.hasPrefix("Bearer ") && SHA256.digest(of: Array(given.utf8.dropFirst("Bearer ".count))) == tokenDigest
   }
 
-  private func answer(_ target: String) async -> HTTPResponse {
+  private func passOn(_ request: HTTPRequest, to target: String) async throws -> SidecarClient.Answer {
+    if request.method == "POST" {
+      return try await client.send(.POST, target, body: Array(request.body.readableBytesView))
+    }
+    if let watches { return try await watches.get(target) }
+    return try await client.send(.GET, target)
+  }
+
+  private func answer(to request: HTTPRequest, at target: String) async -> HTTPResponse {
     var response: HTTPResponse
     do {
-      let answer = if let watches { try await watches.get(target) } else { try await client.send(.GET, target) }
+      let answer = try await passOn(request, to: target)
       // Otherwise the page would ask for a token, but the sidecar does not accept the command's.
       response = .json(answer.body.utf8, status: answer.status == 401 ? 502 : answer.status)
     } catch {

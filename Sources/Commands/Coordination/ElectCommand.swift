@@ -39,40 +39,47 @@ struct ElectCommand: AsyncParsableCommand {
 
   func run() async throws {
     let options = try tenure.options(standardTTL: .seconds(60))
-    let client = try tenure.cluster.client()
-    let election = Election(name, client: client, options: options)
-    let code = try await coordinating {
-      if listen { return try await follow(election) }
-      let proposal = value ?? Self.ownName
-      let command = command
-      return try await TenureRun(
-        win: { try await election.campaign(proposal) }, command: command,
-        environment: { tenure in
-          [
-            "LEASEHOLD_FENCING_TOKEN": String(tenure.fencingToken), "LEASEHOLD_ELECTION": election.name,
-            "LEASEHOLD_KEY": String(decoding: tenure.key, as: UTF8.self),
-          ]
-        },
-        announce: { tenure in
-          print(String(decoding: tenure.key, as: UTF8.self))
-          print(proposal)
-        }
-      ).run()
-    }
-    await client.close()
+    guard !listen else { return try await coordinating { try await follow() } }
+    let proposal = value ?? Self.ownName
+    let run = TenureRun(
+      name: name, value: proposal, options: options, command: command,
+      environment: { [name] _, _ in ["LEASEHOLD_ELECTION": name] }, announcement: [proposal])
+    let code = try await coordinating { try await run.run(through: tenure.route) }
     if code != 0 { throw ExitCode(code) }
   }
 
-  private func follow(_ election: Election) async throws -> Int32 {
-    // This read fails at once after a refusal, which `observe` would retry.
-    _ = try await election.leader()
-    for await leader in election.observe() {
-      guard let leader else { continue }
-      print(leader.keyText)
-      print(leader.valueText)
-      Console.flush()
+  private func follow() async throws {
+    let notice = OutageNotice("cannot ask who leads \(name)")
+    switch try await tenure.route.find(notice) {
+    case .sidecar(let calls): try await follow(SidecarLock(name, calls, notice))
+    case .etcd(let client):
+      try await client.explainingOutages(by: notice, reading: "\(name)/") {
+        try await follow(Election(name, client: client))
+      }
     }
-    return 0
+  }
+
+  private func follow(_ lock: SidecarLock) async throws {
+    var revision: Int64?
+    while true {
+      let leader = try await lock.holder(after: revision)
+      if leader.revision != revision, let key = leader.key { Self.show(key: key, value: leader.value ?? "") }
+      revision = leader.revision
+    }
+  }
+
+  private func follow(_ election: Election) async throws {
+    do { _ = try await election.leader() } catch {
+      // `observe` would retry a refusal, too.
+      guard CommandFailure(error).code == .unavailable else { throw error }
+    }
+    for await case let leader? in election.observe() { Self.show(key: leader.keyText, value: leader.valueText) }
+  }
+
+  private static func show(key: String, value: String) {
+    print(key)
+    print(value)
+    Console.flush()
   }
 
   static var ownName: String { "\(hostName)-\(getpid())" }
@@ -105,23 +112,12 @@ struct LockCommand: AsyncParsableCommand {
   func run() async throws {
     let options = try tenure.options(standardTTL: .seconds(10))
     let timeout = try timeout.map { try TenureArguments.duration($0, "timeout") }
-    let client = try tenure.cluster.client()
-    let lock = Lock(name, client: client, options: options)
-    let command = command
-    let code = try await coordinating {
-      try await TenureRun(
-        win: { try await lock.acquire(timeout: timeout) }, command: command,
-        environment: { tenure in
-          let key = String(decoding: tenure.key, as: UTF8.self)
-          return [
-            "LEASEHOLD_FENCING_TOKEN": String(tenure.fencingToken), "LEASEHOLD_LOCK": lock.name, "LEASEHOLD_KEY": key,
-            "ETCD_LOCK_KEY": key, "ETCD_LOCK_REV": String(tenure.fencingToken),
-          ]
-        },
-        announce: { print(String(decoding: $0.key, as: UTF8.self)) }
-      ).run()
-    }
-    await client.close()
+    let run = TenureRun(
+      name: name, value: ElectCommand.ownName, options: options, timeout: timeout, command: command,
+      environment: { [name] key, token in
+        ["LEASEHOLD_LOCK": name, "ETCD_LOCK_KEY": key, "ETCD_LOCK_REV": String(token)]
+      })
+    let code = try await coordinating { try await run.run(through: tenure.route) }
     if code != 0 { throw ExitCode(code) }
   }
 }

@@ -3,9 +3,9 @@ import CLinux
 import Glibc
 import SystemCalls
 
-/// Runs a command on behalf of `elect`, `lock` or `service register`, and ends it in time even if that process fails.
-/// If the process is killed, the command is ended, too. If it is stopped, the command ends at the last deadline that it
-/// has sent.
+/// Runs a command on behalf of `elect`, `lock`, `pipeline run` or `service register`, and ends it in time even if that
+/// process fails. If the process is killed, the command is ended, too. If it is stopped, the command ends at the last
+/// deadline that it has sent.
 struct GuardCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "guard", abstract: "Run a command until a deadline that moves.", shouldDisplay: false)

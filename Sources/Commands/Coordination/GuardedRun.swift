@@ -97,7 +97,7 @@ extension GuardedRun {
   /// Runs the command while the tenure is held, and ends it before another process can win.
   /// - Returns: the exit code; `CommandGuard.Code.stopped` if the tenure was lost.
   static func run(
-    _ command: [String], environment: [String: String], under tenure: Tenure, until request: StopRequest
+    _ command: [String], environment: [String: String], under tenure: any HeldPlace, until request: StopRequest
   ) async throws -> Int32 {
     let run = try GuardedRun(command, environment: environment)
     let margin = tenure.leaseDeadline - tenure.deadline
@@ -121,7 +121,7 @@ extension GuardedRun {
     return code
   }
 
-  private func follow(_ tenure: Tenure) {
+  private func follow(_ tenure: any HeldPlace) {
     extend(stop: tenure.deadline, kill: max(tenure.deadline, tenure.leaseDeadline.advanced(by: .zero - Self.safety)))
   }
 }

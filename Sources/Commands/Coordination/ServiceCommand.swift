@@ -1,7 +1,6 @@
 import ArgumentParser
 import Coordination
 import EtcdClient
-import Glibc
 import TextFormats
 
 struct ServiceCommand: AsyncParsableCommand {
@@ -10,20 +9,25 @@ struct ServiceCommand: AsyncParsableCommand {
     subcommands: [Register.self, List.self, Watch.self])
 
   struct Place: ParsableArguments {
-    @OptionGroup var cluster: ClusterOptions
+    @OptionGroup var route: RouteOptions
     @Option(help: "The key prefix under which services are registered.")
     var prefix = ServiceKeys.standardPrefix
-    @Option(help: "Use this sidecar's HTTP API instead of --endpoints: unix:/path, host:port or https://host:port.")
-    var api: String?
 
-    /// Nil if the command uses etcd's API.
-    func sidecar() async throws -> ServiceAPI? {
-      guard prefix == ServiceKeys.standardPrefix else {
-        if api == nil { return nil }
-        throw CommandFailure("a sidecar's API has only the services below /services/: leave out --prefix", code: .usage)
-      }
-      if let api { return try ServiceAPI(address: api, cluster) }
-      return try await coordinating { try await ServiceAPI.attachedForRole(try cluster.settings()) }
+    func validate() throws {
+      guard prefix != ServiceKeys.standardPrefix, route.api != nil else { return }
+      throw ValidationError("a sidecar's API has only the services below /services/: leave out --prefix")
+    }
+
+    /// Runs `body` with the route to the store.
+    func reach<Value>(
+      until end: ContinuousClock.Instant? = nil, _ notice: OutageNotice, _ body: (StoreRoute) async throws -> Value
+    ) async throws -> Value {
+      let needsEtcd = prefix != ServiceKeys.standardPrefix
+      let found = needsEtcd ? .etcd(try route.cluster.orLocalNode.client()) : try await route.find(until: end, notice)
+      let outcome: Result<Value, any Error>
+      do { outcome = .success(try await coordinating { try await body(found) }) } catch { outcome = .failure(error) }
+      await found.close()
+      return try outcome.get()
     }
 
     func keys(of service: String) throws -> String {
@@ -49,7 +53,10 @@ struct ServiceCommand: AsyncParsableCommand {
     var name: String
     @Option(help: "Where the instance is reached, such as 10.0.0.7:8080.")
     var address: String
-    @Option(help: "Distinguishes this instance from the service's other instances (default: the address).")
+    @Option(
+      help:
+        "Distinguishes this instance from the service's other instances (default: the address, or NAME@ADDRESS for a worker)."
+    )
     var id: String?
     @Option(help: "TTL of the instance's lease. The lease is renewed three times per TTL.")
     var ttl = "5s"
@@ -75,20 +82,35 @@ struct ServiceCommand: AsyncParsableCommand {
       guard options.ttl >= .seconds(1) else { throw CommandFailure("--ttl must be at least 1s", code: .usage) }
       let instance = ServiceInstance(id: id, address: address, metadata: pairs)
       let keys = try place.keys(of: name)
-      let code: Int32
-      if let sidecar = try await place.sidecar() {
-        code = try await RegisteredRun(command: command) { [name, ttl = options.ttl] in
-          try await sidecar.keepRegistered(instance, of: name, ttl: ttl)
-        }.run()
-      } else {
-        let client = try place.cluster.client()
-        let registration = ServiceRegistration(instance, under: keys, client: client, options: options)
-        code = try await coordinating {
-          try await RegisteredRun(command: command) { try await registration.run() }.run()
+      let notice = OutageNotice("\(name) is not registered yet", recovery: "\(name) is registered")
+      let code = try await RegisteredRun(command: command, notice: notice) { [self, options] onSuccess in
+        try await place.reach(notice) { route in
+          switch route {
+          case .sidecar(let calls):
+            try await ServiceAPI(calls: calls, notice: notice)
+              .keepRegistered(instance, of: name, ttl: options.ttl, choosesID: id == nil, onSuccess: onSuccess)
+          case .etcd(let client):
+            let registration = ServiceRegistration(instance, under: keys, client: client, options: options)
+            try await Self.keep(registration, client, notice, onSuccess)
+          }
         }
-        await client.close()
-      }
+      }.run()
       if code != 0 { throw ExitCode(code) }
+    }
+
+    private static func keep(
+      _ registration: ServiceRegistration, _ client: EtcdClient, _ notice: OutageNotice,
+      _ onSuccess: @escaping @Sendable () -> Void
+    ) async throws {
+      let first = Task {
+        try await registration.untilRegistered()
+        onSuccess()
+      }
+      defer { first.cancel() }
+      let isWell: @Sendable () -> Bool = { registration.isRegistered }
+      try await client.explainingOutages(by: notice, reading: registration.key, isWell: isWell) {
+        try await registration.run()
+      }
     }
   }
 
@@ -102,16 +124,33 @@ struct ServiceCommand: AsyncParsableCommand {
     @Argument(help: "The service's name. Without it, the services that have instances are listed.")
     var name: String?
 
-    /// The name of a service for each instance.
-    private func serviceNames() async throws -> [String] {
-      if let sidecar = try await place.sidecar() {
-        return try await sidecar.instances().flatMap { name, instances in instances.map { _ in name } }
-      }
-      let keys = try await coordinating {
-        try await EtcdClient.withClient(try place.cluster.settings().clientConfiguration) { client in
-          try await client.range(.prefix(place.prefix)).keyValues.map { $0.key.dropFirst(place.prefix.utf8.count) }
+    /// Asks the route that there is, for a few seconds.
+    private func read<Value>(
+      sidecar: ([String: [ServiceInstance]]) -> Value, etcd: (EtcdClient) async throws -> Value
+    ) async throws -> Value {
+      let notice = OutageNotice("cannot list the services")
+      let end = ContinuousClock.now + SidecarCalls.patience
+      return try await place.reach(until: end, notice) { route in
+        switch route {
+        case .sidecar(let calls): sidecar(try await ServiceAPI(calls: calls, notice: notice).instances(until: end))
+        case .etcd(let client):
+          try await client.explainingOutages(by: notice, reading: place.prefix) { try await etcd(client) }
         }
       }
+    }
+
+    /// The name of a service for each instance.
+    private func serviceNames() async throws -> [String] {
+      try await read { services in
+        services.flatMap { name, instances in instances.map { _ in name } }
+      } etcd: { client in
+        try await serviceNames(client)
+      }
+    }
+
+    private func serviceNames(_ client: EtcdClient) async throws -> [String] {
+      let found = try await client.range(.prefix(place.prefix))
+      let keys = found.keyValues.map { $0.key.dropFirst(place.prefix.utf8.count) }
       return keys.compactMap { key in
         key.lastIndex(of: UInt8(ascii: "/")).map { String(decoding: key[..<$0], as: UTF8.self) }
       }
@@ -129,12 +168,11 @@ struct ServiceCommand: AsyncParsableCommand {
 
     private func instances(of name: String) async throws -> [ServiceInstance] {
       let prefix = try place.keys(of: name)
-      if let sidecar = try await place.sidecar() { return try await sidecar.instances()[name] ?? [] }
-      return try await coordinating {
-        try await EtcdClient.withClient(try place.cluster.settings().clientConfiguration) { client in
-          // A single read reports an error, while a directory would keep trying.
-          try await ServiceDirectory.read(prefix: prefix, client: client)
-        }
+      return try await read { services in
+        services[name] ?? []
+      } etcd: { client in
+        // A single read reports an error, while a directory would keep trying.
+        try await ServiceDirectory.read(prefix: prefix, client: client)
       }
     }
 
@@ -179,10 +217,23 @@ struct ServiceCommand: AsyncParsableCommand {
 
     func run() async throws {
       let prefix = try place.keys(of: name)
-      if let sidecar = try await place.sidecar() { return try await follow(sidecar) }
-      let client = try place.cluster.client()
+      let notice = OutageNotice("cannot list the instances of \(name)")
+      try await place.reach(notice) { route in
+        switch route {
+        case .sidecar(let calls): try await follow(ServiceAPI(calls: calls, notice: notice))
+        case .etcd(let client): try await follow(prefix, client, notice)
+        }
+      }
+    }
+
+    private func follow(_ prefix: String, _ client: EtcdClient, _ notice: OutageNotice) async throws {
       let directory = ServiceDirectory(prefix: prefix, client: client)
-      _ = try await coordinating { try await ServiceDirectory.read(prefix: directory.prefix, client: client) }
+      // A directory would retry a refusal, too.
+      _ = try await client.explainingOutages(by: notice, reading: prefix) {
+        try await SidecarCalls.retrying(until: nil, notice) {
+          try await coordinating { try await ServiceDirectory.read(prefix: prefix, client: client) }
+        }
+      }
       let running = Task { try await directory.run() }
       var wasStale = false
       for await update in directory.updates {
@@ -236,40 +287,5 @@ extension ServiceInstance {
   /// For example `a=1 b=2`.
   fileprivate var metadataText: String {
     metadata.sorted { $0.key < $1.key }.map { "\($0.key)=\($0.value)" }.joined(separator: " ")
-  }
-}
-
-/// Registers a service instance while a command runs.
-struct RegisteredRun {
-  let command: [String]
-  /// Keeps the instance registered until its task is cancelled.
-  let register: @Sendable () async throws -> Void
-
-  /// - Returns: the exit code.
-  func run() async throws -> Int32 {
-    signal(SIGPIPE, SIG_IGN)
-    let stop = await StopRequest.listen()
-    let registering = Task { [register] in try await register() }
-    let code: Int32
-    if command.isEmpty {
-      stop.then { registering.cancel() }
-      // Returns when a signal arrives, and throws if the registration is refused.
-      try await registering.value
-      return 0
-    }
-    let run = try GuardedRun(command)
-    run.free()
-    stop.then { run.signal(SIGTERM) }
-    let watching = Task {
-      if case .failure(let error) = await registering.result {
-        Console.complain("Error: cannot register: \(error)")
-        run.signal(SIGTERM)
-      }
-    }
-    code = await run.untilEnd()
-    registering.cancel()
-    try await registering.value
-    await watching.value
-    return code
   }
 }

@@ -7,7 +7,7 @@ import Synchronization
 
 /// Arguments that `elect` and `lock` share.
 struct TenureArguments: ParsableArguments {
-  @OptionGroup var cluster: ClusterOptions
+  @OptionGroup var route: RouteOptions
   @Option(help: "TTL of the lease; a plain number is seconds (default: 60s for elect, 10s for lock).")
   var ttl: String?
   @Option(help: "Time between two renewals (default: half the TTL).")
@@ -42,26 +42,53 @@ struct TenureRun {
   /// The exit code if a signal ends the waiting.
   static let interrupted: Int32 = 143
 
-  let win: @Sendable () async throws -> Tenure
+  let name: String
+  /// What others see while this process holds the place.
+  let value: String
+  let options: TenureOptions
+  /// Nil to wait as long as necessary.
+  var timeout: Duration?
   let command: [String]
-  /// Variables for the command, in addition to this process's own.
-  let environment: @Sendable (Tenure) -> [String: String]
-  /// Called after winning if there is no command.
-  let announce: @Sendable (Tenure) -> Void
+  /// Variables for the command, in addition to this process's own and those of every tenure.
+  let environment: @Sendable (_ key: String, _ token: Int64) -> [String: String]
+  /// Printed after the key if there is no command.
+  var announcement: [String] = []
 
   /// - Returns: the exit code.
-  func run() async throws -> Int32 {
+  func run(through routes: RouteOptions) async throws -> Int32 {
+    try options.check()
     signal(SIGPIPE, SIG_IGN)
     let stop = await StopRequest.listen()
-    guard let tenure = try await won(stop) else { return Self.interrupted }
+    let end = timeout.map { ContinuousClock.now + $0 }
+    let notice = OutageNotice("cannot ask who holds \(name)", recovery: "the store of \(name) answers now")
+    guard let route = try await stop.interrupting(until: end, { try await routes.find(notice) }) else {
+      return Self.interrupted
+    }
+    let outcome: Result<Int32, any Error>
+    do {
+      let tenure = try await stop.interrupting(until: end) { try await route.win(name, value: value, options, notice) }
+      outcome = .success(try await run(under: tenure, stop))
+    } catch {
+      outcome = .failure(error)
+    }
+    await route.close()
+    return try outcome.get()
+  }
+
+  private func run(under tenure: (any HeldPlace)?, _ stop: StopRequest) async throws -> Int32 {
+    guard let tenure else { return Self.interrupted }
+    let key = String(decoding: tenure.key, as: UTF8.self)
+    var variables = environment(key, tenure.fencingToken)
+    variables["LEASEHOLD_FENCING_TOKEN"] = String(tenure.fencingToken)
+    variables["LEASEHOLD_KEY"] = key
     let code: Int32
     if command.isEmpty {
-      announce(tenure)
+      for line in [key] + announcement { print(line) }
       Console.flush()
       code = await hold(tenure, stop)
     } else {
       do {
-        code = try await GuardedRun.run(command, environment: environment(tenure), under: tenure, until: stop)
+        code = try await GuardedRun.run(command, environment: variables, under: tenure, until: stop)
       } catch {
         await tenure.release()
         throw error
@@ -76,18 +103,7 @@ struct TenureRun {
     return code
   }
 
-  /// Nil if a signal arrives first.
-  private func won(_ stop: StopRequest) async throws -> Tenure? {
-    let winning = Task { try await win() }
-    stop.then { winning.cancel() }
-    do {
-      return try await winning.value
-    } catch is CancellationError {
-      return nil
-    }
-  }
-
-  private func hold(_ tenure: Tenure, _ stop: StopRequest) async -> Int32 {
+  private func hold(_ tenure: any HeldPlace, _ stop: StopRequest) async -> Int32 {
     let holding = Task { _ = try? await tenure.untilLost() }
     stop.then { holding.cancel() }
     await holding.value
@@ -110,14 +126,40 @@ final class StopRequest: Sendable {
     let request = StopRequest()
     Task {
       await termination.signalled()
-      let action = request.state.withLock { state in
-        state.isMade = true
-        return state.action
-      }
-      action?()
+      request.make()
     }
     return request
   }
+
+  /// Has the effect of a signal.
+  func make() {
+    let action = state.withLock { state in
+      state.isMade = true
+      return state.action
+    }
+    action?()
+  }
+
+  /// Nil if a signal arrives first. Throws `CoordinationError.timedOut` at `end`.
+  func interrupting<Value: Sendable>(
+    until end: ContinuousClock.Instant? = nil, _ body: @escaping @Sendable () async throws -> Value
+  ) async throws -> Value? {
+    let work = Task { try await body() }
+    then { work.cancel() }
+    let timer = end.map { end in
+      Task {
+        try await Task.sleep(until: end)
+        work.cancel()
+      }
+    }
+    defer { timer?.cancel() }
+    do { return try await work.value } catch is CancellationError {
+      guard isMade else { throw CoordinationError.timedOut }
+      return nil
+    }
+  }
+
+  var isMade: Bool { state.withLock { $0.isMade } }
 
   /// Replaces the action. It runs at once if the signal has arrived already.
   func then(_ action: @escaping @Sendable () -> Void) {

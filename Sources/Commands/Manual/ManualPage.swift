@@ -124,9 +124,11 @@ extension CommandFailure.Code {
   fileprivate var meaning: String {
     switch self {
     case .failed: "Any other failure."
-    case .unknown: "There is no such entry or cache."
+    case .unknown: "There is no such entry, cache or confirmation."
     case .evicting: "The entry is being evicted and cannot be kept."
     case .limitNotReached: "`clean` could not delete enough to reach its size or free-space limit."
+    case .refused: "`confirm ask` was rejected, or the pipeline of `pipeline show` is cancelled."
+    case .timedOut: "Nobody has answered `confirm ask` in time."
     case .usage: "Wrong usage."
     case .unavailable: "The sidecar or its store does not answer."
     case .notPermitted: "Not permitted."

@@ -69,14 +69,20 @@ struct ClusterOptions: ParsableArguments {
     }
   }
 
-  /// These options with the node of this machine, unless they name endpoints. Locks and elections must not use it: they
-  /// would move to another store while the usual one is down.
+  private static var variables: [String: String] { ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty } }
+
+  var namesEndpoints: Bool { !endpoints.isEmpty || Self.variables["ETCDCTL_ENDPOINTS"] != nil }
+
+  var hasTLS: Bool {
+    let files = [cacert, cert, Self.variables["ETCDCTL_CACERT"], Self.variables["ETCDCTL_CERT"]]
+    return insecureSkipTlsVerify || files.contains { $0 != nil }
+  }
+
+  /// These options with the node of this machine, unless they name endpoints.
   var orLocalNode: ClusterOptions {
-    let environment = ProcessInfo.processInfo.environment.filter { !$0.value.isEmpty }
-    guard endpoints.isEmpty, environment["ETCDCTL_ENDPOINTS"] == nil else { return self }
-    let files = [cacert, cert, environment["ETCDCTL_CACERT"], environment["ETCDCTL_CERT"]]
+    guard !namesEndpoints else { return self }
     var options = self
-    options.endpoints = [LocalSidecar.findStore(hasTLS: insecureSkipTlsVerify || files.contains { $0 != nil })]
+    options.endpoints = [LocalSidecar.findStore(hasTLS: hasTLS)]
     return options
   }
 

@@ -30,12 +30,20 @@ enum LocalSidecar {
     return access("/etc/leasehold/leasehold.yaml", F_OK) == 0 ? "unix:\(socket)" : address
   }
 
+  /// Whether `find` has found nothing, and only returns the default.
+  static var isAbsent: Bool { connected(to: port) == nil && find() == address }
+
   /// The same for etcd's API: the port if it is usable, and otherwise the package's socket if there is one.
   static func findStore(hasTLS: Bool) -> String {
     guard !hasTLS else { return "https://\(storeAddress)" }
-    guard mayExist(etcdSocket) else { return storeAddress }
-    if let port = connected(to: storePort), !refusesPlainHTTP(port) { return storeAddress }
+    guard mayExist(etcdSocket), !isStoreListening(hasTLS: false) else { return storeAddress }
     return "unix://\(etcdSocket)"
+  }
+
+  /// Whether a command with or without TLS can use what listens at etcd's usual address.
+  static func isStoreListening(hasTLS: Bool) -> Bool {
+    guard let port = connected(to: storePort) else { return false }
+    return hasTLS || !refusesPlainHTTP(port)
   }
 
   /// Whether a program listens on this Unix socket.
@@ -47,7 +55,9 @@ enum LocalSidecar {
 
   /// The socket of a running member that `cluster init` has made in the working directory.
   private static var socketOfMember: String? {
-    let members = (try? FileManager.default.contentsOfDirectory(atPath: "cluster")) ?? []
+    let machines = (try? FileManager.default.contentsOfDirectory(atPath: "cluster")) ?? []
+    // An attached sidecar may have a role.
+    let members = machines.filter { access("cluster/\($0)/leasehold.yaml", F_OK) == 0 }
     return members.sorted().map { "cluster/\($0)/api.sock" }.first(where: accepts)
   }
 

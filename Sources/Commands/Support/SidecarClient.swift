@@ -16,6 +16,7 @@ struct SidecarClient: Sendable {
   struct Answer: Sendable {
     var status: Int
     var body: String
+    var headers: [(name: String, value: String)] = []
 
     /// Decodes the body. If that fails, the answer probably comes from another program.
     func decoded<Value: Decodable>(as type: Value.Type = Value.self) throws -> Value {
@@ -64,7 +65,7 @@ struct SidecarClient: Sendable {
       for header in answer.headers where header.name.lowercased() == HTTPResponse.warningHeader {
         Self.warnOnce(header.value)
       }
-      return Answer(status: answer.status, body: String(buffer: answer.body))
+      return Answer(status: answer.status, body: String(buffer: answer.body), headers: answer.headers)
     } catch {
       if case .unreachable(let reason, let code) = error { throw refusal(reason, code) }
       throw CommandFailure("the sidecar at \(shown): \(explanation(of: error))", code: .unavailable)

@@ -28,7 +28,7 @@ package final class Attachment: Sendable {
 
   private struct State {
     var mayReport = false
-    var mayEvictPinned = false
+    var mayEvict = EvictionRight.nothing
     var condition: Uplink.Condition?
     var sentMembers: [String] = []
     var sentRevocations: [UInt8] = []
@@ -67,11 +67,11 @@ package final class Attachment: Sendable {
 
   /// - Parameters:
   ///   - mayReport: a sidecar that may not report uses learns of no caches, and so passes every request on.
-  ///   - mayEvictPinned: otherwise its reports of deleted blobs are ignored for pinned entries.
-  package func begin(ticket: String, mayReport: Bool = true, mayEvictPinned: Bool = true) {
+  ///   - mayEvict: its reports of deleted blobs are ignored for other entries.
+  package func begin(ticket: String, mayReport: Bool = true, mayEvict: EvictionRight = .all) {
     state.withLock { state in
       state.mayReport = mayReport
-      state.mayEvictPinned = mayEvictPinned
+      state.mayEvict = mayEvict
     }
     attachments.add(self)
     sendRules()
@@ -201,9 +201,8 @@ package final class Attachment: Sendable {
   /// The keys of the batch that this sidecar may not evict.
   private func sparedKeys(of batch: Uplink.Batch, in cache: SidecarCache) async throws(SidecarStoreError) -> Set<Bytes>
   {
-    if state.withLock({ $0.mayEvictPinned }) { return [] }
     let evicted = zip(batch.keys, batch.requests).compactMap { $1 == .evict ? $0 : nil }
-    return try await sidecar.pins.protected(among: evicted, in: cache)
+    return try await sidecar.pins.spared(among: evicted, in: cache, from: state.withLock { $0.mayEvict })
   }
 
   private static func outcome(_ result: EntryResult, _ lease: RenewedLease?, at now: Int64) -> Downlink.Outcome {

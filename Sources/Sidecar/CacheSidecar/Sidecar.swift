@@ -47,6 +47,7 @@ package final class Sidecar: Sendable {
   package let confirmationWaits: RecordWaits
   package let cancels: PipelineCancels
   package let pipelines: Pipelines
+  package let locks: Locks
   package let context: SidecarContext
   package let batcher: RequestBatcher
   package let roster: SubscriberRoster
@@ -97,6 +98,7 @@ package final class Sidecar: Sendable {
     hub = EventHub(committer: committer, janitors: janitors, timing: setup.streamTiming, logger: logger)
     confirmationWaits = RecordWaits(below: context.layout.allConfirmations, hub: hub)
     pipelines = Pipelines(cancels: cancels, confirmations: confirmations, hub: hub, logger: logger)
+    locks = Locks(store: store, cancelPrefix: setup.cancelPrefix)
     insight = InsightKeeper(
       context: context, journal: journal, hearing: hearing, roster: roster, folder: setup.dataFolder, logger: logger)
     let unclaimed = UnclaimedEvictions(context: context, committer: committer, logger: logger)
@@ -257,8 +259,7 @@ package final class Sidecar: Sendable {
   }
 
   /// Evicts these entries, so that the subscribers hear of them. If another root may have a copy, the entries stay.
-  func noteDeletedForSpace(_ keys: [Bytes], in place: String, of cache: SidecarCache) async throws(SidecarStoreError) {
-    janitors.noteDeletions(of: keys, in: place, cache: cache.name)
+  func evict(deletedForSpace keys: [Bytes], from cache: SidecarCache) async throws(SidecarStoreError) {
     guard !janitors.roots(of: cache).mayHaveCopies else { return }
     for page in keys.parts(of: SizeKeeper.evictionPage) { _ = try await decider.shrink(page.map { ($0, 0) }, cache) }
   }

@@ -4,38 +4,59 @@ import Wire
 /// Refuses the requests to the sidecar's API that the role of a client's certificate does not allow. Every role may read.
 /// The handlers check what depends on the store: to which role a subscriber belongs, and whether an entry is pinned.
 package enum RoleGate {
-  /// What a runner may do below `/v1/caches/CACHE/`, by method.
+  /// The reports of use below `/v1/caches/CACHE/`, by method.
   private static let reports: [String: Set<Substring>] = [
-    "POST": ["hit", "hits", "log", "entries"], "PUT": ["entries"], "DELETE": ["entries"],
+    "POST": ["hit", "hits", "log", "entries"], "PUT": ["entries"],
+  ]
+  private static let engineRoots = [
+    PipelinesAPI.root, ConfirmationsAPI.all + "/", ServicesAPI.all + "/", LocksAPI.all + "/",
   ]
 
   package static func guarding(_ router: HTTPRouter) -> HTTPRouter {
     router.wrapped { request, responder, handler in
       guard let role = request.role, !allows(role, request) else { return handler(request, responder) }
-      responder.respond(.problem(403, role.refusal(to: "\(request.method) \(request.path)")))
+      responder.respond(refusal(of: request, to: role))
     }
   }
 
-  private static func allows(_ role: CertificateRole, _ request: HTTPRequest) -> Bool {
+  private static func allows(_ role: CallerRole, _ request: HTTPRequest) -> Bool {
     let isAboutSubscriber = request.path == "/v1/ack" || request.path.hasPrefix(SubscribersAPI.root)
     if ["GET", "HEAD"].contains(request.method) || isAboutSubscriber { return true }
-    switch role {
-    case .engine:
-      let roots = [PipelinesAPI.root, ConfirmationsAPI.all + "/", ServicesAPI.all + "/"]
-      return roots.contains(where: request.path.hasPrefix)
-    case .runner:
-      guard request.path.hasPrefix(EntriesAPI.root) else { return request.path == "/v1/folder" }
-      return reports[request.method]?.contains(EntriesAPI.Target(request.path).resource) == true
+    switch role.kind {
+    case .engine: return engineRoots.contains(where: request.path.hasPrefix)
+    case .runner: return isReport(request) || isEviction(request)
+    case .worker:
+      let asksForConfirmation = request.method == "PUT" && request.path.hasPrefix(ConfirmationsAPI.all + "/")
+      let isAboutItself = instance(in: request).map(role.isOwn(instance:)) ?? false
+      return isReport(request) || asksForConfirmation || isAboutItself
     }
   }
-}
 
-extension HTTPRequest {
-  /// A sidecar names the role of its own client in this header when it passes a request on. Anybody may send it, because it
-  /// only takes rights away.
-  static let roleHeader = "leasehold-role"
+  private static func isReport(_ request: HTTPRequest) -> Bool {
+    guard request.path.hasPrefix(EntriesAPI.root) else { return request.path == "/v1/folder" }
+    return reports[request.method]?.contains(EntriesAPI.Target(request.path).resource) == true
+  }
 
-  package var role: CertificateRole? {
-    CertificateRole(commonName: peerCommonName) ?? header(Self.roleHeader).flatMap(CertificateRole.init(rawValue:))
+  private static func isEviction(_ request: HTTPRequest) -> Bool {
+    guard request.method == "DELETE", request.path.hasPrefix(EntriesAPI.root) else { return false }
+    return EntriesAPI.Target(request.path).resource == "entries"
+  }
+
+  /// The ID in a path `/v1/services/SERVICE/ID`.
+  private static func instance(in request: HTTPRequest) -> String? {
+    guard request.path.hasPrefix(ServicesAPI.all + "/") else { return nil }
+    return request.pathSegments?.dropFirst(3).first
+  }
+
+  private static func refusal(of request: HTTPRequest, to role: CallerRole) -> HTTPResponse {
+    guard role.kind == .worker, let id = instance(in: request) else {
+      let isForEngine = engineRoots.contains(where: request.path.hasPrefix)
+      let refusal = role.refusal(to: "\(request.method) \(request.path)")
+      return .problem(403, isForEngine ? "\(refusal), or with the role engine" : refusal)
+    }
+    let detail = "the worker \(role.name) may not register as \(id): use the ID \(role.name), or \(role.name)@ANYTHING"
+    var response = HTTPResponse.problem(403, detail, field: "id")
+    response.headers.append((CallerRole.workerHeader, role.name))
+    return response
   }
 }

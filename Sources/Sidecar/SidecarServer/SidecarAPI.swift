@@ -16,6 +16,7 @@ package enum SidecarAPI {
     PipelinesAPI(pipelines: sidecar.pipelines).addRoutes(to: &router)
     ConfirmationsAPI(confirmations: sidecar.confirmations, waits: sidecar.confirmationWaits).addRoutes(to: &router)
     ServicesAPI(store: sidecar.context.store).addRoutes(to: &router)
+    LocksAPI(locks: sidecar.locks).addRoutes(to: &router)
     StatusAPI(sidecar: sidecar).addRoutes(to: &router, checkup: checkup)
     OpenAPIDocument.addRoute(to: &router)
     StoreAPI(sidecar: sidecar, local: local).addRoutes(to: &router)

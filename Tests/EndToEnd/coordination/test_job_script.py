@@ -1,12 +1,12 @@
-"""Examples/job stops its command at a cancel and at nothing else, and waiting calls leave room for that cancel."""
+"""`pipeline run`, called by Examples/job, stops its command at a cancel and at nothing else, and waiting calls leave room for that cancel."""
 
 import os
-import re
+import signal
 import unittest
 from pathlib import Path
 from urllib.parse import quote
 
-from harness import REPOSITORY, Background, Node, Workspace, wait_until
+from harness import REPOSITORY, Background, Node, Workspace, leasehold, wait_until
 
 OPEN_FILES = 300
 
@@ -19,18 +19,14 @@ class Job(unittest.TestCase):
         self.node.limits = {"nofile": OPEN_FILES}
         self.node.start()
 
-    def job(self, pipeline, command, **seconds):
-        script = (REPOSITORY / "Examples/job").read_text()
-        for name, value in seconds.items():
-            script, count = re.subn(rf"(?m)^{name}_seconds=\d+", f"{name}_seconds={value}", script)
-            self.assertEqual(1, count)
+    def job(self, pipeline, command):
         return self.space.own(Background(
-            self.space, "job", ["bash", "-c", script, "job", pipeline, "sh", "-c", command], cwd=self.space.path,
-            env=os.environ | {"LEASEHOLD_API": f"unix:{self.node.api_path}"}))
+            self.space, "job", [REPOSITORY / "Examples/job", pipeline, "sh", "-c", command], cwd=self.space.path,
+            env=os.environ | {"LEASEHOLD_API": str(self.node.api_path), "LEASEHOLD": os.path.abspath(leasehold())}))
 
-    def running(self, pipeline, trap="", **seconds):
+    def running(self, pipeline, trap=""):
         (self.space / "child").write_text("")
-        job = self.job(pipeline, f"{trap}\nsleep 600 & echo $! >child; wait", **seconds)
+        job = self.job(pipeline, f"{trap}\nsleep 600 & echo $! >child; wait")
         self.child = wait_until((self.space / "child").read_text, "the start", log=job.log).strip()
         return job
 
@@ -43,24 +39,29 @@ class Job(unittest.TestCase):
 
     def test_any_id_is_cancelled_however_the_job_takes_the_signal(self):
         for pipeline, trap in (("team/app-12", ""), ("My App 12", "trap '' TERM"), ("äpp#12?", "trap 'exit 0' TERM")):
-            job = self.running(pipeline, trap, stop=1)
+            job = self.running(pipeline, trap)
             self.cancel(pipeline)
             self.assert_stopped(job)
             self.assertEqual(143, self.job(pipeline, "exit 0").process.wait(20))
 
-    def test_a_job_outlasts_its_waits_and_has_its_own_exit_code(self):
-        job = self.job("app#12", "sleep 3; exit 7", wait=1)
+    def test_a_job_has_its_own_exit_code(self):
+        job = self.job("app#12", "exit 7")
         self.assertEqual((7, ""), (job.process.wait(20), job.text()))
 
     def test_a_signal_to_the_script_stops_the_job(self):
-        job = self.running("p")
-        job.process.terminate()
-        self.assert_stopped(job)
+        for number in (signal.SIGTERM, signal.SIGINT):
+            job = self.running("p")
+            job.signal(number)
+            self.assert_stopped(job)
 
-    def test_a_cancel_arrives_after_an_outage_and_although_the_wait_is_refused(self):
-        job = self.running("p", wait=8 * 86_400)
-        wait_until(lambda: "up to 7d" in job.text(), "the refusal")
+    def test_a_job_does_not_outlive_a_killed_script(self):
+        self.running("p").process.kill()
+        wait_until(lambda: not Path("/proc", self.child, "cwd").exists(), "the end of the job's child")
+
+    def test_a_cancel_arrives_after_an_outage(self):
+        job = self.running("p")
         self.node.kill()
+        wait_until(lambda: "cannot ask whether p is cancelled" in job.text(), "the complaint")
         self.node.start()
         self.assertIsNone(job.process.poll())
         self.cancel("p")
@@ -71,8 +72,10 @@ class Job(unittest.TestCase):
         self.assertEqual(69, job.process.wait(20))
         self.assertIn("the ID has 1 to", job.text())
         self.node.stop()
-        self.assertEqual(69, self.job("p", "exit 0", start=1).process.wait(20))
-        self.assertIn("curl: (7)", job.text())
+        job = self.job("p", "touch started")
+        self.assertEqual(69, job.process.wait(60))
+        self.assertRegex(job.text(), "the command was not started: no sidecar answers")
+        self.assertFalse((self.space / "started").exists())
 
     def test_waiting_calls_leave_room_for_their_cancel(self):
         callers = [self.node.api() for _ in range(OPEN_FILES)]

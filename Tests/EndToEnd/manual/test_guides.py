@@ -19,6 +19,13 @@ SETTINGS = "/etc/leasehold/leasehold.yaml"
 CACHES = "/var/cache/leasehold"
 DISK_MEGABYTES = 20
 OWN_SITE = "/etc/nginx/conf.d/own.conf"
+WITH_API_OF_ROLE = """#!/bin/sh
+case "$1 $2" in
+  "pipeline run" | "confirm ask" | "service register") machine=builder ;;
+  *) machine=ci ;;
+esac
+LEASEHOLD_API=unix:cluster/$machine/api.sock exec /usr/bin/leasehold "$@"
+"""
 
 
 class SiteInMachine:
@@ -161,7 +168,42 @@ class Guides(unittest.TestCase):
         self.assertRegex(self.follow(), r"ccache: deleted [12] of")
 
     def test_ci_engine(self):
-        self.open("ci-engine.md", "Cancel a pipeline", "Stop its jobs", "Wait for an approval", "Lose the leader")
+        """The same commands beside the package, beside the README's node, and on attached machines with their roles."""
+        self.machine.install("redis-server")
+        self.machine.check("systemctl start redis-server; usermod -aG leasehold ada")
+        self.addCleanup(self.machine.check, "systemctl stop redis-server; gpasswd -d ada leasehold")
+        shell = another_shell(self.space, self.machine, "ada")
+        shell.paste("cd $(mktemp -d)")
+        self.use_ci_engine(shell)
+        self.machine.check("systemctl stop leasehold-node")
+        (start,), _ = blocks("docs/ci-engine.md", "Start a node")
+        self.assertIn(start, blocks("README.md")[0])
+        shell.paste(f"{start}node=$!; disown")
+        self.use_ci_engine(shell)
+        shell.paste(f"kill $node; tail --pid $node -f /dev/null; rm -r cluster; {start}")
+        (attach,), _ = blocks("docs/ci-engine.md", "Use other machines")
+        shell.paste(f"{attach}services=$(jobs -p); disown -a")
+        self.write("/tmp/by-role", WITH_API_OF_ROLE)
+        shell.paste("install -D /tmp/by-role bin/leasehold; PATH=$PWD/bin:$PATH")
+        self.assertIn("builder@127.0.0.1:8101", self.use_ci_engine(shell))
+        self.assertIn("the role worker may not", shell.paste("leasehold confirm approve x --api unix:cluster/builder/api.sock"))
+        shell.paste("kill $services; for one in $services; do tail --pid $one -f /dev/null; done")
+
+    def use_ci_engine(self, shell):
+        """Returns what the last step prints."""
+        self.open("ci-engine.md", "Cancel a pipeline", "Wait for an approval", "Run one command at a time", "Dispatch tasks")
+        self.assertRegex(shell.paste(self.take("bash")), r"(?s)by ada: wrong branch.*ended with 143.*build-812 .* ada +wrong")
+        self.assertRegex(shell.paste(self.take("bash")), r"(?s)deploy-813 .*Deploy 1.4 to production.*approved by ada.*deploying")
+        tokens = [int(token) for token in re.findall(r"with the token (\d+)", shell.paste(self.take("bash")))]
+        self.assertTrue(len(tokens) == 2 and tokens[0] < tokens[1], tokens)
+        printed = shell.paste(self.take("bash"))
+        self.assertEqual(["compile", "link", "test"], sorted(re.findall(r"(\w+) was done by", printed)), printed)
+        self.assertEqual(1, printed.count("leading with"), printed)
+        shell.paste(quoted("docs/ci-engine.md", "^kill") + "; wait $(jobs -p); redis-cli flushall")
+        return printed
+
+    def test_failover(self):
+        self.open("failover.md", "Start the cluster", "Lose the leader")
         start = self.take("bash")
         self.assertEqual(6, len(start.replace("\\\n", "").splitlines()))
         self.assertRegex(self.shell.paste(start), '"t":"pipeline-cancel".*build-812')
@@ -169,14 +211,6 @@ class Guides(unittest.TestCase):
         attach = self.take("bash")
         self.assertEqual(2, len(attach.splitlines()))
         self.shell.paste(attach)
-        self.assertRegex(self.shell.paste(self.take("bash")),
-                         r'(?s)"build-812","cancelled":true.*first: 143.*'
-                         r'"team/build-813","cancelled":true.*second: 143.*third: 0')
-        self.paste("test ! -e first; test -e third")
-        commands = "cat /proc/[0-9]*/cmdline | tr '\\0' ' '"
-        of_jobs = "sleep 600|build-81|v1/pipelines"
-        wait_until(lambda: not re.search(of_jobs, self.machine.check(commands)), "the end of the jobs' processes")
-        self.assertEqual(["open", "approved", "approved"], re.findall(r'"state":"(\w+)"', self.follow()))
         for _ in range(2):
             self.shell.paste(self.take("bash"))
         self.look(r'(?s)(?=.*pipeline-cancel)(?=.*confirm-timeout)(?=.*"unused").*hello.*m. is down; one more loss', 60)

@@ -7,7 +7,7 @@ import unittest
 from fleet import MEMBERS, Fleet, checked
 from harness import Background, LineClient, Workspace, free_port, leasehold, run, wait_until
 
-ROLES = ("runner", "engine")
+ROLES = ("runner", "engine", "worker")
 # The folder with the certificate that has no role.
 OPERATOR = "client"
 ANSWERS = ["ack to {seq}", "ack {seq}", "ack {seq} gone", "nak {seq} 1h", "wip {seq}", "keep {seq}", "term {seq}", "kick", "stat"]
@@ -28,12 +28,16 @@ class Roles(unittest.TestCase):
         cls.fleet.attach("engine", "--role", "engine")
         cls.fleet.cluster("attach", "runner", "--role", "runner")
         cls.edit("runner", "  # syslog:", f"  tail: pins={cls.log}\n  # syslog:")
+        cls.fleet.cluster("attach", "worker", "--role", "worker")
+        cls.worker_log = cls.space / "worker.log"
+        cls.worker_log.touch()
+        cls.edit("worker", "  # syslog:", f"  tail: pins={cls.worker_log}\n  # syslog:")
         cls.fleet.cluster("attach", "gate")
         member = cls.fleet.folder / "m1"
         cls.gate = f"{cls.fleet.network.address('m1')}:{free_port()}"
         cls.edit("gate", "api: unix:${CONFIG_DIR}/api.sock", f"api: {cls.gate}\n  cert-file: {member}/member.crt\n"
                  f"  key-file: {member}/member.key\n  trusted-ca-file: {member}/ca.crt")
-        cls.fleet.start("runner", "gate")
+        cls.fleet.start("runner", "worker", "gate")
 
     @classmethod
     def edit(cls, sidecar, old, new):
@@ -92,13 +96,14 @@ class Roles(unittest.TestCase):
             self.assertEqual([], [line for line in own.lines if line["t"] == "err"])
 
     def test_a_role_and_the_operator_may_do_everything_with_the_roles_own_name(self):
-        for role, other in itertools.permutations(ROLES):
+        for role, other in itertools.permutations(ROLES, 2):
             poll = f"/v1/events?name=own-{role}&kinds=confirm-timeout&limit=1"
             for way in [*self.ways(role).values(), self.ways(OPERATOR)["a member"], self.ways(role)["a member"]]:
                 self.assertEqual(204, self.curl(way, "GET", poll)[0])
                 self.assertIn('"op":"stat"', self.curl(way, "POST", f"/v1/ack?name=own-{role}", "stat")[1])
             checked(leasehold(), "forget", f"own-{role}", "--api", self.fleet.url("m2"), *self.fleet.tls(role))
             self.assertEqual(204, self.curl(self.ways(other)["a member"], "GET", poll)[0], "a forgotten name is free")
+            self.operate("DELETE", f"/v1/subscribers/own-{role}")
 
     def test_an_engine_is_not_a_janitor(self):
         for way in self.ways("engine").values():
@@ -139,12 +144,12 @@ class Roles(unittest.TestCase):
         self.acknowledge_as_gone()
         self.assertEqual(202, self.operate("DELETE", "/v1/caches/pins/entries/pinned")[0])
 
-    def report_as_janitor(self, lines):
+    def report_as_janitor(self, lines, role="runner", kind=b"\2", news=b"\2\0\0"):
         """A janitor's request is binary: its version, the kind `report`, and for each key that it was removed."""
         keys = [line.rpartition("/")[2].encode() for line in lines.splitlines()]
         body = self.space / "report"
-        body.write_bytes(b"\1\2" + b"".join(bytes([len(key)]) + key + b"\2\0\0" for key in keys))
-        way = ["--unix-socket", self.fleet.events("runner"), "http://s"]
+        body.write_bytes(b"\1" + kind + b"".join(bytes([len(key)]) + key + news for key in keys))
+        way = ["--unix-socket", self.fleet.events(role), "http://s"]
         self.assertEqual(200, self.curl(way, "POST", "/v1/folder?cache=pins", f"@{body}")[0])
 
     def acknowledge_as_gone(self):
@@ -159,6 +164,46 @@ class Roles(unittest.TestCase):
         lines.send(f"ack {sequence} gone")
         lines.expect("err", code="stale")
         self.assertEqual("live", self.state("revived"))
+
+    def test_a_worker_evicts_nothing(self):
+        self.operate("PUT", "/v1/caches/pins/entries/theirs")
+        deletion = "DELETE 204 - /theirs\n"
+        for way in self.ways("worker").values():
+            self.assertEqual(403, self.curl(way, "DELETE", "/v1/caches/pins/entries/theirs")[0])
+            self.assertEqual(200, self.curl(way, "POST", "/v1/caches/pins/log", deletion)[0])
+        self.report_as_janitor(deletion, "worker")
+        deleted_for_space = b"\6\1/"
+        self.report_as_janitor(deletion, "worker", kind=deleted_for_space, news=b"")
+        self.worker_log.write_text(f"{deletion}PUT 201 5 /own\n")
+        wait_until(lambda: self.state("own") == "live", "the upload after the deletion")
+        self.assertEqual("live", self.state("theirs"))
+
+    def test_workers_cannot_use_each_others_subscribers(self):
+        self.fleet.cluster("attach", "second", "--role", "worker")
+        poll = "/v1/events?name=first-worker&kinds=confirm-timeout&limit=1"
+        self.assertEqual(204, self.curl(self.ways("worker")["another sidecar"], "GET", poll)[0])
+        for place in ("a member", "another sidecar"):
+            self.assertEqual(403, self.curl(self.ways("second")[place], "GET", poll)[0])
+
+    def test_a_worker_keeps_its_own_folder_small_and_leaves_the_entries(self):
+        fleet = Fleet(Workspace(), ["own:ttl=1h,size=100KB"])
+        self.addCleanup(fleet.space.close)
+        root = fleet.space / "root"
+        root.mkdir()
+        fleet.start(*MEMBERS)
+        fleet.attach("builder", "--role", "worker", "--cache", f"own:root={root}")
+        for number in range(40):
+            (root / f"blob{number}").write_bytes(bytes(8_000))
+            wait_until(lambda number=number: fleet.call("builder", "GET", f"/v1/caches/own/entries/blob{number}")[0] == 200,
+                       "the entry", interval=0.02)
+        wait_until(lambda: len(list(root.glob("blob*"))) <= 12, "the limit", 60)
+        self.assertEqual("live", fleet.call("builder", "GET", "/v1/caches/own/entries/blob0")[1]["state"])
+
+    def test_an_engine_locks_through_each_way(self):
+        for role, code in (("engine", 0), ("runner", 77), ("worker", 77)):
+            for place in (["--endpoints", self.fleet.url("m1", port=0)], ["--api", self.fleet.url("m1")]):
+                done = run(leasehold(), "lock", "deploy", *place, *self.fleet.tls(role), "--", "true")
+                self.assertEqual(code, done.returncode, done.stderr)
 
     def test_an_engine_registers_services_with_the_command_and_every_role_finds_them(self):
         def places(role):

@@ -26,7 +26,7 @@ class AtNode(unittest.TestCase):
     def test_unknown_names_keep_the_status_and_get_one_warning(self):
         for method, path, body, expected, word in (
                 ("PUT", "confirmations/d", '{"timeout":"1h","pipeline_id":"p"}', 201, "field pipeline_id"),
-                ("GET", "confirmations?state=open", None, 200, "parameter state"),
+                ("GET", "confirmations?state=pending", None, 200, "parameter state"),
                 ("GET", "pipelines/p?wiat=1s", None, 200, "known are wait"),
                 ("POST", "caches/c/hit/a?ttl=1h", None, 201, "parameter ttl"),
                 ("POST", "caches/c/hit/a", '{"size":1}', 204, "takes no body"),

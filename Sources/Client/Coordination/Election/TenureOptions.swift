@@ -19,10 +19,10 @@ public struct TenureOptions: Hashable, Sendable {
     self.margin = margin
   }
 
-  var effectiveRenewal: Duration { renewal ?? ttl / 2 }
-  var effectiveMargin: Duration { margin ?? ttl / 6 }
+  package var effectiveRenewal: Duration { renewal ?? ttl / 2 }
+  package var effectiveMargin: Duration { margin ?? ttl / 6 }
 
-  func check() throws(CoordinationError) {
+  package func check() throws(CoordinationError) {
     guard ttl >= .seconds(1) else { throw .configuration("a TTL of \(ttl) is below one second") }
     guard effectiveRenewal > .zero, effectiveMargin >= .zero else {
       throw .configuration("the time between renewals must be positive, and the margin not negative")

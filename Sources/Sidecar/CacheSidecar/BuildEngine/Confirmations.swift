@@ -29,13 +29,16 @@ package final class Confirmations: Sendable {
     case refused(ConfirmationPlanner.Refusal)
   }
 
+  /// - Parameter mayChange: otherwise a confirmation that is open keeps its timeout.
   package func open(
-    _ id: String, timeoutMilliseconds: Int64, pipeline: String? = nil
+    _ id: String, timeoutMilliseconds: Int64, pipeline: String? = nil, note: String = "", mayChange: Bool = true
   ) async throws(SidecarStoreError) -> Opened {
     for _ in 0..<Self.maxRounds {
       let (stored, clock) = try await settle(id)
+      let kept = mayChange ? nil : stored.record?.timeoutMilliseconds
       let plan = planner.open(
-        stored, timeoutMilliseconds: timeoutMilliseconds, pipeline: pipeline, lease: context.leaseNumbers.next(), clock)
+        stored, timeoutMilliseconds: kept ?? timeoutMilliseconds, pipeline: pipeline, note: note,
+        lease: context.leaseNumbers.next(), clock)
       switch plan {
       case .known: return .known
       case .refused(let refusal): return .refused(refusal)
@@ -127,15 +130,14 @@ package final class Confirmations: Sendable {
     .refused("the confirmation \(id) in the store cannot be read: \(failure)")
   }
 
-  /// Returns at most `limit` confirmations after `after`, sorted by ID.
-  package func list(after: String?, limit: Int) async throws(SidecarStoreError) -> (views: [View], isLast: Bool) {
-    let base = context.layout.allConfirmations
-    let start = after.map { context.layout.confirmation($0).successor } ?? base
-    guard let end = base.prefixEnd else { throw .refused("a prefix without end") }
-    var query = RangeQuery(.halfOpen(start: start, end: end), limit: Int64(limit))
-    query.keysOnly = true
-    let page = try await context.store.range(query)
-    return (try await views(of: try await read(page.records.compactMap { $0.name(behind: base) })), !page.more)
+  /// Returns at most `limit` confirmations after `after`, sorted by ID, and the `after` of the next page.
+  package func list(
+    after: String?, limit: Int, onlyOpen: Bool
+  ) async throws(SidecarStoreError) -> (views: [View], next: String?) {
+    let base = onlyOpen ? context.layout.allConfirmationMarkers : context.layout.allConfirmations
+    let page = try await context.store.page(below: base, after: after, limit: limit)
+    let views = try await views(of: try await read(page.items.map(\.name)))
+    return (views.filter { !onlyOpen || $0.record.state == .open }, page.next)
   }
 
   private func views(of stored: [StoredConfirmation]) async throws(SidecarStoreError) -> [View] {

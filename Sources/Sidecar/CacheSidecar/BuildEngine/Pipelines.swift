@@ -62,6 +62,33 @@ package final class Pipelines: Sendable {
     return last.cancel
   }
 
+  package typealias Cancelled = (id: String, cancel: PipelineCancel)
+
+  /// Returns at most `limit` cancelled pipelines after `after`, sorted by ID, and the `after` of the next page.
+  package func list(
+    after: String?, limit: Int
+  ) async throws(SidecarStoreError) -> (pipelines: [Cancelled], next: String?) {
+    let page = try await context.store.page(below: context.layout.allCancels, after: after, limit: limit)
+    return (try cancelled(in: page.items.map(\.record)), page.next)
+  }
+
+  /// The pipelines that were cancelled last, the newest first.
+  package func recent(limit: Int) async throws(SidecarStoreError) -> [Cancelled] {
+    var query = RangeQuery(.prefix(context.layout.allCancels), limit: Int64(limit))
+    query.sortTarget = .create
+    query.sortOrder = .descend
+    return try cancelled(in: try await context.store.range(query).records)
+  }
+
+  private func cancelled(in records: [KeyRecord]) throws(SidecarStoreError) -> [Cancelled] {
+    var pipelines: [Cancelled] = []
+    for record in records {
+      guard let id = record.name(behind: context.layout.allCancels) else { continue }
+      pipelines.append((id, try PipelineCancels.cancel(in: record)))
+    }
+    return pipelines
+  }
+
   /// Rejects the confirmations of cancelled pipelines, until something fails. Runs on the evictor, for the cancels that come
   /// through etcd's API, and for a sidecar that has died between a cancel and its rejections.
   func rejectConfirmations() async throws {

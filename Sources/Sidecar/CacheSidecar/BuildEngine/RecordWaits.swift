@@ -3,7 +3,7 @@ import Primitives
 import SidecarCore
 import Synchronization
 
-/// One call that waits for the cancel of a pipeline, or for the outcome of a confirmation.
+/// One call that waits for the cancel of a pipeline, the outcome of a confirmation, or another holder of a lock.
 package struct RecordWait: Sendable {
   fileprivate enum News {
     case written(KeyRecord)
@@ -18,6 +18,9 @@ package struct RecordWait: Sendable {
 
   /// Lets the call return, also if it has not begun yet.
   package func end() { channel.continuation.finish() }
+
+  /// Also returns when the task is cancelled, which ends the wait.
+  func untilEnd() async { for await _ in channel.stream {} }
 }
 
 /// The calls that wait for records below one prefix. They share one watch, and cost nothing until it reports.

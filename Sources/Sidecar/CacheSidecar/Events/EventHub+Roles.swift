@@ -20,9 +20,13 @@ extension EventHub {
     if let refusal = holder.refusal(of: role, name: name) { throw refusal }
   }
 
-  /// Leaves out the `gone` of an acknowledgement that concerns a pinned entry, because it would drop that entry.
-  package func sparingPins(_ op: SubscriberOp, of name: String) async throws(OpFailure) -> SubscriberOp {
-    guard case .acknowledge(let acknowledged, blobIsGone: true) = op else { return op }
+  /// Leaves out the `gone` of an acknowledgement that concerns an entry which the caller may not evict, because it would
+  /// drop that entry.
+  package func limiting(
+    _ op: SubscriberOp, of name: String, to right: EvictionRight
+  ) async throws(OpFailure) -> SubscriberOp {
+    guard right != .all, case .acknowledge(let acknowledged, blobIsGone: true) = op else { return op }
+    guard right == .unpinned else { return .acknowledge(acknowledged, blobIsGone: false) }
     var sequences = SequenceSet()
     switch acknowledged {
     case .only(let list): for sequence in list { sequences.insert(sequence) }

@@ -13,6 +13,12 @@ extension Sidecar {
   package func answer(
     _ request: JanitorRequest, about cache: SidecarCache
   ) async throws(SidecarStoreError) -> JanitorAnswer {
+    try await answer(request, about: cache, by: .all)
+  }
+
+  package func answer(
+    _ request: JanitorRequest, about cache: SidecarCache, by right: EvictionRight
+  ) async throws(SidecarStoreError) -> JanitorAnswer {
     var answer = emptyAnswer(about: cache)
     switch request {
     case .entries(let after): try await addPage(after: after, of: cache, to: &answer)
@@ -25,8 +31,13 @@ extension Sidecar {
     case .entriesWithKeys(let keys):
       let records = try await context.store.get(keys.map { context.layout.record(cache.entry($0)) })
       try await add(records.compactMap(\.self), of: cache, to: &answer)
-    case .report(let news): try await take(news, of: cache)
-    case .deletedForSpace(let keys, let place): try await noteDeletedForSpace(keys, in: place, of: cache)
+    case .report(let news):
+      let evicted = news.filter { $0.request == .evict }.map(\.key)
+      let spared = try await pins.spared(among: evicted, in: cache, from: right)
+      try await take(news.filter { $0.request != .evict || !spared.contains($0.key) }, of: cache)
+    case .deletedForSpace(let keys, let place):
+      janitors.noteDeletions(of: keys, in: place, cache: cache.name)
+      if right != .nothing { try await evict(deletedForSpace: keys, from: cache) }
     case .standings(let keys): answer.standings = await standings(of: keys, in: cache)
     case .unreadActions(let keys):
       let unread = try await actions.unread(among: keys, in: cache)
@@ -34,7 +45,8 @@ extension Sidecar {
     case .references(let news):
       // A janitor may not have heard yet that the cache is divided.
       guard cache.policy.share == nil else { break }
-      let spared = try await pins.protected(among: news.compactMap(\.uselessKey), in: cache)
+      let spared = try await pins.spared(
+        among: news.compactMap(\.uselessKey), in: cache, from: right == .all ? .unpinned : right)
       try await actions.take(news, sparing: spared, in: cache)
     case .census(let census): janitors.take(census, of: cache.name)
     case .log(let round):

@@ -34,13 +34,14 @@ package struct ConfirmationPlanner: Sendable {
 
   package init(layout: StoreLayout) { self.layout = layout }
 
-  /// An open confirmation keeps its pipeline if `pipeline` is nil.
+  /// An open confirmation keeps its pipeline if `pipeline` is nil. It always keeps its note, which a person may have read.
   package func open(
-    _ stored: StoredConfirmation, timeoutMilliseconds: Int64, pipeline: String?, lease: LeaseID,
+    _ stored: StoredConfirmation, timeoutMilliseconds: Int64, pipeline: String?, note: String = "", lease: LeaseID,
     _ clock: ConfirmationClock
   ) -> Opening {
     var record = ManualConfirmation(
       timeoutMilliseconds: timeoutMilliseconds, openedAtMilliseconds: clock.now.wallMilliseconds)
+    record.note = stored.record?.note ?? note
     if let before = stored.record {
       guard before.state == .open else { return .refused(.state(before.state)) }
       guard pipeline == nil || pipeline == stored.pipeline else { return .refused(.pipeline(stored.pipeline)) }
@@ -109,7 +110,7 @@ package struct ConfirmationPlanner: Sendable {
     var record = open
     record.state = .decided(decision)
     record.by = by
-    record.note = note
+    if !note.isEmpty { record.note = note }
     return ending(stored, as: record, .confirmResolved(id: stored.id, decision: decision, by: by, note: note), at: now)
   }
 

@@ -67,7 +67,7 @@ package enum EngineNotice: Hashable, Sendable {
     }
   }
 
-  static func cut(_ text: String, to maxBytes: Int) -> String {
+  package static func cut(_ text: String, to maxBytes: Int) -> String {
     var text = Substring(text)
     if text.utf8.count > maxBytes { text = text.prefix(maxBytes) }
     while text.utf8.count > maxBytes { text.removeLast() }

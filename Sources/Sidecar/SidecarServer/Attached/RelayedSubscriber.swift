@@ -2,14 +2,13 @@ import AttachmentCore
 import CacheSidecar
 import DeliveryCore
 import NIOCore
-import PKI
 import TextFormats
 import Wire
 
 /// Carries out the actions of a `SubscriberRelay` for one connection to an attached sidecar.
 final class RelayedSubscriber: LineReceiver, GRPCCallReceiver {
   private let link: MemberLink
-  private let role: CertificateRole?
+  private let role: CallerRole?
   private let outlet: StreamOutlet
   private let done: () -> Void
   private var relay = SubscriberRelay(noLeader: .noLeader)
@@ -17,7 +16,7 @@ final class RelayedSubscriber: LineReceiver, GRPCCallReceiver {
   private var isClosed = false
 
   /// `role` is that of the sidecar's own client.
-  init(_ link: MemberLink, _ transport: any EventTransport, role: CertificateRole? = nil, done: @escaping () -> Void) {
+  init(_ link: MemberLink, _ transport: any EventTransport, role: CallerRole? = nil, done: @escaping () -> Void) {
     self.link = link
     self.role = role
     self.done = done
@@ -62,8 +61,7 @@ final class RelayedSubscriber: LineReceiver, GRPCCallReceiver {
       switch result {
       case .failure(let outage): step([.unreachable(reason: outage.reason)])
       case .success(let member):
-        let metadata = role.map { [(name: HTTPRequest.roleHeader, value: $0.rawValue)] } ?? []
-        call = member.start(AttachmentProtocol.lines, metadata: metadata, self)
+        call = member.start(AttachmentProtocol.lines, metadata: role?.headers ?? [], self)
         step([.connected])
       }
     }

@@ -43,10 +43,12 @@ final class RequestRelay: GRPCCallReceiver {
     onResponse.take()?(response)
   }
 
-  /// A second cancel would be a second event, and a second decision would be refused.
+  /// A second cancel would be a second event, a second decision would be refused, and a second candidate would keep
+  /// others waiting.
   private var isRepeatable: Bool {
     let isEngineCall = [PipelinesAPI.root, ConfirmationsAPI.all + "/"].contains(where: request.path.hasPrefix)
-    return request.method == "GET" || !isEngineCall
+    let addsCandidate = request.method == "POST" && request.path.hasPrefix(LocksAPI.all)
+    return request.method == "GET" || !(isEngineCall || addsCandidate)
   }
 
   private func attempt() {

@@ -94,9 +94,8 @@ final class LinesCall: GRPCHandler {
 
   init(_ call: any GRPCCall, _ session: AttachmentService.Session, hub: EventHub) {
     transport = Transport(call)
-    let clientRole = call.metadata(HTTPRequest.roleHeader).flatMap(CertificateRole.init(rawValue:))
-    let caller = EventCaller(
-      attachedSidecar: session.sidecar, role: CertificateRole(commonName: session.commonName) ?? clientRole)
+    let role = CallerRole(commonName: session.commonName, header: call.metadata)
+    let caller = EventCaller(attachedSidecar: session.sidecar, role: role)
     connection = HubConnection(hub, transport, on: call.eventLoop, caller: caller) { [weak self] in
       self?.waitingLines -= 1
     }

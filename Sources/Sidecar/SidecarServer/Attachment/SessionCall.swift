@@ -65,8 +65,8 @@ final class SessionCall: GRPCHandler {
     }
     let ticket = service.open(AttachmentService.Session(sidecar: hello.name, commonName: call.peerCommonName))
     open = (attachment, ticket)
-    let role = CertificateRole(commonName: call.peerCommonName)
-    attachment.begin(ticket: ticket, mayReport: role != .engine, mayEvictPinned: role == nil)
+    let role = CallerRole(commonName: call.peerCommonName)
+    attachment.begin(ticket: ticket, mayReport: role?.kind != .engine, mayEvict: EvictionRight(of: role))
     tellOfCluster(attachment)
   }
 

@@ -14,7 +14,9 @@ struct ConfirmationsAPI: Sendable {
   let waits: RecordWaits
 
   func addRoutes(to router: inout HTTPRouter) {
-    router.on("GET", Self.all) { request, responder in list(request, responder) }
+    router.on("GET", Self.all) { request, responder in
+      do throws(EngineProblem) { try list(request, responder) } catch { responder.respond(error.response) }
+    }
     for method in ["GET", "PUT", "POST", "DELETE"] {
       router.onPrefix(method, Self.all + "/") { request, responder in
         do throws(EngineProblem) { try handle(request, responder) } catch { responder.respond(error.response) }
@@ -45,9 +47,16 @@ struct ConfirmationsAPI: Sendable {
       ConfirmationPlanner.timeoutRange.contains(timeout)
     else { throw EngineProblem(field: "timeout", detail: "timeout: send {\"timeout\":\"30m\"}, from 1s to 3650d") }
     let pipeline = try Self.pipeline(in: value?["pipeline"])
+    let given = if case .text(let text)? = value?["note"] { text } else { "" }
+    let note = EngineNotice.cut(given, to: EngineNotice.maxNoteBytes)
+    let warnings = note == given ? [] : ["the note is cut to \(EngineNotice.maxNoteBytes) bytes"]
+    // A short timeout would end the confirmation of another machine.
+    let mayChange = request.role?.kind != .worker
     responder.answerFromStore { () async throws(SidecarStoreError) in
-      switch try await confirmations.open(id, timeoutMilliseconds: timeout, pipeline: pipeline) {
-      case .new: return try await shown(id, status: 201)
+      let opened = try await confirmations.open(
+        id, timeoutMilliseconds: timeout, pipeline: pipeline, note: note, mayChange: mayChange)
+      switch opened {
+      case .new: return try await shown(id, status: 201).warning(of: warnings)
       case .known, .changed: return try await shown(id)
       case .refused(.state(let state)):
         return Self.conflict(id, "is \(state.text) already: DELETE it first, or use another ID")
@@ -115,19 +124,18 @@ struct ConfirmationsAPI: Sendable {
     return .object(status: status) { view.encode(into: &$0) }
   }
 
-  private func list(_ request: HTTPRequest, _ responder: any HTTPResponder) {
-    let limit = request.parameter("limit").map { Int($0) ?? 0 } ?? 100
-    guard (1...Limits.maxListPage).contains(limit) else {
-      return responder.respond(
-        .problem(400, "limit: write a number from 1 to \(Limits.maxListPage)", field: "limit"))
-    }
-    let after = request.parameter("after")
+  private func list(_ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
+    let page = try PageRequest(request)
+    let state = request.parameter("state")
+    let onlyOpen = state == ManualConfirmation.State.open.text
+    let warnings = state == nil || onlyOpen ? [] : ["the parameter state is ignored, because it takes only open"]
     responder.answerFromStore { () async throws(SidecarStoreError) in
-      let (views, isLast) = try await confirmations.list(after: after, limit: limit)
-      return .object { writer in
+      let (views, next) = try await confirmations.list(after: page.after, limit: page.limit, onlyOpen: onlyOpen)
+      let response = HTTPResponse.object { writer in
         writer.array("confirmations") { writer in for view in views { writer.object { view.encode(into: &$0) } } }
-        if !isLast, let last = views.last { writer.member("next", last.id) }
+        if let next { writer.member("next", next) }
       }
+      return response.warning(of: warnings)
     }
   }
 }
@@ -157,6 +165,8 @@ extension Confirmations.View {
     }
     if case .decided = record.state {
       writer.member("by", record.by)
+      writer.member("note", record.note)
+    } else if !record.note.isEmpty {
       writer.member("note", record.note)
     }
   }

@@ -5,7 +5,7 @@ import SidecarCore
 import TextFormats
 import Wire
 
-/// What is wrong with a request about a pipeline or a confirmation.
+/// What is wrong with a request about a pipeline, a confirmation or a lock.
 struct EngineProblem: Error {
   var status = 400
   var field: String?
@@ -32,6 +32,22 @@ struct EngineTarget {
     guard action.map(actions.contains) ?? true else { throw .notFound(request) }
     guard EngineNotice.isValidID(id) else {
       throw EngineProblem(field: "id", detail: "the ID has \(Self.idRule); write a / in it as %2F")
+    }
+  }
+}
+
+/// Parses `?after=ID&limit=100`.
+struct PageRequest: Sendable {
+  private static let usualLimit = 100
+
+  let after: String?
+  let limit: Int
+
+  init(_ request: HTTPRequest) throws(EngineProblem) {
+    after = request.parameter("after")
+    limit = request.parameter("limit").map { Int($0) ?? 0 } ?? Self.usualLimit
+    guard (1...Limits.maxListPage).contains(limit) else {
+      throw EngineProblem(field: "limit", detail: "limit: write a number from 1 to \(Limits.maxListPage)")
     }
   }
 }

@@ -5,14 +5,18 @@ import SidecarCore
 import TextFormats
 import Wire
 
-/// Serves `/v1/pipelines/{id}` and `/v1/pipelines/{id}/cancel`.
+/// Serves `/v1/pipelines/…`.
 struct PipelinesAPI: Sendable {
-  static let root = "/v1/pipelines/"
+  private static let all = "/v1/pipelines"
+  static let root = all + "/"
   private static let idempotencyHeader = "Idempotency-Key"
 
   let pipelines: Pipelines
 
   func addRoutes(to router: inout HTTPRouter) {
+    router.on("GET", Self.all) { request, responder in
+      do throws(EngineProblem) { try list(request, responder) } catch { responder.respond(error.response) }
+    }
     for method in ["GET", "POST", "DELETE"] {
       router.onPrefix(method, Self.root) { request, responder in
         do throws(EngineProblem) { try handle(request, responder) } catch { responder.respond(error.response) }
@@ -56,18 +60,39 @@ struct PipelinesAPI: Sendable {
 
   private func show(_ id: String, _ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
     try responder.answerFromStore(waitingAsIn: request) { wait async throws(SidecarStoreError) in
-      Self.response(id, try await pipelines.cancel(of: id, waiting: wait))
+      let cancel = try await pipelines.cancel(of: id, waiting: wait)
+      return .object { Self.encode(id, cancel, into: &$0) }
     }
   }
 
-  private static func response(_ id: String, _ cancel: PipelineCancel?) -> HTTPResponse {
-    .object { writer in
-      writer.member("id", id)
-      writer.member("cancelled", cancel != nil)
-      guard let cancel else { return }
-      writer.member("time", timestamp: cancel.timeMilliseconds)
-      writer.member("by", cancel.by)
-      writer.member("note", cancel.note)
+  private func list(_ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
+    let page = try PageRequest(request)
+    let order = request.parameter("order") ?? "id"
+    guard order == "id" || order == "recent" && page.after == nil else {
+      throw EngineProblem(field: "order", detail: "order: write id, or recent without after")
     }
+    responder.answerFromStore { () async throws(SidecarStoreError) in
+      guard order == "id" else { return Self.response(try await pipelines.recent(limit: page.limit), next: nil) }
+      let (cancelled, next) = try await pipelines.list(after: page.after, limit: page.limit)
+      return Self.response(cancelled, next: next)
+    }
+  }
+
+  private static func response(_ cancelled: [Pipelines.Cancelled], next: String?) -> HTTPResponse {
+    .object { writer in
+      writer.array("pipelines") { writer in
+        for (id, cancel) in cancelled { writer.object { encode(id, cancel, into: &$0) } }
+      }
+      if let next { writer.member("next", next) }
+    }
+  }
+
+  private static func encode(_ id: String, _ cancel: PipelineCancel?, into writer: inout JSONWriter) {
+    writer.member("id", id)
+    writer.member("cancelled", cancel != nil)
+    guard let cancel else { return }
+    writer.member("time", timestamp: cancel.timeMilliseconds)
+    writer.member("by", cancel.by)
+    writer.member("note", cancel.note)
   }
 }

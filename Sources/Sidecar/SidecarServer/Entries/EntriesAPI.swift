@@ -1,7 +1,6 @@
 import CacheSidecar
 import HostSupport
 import NIOCore
-import PKI
 import Primitives
 import SidecarCore
 import TextFormats
@@ -189,7 +188,7 @@ struct EntriesAPI: Sendable {
     }
   }
 
-  private func evict(_ cache: SidecarCache, _ key: Bytes, by role: CertificateRole?, _ responder: any HTTPResponder) {
+  private func evict(_ cache: SidecarCache, _ key: Bytes, by role: CallerRole?, _ responder: any HTTPResponder) {
     responder.answerFromStore { [sidecar] () async throws(SidecarStoreError) in
       if let role, try await !sidecar.pins.protected(among: [key], in: cache).isEmpty {
         return .problem(

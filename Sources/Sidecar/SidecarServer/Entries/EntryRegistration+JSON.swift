@@ -1,6 +1,5 @@
 import CacheSidecar
 import NIOCore
-import PKI
 import Primitives
 import SidecarCore
 import TextFormats
@@ -53,7 +52,7 @@ extension EntryRegistration {
   }
 
   /// Refuses references in a cache whose keys are divided, and a TTL from a certificate with a role.
-  func check(for cache: SidecarCache, by role: CertificateRole?) throws(RegistrationProblem) {
+  func check(for cache: SidecarCache, by role: CallerRole?) throws(RegistrationProblem) {
     if let role, ttlMilliseconds != nil {
       throw RegistrationProblem(status: 403, field: "ttl", detail: role.refusal(to: "set a TTL"))
     }

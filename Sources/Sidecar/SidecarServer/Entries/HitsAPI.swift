@@ -1,6 +1,5 @@
 import CacheSidecar
 import NIOCore
-import PKI
 import Primitives
 import SidecarCore
 import TextFormats
@@ -151,7 +150,7 @@ struct HitsAPI: Sendable {
   }
 
   static func request(
-    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache, by role: CertificateRole?
+    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache, by role: CallerRole?
   ) throws(BatchProblem) -> (key: Bytes, request: EntryRequest) {
     do throws(KeyEncoding.Problem) {
       guard line.first == UInt8(ascii: "{") else {
@@ -170,7 +169,7 @@ struct HitsAPI: Sendable {
 
   /// Parses `{"key":…}` or `{"key64":…}`, with the fields of a registration.
   static func registration(
-    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache, by role: CertificateRole?
+    in line: ArraySlice<UInt8>, _ number: Int, _ cache: SidecarCache, by role: CallerRole?
   ) throws(BatchProblem) -> (key: Bytes, attributes: EntryRegistration) {
     let value: JSONValue
     do { value = try JSONValue(parsing: line, maxBytes: Limits.maxHTTPBodyBytes).withoutNulls } catch {

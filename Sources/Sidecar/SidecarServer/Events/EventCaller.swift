@@ -1,21 +1,20 @@
 import CacheSidecar
 import DeliveryCore
-import PKI
 import Wire
 
 /// The sender of a subscriber's requests, and what its role allows. Both fields are nil on this process's own socket.
 struct EventCaller: Sendable {
   var attachedSidecar: String?
-  var role: CertificateRole?
+  var role: CallerRole?
 
   /// The hub then checks to which role the name belongs.
   func admit(_ given: Subscription) throws(OpFailure) -> Subscription {
-    if let role, role == .engine, given.name.hasPrefix(CacheRoots.prefixOfJanitors) {
+    if let role, role.kind == .engine, given.name.hasPrefix(CacheRoots.prefixOfJanitors) {
       throw OpFailure(.forbidden, role.refusal(to: "subscribe as \(given.name), which is the name of a janitor"))
     }
     var subscription = given
     subscription.attachedSidecar = attachedSidecar
-    subscription.role = role?.rawValue
+    subscription.role = role?.nameHolder
     return subscription
   }
 
@@ -23,11 +22,18 @@ struct EventCaller: Sendable {
   func admit(_ op: SubscriberOp, of name: String, at hub: EventHub) async throws(OpFailure) -> SubscriberOp {
     if let role, op.setsTTL { throw OpFailure(.unknownOp, "keep: " + role.refusal(to: "set a TTL")) }
     guard case .report(var report, let wantedKeys) = op else {
-      return role == nil ? op : try await hub.sparingPins(op, of: name)
+      return try await hub.limiting(op, of: name, to: EvictionRight(of: role))
     }
-    if let role, role == .engine { throw OpFailure(.forbidden, role.refusal(to: "report on a cache's folder or disk")) }
+    if let role, role.kind == .engine {
+      throw OpFailure(.forbidden, role.refusal(to: "report on a cache's folder or disk"))
+    }
     // The disks of two machines may have the same ID.
     if let attachedSidecar { report.disk?.id += "@\(attachedSidecar)" }
+    if let role, role.kind == .worker {
+      // The sidecar evicts from all machines for a disk that its janitor does not keep, or that two janitors share.
+      if report.duty != .janitor { report.disk = nil }
+      report.disk?.id += "@\(role.nameHolder)"
+    }
     return .report(report, wantedKeys: wantedKeys)
   }
 }

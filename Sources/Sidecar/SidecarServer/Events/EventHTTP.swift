@@ -113,7 +113,7 @@ package enum EventHTTP {
     Task {
       do throws(OpFailure) {
         let service = try await hub.serviceOfConsumer(name, at: caller.attachedSidecar)
-        if let role = caller.role { try await hub.checkHolder(of: service.name, against: role.rawValue) }
+        if let role = caller.role { try await hub.checkHolder(of: service.name, against: role.nameHolder) }
         try await hub.catchUp(through: lines.compactMap { try? $0.get().lastSettled }.max())
         let answers = AnswerSheet(count: lines.count) { bytes in
           loop.execute { bound.value.respond(form.response("answers", lines: bytes)) }

@@ -19,28 +19,18 @@ package struct FolderAPI: Sendable {
         return responder.respond(
           .problem(404, "no cache is called \"\(name)\"; configured: \(names)", field: "cache"))
       }
-      responder.answer { [body = request.body, hasRole = request.role != nil] in
+      responder.answer { [body = request.body, right = EvictionRight(of: request.role)] in
         let asked: JanitorRequest
         do throws(DecodingFailure) { asked = try JanitorRequest(decoding: Array(body.readableBytesView)) } catch {
           return .problem(400, "not a valid request of a janitor: \(error)", field: "body")
         }
         do throws(SidecarStoreError) {
-          let admitted = hasRole ? try await sparingPins(asked, about: cache) : asked
-          let answer = try await sidecar.answer(admitted, about: cache).encoded()
+          let answer = try await sidecar.answer(asked, about: cache, by: right).encoded()
           return HTTPResponse(status: 200, contentType: "application/octet-stream", body: ByteBuffer(bytes: answer))
         } catch {
           return .storeProblem(error)
         }
       }
     }
-  }
-
-  /// Leaves out the news that would evict a pinned entry.
-  private func sparingPins(
-    _ request: JanitorRequest, about cache: SidecarCache
-  ) async throws(SidecarStoreError) -> JanitorRequest {
-    guard case .report(let news) = request else { return request }
-    let spared = try await sidecar.pins.protected(among: news.filter { $0.request == .evict }.map(\.key), in: cache)
-    return .report(news.filter { $0.request != .evict || !spared.contains($0.key) })
   }
 }

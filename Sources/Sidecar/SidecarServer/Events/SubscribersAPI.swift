@@ -1,7 +1,6 @@
 import CacheSidecar
 import DeliveryCore
 import NIOCore
-import PKI
 import TextFormats
 import Wire
 
@@ -30,7 +29,7 @@ package enum SubscribersAPI {
   }
 
   /// Refuses where evictions would go on waiting for the name.
-  private static func forget(_ name: String, by role: CertificateRole?, _ hub: EventHub) async -> HTTPResponse {
+  private static func forget(_ name: String, by role: CallerRole?, _ hub: EventHub) async -> HTTPResponse {
     if let cache = hub.directory.policyNames.filter({ $0.value.contains(name) }).keys.min() {
       return .problem(
         409, "the cache \(cache) needs \(name): remove it from its `subscribers`, or remove its `root`", field: "name")
@@ -38,7 +37,7 @@ package enum SubscribersAPI {
     let service: SubscriberService
     do throws(OpFailure) {
       service = try await hub.serviceOfConsumer(name)
-      if let role, try await !hub.checkHolder(of: service.name, against: role.rawValue) {
+      if let role, try await !hub.checkHolder(of: service.name, against: role.nameHolder) {
         throw OpFailure(
           .forbidden, role.refusal(to: "forget \(name), which no role has subscribed as since the upgrade"))
       }

@@ -38,14 +38,14 @@ package final class LogWebhook: Sendable {
     _ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder, protected: @escaping FindProtected
   ) {
     let body = request.body
-    let sparing = request.role == nil ? nil : protected
+    let right = EvictionRight(of: request.role)
     responder.answerFromStore { () async throws(SidecarStoreError) in
-      try await self.take(Array(body.readableBytesView), of: cache, sparing: sparing)
+      try await self.take(Array(body.readableBytesView), of: cache, by: right, protected)
     }
   }
 
   private func take(
-    _ body: [UInt8], of cache: SidecarCache, sparing: FindProtected?
+    _ body: [UInt8], of cache: SidecarCache, by right: EvictionRight, _ protected: FindProtected
   ) async throws(SidecarStoreError) -> HTTPResponse {
     guard let mapping = targets.withLock({ $0[cache.name]?.mapping }) else {
       return .storeProblem(.unavailable("the cache is being set up"))
@@ -58,9 +58,9 @@ package final class LogWebhook: Sendable {
     for batch in log.batches {
       var requests = batch.requests
       // Each key occurs once in a batch.
-      if let spared = try await sparing?(requests.filter { $0.request == .evict }.map(\.key)) {
-        requests.removeAll { spared.contains($0.key) }
-      }
+      let evicted = requests.filter { $0.request == .evict }.map(\.key)
+      let spared = try await right.spared(among: evicted, protected: protected)
+      requests.removeAll { spared.contains($0.key) }
       for case .failure(let error) in await sidecar.perform(requests, in: cache, hook: .tail) {
         // The sender would repeat a refused line for ever, and hold up the hits after it.
         if case .unavailable = error { return .storeProblem(error) }

@@ -6,13 +6,14 @@ package struct APIOperation: Sendable {
     var place: String
     var help: String
 
-    /// In the notation of `APISchemas.object`. A name means the same in all operations.
-    var type: Substring {
+    /// In the notation of `APISchemas.object`. A name means the same in all operations, except for `state`.
+    func type(in path: String) -> Substring {
       switch name {
-      case "limit", "inflight", "batch", "buckets", "zone": "i"
+      case "limit", "inflight", "batch", "buckets", "zone", "revision": "i"
       case "services": "b"
       case "label": "[s"
-      case "state": "live|evicting"
+      case "state": path == ConfirmationsAPI.all ? "open|" : "live|evicting"
+      case "order" where path.hasPrefix("/v1/pipelines"): "id|recent"
       case "from": "oldest|now"
       case "apply": "now|"
       default: "s"
@@ -83,6 +84,8 @@ package struct APIOperation: Sendable {
     "pin": "A key, or a prefix followed by *.",
     "name": "Name of a subscriber.",
     "service": "Name of a service.",
+    "lock": "Name of a lock or an election, percent-encoded.",
+    "candidate": "The ID that the POST has answered.",
     "id": "An ID that the caller chooses, percent-encoded.",
   ]
 

@@ -59,7 +59,8 @@ enum APISchemas {
     ("Remark", object("by:s? note:s?")),
     ("Cancelled", object("id:s seq:i")),
     ("Pipeline", object("id:s cancelled:b time:s? by:s? note:s?")),
-    ("Opening", object("timeout:s pipeline:s?")),
+    ("Pipelines", object("pipelines:[Pipeline next:s?")),
+    ("Opening", object("timeout:s pipeline:s? note:s?")),
     (
       "Confirmation",
       object(
@@ -74,6 +75,10 @@ enum APISchemas {
     ("Instance", object("address:s metadata:m? ttl:s?")),
     ("ListedInstance", object("service:s id:s address:s metadata:m")),
     ("Instances", object("instances:[ListedInstance")),
+    ("Candidacy", object("ttl:s value:s?")),
+    ("Candidate", object("candidate:s token:i")),
+    ("Lock", object("name:s token:i revision:i key:s? value:s? waiting:i?")),
+    ("Locks", object("locks:[Lock complete:b")),
     ("Node", object("name:s address:s state:up|late|down in_state:n last_beat:n beat:n metadata:m")),
     ("Cluster", object("stale:b nodes:[Node attached:[Attached")),
     (

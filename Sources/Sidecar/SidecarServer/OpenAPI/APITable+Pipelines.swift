@@ -9,6 +9,10 @@ extension APITable {
     409, "The confirmation has already ended with a different outcome.")
   private static let otherRole = APIOperation.Answer.problem(403, "The name belongs to another role.")
   private static let accept = ("Accept", "With `application/json` and no wildcard, the answer is one JSON object.")
+  private static let paging = [
+    ("after", "List only the IDs that sort after this ID."),
+    ("limit", "Maximum number of items on the page, from 1 to 1,000. The default is 100."),
+  ]
 
   static let engine: [APIOperation] = [
     APIOperation(
@@ -34,6 +38,16 @@ extension APITable {
       examples: [
         .init(target: "/v1/pipelines/build-812?wait=1h", body: "", status: 200),
         .init(target: "/v1/pipelines/build-813", body: "", status: 200),
+      ]),
+    APIOperation(
+      "GET", "/v1/pipelines", "A page of cancelled pipelines.",
+      query: paging + [
+        ("order", "`id` is the default. `recent` gives one page of the last cancels, the newest first.")
+      ],
+      [.json(200, "The page.", "Pipelines"), bad] + store,
+      examples: [
+        .init(target: "/v1/pipelines?limit=10", body: "", status: 200),
+        .init(target: "/v1/pipelines?order=recent", body: "", status: 200),
       ]),
     APIOperation(
       "DELETE", "/v1/pipelines/{id}", "Clears the cancel of a pipeline, so that it can run again.",
@@ -63,10 +77,7 @@ extension APITable {
       examples: [.init(target: "/v1/confirmations/deploy-17", body: "", status: 200)]),
     APIOperation(
       "GET", "/v1/confirmations", "A page of confirmations in the order of their IDs.",
-      query: [
-        ("after", "List only the IDs that sort after this ID."),
-        ("limit", "Maximum number of items on the page, from 1 to 1,000. The default is 100."),
-      ],
+      query: paging + [("state", "`open` lists only those that wait for a decision.")],
       [.json(200, "The page.", "Confirmations"), bad] + store,
       examples: [.init(target: "/v1/confirmations?limit=10", body: "", status: 200)]),
     APIOperation(
@@ -106,6 +117,32 @@ extension APITable {
       "DELETE", "/v1/services/{service}/{id}", "Removes the registration of a service's instance immediately.",
       [.empty(204, "The instance is no longer registered."), bad] + store,
       examples: [.init(target: "/v1/services/master/m1", body: "", status: 204)]),
+    APIOperation(
+      "POST", "/v1/locks/{lock}",
+      """
+      Adds a candidate to the queue of a lock or an election. It holds the lock when `GET` answers with its `token`, \
+      and until `ttl` after the last successful renewal was sent.
+      """,
+      jsonBody: "Candidacy", lenientSchema: "Candidacy", [.json(201, "It is in the queue.", "Candidate"), bad] + store,
+      examples: [.init(target: "/v1/locks/scheduler", body: #"{"ttl":"1m","value":"10.0.0.5"}"#, status: 201)]),
+    APIOperation(
+      "GET", "/v1/locks/{lock}", "The holder of a lock, or the leader of an election.",
+      query: [
+        ("revision", "The `revision` of the last answer. The default is 0, which stands for a free lock."),
+        ("wait", "How long to wait for another `revision`, up to 7d. By default the answer comes at once."),
+      ], [.json(200, "The lock.", "Lock"), bad] + store,
+      examples: [.init(target: "/v1/locks/scheduler?wait=1h", body: "", status: 200)]),
+    APIOperation(
+      "GET", "/v1/locks", "The locks and elections that have a holder.", [.json(200, "The locks.", "Locks")] + store,
+      examples: [.init(target: "/v1/locks", body: "", status: 200)]),
+    APIOperation(
+      "PUT", "/v1/locks/{lock}/{candidate}", "Renews the lease of a candidate.",
+      [.empty(204, "Renewed."), bad, .problem(410, "The candidate is gone, and does not hold the lock.")] + store,
+      examples: [.init(target: "/v1/locks/scheduler/1f", body: "", status: 410)]),
+    APIOperation(
+      "DELETE", "/v1/locks/{lock}/{candidate}", "Removes a candidate, so that the next one gets the lock at once.",
+      [.empty(204, "The candidate is gone."), bad] + store,
+      examples: [.init(target: "/v1/locks/scheduler/1f", body: "", status: 204)]),
   ]
 
   static let events: [APIOperation] = [

@@ -65,7 +65,7 @@ enum OpenAPIDocument {
       JSONMember("operationId", .text(operationID(operation))),
     ]
     if !operation.parameters.isEmpty {
-      members.append(JSONMember("parameters", .array(operation.parameters.map(described))))
+      members.append(JSONMember("parameters", .array(operation.parameters.map { described($0, in: operation.path) })))
     }
     if !operation.bodies.isEmpty { members.append(JSONMember("requestBody", body(of: operation))) }
     var answers: [JSONMember] = []
@@ -82,11 +82,11 @@ enum OpenAPIDocument {
     return operation.method.lowercased() + words.joined()
   }
 
-  private static func described(_ parameter: APIOperation.Parameter) -> JSONValue {
+  private static func described(_ parameter: APIOperation.Parameter, in path: String) -> JSONValue {
     // Some generated clients send no Accept header unless it is a parameter with a default.
     let type =
       parameter.name == "Accept"
-      ? #"{"type":"string","default":"application/json"}"# : APISchemas.schema(parameter.type)
+      ? #"{"type":"string","default":"application/json"}"# : APISchemas.schema(parameter.type(in: path))
     return .object([
       JSONMember("name", .text(parameter.name)), JSONMember("in", .text(parameter.place)),
       JSONMember("required", .bool(parameter.isRequired)), JSONMember("description", .text(parameter.help)),

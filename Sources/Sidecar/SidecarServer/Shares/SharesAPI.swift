@@ -97,7 +97,7 @@ struct SharesAPI: Sendable {
   static func marked(_ request: HTTPRequest, body: ByteBuffer) -> HTTPRequest {
     var copy = HTTPRequest(
       method: request.method, path: request.path, query: request.query, headers: [(header, "only")], body: body)
-    if let role = request.role { copy.headers.append((HTTPRequest.roleHeader, role.rawValue)) }
+    copy.headers += request.role?.headers ?? []
     return copy
   }
 

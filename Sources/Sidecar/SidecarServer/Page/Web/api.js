@@ -19,11 +19,19 @@ export const api = {
   token: null,
   remembered: new Map(),
 
-  async get(path) {
+  get(path) {
+    return this.send(path, {});
+  },
+
+  post(path, fields) {
+    return this.send(path, { method: 'POST', body: JSON.stringify(fields) });
+  },
+
+  async send(path, request) {
     const headers = this.token ? { authorization: `Bearer ${this.token}` } : {};
     let answer;
     try {
-      answer = await fetch(path, { headers, cache: 'no-store', signal: AbortSignal.timeout(PATIENCE_MS) });
+      answer = await fetch(path, { ...request, headers, cache: 'no-store', signal: AbortSignal.timeout(PATIENCE_MS) });
     } catch {
       throw new Problem(0, 'no answer');
     }

@@ -83,7 +83,7 @@ export function showCommand(id, text) {
 
 let toldTimer;
 
-function tell(text) {
+export function tell(text) {
   clearTimeout(toldTimer);
   say('told', text);
   toldTimer = setTimeout(() => say('told', ''), TOLD_MS);

@@ -4,6 +4,7 @@ import { api, cachePath, known } from './api.js';
 import { $, cell, element, fillFirst, number, say, shape } from './elements.js';
 import { bytes, duration, percent, total } from './figures.js';
 import { keyLink } from './keys.js';
+import { route } from './route.js';
 
 const PART_WORDS = {
   images: 'images', 'build-cache': 'build cache', volumes: 'volumes', containers: 'containers', logs: 'logs of containers',
@@ -19,12 +20,12 @@ async function askForAccounts(get) {
   return answers.filter((account) => account?.root);
 }
 
-export async function hasDisks() {
+export async function cachesWithDisk() {
   const accounts = await askForAccounts((path) => api.getIfKnown(path));
-  return accounts.some((account) => account.disk);
+  return accounts.filter((account) => account.disk).map((account) => account.cache);
 }
 
-/** One record for each disk, the fullest first. */
+/** One record for each disk: that of the selected cache, and then the fullest first. */
 function disksOf(accounts) {
   const measured = accounts.filter((account) => account.disk);
   const disks = [...new Set(measured.map((account) => account.disk.id))].map((id) => {
@@ -36,9 +37,10 @@ function disksOf(accounts) {
     parts.sort((one, other) => isCleaned(other.kind) - isCleaned(one.kind) || other.size - one.size);
     parts.push({ kind: 'other', size: Math.max(0, size - free - total(parts, 'size')) }, { kind: 'free', size: free });
     const floor = Math.max(...own.map((account) => account.disk.floor ?? 0));
-    return { id, free, size, floor, parts, names: own.map((account) => account.cache).join(' and ') };
+    const names = own.map((account) => account.cache);
+    return { id, free, size, floor, parts, names: names.join(' and '), isSelected: names.includes(route.cache) };
   });
-  return disks.sort((one, other) => one.free / one.size - other.free / other.size);
+  return disks.sort((one, other) => other.isSelected - one.isSelected || one.free / one.size - other.free / other.size);
 }
 
 const colourOf = (kind) => (kind === 'free' ? 'stays' : isCleaned(kind) ? 'goes' : 'pins');
@@ -92,11 +94,12 @@ export async function showDisks() {
   return () => {
     const disks = disksOf(accounts);
     const listed = (list) => accounts.flatMap((account) => account[list].map((item) => ({ ...item, cache: account.cache })));
-    const fullest = disks.length > 1 ? `The fullest disk is that of ${disks[0].names}: ` : '';
-    say('disks-fact', disks.length ? fullest + fullness(disks[0]) : 'No disk is known here');
-    say('disks-more', disks.length ? outlook(disks[0])
+    const own = disks.find((disk) => disk.isSelected);
+    const title = disks.length > 1 ? `The disk of ${own?.names}: ` : '';
+    say('disks-fact', own ? title + fullness(own) : `No disk is known ${disks.length ? `for ${route.cache}` : 'here'}`);
+    say('disks-more', own ? outlook(own)
       : 'This view needs a folder or a container engine that this process cleans itself.');
-    $('disk-figures').replaceChildren(...disks.map((disk) => diskFigure(disk, disks.length === 1)));
+    $('disk-figures').replaceChildren(...disks.map((disk) => diskFigure(disk, disks.length === 1 && disk === own)));
     const next = listed('next').sort((one, other) => other.idle - one.idle);
     fillFirst('disk-next', next, (item) => [
       number(duration(item.idle), 'unused'), number(bytes(item.size)), cell(item.cache, 'soft'),

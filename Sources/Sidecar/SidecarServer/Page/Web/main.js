@@ -3,8 +3,9 @@
 import { showAdvice } from './advice.js';
 import { api, known, Problem, takeToken } from './api.js';
 import { showCaches } from './caches.js';
-import { hasDisks, showDisks } from './disks.js';
+import { cachesWithDisk, showDisks } from './disks.js';
 import { $, element, nameTables, say } from './elements.js';
+import { showEngine } from './engine.js';
 import { showEvictions } from './evictions.js';
 import { CLOCK, moment } from './figures.js';
 import { listenToSlider, showForecast } from './forecast.js';
@@ -20,15 +21,17 @@ const PERIOD_MS = 5000;           // Between two looks at what changes all the t
 /** Each asks the API, and returns a function that shows the answer. */
 const views = {
   disks: showDisks, caches: showCaches, forecast: showForecast, history: showHistory, advice: showAdvice,
-  evictions: showEvictions, health: showHealth, store: showStore, why: showWhy,
+  evictions: showEvictions, engine: showEngine, health: showHealth, store: showStore, why: showWhy,
 };
 
 async function learnCaches() {
   const { caches } = await api.getRarely('v1/caches');
   known.caches = new Map(caches.map((cache) => [cache.cache, cache]));
-  // The largest cache comes first to those who have not chosen.
-  route.cache ??= [...caches].sort((one, other) => other.entries.live - one.entries.live)[0].cache;
-  if (route.view === null && await hasDisks()) route.view ??= 'disks';
+  // Those who have not chosen see the largest cache first, with its disk if any cache has one.
+  const largest = [...caches].sort((one, other) => other.entries.live - one.entries.live).map((cache) => cache.cache);
+  const withDisk = route.view === null ? await cachesWithDisk() : [];
+  route.cache ??= largest.find((name) => withDisk.includes(name)) ?? largest[0];
+  if (withDisk.includes(route.cache)) route.view ??= 'disks';
   route.view ??= caches.length > 1 ? 'caches' : 'forecast';
   const select = $('cache');
   const names = [...known.caches.keys()];
@@ -68,7 +71,7 @@ async function refresh() {
     show();
     Object.assign(drawn, { show, hash: location.hash, width: $('main').clientWidth });
     if (!notices.isWanted) endNotice();
-    nameTab({ name: ['disks', 'caches'].includes(route.view) ? 'Leasehold' : `${route.cache} – Leasehold` });
+    nameTab({ name: ['disks', 'caches', 'engine'].includes(route.view) ? 'Leasehold' : `${route.cache} – Leasehold` });
     document.body.dataset.shown = route.view;
     $('fresh').dataset.at = moment(Date.now() / 1000, CLOCK, { second: '2-digit' });
     say('fresh', $('fresh').dataset.at);
@@ -97,7 +100,7 @@ $('skip').addEventListener('click', (event) => {
   $('main').focus();
 });
 $('cache').addEventListener('change', () => {
-  location.hash = link($('cache').value, ['why', 'disks', 'caches'].includes(route.view) ? 'forecast' : route.view);
+  location.hash = link($('cache').value, ['why', 'caches', 'engine'].includes(route.view) ? 'forecast' : route.view);
 });
 $('search').addEventListener('submit', async (event) => {
   event.preventDefault();

@@ -1,6 +1,6 @@
 // The open view: #/CACHE/VIEW, #/CACHE/why/KEY or #/CACHE/why64/KEY.
 
-const VIEWS = ['disks', 'caches', 'forecast', 'history', 'advice', 'evictions', 'health', 'store'];
+const VIEWS = ['disks', 'caches', 'forecast', 'history', 'advice', 'evictions', 'engine', 'health', 'store'];
 /** Other names of views, which bookmarks may have. */
 const ALIASES = new Map([['horizon', 'forecast'], ['right', 'advice'], ['owed', 'evictions']]);
 

@@ -12,27 +12,18 @@ import SidecarCore
 import SidecarServer
 import Wire
 
-extension ServiceAPI {
-  /// Asks the sidecar at this address, with the flags for TLS that `options` has.
-  init(address: String, _ options: ClusterOptions) throws {
-    guard (options.cert == nil) == (options.key == nil) else {
-      throw CommandFailure("--cert and --key must be given together", code: .usage)
-    }
-    let files = [("cacert", options.cacert), ("cert", options.cert), ("key", options.key)]
-    let flags = files.compactMap { name, path in path.map { "--\(name)=\($0)" } }
-    let client = try APIOptions.parse(flags).client(at: address)
-    self.init { try await client.send($0, $1, body: $2) }
-  }
-
+extension SidecarCalls {
   /// A certificate with a role may use the members' client port only as an attached sidecar, so the command becomes a
   /// temporary one. Nil for a certificate without a role, and for a cluster that has no sidecar to attach to.
-  static func attachedForRole(_ settings: ClusterAccessSettings) async throws -> ServiceAPI? {
+  static func attachedForRole(
+    _ settings: ClusterAccessSettings, _ notice: OutageNotice
+  ) async throws -> SidecarCalls? {
     // The client of etcd says what is wrong with a file that cannot be read.
     guard let path = settings.certificateFile, let certificate = try? Certificate.load(path).first,
       CertificateRole(commonName: certificate.commonName) != nil
     else { return nil }
-    let logger = Logger(label: "service") { _ in SwiftLogNoOpLogHandler() }
-    var hello = Uplink.Hello(name: "service-command-\(getpid())", prefix: StoreLayout().prefix)
+    let logger = Logger(label: "command") { _ in SwiftLogNoOpLogHandler() }
+    var hello = Uplink.Hello(name: "command-\(getpid())", prefix: StoreLayout().prefix)
     hello.isTemporary = true
     let sidecar = AttachedSidecar(hello, clock: .system, logger: logger)
     let eventLoop = MultiThreadedEventLoopGroup.singleton.any()
@@ -43,6 +34,12 @@ extension ServiceAPI {
       MemberLink(sidecar, known: known, on: eventLoop, logger: logger) {
         dialer.dial($0, on: eventLoop, changed: $1)
       }, eventLoop: eventLoop)
+    let shown = settings.endpoints.joined(separator: ",")
+    let complaint = Task {
+      try await Task.sleep(for: OutageNotice.silence)
+      notice.fail("no member answers at \(shown)")
+    }
+    defer { complaint.cancel() }
     switch await firstAnswer(of: link, within: .milliseconds(settings.requestTimeoutMilliseconds)) {
     case .refused(let reasons)?:
       throw CommandFailure("the cluster does not let this certificate in (\(reasons))", code: .notPermitted)
@@ -53,10 +50,14 @@ extension ServiceAPI {
     case .attached?, nil: break
     }
     let api = AttachedAPI(sidecar, link: link, webhook: LogWebhook(sidecar))
-    return ServiceAPI { method, path, body in
+    return SidecarCalls(shown: shown) { request in
+      let target = request.path.split(separator: "?", maxSplits: 1).map(String.init)
       let response = await api.answer(
-        to: HTTPRequest(method: method.rawValue, path: path, body: ByteBuffer(bytes: body)))
-      return SidecarClient.Answer(status: response.status, body: String(buffer: response.body))
+        to: HTTPRequest(
+          method: request.method.rawValue, path: target[0], query: target.dropFirst().first ?? "",
+          headers: request.headers, body: ByteBuffer(bytes: request.body)))
+      return SidecarClient.Answer(
+        status: response.status, body: String(buffer: response.body), headers: response.headers)
     }
   }
 

@@ -1,0 +1,106 @@
+import ArgumentParser
+import TextFormats
+
+struct PipelineCommand: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "pipeline", abstract: "Cancel a pipeline, and run jobs that stop at its cancel.",
+    subcommands: [Run.self, Cancel.self, Show.self, List.self, Clear.self])
+
+  static func path(of id: String) -> String { SidecarCalls.path("/v1/pipelines", id) }
+
+  static func sentence(about pipeline: JSONValue) -> String {
+    guard pipeline["cancelled"] == .bool(true) else { return "\(pipeline.word("id")) is not cancelled" }
+    return "\(pipeline.word("id")) was cancelled at \(pipeline.word("time"))\(pipeline.remarkText)"
+  }
+
+  struct Run: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "run", abstract: "Run a command, and stop it when its pipeline is cancelled.",
+      discussion: """
+        At a cancel or a signal, the command and its children get SIGTERM, and SIGKILL ten seconds later. They are \
+        also stopped if this process dies. The command does not start if the pipeline is cancelled already.
+        The exit code is that of the command. It is 143 after a cancel or a signal, and 69 if the sidecar could not \
+        be asked within 30 seconds at the start.
+        """)
+
+    @OptionGroup var connection: APIOptions
+    @Flag(help: "Print the cancel as JSON, on standard error.")
+    var json = false
+    @Argument(help: "The pipeline's ID. Give a re-run a new one.")
+    var id: String
+    @Argument(parsing: .postTerminator, help: "The command, after --.")
+    var command: [String] = []
+
+    func validate() throws {
+      if command.isEmpty { throw ValidationError("write the command after --") }
+    }
+
+    func run() async throws {
+      let code = try await PipelineRun(id: id, command: command, showsJSON: json).run(connection)
+      if code != 0 { throw ExitCode(code) }
+    }
+  }
+
+  struct Cancel: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "cancel", abstract: "Cancel a pipeline.",
+      discussion: "Its jobs stop, and its open confirmations are rejected. It stays cancelled for seven days.")
+
+    @OptionGroup var options: EngineOptions
+    @OptionGroup var remark: RemarkOptions
+    @Argument(help: "The pipeline's ID.")
+    var id: String
+
+    func run() async throws {
+      var request = SidecarCalls.Request(.POST, "\(path(of: id))/cancel", fields: remark.fields)
+      // The request may be repeated, and must still be one event.
+      request.headers = [("idempotency-key", String(UInt64.random(in: 0...UInt64.max), radix: 36))]
+      options.show(try await options.ask(request, doing: "cancel \(id)"), as: "\(id) is cancelled")
+    }
+  }
+
+  struct Show: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "show", abstract: "Say whether a pipeline is cancelled.",
+      discussion: "The exit code is 0 if it is not cancelled, and 6 if it is.")
+
+    @OptionGroup var options: EngineOptions
+    @Argument(help: "The pipeline's ID.")
+    var id: String
+
+    func run() async throws {
+      let pipeline = try await options.ask(SidecarCalls.Request(.GET, path(of: id)), doing: "ask for \(id)") ?? .null
+      options.show(pipeline, as: sentence(about: pipeline))
+      if pipeline["cancelled"] == .bool(true) { throw ExitCode(CommandFailure.Code.refused.rawValue) }
+    }
+  }
+
+  struct List: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "ls", abstract: "List the cancelled pipelines, the newest first.")
+
+    @OptionGroup var options: EngineOptions
+
+    func run() async throws {
+      let pipelines = try await options.list("pipelines").sorted { $0.word("time") > $1.word("time") }
+      options.show(pipelines, columns: ["PIPELINE", "CANCELLED", "BY", "NOTE"]) { pipeline in
+        ["id", "time", "by", "note"].map(pipeline.word)
+      }
+    }
+  }
+
+  struct Clear: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+      commandName: "clear", abstract: "Take a cancel back, so that the pipeline can run again.")
+
+    @OptionGroup var options: EngineOptions
+    @Argument(help: "The pipeline's ID.")
+    var id: String
+
+    func run() async throws {
+      _ = try await options.ask(SidecarCalls.Request(.DELETE, path(of: id)), doing: "clear \(id)")
+      let pipeline = JSONValue.object([JSONMember("id", .text(id)), JSONMember("cancelled", .bool(false))])
+      options.show(pipeline, as: sentence(about: pipeline))
+    }
+  }
+}

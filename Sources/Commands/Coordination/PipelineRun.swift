@@ -1,0 +1,78 @@
+import Glibc
+import TextFormats
+
+/// Runs a command under a guard until its pipeline is cancelled.
+struct PipelineRun: Sendable {
+  private static let startPatience = Duration.seconds(30)
+  /// Between SIGTERM and SIGKILL.
+  private static let stopGrace = Duration.seconds(10)
+  private static let retryPause = Duration.seconds(1)
+
+  let id: String
+  let command: [String]
+  let showsJSON: Bool
+
+  private var path: String { PipelineCommand.path(of: id) }
+
+  /// - Returns: the exit code.
+  func run(_ connection: APIOptions) async throws -> Int32 {
+    signal(SIGPIPE, SIG_IGN)
+    let stop = await StopRequest.listen()
+    // Under nohup, the signal stays ignored.
+    let ignoresHangup = signal(SIGHUP, SIG_IGN) != nil
+    let hangup = ignoresHangup ? nil : await SignalSource(SIGHUP) { stop.make() }
+    defer { hangup?.cancel() }
+    let notice = OutageNotice("cannot ask whether \(id) is cancelled", recovery: "the sidecar answers again")
+    guard let calls = try await stop.interrupting({ try await sidecarUnlessCancelled(connection, notice) }) ?? nil,
+      !stop.isMade
+    else { return TenureRun.interrupted }
+    let run = try GuardedRun(command)
+    run.free()
+    stop.then { run.stop(within: Self.stopGrace) }
+    let watching = Task {
+      try await untilCancelled(calls, notice)
+      stop.make()
+    }
+    let code = await run.untilEnd()
+    watching.cancel()
+    return stop.isMade ? TenureRun.interrupted : code
+  }
+
+  private func sidecarUnlessCancelled(_ connection: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls? {
+    let end = ContinuousClock.now + Self.startPatience
+    do {
+      let calls = try await SidecarCalls.find(connection, until: end, notice)
+      let answer = try await calls.persistently(SidecarCalls.Request(.GET, path), until: end, notice)
+      return try showsCancel(in: answer) ? nil : calls
+    } catch let failure as CommandFailure {
+      throw CommandFailure("the command was not started: \(failure)", code: .unavailable)
+    }
+  }
+
+  /// No failure ends the job, because a cancel stays true until the sidecar answers again.
+  private func untilCancelled(_ calls: SidecarCalls, _ notice: OutageNotice) async throws {
+    var hasFailed = false
+    while true {
+      // A sidecar that has no room for another waiting call still answers a plain one.
+      let request = hasFailed ? SidecarCalls.Request(.GET, path) : SidecarCalls.Request(waitingAt: path)
+      do {
+        if try showsCancel(in: try await calls.once(request, notice)) { return }
+        notice.succeed()
+        hasFailed = false
+      } catch let failure as CommandFailure {
+        if hasFailed { notice.fail(failure.description) }
+        hasFailed = true
+        try await Task.sleep(for: Self.retryPause)
+      }
+    }
+  }
+
+  /// Prints the cancel if the answer has one.
+  private func showsCancel(in answer: SidecarClient.Answer) throws -> Bool {
+    let pipeline = try JSONValue.answer(try SidecarClient.checked(answer).body)
+    guard pipeline["cancelled"] == .bool(true) else { return false }
+    let sentence = "leasehold: \(PipelineCommand.sentence(about: pipeline))".printable
+    Console.complain(showsJSON ? pipeline.jsonText : sentence)
+    return true
+  }
+}
