@@ -91,7 +91,8 @@ let package = Package(
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/CommandSupport", ["CLinux", "SystemCalls"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
-    shell("Base/Wire", ["CNghttp2", "CZlib", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
+    shell(
+      "Base/Wire", ["CNghttp2", "CZlib", "PKI", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
     // swift-metrics has a module Metrics, and a program may use both packages.
     shell("Base/ServerMetrics", []),
     shell("Base/Settings", ["CLibyaml", "Primitives"]),

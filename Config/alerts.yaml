@@ -37,6 +37,7 @@ groups:
         expr: >-
           max by (job, cache) (leasehold_cache_entries{state="evicting"}) > 0
           and max by (job, cache) (leasehold_cache_subscribers) == 0
+          unless max by (job, cache) (leasehold_cache_temporary_roots) == 1
           unless on (job) leasehold:repeated_job
         for: 10m
         labels: {severity: warning}
@@ -205,20 +206,46 @@ groups:
             Prometheus gets no metrics from {{ $labels.instance }} ({{ $labels.job }}). See whether the process runs and
             whether its port can be reached.
 
+      - alert: LeaseholdFault
+        # A refused certificate, setting or write, a member's filling disk, or a name that two machines share.
+        expr: >-
+          leasehold_faults > 0
+          unless on (job) leasehold:repeated_job
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            {{ $labels.instance }} has a fault of the kind {{ $labels.kind }}. Run leasehold doctor, which names the cause and
+            the remedy.
+
+      - alert: LeaseholdClockWrong
+        expr: >-
+          abs(leasehold_clock_seconds - timestamp(leasehold_clock_seconds)) > 60
+          unless on (job) leasehold:repeated_job
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The clocks of {{ $labels.instance }} and Prometheus differ by {{ $value | humanizeDuration }}, so approvals and
+            certificates may be refused. Synchronise both with NTP.
+
       - alert: LeaseholdCertificateExpires
-        # Certificates of a few days are renewed later, so for them the last quarter of their time counts.
+        # Short-lived certificates are renewed later: the last quarter of their time counts, and up to a month the last twentieth.
         expr: >-
           leasehold_certificate_not_after_seconds - time() < 14 * 86400
           and 4 * (leasehold_certificate_not_after_seconds - time())
           < leasehold_certificate_not_after_seconds - leasehold_certificate_not_before_seconds
+          and (leasehold_certificate_not_after_seconds - leasehold_certificate_not_before_seconds > 31 * 86400
+          or 20 * (leasehold_certificate_not_after_seconds - time())
+          < leasehold_certificate_not_after_seconds - leasehold_certificate_not_before_seconds)
           and leasehold_certificate_not_after_seconds > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: >-
             The certificate {{ $labels.file }} of {{ $labels.instance }}
-            {{ if lt $value 0.0 }}has expired{{ else }}expires in {{ $value | humanizeDuration }}{{ end }}. Put a new one in
-            its place (leasehold pki issue makes one); it is used without a restart.
+            {{ if lt $value 0.0 }}has expired{{ else }}expires in {{ $value | humanizeDuration }}{{ end }}. Run leasehold
+            cluster renew and the commands that it prints, or renew it at your own authority; it is used without a restart.
 
       - alert: LeaseholdAttachedCertificateExpires
         # A machine moves from member to member, so the member is left out of the labels.
@@ -227,6 +254,9 @@ groups:
           leasehold_attached_certificate_not_after_seconds - time() < 14 * 86400
           and 4 * (leasehold_attached_certificate_not_after_seconds - time())
           < leasehold_attached_certificate_not_after_seconds - leasehold_attached_certificate_not_before_seconds
+          and (leasehold_attached_certificate_not_after_seconds - leasehold_attached_certificate_not_before_seconds > 31 * 86400
+          or 20 * (leasehold_attached_certificate_not_after_seconds - time())
+          < leasehold_attached_certificate_not_after_seconds - leasehold_attached_certificate_not_before_seconds)
           and leasehold_attached_certificate_not_after_seconds > 0)
           unless on (job) leasehold:repeated_job
         for: 10m
@@ -242,6 +272,9 @@ groups:
           leasehold_revocation_list_next_update_seconds{check="strict"} - time() < 14 * 86400
           and 4 * (leasehold_revocation_list_next_update_seconds - time())
           < leasehold_revocation_list_next_update_seconds - leasehold_revocation_list_last_update_seconds
+          and (leasehold_revocation_list_next_update_seconds - leasehold_revocation_list_last_update_seconds > 31 * 86400
+          or 20 * (leasehold_revocation_list_next_update_seconds - time())
+          < leasehold_revocation_list_next_update_seconds - leasehold_revocation_list_last_update_seconds)
         for: 10m
         labels: {severity: critical}
         annotations:

@@ -3,7 +3,7 @@
 import shutil
 import subprocess
 
-from harness import run
+from harness import Authority, run
 
 # Options of `openssl req` for a new key.
 KEYS = {
@@ -25,9 +25,11 @@ class Forge:
 
     def issue(self, name, purpose="client", subject=None, alternatives="", begin="20200101000000Z",
               end="20490101000000Z", kind="P-256"):
-        """Returns the paths of certificate and key. `alternatives` as in OpenSSL's configuration: "IP:127.0.0.1,DNS:a"."""
+        """Returns the paths of certificate and key. `alternatives` as in OpenSSL's configuration: "IP:127.0.0.1,DNS:a".
+        An empty `subject` leaves out the common name."""
         certificate, key, request = (self.folder / f"{name}.{ending}" for ending in ("crt", "key", "csr"))
         config = self.folder / f"{name}.conf"
+        distinguished = "/O=Example" if subject == "" else f"/CN={subject or name}"
         names = f"subjectAltName = {alternatives}\n" if alternatives else ""
         config.write_text(f"""
 [ca]
@@ -40,13 +42,14 @@ default_md = sha256
 policy = any
 x509_extensions = extensions
 [any]
-commonName = supplied
+commonName = optional
+organizationName = optional
 [extensions]
 authorityKeyIdentifier = keyid
 extendedKeyUsage = {PURPOSES[purpose]}
 {names}""")
         for command in (
-                ["openssl", "req", "-newkey", *KEYS[kind], "-nodes", "-subj", f"/CN={subject or name}", "-keyout", key,
+                ["openssl", "req", "-newkey", *KEYS[kind], "-nodes", "-subj", distinguished, "-keyout", key,
                  "-out", request],
                 ["openssl", "ca", "-batch", "-config", config, "-cert", self.pki.authority, "-keyfile",
                  self.pki.key("ca"), "-in", request, "-out", certificate, "-notext", "-startdate", begin, "-enddate",
@@ -55,6 +58,15 @@ extendedKeyUsage = {PURPOSES[purpose]}
             if result.returncode != 0:
                 raise AssertionError(result.stderr)
         return certificate, key
+
+    def issuing_authority(self, name):
+        """An authority below this one."""
+        issuer = Authority(self.folder / name)
+        issuer.folder.mkdir()
+        run("openssl", "req", "-x509", "-newkey", *KEYS["P-256"], "-nodes", "-subj", f"/CN={name}", "-days", "300",
+            "-CA", self.pki.authority, "-CAkey", self.pki.key("ca"), "-addext", "basicConstraints=critical,CA:TRUE",
+            "-keyout", issuer.key("ca"), "-out", issuer.authority).check_returncode()
+        return issuer
 
 
 def self_signed(folder, name):

@@ -9,7 +9,7 @@ import shlex
 import threading
 import time
 
-from harness import Background, LineClient, UnixHTTP, free_port, leasehold, run, wait_until
+from harness import Authority, Background, LineClient, UnixHTTP, free_port, leasehold, run, wait_until
 from privileges import has_namespaces
 
 MEMBERS = ["m1", "m2", "m3"]
@@ -28,12 +28,14 @@ class Loopback:
 
     def __init__(self):
         self._numbers = {}
+        # By machine, a command that execs its programs.
+        self.prefixes = {}
 
     def address(self, machine):
         return f"127.0.0.{self._numbers.setdefault(machine, len(self._numbers) + 2)}"
 
     def on(self, machine):
-        return []
+        return self.prefixes.get(machine, [])
 
 
 class Namespaces:
@@ -106,6 +108,7 @@ class Fleet:
 
     def __init__(self, space, caches, network=None, program=None):
         self.space, self.network, self.folder = space, network or Loopback(), space / "cluster"
+        self.authority = Authority(self.folder / "authority")
         self.ports = [free_port() for _ in range(3)]
         self.processes, self._starts = {}, 0
         hosts = [self.network.address(name) for name in MEMBERS]

@@ -6,7 +6,7 @@ import shutil
 import unittest
 
 from fleet import MEMBERS, Fleet, checked
-from harness import Background, Workspace, leasehold, parse_metrics, run, wait_until
+from harness import REPOSITORY, Background, Workspace, free_port, leasehold, listens, parse_metrics, run, wait_until
 
 
 class FleetSite(unittest.TestCase):
@@ -17,6 +17,24 @@ class FleetSite(unittest.TestCase):
 
     def form(self, *caches, program=None):
         self.fleet = Fleet(self.space, caches or ["c:ttl=1h"], program=program)
+
+    def scrape_job(self):
+        """For a Prometheus that reads the sidecars of all members."""
+        client = self.fleet.folder / "client"
+        files = {"ca_file": "ca.crt", "cert_file": "client.crt", "key_file": "client.key"}
+        return {
+            "scheme": "https", "tls_config": {name: str(client / file) for name, file in files.items()},
+            "static_configs": [{"targets": [self.fleet.url(member).removeprefix("https://") for member in MEMBERS]}]}
+
+    def cache_server(self, machine, *flags):
+        """Starts Examples/cache-server beside a machine's sidecar. Returns its process and its URL."""
+        port, root = free_port(), self.space / f"blobs-{machine}"
+        self._starts += 1
+        server = self.space.own(Background(self.space, f"server-{machine}-{self._starts}", [
+            REPOSITORY / "Examples/cache-server", "--sidecar", self.socket(machine), "--root", root, "--cache", "c",
+            "--port", port, *flags]))
+        wait_until(lambda: listens(port), "the cache server's start", log=server.log)
+        return server, f"http://127.0.0.1:{port}"
 
     def copy(self, name, machine=None):
         """Copies a folder of the cluster's folder to a machine, and returns the copy."""

@@ -196,7 +196,24 @@ class Workspace:
         self._exits.close()
 
 
-class PKI:
+class Authority:
+    """The files in the folder of a certificate authority."""
+
+    def __init__(self, folder):
+        self.folder = Path(folder)
+
+    @property
+    def authority(self):
+        return self.folder / "ca.crt"
+
+    def certificate(self, name):
+        return self.folder / f"{name}.crt"
+
+    def key(self, name):
+        return self.folder / f"{name}.key"
+
+
+class PKI(Authority):
     """A private CA created by `leasehold pki`, with a certificate for the node and one for an operator."""
 
     # One that was created before the processes of the test classes were forked. Each takes a copy instead of its first own one;
@@ -205,7 +222,8 @@ class PKI:
 
     def __init__(self, folder, prefix=()):
         """`prefix`: a command that runs the `leasehold pki` command."""
-        self.folder, self.prefix = Path(folder), prefix
+        super().__init__(folder)
+        self.prefix = prefix
         self._contexts = {}
         if PKI.spare and not prefix:
             spare, PKI.spare = PKI.spare, None
@@ -219,16 +237,6 @@ class PKI:
         result = run(*self.prefix, leasehold(), "pki", arguments[0], "--dir", self.folder, *arguments[1:])
         if result.returncode != 0:
             raise AssertionError(f"leasehold pki {' '.join(map(str, arguments))}: {result.stderr}")
-
-    @property
-    def authority(self):
-        return self.folder / "ca.crt"
-
-    def certificate(self, name):
-        return self.folder / f"{name}.crt"
-
-    def key(self, name):
-        return self.folder / f"{name}.key"
 
     def client_context(self, name="operator"):
         """Creates a new context only when the files have changed: reading them takes longer than a request."""

@@ -10,7 +10,6 @@ from harness import REPOSITORY, leasehold
 from shipped import image_instructions
 from task_pages import blocks
 
-PAGE = "docs/containers.md"
 PACKAGE_SECONDS = 300
 BASE = image_instructions()["ARG"].split("=")[1]
 INSTALL = "RUN apt-get install --yes --no-install-recommends"
@@ -30,7 +29,7 @@ STAND_INS = {
 
 
 def own_image():
-    return blocks(PAGE, "Build the image")[0][0].split("--tag ")[1].split()[0]
+    return blocks("docs/containers.md", "Build the image")[0][0].split("--tag ")[1].split()[0]
 
 
 def in_checkout(engine, commands, **variables):
@@ -42,7 +41,7 @@ def in_checkout(engine, commands, **variables):
 def build_own_image(engine):
     engine.shell("sh", "-c", f"tar -c -C {slim_debian()} . | {engine.name} import - {BASE}")
     output("cp", "-r", REPOSITORY / "Config", REPOSITORY / "Examples", engine.space.path)
-    (commands,), _ = blocks(PAGE, "Build the image")
+    (commands,), _ = blocks("docs/containers.md", "Build the image")
     package, build = commands.splitlines()
     # The engine's namespaces hide the list of installed packages.
     output("env", f"--chdir={engine.space.path}", f"LEASEHOLD={os.path.abspath(leasehold())}", "DPKG_DEB_COMPRESSOR_TYPE=none",

@@ -5,11 +5,11 @@ import re
 import unittest
 
 from container_engines import Podman
-from container_images import BASE, PAGE, build_own_image, docker_with_images, in_checkout, own_image
+from container_images import BASE, build_own_image, docker_with_images, in_checkout, own_image
 from debian_package import output
 from harness import Workspace, leasehold, wait_until
 from privileges import needs_namespaces
-from task_pages import blocks
+from task_pages import blocks, quoted
 
 VOLUMES = ["--volume", "leases:/var/lib/leasehold", "--volume", "sockets:/run/leasehold"]
 UNKNOWN_USER = "4321:4321"
@@ -72,6 +72,11 @@ class WithDocker(unittest.TestCase):
             self.assertNotIn(" warning ", self.log())
             self.tearDown()
 
+    def test_the_command_of_the_manual_starts_a_node(self):
+        (command,), _ = blocks("docs/containers.md", "How the image is configured")
+        self.docker("run", "--detach", "--name", "node", "--network", "none", *command.split()[2:])
+        wait_until(lambda: "7d" in self.ask("show", "--cache", "blobs", check=False), lambda: f"the cache: {self.log()}", 30, 0.3)
+
     def test_the_set_up_of_earlier_releases_keeps_its_cache_its_data_and_its_janitor(self):
         self.start(arguments=["node", "--config-file", USUAL_FILE])
         self.ask("hit", "ab/cd", "--cache", "ccache")
@@ -115,8 +120,8 @@ class WithDocker(unittest.TestCase):
         def blobs():
             return set(paste("docker compose exec -T server ls /var/tmp/blobs").split())
 
-        (start,), _ = blocks(PAGE, "With Compose")
-        (save, restore, *_), _ = blocks(PAGE, "Back up and restore")
+        (start,), _ = blocks("docs/containers.md", "With Compose")
+        (save, restore, *_), _ = blocks("docs/containers.md", "Back up and restore")
         own = {"CCACHE_DIR": self.space / "ccache", "CCACHE_REMOTE_STORAGE": "http://127.0.0.1:8090", "CCACHE_RESHARE": 1}
         printed = paste(start.replace("/tmp/hello", f"{self.space}/hello"), TTL="20s", CCACHE_DIR=own["CCACHE_DIR"])
         self.assertEqual({"✓"}, set(re.findall(r"(?m)^([✓✗!])  ", printed)), printed)
@@ -133,7 +138,7 @@ class WithDocker(unittest.TestCase):
         ask("pin '*'")
         socket = self.docker("volume", "inspect", "--format", "{{.Mountpoint}}/api.sock", "build-cache_sockets")
         paste(f"curl -fsS --unix-socket {socket} -X POST http://s/v1/pipelines/build-7/cancel")
-        wait_until(lambda: "build-7" in paste("docker compose logs server"), "the cancel")
+        wait_until(lambda: "build-7" in paste(quoted("docs/containers.md", "compose logs")), "the cancel")
         self.assertEqual({"✓"}, set(re.findall(r"(?m)^([✓✗!])  ", ask("doctor"))))
         paste(save)
         self.assertIn("restored", paste(restore))

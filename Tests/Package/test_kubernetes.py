@@ -5,7 +5,7 @@ import re
 import threading
 import unittest
 
-from container_images import PAGE, STAND_INS, docker_with_images, own_image
+from container_images import STAND_INS, docker_with_images, own_image
 from harness import Workspace, wait_until
 from kubernetes_node import Kubernetes
 from privileges import needs_namespaces
@@ -33,7 +33,7 @@ class Manifests(unittest.TestCase):
         self.addCleanup(self.shell, f"""
             kubectl delete --ignore-not-found -f Config/{file}; kubectl delete --all secret,persistentvolumeclaim
             kubectl delete --ignore-not-found configmap cache-server; rm -rf leasehold-ca""")
-        self.shell(blocks(PAGE, section)[0][0])
+        self.shell(section[0][0])
 
     def wait(self, command, pattern, seconds=40):
         printed = []
@@ -72,7 +72,7 @@ class Manifests(unittest.TestCase):
         return lacking_alerts(prometheus)
 
     def test_nginx_in_a_pod(self):
-        self.follow("nginx in a pod", "kubernetes.yaml")
+        self.follow(blocks("docs/containers.md", "nginx in a pod"), "kubernetes.yaml")
         self.set_ttl("kubernetes.yaml", "build-cache-0")
         self.upload(f"{self.url('build-cache')}/cache/ab/unused")
         self.wait_until_well("build-cache-0")
@@ -82,7 +82,7 @@ class Manifests(unittest.TestCase):
         self.assertLessEqual(lacking, {"ReportsLost", "RevocationListExpires"})
 
     def test_a_native_sidecar_with_tls_a_new_secret_and_a_restore(self):
-        self.follow("In a pod, with TLS", "pod.yaml")
+        self.follow(blocks("docs/containers.md", "In a pod, with TLS"), "pod.yaml")
         self.upload(f"{self.url('cache')}/saved")
         self.wait_until_well("cache-0")
         self.shell("""leasehold pki issue --dir leasehold-ca --name runner --client
@@ -92,7 +92,7 @@ class Manifests(unittest.TestCase):
         self.wait(f"""cd leasehold-ca; curl -fsv --resolve cache:7379:{self.url('cache').removeprefix('http://')} --cacert ca.crt \\
             --cert runner.crt --key runner.key -X POST https://cache:7379/v1/caches/blobs/hit/saved""",
                   "(?s)CN ?= ?renewed.*HTTP\\S+ 204")
-        *_, save, restore = blocks(PAGE, "Back up and restore")[0]
+        *_, save, restore = blocks("docs/containers.md", "Back up and restore")[0]
         self.shell("kubectl exec cache-0 -c leasehold -- leasehold pin saved")
         self.shell(save)
         self.shell("kubectl exec cache-0 -c leasehold -- leasehold unpin saved")
@@ -125,7 +125,7 @@ class Manifests(unittest.TestCase):
         self.wait("kubectl exec deployment/blobs -c server -- ls /data/blobs", r"\Aused[^\n]*\n\Z")
 
     def test_three_members_through_roll_outs_and_a_lost_claim(self):
-        self.follow("Three members", "cluster.yaml")
+        self.follow(blocks("docs/containers.md", "Three members"), "cluster.yaml")
         for number in range(3):
             self.set_ttl("cluster.yaml", f"leasehold-{number}")
         self.upload(f"{self.url('blobs')}/used")
@@ -146,7 +146,7 @@ class Manifests(unittest.TestCase):
         self.shell("kubectl delete persistentvolumeclaim/data-leasehold-2 pod/leasehold-2")
         self.wait("kubectl logs leasehold-2", "has lost data")
         self.cancel("leasehold-0", "without-a-member")
-        self.shell(blocks(PAGE, "Replace a member")[0][0])
+        self.shell(blocks("docs/containers.md", "Replace a member")[0][0])
         self.wait("kubectl exec leasehold-2 -- leasehold doctor", "all 3 members answer")
         self.wait("kubectl logs deployment/blobs -c server", "without-a-member")
         self.assert_expiry_goes_on("after-the-loss")

@@ -3,8 +3,10 @@
 /// any names are accepted.
 package enum RemoteAddress {
   /// Queries DNS if the certificate has DNS names, and blocks until the answer arrives.
-  package static func isCovered(_ address: String, by peer: VerifiedPeer) -> Bool {
-    isCovered(address, by: peer, lookUp: HostAddresses.of, reverse: HostAddresses.names)
+  package static func isCovered(
+    _ address: String, by peer: VerifiedPeer, lookUp: (String) -> [String] = HostAddresses.of
+  ) -> Bool {
+    isCovered(address, by: peer, lookUp: lookUp, reverse: HostAddresses.names)
   }
 
   /// - Parameters:

@@ -7,6 +7,8 @@ extension NodeSettings.Sidecar {
     package var trustedCAFile: String?
     package var revocationListFile: String?
     package var revocationCheck: NodeSettings.RevocationCheck
+    /// A client's certificate must have one of these names; empty for no restriction.
+    package var allowedHostnames: [String]
     package var tokenFile: String?
     /// Origins and host names that browsers may use for the API on TCP, in addition to this machine's own.
     package var browsers: NodeSettings.Browsers
@@ -19,6 +21,7 @@ extension NodeSettings.Sidecar {
       trustedCAFile = values.given("sidecar-trusted-ca-file")
       revocationListFile = values.given("sidecar-crl-file")
       revocationCheck = try NodeSettings.RevocationCheck(values)
+      allowedHostnames = values.parts("sidecar-allowed-hostname")
       tokenFile = values.given("sidecar-token-file")
       browsers = try NodeSettings.Browsers(values, prefix: "sidecar-", standard: [])
       socketMode = try Self.mode(values.text("sidecar-socket-mode"))
@@ -30,6 +33,9 @@ extension NodeSettings.Sidecar {
       }
       if trustedCAFile == nil, revocationListFile != nil {
         throw SettingsError("--sidecar-crl-file needs --sidecar-trusted-ca-file")
+      }
+      if trustedCAFile == nil, !allowedHostnames.isEmpty {
+        throw SettingsError("--sidecar-allowed-hostname needs --sidecar-trusted-ca-file")
       }
       switch api {
       case .tcp(let host, _)?: try check(host)

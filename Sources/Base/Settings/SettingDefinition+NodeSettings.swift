@@ -240,6 +240,9 @@ extension SettingDefinition {
     .init("sidecar-cert-file", .text, "Certificate of the sidecar's API on TCP (PEM, chain)."),
     .init("sidecar-key-file", .text, "Key of the certificate in --sidecar-cert-file (PEM)."),
     .init("sidecar-trusted-ca-file", .text, "CA bundle that certificates of the API's clients must chain to (PEM)."),
+    .init(
+      "sidecar-allowed-hostname", .list,
+      "Host names, separated by commas. The certificate of a client of the API must contain one of them."),
     .init("sidecar-crl-file", .text, "Revocation list for the certificates of the API's clients (PEM)."),
     .init(
       "sidecar-token-file", .text,

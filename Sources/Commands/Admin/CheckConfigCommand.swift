@@ -50,12 +50,24 @@ struct CheckConfigCommand: ParsableCommand {
     }
   }
 
+  /// A node starts with such a certificate, and takes other changes at a reload, so only this command asks.
+  private static func refusalsByPeers(of node: NodeSettings) -> [String] {
+    guard let tls = node.cluster.peerTLS else { return [] }
+    let hosts = node.advertisePeerURLs.compactMap { url -> String? in
+      if url.isSecure, case .tcp(let host, _) = url.address { host } else { nil }
+    }
+    do { return try PeerTrust.refusals(of: tls, hosts: hosts) } catch { return ["\(error)"] }
+  }
+
   private static func check<Settings: ServiceSettings>(_ kind: Settings.Type, _ arguments: [String]) throws {
     var faults: [SettingsError] = []
     do throws(SettingsError) {
       let raw = try Configuration<Settings>.read(arguments)
       for warning in raw.warnings + warningsAboutSizes(in: raw) { print("!  \(warning)") }
       faults = Configuration<Settings>.faults(in: raw)
+      if faults.isEmpty, let node = try Settings(raw) as? NodeSettings {
+        faults = refusalsByPeers(of: node).map { SettingsError(raw.places.located($0)) }
+      }
     } catch {
       faults = [error]
     }

@@ -41,13 +41,15 @@ struct DoctorCommand: AsyncParsableCommand {
     for name in names { all.append(try await examine(name)) }
     if watches.isEmpty { all = [try await examine(cache)] }
     var findings = all.enumerated().flatMap { place, one in
-      one.diagnosis.findings.map {
-        Finding($0.mark, names.count > 1 ? names[place] : $0.cache, $0.topic, $0.text, remedy: $0.remedy)
+      one.diagnosis.findings.map { finding in
+        var named = finding
+        if names.count > 1 { named.cache = names[place] }
+        return named
       }
     }
     findings += watches.filter { !names.contains($0.cache) }.map {
       Finding(
-        .fault, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched",
+        .fault(.uncleanedFolder), $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched",
         remedy: "see `\($0.systemctlCommand("status") ?? "")`")
     }
     let ended = asksAll ? LocalWatch.all.filter { $0.root != nil && $0[.unit] == nil && !names.contains($0.cache) } : []
@@ -117,7 +119,7 @@ struct DoctorCommand: AsyncParsableCommand {
   /// One line for each finding, followed by a line with the remedy if there is one.
   private static func lines(_ findings: [Finding]) -> [String] {
     var table = TextTable([.left(""), .left(""), .left(""), .left("")])
-    for finding in findings {
+    for finding in Finding.shortened(findings) {
       table.add([finding.mark.sign, finding.cache ?? "", shownTopic(of: finding), finding.text.printable])
       if let remedy = finding.remedy { table.add(["", "", "", "→ \(remedy.printable)"]) }
     }
@@ -141,6 +143,7 @@ struct DoctorCommand: AsyncParsableCommand {
         JSONMember("mark", .text(finding.mark.rawValue)), JSONMember("topic", .text(finding.topic.rawValue)),
         JSONMember("text", .text(finding.text)),
       ]
+      if let kind = finding.kind { members.append(JSONMember("kind", .text(kind.rawValue))) }
       if let cache = finding.cache { members.append(JSONMember("cache", .text(cache))) }
       if let remedy = finding.remedy { members.append(JSONMember("remedy", .text(remedy))) }
       return JSONValue.object(members)

@@ -102,7 +102,7 @@ struct CcacheStorageCommand: AsyncParsableCommand {
       headers.append(("authorization", "Basic \(Base64.padded(Bytes(credentials)))"))
     }
     return WebStore(
-      .tcp(host: host, port: port), tls: isSecure ? try ClientTLSContext(authorities: nil, identity: nil) : nil,
+      .tcp(host: host, port: port), tls: isSecure ? try ClientTLSFiles(loading: .init()) : nil,
       place: "\(scheme)://\(host):\(port)\(path)", path: path, headers: headers)
   }
 

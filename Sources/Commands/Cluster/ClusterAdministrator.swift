@@ -54,6 +54,7 @@ struct ClusterAdministrator {
 
   /// Returns the new member's ID and its `initial-cluster`. It may be called again after a failure.
   func add(_ place: MemberPlace, to cluster: ClusterFolder) async throws -> (id: UInt64, initialCluster: String) {
+    try await correctAddressOfOnlyMember(by: cluster)
     let url = place.url(place.ports.peer)
     if try await member(at: place)?.name.isEmpty != true {
       var request = EtcdMemberAddRequest()
@@ -71,6 +72,18 @@ struct ClusterAdministrator {
       throw CommandFailure("the cluster does not list \(url) after adding it: try again")
     }
     return (added.id, entries.sorted().joined(separator: ","))
+  }
+
+  /// A node that has got TLS later still lists the peer URL of its first start.
+  private func correctAddressOfOnlyMember(by cluster: ClusterFolder) async throws {
+    let members = try await client.members()
+    guard members.count == 1, let place = cluster.members.first(where: { $0.place.name == members[0].name })?.place,
+      !members[0].peerURLs.contains(where: { $0.hasPrefix("https://") })
+    else { return }
+    var request = EtcdMemberUpdateRequest()
+    request.id = members[0].id
+    request.peerUrls = [place.url(place.ports.peer)]
+    try await change("MemberUpdate", request.wireBuffer)
   }
 
   /// Removes a member, and adds a new one with the same peer URLs. The new one has no name until it starts, so a second

@@ -144,9 +144,10 @@ extension ClusterCommand {
 
     func run() throws {
       let cluster = try ClusterFolder(folder.dir)
+      let days = validity.days
       let sharedHosts = try shared.hosts()
       var authority = try cluster.authority()
-      if let extended = try authority.extended(toIssueFor: validity.days) {
+      if let extended = try authority.extended(toIssueFor: days) {
         try cluster.install(extended, after: authority)
         authority = extended
         Console.say("Extended the authority, which would have ended first. All machines need its new ca.crt.")
@@ -164,17 +165,22 @@ extension ClusterCommand {
           try authority.replace(
             isMember ? ClusterFolder.memberName : "client", of: name, in: "\(cluster.path)/\(name)",
             purpose: isMember ? .peer : .client, hosts: former.hosts + (isMember ? sharedHosts : []),
-            commonName: former.commonName, days: validity.days)
+            commonName: former.commonName, days: days)
           renewed.append(name)
         }
       }
       if cluster.members.contains(where: { $0.values["client-crl-file"] != nil }) {
-        try authority.renewRevocationList(listValidDays: validity.days)
+        try authority.renewRevocationList(listValidDays: days)
         _ = try cluster.distributeRevocations()
       }
-      Console.say("Renewed the certificates of \(renewed.joined(separator: ", ")) for \(validity.days) days.")
+      Console.say("Renewed the certificates of \(renewed.joined(separator: ", ")) for \(days) days.")
       Console.say(
         "Copy the files *.crt, *.key and *.crl from each of these folders to its machine. No restart is needed.")
+      for name in renewed where try cluster.isForService(name) {
+        Console.say("  \(cluster.installationOfCertificates(of: name))    # on \(name)")
+      }
+      Console.say(
+        "The process must be able to read the new key. `leasehold doctor` shows the certificates that are in use.")
     }
 
     private static func omission(of name: String) -> String {

@@ -142,11 +142,12 @@ extension ClusterCommand {
         Console.say("Removed the member \(name), which stops by itself.")
       } else if ended.temporaryJanitors.isEmpty {
         Console.say("Nothing waits for \(name) any longer.")
+        Console.say("If a subscriber of your own ran there, remove it with `leasehold forget`; `doctor` names it.")
       } else {
         Console.say(
           """
           The sidecars of \(name) are named after their hosts. Evictions wait for these janitors of temporary sidecars \
-          until each has been away for an hour, or until `leasehold forget` removes it: \
+          until each has been away for a few minutes, or until `leasehold forget` removes it: \
           \(ended.temporaryJanitors.joined(separator: ", "))
           """)
       }
@@ -199,7 +200,11 @@ extension ClusterFolder.Member {
   {
     var text = text
     let data = text.value(of: "data-dir") ?? "\(SettingsReader.folderVariable)/data"
-    let base = data.firstRange(of: Self.idMark).map { data[..<$0.lowerBound] } ?? data[...]
+    // The service may write only below its own folder.
+    let isServiceFolder = "\(data)/" == ClusterFolder.serviceData
+    let base =
+      data.firstRange(of: Self.idMark).map { data[..<$0.lowerBound] }
+      ?? (isServiceFolder ? "\(data)/cluster" : data)[...]
     text.set("name", joiner.name)
     text.set("data-dir", base + Self.idMark + String(joining.id, radix: 16))
     text.set("initial-cluster", joining.initialCluster)

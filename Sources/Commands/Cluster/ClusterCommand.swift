@@ -15,13 +15,15 @@ struct ClusterCommand: ParsableCommand {
       discussion: """
         One host makes a single node, to which `leasehold cluster add` can add members later. The command also writes \
         the folders `client` and `authority`. It never overwrites anything.
+        With --service, one host and no --cache, it gives TLS to this machine's service. That node keeps its name, \
+        its data and its settings.
         """)
 
     @Argument(help: ArgumentHelp("The members' host names or addresses, or NAME=HOST.", valueName: "host"))
     var hosts: [String]
 
     @Option(help: ArgumentHelp("A cache and its policy, such as blobs:ttl=7d (repeatable).", valueName: "name:policy"))
-    var cache: [String]
+    var cache: [String] = []
 
     @Option(help: "The folder to create.")
     var dir = "cluster"
@@ -38,6 +40,10 @@ struct ClusterCommand: ParsableCommand {
 
     @Flag(help: "Use the paths of the packaged systemd service for the data and the socket.")
     var service = false
+
+    func validate() throws {
+      if cache.isEmpty, !service { throw ValidationError("name a cache, such as --cache blobs:ttl=7d") }
+    }
 
     func run() async throws {
       let plan = try ClusterPlan(hosts: hosts, caches: cache, ports: ports, isForService: service)
@@ -64,6 +70,8 @@ struct ClusterCommand: ParsableCommand {
         try ClusterFolder.letGroupPass(own)
       }
       try ClusterFolder.letGroupPass(folder)
+      // Settings that were taken over may be written in a way that cannot be changed line by line.
+      _ = try ClusterFolder(folder)
     }
   }
 

@@ -15,7 +15,7 @@ struct ClusterFolder {
     /// False if the user has moved the API to a Unix socket.
     var hasAPIPort: Bool
 
-    var isForService: Bool { text.value(of: "data-dir")?.hasPrefix(ClusterFolder.serviceData) == true }
+    var isForService: Bool { text.isForService }
   }
 
   private static let usualAPIPort = 7_379
@@ -45,7 +45,7 @@ struct ClusterFolder {
       throw CommandFailure(
         """
         \(path) is not a folder of `leasehold cluster init` that contains the certificate authority: name such a \
-        folder with --dir
+        folder with --dir. If it is lost, see "When the folder is lost" in docs/cluster.md
         """)
     }
   }
@@ -102,11 +102,23 @@ struct ClusterFolder {
     "sudo install --backup=numbered -o leasehold -m 600 -t /etc/leasehold \(folder.shellWord)/*"
   }
 
+  /// The same for the renewed files alone. The service's config file may be newer than the one in the folder.
+  func installationOfCertificates(of name: String) -> String {
+    let folder = "\(path)/\(name)"
+    let endings = ["crt", "key"] + (realPath("\(folder)/ca.crl") == nil ? [] : ["crl"])
+    let files = endings.map { "\(folder.shellWord)/*.\($0)" }.joined(separator: " ")
+    return "sudo install -o leasehold -m 600 -t /etc/leasehold \(files)"
+  }
+
+  func isForService(_ name: String) throws -> Bool {
+    try members.first { $0.place.name == name }?.isForService ?? sidecarText(of: name)?.isForService ?? false
+  }
+
   /// What that step does to a service that is in use.
   static let replacementOfService = [
     "That replaces the service's settings, and keeps the former files as /etc/leasehold/NAME.~NUMBER~.",
     "The service's present caches and entries are not taken over, so their blobs would no longer expire. To keep them,",
-    "first read \"Give the service TLS\" in docs/install.md of Leasehold's repository.",
+    "run `leasehold cluster init HOST --service` on that machine, without --cache, and add the other members afterwards.",
   ]
 
   /// The command that starts a member, as a line of instructions.

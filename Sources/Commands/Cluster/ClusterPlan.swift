@@ -1,4 +1,6 @@
 import FolderCore
+import HostSupport
+import Primitives
 import Settings
 import SidecarCore
 
@@ -12,6 +14,8 @@ struct ClusterPlan {
   private(set) var members: [MemberPlace] = []
   private var caches: [String: String] = [:]
   private let isForService: Bool
+  /// The settings of this machine's service, if the only member takes its place.
+  private var present: ConfigText?
 
   init(hosts: [String], caches flags: [String], ports text: String, isForService: Bool) throws {
     self.isForService = isForService
@@ -23,6 +27,22 @@ struct ClusterPlan {
       throw MemberPlace.usage("two members stop when either one is lost: name one host, or three hosts")
     }
     for flag in flags { try add(cache: flag) }
+    if flags.isEmpty { try takeOverService() }
+  }
+
+  private mutating func takeOverService() throws {
+    let file = LocalSidecar.settingsFile
+    guard members.count == 1 else {
+      throw MemberPlace.usage("name a cache with --cache; or name only this machine, and add the others afterwards")
+    }
+    let settings = try NodeSettings(try Configuration<NodeSettings>.read(["--config-file=\(file)"]))
+    guard settings.sidecar != nil else { throw MemberPlace.usage("\(file) has no cache: name one with --cache") }
+    guard settings.clientTLS == nil, settings.cluster.peerTLS == nil, settings.cluster.initial.members.count == 1 else {
+      throw MemberPlace.usage("\(file) has TLS or other members already: `leasehold cluster renew` renews certificates")
+    }
+    try MemberPlace.check(name: settings.name, taken: [])
+    members[0].name = settings.name
+    present = ConfigText(try WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes))
   }
 
   private mutating func add(cache flag: String) throws {
@@ -41,14 +61,55 @@ struct ClusterPlan {
   }
 
   func configuration(of member: MemberPlace) -> String {
-    let (here, ports) = (SettingsReader.folderVariable, member.ports)
+    present.map { Self.secured($0, as: member, token: token) } ?? newConfiguration(of: member)
+  }
+
+  private static let certificateFiles = [
+    ("cert-file", "member.crt"), ("key-file", "member.key"), ("trusted-ca-file", "ca.crt"), ("crl-file", "ca.crl"),
+  ].map { (key: $0, path: "\(SettingsReader.folderVariable)/\($1)") }
+
+  private static var fileLines: String { certificateFiles.map { "\($0.key): \($0.path)" }.joined(separator: "\n  ") }
+
+  private static var transportSecurity: String {
+    """
+    # A revocation list that nobody has signed again must not stop the cluster.
+    crl-check: listed
+    client-transport-security:
+      \(fileLines)
+      client-cert-auth: true
+    peer-transport-security:
+      \(fileLines)
+      client-cert-auth: true
+      # Only a certificate with this name makes a peer, from whichever address it connects.
+      allowed-cn: member
+      skip-client-san-verification: true
+    """
+  }
+
+  /// The same settings with ports that have TLS. The Unix sockets stay.
+  private static func secured(_ present: ConfigText, as member: MemberPlace, token: String) -> String {
+    var text = present
     let listening = member.listeningHost
-    let files = """
-      cert-file: \(here)/member.crt
-        key-file: \(here)/member.key
-        trusted-ca-file: \(here)/ca.crt
-        crl-file: \(here)/ca.crl
-      """
+    func withSockets(_ address: String, of key: String, in section: String? = nil) -> String {
+      let sockets = present.value(of: key, in: section)?.split(separator: ",").filter { $0.contains("unix:") } ?? []
+      return ([address] + sockets.map(String.init)).joined(separator: ",")
+    }
+    let clientURL = "https://\(listening):\(member.ports.client)"
+    text.set("listen-client-urls", withSockets(clientURL, of: "listen-client-urls"))
+    text.set("advertise-client-urls", member.url(member.ports.client))
+    text.set("initial-advertise-peer-urls", member.url(member.ports.peer))
+    text.set("listen-peer-urls", "https://\(listening):\(member.ports.peer)")
+    text.set("initial-cluster-token", token)
+    text.set("initial-cluster", "\(member.name)=\(member.url(member.ports.peer))")
+    for (key, path) in certificateFiles.reversed() { text.set(key, path, in: "sidecar") }
+    text.set("api", withSockets("\(listening):\(member.ports.api)", of: "api", in: "sidecar"), in: "sidecar")
+    return "\(text.text.trimmed)\n\n\(transportSecurity)\n"
+  }
+
+  private func newConfiguration(of member: MemberPlace) -> String {
+    let here = SettingsReader.folderVariable
+    let ports = member.ports
+    let listening = member.listeningHost
     return """
       # leasehold node --config-file leasehold.yaml
       # \(here) is the folder of this file.
@@ -61,24 +122,11 @@ struct ClusterPlan {
       listen-client-urls: "https://\(listening):\(ports.client)\(isForService ? ",unix://\(LocalSidecar.etcdSocket)" : "")"
       advertise-client-urls: "\(member.url(ports.client))"
       auto-compaction-retention: 1h
-      # A revocation list that nobody has signed again must not stop the cluster.
-      crl-check: listed
-
-      client-transport-security:
-        \(files)
-        client-cert-auth: true
-
-      peer-transport-security:
-        \(files)
-        client-cert-auth: true
-        # Only a certificate with this name makes a peer, from whichever address it connects.
-        allowed-cn: member
-        skip-client-san-verification: true
-
+      \(Self.transportSecurity)
       sidecar:
         api: "\(listening):\(ports.api),unix:\(isForService ? LocalSidecar.socket : "\(here)/api.sock")"
         events: \(isForService ? LocalSidecar.eventSocket : "\(here)/events.sock")
-        \(files)
+        \(Self.fileLines)
         caches:
       \(caches.values.sorted().joined(separator: "\n"))
 
@@ -92,7 +140,11 @@ struct ClusterPlan {
     let client = "\(folder)/client".shellWord
     var lines = ["Wrote \(folder). \(step)"]
     lines += members.map { ClusterFolder.start(of: $0, in: folder, isForService: isForService) }
-    if isForService { lines += ClusterFolder.replacementOfService }
+    if present != nil {
+      lines.append("The service keeps its name, its entries and the settings of \(LocalSidecar.settingsFile).")
+    } else if isForService {
+      lines += ClusterFolder.replacementOfService
+    }
     lines += [
       "Local programs in the node's group report hits at \(sockets)/api.sock, and subscribe at \(sockets)/events.sock.",
       "With TLS, the API is at \(members.map { $0.url($0.ports.api) }.joined(separator: " ")). For curl and leasehold, add:",
@@ -100,7 +152,8 @@ struct ClusterPlan {
       members[0].isLoopback
         ? "Only this machine can reach \(members[0].host). If others are to join later, begin with its host name instead."
         : "`leasehold cluster add HOST` adds a member, and `leasehold cluster attach NAME` a machine that only uses them.",
-      "Keep \(folder)/authority in a safe place: its key issues all certificates, and no member needs it.",
+      "Keep the whole folder \(folder) in a safe place, off the members, and in your backups: `leasehold cluster` needs it.",
+      "The key in \(folder)/authority issues all certificates, and no member needs it.",
     ]
     return lines
   }

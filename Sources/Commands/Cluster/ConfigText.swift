@@ -11,6 +11,9 @@ struct ConfigText {
 
   var text: String { lines.joined(separator: "\n") }
 
+  /// Whether the data is where the package's service may write.
+  var isForService: Bool { value(of: "data-dir").map { "\($0)/".hasPrefix(ClusterFolder.serviceData) } ?? false }
+
   /// A `--cache` as a line below `sidecar.caches`, with those of `defaults` that the flag does not set.
   static func line(ofCache flag: String, defaults: [CachePolicy.Setting] = []) throws -> String {
     let (name, given) = try CachePolicy.settings(ofFlag: flag)
@@ -33,7 +36,8 @@ struct ConfigText {
     if let place = place(of: key, in: section) {
       lines[place] = lines[place].prefix { $0 == " " } + line
     } else if let section, let start = place(of: section, in: nil) {
-      lines.insert("  " + line[...], at: start + 1)
+      let firstSetting = lines[(start + 1)...].first { $0.drop { $0 == " " }.first.map { $0 != "#" } ?? false }
+      lines.insert((firstSetting?.prefix { $0 == " " } ?? "  ") + line[...], at: start + 1)
     } else {
       lines.insert(line[...], at: (place(of: "name", in: nil) ?? -1) + 1)
     }

@@ -45,7 +45,7 @@ struct EngineOptions: ParsableArguments {
   }
 }
 
-/// Who cancels or decides, and why.
+/// The author and the reason of a cancel or a decision.
 struct RemarkOptions: ParsableArguments {
   @Option(help: ArgumentHelp("Who does this (default: your user name).", valueName: "name"))
   var by: String?

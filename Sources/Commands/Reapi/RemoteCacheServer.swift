@@ -106,7 +106,7 @@ final class UpstreamTLS: Sendable {
 
   /// Reads the files, and throws if they cannot be used.
   init(_ configuration: EtcdClientConfiguration.TLS, host: String, logger: Logger) throws {
-    files = ClientTLSFiles(configuration, logger: logger)
+    files = ClientTLSFiles(configuration: configuration, logger: logger)
     self.host = host
     paths = [configuration.authoritiesFile, configuration.certificateFile, configuration.keyFile].compactMap(\.self)
     current = Mutex(try files.settings(for: host))

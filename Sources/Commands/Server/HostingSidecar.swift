@@ -60,7 +60,8 @@ extension Sidecar: HostingSidecar {
 
 /// An attached sidecar coalesces the uses in its folders, and asks its member about the entries.
 struct AttachedHosting: HostingSidecar {
-  private static let temporaryPatienceMilliseconds: Int64 = 3_600_000
+  /// A member forgets the janitor seconds after its connection has ended. This is for a member that has gone too.
+  private static let temporaryPatienceMilliseconds: Int64 = 120_000
 
   let sidecar: AttachedSidecar
   let api: AttachedAPI

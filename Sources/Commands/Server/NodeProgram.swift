@@ -68,7 +68,7 @@ struct NodeProgram {
     }
     let termination = if let watch { watch.termination } else { await Termination.listen() }
     node.milestones.end.whenReached { termination.request() }
-    let witnesses = WitnessRound(node, access)
+    let witnesses = WitnessRound(node, access, peers)
     let questions = SidecarQuestions(node, access, on: peers)
     let server = WireServer(group: group, logger: logger)
     let files = TLSReload((tls.map { [$0] } ?? []) + (access.trust?.materials ?? []), logger: logger)
@@ -165,6 +165,9 @@ struct NodeProgram {
     node.published.onChange(gate.wake)
     host.clock.gate = gate
     host.watch?.node = node
+    host.isAPIWiderThanClientPort = settings.isAPIWiderThanClientPort
+    // The folder of a watch is on a workstation's disk, which its janitor measures.
+    if watch == nil { host.dataFolders = [settings.dataDirectory, settings.walDirectory].compactMap(\.self) }
     let store = NodeStore(node: node, layout: host.layout, eventLoop: eventLoop, clock: host.clock)
     // Only one process can use a member's data, so after a restart it is the same candidate.
     return try await host.start(
@@ -374,6 +377,14 @@ struct NodeProgram {
 }
 
 extension NodeSettings {
+  /// Whether the sidecar's API lets in certificates with names that the client port refuses.
+  fileprivate var isAPIWiderThanClientPort: Bool {
+    guard let allowed = clientTLS?.allowedHostnames, !allowed.isEmpty, let sidecar, case .tcp = sidecar.api,
+      sidecar.access.trustedCAFile != nil
+    else { return false }
+    return sidecar.access.allowedHostnames.isEmpty || !Set(sidecar.access.allowedHostnames).isSubset(of: allowed)
+  }
+
   /// The client URLs on TCP that accept a connection from anybody.
   fileprivate var clientURLsWithoutCertificates: [String] {
     (listenClientURLs + listenClientHTTPURLs).filter { url in

@@ -1,11 +1,9 @@
 import CacheSidecar
 import NIOCore
-import PKI
 import Primitives
 import Settings
 import SidecarCore
 import SidecarServer
-import Synchronization
 import Wire
 
 /// `SHARE=ADDRESS`: where the sidecar is that has another share of the caches' keys.
@@ -43,12 +41,10 @@ final class ShareConnection: Sendable {
   private static let connectSeconds: Int64 = 2
   private static let answerSeconds: Int64 = 30
   private static let maxConnections = 32
-  /// The certificates are read again after this time, because they are renewed.
-  private static let validity = Duration.seconds(600)
 
   private let link: ShareAddress
   private let access: NodeSettings.Sidecar.Access
-  private let last: Mutex<(client: WebClient, madeAt: ContinuousClock.Instant)>
+  private let client: WebClient
 
   /// Throws an error that names a wrong file.
   static func links(_ addresses: [ShareAddress], _ access: NodeSettings.Sidecar.Access) throws -> [ShareLink] {
@@ -61,7 +57,7 @@ final class ShareConnection: Sendable {
   private init(_ link: ShareAddress, _ access: NodeSettings.Sidecar.Access) throws {
     self.link = link
     self.access = access
-    last = Mutex((try Self.client(link, access), .now))
+    client = try Self.client(link, access)
   }
 
   private static func client(_ link: ShareAddress, _ access: NodeSettings.Sidecar.Access) throws -> WebClient {
@@ -74,26 +70,9 @@ final class ShareConnection: Sendable {
     limits.connectTimeout = .seconds(connectSeconds)
     limits.answerTimeout = .seconds(answerSeconds)
     limits.maxConnections = maxConnections
-    return WebClient(server, tls: link.isSecure ? try tls(access) : nil, limits: limits)
-  }
-
-  private static func tls(_ access: NodeSettings.Sidecar.Access) throws -> ClientTLSContext {
-    let authorities = try access.trustedCAFile.map { path throws(PKIError) in
-      try Certificate.load(path).flatMap(\.pem)
-    }
-    guard let certificate = access.certificateFile, let key = access.keyFile else {
-      return try ClientTLSContext(authorities: authorities, identity: nil)
-    }
-    let own = try CertifiedKey.load(certificatePath: certificate, keyPath: key)
-    return try ClientTLSContext(authorities: authorities, identity: (own.chainPEM, own.key.pem))
-  }
-
-  private func client() throws -> WebClient {
-    let known = last.withLock { $0 }
-    guard link.isSecure, .now - known.madeAt > Self.validity else { return known.client }
-    let new = try Self.client(link, access)
-    last.withLock { $0 = (new, .now) }
-    return new
+    let files = ClientTLSFiles.Choices(
+      authoritiesFile: access.trustedCAFile, certificateFile: access.certificateFile, keyFile: access.keyFile)
+    return WebClient(server, tls: link.isSecure ? try ClientTLSFiles(loading: files) : nil, limits: limits)
   }
 
   /// Every request may be repeated: a hit, a registration, a deletion and a pin have the same effect twice.
@@ -101,7 +80,7 @@ final class ShareConnection: Sendable {
     do {
       let target = request.query.isEmpty ? request.path : "\(request.path)?\(request.query)"
       let token = try token().map { [(name: "authorization", value: "Bearer \($0)")] } ?? []
-      let answer = try await client().send(
+      let answer = try await client.send(
         request.method, target, headers: request.headers + token, body: request.body, isIdempotent: true)
       // With a role, 403 is about the caller.
       guard answer.status != 401, answer.status != 403 || request.role != nil else {

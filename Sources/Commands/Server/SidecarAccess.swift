@@ -37,10 +37,9 @@ struct SidecarAccess {
     ) { trust in
       guard let trust else { return .ignored }
       let judge: TrustCheck = { question in
-        switch trust.current.verify(chainDER: question.chain, purpose: .client, occasion: question.trustOccasion) {
-        case .success(let peer): .success(PeerIdentity(commonName: peer.commonName))
-        case .failure(let error): .failure(error)
-        }
+        // A request has a name if its certificate is verified, so a certificate without one gets the empty name.
+        ClientTLS.judge(question, trust.current, settings.allowedHostnames)
+          .map { PeerIdentity(commonName: $0.commonName ?? "") }
       }
       // If there are tokens, a client may use one instead of a certificate.
       return tokens == nil ? .required(judge) : .optional(judge)

@@ -32,6 +32,8 @@ struct SidecarHost {
   var attachments: AttachmentService?
   var restoredRevision: Int64?
   var hasNewStore = false
+  var isAPIWiderThanClientPort = false
+  var dataFolders: [String] = []
   /// How others reach an API that listens on all addresses.
   var publicHost = ElectCommand.hostName
   var clock = SidecarClock.system
@@ -145,6 +147,8 @@ struct SidecarHost {
         limits: SidecarAccess.limits, folders: FolderAPI(sidecar))
       var checkup = CheckupAPI(sidecar, eventsPath: settings.eventsPath) { await certificates.read() }
       checkup.openURLs = openURLs
+      checkup.isAPIWiderThanClientPort = isAPIWiderThanClientPort
+      checkup.dataDisks = { [dataFolders] in dataFolders.compactMap(Checkup.DataDisk.init(measuring:)) }
       checkup.nameOfOwner = { beats.name(ofOwner: $0) }
       checkup.revocationFiles = { await certificates.readRevocations() }
       if let attachments {
@@ -275,5 +279,17 @@ struct SidecarHost {
       }
     }
     logger.info("sidecar listening", metadata: ["api": "\(api)", "events": "\(settings.eventsPath)"])
+  }
+}
+
+extension Checkup.DataDisk {
+  /// Nil if the system does not tell. A node whose folder cannot be reached fails at its next write.
+  fileprivate init?(measuring folder: String) {
+    var space = statvfs()
+    guard statvfs(folder, &space) == 0 else { return nil }
+    let blockBytes = Int64(clamping: space.f_frsize)
+    self.init(
+      folder: folder, freeBytes: Int64(clamping: space.f_bavail) &* blockBytes,
+      totalBytes: Int64(clamping: space.f_blocks) &* blockBytes)
   }
 }

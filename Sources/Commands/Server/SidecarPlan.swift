@@ -145,7 +145,7 @@ struct SidecarPlan {
     case .server(let host, let port, let path, let given):
       let access = CacheContent.Access(
         isSecure: given.isSecure,
-        authorities: try given.authoritiesFile.map { try Certificate.load($0).flatMap(\.pem) },
+        authoritiesFile: given.authoritiesFile,
         credentials: given.credentials.map { Bytes(decoded($0.contains(":") ? $0 : $0 + ":")) })
       return try CacheContent(host: host, port: port, path: path, access: access)
     }

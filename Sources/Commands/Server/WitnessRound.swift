@@ -4,10 +4,12 @@ import InsightCore
 import LogStorage
 import Logging
 import PeerProtocol
+import PeerTransport
 import Primitives
 import Raft
 import StateMachine
 import Synchronization
+import Wire
 
 /// Asks the other members at a start what they know about this one, until the node has decided whether it may take
 /// part (`DataCheck`). Tells them and the operator if it has lost data.
@@ -28,9 +30,11 @@ final class WitnessRound: Sendable {
 
   private let node: Node
   private let access: PeerAccess
+  private let peers: PeerTransport?
   private let witnesses = Mutex<[NodeID: Witness]>([:])
 
-  init(_ node: Node, _ access: PeerAccess) {
+  init(_ node: Node, _ access: PeerAccess, _ peers: PeerTransport?) {
+    self.peers = peers
     self.node = node
     self.access = access
   }
@@ -102,36 +106,51 @@ final class WitnessRound: Sendable {
 
   /// Returns nil if no member of this cluster answers there. The transport warns about such members.
   private func ask(_ url: String, hasLostData: Bool) async -> Testimony? {
+    try? await testimony(at: url, hasLostData: hasLostData).get()
+  }
+
+  private func testimony(at url: String, hasLostData: Bool) async -> Result<Testimony, CommandFailure> {
     let own = node.identity
     var hello = PeerHello(
       purpose: .describe, clusterID: own.clusterID, senderID: own.memberID, addresseeID: 0, senderURLs: [])
     hello.hasLostData = hasLostData
     do {
       let testimony = try await access.describe(url, with: hello)
-      return testimony.cluster.id == own.clusterID ? testimony : nil
+      guard testimony.cluster.id == own.clusterID else { throw CommandFailure("\(url) belongs to another cluster") }
+      return .success(testimony)
     } catch {
       access.logger.debug("a member cannot be asked", metadata: ["url": "\(url)", "reason": "\(error)"])
-      return nil
+      return .failure(CommandFailure("\(error)"))
     }
+  }
+
+  private func surveyed(_ url: String) async -> Result<Testimony, CommandFailure> {
+    if let result = await within(Self.surveyTimeout, { await self.testimony(at: url, hasLostData: false) }) {
+      return result
+    }
+    let delay = (try? PeerURL(url)).flatMap { HostLookup.delay(of: $0.host) }
+    return .failure(CommandFailure(delay ?? "\(url) does not answer"))
   }
 
   /// Asks all members how far they are, for `doctor`. Otherwise only the leader would know.
   func survey() async -> [Checkup.Member] {
     let (members, status) = (node.members, node.status)
     var applied = [status.memberID: status.appliedIndex]
-    await withTaskGroup(of: (NodeID, Testimony?).self) { group in
+    var problems: [NodeID: String] = [:]
+    await withTaskGroup(of: (NodeID, Result<Testimony, CommandFailure>).self) { group in
       for member in members where member.id != status.memberID {
-        for url in member.peerURLs {
-          group.addTask {
-            (member.id, await within(Self.surveyTimeout) { await self.ask(url, hasLostData: false) } ?? nil)
-          }
+        for url in member.peerURLs { group.addTask { (member.id, await self.surveyed(url)) } }
+      }
+      for await (id, result) in group {
+        switch result {
+        case .failure(let failure): problems[id] = failure.description
+        case .success(let testimony):
+          // Early releases do not say how far they are.
+          if testimony.log?.witness ?? id == id { applied[id] = testimony.log?.appliedIndex ?? status.appliedIndex }
         }
       }
-      // Early releases do not say how far they are.
-      for await case (let id, let testimony?) in group where testimony.log?.witness ?? id == id {
-        applied[id] = testimony.log?.appliedIndex ?? status.appliedIndex
-      }
     }
+    let linked = Set(peers?.status.filter(\.isUrgentConnected).map(\.id) ?? [])
     // This member's index is from before all answers, so a slow answer makes no other member seem behind.
     let lag = { (id: NodeID, index: LogIndex) in
       id == status.memberID
@@ -142,10 +161,13 @@ final class WitnessRound: Sendable {
       let alarms = status.alarms.filter { alarm in
         (members.first { $0.id == alarm.memberID }?.id ?? status.memberID) == member.id
       }
-      return Checkup.Member(
+      var surveyed = Checkup.Member(
         name: member.name.isEmpty ? hexadecimal(member.id) : member.name, isLearner: member.isLearner,
         lag: applied[member.id].map { max(0, lag(member.id, $0)) },
         alarms: alarms.map { $0.kind == .noSpace ? "NOSPACE" : "CORRUPT" })
+      surveyed.isLinked = linked.contains(member.id)
+      if surveyed.lag == nil { surveyed.problem = problems[member.id] }
+      return surveyed
     }
   }
 

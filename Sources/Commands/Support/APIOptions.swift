@@ -79,11 +79,8 @@ struct APIOptions: ParsableArguments {
     return client
   }
 
-  private func tls() throws -> ClientTLSContext {
-    let authorities = try cacert.map { path throws(PKIError) in try Certificate.load(path).flatMap(\.pem) }
-    guard let cert, let key else { return try ClientTLSContext(authorities: authorities, identity: nil) }
-    let own = try CertifiedKey.load(certificatePath: cert, keyPath: key)
-    return try ClientTLSContext(authorities: authorities, identity: (own.chainPEM, own.key.pem))
+  private func tls() throws -> ClientTLSFiles {
+    try ClientTLSFiles(loading: .init(authoritiesFile: cacert, certificateFile: cert, keyFile: key))
   }
 
   /// The first line that is neither empty nor a comment. The sidecar reads the file by the same rules.

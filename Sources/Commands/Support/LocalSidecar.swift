@@ -10,6 +10,7 @@ enum LocalSidecar {
   static let storeAddress = "127.0.0.1:\(storePort)"
   /// The sockets of the installed package.
   static let folder = "/run/leasehold"
+  static let settingsFile = "/etc/leasehold/leasehold.yaml"
   static let socket = "\(folder)/api.sock"
   static let eventSocket = "\(folder)/events.sock"
   static let etcdSocket = "\(folder)/etcd.sock"
@@ -27,7 +28,7 @@ enum LocalSidecar {
     let folders = (try? FileManager.default.contentsOfDirectory(atPath: ".")) ?? []
     let near = folders.filter { $0.hasSuffix(".etcd") || $0 == "sidecar" }.map { "\($0)/api.sock" }.filter(accepts)
     if near.count == 1 { return "unix:\(near[0])" }
-    return access("/etc/leasehold/leasehold.yaml", F_OK) == 0 ? "unix:\(socket)" : address
+    return access(settingsFile, F_OK) == 0 ? "unix:\(socket)" : address
   }
 
   /// Whether `find` has found nothing, and only returns the default.

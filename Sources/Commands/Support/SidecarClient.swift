@@ -41,7 +41,7 @@ struct SidecarClient: Sendable {
   private let headers: [(name: String, value: String)]
 
   init(
-    address: NodeSettings.Sidecar.API, tls: ClientTLSContext? = nil, token: String? = nil,
+    address: NodeSettings.Sidecar.API, tls: ClientTLSFiles? = nil, token: String? = nil,
     limits: WebClient.Limits = WebClient.Limits()
   ) {
     let server: WebClient.Server =

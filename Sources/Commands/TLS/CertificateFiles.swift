@@ -2,21 +2,24 @@ import InsightCore
 import NIOPosix
 import PKI
 import Settings
+import Wire
 
-/// The certificates and revocation lists that a process uses, for `leasehold doctor`. They are read again for each
-/// request, because the files may change.
+/// The certificates and revocation lists that a process uses, for `leasehold doctor`. A certificate counts as
+/// it is loaded. Authorities and lists are read again for each request.
 struct CertificateFiles: Sendable {
   private struct File: Sendable {
     var path: String
     var use: String
     /// The last certificate to expire counts for a bundle of authorities, the first one for a chain.
     var isBundle: Bool
+    /// The key of a certificate that is loaded only when a connection is dialled.
+    var diallingKey: String?
   }
 
   private var files: [File] = []
   private var lists: [Checkup.RevocationFile] = []
 
-  var paths: [String] { files.map(\.path) }
+  var paths: [String] { files.map(\.path) + files.compactMap(\.diallingKey) }
 
   init() {}
 
@@ -35,7 +38,10 @@ struct CertificateFiles: Sendable {
 
   /// The certificates of a sidecar on an external cluster.
   init(_ settings: SidecarSettings) {
-    add(settings.cluster.certificateFile, "shown to the cluster")
+    if let path = settings.cluster.certificateFile {
+      files.append(
+        File(path: path, use: "shown to the cluster", isBundle: false, diallingKey: settings.cluster.keyFile))
+    }
     add(authorities: settings.cluster.authoritiesFile, "CA of the cluster's certificates")
     add(settings.sidecar.access)
   }
@@ -61,7 +67,7 @@ struct CertificateFiles: Sendable {
 
   /// Reads the files on the thread pool, since that blocks.
   func read() async -> [Checkup.Certificate] {
-    do { return try await NIOThreadPool.singleton.runIfActive { files.map(Self.describe) } } catch {
+    do { return try await NIOThreadPool.singleton.runIfActive { files.flatMap(Self.describe) } } catch {
       // The thread pool is shut down, so the process is ending.
       return []
     }
@@ -88,18 +94,25 @@ struct CertificateFiles: Sendable {
     return result
   }
 
-  private static func describe(_ file: File) -> Checkup.Certificate {
-    var result = Checkup.Certificate(file: file.path, use: file.use)
-    do throws(PKIError) {
-      let all = try Certificate.load(file.path)
-      let ends = all.map(\.notAfter)
-      guard let end = file.isBundle ? ends.max() : ends.min(), let decisive = all.first(where: { $0.notAfter == end })
-      else { preconditionFailure("a file without a certificate is an error") }
-      result.beginsMilliseconds = decisive.notBefore * 1_000
-      result.endsMilliseconds = end * 1_000
-    } catch {
-      result.problem = error.description
+  /// A refused change is a second item, with a `problem`.
+  private static func describe(_ file: File) -> [Checkup.Certificate] {
+    // A connection may last for longer than its certificate. The outcome is that of the next one.
+    if let key = file.diallingKey { _ = try? ClientTLSFiles.identity(certificatePath: file.path, keyPath: key) }
+    var refused = Checkup.Certificate(file: file.path, use: file.use)
+    var validities: [(notBefore: Int64, notAfter: Int64)]
+    do throws(PKIError) { validities = try Certificate.load(file.path).map { ($0.notBefore, $0.notAfter) } } catch {
+      refused.problem = error.description
+      return [refused]
     }
-    return result
+    if !file.isBundle, let standing = CertificatesInUse.standing(of: file.path) {
+      validities = standing.validities
+      refused.problem = standing.refusal
+    }
+    validities.sort { $0.notAfter < $1.notAfter }
+    guard let decisive = file.isBundle ? validities.last : validities.first else { return [refused] }
+    var loaded = Checkup.Certificate(file: file.path, use: file.use)
+    loaded.beginsMilliseconds = decisive.notBefore * 1_000
+    loaded.endsMilliseconds = decisive.notAfter * 1_000
+    return refused.problem == nil ? [loaded] : [loaded, refused]
   }
 }

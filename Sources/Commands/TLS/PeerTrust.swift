@@ -42,6 +42,25 @@ struct PeerTrust {
     }
   }
 
+  /// Why a member with the same settings would refuse this one's certificate. Its validity in time is left to `doctor`.
+  static func refusals(of settings: NodeSettings.PeerTLS, hosts: [String]) throws -> [String] {
+    guard settings.selfSigned == nil, let authorities = settings.trustedCAFile else { return [] }
+    let store = try TrustStore.load(caPath: authorities)
+    func question(_ file: String, host: String? = nil) throws -> TrustQuestion {
+      TrustQuestion(chain: try Certificate.load(file).map(\.der), host: host, occasion: .review)
+    }
+    let shown = settings.dialling?.certificateFile ?? settings.certificateFile
+    var verdicts = [(shown, judgeDialler(try question(shown), store, settings))]
+    for host in hosts {
+      verdicts.append(
+        (settings.certificateFile, judgeServer(try question(settings.certificateFile, host: host), store)))
+    }
+    return verdicts.compactMap { file, verdict in
+      guard case .failure(let error) = verdict else { return nil }
+      return "--peer-cert-file: the other members would refuse \(file): \(error)"
+    }
+  }
+
   private static func judgeServer(_ question: TrustQuestion, _ store: TrustStore) -> Result<PeerIdentity, any Error> {
     store.verify(
       chainDER: question.chain, purpose: .server, hostName: question.host.map { PeerName($0) },
@@ -69,7 +88,7 @@ struct PeerTrust {
     }
     // The address is only checked for new connections: a later change in DNS must not end an open one.
     if settings.checksAddress, question.occasion == .handshake, let address = question.address,
-      !RemoteAddress.isCovered(address, by: peer)
+      !RemoteAddress.isCovered(address, by: peer, lookUp: HostLookup.addresses(of:))
     {
       let names = (peer.dnsNames + peer.ipAddresses).joined(separator: ", ")
       return .failure(

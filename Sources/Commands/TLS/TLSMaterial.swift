@@ -47,21 +47,19 @@ struct TLSMaterial {
     }
     let live = try trust.map { LiveTrust(try $0.load()) }
     if let live { Self.warn(live.current, logger) }
-    let pair = try CertifiedKey.load(certificatePath: certificate, keyPath: key)
-    Self.warn(pair, certificate, logger)
-    let settings = try TLSSettings(
-      certificateChain: .bytes(pair.chainPEM), privateKey: .bytes(pair.key.pem), clientCertificates: clients(live),
-      minimumVersion: choices.minimum.forWire, maximumVersion: choices.maximum?.forWire,
-      cipherSuites: choices.cipherSuites?.joined(separator: ":"))
+    let settings = try CertificatesInUse.load(certificatePath: certificate, keyPath: key) { pair in
+      Self.warn(pair, certificate, logger)
+      return try TLSSettings(
+        certificateChain: .bytes(pair.chainPEM), privateKey: .bytes(pair.key.pem), clientCertificates: clients(live),
+        minimumVersion: choices.minimum.forWire, maximumVersion: choices.maximum?.forWire,
+        cipherSuites: choices.cipherSuites?.joined(separator: ":"))
+    }
     self.settings = settings
     let own = FollowedFiles([certificate, key], patientLooks: Self.patientLooks) { () throws(PKIError) in
-      let pair = try CertifiedKey.load(certificatePath: certificate, keyPath: key)
-      do throws(WireError) {
+      try CertificatesInUse.load(certificatePath: certificate, keyPath: key) { pair in
         try settings.replace(certificateChain: .bytes(pair.chainPEM), privateKey: .bytes(pair.key.pem))
-      } catch {
-        throw .malformed(source: certificate, reason: "\(error)")
+        Self.warn(pair, certificate, logger)
       }
-      Self.warn(pair, certificate, logger)
     }
     guard let trust, let live else {
       followed = [own]

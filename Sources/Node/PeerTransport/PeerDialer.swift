@@ -33,7 +33,7 @@ struct PeerDialer: Sendable {
       .channelOption(.socketOption(.so_keepalive), value: 1)
       .channelOption(.writeBufferWaterMark, value: Self.waterMark)
       .channelOption(.tcpOption(NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)), value: Self.socketUnsentBytes)
-      .connect(host: url.host, port: url.port)
+      .connect(afterLookingUp: url.host, port: url.port, on: eventLoop)
       .whenComplete { result in
         switch result {
         case .success(let channel): bound.value.connected(channel)

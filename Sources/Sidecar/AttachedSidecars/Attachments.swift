@@ -35,7 +35,9 @@ package final class Attachments: Sendable {
   package var firstCertificates: [String: Checkup.Certificate] {
     var first: [String: Checkup.Certificate] = [:]
     for attachment in sorted {
-      for certificate in attachment.certificates {
+      let all = attachment.certificates
+      let loaded = Set(all.filter { $0.problem == nil }.map(\.file))
+      for certificate in all where certificate.problem == nil || !loaded.contains(certificate.file) {
         let known = first[attachment.lastingName]?.endsMilliseconds ?? .max
         if certificate.endsMilliseconds < known { first[attachment.lastingName] = certificate }
       }

@@ -14,7 +14,7 @@ package enum Uplink: Hashable, Sendable {
 
   /// What `doctor` has to know of the sidecar's machine.
   package struct Condition: Hashable, Sendable {
-    /// As they are on its disk, and so as the next session will use them.
+    /// As the next session will use them.
     package var certificates: [Checkup.Certificate]
     package var refusedReload: String?
     package var configDifference: Checkup.ConfigDifference?
@@ -119,10 +119,8 @@ package enum Uplink: Hashable, Sendable {
       writer.writeByte(3)
       writer.writeList(condition.certificates) { $0.write($1) }
       writer.writeText(condition.refusedReload ?? "")
-      if let difference = condition.configDifference {
-        writer.writeText(difference.text)
-        writer.writeText(difference.remedy)
-      }
+      writer.writeText(condition.configDifference?.text ?? "")
+      writer.writeText(condition.configDifference?.remedy ?? "")
     }
     return writer.bytes
   }
@@ -147,7 +145,9 @@ package enum Uplink: Hashable, Sendable {
     case 3:
       let certificates = try reader.readList { reader throws(DecodingFailure) in try reader.readCertificate() }
       var condition = Condition(certificates: certificates, refusedReload: try reader.readOptionalText())
-      if !reader.isAtEnd { condition.configDifference = .init(try reader.readText(), remedy: try reader.readText()) }
+      if !reader.isAtEnd, let text = try reader.readOptionalText() {
+        condition.configDifference = .init(text, remedy: try reader.readText())
+      }
       self = .condition(condition)
     default: return nil
     }

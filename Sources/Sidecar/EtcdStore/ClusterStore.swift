@@ -24,7 +24,8 @@ package final class ClusterStore: SidecarStore {
     var ownAppends = OwnAppends()
   }
 
-  let backend: any EtcdBackend
+  private let writes: WatchedWrites
+  var backend: any EtcdBackend { writes }
   package let layout: StoreLayout
   let clock: SidecarClock
   let leaseNumbers: LeaseNumbers
@@ -37,7 +38,7 @@ package final class ClusterStore: SidecarStore {
     backend: any EtcdBackend, layout: StoreLayout, shortestWindowMilliseconds: Int64, clock: SidecarClock = .system,
     logger: Logger
   ) {
-    self.backend = backend
+    writes = WatchedWrites(backend, below: layout.prefix)
     self.layout = layout
     self.clock = clock
     self.logger = logger
@@ -215,7 +216,11 @@ package final class ClusterStore: SidecarStore {
     _ = try await storeClock()
   }
 
-  package var figures: StoreFigures { StoreFigures(gauges: gauges) }
+  package var figures: StoreFigures {
+    var figures = StoreFigures(gauges: gauges)
+    figures.refusedWrite = writes.refusal
+    return figures
+  }
 
   private var gauges: [StoreGauge] {
     state.withLock { state in

@@ -20,11 +20,12 @@ struct StatusAPI: Sendable {
     }
   }
 
-  /// The sidecar is healthy if the store answers a linearizable read.
+  /// The sidecar is healthy if the store answers a linearizable read, and has not refused its last write.
   private func health(_ responder: any HTTPResponder) {
     responder.answer { [sidecar] in
       do throws(SidecarStoreError) {
         _ = try await sidecar.context.store.get([sidecar.context.layout.journalHead])
+        if let reason = sidecar.context.store.figures.refusedWrite { throw .refused(reason) }
         return .json("{\"health\":\"true\",\"reason\":\"\"}\n".utf8)
       } catch {
         return .json("{\"health\":\"false\",\"reason\":\(jsonQuoted("\(error)"))}\n".utf8, status: 503)

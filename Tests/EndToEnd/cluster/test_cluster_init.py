@@ -8,7 +8,7 @@ from browser import Chromium
 from folder_site import state_of
 from harness import Background, LineClient, Workspace, free_port, leasehold, run, wait_until
 from page_checks import turn
-from preloads import compiled
+from preloads import compiled, days_ahead
 
 HOSTS = ["127.0.0.2", "127.0.0.3", "127.0.0.4"]
 
@@ -136,8 +136,8 @@ class Running(Prepared):
         self.wait_for(0, r"(?s)\A(?!.*entries behind).*all 3 members answer", "doctor")
 
     def test_doctor_names_an_alarm_and_the_certificate_of_another_member(self):
-        done = run(leasehold(), "pki", "issue", "--dir", self.folder / "authority", "--name", "member", "--server", "--client",
-                   "--host", HOSTS[2], "--days", "5")
+        done = run(*days_ahead(self.space, -15), leasehold(), "pki", "issue", "--dir", self.folder / "authority", "--name",
+                   "member", "--server", "--client", "--host", HOSTS[2], "--days", "40")
         self.assertEqual(0, done.returncode, done.stderr)
         for name in ("member.crt", "member.key"):
             (self.folder / "authority" / name).replace(self.folder / "m3" / name)

@@ -182,12 +182,11 @@ class Verdict(FleetSite):
         listener.expect("hello")
         self.expect_finding(["m1"], "well", "janitor-c@.* is connected")
         self.machines["runners"].stop()
-        self.expect_finding(MEMBERS, "note", "janitor-c@.* is not connected.*removed by itself")
+        self.expect_finding(MEMBERS, "well", "temporary machines clean their own folders")
         self.expect_faults(MEMBERS)
         wait_until(lambda: total(self.metrics("m1"), "leasehold_subscriber_expires", subscriber="runner-17") == 1, "the metric")
-        said = self.fleet.cluster("remove", "runners")
-        self.assertNotIn("Nothing waits", said)
-        self.assertIn("janitor-c@", said)
+        wait_until(lambda: "janitor-c@" not in self.http("m1", "GET", "/v1/subscribers")[1], "the end of its janitor")
+        self.assertRegex(self.fleet.cluster("remove", "runners"), "(?s)Nothing waits.*a subscriber of your own")
 
 
 @unittest.skipUnless(os.environ.get("SOAK"), "it runs with --soak")

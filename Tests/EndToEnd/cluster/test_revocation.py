@@ -11,6 +11,7 @@ from certificates import Forge, replace, serial
 from fleet import MEMBERS, checked
 from fleet_site import FleetSite
 from harness import leasehold, run, total, wait_until
+from preloads import days_ahead
 from released_data import FIFTH
 
 REFUSAL = r"the certificate \S+/runner/client.crt is refused: it has been revoked"
@@ -162,7 +163,7 @@ class Expiry(FleetSite):
         self.install(self.forge("over", "member", -1, purpose="peer", alternatives="IP:127.0.0.2")[1], own, "member")
         config = own / "leasehold.yaml"
         config.write_text(config.read_text().replace("crl-check: listed", "crl-check: strict"))
-        checked(leasehold(), "pki", "revoke", "--dir", self.fleet.folder / "authority", "--days", "1")
+        checked(*days_ahead(self.space, -15), leasehold(), "pki", "revoke", "--dir", self.fleet.folder / "authority", "--days", 40)
         self.fleet.start("m2", "m3")
         expired = shutil.copytree(own, self.space / "expired")
         self.fleet.cluster("renew")

@@ -1,4 +1,4 @@
-"""`pipeline run`, called by Examples/job, stops its command at a cancel and at nothing else, and waiting calls leave room for that cancel."""
+"""`pipeline run`, called by Examples/job, stops its command at a cancel and at nothing else. Waiting calls leave room for it."""
 
 import os
 import signal

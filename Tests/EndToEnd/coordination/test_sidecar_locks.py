@@ -1,4 +1,4 @@
-"""Locks through a sidecar: they share etcd's queue, and their commands never overlap when a sidecar is frozen, cut off or killed."""
+"""Locks through a sidecar: they share etcd's queue, and commands never overlap when a sidecar is frozen, cut off or killed."""
 
 import contextlib
 import signal

@@ -10,6 +10,8 @@ tests:
       - {series: 'leasehold_cache_hearing{job="cache", instance="a:7379", cache="c", state="hears"}', values: '1x130'}
       - {series: 'leasehold_cache_hearing{job="cache", instance="a:7379", cache="c", state="deaf"}', values: '0x130'}
       - {series: 'leasehold_cache_quiet{job="cache", instance="a:7379", cache="c"}', values: '0x130'}
+      - {series: 'leasehold_faults{job="cache", instance="a:7379", kind="shared-name"}', values: '0x130'}
+      - {series: 'leasehold_clock_seconds{job="cache", instance="a:7379"}', values: '3+60x130'}
       - {series: 'leasehold_cache_entries{job="cache", instance="a:7379", cache="c", state="evicting"}', values: '3x130'}
       - {series: 'leasehold_cache_subscribers{job="cache", instance="a:7379", cache="c"}', values: '1x130'}
       - {series: 'leasehold_evictions_oldest_seconds{job="cache", instance="a:7379", cache="c"}', values: '20x130'}
@@ -61,6 +63,8 @@ tests:
       - {eval_time: 2h, alertname: LeaseholdStoreSilent}
       - {eval_time: 2h, alertname: LeaseholdStoreSlow}
       - {eval_time: 2h, alertname: LeaseholdDown}
+      - {eval_time: 2h, alertname: LeaseholdFault}
+      - {eval_time: 2h, alertname: LeaseholdClockWrong}
       - {eval_time: 2h, alertname: LeaseholdCertificateExpires}
       - {eval_time: 2h, alertname: LeaseholdAttachedCertificateExpires}
       - {eval_time: 2h, alertname: LeaseholdRevocationListExpires}
@@ -310,8 +314,8 @@ tests:
           - exp_labels: {severity: critical, job: node, instance: 'a:2381', file: node.crt}
             exp_annotations:
               summary: >-
-                The certificate node.crt of a:2381 expires in 1d 23h 49m 0s. Put a new one in its place (leasehold pki issue
-                makes one); it is used without a restart.
+                The certificate node.crt of a:2381 expires in 1d 23h 49m 0s. Run leasehold cluster renew and the commands
+                that it prints, or renew it at your own authority; it is used without a restart.
 
   - interval: 1m
     input_series:
@@ -476,3 +480,35 @@ tests:
               summary: >-
                 The revocation list a.crl of a:7379 expires in 1d 23h 49m 0s. With an expired list, all certificates are refused.
                 Sign it again (leasehold pki revoke --dir FOLDER), and put it in its place.
+
+  # A certificate of a day that is renewed with a tenth of its time left, and a cache that only temporary machines clean.
+  - interval: 1m
+    input_series:
+      - {series: 'leasehold_certificate_not_after_seconds{job="node", instance="a:2381", file="day.crt"}', values: '9900x20'}
+      - {series: 'leasehold_certificate_not_before_seconds{job="node", instance="a:2381", file="day.crt"}', values: '-76500x20'}
+      - {series: 'leasehold_cache_entries{job="cache", instance="a:7379", cache="c", state="evicting"}', values: '3x20'}
+      - {series: 'leasehold_cache_subscribers{job="cache", instance="a:7379", cache="c"}', values: '0x20'}
+      - {series: 'leasehold_cache_temporary_roots{job="cache", instance="a:7379", cache="c"}', values: '1x20'}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: LeaseholdCertificateExpires}
+      - {eval_time: 20m, alertname: LeaseholdEvictionsUnattended}
+
+  - interval: 1m
+    input_series:
+      - {series: 'leasehold_faults{job="cache", instance="a:7379", kind="shared-name"}', values: '1x20'}
+      - {series: 'leasehold_clock_seconds{job="cache", instance="a:7379"}', values: '10800+60x20'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: LeaseholdFault
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cache, instance: 'a:7379', kind: shared-name}
+            exp_annotations:
+              summary: a:7379 has a fault of the kind shared-name. Run leasehold doctor, which names the cause and the remedy.
+      - eval_time: 10m
+        alertname: LeaseholdClockWrong
+        exp_alerts:
+          - exp_labels: {severity: warning, job: cache, instance: 'a:7379'}
+            exp_annotations:
+              summary: >-
+                The clocks of a:7379 and Prometheus differ by 3h 0m 0s, so approvals and certificates may be refused.
+                Synchronise both with NTP.

@@ -7,6 +7,7 @@ import shutil
 import time
 import unittest
 
+from certificates import Forge
 from harness import (
     PKI, Background, Node, Sidecar, Workspace, free_port, leasehold, one_line, patient, run, spawn, tail, wait_until)
 
@@ -21,7 +22,8 @@ class Doctor(unittest.TestCase):
         cls.space = Workspace()
         cls.addClassCleanup(cls.space.close)
         cls.pki = PKI(cls.space / "pki")
-        cls.pki.make("issue", "--name", "short", "--client", "--days", "10")
+        end = time.strftime("%Y%m%d%H%M%SZ", time.gmtime(time.time() + 10 * 86_400))
+        cls.short = Forge(cls.pki, cls.space / "forge").issue("short", end=end)
         (cls.space / "tokens").write_text("0123456789abcdef0123\n")
         cls.log = cls.space / "access.log"
         cls.log.touch()
@@ -144,9 +146,9 @@ class Doctor(unittest.TestCase):
         wait_until(
             lambda: self.doctor(*flags, api=api, environment=environment).stdout, "an answer over TCP", log=sidecar.log)
         # The certificate that the command presents expires soon.
-        short = ["--cacert", self.pki.authority, "--cert", self.pki.certificate("short"), "--key", self.pki.key("short")]
+        short = ["--cacert", self.pki.authority, "--cert", self.short[0], "--key", self.short[1]]
         found = self.findings(*short, api=api, environment=environment)["certificate"]
-        self.assertIn(str(self.pki.certificate("short")), found["text"])
+        self.assertIn(str(self.short[0]), found["text"])
         self.assertIn("expires in 9d", found["text"])
         self.assertEqual(77, self.doctor(*flags, api=api).returncode, "without the token")
 

@@ -8,6 +8,7 @@ import re
 import unittest
 
 import yaml
+from fault_rows import hasty_rules
 from harness import PKI, REPOSITORY, Background, Node, Workspace, free_port, leasehold, run, wait_until
 from prometheus_server import METRIC, RULES, Prometheus, alerts, numbers, with_certificates
 
@@ -30,16 +31,6 @@ def filled(query):
     for name, value in VARIABLES.items():
         query = query.replace(name, value)
     return query
-
-
-def hasty_rules(space):
-    """The path of the shipped rules, without the time for which a condition must hold."""
-    rules = yaml.safe_load(RULES.read_text())
-    for group in rules["groups"]:
-        for rule in group["rules"]:
-            rule.pop("for", None)
-    (space / "alerts.yaml").write_text(json.dumps(rules))
-    return space / "alerts.yaml"
 
 
 class Files(unittest.TestCase):

@@ -18,13 +18,14 @@ NOT_RUN = {
     "etcdctl snapshot save backup.db": "is for an earlier release",
     "systemctl edit leasehold-node": "opens an editor",
     "apt-get install prometheus": "needs a network",
+    "apt-get install redis-server": "needs a network",
     "Config/compile --product leasehold-lite": "is a build of its own"}
 
 
 class Claims(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        paths = [*REPOSITORY.glob("Tests/EndToEnd/*/test_*.py"), *REPOSITORY.glob("Tests/Package/test_*.py")]
+        paths = [*REPOSITORY.glob("Tests/EndToEnd/*/test_*.py"), *REPOSITORY.glob("Tests/Package/*.py")]
         cls.tests = "".join(path.read_text() for path in paths)
 
     def test_a_test_names_each_section_with_commands_or_settings(self):

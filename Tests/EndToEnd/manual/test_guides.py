@@ -421,16 +421,22 @@ class Guides(unittest.TestCase):
         self.addCleanup(self.machine.check, f"rm {SETTINGS}")
         self.open("install.md", "Give the service TLS")
         said = self.follow()
-        self.assertIn("entries are not taken over", said)
+        self.assertIn("keeps its name, its entries and the settings", said)
         self.assertIn(self.blocks[-1][1].strip(), said)
-        self.follow(2)
-        self.assertIn("ccache", self.machine.check(f"cat {SETTINGS}.~*"))
+        self.follow()
+        self.assertIn("ccache", self.machine.check(f"cat {SETTINGS}"))
+        self.assertNotIn("has stopped", self.ask("doctor"))
         hit = "curl -fsS -X POST https://localhost:7379/v1/caches/blobs/hit/remote"
         self.paste(f"if {hit} --cacert cluster/client/ca.crt; then false; fi; {hit} {re.search('--cacert.*client.key', said)[0]}")
         local = "curl -fsS --unix-socket /run/leasehold/api.sock -X POST http://s/v1/caches/blobs/hit/local"
         self.paste(f"if {local}; then false; fi; sudo -u www-data {local}")
         self.paste("sudo -u www-data curl -fsS --unix-socket /run/leasehold/events.sock 'http://s/v1/events?name=me&limit=1'")
         self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))
+        self.paste(re.search("sudo install .*", self.paste("leasehold cluster renew --days 4000"))[0])
+        wait_until(lambda: self.machine.run(
+            "openssl s_client -connect localhost:7379 </dev/null | openssl x509 -checkend 330000000").returncode == 0,
+            "the renewal")
+        self.assertNotRegex(self.ask("doctor"), "[✗!] +certificate")
         self.open("operation.md", "Backup and restore")
         self.machine.check("rm -rf /var/lib/leasehold.old")
         self.follow(2)

@@ -31,8 +31,8 @@ class ManualPages(unittest.TestCase):
         self.assertGreater(len(listed), 15)
         self.assertEqual({"leasehold.1", *(f"leasehold-{name}.1" for name in listed)}, {page.name for page in self.pages})
 
-    def test_help_begins_with_the_everyday_commands_and_the_settings_of_caches(self):
-        self.assertRegex(run(leasehold(), "--help").stdout, r"(?s)^(?:(?!SUBCOMMANDS).)*EVERYDAY SUBCOMMANDS:\n  scan ")
+    def test_help_begins_with_the_commands_of_the_sidecar_and_the_settings_of_caches(self):
+        self.assertRegex(run(leasehold(), "--help").stdout, r"(?s)^(?:(?!SUBCOMMANDS).)*SIDECAR SUBCOMMANDS:\n  node ")
         for command in ("node", "sidecar"):
             text = run(leasehold(), "help", command).stdout
             self.assertEqual(text, run(leasehold(), command, "--help").stdout)

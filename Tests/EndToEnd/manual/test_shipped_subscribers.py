@@ -111,7 +111,7 @@ class OfRedis(Shipped, unittest.TestCase):
         self.assertEqual("OK\n", run("redis-cli", "-p", self.port, "MSET", *pairs).stdout)
 
     def stored(self):
-        return {name.removeprefix("blob:") for name in run("redis-cli", "-p", self.port, "KEYS", "*").stdout.split()}
+        return {name.removeprefix("blob:") for name in run("redis-cli", "-p", self.port, "KEYS", "blob:*").stdout.split()}
 
 
 class RedisWithoutReports(unittest.TestCase):
@@ -142,10 +142,11 @@ class RedisWithoutReports(unittest.TestCase):
         self.begin("ttl=6s,window=250ms,jitter=0,silence=3s")
         ccache = Ccache(self.space, f"redis://127.0.0.1:{self.port}")
         ccache.build("used")
-        since, kept = time.monotonic(), dict.fromkeys(self.redis("KEYS", "*"))
+        since, kept = time.monotonic(), dict.fromkeys(self.redis("KEYS", "ccache:*"))
         ccache.build("idle")
         self.start()
-        keep_using(lambda: ccache.fetch("used"), lambda: dict.fromkeys(self.redis("KEYS", "*")), kept, 6, since, self.consumer.log)
+        keep_using(lambda: ccache.fetch("used"), lambda: dict.fromkeys(self.redis("KEYS", "ccache:*")), kept, 6, since,
+                   self.consumer.log)
         self.assertEqual(0, self.doctor().returncode, self.doctor().stdout)
 
     def test_a_keep_is_evidence_of_use(self):
@@ -166,10 +167,26 @@ class RedisWithoutReports(unittest.TestCase):
         wait_until(lambda: self.node.totals("ccache")["evicting"] > 2_000, "the evictions that wait")
         self.start()
         wait_until(lambda: self.node.totals("ccache")["evicting"] == 0, "the deletions", log=self.consumer.log)
-        stored = {name.removeprefix("ccache:") for name in self.redis("KEYS", "*")}
+        stored = {name.removeprefix("ccache:") for name in self.redis("KEYS", "ccache:*")}
         self.assertEqual(set(), stored ^ set(self.node.entries("ccache")))
         self.assertGreater(len(stored), 400)
         self.assertEqual(0, self.doctor().returncode, self.doctor().stdout)
+
+    def test_the_name_belongs_to_the_store_and_a_store_with_blobs_keeps_the_former_one(self):
+        def names():
+            return sorted(one["name"] for one in self.node.call("GET", "/v1/subscribers")[1]["subscribers"] if one["connected"])
+
+        for blobs, pattern in (([], "redis-[0-9a-f]{8}"), (["ccache:k"], "redis")):
+            self.begin("ttl=1h")
+            for name in blobs:
+                self.redis("SET", name, "x")
+            self.start()
+            (first,) = wait_until(names, "the subscription")
+            self.assertRegex(first, f"^{pattern}$")
+            self.consumer.stop()
+            wait_until(lambda: not names(), "the end of the subscription")
+            self.start()
+            self.assertEqual([first], wait_until(names, "the subscription"))
 
     def test_it_says_so_if_redis_cannot_tell_idle_times(self):
         self.begin("ttl=1h", "--maxmemory-policy", "allkeys-lfu")
@@ -203,7 +220,7 @@ class OfTheCacheServer(Shipped, unittest.TestCase):
         self.wait(lambda: listens(self.port), "the server's next start")
 
     def stored(self):
-        return {path.stem for path in (self.space / "blobs").iterdir()}
+        return {path.stem for path in (self.space / "blobs").iterdir() if path.name != ".subscriber"}
 
 
 if __name__ == "__main__":

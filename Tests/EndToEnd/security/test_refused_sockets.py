@@ -39,8 +39,10 @@ class RefusedSockets(unittest.TestCase):
             line = self.refusal(69, *command, *cache, "--api", f"unix:{path}")
             self.assertIn(f"unix:{path} (cannot connect: there is no such socket)", line)
             self.assertIn("--api (LEASEHOLD_API)", line)
-        line = self.refusal(69, "elect", "--listen", "x", "--endpoints", f"unix://{path}", "--command-timeout", "1s")
-        self.assertIn(f"cannot connect to {path}: there is no such socket", line)
+        elect = [leasehold(), "elect", "--listen", "x", "--endpoints", f"unix://{path}", "--command-timeout", "1s"]
+        listener = self.space.own(Background(self.space, "listener", elect))
+        wait_until(lambda: f"cannot connect to {path}: there is no such socket" in listener.text(), "the reason", log=listener.log)
+        self.assertIsNone(listener.process.poll(), "it keeps trying")
         self.assertIn("Connection refused", self.refusal(69, "ls", "--cache", "c", "--api", "127.0.0.1:1"))
         self.assertIn("no host is called", self.refusal(69, "ls", "--cache", "c", "--api", "nowhere.invalid:1"))
 

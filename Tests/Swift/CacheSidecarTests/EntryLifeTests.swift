@@ -214,7 +214,6 @@ import Testing
       try await fixture.sidecar.journal.areDue([(1, fixture.entry("k")), (2, fixture.entry("k"))]) == [true, false])
     #expect(try await fixture.acknowledge(1, "k", isLast: false) == .accepted)
     #expect(await fixture.hit("k") == .evicting, "somebody has deleted it already")
-    #expect(try await fixture.sidecar.committer.keep(fixture.entry("k"), sequence: 1, ttlMilliseconds: nil) == .tooLate)
     #expect(try await fixture.acknowledge(1, "k", isLast: true) == .accepted)
     #expect(try await fixture.record("k") == nil)
     #expect(try await fixture.acknowledge(1, "k", isLast: true) == .accepted, "an answer may have been lost")

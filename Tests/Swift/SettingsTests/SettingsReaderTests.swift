@@ -66,7 +66,11 @@ import Testing
         "bazel:ttl=7d,window=1h,subscribers=a+b", "ccache",
         "all:rules=tmp/;ttl=1h|kept/;pin=true,size=high=80GiB;low=70GiB;min-age=6h",
       ])
-    #expect(raw.warnings == ["--name is ignored, because --config-file is given"])
+    #expect(
+      raw.warnings == [
+        "--name is ignored, because --config-file is given",
+        "ETCD_DATA_DIR is ignored, because the config file f is in use: write the setting there",
+      ])
   }
 
   @Test("Errors name the setting and the remedy")

@@ -160,9 +160,10 @@ import TextFormats
   }
 
   @Test(
-    "A certificate is reported when it expires within 30 days and a third of its time",
+    "A certificate is reported when it expires within 30 days, and a short-lived one when its renewal is overdue",
     arguments: [
-      (365, 31, nil), (365, 29, .fault), (365, -1, .fault), (60, 25, .note), (60, 19, .fault), (1, 1, .note),
+      (365, 31, nil), (365, 29, .fault), (365, -1, .fault), (60, 25, .note), (60, 14, .fault), (1, 1, nil),
+      (30, 3, nil), (30, 1, .fault),
     ] as [(Int64, Int64, Finding.Mark?)])
   func certificates(_ days: Int64, _ left: Int64, _ mark: Finding.Mark?) {
     var certificate = Checkup.Certificate(file: "node.crt", use: "the client port's")

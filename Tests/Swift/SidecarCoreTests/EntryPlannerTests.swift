@@ -174,7 +174,10 @@ import Testing
       return
     }
     #expect(revival.after.generation == 2 && revival.lease == 7)
-    #expect(try keep(evicting(acknowledged: true)) == .answer(.tooLate))
+    var acknowledged = evicting(acknowledged: true)
+    #expect(try keep(acknowledged) != .answer(.tooLate), "another subscriber may never have had the blob")
+    acknowledged.refs = ["lost"]
+    #expect(try keep(acknowledged) == .answer(.tooLate))
     #expect(try keep(evicting(), sequence: 5) == .answer(.stale(livingGeneration: nil)))
     #expect(try keep(live) == .answer(.stale(livingGeneration: 1)))
     #expect(try keep(nil) == .answer(.stale(livingGeneration: nil)))

@@ -62,12 +62,12 @@ import Wire
     let settings = try TLSSettings(
       certificateChain: .file(files.file("cert.pem")), privateKey: .file(files.file("key.pem")))
     let port = try await server.listen(host: "127.0.0.1", port: 0, services: testServices(), tls: settings).port!
-    let trusting = try ClientTLSContext(authorities: TemporaryDirectory.read(files.file("cert.pem")), identity: nil)
+    let trusting = try ClientTLSFiles(loading: .init(authoritiesFile: files.file("cert.pem")))
     let address = WebClient.Server.tcp(host: "127.0.0.1", port: port)
     #expect(try await WebClient(address, tls: trusting).send("GET", "/hello").status == 200)
-    let wary = WebClient(address, tls: try ClientTLSContext(authorities: nil, identity: nil))
+    let wary = WebClient(address, tls: try ClientTLSFiles(loading: .init()))
     let refusal = await failure { () throws(WebFailure) in try await wary.send("GET", "/hello") }
-    #expect("\(refusal.map(\.description) ?? "")".contains("certificate verify failed"))
+    #expect("\(refusal.map(\.description) ?? "")".contains("the TLS handshake failed"))
     await server.stop(grace: .zero)
   }
 

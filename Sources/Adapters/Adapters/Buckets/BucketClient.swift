@@ -72,11 +72,10 @@ package final class BucketClient: Sendable {
     (self.place, self.purpose) = (place, purpose)
     let access = try BucketFiles.access(environment: environment, endpoint: endpoint)
     let address = try BucketAddress(bucket: place.bucket, endpoint: access.endpoint, style: access.style)
-    let authorities = try access.authorityFile.map { path throws(BucketFault) in try BucketFiles.authorities(path) }
     var limits = WebClient.Limits()
     limits.maxConnections = purpose.maxConnections
     limits.maxAnswerBytes = purpose == .build ? RemoteBlobs.maxBlobBytes : Self.maxAnswerBytes
-    let connections = StoreConnections(environment: environment, authorities: authorities, limits: limits)
+    let connections = StoreConnections(environment: environment, authoritiesFile: access.authorityFile, limits: limits)
     // Finds wrong settings at the start.
     try connections.client(for: address)
     self.connections = connections

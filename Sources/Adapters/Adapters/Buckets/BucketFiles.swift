@@ -36,10 +36,4 @@ enum BucketFiles {
       throw .settings((isNamed ? "\(variable): " : "") + "\(path): \(failure.reason)")
     }
   }
-
-  static func authorities(_ path: String) throws(BucketFault) -> [UInt8] {
-    do { return try WholeFile.read(path, maxBytes: maxBytes).get() } catch {
-      throw .settings("the CA certificates of the bucket's server, \(path): \(error.reason)")
-    }
-  }
 }

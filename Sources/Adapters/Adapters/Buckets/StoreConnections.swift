@@ -9,12 +9,14 @@ final class StoreConnections: Sendable {
   private static let agentPatienceSeconds: Int64 = 10
 
   private let environment: [String: String]
-  private let authorities: [UInt8]?
+  private let authoritiesFile: String?
   private let limits: WebClient.Limits
   private let clients = Mutex<[String: WebClient]>([:])
 
-  init(environment: [String: String], authorities: [UInt8]?, limits: WebClient.Limits) {
-    (self.environment, self.authorities, self.limits) = (environment, authorities, limits)
+  init(environment: [String: String], authoritiesFile: String?, limits: WebClient.Limits) {
+    self.environment = environment
+    self.authoritiesFile = authoritiesFile
+    self.limits = limits
   }
 
   @discardableResult
@@ -40,10 +42,10 @@ final class StoreConnections: Sendable {
     return WebClient(.tcp(host: address.host, port: address.port), tls: try tls(for: address), limits: limits)
   }
 
-  private func tls(for address: BucketAddress) throws(BucketFault) -> ClientTLSContext? {
+  private func tls(for address: BucketAddress) throws(BucketFault) -> ClientTLSFiles? {
     guard address.isSecure else { return nil }
-    do throws(WireError) { return try ClientTLSContext(authorities: authorities, identity: nil) } catch {
-      throw .settings(error.description)
+    do { return try ClientTLSFiles(loading: .init(authoritiesFile: authoritiesFile)) } catch {
+      throw .settings("the CA certificates of the bucket's server: \(error)")
     }
   }
 }

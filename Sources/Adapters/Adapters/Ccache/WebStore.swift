@@ -17,7 +17,7 @@ package struct WebStore: BlobStore {
   ///   - place: the URL without secrets, for messages.
   ///   - path: the percent-encoded path above all blobs; empty or with a slash at its beginning.
   package init(
-    _ server: WebClient.Server, tls: ClientTLSContext?, place: String, path: String,
+    _ server: WebClient.Server, tls: ClientTLSFiles?, place: String, path: String,
     headers: [(name: String, value: String)]
   ) {
     var limits = WebClient.Limits()

@@ -26,9 +26,19 @@ package final class TLSDialSettings: Sendable {
     self.check = check
   }
 
-  func context() throws(WireError) -> NIOSSLContext {
+  /// Adds TLS to a dialled connection, on its event loop. See `TLSGate.dial` for `finished`.
+  func secure(
+    _ channel: any Channel, for applicationProtocol: String, timeout: TimeAmount, threadPool: NIOThreadPool,
+    logger: Logger, finished: @escaping (Result<any Channel, TLSFailure>) -> Void
+  ) throws {
+    try TLSGate.dial(
+      on: channel, context: context(applicationProtocol), guests: guests, host: serverName, check: check,
+      timeout: timeout, threadPool: threadPool, logger: logger, finished: finished)
+  }
+
+  private func context(_ applicationProtocol: String) throws(WireError) -> NIOSSLContext {
     var configuration = TLSSettings.dialling(certificates, key)
-    configuration.applicationProtocols = ["h2"]
+    configuration.applicationProtocols = [applicationProtocol]
     do {
       return try NIOSSLContext(configuration: configuration)
     } catch {
@@ -72,7 +82,7 @@ package struct GRPCDialer: Sendable {
         bootstrap
         .channelOption(.tcpOption(.tcp_nodelay), value: 1)
         .channelOption(.socketOption(.so_keepalive), value: 1)
-        .connect(host: host, port: port)
+        .connect(afterLookingUp: host, port: port, on: eventLoop)
     case .unix(let path):
       guard let address = try? SocketAddress.unixSocket(path: path) else {
         return connection.close("the path of a Unix socket has at most \(UnixSocketFile.maxPathBytes) bytes: \(path)")
@@ -90,10 +100,7 @@ package struct GRPCDialer: Sendable {
   private func secure(_ channel: any Channel, _ tls: TLSDialSettings?, _ connection: GRPCClientConnection) {
     guard let tls else { return put(connection, on: channel) }
     do {
-      try TLSGate.dial(
-        on: channel, context: tls.context(), guests: tls.guests, host: tls.serverName, check: tls.check,
-        timeout: timeout, threadPool: threadPool, logger: logger
-      ) { result in
+      try tls.secure(channel, for: "h2", timeout: timeout, threadPool: threadPool, logger: logger) { result in
         switch result {
         case .success(let channel): put(connection, on: channel)
         case .failure(let failure): connection.close("TLS handshake failed: \(failure)")

@@ -1,3 +1,4 @@
+import Logging
 import NIOCore
 import NIOHTTP1
 import NIOPosix
@@ -13,7 +14,7 @@ package final class WebClient: Sendable {
 
   package struct Limits: Sendable {
     package var connectTimeout: TimeAmount = .seconds(10)
-    /// From the request, including the TLS handshake of a new connection, to the end of the answer.
+    /// From the request to the end of the answer. The TLS handshake of a new connection may take as long.
     package var answerTimeout: TimeAmount = .seconds(60)
     package var maxAnswerBytes = 64 << 20
     package var maxConnections = 8
@@ -28,13 +29,13 @@ package final class WebClient: Sendable {
   private static let idempotentMethods: Set<String> = ["GET", "HEAD", "OPTIONS", "PUT", "DELETE", "TRACE"]
 
   package let server: Server
-  private let tls: ClientTLSContext?
+  private let tls: ClientTLSFiles?
   private let proxy: WebProxy?
   private let limits: Limits
   private let turns: WebTurns
   private let idle = Mutex<[WebConnection]>([])
 
-  package init(_ server: Server, tls: ClientTLSContext? = nil, proxy: WebProxy? = nil, limits: Limits = Limits()) {
+  package init(_ server: Server, tls: ClientTLSFiles? = nil, proxy: WebProxy? = nil, limits: Limits = Limits()) {
     self.proxy = proxy
     self.server = server
     self.tls = tls
@@ -115,38 +116,72 @@ package final class WebClient: Sendable {
   }
 
   private func connect() async throws(WebFailure) -> WebConnection {
-    let (server, tls, idleTimeout) = (server, tls, limits.idleTimeout)
-    let bootstrap = ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton).connectTimeout(limits.connectTimeout)
-    let install: @Sendable (any Channel) -> EventLoopFuture<WebConnection> = { channel in
-      channel.eventLoop.makeCompletedFuture {
-        let exchange = WebExchange(idleTimeout: idleTimeout)
-        let pipeline = channel.pipeline.syncOperations
-        if let tls, case .tcp(let host, _) = server { try pipeline.addHandler(try tls.handler(host: host)) }
-        try pipeline.addHTTPClientHandlers()
-        try pipeline.addHandler(exchange)
-        return WebConnection(channel: channel, exchange: NIOLoopBound(exchange, eventLoop: channel.eventLoop))
-      }
-    }
-    do {
-      switch server {
-      case .tcp(let host, let port):
-        guard let proxy, tls != nil else {
-          return try await bootstrap.connect(
-            host: proxy?.host ?? host, port: proxy?.port ?? port, channelInitializer: install)
-        }
-        let (authority, timeout) = (host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)", limits.connectTimeout)
-        let channel = try await bootstrap.connect(host: proxy.host, port: proxy.port).get()
-        let connection = channel.eventLoop.flatSubmit {
-          ProxyTunnel(to: authority, by: proxy, timeout: timeout).open(on: channel).flatMap { install(channel) }
-        }
-        connection.whenFailure { _ in channel.close(promise: nil) }
-        return try await connection.get()
-      case .unix(let path): return try await bootstrap.connect(to: .unixSocket(path: path), channelInitializer: install)
-      }
-    } catch {
+    let eventLoop = MultiThreadedEventLoopGroup.singleton.any()
+    let channel: any Channel
+    do { channel = try await eventLoop.flatSubmit { self.open(on: eventLoop) }.get() } catch {
       let through = proxy.map { "the proxy \($0.host):\($0.port): " } ?? ""
       throw .unreachable(through + FailureText.of(error), errorNumber: (error as? IOError)?.errnoCode)
     }
+    do {
+      let settings = try await tlsSettings()
+      return try await eventLoop.flatSubmit { self.begin(on: channel, settings) }.get()
+    } catch {
+      channel.close(promise: nil)
+      let reason = FailureText.of(error)
+      throw .interrupted(error is TLSFailure ? "the TLS handshake failed (\(reason))" : reason)
+    }
+  }
+
+  /// Opens a connection to the server, or to its proxy.
+  private func open(on eventLoop: any EventLoop) -> EventLoopFuture<any Channel> {
+    let bootstrap = ClientBootstrap(group: eventLoop).connectTimeout(limits.connectTimeout)
+    switch server {
+    case .unix(let path):
+      do { return bootstrap.connect(to: try .unixSocket(path: path)) } catch {
+        return eventLoop.makeFailedFuture(error)
+      }
+    case .tcp(let host, let port):
+      let connected = bootstrap.connect(afterLookingUp: proxy?.host ?? host, port: proxy?.port ?? port, on: eventLoop)
+      guard let proxy, tls != nil else { return connected }
+      let authority = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
+      return connected.flatMap { [timeout = limits.connectTimeout] channel in
+        let tunnel = ProxyTunnel(to: authority, by: proxy, timeout: timeout).open(on: channel)
+        tunnel.whenFailure { _ in channel.close(promise: nil) }
+        return tunnel.map { channel }
+      }
+    }
+  }
+
+  private func tlsSettings() async throws -> TLSDialSettings? {
+    guard let tls, case .tcp(let host, _) = server else { return nil }
+    return try await NIOThreadPool.singleton.runIfActive { try tls.settings(for: host) }
+  }
+
+  /// Must be called on the channel's event loop.
+  private func begin(on channel: any Channel, _ settings: TLSDialSettings?) -> EventLoopFuture<WebConnection> {
+    let ready = channel.eventLoop.makePromise(of: WebConnection.self)
+    func speakHTTP() throws -> WebConnection {
+      let exchange = WebExchange(idleTimeout: limits.idleTimeout)
+      try channel.pipeline.syncOperations.addHTTPClientHandlers()
+      try channel.pipeline.syncOperations.addHandler(exchange)
+      return WebConnection(channel: channel, exchange: NIOLoopBound(exchange, eventLoop: channel.eventLoop))
+    }
+    guard let settings else {
+      ready.completeWith(Result(catching: speakHTTP))
+      return ready.futureResult
+    }
+    // The caller reports the failure.
+    let silent = Logger(label: "web") { _ in SwiftLogNoOpLogHandler() }
+    do {
+      try settings.secure(
+        channel, for: "http/1.1", timeout: limits.answerTimeout, threadPool: .singleton, logger: silent
+      ) { result in
+        ready.completeWith(result.mapError { $0 as any Error }.flatMap { _ in Result(catching: speakHTTP) })
+      }
+    } catch {
+      ready.fail(error)
+    }
+    return ready.futureResult
   }
 }
 

@@ -35,7 +35,7 @@ final class WebExchange: ChannelInboundHandler {
   private var context: ChannelHandlerContext?
   private var timeout: MovingTimeout?
   private var current: Current?
-  /// Why the connection has ended without a request: a TLS handshake begins before the first one.
+  /// Why the connection has ended without a request: with TLS 1.3, a server refuses a certificate after the handshake.
   private var earlyFailure: WebFailure?
 
   init(idleTimeout: TimeAmount) { self.idleTimeout = idleTimeout }

@@ -55,7 +55,7 @@ final class ClientCore {
     pauses = Pauses(configuration.retry)
     roster = EndpointRoster(
       configuration.endpoints, pauses: pauses, first: Int.random(in: configuration.endpoints.indices))
-    tls = ClientTLSFiles(configuration.tls, logger: logger)
+    tls = ClientTLSFiles(configuration: configuration.tls, logger: logger)
     token = configuration.credentials == nil ? .notNeeded : .unknown
   }
 

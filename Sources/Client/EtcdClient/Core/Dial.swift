@@ -47,7 +47,9 @@ final class Dial {
 
   func begin(_ tls: ClientTLSFiles) {
     timer = eventLoop.assumeIsolated().scheduleTask(in: timeout) {
-      self.connection.close("it took too long to connect")
+      // The look-up goes on, and the next attempt gets its result.
+      let delay = if case .tcp(let host, _) = self.endpoint.target { HostLookup.delay(of: host) } else { String?.none }
+      self.connection.close(delay ?? "it took too long to connect")
     }
     switch endpoint.target {
     case .unix(let path): dialer.dial(.unix(path: path), nil, for: connection, on: eventLoop)

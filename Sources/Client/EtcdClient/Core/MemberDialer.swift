@@ -21,7 +21,7 @@ package struct MemberDialer: Sendable {
   ) {
     self.configuration = configuration
     self.logger = logger
-    tls = ClientTLSFiles(configuration.tls, logger: logger, revocations: revocations)
+    tls = ClientTLSFiles(configuration: configuration.tls, logger: logger, revocations: revocations)
   }
 
   /// Must be called on `eventLoop`. `url` is the description of an `EtcdEndpoint`.

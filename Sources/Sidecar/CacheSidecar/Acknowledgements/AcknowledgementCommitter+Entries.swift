@@ -110,7 +110,8 @@ extension AcknowledgementCommitter {
       let policyNumber = cache.policyNumber
       let stored = try await context.store.entries([entry])[0]
       let plan = try await context.planner(of: cache).planKeep(
-        stored, sequence: sequence, ttlMilliseconds: ttlMilliseconds, newLease: context.leaseNumbers.next())
+        stored, sequence: sequence, ttlMilliseconds: ttlMilliseconds, newLease: context.leaseNumbers.next(),
+        hasLivingRefs: try await hasLivingRefs(afterAcknowledgementOf: stored))
       let revival: RevivalCandidate
       switch plan {
       case .answer(let outcome): return outcome
@@ -125,6 +126,12 @@ extension AcknowledgementCommitter {
       return .kept
     }
     throw .unavailable("too many changes of the same entry at the same time")
+  }
+
+  private func hasLivingRefs(afterAcknowledgementOf stored: StoredEntry) async throws(SidecarStoreError) -> Bool {
+    guard let record = stored.record, record.acknowledged, !record.refs.isEmpty else { return false }
+    let needed = try await context.store.entries(record.refs.map { EntryName(cache: stored.entry.cache, key: $0) })
+    return needed.allSatisfy { $0.record?.state == .live }
   }
 
   private func finish(_ change: EntryChange, deadline: Int64?, revision: Int64) {

@@ -18,15 +18,15 @@ package struct CacheContent: Sendable, Equatable, CustomStringConvertible {
   /// What a server demands of those who read from it.
   package struct Access: Sendable, Equatable {
     var isSecure: Bool
-    /// PEM; nil for the system's authorities.
-    var authorities: [UInt8]?
+    /// Nil for the system's authorities.
+    var authoritiesFile: String?
     /// The value of the header `authorization`. No message may show it.
     var authorization: String?
 
     /// `credentials` are `USER:PASSWORD`.
-    package init(isSecure: Bool = false, authorities: [UInt8]? = nil, credentials: Bytes? = nil) {
+    package init(isSecure: Bool = false, authoritiesFile: String? = nil, credentials: Bytes? = nil) {
       self.isSecure = isSecure
-      self.authorities = authorities
+      self.authoritiesFile = authoritiesFile
       authorization = credentials.map { "Basic \(Base64.padded($0))" }
     }
   }
@@ -42,14 +42,14 @@ package struct CacheContent: Sendable, Equatable, CustomStringConvertible {
     client = nil
   }
 
-  package init(host: String, port: Int, path: String, access: Access) throws(WireError) {
+  package init(host: String, port: Int, path: String, access: Access) throws {
     self.access = access
     let folder = (path.hasPrefix("/") ? "" : "/") + path + (path.hasSuffix("/") ? "" : "/")
     place = .server(host: host, port: port, path: folder)
     var limits = WebClient.Limits()
     limits.answerTimeout = .seconds(30)
     limits.maxAnswerBytes = ActionWalk.maxMessageBytes
-    let tls = access.isSecure ? try ClientTLSContext(authorities: access.authorities, identity: nil) : nil
+    let tls = access.isSecure ? try ClientTLSFiles(loading: .init(authoritiesFile: access.authoritiesFile)) : nil
     client = WebClient(.tcp(host: host, port: port), tls: tls, limits: limits)
   }
 

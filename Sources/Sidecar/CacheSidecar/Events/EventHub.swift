@@ -14,6 +14,8 @@ package final class EventHub: Sendable {
   /// The maximum number of subscribers. Each has a record and a state in memory.
   package static let maxSubscribers = 4_000
   private static let sweepMilliseconds: Int64 = 5_000
+  /// Lets an attached sidecar move to another member.
+  private static let returnMilliseconds: Int64 = 3_000
 
   let context: SidecarContext
   let journal: JournalWriter
@@ -28,6 +30,7 @@ package final class EventHub: Sendable {
   private let logger: Logger
   private let failures: FailureLog
   private let services = Mutex<[String: SubscriberService]>([:])
+  private let turns = Mutex(NameTurns())
   private let connections = Atomic<UInt64>(0)
 
   init(committer: AcknowledgementCommitter, janitors: JanitorReports, timing: StreamOutlet.Timing, logger: Logger) {
@@ -109,6 +112,16 @@ package final class EventHub: Sendable {
   /// The subscribers with `expire=`. It takes a few seconds until those of other sidecars are known.
   package var expiringSubscribers: Set<String> { expiringNames.names }
 
+  /// See `Checkup.sharedNames`.
+  package var sharedNames: [String: String] {
+    turns.withLock { $0.shared(at: context.clock.monotonicMilliseconds()) }.mapValues { $0.joined(separator: ", ") }
+  }
+
+  /// See `Checkup.Cache.hasTemporaryRoots`.
+  package func hasTemporaryRoots(_ cache: String) -> Bool {
+    expiringNames.names.contains { $0.hasPrefix(CacheRoots.prefixOfAttachedJanitors(of: cache)) }
+  }
+
   /// The number by which the records of subscribers name this process.
   package var owner: UInt64 { committer.owner }
 
@@ -164,6 +177,9 @@ package final class EventHub: Sendable {
     }
     try await hold(name, for: subscription.role)
     let service = try await claim(name)
+    let displaces = await service.isAttached
+    let machine = subscription.attachedSidecar ?? roster.node
+    turns.withLock { $0.note(name, from: machine, displaces: displaces, at: context.clock.monotonicMilliseconds()) }
     try await asking { () async throws(SidecarStoreError) in
       try await self.expiringNames.note(name, expiresAfter: subscription.expireMilliseconds, isNew: known == nil)
     }
@@ -180,15 +196,33 @@ package final class EventHub: Sendable {
   }
 
   func isConnectedHere(_ name: String) async -> Bool {
-    await services.withLock { $0[name] }?.statistics.isConnected ?? false
+    await services.withLock { $0[name] }?.isAttached ?? false
+  }
+
+  /// Forgets the janitor of a temporary sidecar whose connection has ended, unless it is back at once. It compares its
+  /// folder with the entries when it returns, so no eviction has to wait for it.
+  package func endTemporaryJanitor(_ name: String, of cache: String) async {
+    do {
+      try await context.clock.pause(Self.returnMilliseconds)
+      guard directory.records[name]?.owner == owner, await !isConnectedHere(name) else { return }
+      try await expiringNames.noteTemporaryRoot(of: cache)
+      try await remove(name)
+    } catch {
+      failures.note(
+        "a temporary janitor stays until it expires", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+    }
+  }
+
+  private func remove(_ name: String) async throws(OpFailure) {
+    try await commit { .forget(name: name, $0) }
+    await dropService(name)
+    roster.changes.ring()
   }
 
   /// Forgets a name that has been away for its `expire`.
   func end(_ name: String) async throws(OpFailure) {
     guard directory.records[name] != nil else { return }
-    try await commit { .forget(name: name, $0) }
-    await dropService(name)
-    roster.changes.ring()
+    try await remove(name)
     logger.info(
       "a subscriber was disconnected for longer than its expire= option allows, and has been removed",
       metadata: ["subscriber": "\(name)"])
@@ -265,6 +299,7 @@ package final class EventHub: Sendable {
   /// Passes the record to the subscriber's service on this sidecar, or ends the service if another sidecar has taken
   /// over.
   private func tell(_ name: String, _ record: SubscriberRecord?) async {
+    if record == nil { turns.withLock { $0.forget(name) } }
     guard let service = services.withLock({ $0[name] }) else { return }
     guard let record else {
       if await service.forgotten() { services.withLock { $0[name] = nil } }
@@ -273,6 +308,9 @@ package final class EventHub: Sendable {
     if record.owner == committer.owner || record.owner == 0 {
       await service.learn(record)
     } else {
+      if await service.isAttached {
+        turns.withLock { $0.noteDisplacedFromElsewhere(name, at: context.clock.monotonicMilliseconds()) }
+      }
       await dropService(name)
     }
   }

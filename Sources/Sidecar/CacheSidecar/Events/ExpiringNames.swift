@@ -15,6 +15,7 @@ final class ExpiringNames: Sendable {
   }
 
   private static let lookMilliseconds: Int64 = 5_000
+  private static let temporaryRootMemoryMilliseconds: Int64 = 7 * 86_400_000
 
   private let context: SidecarContext
   private let state = Mutex(State())
@@ -39,6 +40,13 @@ final class ExpiringNames: Sendable {
     } else if time == nil, isNew, known != nil {
       _ = try await context.store.commit([Transition(operations: [.delete(DeleteRequest(.single(key)))])])
     }
+  }
+
+  /// A time under the janitors' common prefix, which is not a subscriber's name, remembers that temporary machines clean this
+  /// cache. The janitor's own time stays until it is over, because the janitor may be returning just now.
+  func noteTemporaryRoot(of cache: String) async throws(SidecarStoreError) {
+    let name = CacheRoots.prefixOfAttachedJanitors(of: cache)
+    try await note(name, expiresAfter: Self.temporaryRootMemoryMilliseconds, isNew: true)
   }
 
   /// Runs until it is cancelled, or until the store fails.

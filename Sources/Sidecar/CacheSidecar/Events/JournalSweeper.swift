@@ -1,9 +1,10 @@
 import DeliveryCore
+import Primitives
 import SidecarCore
 
-/// Trims the journal up to the slowest subscriber. On the way, it removes evictions that all subscribers have
-/// acknowledged but that are still recorded. This happens after a subscriber was forgotten or a name was removed from a
-/// policy: acknowledgements of the others are then the last ones.
+/// Trims the journal up to the slowest subscriber. It also removes evictions that all their subscribers have
+/// acknowledged but that are still recorded. This happens if two sidecars take the last acknowledgements at the same moment,
+/// and after a subscriber was forgotten or a name was removed from a policy.
 ///
 /// Trimming stops at an eviction that is due and still waits for a subscriber, for example because a `from now`
 /// subscriber has skipped it. The next subscriber that starts with the oldest event must find it.
@@ -13,17 +14,20 @@ struct JournalSweeper {
   private let committer: AcknowledgementCommitter
   /// All items below this position are settled.
   private var position: UInt64 = 0
-  /// The directory at the last sweep.
-  private var known = SubscriberDirectory()
+  /// By cache, the items from `position` on that were answered and have been looked at.
+  private var examined: [String: SequenceSet] = [:]
 
   init(_ committer: AcknowledgementCommitter) { self.committer = committer }
 
   private var journal: JournalWriter { committer.journal }
 
   mutating func sweep() async throws(SidecarStoreError) {
+    try await trim()
+    try await settleAhead()
+  }
+
+  private mutating func trim() async throws(SidecarStoreError) {
     let directory = committer.roster.directory
-    if directory.hasLostName(since: known) { try await settleAhead() }
-    known = directory
     let isForNobody = directory.records.isEmpty && directory.policyNames.values.allSatisfy(\.isEmpty)
     guard let floor = directory.minimumFloor ?? (isForNobody ? journal.head : nil) else { return }
     position = max(position, journal.first)
@@ -54,19 +58,27 @@ struct JournalSweeper {
     if position > journal.first { try await journal.trim(below: position) }
   }
 
-  /// Removes acknowledged evictions in the whole journal. Otherwise they would stay for as long as a subscriber of another
-  /// cache holds up the trimming.
-  private func settleAhead() async throws(SidecarStoreError) {
-    var next = max(position, journal.first)
+  /// Removes acknowledged evictions in the rest of the journal. Otherwise they would stay for as long as a listener, a
+  /// subscriber of another cache or a parked event holds up the trimming.
+  private mutating func settleAhead() async throws(SidecarStoreError) {
+    let first = max(position, journal.first)
     let head = journal.head
-    while next <= head {
-      let page = try await journal.items(from: next, limit: Self.pageItems)
-      guard let last = page.last?.sequence else { return }
-      let directory = committer.roster.directory
-      let evictions = page.compactMap { sequence, item in item.eviction(sequence: sequence) }
-      _ = try await settle(evictions.filter { directory.isAcknowledgedByAll($0.sequence, cache: $0.entry.cache) })
-      next = last + 1
+    guard first <= head else { return }
+    let directory = committer.roster.directory
+    let answered = Dictionary(
+      uniqueKeysWithValues: committer.context.caches.keys.map { ($0, directory.answered(in: first...head, cache: $0)) })
+    let news = SequenceSet(answered.flatMap { $0.value.subtracting(examined[$0.key] ?? SequenceSet()).ranges })
+    var open = SequenceSet()
+    for range in news.subtracting(committer.removed).ranges {
+      for start in stride(from: range.lowerBound, through: range.upperBound, by: Self.pageItems) {
+        let page = start...min(range.upperBound, start + UInt64(Self.pageItems) - 1)
+        let items = try await journal.items(from: start, limit: page.count).filter { page.contains($0.sequence) }
+        let evictions = items.compactMap { sequence, item in item.eviction(sequence: sequence) }
+        let ended = evictions.filter { directory.isAcknowledgedByAll($0.sequence, cache: $0.entry.cache) }
+        if try await settle(ended) != nil { open.insert(page) }
+      }
     }
+    examined = answered.mapValues { $0.subtracting(open) }
   }
 
   /// Removes the evictions that are acknowledged. Returns the first sequence number that must stay.

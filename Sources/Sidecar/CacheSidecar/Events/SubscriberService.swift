@@ -58,7 +58,14 @@ package actor SubscriberService {
 
   deinit { following.withLock { $0?.cancel() } }
 
-  package var statistics: SubscriberStatistics { state.statistics }
+  package var statistics: SubscriberStatistics {
+    var statistics = state.statistics
+    statistics.isConnected = !isRetired && state.isThere(at: committer.context.clock.monotonicMilliseconds())
+    return statistics
+  }
+
+  /// Whether it has a connection at this very moment.
+  package var isAttached: Bool { state.connection != nil }
   var parkings: [UInt64: SubscriberState.Parking] { state.parkings }
 
   package func attach(_ connection: UInt64, _ subscription: Subscription, _ kind: AttachmentKind, _ sink: any EventSink)

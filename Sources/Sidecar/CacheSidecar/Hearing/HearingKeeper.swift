@@ -25,7 +25,7 @@ package final class HearingKeeper: HookEars {
     var toldCount: UInt64 = 0
     /// Batches of uploads that programs have reported. They are not among the counted hits, where an import would look
     /// the same.
-    var uploadCount: UInt64 = 0
+    var batchCount: UInt64 = 0
     var toldAt: Int64?
     /// Whether a hook of an attached sidecar has reported a use.
     var hasAttachedUses = false
@@ -91,8 +91,8 @@ package final class HearingKeeper: HookEars {
     context.clock.gate?.wake()
   }
 
-  /// Called when a program has reported uploads over the HTTP API.
-  package func noteUploads(_ cache: String) { states.withLock { $0[cache]?.uploadCount += 1 } }
+  /// Called when a program has reported a batch of uploads or hits over the HTTP API.
+  package func noteUse(_ cache: String) { states.withLock { $0[cache]?.batchCount += 1 } }
 
   /// Called when a hook of an attached sidecar has reported uses.
   package func noteAttachedUse(_ cache: String) { states.withLock { $0[cache]?.hasAttachedUses = true } }
@@ -143,7 +143,7 @@ package final class HearingKeeper: HookEars {
     guard let own = states.withLock({ $0[cache.name] }) else { return HearingAccount() }
     var account = HearingAccount(ears: own.ears, toldMilliseconds: own.toldAt.map { now - $0 })
     // The first report must not have to wait for the next look.
-    if own.toldAt == nil, context.metrics.snapshot.toldCount(of: cache) &+ own.uploadCount > 0 {
+    if own.toldAt == nil, context.metrics.snapshot.toldCount(of: cache) &+ own.batchCount > 0 {
       account.toldMilliseconds = 0
     }
     guard let looked = own.lookedAt else { return account }
@@ -319,8 +319,8 @@ package final class HearingKeeper: HookEars {
     state.reachedStore(at: time, steady: monotonic, wasCutOff: own.isCutOff)
     if state.update(own.hooks(at: monotonic), policy, hasCompany: hasCompany, at: time) { own.hasNews = true }
     if state.update(hasReports: hasReports, known, policy, at: time) { own.hasNews = true }
-    if toldCount &+ own.uploadCount != own.toldCount {
-      (own.toldCount, own.toldAt) = (toldCount &+ own.uploadCount, monotonic)
+    if toldCount &+ own.batchCount != own.toldCount {
+      (own.toldCount, own.toldAt) = (toldCount &+ own.batchCount, monotonic)
     }
     // The first report must survive a restart. A log's hook notes its lines only after the store has taken them, and
     // this round may have come in between.

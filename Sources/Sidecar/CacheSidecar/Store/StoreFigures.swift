@@ -7,6 +7,8 @@ package struct StoreFigures: Sendable {
   package var space: StoreSpace?
   /// See `NodeHandle.isStateBlocked`.
   package var isStateBlocked: Bool
+  /// Why an etcd has refused the last write of this sidecar.
+  package var refusedWrite: String?
 
   package init(gauges: [StoreGauge] = [], space: StoreSpace? = nil, isStateBlocked: Bool = false) {
     self.isStateBlocked = isStateBlocked

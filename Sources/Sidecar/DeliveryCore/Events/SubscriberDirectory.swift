@@ -86,10 +86,16 @@ package struct SubscriberDirectory: Hashable, Sendable {
     return floor.flatMap { start <= $0 ? start...$0 : nil }
   }
 
-  /// Whether a subscriber has been forgotten, also one that came after `earlier`, or a name has left a policy.
-  package func hasLostName(since earlier: SubscriberDirectory) -> Bool {
-    revisions.contains { name, revision in records[name] == nil && earlier.revisions[name] != revision }
-      || earlier.policyNames.contains { !$0.value.isSubset(of: policyNames[$0.key] ?? []) }
+  /// The numbers in `range` that no subscriber of this cache has yet to answer. Listeners and the subscribers of other caches
+  /// do not count. Empty if the cache has no subscriber.
+  package func answered(in range: ClosedRange<UInt64>, cache: String) -> SequenceSet {
+    let names = waiters(for: .max, cache: cache)
+    var answered = SequenceSet(names.isEmpty ? [] : [range])
+    for name in names {
+      let own = records[name]?.cursor.intersection(range) ?? SequenceSet()
+      answered = answered.subtracting(SequenceSet([range]).subtracting(own))
+    }
+    return answered
   }
 
   /// No subscriber needs the journal up to and including this number; nil without subscribers. A policy's name that has

@@ -118,6 +118,8 @@ package struct SubscriberState: Sendable {
   var attachment: Attachment?
   /// The kind of the last connection.
   var lastKind: AttachmentKind?
+  /// When a connection has last ended, or a request has come.
+  private var heardAt: Int64?
   var pollAnswer: PollAnswer?
   var pendingAnswers: [UInt64: PendingAnswer] = [:]
   /// Cursor progress that is not part of any settlement yet, and since when.
@@ -161,6 +163,13 @@ package struct SubscriberState: Sendable {
       acknowledged: cursor.floor, unacknowledged: tracked.count, parked: parked.count, redelivered: redelivered)
   }
 
+  /// Between two polls, a subscriber has no connection, and works on its events. The end of a stream is an absence.
+  package func isThere(at now: Int64) -> Bool {
+    guard attachment == nil else { return true }
+    guard lastKind != .stream, let heardAt else { return false }
+    return now - heardAt < lastAckWaitMilliseconds
+  }
+
   /// Every event up to this number has been delivered and answered. Refused events count as answered.
   package var workedThrough: UInt64 {
     let open = trackedSequences.sequences.first { sequence in
@@ -178,7 +187,9 @@ package struct SubscriberState: Sendable {
     case .attached(let connection, let subscription, let kind, let node, let bounds):
       attach(connection, subscription, kind, node: node, bounds, at: now, into: &actions)
     case .detached(let connection):
-      if attachment?.connection == connection { attachment = nil }
+      guard attachment?.connection == connection else { break }
+      attachment = nil
+      heardAt = now
     case .abandoned(let connection):
       if pollAnswer?.connection == connection { takeBackPollAnswer() }
     case .fenced:
@@ -200,7 +211,9 @@ package struct SubscriberState: Sendable {
     case .read(let readings): take(readings, at: now, into: &actions)
     case .verified(let notDue): deliverVerified(except: notDue, at: now, into: &actions)
     case .readFailed: retryLater(at: now)
-    case .op(let op, let request): perform(op, request: request, at: now, into: &actions)
+    case .op(let op, let request):
+      if op.lastSettled != nil { heardAt = now }
+      perform(op, request: request, at: now, into: &actions)
     case .settled(let settlement, let stale): finish(settlement, stale: stale, at: now, into: &actions)
     case .unsettled(let settlement): giveBack(settlement, at: now, into: &actions)
     case .kept(let request, let sequence, let outcome):

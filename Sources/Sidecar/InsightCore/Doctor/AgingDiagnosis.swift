@@ -33,7 +33,8 @@ struct AgingDiagnosis {
       connected.count == cache.subscribers.count
     {
       return Finding(
-        .fault, cache.name, .aging, "an entry that was evicted \(Self.words(waited)) ago is still not deleted",
+        .fault(.lateEviction), cache.name, .aging,
+        "an entry that was evicted \(Self.words(waited)) ago is still not deleted",
         remedy:
           """
           see the output of the subscribers; `leasehold ls --subscribers` shows which subscriber has not \
@@ -48,7 +49,7 @@ struct AgingDiagnosis {
     let oldest = "the oldest entry was used \(Self.words(idle)) ago"
     if survey.overdue.entries > 0 {
       return Finding(
-        .fault, cache.name, .aging, "\(Self.words(survey.overdue)) should have gone long ago; \(oldest)",
+        .fault(.lateEviction), cache.name, .aging, "\(Self.words(survey.overdue)) should have gone long ago; \(oldest)",
         remedy: cache.hasEmitRate
           ? "raise emit-rate in the cache's policy"
           : "see the log of the sidecar that is the evictor to find out what blocks evictions"
@@ -88,13 +89,13 @@ struct AgingDiagnosis {
     let limit = "the size limit of \(ByteSizeText.shortText(bytes: high)) cannot work"
     if !cache.hasSizes {
       return Finding(
-        .fault, cache.name, .size,
+        .fault(.impossibleLimit), cache.name, .size,
         "\(limit): \(Figures.count(cache.unsizedEntries)) of \(Figures.count(cache.liveEntries)) entries have no size",
         remedy: "report sizes with the uses, or run `leasehold import`; size=free=15% needs no sizes")
     }
     guard let pinned = cache.survey?.pinned, pinned.bytes > high else { return nil }
     return Finding(
-      .fault, cache.name, .size, "\(limit): pins keep \(Self.words(pinned))",
+      .fault(.impossibleLimit), cache.name, .size, "\(limit): pins keep \(Self.words(pinned))",
       remedy: "unpin some entries, or raise the limit")
   }
 
@@ -107,7 +108,8 @@ struct AgingDiagnosis {
         checkup.runningMilliseconds > Self.reportMilliseconds
       else { return nil }
       return Finding(
-        .fault, cache.name, .size, "size=free=\(floor.shortText) cannot work: no subscriber measures the disk",
+        .fault(.impossibleLimit), cache.name, .size,
+        "size=free=\(floor.shortText) cannot work: no subscriber measures the disk",
         remedy: "run `leasehold janitor` on the cache's folder, or limit the cache by size=high=… instead")
     }
     // Such a janitor names what holds the space itself.
@@ -125,7 +127,7 @@ struct AgingDiagnosis {
     ]
     let holders = SpaceHolder.list(SpaceHolder.withOtherFiles(entries, on: short))
     return Finding(
-      .fault, cache.name, .size,
+      .fault(.impossibleLimit), cache.name, .size,
       "size=free=\(floor.shortText) cannot be kept: evicting the whole cache would not free enough. The space is held by "
         + holders.text,
       remedy:

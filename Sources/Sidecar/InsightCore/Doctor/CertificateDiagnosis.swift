@@ -5,9 +5,12 @@ import TextFormats
 /// Finds certificates and revocation lists that expire soon, lists that are out of date, and clients that are refused.
 enum CertificateDiagnosis {
   private static let soonMilliseconds: Int64 = 30 * 86_400_000
-  /// Programs renew certificates of a few days or weeks when a third of their lifetime is left.
-  private static let renewalShare: Int64 = 3
-  private static let renewal = "`leasehold cluster renew` or `leasehold pki issue` makes one"
+  /// Programs renew a certificate with a third of its lifetime left, and one of up to a month with a tenth.
+  /// Config/alerts.yaml has the same shares.
+  private static let lateShare: Int64 = 4
+  private static let shortLifeMilliseconds: Int64 = 31 * 86_400_000
+  private static let lateShareOfShortLife: Int64 = 20
+  private static let renewal = "`leasehold cluster renew` or your own authority makes one"
 
   /// `own` are the certificates of the command that asks.
   static func findings(_ checkup: Checkup, own: [Checkup.Certificate]) -> [Finding] {
@@ -68,19 +71,26 @@ enum CertificateDiagnosis {
 
   private static func unreadable(_ name: String, _ problem: String) -> Finding {
     Finding(
-      .fault, .certificate, "\(name) cannot be read: \(problem)",
-      remedy: "fix the file: the version that was loaded earlier is used only until the process exits")
+      .fault(.unusableCertificate), .certificate, "\(name) cannot be used: \(problem)",
+      remedy: """
+        put the whole file there, a certificate with its key, and let the service's user read it (`leasehold cluster \
+        renew` prints the command): the version that was loaded earlier is used only until the process exits
+        """)
   }
 
   private static func end(of name: String, from first: Int64, until last: Int64, at now: Int64, remedy: String)
     -> Finding?
   {
     let left = last - now
-    guard left > 0 else { return Finding(.fault, .certificate, "\(name) has expired", remedy: remedy) }
-    guard left < soonMilliseconds else { return nil }
-    let isLate = left < (last - first) / renewalShare
+    guard left > 0 else {
+      return Finding(.fault(.expiringCertificate), .certificate, "\(name) has expired", remedy: remedy)
+    }
+    let isShortLived = last - first <= shortLifeMilliseconds
+    let isLate = left < (last - first) / (isShortLived ? lateShareOfShortLife : lateShare)
+    guard left < soonMilliseconds, isLate || !isShortLived else { return nil }
     return Finding(
-      isLate ? .fault : .note, .certificate, "\(name) expires in \(Figures.duration(seconds: Double(left) / 1_000))",
+      isLate ? .fault(.expiringCertificate) : .note, .certificate,
+      "\(name) expires in \(Figures.duration(seconds: Double(left) / 1_000))",
       remedy: remedy)
   }
 
@@ -93,7 +103,7 @@ enum CertificateDiagnosis {
       let stale = files.filter { $0.entries != newest.entries }.compactMap { $0.machine ?? ownName }
       guard !stale.isEmpty else { return nil }
       return Finding(
-        .fault, .certificate,
+        .fault(.differentRevocations), .certificate,
         "the revocation list for \(use) on \(FleetDiagnosis.list(stale.sorted())) differs from the newer one on \(source)",
         remedy: "copy the authority's ca.crl to all members: until then, a revoked certificate may still be accepted")
     }
@@ -103,7 +113,8 @@ enum CertificateDiagnosis {
     switch client.reason {
     case .expired:
       Finding(
-        .fault, .certificate, "\(client.name) is refused: its certificate expired on \(day(client.endsMilliseconds))",
+        .fault(.expiringCertificate), .certificate,
+        "\(client.name) is refused: its certificate expired on \(day(client.endsMilliseconds))",
         remedy: "copy a new certificate to that machine (\(renewal)), or stop the program that uses the old one")
     case .revoked:
       Finding(

@@ -32,6 +32,8 @@ extension Checkup {
         name: one.text("name") ?? "", isLearner: one["learner"] == .bool(true),
         lag: one["lag"].map { _ in one.whole("lag") }, alarms: one.texts("alarms"))
       member.state = one["sidecar"].map(MemberState.init(json:))
+      member.isLinked = one["linked"] == .bool(true)
+      member.problem = one.text("reason")
       return member
     }
     decodeFleet(value)
@@ -40,6 +42,9 @@ extension Checkup {
     refusedReload = value.text("refused_reload")
     configDifference = ConfigDifference(in: value)
     self.store.isDiskFull = store["disk_full"] == .bool(true)
+    self.store.disks = DataDisk.list(in: store)
+    self.store.refusedWrite = store.text("refused_write")
+    self.store.isAPIWider = store["api_is_wider"] == .bool(true)
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
     guard let found = value["listeners"] else { return }
     listeners.count = found.whole("count")
@@ -75,6 +80,7 @@ extension Checkup.Cache {
     missingMilliseconds = value["ages"]?.milliseconds("missing") ?? 0
     folders = value.elements("folders").compactMap(JanitorCensus.init)
     keepsEntriesWithoutFile = value["keeps_without_file"] == .bool(true)
+    hasTemporaryRoots = value["temporary_roots"] == .bool(true)
     settings = value.textsByName("settings")
     hiddenSettings = value.textsByName("hidden_settings")
     lackingMembers = value.texts("lacking_members")

@@ -17,6 +17,9 @@ extension Checkup {
       if let problem = store.problem { writer.member("reason", problem) }
       if !store.openURLs.isEmpty { writer.member("open_urls", store.openURLs.joined(separator: ",")) }
       if store.isDiskFull { writer.member("disk_full", true) }
+      DataDisk.encode(store.disks, into: &writer)
+      if let reason = store.refusedWrite { writer.member("refused_write", reason) }
+      if store.isAPIWider { writer.member("api_is_wider", true) }
       guard let space = store.space else { return }
       writer.object("space") { writer in
         writer.member("used", space.usedBytes)
@@ -31,6 +34,8 @@ extension Checkup {
           writer.member("name", member.name)
           writer.member("learner", member.isLearner)
           if let lag = member.lag { writer.member("lag", lag) }
+          writer.member("linked", member.isLinked)
+          if let problem = member.problem { writer.member("reason", problem) }
           writer.member("alarms", texts: member.alarms)
           if let state = member.state { writer.object("sidecar") { state.encode(into: &$0) } }
         }
@@ -101,6 +106,7 @@ extension Checkup.Cache {
     }
     writer.array("folders") { writer in for folder in folders { writer.object { folder.encode(into: &$0) } } }
     if keepsEntriesWithoutFile { writer.member("keeps_without_file", true) }
+    if hasTemporaryRoots { writer.member("temporary_roots", true) }
     writer.member("settings", texts: settings)
     writer.member("hidden_settings", texts: hiddenSettings)
     writer.member("lacking_members", texts: lackingMembers)

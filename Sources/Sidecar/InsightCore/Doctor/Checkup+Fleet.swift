@@ -24,6 +24,22 @@ extension Checkup {
     package var refusedReload: String?
     package var configDifference: ConfigDifference?
     package var isDiskFull = false
+    package var disks: [DataDisk] = []
+    /// The least by which its clock is ahead of that of the member that has asked it; negative if it is behind.
+    package var clockAheadMilliseconds: Int64 = 0
+  }
+
+  /// The disk with a member's data directory, or with its log.
+  package struct DataDisk: Hashable, Sendable {
+    package var folder: String
+    package var freeBytes: Int64
+    package var totalBytes: Int64
+
+    package init(folder: String, freeBytes: Int64, totalBytes: Int64) {
+      self.folder = folder
+      self.freeBytes = freeBytes
+      self.totalBytes = totalBytes
+    }
   }
 
   /// A client that a member has just refused, although its certificate is from a trusted authority.

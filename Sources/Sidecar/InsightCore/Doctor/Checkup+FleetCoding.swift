@@ -5,6 +5,7 @@ import TextFormats
 extension Checkup {
   func encodeFleet(into writer: inout JSONWriter) {
     Attached.encode(attached, into: &writer)
+    writer.member("shared_names", texts: sharedNames)
     writer.array("revocation_lists") { writer in
       for file in revocationFiles { writer.object { file.encode(into: &$0) } }
     }
@@ -15,6 +16,7 @@ extension Checkup {
 
   mutating func decodeFleet(_ value: JSONValue) {
     attached = Attached.list(in: value)
+    sharedNames = value.textsByName("shared_names")
     revocationFiles = value.elements("revocation_lists").map(RevocationFile.init(json:))
     refusedClients = value.elements("refused_clients").compactMap(RefusedClient.init(json:))
   }
@@ -56,11 +58,36 @@ extension Checkup.MemberState {
     if let refusedReload { writer.member("refused_reload", refusedReload) }
     configDifference?.encode(asMemberOf: &writer)
     writer.member("disk_full", isDiskFull)
+    Checkup.DataDisk.encode(disks, into: &writer)
+    writer.member("clock_ahead", secondsOfMilliseconds: clockAheadMilliseconds)
   }
 
   init(json value: JSONValue) {
     self.init(refusedReload: value.text("refused_reload"), isDiskFull: value["disk_full"] == .bool(true))
     configDifference = Checkup.ConfigDifference(in: value)
+    disks = Checkup.DataDisk.list(in: value)
+    clockAheadMilliseconds = value.milliseconds("clock_ahead") ?? 0
+  }
+}
+
+extension Checkup.DataDisk {
+  /// Writes the member `disks`.
+  static func encode(_ all: [Self], into writer: inout JSONWriter) {
+    writer.array("disks") { writer in
+      for disk in all {
+        writer.object { writer in
+          writer.member("folder", disk.folder)
+          writer.member("free", disk.freeBytes)
+          writer.member("total", disk.totalBytes)
+        }
+      }
+    }
+  }
+
+  static func list(in value: JSONValue) -> [Self] {
+    value.elements("disks").map {
+      Self(folder: $0.text("folder") ?? "", freeBytes: $0.whole("free"), totalBytes: $0.whole("total"))
+    }
   }
 }
 

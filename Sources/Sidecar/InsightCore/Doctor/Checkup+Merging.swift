@@ -5,7 +5,8 @@ import TextFormats
 /// Makes one checkup of a cluster from those of its members, so that the findings do not depend on who is asked.
 extension Checkup {
   /// `others` are the checkups of the other members that have answered, by name; nil for a member without a sidecar.
-  package mutating func merge(_ others: [String: Checkup?]) {
+  /// They were made within `askedMilliseconds` before this one.
+  package mutating func merge(_ others: [String: Checkup?], askedMilliseconds: Int64 = .max / 2) {
     guard let name, members.count > 1 else { return }
     let parts = others.compactMapValues(\.self).sorted { $0.key < $1.key }
     var all = Dictionary(uniqueKeysWithValues: parts.map { ($0.key, $0.value) })
@@ -14,13 +15,14 @@ extension Checkup {
       let member = members[place].name
       let part = all[member]
       guard part != nil || others.keys.contains(member) else { continue }
-      members[place].state = MemberState(
-        refusedReload: part?.refusedReload, configDifference: part?.configDifference,
-        isDiskFull: part?.store.isDiskFull == true)
+      var state = part?.ownState ?? MemberState()
+      let ahead = (part?.wallMilliseconds ?? wallMilliseconds) - wallMilliseconds
+      state.clockAheadMilliseconds = ahead > 0 ? ahead : min(0, ahead + askedMilliseconds)
+      members[place].state = state
     }
     for (member, part) in parts { add(part, of: member) }
     attached.sort { ($0.name, $0.member) < ($1.name, $1.member) }
-    let hasAllAnswers = members.allSatisfy { $0.state != nil || $0.lag == nil }
+    let hasAllAnswers = members.allSatisfy { $0.state != nil || $0.isDown }
     for place in caches.indices {
       let name = caches[place].name
       caches[place].compare(all.mapValues { $0.caches.first { $0.name == name } })
@@ -35,11 +37,15 @@ extension Checkup {
     for place in revocationFiles.indices where revocationFiles[place].machine == nil {
       revocationFiles[place].machine = name
     }
-    if let place = members.firstIndex(where: { $0.name == name }) {
-      members[place].state = MemberState(
-        refusedReload: refusedReload, configDifference: configDifference, isDiskFull: store.isDiskFull)
-    }
+    if let place = members.firstIndex(where: { $0.name == name }) { members[place].state = ownState }
+    store.disks = []
     name = sidecar
+  }
+
+  private var ownState: MemberState {
+    MemberState(
+      refusedReload: refusedReload, configDifference: configDifference, isDiskFull: store.isDiskFull, disks: store.disks
+    )
   }
 
   private mutating func add(_ part: Checkup, of member: String) {
@@ -54,6 +60,8 @@ extension Checkup {
       revocationFiles.append(file)
     }
     attached += part.attached
+    sharedNames.merge(part.sharedNames) { own, others in own == others ? own : "\(own), \(others)" }
+    store.isAPIWider = store.isAPIWider || part.store.isAPIWider
     refusedClients += part.refusedClients.filter { !refusedClients.contains($0) }
     store.openURLs += part.store.openURLs.filter { !store.openURLs.contains($0) }
     for cache in part.caches {
@@ -101,6 +109,7 @@ extension Checkup.Cache {
       unsizedEntries = other.unsizedEntries
     }
     keepsEntriesWithoutFile = keepsEntriesWithoutFile || other.keepsEntriesWithoutFile
+    hasTemporaryRoots = hasTemporaryRoots || other.hasTemporaryRoots
     if other.actions?.problem != nil, actions?.problem == nil { actions = other.actions }
     for var subscriber in other.subscribers where subscriber.isConnected {
       guard let place = subscribers.firstIndex(where: { $0.name == subscriber.name }), !subscribers[place].isConnected

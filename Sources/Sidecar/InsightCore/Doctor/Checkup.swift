@@ -102,6 +102,8 @@ package struct Checkup: Hashable, Sendable {
     package var folders: [JanitorCensus] = []
     /// Another machine may have the file of an entry that a folder lacks.
     package var keepsEntriesWithoutFile = false
+    /// Temporary sidecars have cleaned folders of this cache in the last days.
+    package var hasTemporaryRoots = false
     /// See `sharedSettings(of:)`.
     package var settings: [String: String] = [:]
     /// The configured values that an override hides.
@@ -147,7 +149,7 @@ package struct Checkup: Hashable, Sendable {
     /// Validity in wall time. If the file holds several certificates, it is that of the relevant one.
     package var beginsMilliseconds: Int64 = 0
     package var endsMilliseconds: Int64 = 0
-    /// Why the file cannot be read.
+    /// Why the file or its key cannot be used.
     package var problem: String?
 
     package init(file: String, use: String) {
@@ -165,6 +167,12 @@ package struct Checkup: Hashable, Sendable {
     package var alarms: [String]
     /// Nil if its sidecar has not answered.
     package var state: MemberState?
+    /// Whether Raft's own connection to it is open. That may be so although a new connection fails.
+    package var isLinked = false
+    /// Why it could not be asked.
+    package var problem: String?
+
+    var isDown: Bool { lag == nil && !isLinked }
 
     package init(name: String, isLearner: Bool = false, lag: Int64?, alarms: [String] = []) {
       (self.name, self.isLearner, self.lag, self.alarms) = (name, isLearner, lag, alarms)
@@ -182,6 +190,12 @@ package struct Checkup: Hashable, Sendable {
     package var openURLs: [String] = []
     /// A node cannot write its state file, because the disk is full.
     package var isDiskFull = false
+    /// The disks of a node's data.
+    package var disks: [DataDisk] = []
+    /// Why an etcd has refused this sidecar's last write.
+    package var refusedWrite: String?
+    /// The sidecar's API lets in certificates that the client port refuses by their names.
+    package var isAPIWider = false
 
     package init(answerMilliseconds: Int64, problem: String?) {
       self.answerMilliseconds = answerMilliseconds
@@ -214,6 +228,8 @@ package struct Checkup: Hashable, Sendable {
   package var refusedReload: String?
   package var configDifference: ConfigDifference?
   package var listeners = Listeners()
+  /// The subscribers' names that programs take from each other, each with the machines at which that happens.
+  package var sharedNames: [String: String] = [:]
 
   package static let enoughDatagrams = 128
 

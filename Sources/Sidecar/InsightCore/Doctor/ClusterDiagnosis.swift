@@ -6,7 +6,8 @@ enum ClusterDiagnosis {
   /// Under load, members differ by a few hundred entries.
   private static let maxLagEntries: Int64 = 1_000
 
-  static func findings(_ members: [Checkup.Member]) -> [Finding] {
+  /// `hasQuorum`: the store has just answered a read that needs one.
+  static func findings(_ members: [Checkup.Member], hasQuorum: Bool) -> [Finding] {
     let alarms = members.flatMap { member in member.alarms.map { alarm($0, at: member.name) } }
     guard members.count > 1 else { return alarms }
     let lagging = members.filter { $0.lag ?? 0 > maxLagEntries }.map { member in
@@ -14,12 +15,20 @@ enum ClusterDiagnosis {
         .note, .cluster, "\(member.name) is \(Figures.count(member.lag ?? 0)) log entries behind",
         remedy: "if it does not catch up, check its log, its disk and its connection to the leader")
     }
-    return [quorum(members)] + lagging + alarms
+    let unasked = members.filter { $0.lag == nil && !$0.isDown }.map { member in
+      Finding(
+        .note, .cluster,
+        "\(member.name) takes part, but a new connection to it fails: \(member.problem ?? "no answer")",
+        remedy: "mend that before you restart a member, because it would not find its way back")
+    }
+    return [quorum(members, hasQuorum: hasQuorum)] + unasked + lagging + alarms
   }
 
-  private static func quorum(_ members: [Checkup.Member]) -> Finding {
-    let (voters, down) = (members.filter { !$0.isLearner }, members.filter { $0.lag == nil })
-    let spare = voters.count { $0.lag != nil } - (voters.count / 2 + 1)
+  private static func quorum(_ members: [Checkup.Member], hasQuorum: Bool) -> Finding {
+    let voters = members.filter { !$0.isLearner }
+    let down = members.filter(\.isDown)
+    let counted = voters.count { !$0.isDown } - (voters.count / 2 + 1)
+    let spare = hasQuorum ? max(0, counted) : counted
     let more = down.isEmpty ? "" : " more"
     let outlook =
       spare < 0
@@ -28,18 +37,19 @@ enum ClusterDiagnosis {
     guard !down.isEmpty else {
       return Finding(spare > 0 ? .well : .note, .cluster, "all \(members.count) members answer; \(outlook)")
     }
+    let reasons = down.compactMap(\.problem).joined(separator: "; ")
     return Finding(
-      down.allSatisfy(\.isLearner) ? .note : .fault, .cluster,
+      down.allSatisfy(\.isLearner) ? .note : .fault(.memberDown), .cluster,
       "\(down.map(\.name).sorted().joined(separator: ", ")) \(down.count == 1 ? "is" : "are") down; \(outlook)",
-      remedy:
-        "start the stopped members, or check the peer port; `leasehold cluster replace NAME` replaces a lost member"
-    )
+      remedy: "start the stopped members, or check the peer port\(reasons.isEmpty ? "" : " (\(reasons))"); "
+        + "`leasehold cluster replace NAME` replaces a lost member")
   }
 
   private static func alarm(_ kind: String, at member: String) -> Finding {
-    Finding(
-      .fault, .cluster, "\(member) has raised the alarm \(kind)",
-      remedy: kind == "NOSPACE"
+    let isFull = kind == "NOSPACE"
+    return Finding(
+      .fault(isFull ? .refusedWrites : .corruptMember), .cluster, "\(member) has raised the alarm \(kind)",
+      remedy: isFull
         ? "raise quota-backend-bytes on that member" : "replace that member, then run `etcdctl alarm disarm`")
   }
 }

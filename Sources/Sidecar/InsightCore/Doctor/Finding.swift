@@ -1,3 +1,4 @@
+import DeliveryCore
 import Primitives
 import SidecarCore
 
@@ -15,7 +16,7 @@ package struct Finding: Hashable, Sendable {
     case config, cluster, listeners
   }
 
-  package var mark: Mark
+  let verdict: Verdict
   /// Nil if it concerns all caches.
   package var cache: String?
   package var topic: Topic
@@ -23,16 +24,16 @@ package struct Finding: Hashable, Sendable {
   /// Advice for the operator.
   package var remedy: String?
 
-  package init(_ mark: Mark, _ cache: String?, _ topic: Topic, _ text: String, remedy: String? = nil) {
-    self.mark = mark
+  package init(_ verdict: Verdict, _ cache: String?, _ topic: Topic, _ text: String, remedy: String? = nil) {
+    self.verdict = verdict
     self.cache = cache
     self.topic = topic
     self.text = text
     self.remedy = remedy
   }
 
-  init(_ mark: Mark, _ topic: Topic, _ text: String, remedy: String? = nil) {
-    self.init(mark, nil, topic, text, remedy: remedy)
+  init(_ verdict: Verdict, _ topic: Topic, _ text: String, remedy: String? = nil) {
+    self.init(verdict, nil, topic, text, remedy: remedy)
   }
 
   /// One note for each of these configured values.
@@ -80,11 +81,14 @@ package struct Diagnosis: Hashable, Sendable {
     if let listeners = checkup.listeners.finding { findings.append(listeners) }
     if let fault = checkup.refusedReload { findings.append(Self.refusedReload(fault)) }
     if let difference = checkup.configDifference { findings.append(difference.finding()) }
+    findings += checkup.sharedNames.sorted { $0.key < $1.key }.map(Self.sharedName)
     findings.append(Self.store(checkup.store))
-    findings += ClusterDiagnosis.findings(checkup.members)
+    findings += checkup.store.disks.compactMap { Self.fillingDisk($0) }
+    findings += ClusterDiagnosis.findings(checkup.members, hasQuorum: checkup.store.problem == nil)
     findings += FleetDiagnosis(checkup: checkup).findings
     if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }
     findings += checkup.store.openURLs.map(Self.openPort)
+    if checkup.store.isAPIWider { findings.append(Self.widerAPI) }
     findings += CertificateDiagnosis.findings(checkup, own: certificates)
     findings += Self.clock(
       checkup, ahead: clockAheadMilliseconds, uncertainty: uncertaintyMilliseconds)
@@ -97,14 +101,16 @@ package struct Diagnosis: Hashable, Sendable {
       ? ("its narinfo files", "Nix's narinfo files name") : ("the results of its actions", "Bazel's actions need")
     guard let place = actions.place else {
       return Finding(
-        .fault, cache, .actions, "refs=\(actions.rule.rawValue): it is unknown where \(files) are",
+        .fault(.unreadableReferences), cache, .actions,
+        "refs=\(actions.rule.rawValue): it is unknown where \(files) are",
         remedy: "give --sidecar-content \(cache)=FOLDER, or its URL; until then no blob of the cache expires")
     }
     guard let problem = actions.problem else {
       return Finding(.well, cache, .actions, "what \(needs) is read from \(place)")
     }
     return Finding(
-      .fault, cache, .actions, "\(actions.rule.actionsText) cannot be read from \(place): \(problem)",
+      .fault(.unreadableReferences), cache, .actions,
+      "\(actions.rule.actionsText) cannot be read from \(place): \(problem)",
       remedy: """
         check that --sidecar-content points to the cache's files, and that the sidecar may read them; it takes a \
         folder or the URL of the cache's server. Until then no blob of the cache expires
@@ -114,27 +120,66 @@ package struct Diagnosis: Hashable, Sendable {
   /// `machine` is nil for the one that has made the checkup.
   static func refusedReload(_ fault: String, on machine: String? = nil) -> Finding {
     Finding(
-      .fault, .config, "the last reload\(machine.map { " on \($0)" } ?? "") was refused: \(fault)",
+      .fault(.refusedReload), .config, "the last reload\(machine.map { " on \($0)" } ?? "") was refused: \(fault)",
       remedy: "correct the file and reload again: with this file, the next start fails")
   }
 
   static func fullDisk(on member: String? = nil) -> Finding {
     Finding(
-      .fault, .store,
+      .fault(.fullDataDisk), .store,
       "the state cannot be stored\(member.map { " on \($0)" } ?? ""), because the disk of the data directory is full",
       remedy: "free some space there soon: the node stops when its write-ahead log is full too")
+  }
+
+  /// A node that shares its disk with a cache is well at that cache's usual minimum of 5 %.
+  private static let leastFreePercent: Int64 = 4
+  private static let enoughFreeBytes: Int64 = 1 << 30
+
+  /// Nil while there is room. `member` is nil for the one that has made the checkup.
+  static func fillingDisk(_ disk: Checkup.DataDisk, on member: String? = nil) -> Finding? {
+    guard disk.freeBytes < min(disk.totalBytes / 100 * leastFreePercent, enoughFreeBytes) else { return nil }
+    let room = "\(Figures.bytes(disk.freeBytes)) of \(Figures.bytes(disk.totalBytes))"
+    return Finding(
+      .fault(.fullDataDisk), .store,
+      "the disk of \(disk.folder)\(member.map { " on \($0)" } ?? "") is nearly full: \(room) are free",
+      remedy: "free some space there: a node stops when it cannot write its log")
+  }
+
+  private static func sharedName(_ name: String, at machines: String) -> Finding {
+    let change =
+      name.hasPrefix(CacheRoots.prefixOfJanitors)
+      ? "give each janitor another --name, or set scope=node for a cache that has a root on each member"
+      : "give each of them a name of its own"
+    return Finding(
+      .fault(.sharedName), .janitor, "several programs subscribe as \(name) in turns (at \(machines))",
+      remedy: "each event reaches only one of them, so the blobs of the others stay: \(change)")
+  }
+
+  private static var widerAPI: Finding {
+    Finding(
+      .note, .port, "the sidecar's API lets in certificates whose names the client port refuses",
+      remedy: "they may evict, change TTLs and cancel: give --sidecar-allowed-hostname the same names")
   }
 
   private static func store(_ store: Checkup.Store) -> Finding {
     if let problem = store.problem {
       return Finding(
-        .fault, .store, "the store does not answer: \(problem)",
+        .fault(.silentStore), .store, "the store does not answer: \(problem)",
         remedy: """
           nothing is evicted until the store answers: check that a majority of the cluster's members are running \
           and can reach each other
           """)
     }
     if store.isDiskFull { return fullDisk() }
+    if let reason = store.refusedWrite {
+      return Finding(
+        .fault(.refusedWrites), .store, "the store refuses writes, so hits, evictions and cancels fail: \(reason)",
+        remedy: """
+          if the user lacks a permission, grant it. At the quota, run `etcdctl compact REVISION` with the revision of \
+          `etcdctl endpoint status -w fields`, `etcdctl defrag --cluster` and `etcdctl alarm disarm`, and start etcd \
+          with --auto-compaction-retention=1h
+          """)
+    }
     return Finding(.well, .store, "it has a leader and answers in \(store.answerMilliseconds) ms")
   }
 
@@ -155,7 +200,8 @@ package struct Diagnosis: Hashable, Sendable {
       text += "; \(Figures.count(space.refusedCount)) new entries were refused since the start"
     }
     if space.hasAlarm {
-      return Finding(.fault, .quota, "new entries are refused: \(text)", remedy: "\(raise). After that, \(adopt)")
+      return Finding(
+        .fault(.refusedWrites), .quota, "new entries are refused: \(text)", remedy: "\(raise). After that, \(adopt)")
     }
     if space.usedBytes >= space.warningBytes {
       return Finding(.note, .quota, text, remedy: "\(raise): at the quota, new entries are refused")
@@ -170,19 +216,29 @@ package struct Diagnosis: Hashable, Sendable {
   /// With a larger difference, valid certificates may be rejected and files are not deleted.
   package static let worstDifferenceMilliseconds: Int64 = 60_000
 
+  private static func difference(_ ahead: Int64, of clock: String, from other: String) -> Finding? {
+    guard abs(ahead) > harmlessDifferenceMilliseconds else { return nil }
+    let time = Figures.duration(seconds: Double(abs(ahead)) / 1_000)
+    return Finding(
+      abs(ahead) > worstDifferenceMilliseconds ? .fault(.wrongClock) : .note, .clock,
+      "\(clock) is \(time) \(ahead > 0 ? "ahead of" : "behind") \(other)",
+      remedy: "synchronise both clocks with NTP: janitors compare file times with them, and approvals their deadlines")
+  }
+
   private static func clock(_ checkup: Checkup, ahead: Int64, uncertainty: Int64) -> [Finding] {
     var findings: [Finding] = []
     func words(_ shift: Int64) -> String {
       "\(Figures.duration(seconds: Double(shift.magnitude) / 1_000)) \(shift > 0 ? "forward" : "back")"
     }
-    if abs(ahead) - uncertainty > harmlessDifferenceMilliseconds {
-      let isFault = abs(ahead) - uncertainty > worstDifferenceMilliseconds
-      findings.append(
-        Finding(
-          isFault ? .fault : .note, .clock,
-          "this machine's clock is \(Figures.duration(seconds: Double(abs(ahead)) / 1_000)) "
-            + "\(ahead > 0 ? "ahead of" : "behind") the sidecar's",
-          remedy: "synchronise both clocks with NTP: a janitor compares file times with the sidecar's clock"))
+    let certain = abs(ahead) - uncertainty > harmlessDifferenceMilliseconds ? ahead : 0
+    if let own = difference(certain, of: "this machine's clock", from: "the sidecar's") { findings.append(own) }
+    for member in checkup.members {
+      let ahead = member.state?.clockAheadMilliseconds ?? 0
+      let others = checkup.members.filter { $0.state?.clockAheadMilliseconds == 0 }.map(\.name).sorted()
+      let reference = "that of \(FleetDiagnosis.list(others))"
+      if let finding = difference(ahead, of: "the clock of \(member.name)", from: reference) {
+        findings.append(finding)
+      }
     }
     if abs(checkup.clockShiftMilliseconds) > harmlessDifferenceMilliseconds {
       findings.append(

@@ -48,7 +48,7 @@ struct FleetDiagnosis {
       let count = Set(sessions.compactMap(\.process)).count
       guard count > 1 else { return nil }
       return Finding(
-        .fault, .cluster, "\(count) sidecars are attached under the name \(name)",
+        .fault(.clonedSidecar), .cluster, "\(count) sidecars are attached under the name \(name)",
         remedy: """
           they displace each other's janitors and subscribers: give each another `name` in its sidecar.yaml, or \
           write one folder for all with `leasehold cluster attach NAME --temporary`
@@ -61,6 +61,7 @@ struct FleetDiagnosis {
     for member in checkup.members where member.name != checkup.name {
       if let fault = member.state?.refusedReload { findings.append(Diagnosis.refusedReload(fault, on: member.name)) }
       if let difference = member.state?.configDifference { findings.append(difference.finding(on: member.name)) }
+      findings += member.state?.disks.compactMap { Diagnosis.fillingDisk($0, on: member.name) } ?? []
       if member.state?.isDiskFull == true, !checkup.store.isDiskFull {
         findings.append(Diagnosis.fullDisk(on: member.name))
       }
@@ -86,6 +87,6 @@ extension Checkup.Cache {
     if !lackingMembers.isEmpty {
       texts.append("its uses are refused at \(FleetDiagnosis.list(lackingMembers)), where it is not configured")
     }
-    return texts.map { Finding(.fault, name, .config, $0, remedy: remedy) }
+    return texts.map { Finding(.fault(.differentSettings), name, .config, $0, remedy: remedy) }
   }
 }

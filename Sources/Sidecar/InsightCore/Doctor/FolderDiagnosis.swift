@@ -16,7 +16,13 @@ struct FolderDiagnosis {
 
   private func finding(_ notice: JanitorCensus.Notice) -> Finding {
     let remedy = notice.remedy.isEmpty ? nil : notice.remedy
-    return Finding(Finding.Mark(rawValue: notice.mark) ?? .note, cache.name, .folder, notice.text, remedy: remedy)
+    let verdict: Finding.Verdict =
+      switch Finding.Mark(rawValue: notice.mark) {
+      case .well: .well
+      case .note, nil: .note
+      case .fault: .fault(.uncleanedFolder)
+      }
+    return Finding(verdict, cache.name, .folder, notice.text, remedy: remedy)
   }
 
   private func uploads(_ folder: JanitorCensus) -> Finding? {
@@ -53,13 +59,13 @@ struct FolderDiagnosis {
     }
     if folder.unreadable > 0, folder.notices.isEmpty {
       return Finding(
-        .fault, cache.name, .folder,
+        .fault(.uncleanedFolder), cache.name, .folder,
         "\(text); \(Figures.count(folder.unreadable)) folders or files cannot be read, or have too long a path",
         remedy: "they are never deleted: the log names the first of them; give this user access, or exclude them")
     }
     guard !folder.adopts, unknown + folder.absent > 0 else { return Finding(.well, cache.name, .folder, text) }
     return Finding(
-      unknown > folder.entries / Self.unknownShare ? .fault : .note, cache.name, .folder, text,
+      unknown > folder.entries / Self.unknownShare ? .fault(.unknownFiles) : .note, cache.name, .folder, text,
       remedy: """
         unknown files are never deleted, and missing files still count towards the size limit: start the janitor \
         with --adopt-every 6h

@@ -27,7 +27,7 @@ struct HearingDiagnosis {
       ? "until then none of its entries expires" : "when-deaf=evict: entries in use are deleted meanwhile"
     let namesSource = fault.reason.hasPrefix("\(hook.source): ")
     let text = namesSource ? fault.reason : "\(hook.source): \(fault.reason)"
-    return Finding(.fault, cache.name, .hearing, text + counts, remedy: "\(fault.remedy); \(meanwhile)")
+    return Finding(.fault(.failingSource), cache.name, .hearing, text + counts, remedy: "\(fault.remedy); \(meanwhile)")
   }
 
   private var sidecars: [Finding] {
@@ -37,7 +37,8 @@ struct HearingDiagnosis {
     }
     let deaf = unexplained.map {
       Finding(
-        .fault, cache.name, .hearing, "the sidecar \(AttachedHearing.sidecar($0) ?? $0) gets no reports of its use",
+        .fault(.deafSidecar), cache.name, .hearing,
+        "the sidecar \(AttachedHearing.sidecar($0) ?? $0) gets no reports of its use",
         remedy: "run `leasehold doctor` on that sidecar's machine")
     }
     // The records of hearing are read only every few seconds.
@@ -121,10 +122,10 @@ struct HearingDiagnosis {
     // A few unreadable lines alone do not make a hook faulty, but here they are the only clue.
     if let hook = cache.hooks.first(where: { $0.lines.unreadable + $0.lines.outside > 0 }) {
       return Finding(
-        .fault, cache.name, .hearing, "\(text); \(hook.source): \(Self.counts(hook))", remedy: advice(hook))
+        .fault(.noReports), cache.name, .hearing, "\(text); \(hook.source): \(Self.counts(hook))", remedy: advice(hook))
     }
     if cache.hooks.contains(where: { $0.kind == .socket }), checkup.strayLines.total > 0 {
-      return Finding(.fault, cache.name, .hearing, text, remedy: Self.tagAdvice)
+      return Finding(.fault(.noReports), cache.name, .hearing, text, remedy: Self.tagAdvice)
     }
     let places = cache.hooks.map {
       $0.kind == .log
@@ -132,11 +133,11 @@ struct HearingDiagnosis {
     }
     guard !places.isEmpty else {
       return Finding(
-        .fault, cache.name, .hearing, text,
+        .fault(.noReports), cache.name, .hearing, text,
         remedy: "let the sidecar follow its log (--sidecar-tail, --sidecar-syslog), or report hits by the HTTP API")
     }
     return Finding(
-      .fault, cache.name, .hearing, text,
+      .fault(.noReports), cache.name, .hearing, text,
       remedy:
         """
         fetch something from the cache and check again; if nothing changes, make sure that the server \

@@ -17,8 +17,19 @@ struct JanitorDiagnosis {
 
   var findings: [Finding] {
     if cache.folders.contains(where: \.isDryRun) { return [dryRun] }
-    guard !cache.subscribers.isEmpty else { return stoppedFolders.isEmpty ? [nobody] : [] }
-    return cache.subscribers.filter { !isExplained($0) }.map(finding) + disks + inodes + versions
+    guard !cache.subscribers.isEmpty || cache.hasTemporaryRoots else { return stoppedFolders.isEmpty ? [nobody] : [] }
+    let lasting = cache.subscribers.filter { !isExplained($0) && !hasLeft($0) }
+    return (lasting.isEmpty && stoppedFolders.isEmpty ? [onlyTemporary] : lasting.map(finding)) + disks + inodes
+      + versions
+  }
+
+  /// The janitor of a temporary sidecar is forgotten soon after it has gone.
+  private func hasLeft(_ subscriber: Checkup.Subscriber) -> Bool {
+    !subscriber.isConnected && subscriber.expires && sidecar(ofJanitor: subscriber) != nil
+  }
+
+  private var onlyTemporary: Finding {
+    Finding(.well, cache.name, .janitor, "temporary machines clean their own folders, and none is attached now")
   }
 
   /// The roots whose janitors cannot work. The finding of their hook has the remedy.
@@ -59,7 +70,7 @@ struct JanitorDiagnosis {
       guard let inodes = janitor.disk?.inodes, inodes.free &+ inodes.trash < inodes.total / 100 * Self.fullPercent
       else { return nil }
       return Finding(
-        .fault, cache.name, .disk,
+        .fault(.fullCacheDisk), cache.name, .disk,
         "\(janitor.root): \(Figures.count(inodes.free)) of \(Figures.count(inodes.total)) inodes are free",
         remedy: "size=free-inodes=5% in the cache's policy keeps that share of the inodes free")
     }
@@ -79,7 +90,7 @@ struct JanitorDiagnosis {
 
   private var nobody: Finding {
     Finding(
-      .fault, cache.name, .janitor, "no subscriber deletes what is evicted; \(owed)",
+      .fault(.noSubscriber), cache.name, .janitor, "no subscriber deletes what is evicted; \(owed)",
       remedy: "connect your own subscriber, or run as the owner of the cache's folder: \(command)")
   }
 
@@ -88,7 +99,7 @@ struct JanitorDiagnosis {
     if let janitor = subscriber.janitor, janitor.fits == false {
       let place = janitor.root.hasPrefix("s3://") ? "--s3" : "--root"
       return Finding(
-        .fault, cache.name, .janitor,
+        .fault(.noFiles), cache.name, .janitor,
         "\(subscriber.name) finds no file of the cache in \(janitor.root) (layout \(janitor.layout)); \(owed)",
         remedy:
           """
@@ -121,17 +132,12 @@ struct JanitorDiagnosis {
       if subscriber.sidecar != nil, !isSlow { return Finding(.well, cache.name, .janitor, text) }
       return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
-    if subscriber.expires, sidecar(ofJanitor: subscriber) != nil {
-      return Finding(
-        .note, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
-        remedy: "it is removed by itself unless it returns; `leasehold forget \(subscriber.name)` removes it now")
-    }
     let start =
       sidecar(ofJanitor: subscriber).map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
     let removal =
       subscriber.isRequired ? "from the cache's setting `subscribers`" : "with `leasehold forget \(subscriber.name)`"
     return Finding(
-      .fault, cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
+      .fault(.absentSubscriber), cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
       remedy: "evictions wait for that subscriber: \(start), or remove it \(removal)")
   }
 
@@ -144,7 +150,7 @@ struct JanitorDiagnosis {
       if disk.trashBytes > 0 { text += ", including \(Figures.bytes(disk.trashBytes)) in the trash" }
       if let silence = subscriber.toldMilliseconds, silence > Self.stuckMilliseconds, subscriber.isConnected {
         return Finding(
-          .fault, cache.name, .disk,
+          .fault(.stuckJanitor), cache.name, .disk,
           "\(janitor.root): its janitor has not measured the disk for \(Figures.duration(seconds: Double(silence) / 1_000))",
           remedy:
             "no limit is kept meanwhile: check whether the disk or the container engine hangs, and restart the janitor")
@@ -152,7 +158,7 @@ struct JanitorDiagnosis {
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
       if disk.isStalled, free < floor?.bytes(ofDisk: disk.totalBytes) ?? 0 {
         return Finding(
-          .fault, cache.name, .disk, "\(text); the last deletions have freed next to nothing",
+          .fault(.fullCacheDisk), cache.name, .disk, "\(text); the last deletions have freed next to nothing",
           remedy: "snapshots, hard links, reflinks or open files hold the blocks: remove them. Old entries still go")
       }
       if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
@@ -165,7 +171,8 @@ struct JanitorDiagnosis {
       }
       guard percent < Self.fullPercent else { return Finding(.well, cache.name, .disk, text) }
       return Finding(
-        .fault, cache.name, .disk, text, remedy: "size=free=15% in the cache's policy keeps that much of the disk free")
+        .fault(.fullCacheDisk), cache.name, .disk, text,
+        remedy: "size=free=15% in the cache's policy keeps that much of the disk free")
     }
   }
 }

@@ -237,13 +237,18 @@ package struct EntryPlanner: Sendable {
   }
 
   /// Handles a subscriber's veto: the entry becomes LIVE again with this TTL (nil: its own).
+  ///
+  /// The acknowledgement of another subscriber says nothing about this one's blob. But it may stand for the loss of something
+  /// that the entry refers to, so such an entry needs `hasLivingRefs`.
   package func planKeep(
-    _ stored: StoredEntry, sequence: UInt64, ttlMilliseconds: Int64?, newLease: LeaseID
+    _ stored: StoredEntry, sequence: UInt64, ttlMilliseconds: Int64?, newLease: LeaseID, hasLivingRefs: Bool = false
   ) -> KeepPlan {
     guard let record = stored.record, stored.isEvicting(as: sequence) else {
       return .answer(.stale(livingGeneration: stored.record?.state == .live ? stored.record?.generation : nil))
     }
-    guard record.canBeRevived else { return .answer(.tooLate) }
+    let isCascade = record.state == .evicting(sequence: sequence, reason: .cascade)
+    let isWhole = record.refs.isEmpty || hasLivingRefs
+    guard record.canBeRevived || !isCascade && isWhole else { return .answer(.tooLate) }
     return .revive(
       revival(
         of: stored, record, sequence: sequence, with: EntryRegistration(ttlMilliseconds: ttlMilliseconds),

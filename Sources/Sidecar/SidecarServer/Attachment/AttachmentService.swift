@@ -37,6 +37,7 @@ package final class AttachmentService: Sendable {
     var sidecar: String
     /// The name in the sidecar's certificate.
     var commonName: String?
+    var isTemporary = false
   }
 
   private static let ticketWords = 2

@@ -95,7 +95,7 @@ final class LinesCall: GRPCHandler {
   init(_ call: any GRPCCall, _ session: AttachmentService.Session, hub: EventHub) {
     transport = Transport(call)
     let role = CallerRole(commonName: session.commonName, header: call.metadata)
-    let caller = EventCaller(attachedSidecar: session.sidecar, role: role)
+    let caller = EventCaller(attachedSidecar: session.sidecar, role: role, isTemporary: session.isTemporary)
     connection = HubConnection(hub, transport, on: call.eventLoop, caller: caller) { [weak self] in
       self?.waitingLines -= 1
     }

@@ -63,7 +63,8 @@ final class SessionCall: GRPCHandler {
     ) { message in
       loop.execute { bound.value.send(ByteBuffer(bytes: message.encoded())) }
     }
-    let ticket = service.open(AttachmentService.Session(sidecar: hello.name, commonName: call.peerCommonName))
+    let ticket = service.open(
+      AttachmentService.Session(sidecar: hello.name, commonName: call.peerCommonName, isTemporary: hello.isTemporary))
     open = (attachment, ticket)
     let role = CallerRole(commonName: call.peerCommonName)
     attachment.begin(ticket: ticket, mayReport: role?.kind != .engine, mayEvict: EvictionRight(of: role))

@@ -3,7 +3,9 @@ import ServerMetrics
 
 extension Checkup.Certificate {
   /// Shows the validity of certificates in the metrics of a node or a sidecar.
-  package static func show(_ certificates: [Checkup.Certificate], in registry: MetricsRegistry) {
+  package static func show(_ all: [Checkup.Certificate], in registry: MetricsRegistry) {
+    let loaded = Set(all.filter { $0.problem == nil }.map(\.file))
+    let certificates = all.filter { $0.problem == nil || !loaded.contains($0.file) }
     registry.showTimes(
       "leasehold_certificate_not_before_seconds",
       "Time from which the certificate in `file` is valid, in seconds since 1970; 0 if it cannot be read.",

@@ -13,6 +13,9 @@ extension CheckupAPI {
     Checkup.RevocationFile.show(checkup.revocationFiles, in: registry)
     showAttachedCertificates(refused: checkup.refusedClients, in: registry)
     showExpiringSubscribers(in: registry)
+    showFaults(of: checkup, in: registry)
+    registry.gauge("leasehold_clock_seconds", "This machine's time at the scrape, in seconds since 1970.")
+      .set(Double(checkup.wallMilliseconds) / 1_000)
     registry.gauge("leasehold_store_answers", "1 if the store answered the test read that was made for this scrape.")
       .set(checkup.store.problem == nil ? 1 : 0)
     registry.gauge(
@@ -42,6 +45,15 @@ extension CheckupAPI {
       validities.map { (labels: [("machine", $0.key)], milliseconds: $0.value.ends) })
   }
 
+  private func showFaults(of checkup: Checkup, in registry: MetricsRegistry) {
+    let found = Diagnosis(checkup).findings.compactMap(\.kind)
+    let help = "Faults of this `kind` that `leasehold doctor` finds in this process and its attached sidecars."
+    for kind in Finding.Kind.inMetrics {
+      registry.gauge("leasehold_faults", help, labels: [("kind", kind.rawValue)]).set(
+        Double(found.count { $0 == kind }))
+    }
+  }
+
   private func showExpiringSubscribers(in registry: MetricsRegistry) {
     let name = "leasehold_subscriber_expires"
     let help = "1 for each `subscriber` that is removed by itself when it stays away (expire=)."
@@ -64,6 +76,9 @@ extension CheckupAPI {
     set(
       "leasehold_cache_subscribers", "Number of subscribers that evictions of the cache wait for.",
       Double(cache.subscribers.count))
+    set(
+      "leasehold_cache_temporary_roots", "1 if temporary sidecars have cleaned folders of the cache in the last week.",
+      cache.hasTemporaryRoots ? 1 : 0)
     // The time is unknown if the store does not answer, or if the eviction was acknowledged since it was counted.
     let waitedMilliseconds = cache.owed == 0 ? 0 : cache.owedMilliseconds
     set(

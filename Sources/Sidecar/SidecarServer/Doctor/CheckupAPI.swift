@@ -22,6 +22,8 @@ package struct CheckupAPI: Sendable {
   private let storePatience: Duration
   /// See `Checkup.Store.openURLs`.
   package var openURLs: @Sendable () -> [String] = { [] }
+  package var isAPIWiderThanClientPort = false
+  package var dataDisks: @Sendable () -> [Checkup.DataDisk] = { [] }
   /// See `Checkup.shortQueue`.
   package var shortQueue: Int?
   /// See `Checkup.refusedReload`.
@@ -41,7 +43,7 @@ package struct CheckupAPI: Sendable {
   private let begunAtMilliseconds: Int64
   private let begunWallMilliseconds: Int64
 
-  /// `certificates` returns the certificates that this process uses, as they are on the disk.
+  /// `certificates` returns the certificates that this process uses.
   package init(
     _ sidecar: Sidecar, eventsPath: String, storePatience: Duration = usualStorePatience,
     certificates: @escaping Certificates = { [] }
@@ -76,12 +78,16 @@ package struct CheckupAPI: Sendable {
   /// `surveys`: also look at the ages of all entries, and ask the other members.
   package func checkup(surveys: Bool = true) async -> Checkup {
     let clock = sidecar.context.clock
+    let askedAt = clock.monotonicMilliseconds()
     async let others = surveys ? cluster() : ([], [])
     async let parts = surveys ? otherMembers.checkups() : [:]
     var store = await lookAtStore()
     let figures = sidecar.context.store.figures
     (store.space, store.isDiskFull) = (figures.space, figures.isStateBlocked)
+    store.refusedWrite = figures.refusedWrite
     store.openURLs = openURLs()
+    store.isAPIWider = isAPIWiderThanClientPort
+    store.disks = dataDisks()
     let subscribers = await sidecar.hub.statistics()
     var caches: [Checkup.Cache] = []
     for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {
@@ -112,7 +118,8 @@ package struct CheckupAPI: Sendable {
     checkup.attached = attachments.facts
     checkup.revocationFiles = revocationFiles
     checkup.refusedClients = refusedClients()
-    checkup.merge(checkupsOfOthers)
+    checkup.sharedNames = sidecar.hub.sharedNames
+    checkup.merge(checkupsOfOthers, askedMilliseconds: clock.monotonicMilliseconds() - askedAt)
     return checkup
   }
 
@@ -176,6 +183,7 @@ package struct CheckupAPI: Sendable {
     (result.liveBytes, result.unsizedEntries) = (totals.liveBytes, totals.unsizedEntries)
     result.hasEmitRate = policy.emitRate != nil
     result.keepsEntriesWithoutFile = sidecar.hasSeveralPlaces(cache, with: nil)
+    result.hasTemporaryRoots = sidecar.hub.hasTemporaryRoots(cache.name)
     result.settings = Checkup.Cache.sharedSettings(of: policy)
     result.hiddenSettings = cache.hiddenSettings
     result.actions = sidecar.actions.checkup(of: cache)

@@ -303,7 +303,7 @@ extension HTTPResponse {
     case .spaceExceeded:
       return .problem(
         507,
-        "the store is over its space quota, and refuses new entries until others are evicted: raise --quota-backend-bytes"
+        "the store is over its space quota: raise --quota-backend-bytes, or see `leasehold doctor` for an etcd's remedy"
       )
     }
   }

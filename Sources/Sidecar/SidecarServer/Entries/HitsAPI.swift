@@ -72,6 +72,8 @@ struct HitsAPI: Sendable {
     let eventLoop = responder.eventLoop
     sidecar.batcher.perform(requests, in: cache, by: .batch) { [sidecar] results in
       sidecar.count(results, cache: cache, hook: .batch)
+      // The count cannot tell a hit that registers its key from an import.
+      if requests.contains(where: { $0.request == .hit }) { sidecar.hearing.noteUse(cache.name) }
       let response = Self.response(to: requests, results)
       if eventLoop.inEventLoop {
         bound.value.respond(response)

@@ -65,7 +65,7 @@ extension Sidecar {
   /// Carries out the lines of one request. New blobs show that the cache is in use.
   func performBatch(_ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache) async -> [EntryResult] {
     let results = await perform(requests, in: cache, hook: .batch)
-    if requests.contains(where: { $0.request.isUpload }) { hearing.noteUploads(cache.name) }
+    if requests.contains(where: { $0.request.isUpload }) { hearing.noteUse(cache.name) }
     return results
   }
 }

@@ -2,10 +2,18 @@ import CacheSidecar
 import DeliveryCore
 import Wire
 
-/// The sender of a subscriber's requests, and what its role allows. Both fields are nil on this process's own socket.
+/// The sender of a subscriber's requests, and what its role allows. A caller on this process's own socket has neither
+/// a sidecar nor a role.
 struct EventCaller: Sendable {
   var attachedSidecar: String?
   var role: CallerRole?
+  var isTemporary = false
+
+  /// The cache of a temporary sidecar's own janitor; nil for any other subscription.
+  func cacheOfTemporaryJanitor(_ subscription: Subscription) -> String? {
+    let isJanitor = subscription.name.hasPrefix(CacheRoots.prefixOfJanitors) && subscription.expireMilliseconds != nil
+    return isTemporary && isJanitor ? subscription.cache : nil
+  }
 
   /// The hub then checks to which role the name belongs.
   func admit(_ given: Subscription) throws(OpFailure) -> Subscription {

@@ -23,6 +23,7 @@ actor EventSession {
   private let caller: EventCaller
   private let answers = AnswerOrder()
   private var service: SubscriberService?
+  private var cacheOfTemporaryJanitor: String?
 
   init(hub: EventHub, connection: UInt64, caller: EventCaller) {
     self.hub = hub
@@ -52,6 +53,7 @@ actor EventSession {
       }
     }
     await service?.detach(connection)
+    if let service, let cache = cacheOfTemporaryJanitor { await hub.endTemporaryJanitor(service.name, of: cache) }
   }
 
   private func perform(_ op: SubscriberOp, _ outlet: StreamOutlet) async {
@@ -61,6 +63,7 @@ actor EventSession {
         let subscription = hub.checked(try caller.admit(given))
         let service = try await service(for: subscription, outlet)
         self.service = service
+        cacheOfTemporaryJanitor = caller.cacheOfTemporaryJanitor(subscription)
         answers.fill(place, nil, outlet)
         await service.attach(connection, subscription, .stream, outlet)
       } catch {

@@ -44,7 +44,7 @@ package enum SubscribersAPI {
     } catch {
       return .problem(error.code.status ?? 404, error.message, field: "name")
     }
-    if await service.statistics.isConnected {
+    if await service.isAttached {
       return .problem(409, "\(name) is connected, and would subscribe again: stop it first", field: "name")
     }
     let answer: EventMessage = await withCheckedContinuation { continuation in

@@ -98,7 +98,7 @@ enum APISchemas {
       object(
         "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b counted:b live:i hooks:[Hook "
           + "told:n? heard:n? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
-          + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts keeps_without_file:b? settings:m "
+          + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts keeps_without_file:b? temporary_roots:b? settings:m "
           + "hidden_settings:m? lacking_members:[s disagreements:[Disagreement")
     ),
     (
@@ -123,20 +123,31 @@ enum APISchemas {
     ),
     ("Disagreement", object("setting:s values:m")),
     ("ConfigDifference", object("text:s remedy:s")),
-    ("MemberState", object("refused_reload:s? config_difference:ConfigDifference? disk_full:b")),
+    (
+      "MemberState",
+      object("refused_reload:s? config_difference:ConfigDifference? disk_full:b disks:[DataDisk? clock_ahead:n?")
+    ),
+    ("DataDisk", object("folder:s free:i total:i")),
     ("ListenerFacts", object("count:i connected_here:i far_behind:i slowest:s?")),
-    ("MemberFacts", object("name:s learner:b lag:i? alarms:[s sidecar:MemberState?")),
-    ("StoreFacts", object("answers:b took:n reason:s? space:SpaceFacts? open_urls:s? disk_full:b?")),
+    ("MemberFacts", object("name:s learner:b lag:i? linked:b? reason:s? alarms:[s sidecar:MemberState?")),
+    (
+      "StoreFacts",
+      object(
+        "answers:b took:n reason:s? space:SpaceFacts? open_urls:s? disk_full:b? disks:[DataDisk? refused_write:s? "
+          + "api_is_wider:b?")
+    ),
     (
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
           + "stray_lines:Lines short_queue:i? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? name:s? "
-          + "attached:[Attached revocation_lists:[RevocationList refused_clients:[RefusedClient")
+          + "attached:[Attached shared_names:m? revocation_lists:[RevocationList refused_clients:[RefusedClient")
     ),
     (
       "Finding",
-      object("mark:well|note|fault cache:s? topic:\(words(Finding.Topic.allCases.map(\.rawValue))) text:s remedy:s?")
+      object(
+        "mark:well|note|fault kind:\(words(Finding.Kind.allCases.map(\.rawValue)))? cache:s? "
+          + "topic:\(words(Finding.Topic.allCases.map(\.rawValue))) text:s remedy:s?")
     ),
     ("Findings", object("well:b findings:[Finding")),
     ("Health", object("health:true|false reason:s")),

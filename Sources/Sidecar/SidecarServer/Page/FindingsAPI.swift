@@ -27,6 +27,7 @@ struct FindingsAPI: Sendable {
         for finding in diagnosis.findings {
           writer.object { writer in
             writer.member("mark", finding.mark.rawValue)
+            if let kind = finding.kind { writer.member("kind", kind.rawValue) }
             writer.member("topic", finding.topic.rawValue)
             writer.member("text", finding.text)
             if let cache = finding.cache { writer.member("cache", cache) }
