@@ -178,6 +178,8 @@ package final class CacheFolder {
     for (path, item) in jobEntries.items where item.entry.parts.allSatisfy({ root.lacks($0.path) }) { forget(path) }
   }
 
+  package func claimNewFiles(of entry: FolderEntry) { links.claimNewFiles(of: entry) }
+
   /// Takes an entry that has been measured, between the scans too.
   package func note(measured entry: FolderEntry) {
     if entry.protection == nil, rules.settings.holdMilliseconds(of: entry) != nil {
@@ -208,6 +210,7 @@ package final class CacheFolder {
   /// Takes an entry that has gone.
   package func forget(_ path: FolderPath) {
     jobEntries.remove(path)
+    links.forgetClaims(of: path)
     note(FolderEntry(path), staysBecause: nil)
   }
 
@@ -270,7 +273,8 @@ package final class CacheFolder {
   /// Whether a size limit need not try this entry, however long it has been unused.
   package func isStuck(_ entry: FolderEntry) -> Bool {
     var facts = EntryFacts(entry, DeletionRequest(.space, lastUseMilliseconds: .max), now: 0)
-    facts.isLinkedOutside = entry.hasLinks && links.isLinkedOutside(entry)
+    // A new link, as into a job's environment, may be gone when the entry's turn comes.
+    facts.isLinkedOutside = entry.hasLinks && links.knows(entry) && links.isLinkedOutside(entry)
     facts.request.isPinned = mayHavePinElsewhere(entry) && hasPin(entry)
     return facts.verdict != .delete(.space)
   }

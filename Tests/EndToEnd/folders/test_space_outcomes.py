@@ -243,6 +243,17 @@ class WorkThatNeverPauses(Site):
         self.wait(lambda: self.disk_usage() < 5 * MIB, lambda: f"the limit, with {self.disk_usage()} bytes", 5)
         self.assertIsNone(build.process.poll(), build.text())
 
+    def test_the_size_limit_holds_while_new_files_are_linked_into_jobs(self):
+        """So uv installs. The many files make a scan slow, so that no rescan can correct the sum in time."""
+        self.write([f"{number % 256:02x}/{number:062x}" for number in range(8_000)], 0)
+        self.under_watch("high=8MiB")
+        self.wait_for_finding("folder", "at the last rescan")
+        for number in range(12):
+            self.run_as_user("sh", "-ec", f"head -c 2M /dev/urandom >job; ln job {self.root}/new{number}")
+            self.wait(lambda number=number: self.entry(f"new{number}"), "the new entry")
+            (self.space / "job").unlink()
+        self.wait(lambda: len(list(self.root.glob("new*"))) <= 4, "the limit", 5)
+
     def test_files_expire_beside_a_lock_that_comes_and_goes(self):
         self.background("sh", "-c", f"while sleep 0.3; do : >{self.root}/a.lock; unlink {self.root}/a.lock; done")
         self.watch()

@@ -14,6 +14,21 @@ import Testing
     (0..<names).reduce(into: LinkTable()) { table, _ in table.add(entry, after: earlier) }
   }
 
+  @Test("A file that no scan has seen counts in full, for one of its entries")
+  func newFile() {
+    let first = file(links: 3)
+    var second = FolderEntry([2])
+    second.diskBytes = first.diskBytes
+    second.linked = first.linked
+    var table = LinkTable()
+    table.claimNewFiles(of: first)
+    table.claimNewFiles(of: second)
+    #expect(table.diskBytes(of: first) == 1_000 && table.diskBytes(of: second) == 0)
+    table.forgetClaims(of: first.path)
+    table.claimNewFiles(of: second)
+    #expect(table.diskBytes(of: second) == 1_000)
+  }
+
   @Test("The names of a file share its blocks, and a missing name is outside unless it has gone to the trash")
   func links() {
     let (entry, all) = (file(links: 5), scan(names: 5, of: file(links: 5)))

@@ -11,6 +11,11 @@ package struct LinkTable: Sendable {
   /// The shared files whose parts have changed since `takeEntriesWithNewShares`.
   private var redivided: Set<UInt64> = []
 
+  /// For each file that the scan has not seen with links, the hash of the one entry that counts it.
+  private var claimants: [UInt64: UInt64] = [:]
+  /// The reverse. A deleted entry may have lost its other links, and the disk gives its inodes to new files.
+  private var claims: [UInt64: [UInt64]] = [:]
+
   package init() {}
 
   package mutating func add(_ entry: FolderEntry, after earlier: LinkTable) {
@@ -52,15 +57,31 @@ package struct LinkTable: Sendable {
     return Set(redivided.flatMap { sharers[$0] ?? [] })
   }
 
+  /// Lets the entry count those of its files that no other entry counts yet.
+  package mutating func claimNewFiles(of entry: FolderEntry) {
+    for (inode, _) in entry.linked where files[inode] == nil && claimants[inode] == nil {
+      claimants[inode] = pathHash(entry.path)
+      claims[pathHash(entry.path), default: []].append(inode)
+    }
+  }
+
+  package mutating func forgetClaims(of path: FolderPath) {
+    guard !claims.isEmpty else { return }
+    for inode in claims.removeValue(forKey: pathHash(path)) ?? [] { claimants[inode] = nil }
+  }
+
   /// False if the entry has links that are newer than the scan.
   package func knows(_ entry: FolderEntry) -> Bool { entry.linked.allSatisfy { known($0, $1) != nil } }
 
-  /// The entry's share of the disk. The entries that have links to a file divide its blocks. A new link counts nothing,
-  /// because the older ones still count the whole file.
+  /// The entry's share of the disk. The entries that have links to a file divide its blocks. A new link to a known file
+  /// counts nothing, because the older ones still count the whole file.
   package func diskBytes(of entry: FolderEntry) -> Int64 {
     var bytes = entry.ownBytes
     for (inode, file) in entry.linked {
-      guard let all = known(inode, file) else { continue }
+      guard let all = known(inode, file) else {
+        if claimants[inode] == pathHash(entry.path) { bytes += file.diskBytes }
+        continue
+      }
       let presentNames = max(file.names, all.names - deletedNames[inode, default: 0])
       bytes += file.diskBytes * Int64(file.names) / Int64(presentNames)
     }

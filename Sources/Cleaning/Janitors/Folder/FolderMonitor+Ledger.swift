@@ -83,6 +83,7 @@ extension FolderMonitor {
 
   /// Tells the size limits what an entry takes on the disk. Call it before its length is reported.
   func weigh(_ key: Bytes, _ entry: FolderEntry) {
+    if entry.hasLinks, isFirstToHaveFiles(key, entry) { folder.claimNewFiles(of: entry) }
     let bytes = folder.links.diskBytes(of: entry)
     let weight = folder.weight(of: entry)
     host?.link.usage.withLock { usage in
@@ -90,6 +91,12 @@ extension FolderMonitor {
       if let hold = weight.holdMilliseconds { usage.hold(key, forMilliseconds: hold) }
     }
     weighInLedger(key, entry, weight)
+  }
+
+  /// A new name for an old file is not, because the entry with the old name counts that file.
+  private func isFirstToHaveFiles(_ key: Bytes, _ entry: FolderEntry) -> Bool {
+    guard let lastScanBegunAt else { return false }
+    return entry.times.modified >= lastScanBegunAt || space.lastUse(of: key) != nil
   }
 
   private func weighInLedger(_ key: Bytes, _ entry: FolderEntry, _ weight: SpaceLedger.Weight) {

@@ -244,7 +244,10 @@ package final class FolderMonitor {
   }
 
   func sendStatus(at now: Int64) throws(IndexClient.Failure) {
-    try status.send(to: index, host?.link, space, references, at: now)
+    guard let census = status.censusToSend(host?.link, space, references, at: now) else { return }
+    // Deletions go on during this wait, and use `status`.
+    try index.ask(.census(census))
+    status.noteSent(census, at: now)
   }
 
   private func followPolicyOfReferences() {

@@ -90,9 +90,10 @@ struct FolderStatus {
     if verdicts.all > Self.maxVerdicts { verdicts = (verdicts.all / 2, verdicts.touched / 2) }
   }
 
-  mutating func send(
-    to index: IndexClient, _ link: JanitorLink?, _ space: SpaceKeeper, _ references: RootReferences, at now: Int64
-  ) throws(IndexClient.Failure) {
+  /// Nil if the sidecar has heard the same a moment ago.
+  mutating func censusToSend(
+    _ link: JanitorLink?, _ space: SpaceKeeper, _ references: RootReferences, at now: Int64
+  ) -> JanitorCensus? {
     census.place = place
     census.accountsForSpace = space.accountsForSpace
     // `chmod -R` is neither a backup nor a build, so there is nothing to say about it.
@@ -114,10 +115,11 @@ struct FolderStatus {
       census.notices += references.notices(about: census.root, rightsRemedy: rightsRemedy)
     }
     sayFaults(census.notices)
-    if let sent, sent.census == census, now - sent.at < Self.repeatMilliseconds { return }
-    try index.ask(.census(census))
-    sent = (census, now)
+    if let sent, sent.census == census, now - sent.at < Self.repeatMilliseconds { return nil }
+    return census
   }
+
+  mutating func noteSent(_ census: JanitorCensus, at now: Int64) { sent = (census, now) }
 
   private var keptPaths: [Notice] {
     var groups = folder.kept.groups.filter { !KeptNotices.covers($0.key) }.map { reason, group in

@@ -181,6 +181,9 @@ package final class SpaceKeeper {
 
   package func noteRefusal(of key: Bytes) { update { $0.ledger.noteRefusal(of: key, at: clock.wall()) } }
 
+  /// Nil if no ledger has this key.
+  func lastUse(of key: Bytes) -> Int64? { update { $0.ledger.lastUse(of: key) } ?? nil }
+
   /// Whether the janitor has a complete ledger, and this key is not in it.
   func isUnknown(_ key: Bytes) -> Bool { update { $0.ledger.isComplete && $0.ledger.lastUse(of: key) == nil } == true }
 
