@@ -245,6 +245,8 @@ class Disk(RunnerSite):
 
         self.wait(lambda: self.typed("leasehold doctor").count("✓") == 2, lambda: self.typed("leasehold doctor"))
         doctor = self.typed("leasehold doctor")
+        # That note is true where the tests themselves run in a container.
+        doctor = re.sub(r".*/proc hides other containers.*\n.*\n", "", doctor)
         self.assertEqual(4, len(doctor.splitlines()), doctor)
         self.assertNotRegex(doctor, "hearing|reports|janitor|leader|kernel")
         for part in (r"54\.\d MiB workspaces", r"20\.\d MiB volumes", r"6\.\d MiB containers", r"4\.\d MiB logs of containers",

@@ -66,6 +66,8 @@ package actor SubscriberService {
 
   /// Whether it has a connection at this very moment.
   package var isAttached: Bool { state.connection != nil }
+  /// Unlike an open stream, an open poll may be one that its client has given up behind a proxy.
+  var hasStream: Bool { state.hasStream }
   var parkings: [UInt64: SubscriberState.Parking] { state.parkings }
 
   package func attach(_ connection: UInt64, _ subscription: Subscription, _ kind: AttachmentKind, _ sink: any EventSink)

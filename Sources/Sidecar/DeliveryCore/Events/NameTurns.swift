@@ -16,7 +16,7 @@ package struct NameTurns: Sendable {
 
   package init() {}
 
-  /// A connection from `machine` has subscribed. `displaces`: another one had the name at that moment.
+  /// A connection from `machine` has subscribed. `displaces`: a stream had the name at that moment.
   package mutating func note(_ name: String, from machine: String, displaces: Bool, at now: Int64) {
     var use = uses[name] ?? Use(machine: machine)
     if displaces || use.machine != machine {

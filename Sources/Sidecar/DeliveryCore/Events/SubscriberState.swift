@@ -150,6 +150,7 @@ package struct SubscriberState: Sendable {
   }
 
   package var connection: UInt64? { attachment?.connection }
+  package var hasStream: Bool { attachment != nil && lastKind == .stream }
   package var unacknowledgedCount: Int { tracked.count }
   package var acknowledgeWaitMilliseconds: Int64 { attachment?.ackWaitMilliseconds ?? lastAckWaitMilliseconds }
   /// Whether `.clock` has any effect.
