@@ -178,8 +178,7 @@ class Insight:
             return self.sidecar.call("POST", "/v1/caches/counted/hits", body.encode())[1]
 
         self.assertNotIn("warnings", hits('{"key":"k1","size":1000}\n' * 1_001))
-        # On an etcd, the advice may come from a sample that was stored in the middle of the batch.
-        wait_until(lambda: "1,000 hits" in self.get("/v1/caches/counted/advice")["text"], "all hits in the advice", 60)
+        self.assertIn("1,000 hits", self.get("/v1/caches/counted/advice")["text"])
         self.assertRegex(hits("k1\nk1 \n")["warnings"][0], r'part of the key, as in "k1 " \(1 line in all\)')
 
     def debt(self, name):
