@@ -51,6 +51,11 @@ jobs:
 """
 
 
+def as_on_a_host(doctor):
+    """Leaves out a note that is true where the tests themselves run in a container."""
+    return re.sub(r".*/proc hides other containers.*\n.*\n", "", doctor)
+
+
 class RunnerSite(EngineSite):
     """The runner's user has its home on the engine's disk, and may use the engine."""
 
@@ -193,7 +198,8 @@ class Guide(RunnerSite):
         self.assertEqual([], [file for file in [*runner.needs("app"), *runner.own_files()] if not self.exists(file)])
 
         self.wait(lambda: self.typed(doctor, check=False).count("✓") == 2, lambda: self.typed(doctor, check=False))
-        self.assertEqual(*(re.sub(r"[\d.]+( [KMG]?i?B)?|/\S+|(?<=It holds).*", "", text) for text in (shown, self.typed(doctor))))
+        printed = as_on_a_host(self.typed(doctor))
+        self.assertEqual(*(re.sub(r"[\d.]+( [KMG]?i?B)?|/\S+|(?<=It holds).*", "", text) for text in (shown, printed)))
         self.assertRegex(self.typed(ask), r"(?s)_work/app.*postgres:16.*pinned.*a running job needs it")
 
 
@@ -244,9 +250,7 @@ class Disk(RunnerSite):
         self.assertEqual({"actions-runner", "docker"}, caches)
 
         self.wait(lambda: self.typed("leasehold doctor").count("✓") == 2, lambda: self.typed("leasehold doctor"))
-        doctor = self.typed("leasehold doctor")
-        # That note is true where the tests themselves run in a container.
-        doctor = re.sub(r".*/proc hides other containers.*\n.*\n", "", doctor)
+        doctor = as_on_a_host(self.typed("leasehold doctor"))
         self.assertEqual(4, len(doctor.splitlines()), doctor)
         self.assertNotRegex(doctor, "hearing|reports|janitor|leader|kernel")
         for part in (r"54\.\d MiB workspaces", r"20\.\d MiB volumes", r"6\.\d MiB containers", r"4\.\d MiB logs of containers",
