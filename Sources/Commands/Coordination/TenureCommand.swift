@@ -51,7 +51,7 @@ struct TenureRun {
   let command: [String]
   /// Variables for the command, in addition to this process's own and those of every tenure.
   let environment: @Sendable (_ key: String, _ token: Int64) -> [String: String]
-  /// Printed after the key if there is no command.
+  /// The lines that are printed after the key when the user has given no command to run.
   var announcement: [String] = []
 
   /// - Returns: the exit code.

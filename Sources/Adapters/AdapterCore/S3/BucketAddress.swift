@@ -69,7 +69,8 @@ package struct BucketAddress: Hashable, Sendable {
   package var server: String { (isSecure ? "https://" : "http://") + authority }
 
   var isLoopback: Bool {
-    host == "localhost" || host == "::1" || host.hasPrefix("127.") && host.allSatisfy { $0.isNumber || $0 == "." }
+    let isIPv4Loopback = host.hasPrefix("127.") && host.allSatisfy { $0.isNumber || $0 == "." }
+    return host == "localhost" || host == "::1" || isIPv4Loopback
   }
 
   /// Amazon's own servers. They delete on condition that an object is unchanged; of others that is not known.

@@ -320,7 +320,8 @@ package final class HearingKeeper: HookEars {
     if state.update(own.hooks(at: monotonic), policy, hasCompany: hasCompany, at: time) { own.hasNews = true }
     if state.update(hasReports: hasReports, known, policy, at: time) { own.hasNews = true }
     if toldCount &+ own.batchCount != own.toldCount {
-      (own.toldCount, own.toldAt) = (toldCount &+ own.batchCount, monotonic)
+      own.toldCount = toldCount &+ own.batchCount
+      own.toldAt = monotonic
     }
     // The first report must survive a restart. A log's hook notes its lines only after the store has taken them, and
     // this round may have come in between.
