@@ -22,7 +22,7 @@ class Insight:
         cls.store = STORES[cls.kind](cls.space, PKI(cls.space / "pki"))
         cls.sidecar = cls.store.sidecar(
             "n0", ["c:ttl=3s,window=500ms,jitter=0", "kept:ttl=7d", "long:ttl=7d", "full:ttl=7d,jitter=0,size=high=1MiB",
-                   "counted:ttl=7d"])
+                   "counted:ttl=7d", "each:ttl=7d,window=0s"])
         cls.sidecar.start()
 
     def command(self, name, *arguments, cache="c"):
@@ -180,6 +180,13 @@ class Insight:
         self.assertNotIn("warnings", hits('{"key":"k1","size":1000}\n' * 1_001))
         self.assertIn("1,000 hits", self.get("/v1/caches/counted/advice")["text"])
         self.assertRegex(hits("k1\nk1 \n")["warnings"][0], r'part of the key, as in "k1 " \(1 line in all\)')
+
+    def test_a_batch_may_name_one_key_many_times_and_its_last_size_holds(self):
+        for sizes in ([7] * 300, range(1, 41)):
+            body = "".join(json.dumps({"key": "k", "size": size}) + "\n" for size in sizes)
+            status, answer = self.sidecar.call("POST", "/v1/caches/each/hits", body.encode())
+            self.assertEqual(200, status, answer)
+            self.assertEqual(sizes[-1], self.sidecar.entry("each", "k")["size"])
 
     def debt(self, name):
         return next(one for one in self.get("/v1/deliveries")["subscribers"] if one["name"] == name)

@@ -8,7 +8,7 @@ struct EntryWork: Sendable {
   /// The key's mark, computed once.
   var mark: KeyMark
   var request: EntryRequest
-  /// The number of the cache's policy when the request was made.
+  /// The number of the cache's policy when the request was made, or when its entry was last read.
   var policyNumber: Int
   /// The key's lease at its last renewal by this sidecar. It saves the look-up.
   var known: RenewedLease?

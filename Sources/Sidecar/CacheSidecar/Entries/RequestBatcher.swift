@@ -31,7 +31,7 @@ package final class RequestBatcher: Sendable {
   /// enough that requests can gather.
   private static let maxConcurrentBatches = 4
   /// A request that loses this many races in a row fails as "too many changes".
-  private static let maxRounds = 16
+  private static let maxLostRounds = 16
 
   let context: SidecarContext
   let journal: JournalWriter
@@ -110,8 +110,12 @@ package final class RequestBatcher: Sendable {
 
   private func process(_ batch: [EntryWork]) async {
     var open = batch
-    for _ in 0..<Self.maxRounds where !open.isEmpty {
-      open = await round(open)
+    var lostRoundCount = 0
+    while !open.isEmpty, lostRoundCount < Self.maxLostRounds {
+      let plans = await plan(open)
+      let lost = await carryOut(plans)
+      if !lost.isEmpty { lostRoundCount += 1 }
+      open = lost + plans.later
     }
     for work in open { finish(work, .failure(.unavailable("too many changes of this entry at the same time"))) }
   }
@@ -143,11 +147,13 @@ package final class RequestBatcher: Sendable {
     var additions: [Change] = []
     var evictions: [(work: EntryWork, candidate: EvictionCandidate)] = []
     var revivals: [(work: EntryWork, candidate: RevivalCandidate)] = []
+    /// They wait for the next round, because an earlier request changes their entry in this one.
+    var later: [EntryWork] = []
+    var changing = FirstRequests()
   }
 
   /// Returns the requests that lost a race.
-  private func round(_ batch: [EntryWork]) async -> [EntryWork] {
-    let plans = await plan(batch)
+  private func carryOut(_ plans: Plans) async -> [EntryWork] {
     if plans.changes.isEmpty, plans.additions.isEmpty, plans.evictions.isEmpty, plans.revivals.isEmpty {
       return await renew(plans.renewals)
     }
@@ -178,6 +184,7 @@ package final class RequestBatcher: Sendable {
       }
     }
     if lookups.isEmpty { return plans }
+    for index in lookups.indices { lookups[index].policyNumber = lookups[index].cache.policyNumber }
     do {
       let entries = try await context.store.readEntries(lookups.indices.map { lookups[$0].entry }, haveEnded: false)
       let times = context.store.knownTimeLeft(entries)
@@ -226,6 +233,7 @@ package final class RequestBatcher: Sendable {
         plans.renewals.append(Renewal(work: work, renewal: renewal))
       }
     case .change(let change, let outcome, let lease, let terms):
+      if plans.changing.first(before: work, at: 0) != nil { return plans.later.append(work) }
       work.take(change.after)
       let planned = Change(work: work, change: change, outcome: outcome, lease: lease, terms: terms)
       if change.needsRoom { plans.additions.append(planned) } else { plans.changes.append(planned) }
@@ -240,10 +248,7 @@ package final class RequestBatcher: Sendable {
     if renewals.isEmpty { return [] }
     let issuedAt = context.clock.monotonicMilliseconds()
     let outcomes: [RenewalOutcome]
-    do {
-      outcomes = try await context.store.renew(
-        renewals.map { MarkerRenewal(entry: $0.work.entry, renewal: $0.renewal) })
-    } catch {
+    do { outcomes = try await renewEachOnce(renewals) } catch {
       for renewal in renewals { finish(renewal.work, .failure(error)) }
       return []
     }
@@ -279,6 +284,21 @@ package final class RequestBatcher: Sendable {
       finish(renewals[place].work, .success(.renewed), remembering: lease, at: now)
     }
     return lost
+  }
+
+  /// A renewal that repeats an earlier one shares its outcome.
+  private func renewEachOnce(_ renewals: [Renewal]) async throws(SidecarStoreError) -> [RenewalOutcome] {
+    var firsts = FirstRequests()
+    var sent: [MarkerRenewal] = []
+    sent.reserveCapacity(renewals.count)
+    let places = renewals.indices.map { index in
+      let first = firsts.first(before: renewals[index].work, at: sent.count)
+      if let first, sent[first].renewal == renewals[index].renewal { return first }
+      sent.append(MarkerRenewal(entry: renewals[index].work.entry, renewal: renewals[index].renewal))
+      return sent.count - 1
+    }
+    let outcomes = try await context.store.renew(sent)
+    return sent.count == renewals.count ? outcomes : places.map { outcomes[$0] }
   }
 
   private func commit(_ changes: [Change], needRoom: Bool) async -> [EntryWork] {

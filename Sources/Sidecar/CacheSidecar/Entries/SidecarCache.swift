@@ -197,19 +197,15 @@ package final class SidecarCache: Sendable {
       return state.coalescer.finish(key).flatMap { state.waiters[$0].take() }
     }
     guard let waiters else { return [] }
+    func isCovered(_ waiter: Waiter) -> Bool { lease?.covers(hitAtMilliseconds: waiter.hitAtMilliseconds) ?? true }
+    // Before the answers: a caller's next request may ask for the count.
+    if lease != nil, !waiters.others.isEmpty { countUnrecordedHits(UInt64(waiters.others.count(where: isCovered))) }
     var uncovered: [EntryCompletion] = []
     func answer(_ waiter: Waiter) {
-      if let lease, !lease.covers(hitAtMilliseconds: waiter.hitAtMilliseconds) {
-        uncovered.append(waiter.completion)
-      } else {
-        waiter.completion(result)
-      }
+      if isCovered(waiter) { waiter.completion(result) } else { uncovered.append(waiter.completion) }
     }
     answer(waiters.first)
     for waiter in waiters.others { answer(waiter) }
-    if lease != nil, waiters.others.count > uncovered.count {
-      countUnrecordedHits(UInt64(waiters.others.count - uncovered.count))
-    }
     return uncovered
   }
 
