@@ -178,15 +178,16 @@ let package = Package(
     shell(
       "Cleaning/FolderCommands",
       [
-        "CommandSupport", "EngineAPI", "FolderCleaner", "FolderCore", "FolderIO", "Primitives", "SystemCalls",
-        "TextFormats",
+        "CommandSupport", "EngineAPI", "FolderCleaner", "FolderCore", "FolderIO", "Primitives", "SpaceRule",
+        "SystemCalls", "TextFormats",
         "ToolProfiles", arguments,
       ]),
+    pure("Cleaning/JanitorCore", ["DeliveryCore", "Primitives", "SidecarCore", "SpaceRule", collections]),
     shell(
       "Cleaning/Janitors",
       [
-        "DeliveryCore", "FolderCleaner", "FolderCore", "FolderIO", "HostSupport", "Primitives", "SidecarCore",
-        "SpaceRule", "TextFormats", "Wire", nioCore, nioPosix,
+        "DeliveryCore", "FolderCleaner", "FolderCore", "FolderIO", "HostSupport", "JanitorCore", "Primitives",
+        "SidecarCore", "SpaceRule", "TextFormats", "Wire", collections, nioCore, nioPosix,
       ]),
 
     // S3, container engines, ccache and remote execution
@@ -194,8 +195,8 @@ let package = Package(
     shell(
       "Adapters/Adapters",
       [
-        "AdapterCore", "CFolders", "DeliveryCore", "EngineAPI", "FolderCore", "FolderIO", "HostSupport", "Janitors",
-        "PKI",
+        "AdapterCore", "CFolders", "DeliveryCore", "EngineAPI", "FolderCore", "FolderIO", "HostSupport", "JanitorCore",
+        "Janitors", "PKI",
         "Primitives", "SidecarCore", "SpaceRule", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
 
@@ -265,7 +266,7 @@ let package = Package(
       "EtcdFileTests", ["BoltFormat", "EtcdFile", "Keyspace", "Primitives", "StateMachine", "TestSupport"],
       exclude: ["etcd-3.4.23.db"]),
     computingTests(
-      "DiskSimulatorTests", ["DeliveryCore", "HostSupport", "Janitors", "Primitives", "SidecarCore", "SpaceRule"]),
+      "DiskSimulatorTests", ["DeliveryCore", "FolderCore", "JanitorCore", "Primitives", "SidecarCore", "SpaceRule"]),
     tests("FolderCoreTests", ["FolderCore", "Primitives", "SpaceRule"]),
     tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "TestSupport", "ToolProfiles"]),
     tests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),

@@ -22,6 +22,7 @@ MINIMUM_BYTES = 128 * MIB
 # Each shortage takes this much of the minimum, so about 8,000 entries have to go.
 TAKEN_BYTES = 16 * MIB
 ROUNDS = 5
+AGE_SECONDS = 3_600
 # The allocator returns memory late, and the janitor falls asleep.
 SETTLE_SECONDS = 30
 CALM_SECONDS = 10.7
@@ -32,16 +33,19 @@ def make_disk(place, count, stack, kind="tmpfs"):
     disk = place / "disk"
     disk.mkdir(parents=True)
     size = count * FILE_BYTES + 2 * MINIMUM_BYTES
-    source = ["-t", "tmpfs", "-o", f"noatime,size={size},nr_inodes={2 * count}", "benchmark"]
+    source = ["-t", "tmpfs", "-o", f"relatime,size={size},nr_inodes={2 * count}", "benchmark"]
     if kind == "ext4":
-        source = ["-o", "loop,noatime", place / "image"]
+        source = ["-o", "loop,relatime", place / "image"]
         subprocess.run(["mkfs.ext4", "-q", "-m0", f"-N{2 * count}", source[-1], f"{size * 5 // 4 >> 10}k"], check=True,
                        stdout=subprocess.DEVNULL)
     subprocess.run(["mount", *source, disk], check=True)
     stack.callback(subprocess.run, ["umount", "--lazy", disk], check=True)
     tree = folder.Tree(str(disk / "cache"))
     for number in range(count):
-        Path(tree.root, folder.key(number)).write_bytes(b"x")
+        path = Path(tree.root, folder.key(number))
+        path.write_bytes(b"x")
+        # What was used in the last ten minutes would not go for the minimum.
+        os.utime(path, (time.time() - AGE_SECONDS,) * 2)
     os.sync()
     return disk
 

@@ -11,7 +11,7 @@ package struct FreeSpaceFloor: Hashable, Sendable {
     case percent(Int64)
   }
 
-  /// While the minimum cannot be reached, entries that were used within this time are kept. A running build needs them.
+  /// Entries that were used within this time go only below half of the minimum. A running build needs them.
   package static let sparedMilliseconds: Int64 = 600_000
 
   package var amount: Amount

@@ -10,10 +10,10 @@ package struct SpacePlan: Sendable {
     package var missing = UseOrder.Gain()
     /// The part of `missing` that goes beyond the minimum, so that the next write does not need another plan.
     package var slack = UseOrder.Gain()
+    /// The part of `missing` for which entries of the last minutes go too.
+    package var missingOfHardMark = UseOrder.Gain()
     /// An entry that was used within this time goes for the disk only when no store has an older one left.
     package var minAgeMilliseconds: Int64 = 0
-    /// The last deletions have freed no bytes, so what a running build may need does not go for the next attempt.
-    package var isStalled = false
     /// The size of the entries that are left.
     package var remainingBytes: Int64 = 0
     /// The part of that which no deletion can free.
@@ -62,6 +62,9 @@ package struct SpacePlan: Sendable {
     }
   }
 
+  package static let ruleForRecentEntries =
+    "what was used in the last \(FreeSpaceFloor.sparedMilliseconds / 60_000) minutes stays while half of the minimum is free"
+
   private typealias Cutoffs = [UseOrder.Rank?]
 
   /// One for each store.
@@ -81,11 +84,13 @@ package struct SpacePlan: Sendable {
     decisions = stores.map(decisionForSize)
     let forSize = decisions.map(\.cutoff)
     for resource in Resource.allCases {
-      for (index, cutoff) in cutoffs(for: resource, after: forSize).enumerated() {
-        let sparesRecent = resource == .bytes && stores[index].isStalled
-        let taken = sparesRecent ? Self.earlier(cutoff, lastRank(olderThan: FreeSpaceFloor.sparedMilliseconds)) : cutoff
-        decisions[index].cutoff = Self.later(decisions[index].cutoff, taken)
+      let lastOld = lastRank(olderThan: FreeSpaceFloor.sparedMilliseconds)
+      let forMinimum = cutoffs(for: \.missing, of: resource, through: lastOld, after: forSize)
+      let forHardMark = cutoffs(for: \.missingOfHardMark, of: resource, through: .last(at: .max), after: forMinimum)
+      for (index, cutoff) in forHardMark.enumerated() {
+        decisions[index].cutoff = Self.later(decisions[index].cutoff, cutoff)
       }
+      unreachable[resource] = unreachableAmount(of: resource, after: forSize)
     }
     for (index, store) in stores.enumerated() {
       decisions[index].kept = Kept(
@@ -112,50 +117,50 @@ package struct SpacePlan: Sendable {
 
   // MARK: The disk
 
-  /// The store that asks for least is satisfied first, and the others go on without it.
-  private mutating func cutoffs(for resource: Resource, after forSize: Cutoffs) -> Cutoffs {
-    let wanted = stores.map { resource.amount(of: $0.missing) }
-    let forMinimum = stores.map { resource.amount(of: $0.missing) &- resource.amount(of: $0.slack) }
-    var cutoffs = forSize
+  /// The store that asks for least is satisfied first, and the others go on without it. No entry after `last` goes.
+  private func cutoffs(
+    for need: KeyPath<Store, UseOrder.Gain>, of resource: Resource, through last: UseOrder.Rank, after earlier: Cutoffs
+  ) -> Cutoffs {
+    let wanted = stores.map { resource.amount(of: $0[keyPath: need]) }
+    var cutoffs = earlier
     for amount in Set(wanted).sorted() where amount > 0 {
       let givers = stores.indices.filter { wanted[$0] >= amount }
-      if let enough = self.cutoffs(freeing: amount, of: resource, from: givers, after: cutoffs) {
-        cutoffs = enough
-        continue
-      }
-      let all = raised(cutoffs, in: givers) { _ in .last(at: .max) }
-      // What a running build needs goes only if that meets the minimum.
-      let allButRecent = all.map { Self.earlier($0, lastRank(olderThan: FreeSpaceFloor.sparedMilliseconds)) }
-      let least = givers.filter { wanted[$0] == amount }.map { forMinimum[$0] }.max() ?? amount
-      guard let enough = self.cutoffs(freeing: least, of: resource, from: givers, after: cutoffs) else {
-        unreachable[resource] = (forMinimum.max() ?? amount) &- resource.amount(of: gain(through: all))
-        return allButRecent
-      }
-      cutoffs = zip(enough, allButRecent).map(Self.later)
+      cutoffs = self.cutoffs(freeing: amount, of: resource, from: givers, through: last, after: cutoffs)
     }
     return cutoffs
   }
 
-  /// Nil if all entries of these stores are too little.
-  private func cutoffs(freeing amount: Int64, of resource: Resource, from givers: [Int], after earlier: Cutoffs)
-    -> Cutoffs?
-  {
+  /// If the entries up to `last` are too little, all of them go.
+  private func cutoffs(
+    freeing amount: Int64, of resource: Resource, from givers: [Int], through last: UseOrder.Rank,
+    after earlier: Cutoffs
+  ) -> Cutoffs {
     func isEnough(_ cutoffs: Cutoffs) -> Bool {
       let gain = gain(through: cutoffs)
       return resource.amount(of: gain) >= amount || gain.unsized >= maxUnsized
     }
-    func lastOld(_ index: Int) -> UseOrder.Rank { lastRank(olderThan: stores[index].minAgeMilliseconds) }
-    let all = raised(earlier, in: givers) { _ in .last(at: .max) }
-    guard isEnough(all) else { return gain(through: all).unsized > 0 ? all : nil }
+    func lastOld(_ index: Int) -> UseOrder.Rank { min(last, lastRank(olderThan: stores[index].minAgeMilliseconds)) }
+    let all = raised(earlier, in: givers) { _ in last }
+    guard isEnough(all) else { return all }
     let allOld = raised(earlier, in: givers, to: lastOld)
     let areOldEnough = isEnough(allOld)
     func through(_ rank: UseOrder.Rank?) -> Cutoffs {
-      guard areOldEnough else { return raised(allOld, in: givers) { _ in rank } }
+      guard areOldEnough else { return raised(allOld, in: givers) { _ in Self.earlier(rank, last) } }
       return raised(earlier, in: givers) { Self.earlier(rank, lastOld($0)) }
     }
     var order = UseOrder()
     for index in givers { order.add(stores[index].candidates) }
     return through(order.lowestRank { isEnough(through($0)) })
+  }
+
+  /// Nil if the entries of the stores that ask are enough for the minimum, or may be.
+  private func unreachableAmount(of resource: Resource, after forSize: Cutoffs) -> Int64? {
+    let givers = stores.indices.filter { resource.amount(of: stores[$0].missing) > 0 }
+    let needs = givers.map { resource.amount(of: stores[$0].missing) &- resource.amount(of: stores[$0].slack) }
+    guard let needed = needs.max() else { return nil }
+    let all = gain(through: raised(forSize, in: givers) { _ in .last(at: .max) })
+    let lacking = needed &- resource.amount(of: all)
+    return lacking > 0 && all.unsized == 0 ? lacking : nil
   }
 
   private func raised(_ cutoffs: Cutoffs, in indices: [Int], to rank: (Int) -> UseOrder.Rank?) -> Cutoffs {
@@ -185,4 +190,9 @@ package struct SpacePlan: Sendable {
   private static func earlier(_ one: UseOrder.Rank?, _ other: UseOrder.Rank) -> UseOrder.Rank? {
     one.map { min($0, other) }
   }
+}
+
+extension FreeSpaceFloor {
+  /// Only below this may entries go that a running build needs. A failed write is then the greater risk.
+  package func hardMark(ofDisk totalBytes: Int64) -> Int64 { bytes(ofDisk: totalBytes) / 2 }
 }

@@ -52,14 +52,28 @@ package final class CleaningRun {
 
   /// How much free space the folder's disk lacks.
   package func missingFreeBytes(of cleaner: FolderCleaner) -> Int64 {
-    guard let minFree = limits.minFree, let space = cleaner.folder.root.space else { return 0 }
-    return max(0, minFree.bytes(ofDisk: space.totalBytes) - space.freeBytes)
+    missing(of: cleaner, FreeSpaceFloor.bytes).diskBytes
   }
 
-  /// How many free inodes the folder's disk lacks. A file system without a fixed number of inodes lacks none.
-  package func missingInodes(of cleaner: FolderCleaner) -> Int64 {
-    guard let minimum = limits.minFreeInodes, let space = cleaner.folder.root.space else { return 0 }
-    return max(0, minimum.bytes(ofDisk: Int64(clamping: space.f_files)) - Int64(clamping: space.f_favail))
+  package func missingInodes(of cleaner: FolderCleaner) -> Int64 { missing(of: cleaner, FreeSpaceFloor.bytes).inodes }
+
+  /// What the folder's disk lacks of one mark. A file system without a fixed number of inodes lacks none.
+  private func missing(of cleaner: FolderCleaner, _ mark: (FreeSpaceFloor) -> (Int64) -> Int64) -> UseOrder.Gain {
+    guard let space = cleaner.folder.root.space else { return UseOrder.Gain() }
+    let bytes = limits.minFree.map { mark($0)(space.totalBytes) - space.freeBytes }
+    let inodes = limits.minFreeInodes.map { mark($0)(Int64(clamping: space.f_files)) - Int64(clamping: space.f_favail) }
+    return UseOrder.Gain(diskBytes: max(0, bytes ?? 0), inodes: max(0, inodes ?? 0))
+  }
+
+  /// What one step is to free.
+  private func goal(for missing: UseOrder.Gain) -> UseOrder.Gain {
+    var goal = missing
+    goal.diskBytes += extraBytes(beyond: missing) + missing.diskBytes / Self.slackShare
+    return goal
+  }
+
+  private func extraBytes(beyond missing: UseOrder.Gain) -> Int64 {
+    min(missing.diskBytes, Int64.max >> Self.maxSteps) * (stepFactor - 1)
   }
 
   /// Fills the cleaners' reports, and changes nothing. `awaitsApproval`: `approve` may follow.
@@ -131,18 +145,17 @@ package final class CleaningRun {
     shortfalls = []
     for sharingDisk in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
       let first = sharingDisk[0]
-      let missingBytes = missingFreeBytes(of: first)
-      let extraBytes = min(missingBytes, Int64.max >> Self.maxSteps) * (stepFactor - 1)
-      let missing = UseOrder.Gain(
-        diskBytes: missingBytes + extraBytes + missingBytes / Self.slackShare, inodes: missingInodes(of: first))
+      let missing = missing(of: first, FreeSpaceFloor.bytes)
+      let ofHardMark = self.missing(of: first, FreeSpaceFloor.hardMark)
       let isNeeded = limits.maxBytes != nil || missing.diskBytes > 0 || missing.inodes > 0
       let stores = sharingDisk.map { cleaner in
         cleaner.retention.needsInodes = missing.inodes > 0
+        cleaner.retention.isBelowHardMark = ofHardMark.diskBytes > 0 || ofHardMark.inodes > 0
         var store = isNeeded ? cleaner.rank() : SpacePlan.Store()
         store.sizeLimit = cleaner.retention.sizeLimit
-        store.missing = missing
-        store.slack.diskBytes = extraBytes
-        store.isStalled = hasFreedLittle
+        store.missing = goal(for: missing)
+        store.slack.diskBytes = extraBytes(beyond: missing)
+        store.missingOfHardMark = goal(for: ofHardMark)
         return store
       }
       let plan = SpacePlan(for: stores, now: first.retention.nowMilliseconds)

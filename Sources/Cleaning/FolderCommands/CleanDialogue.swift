@@ -5,6 +5,7 @@ import FolderCore
 import FolderIO
 import Glibc
 import Primitives
+import SpaceRule
 
 /// `leasehold clean` by the files' times: the preview, the question, the deletion and the exit code.
 struct CleanDialogue {
@@ -125,7 +126,7 @@ struct CleanDialogue {
     let cause =
       cleaning.hasFreedLittle
       ? "the deletions have freed little: look for snapshots and links"
-      : "other files fill the disk, or \(rest), or was used in the last minutes"
+      : "other files fill the disk, or \(rest); \(SpacePlan.ruleForRecentEntries)"
     return "the disk of \(root) lacks \(missing); \(cause)"
   }
 }

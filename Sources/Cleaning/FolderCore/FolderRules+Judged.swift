@@ -16,6 +16,7 @@ extension FolderRules {
   func judgedRole(ofFolder path: FolderPath, in parent: Role, _ content: some FolderContent) -> Role? {
     guard let judgement = settings.judgement else { return nil }
     guard !path.isEmpty else { return roleOfRoot(by: judgement, content) }
+    if judgement.isBesidePrograms { return judgement.doubts[path].map { .kept(KeptFolder($0, at: path, in: nil)) } }
     guard parent.isOpenOrJudged, judgement.covers(path) else { return nil }
     if let doubt = judgement.doubts[path], !doubt.isAboutFile { return .kept(KeptFolder(doubt, at: path, in: nil)) }
     if Self.isProvenCheckout(content) || isOfLaterTool(path, content) { return nil }

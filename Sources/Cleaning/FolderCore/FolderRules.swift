@@ -123,6 +123,9 @@ package final class FolderRules: Sendable {
   }
 
   private func protection(ofFile path: FolderPath, in plain: PlainFolder) -> Protection? {
+    if settings.judgement?.isBesidePrograms == true, let doubt = settings.judgement?.doubts[path] {
+      return .doubted(doubt)
+    }
     let doubt = path.withLastName { bytes -> Doubt? in
       let name = Name(bytes)
       guard !name.hasDigest else { return nil }

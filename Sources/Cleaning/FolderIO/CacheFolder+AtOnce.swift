@@ -87,10 +87,12 @@ extension CacheFolder {
     var facts = facts(about: entry, request, checksProcesses: opensEntries)
     guard opensEntries, facts.verdict.reason == nil else { return facts.verdict.reason }
     do {
-      if try pointers(to: entry).contains(where: { rules.isExcluded($0, isFolder: false) }) {
+      let pointers = try pointers(to: entry)
+      if pointers.contains(where: { rules.isExcluded($0, isFolder: false) }) {
         facts.entry.protection = .excluded
       }
-      facts.isLockedByTool = try ToolLocks(entry.membership?.locks ?? [], in: root) == nil
+      let isLocked = try ToolLocks(entry.membership?.locks ?? [], in: root) == nil
+      facts.isLockedByTool = isLocked && !mayPassLocks(facts, pointers: pointers)
     } catch { facts.entry.obstacle = error.description }
     return facts.verdict.reason
   }

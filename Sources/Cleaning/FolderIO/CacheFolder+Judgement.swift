@@ -27,6 +27,22 @@ extension CacheFolder {
     if let judgement = root.judgementOfPrograms(by: rules.settings) { adopt(judgement, isStored: true) }
   }
 
+  /// What would let the files go that arrive beside the root's programs; nil if the root is not kept for programs.
+  package var judgementBesidePrograms: FolderJudgement? {
+    rules.settings.judgement.flatMap { root.judgement(besideProgramsOf: $0, by: rules.settings) }
+  }
+
+  package func adopt(unstored judgement: FolderJudgement) { adopt(judgement, isStored: false) }
+
+  /// Takes what `leasehold watch --agree` has stored. Returns whether it was there.
+  package func takeAgreement() throws(FolderError) -> Bool {
+    guard let stored = try judgementFile?.judgement(of: root, rules.settings), stored.isBesidePrograms else {
+      return false
+    }
+    adopt(stored, isStored: true)
+    return true
+  }
+
   /// Judges the directory that has taken the root's path. A tool may have removed its folder, and be filling it again.
   func judgeReplacement(after former: FolderJudgement?) {
     guard var judgement = root.judge(by: rules.settings) else { return }

@@ -39,12 +39,14 @@ package final class CacheFolder {
   package var objection: (FolderRoot) -> FolderError? = { _ in nil }
   /// False for `clean`, which goes by the present content.
   var isJudgedOnce = false
-  private var judgementFile: JudgementFile?
+  private(set) var judgementFile: JudgementFile?
   private var isJudgementStored = true
   /// False for `clean`, which deletes in place.
   private var wantsTrashFolder = false
   private var scan: (links: LinkTable, kept: KeptPaths)?
   var openFiles = OpenFiles()
+  /// The locks that have last kept an entry.
+  private(set) var takenLocks: [FolderPath] = []
   private var pastSweeps = PastSweeps()
   /// Why the last attempt to delete has failed, by the hash of the path.
   private var failures: [UInt64: String] = [:]
@@ -368,11 +370,12 @@ package final class CacheFolder {
     if pointers.contains(where: { rules.isExcluded($0, isFolder: false) }) { facts.entry.protection = .excluded }
     let locks = try ToolLocks(entry.membership?.locks ?? [], in: root)
     defer { extendLifetime(locks) }
-    facts.isLockedByTool = locks == nil
     // The look at the processes takes long, and a tool may have used the entry until its locks were taken.
     tracker?.catchUp()
     tracker?.complete(&facts)
     complete(&facts, withPointers: pointers)
+    facts.isLockedByTool = locks == nil && !mayPassLocks(facts, pointers: pointers)
+    if facts.isLockedByTool { takenLocks = entry.membership?.locks ?? [] }
     guard case .delete = facts.verdict else { return .stays(facts) }
     for pointer in pointers where !root.lacks(pointer) {
       tracker?.willMove(pointer)

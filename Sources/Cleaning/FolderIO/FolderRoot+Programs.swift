@@ -27,6 +27,33 @@ extension FolderRoot {
     return plainBytes > 0 && isNearlyAll ? FolderJudgement(.kept(Doubt(.projects))) : nil
   }
 
+  /// For a root that is kept because it has mostly programs: a judgement that keeps them, and the files that were beside
+  /// them at the time of `kept`. Nil for any other root, and for one that also has sources or credentials.
+  package func judgement(besideProgramsOf kept: FolderJudgement, by settings: FolderSettings) -> FolderJudgement? {
+    guard case .kept(let doubt) = kept.root, doubt.kind == .projects, !doubt.hasCredentials else { return nil }
+    var judgement = kept
+    judgement.root = .plain
+    judgement.doubts = [[]: Doubt(.programs)]
+    var trial = settings
+    trial.judgement = judgement
+    trial.excluded = []
+    var hasPrograms = false
+    for entry in FolderWalk(self, FolderRules(trial)) {
+      switch entry.protection {
+      case .doubted(let doubt)? where doubt.isAboutSources || doubt.hasCredentials: return nil
+      case .checkout?, .holdsCheckout?, .personalFolder?: return nil
+      case .doubted(let doubt)? where !doubt.isAboutFile:
+        if doubt.kind == .programs { hasPrograms = true }
+        judgement.doubts[entry.path] = doubt
+      case nil where entry.tool == nil && entry.times.written <= kept.madeAtMilliseconds:
+        judgement.doubts[entry.path] = Doubt(.besideProjects)
+      default: break
+      }
+      guard judgement.doubts.count <= Self.maxEntriesAmongPrograms else { return nil }
+    }
+    return hasPrograms ? judgement : nil
+  }
+
   private func showsCode(_ rules: FolderRules) -> Bool {
     FolderProbe(root: self, path: [], rules: rules, readsFiles: false).sample(.tree).showsCode
   }

@@ -142,7 +142,7 @@ package struct OpenFiles {
   }
 
   /// The two halves of a device's number in hex, and an inode.
-  private static func identity(numbers: String) -> FileIdentity? {
+  static func identity(numbers: String) -> FileIdentity? {
     let texts = numbers.utf8.split(separator: UInt8(ascii: ":"))
     return texts.count == 3 ? identity(high: texts[0], low: texts[1], inode: texts[2]) : nil
   }

@@ -16,10 +16,14 @@ final class ToolLocks {
     guard !paths.isEmpty else { return }
     root.toolLockTurn.take()
     self.root = root
-    for path in paths.flatMap({ $0.contains(FolderRoot.star) ? root.paths(matching: $0, in: []) : [$0] }) {
+    for path in Self.files(paths, in: root) {
       do { files.append(try root.open(path)) } catch { if error.isAbsence { continue } else { throw error } }
       guard files.last.map(Self.take) == true else { return nil }
     }
+  }
+
+  static func files(_ paths: [FolderPath], in root: FolderRoot) -> [FolderPath] {
+    paths.flatMap { $0.contains(FolderRoot.star) ? root.paths(matching: $0, in: []) : [$0] }
   }
 
   deinit {

@@ -188,6 +188,9 @@ package struct Unit: Sendable {
   /// The tool's lock files, with captures of the key. They are locked by flock and fcntl during the deletion if they exist.
   /// A last name with `*` means all such files.
   package var locks: [PathPattern] = []
+  /// The tool opens a file of each such unit that it needs soon after it has taken its locks. Beyond a hard mark, the
+  /// other units may go while it holds them.
+  package var isOpenedEarly = false
   package var keeps: [Keep] = []
   /// If there are any, a directory stays whole unless one of them is found.
   package var sources: [Source] = []

@@ -52,6 +52,10 @@ struct DoctorCommand: AsyncParsableCommand {
         .fault(.uncleanedFolder), $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched",
         remedy: "see `\($0.systemctlCommand("status") ?? "")`")
     }
+    for disk in SplitDisk.all(among: names.isEmpty ? [] : all.flatMap(\.checkup.caches)) {
+      let command = (["leasehold", "watch"] + disk.roots + ["--min-free", disk.minimum]).map(\.shellWord)
+      findings.append(disk.finding(remedy: "stop these watches, and run one: `\(command.joined(separator: " "))`"))
+    }
     let ended = asksAll ? LocalWatch.all.filter { $0.root != nil && $0[.unit] == nil && !names.contains($0.cache) } : []
     findings += ended.map {
       Finding(.note, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched", remedy: "run `\($0.command)`")

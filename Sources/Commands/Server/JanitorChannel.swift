@@ -40,7 +40,6 @@ final class JanitorChannel: JanitorHost {
   private let sidecar: any HostingSidecar
   private let own: SidecarCache
   private let store: HostedStore
-  private let patience = StorePatience()
   /// The latest one.
   private var connection: DirectConnection?
   /// Nil after the first scan.
@@ -76,42 +75,17 @@ final class JanitorChannel: JanitorHost {
 
   func forEachKey(_ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { sidecar.forEachKey(of: own, body) }
 
-  func answer(_ request: JanitorRequest, meanwhile: StorePatience.Meanwhile) throws(IndexClient.Failure)
-    -> JanitorAnswer
-  {
-    switch request {
+  func completed(_ standings: Standings) -> Standings { own.completed(standings) }
+
+  func send(_ request: JanitorRequest, answering sent: StoreRequest) {
     // An idle janitor sends nothing else, and this wakes no other thread.
-    case .census(let census): return sidecar.take(census, of: own)
-    case .standings(let keys): return standings(of: keys)
-    default: return try ask(request, meanwhile: meanwhile)
-    }
-  }
-
-  /// Without an answer, the pins and the hits in this process count.
-  private func standings(of keys: [Bytes]) -> JanitorAnswer {
-    if let answer = try? ask(.standings(keys)) { return answer }
-    var answer = JanitorAnswer(own.policy, isReported: true)
-    answer.standings = own.completed(Standings(.memory, keys: keys))
-    return answer
-  }
-
-  private func ask(_ request: JanitorRequest, meanwhile: StorePatience.Meanwhile = {}) throws(IndexClient.Failure)
-    -> JanitorAnswer
-  {
-    try patience.answer(to: request, meanwhile: meanwhile) { send(request, deliver: $0) }
-  }
-
-  func prepareStandings(of keys: [Bytes]) {
-    patience.sendAhead(.standings(keys)) { send(.standings(keys), deliver: $0) }
-  }
-
-  private func send(_ request: JanitorRequest, deliver: @escaping @Sendable (StorePatience.Answer) -> Void) {
+    if case .census(let census) = request { return sent.deliver(.success(sidecar.take(census, of: own))) }
     let perform: @Sendable () -> Void = { [sidecar, own] in
       Task {
         let result = await Result(awaiting: { () async throws(SidecarStoreError) in
           try await sidecar.answer(request, about: own)
         })
-        deliver(result.mapError { Self.failure($0, of: request) })
+        sent.deliver(result.mapError { Self.failure($0, of: request) })
       }
     }
     if case .standings = request {

@@ -72,8 +72,8 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   @Flag(
     help: """
-      Use this when a watched folder is now on a different disk or behind a link: show what would be deleted there, \
-      and ask for confirmation.
+      Use this when a watched folder is now on a different disk or behind a link, or when `doctor` asks for it: show \
+      what would be deleted there, and ask for confirmation.
       """)
   var agree = false
   /// `clean` and `scan` have it, so it gets an answer of its own.
@@ -216,8 +216,11 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     try Self.checkPresence(of: root)
     let (setup, given) = try Self.parse([root] + flags).setup(of: watch, root: root)
     let folder = try WatchedFolder(named, watch, setup, given: given)
-    guard folder.objection != nil else { return Console.say("You have agreed to \(root) already.") }
-    try folder.consent.ask(about: folder, agreesAtOnce: yes)
+    if folder.objection != nil {
+      try folder.consent.ask(about: folder, agreesAtOnce: yes)
+    } else if try !folder.consent.askAboutPrograms(in: folder, agreesAtOnce: yes) {
+      return Console.say("You have agreed to \(root) already.")
+    }
     Console.say(watch.isRunning ? "The watch of \(root) goes on." : watch.absence)
   }
 

@@ -12,9 +12,11 @@ struct WatchConsent: Sendable {
   /// The flag that another command needs to find this watch.
   let dataFlag: String
 
+  func command(for root: String) -> String { "leasehold watch \(root.shellWord)\(dataFlag) --agree" }
+
   /// Nil if this folder may be cleaned.
   func objection(to root: FolderRoot) -> FolderError? {
-    let preview = "see what would be deleted here with `leasehold watch \(root.path.shellWord)\(dataFlag) --agree`"
+    let preview = "see what would be deleted here with `\(command(for: root.path))`"
     guard let place = root.pathWithoutLinks, place == root.path || place == watch.root else {
       return FolderError(
         path: root.path,
@@ -36,6 +38,32 @@ struct WatchConsent: Sendable {
     return root.hasOnlyNewFiles
   }
 
+  /// Asks whether the files may go that have arrived beside the folder's programs. Returns false if it has no such question.
+  func askAboutPrograms(in folder: WatchedFolder, agreesAtOnce: Bool) throws -> Bool {
+    guard let settings = folder.setup.folder, folder.setup.policy.hasLimitOnSpace else { return false }
+    let stored = try CacheFolder(settings, judgementFile: watch.judgementFile)
+    guard let judgement = stored.judgementBesidePrograms else { return false }
+    let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
+    cleaner.folder.adopt(unstored: judgement)
+    let opening =
+      "\(folder.root) has programs. They stay, and so do the files that were beside them at the first start."
+    guard ask(after: opening, about: folder, cleaner, agreesAtOnce: agreesAtOnce) else {
+      throw CommandFailure("nothing was deleted; answer y to let later files go")
+    }
+    if let failure = watch.judgementFile.store(judgement) { throw CommandFailure("cannot write \(failure)") }
+    return true
+  }
+
+  private func ask(after opening: String, about folder: WatchedFolder, _ cleaner: FolderCleaner, agreesAtOnce: Bool)
+    -> Bool
+  {
+    let cleaning = CleaningRun([cleaner], FirstPass.limits(of: folder.setup.policy))
+    ProgressLine.show { cleaning.preview() }
+    let preview = FolderPreview(cleaner, folder.setup.policy, isDone: false, step: folder.remedyStep)
+    for line in [opening, preview.summary] + preview.lines + cleaning.shortfalls.map(\.sentence) { Console.say(line) }
+    return agreesAtOnce || WatchQuestion.ask("Keep this folder clean from now on? [y/N]")
+  }
+
   /// Shows what would be deleted in the folder as it is now, and asks. A running watch then goes on by itself.
   func ask(about folder: WatchedFolder, agreesAtOnce: Bool) throws {
     guard let settings = folder.setup.folder else { return }
@@ -45,13 +73,9 @@ struct WatchConsent: Sendable {
       throw CommandFailure("\(folder.root) has just been replaced, and nothing was deleted: try again")
     }
     let isBehindLink = place != folder.root
-    let cleaning = CleaningRun([cleaner], FirstPass.limits(of: folder.setup.policy))
-    ProgressLine.show { cleaning.preview() }
-    let preview = FolderPreview(cleaner, folder.setup.policy, isDone: false, step: folder.remedyStep)
     let change = isBehindLink ? "leads to \(place.printable), another folder" : "is on another file system"
-    Console.say("\(folder.root) \(change) than the one that you have agreed to.")
-    for line in [preview.summary] + preview.lines + cleaning.shortfalls.map(\.sentence) { Console.say(line) }
-    guard agreesAtOnce || WatchQuestion.ask("Keep this folder clean from now on? [y/N]") else {
+    let opening = "\(folder.root) \(change) than the one that you have agreed to."
+    guard ask(after: opening, about: folder, cleaner, agreesAtOnce: agreesAtOnce) else {
       throw CommandFailure(
         "nothing was deleted; answer y, or \(isBehindLink ? "remove the link" : "mount the right disk")")
     }

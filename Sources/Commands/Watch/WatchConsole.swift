@@ -24,6 +24,7 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
   var watch: LocalWatch { folder.watch }
   var jointPreview: JointPreview { question.jointPreview }
   var remedyStep: Remedy.Step { folder.remedyStep }
+  var agreeCommand: String { folder.consent.command(for: folder.root) }
   private let folder: WatchedFolder
   private let options: WatchCommand
   private let hadFirstPass: Bool

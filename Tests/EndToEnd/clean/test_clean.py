@@ -141,7 +141,15 @@ class OnDisks(Once):
         self.run_as_user("sh", "-c", 'cat /dev/zero >>"$0"', top / "filler", check=False)
         self.root = top / "cargo"
         self.assertIn("other files fill the disk", self.clean("--min-free", "50%", "--yes", code=5))
-        self.assertEqual(new, self.present(new), "a minimum that is out of reach spares what is new")
+        self.assertEqual(new[:1], self.present(new), "below half of the minimum, what is new goes too")
+
+    def test_between_the_two_marks_it_keeps_what_is_new_and_exits_with_5(self):
+        self.mount("relatime,size=20M")
+        old, new = self.aged(2, 1_024 * KIB), self.write(names("new", 12), 1_024 * KIB)
+        self.assertIn("stays while half of the minimum is free", self.clean("--min-free", "12MiB", "--yes", "--quiet", code=5))
+        self.assertEqual(new, self.present(old + new))
+        self.clean("--min-free", "19MiB", "--yes", code=5)
+        self.assertEqual(10, len(self.present(new)), "only as many go as the hard mark needs")
 
     def test_it_frees_inodes_by_the_oldest_files_although_they_are_empty(self):
         self.mount("relatime,nr_inodes=200")

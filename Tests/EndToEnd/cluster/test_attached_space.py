@@ -1,4 +1,6 @@
-"""The root of an attached sidecar keeps its limits on space: on its own disk, by its own order of use, and without a cluster."""
+"""The root of an attached sidecar keeps its limits on space: on its own disk, by its own order of use, and without a cluster.
+
+All files are fresh, so these tests judge free space by the hard mark, which is half of the minimum."""
 
 import os
 import unittest
@@ -96,12 +98,12 @@ class OneRoot(Disks):
         self.assertNotIn("✗", self.fleet.doctor("a"))
 
     def test_two_caches_on_one_disk_have_one_order(self):
-        self.begin("c:ttl=7d,size=free=50%", "d:ttl=7d,size=free=50%")
+        self.begin("c:ttl=7d,size=free=20MiB", "d:ttl=7d,size=free=20MiB")
         disk = self.disk("a", 20)
         self.attach("a", disk, caches=("c", "d"))
         self.wait_live(self.write(disk / "d", "old", 30), cache="d")
         recent = self.write(disk / "c", "recent", 20)
-        self.wait(lambda: self.free_share(disk) >= 0.5, "the minimum free space")
+        self.wait(lambda: self.free_share(disk) >= 0.5, "the hard mark")
         self.assertEqual(set(recent), self.files(disk / "c"))
         self.assertGreaterEqual(len(self.files(disk / "d")), 12)
 
@@ -124,13 +126,13 @@ class Downtime(Disks):
 
 class SeveralRoots(Disks):
     def test_a_shortage_deletes_only_on_the_disk_that_is_short(self):
-        self.begin("c:ttl=7d,size=free=20%")
+        self.begin("c:ttl=7d,size=free=40%")
         server, small = self.attach("a", self.disk("a", 100)), self.disk("b", 10)
         runner = self.attach("b", small)
         keys = self.write(server, "blob", 40)
         self.wait_live(keys)
         self.write(runner, "blob", 36)
-        self.wait(lambda: self.free_share(small) >= 0.2, "the minimum free space", "b")
+        self.wait(lambda: self.free_share(small) >= 0.2, "the hard mark", "b")
         self.assertGreaterEqual(len(self.files(runner)), 28)
         with open(small / "job.tmp", "wb", buffering=0) as file:
             for key in self.files(runner):
@@ -154,10 +156,10 @@ class WithoutCluster(Disks):
         """Three times what the disk holds."""
         for round_ in range(12):
             self.write(root, f"{prefix}-{round_}-", 20)
-            self.wait(lambda: self.free_share(root) >= 0.3, "the minimum free space")
+            self.wait(lambda: self.free_share(root) >= 0.3, "the hard mark")
 
     def test_the_disk_does_not_fill_also_after_a_restart_and_the_cluster_hears_of_it_later(self):
-        self.begin("c:ttl=7d,size=free=30%")
+        self.begin("c:ttl=7d,size=free=60%")
         root = self.attach("a", self.disk("a", 20))
         pinned, old = self.write(root, "pinned", 1), self.write(root, "old", 5)
         self.wait_live(pinned + old)
@@ -176,7 +178,6 @@ class WithoutCluster(Disks):
         self.wait(lambda: not any(map(self.is_live, old)), "the end of the deleted entries")
 
 
-@unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "needs the program of release 0.5: Tests/run --soak")
 class References(Disks):
     """The members cannot read the files of an attached root."""
 
@@ -192,19 +193,19 @@ class References(Disks):
         return keys
 
     def test_outputs_stay_with_and_without_the_cluster_and_the_other_entries_keep_the_limit(self):
-        self.begin("c:ttl=7d,size=free=30%")
+        self.begin("c:ttl=7d,size=free=60%")
         root = self.attach("a", self.disk("a", 20))
         used, unused = self.upload(root, "used"), self.upload(root, "unused")
         for round_ in range(4):
             self.wait_live(self.write(root, f"with-{round_}-", 20)[-1:])
             (root / used[-1]).read_bytes()
-            self.wait(lambda: self.free_share(root) >= 0.3, "the minimum free space")
+            self.wait(lambda: self.free_share(root) >= 0.3, "the hard mark")
         self.assertEqual(used, [key for key in used + unused if (root / key).exists()])
         for name in MEMBERS:
             self.fleet.kill(name)
         for round_ in range(6):
             self.write(root, f"without-{round_}-", 20)
-            self.wait(lambda: self.free_share(root) >= 0.3, "the minimum free space")
+            self.wait(lambda: self.free_share(root) >= 0.3, "the hard mark")
         self.assertEqual(used, [key for key in used if (root / key).exists()])
 
     def test_set_refs_works(self):
@@ -212,9 +213,10 @@ class References(Disks):
         root = self.attach("a", self.disk("a", 20))
         checked(leasehold(), "set", "refs=bazel", "--api", f"unix:{self.fleet.folder}/m1/api.sock")
         self.upload(root, "used")
-        self.assertNotIn("✗", self.fleet.doctor("a"))
+        self.wait(lambda: "✗" not in self.fleet.doctor("a"), lambda: self.fleet.doctor("a"))
 
 
+@unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "needs the program of release 0.5: Tests/run --soak")
 class Upgrade(Disks):
     released = os.environ.get("LEASEHOLD_RELEASED")
 

@@ -59,20 +59,20 @@ class MembersRoot(Roots):
         self.assertRegex(self.fleet.processes["m1"].text(), f"deleted .* of {root} for space: unused-0-")
 
     def test_its_shortage_deletes_nothing_on_an_attached_machine(self):
-        self.begin("c:ttl=7d,size=free=20%")
+        self.begin("c:ttl=7d,size=free=40%")
         small = self.disk("m1", 10)
         own = self.give_root_to_member("m1", small)
         server = self.attach("a", self.disk("a", 100))
         keys = self.write(server, "blob", 40)
         self.wait_live(keys)
         self.write(own, "blob", 36)
-        self.wait(lambda: self.free_share(small) >= 0.2, "the minimum free space")
+        self.wait(lambda: self.free_share(small) >= 0.2, "the hard mark")
         self.assertGreaterEqual(len(self.files(own)), 28)
         self.assertEqual(set(keys), self.files(server))
         self.assertEqual(keys, [key for key in keys if self.is_live(key)])
 
     def test_its_disk_does_not_fill_without_a_quorum(self):
-        self.begin("c:ttl=7d,size=free=30%")
+        self.begin("c:ttl=7d,size=free=60%")
         root = self.give_root_to_member("m1", self.disk("m1", 20))
         pinned, old = self.write(root, "pinned", 1), self.write(root, "old", 5)
         self.wait_live(pinned + old)
@@ -81,7 +81,7 @@ class MembersRoot(Roots):
             self.fleet.kill(name)
         for round_ in range(8):
             self.write(root, f"new-{round_}-", 20)
-            self.wait(lambda: self.free_share(root) >= 0.3, "the minimum free space")
+            self.wait(lambda: self.free_share(root) >= 0.3, "the hard mark")
         self.assertEqual(set(pinned), self.files(root) & set(pinned + old))
         self.fleet.start("m2", "m3")
         self.wait(lambda: not any(map(self.is_live, old)), "the end of the deleted entries")

@@ -13,7 +13,8 @@ from folder_site import NOBODY, ORDINARY
 from harness import Background, only_in_soak, wait_until
 
 UNKNOWN_DISK = "the disk of the images is not known"
-MINIMUM = "--min-free=24MiB"
+# All images are fresh, so they go for the hard mark of 24 MiB.
+MINIMUM = "--min-free=48MiB"
 
 
 def fill(engine, folder):
@@ -68,7 +69,7 @@ class NewVolumes(EngineSite):
             (engine.outside(engine.get(f"/volumes/{name}")["Mountpoint"]) / "file").write_bytes(bytes(10 * MEGABYTE))
             self.wait(lambda: f"volume/{name}" in self.keys(), "the entry")
         fill(engine, engine.disk)
-        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum")
+        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the hard mark")
         self.outlive({"held"}, lambda: True)
         self.assertEqual({"cache-2", "cache-3"}, engine.volumes())
 

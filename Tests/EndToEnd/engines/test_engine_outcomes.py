@@ -7,7 +7,8 @@ from engine_site import MEGABYTE, EngineSite, StandIn, environment, relayed
 from fleet import MEMBERS, Fleet
 from harness import Background, leasehold, only_in_soak, tail
 
-MINIMUM = 48 * MEGABYTE
+# All images are fresh, so they go only below half of the minimum.
+HARD_MARK = 48 * MEGABYTE
 IMAGE_KILOBYTES = 4 << 10
 STEPS = 14
 # The pace of the imports.
@@ -22,13 +23,13 @@ class OnExt4(EngineSite):
     def setUp(self):
         super().setUp()
         engine = self.engine
-        self.fleet = Fleet(self.space, [f"images:ttl=7d,size=free={MINIMUM}"])
+        self.fleet = Fleet(self.space, [f"images:ttl=7d,size=free={2 * HARD_MARK}"])
         self.fleet.start(*MEMBERS)
         disk = engine.outside(engine.disk)
         self.fleet.cluster("attach", "a", f"--cache=images:engine={engine.address},hold=0s,engine-disk={disk}")
         engine.make("used")
         self.images = [engine.make(f"old-{number}", IMAGE_KILOBYTES) for number in range(24)]
-        self.leave_free(MINIMUM + 2 * MEGABYTE, "other")
+        self.leave_free(HARD_MARK + 2 * MEGABYTE, "other")
         self.start("first")
         engine.touch("used")
 
@@ -56,13 +57,13 @@ class OnExt4(EngineSite):
         self.wait_for_minimum()
 
     def wait_for_minimum(self):
-        self.wait(lambda: self.engine.free_bytes() >= MINIMUM, "the minimum")
+        self.wait(lambda: self.engine.free_bytes() >= HARD_MARK, "the hard mark")
 
     def check_outcome(self):
         self.wait(lambda: "✗" not in self.fleet.doctor("a"), lambda: self.fleet.doctor("a"))
         self.assertLessEqual({"used", *self.images[-4:]}, self.engine.names(), tail(self.server.log))
         self.engine.shell("sync", "-f", self.engine.disk)
-        self.assertLess(self.engine.free_bytes(), MINIMUM + 24 * MEGABYTE, tail(self.server.log))
+        self.assertLess(self.engine.free_bytes(), HARD_MARK + 24 * MEGABYTE, tail(self.server.log))
 
     def test_a_restart_on_a_full_disk(self):
         self.wait(lambda: "✗" not in self.fleet.doctor("a"), lambda: self.fleet.doctor("a"))
@@ -100,10 +101,11 @@ class SilentEngine(EngineSite):
             return None if measures_containers else relayed(engine, method, path)
 
         relay = self.space.own(StandIn(self.space / "relay.sock", answer))
-        self.watcher("--yes", f"--min-free={MINIMUM}", address=relay.address, ttl="7d", hold="0s", engine_disk=engine.disk).spawn()
+        self.watcher("--yes", f"--min-free={2 * HARD_MARK}", address=relay.address, ttl="7d", hold="0s",
+                     engine_disk=engine.disk).spawn()
         self.wait(lambda: any("size=" in path for _, path in relay.requests), "the measurement")
-        engine.shell("fallocate", "-l", engine.free_bytes() - MINIMUM + MEGABYTE, engine.disk / "other")
-        self.wait(lambda: engine.free_bytes() >= MINIMUM, lambda: f"the minimum, after {relay.requests[-3:]}", 70)
+        engine.shell("fallocate", "-l", engine.free_bytes() - HARD_MARK + MEGABYTE, engine.disk / "other")
+        self.wait(lambda: engine.free_bytes() >= HARD_MARK, lambda: f"the hard mark, after {relay.requests[-3:]}", 70)
         self.assertEqual({"held"}, engine.names())
 
 

@@ -1,4 +1,6 @@
-"""One minimum of free space over a real engine's images and a folder of workspaces on the same disk."""
+"""One minimum of free space over a real engine's images and a folder of workspaces on the same disk.
+
+All entries are fresh, so these tests judge by the hard mark, which is half of the minimum."""
 
 import os
 import pty
@@ -37,7 +39,7 @@ class FreeSpace(EngineSite):
         order = ["image-1", "work-2", "image-3", "work-4"]
         for name in order:
             engine.make(name, kilobytes=10 << 10) if "image" in name else self.workspace(name)
-        self.watch(engine.disk / "builds", "--unit=depth=1", "--min-free=24MiB", "--grace=0s", ttl="1h", hold="0s")
+        self.watch(engine.disk / "builds", "--unit=depth=1", "--min-free=48MiB", "--grace=0s", ttl="1h", hold="0s")
         self.wait(lambda: "watching /" in self.server.text(), "the watch of the folder")
         for name in order:
             # The store knows the time of a use to about a second.
@@ -46,7 +48,7 @@ class FreeSpace(EngineSite):
             engine.touch(name) if "image" in name else self.workspace(name)
         for count, name in enumerate(order[:3], 1):
             self.fill(free_megabytes=20)
-            self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum of free space")
+            self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the hard mark")
             self.wait(lambda: name not in self.present(), f"the removal of {name}")
             self.assertEqual(set(order[count:]), self.present(), tail(self.server.log))
 
@@ -60,7 +62,7 @@ class FreeSpace(EngineSite):
         self.fill(free_megabytes=12)
         keyboard, terminal = pty.openpty()
         self.addCleanup(os.close, keyboard)
-        self.watcher(engine.disk / "builds", "--unit=depth=1", "--min-free=24MiB", ttl="1h", hold="0s").spawn(stdin=terminal)
+        self.watcher(engine.disk / "builds", "--unit=depth=1", "--min-free=48MiB", ttl="1h", hold="0s").spawn(stdin=terminal)
         os.close(terminal)
         self.server.wait_for(lambda: "[y/N]" in self.server.text(), "the question")
         self.assertRegex(self.server.text(), r"(?s)builds: 1 .*image-1.*\[y/N\]")
@@ -85,7 +87,7 @@ class FreeSpace(EngineSite):
         self.workspace("work")
         self.fill(free_megabytes=0)
         data = engine.disk / "data"
-        self.watcher(engine.disk / "builds", "--unit=depth=1", "--min-free=15MiB", f"--data-dir={data}", "--yes", ttl="1h",
+        self.watcher(engine.disk / "builds", "--unit=depth=1", "--min-free=30MiB", f"--data-dir={data}", "--yes", ttl="1h",
                      hold="0s").spawn()
         if engine.name == "podman":
             self.wait(lambda: "podman needs a little free space" in self.server.text(), "the request for space")
@@ -93,7 +95,7 @@ class FreeSpace(EngineSite):
             other = engine.outside(engine.disk / "other")
             os.truncate(other, other.stat().st_size - MEGABYTE)
         self.wait(lambda: f"Data and sockets: {data}/{self.cache}" in self.server.text(), "the start with the real data")
-        self.wait(lambda: engine.free_bytes() >= 15 * MEGABYTE, "the minimum of free space")
+        self.wait(lambda: engine.free_bytes() >= 15 * MEGABYTE, "the hard mark")
         self.assertEqual({"image-3", "work"}, self.present(), tail(self.server.log))
         self.assertFalse(os.path.exists(re.search(r"keeps its data in (\S+) until", self.server.text())[1]))
         self.assertEqual(0, self.server.stop())
@@ -103,8 +105,8 @@ class FreeSpace(EngineSite):
         engine.make("base", kilobytes=10 << 10, runs=True)
         engine("run", "--name=forgotten", "--network=none", "--volume=results:/v", "base", "/bin/sh", "-c",
                "dd if=/dev/zero of=/v/big bs=1M count=70 && dd if=/dev/zero of=/big bs=1M count=40")
-        self.watch("--min-free=60%", ttl="1h", hold="0s")
-        self.wait_for_doctor("the minimum free space of 60% is not kept", "volumes")
+        self.watch("--min-free=96%", ttl="1h", hold="0s")
+        self.wait_for_doctor("the minimum free space of 96% is not kept", "volumes")
         self.assertRegex(
             self.command("doctor", check=False),
             r"✗.* held by 70.0 MiB volumes \(largest: results\); 40.0 MiB files of containers \(largest: forgotten\); "
@@ -135,7 +137,7 @@ class FreeSpace(EngineSite):
             os.utime(self.engine.outside(self.engine.disk / path), (time.time() - 7200,) * 2)
         self.workspace("job")
         self.fill(free_megabytes=8)
-        self.watch(self.engine.disk / "builds", "--unit=depth=1", "--min-free=24MiB", "--grace=0s", ttl="7d", hold="1h")
+        self.watch(self.engine.disk / "builds", "--unit=depth=1", "--min-free=48MiB", "--grace=0s", ttl="7d", hold="1h")
         self.wait(lambda: "old" not in self.present(), "the end of the old workspace")
         self.wait_for_doctor("is not kept", "builds that are in use")
         self.assertEqual({"job"}, self.present(), tail(self.server.log))
@@ -148,11 +150,11 @@ class FreeSpace(EngineSite):
         engine("rmi", "built")
         built = time.monotonic()
         self.workspace("work")
-        self.watch(engine.disk / "builds", "--unit=depth=1", "--min-free=24MiB", "--grace=0s", ttl="7d", hold="0s")
+        self.watch(engine.disk / "builds", "--unit=depth=1", "--min-free=48MiB", "--grace=0s", ttl="7d", hold="0s")
         self.wait(lambda: "watching /" in self.server.text() and time.monotonic() > built + 3, "the watch of the folder")
         self.workspace("work")
         self.fill(free_megabytes=20)
-        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum of free space")
+        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the hard mark")
         self.assertEqual({"work"}, self.present(), tail(self.server.log))
 
     @only_in_soak
@@ -162,12 +164,12 @@ class FreeSpace(EngineSite):
         engine.build("one", "FROM base\nCOPY file /f\n", buildkit=True)
         engine.build("two", "FROM base\nCOPY file /f\n")
         begun = time.monotonic()
-        self.watch("--min-free=24MiB", ttl="1h", hold="6s")
+        self.watch("--min-free=48MiB", ttl="1h", hold="6s")
         self.wait(lambda: time.monotonic() > begun + 6, "the end of the hold")
         engine.make("new", kilobytes=10 << 10)
         made = time.monotonic()
         self.fill(free_megabytes=12)
-        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum of free space")
+        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the hard mark")
         self.assertEqual({"new"}, engine.names())
         self.fill(free_megabytes=20)
         self.wait_gone("new")
@@ -181,7 +183,7 @@ class Attached(EngineSite):
 
     def test_an_attached_engine_keeps_its_minimum_with_and_without_the_cluster(self):
         engine = self.engine
-        fleet = Fleet(self.space, ["images:ttl=7d,size=free=24MiB"])
+        fleet = Fleet(self.space, ["images:ttl=7d,size=free=48MiB"])
         fleet.start(*MEMBERS)
         fleet.cluster("attach", "a", f"--cache=images:engine={engine.address},hold=0s,engine-disk={engine.outside(engine.disk)}")
         images = []
@@ -199,7 +201,7 @@ class Attached(EngineSite):
             self.fill(free_megabytes=20)
             self.wait_gone(name)
             images.remove(name)
-            self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the minimum of free space")
+            self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the hard mark")
             self.assertEqual(set(images), engine.names(), tail(self.server.log))
 
         start("first")
@@ -236,7 +238,7 @@ class Jobs(EngineSite):
         for base in bases:
             engine("push", engine.make(base, kilobytes=8 << 10, runs=True))
             engine("rmi", base)
-        self.watch("--min-free=60%", ttl="1h", hold="20s")
+        self.watch("--min-free=96%", ttl="1h", hold="20s")
         end, failures, done, lowest = time.monotonic() + self.seconds, [], [], []
 
         def work(worker):
@@ -261,7 +263,7 @@ class Jobs(EngineSite):
         for worker in workers:
             worker.join()
         self.assertEqual([], failures, tail(self.server.log))
-        self.wait(lambda: engine.free_bytes() >= 0.6 * self.megabytes * MEGABYTE, "the minimum of free space", 90)
+        self.wait(lambda: engine.free_bytes() >= 0.6 * self.megabytes * MEGABYTE, "the hard mark", 90)
         self.assertLess(len(engine.names() & set(bases)), len(set(done)), "the limit has removed nothing")
         self.server.stop()
         print(f"{len(done)} jobs; at least {min(lowest) // MEGABYTE} MiB free; {self.server.text().splitlines()[-1]}")

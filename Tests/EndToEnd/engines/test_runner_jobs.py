@@ -131,16 +131,18 @@ class Pressure(RunnerSite):
               --env 'COMPOSE={self.compose} --file {files}/compose.yaml'
             rm -rf {self.home}/act/{job}""")
 
-    def test_no_job_fails_and_the_disk_returns_to_its_minimum(self):
+    def test_no_job_fails_and_the_disk_returns_to_its_hard_mark(self):
         engine = self.engine
         self.act = self.shared(conda_forge.installed("act") / "bin/act")
         self.compose = self.shared(next(conda_forge.installed("docker-compose").glob("**/docker-compose")).resolve())
         engine.build("job", 'FROM base\nRUN ["/bin/sh", "-c", "cp /bin/sh /bin/busybox && /bin/busybox --install -s /bin"]\n')
         runners = [kind(self.home) for kind in RUNNERS]
         self.as_runner("".join(runner.install() + runner.past_job("old", days=3) for runner in runners))
-        minimum = engine.free_bytes() - (JOB_MEGABYTES - 1) * MEGABYTE
+        engine.shell("fallocate", "-l", engine.free_bytes() - 90 * MEGABYTE, engine.disk / "other")
+        # What the jobs leave is fresh, and goes only below half of the minimum.
+        hard_mark = engine.free_bytes() - (JOB_MEGABYTES - 1) * MEGABYTE
         folders = " ".join(str(runner.folder) for runner in runners)
-        self.start(f"leasehold watch --engine docker {folders} --min-free {minimum} --set hold={HOLD_SECONDS}s --yes")
+        self.start(f"leasehold watch --engine docker {folders} --min-free {2 * hard_mark} --set hold={HOLD_SECONDS}s --yes")
         self.wait_for_watches(4)
         self.typed("leasehold pin base:latest job:latest")
         end = time.monotonic() + self.seconds
@@ -151,7 +153,7 @@ class Pressure(RunnerSite):
                 for name, workflow in (("bind", BIND_WORKFLOW), ("compose", COMPOSE_WORKFLOW)):
                     jobs.append(pool.submit(self.job_of_act, Jenkins(self.home), f"{name}-{number}", workflow))
             self.assertEqual([], [str(job.exception()) for job in jobs if job.exception()], tail(self.server.log))
-            self.wait(lambda: engine.free_bytes() >= minimum, lambda: f"the minimum: {self.typed('leasehold doctor', check=False)}")
+            self.wait(lambda: engine.free_bytes() >= hard_mark, lambda: f"the mark: {self.typed('leasehold doctor', check=False)}")
             if time.monotonic() >= end:
                 break
         self.assertEqual([], [runner.name for runner in runners if self.exists(runner.workspace("old"))])

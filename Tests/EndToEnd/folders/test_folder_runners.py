@@ -86,6 +86,8 @@ class OfGitHub(RunnerSite):
         self.wait(lambda: "within `hold`" in self.command("why", runner.workspace("job")), "the use")
         self.sh(f"head -c 8M /dev/zero > {self.home}/other")
         self.wait_for_deletion(runner.workspace("old"))
+        self.wait_for_finding("folder", "note: ", "is not kept", "that are in use")
+        self.sh(f"head -c 3M /dev/zero >> {self.home}/other")
         self.wait_for_finding("folder", "fault", "is not kept", "that are in use")
         self.assertEqual([], self.missing([runner.workspace("job") / "output"]))
 

@@ -93,7 +93,7 @@ class Disks(Folder):
         self.top = self.disk(kind)
         self.root = self.top / "c"
         self.subvolume(self.root) if kind == "btrfs" else self.folder(self.root)
-        self.keys = self.write(names("", 50), size=2 * MIB)
+        self.keys = self.write(names("", 30), size=2 * MIB, age=1_200) + self.write(names("recent", 20), size=2 * MIB)
 
     def subvolume(self, path):
         self.as_root("btrfs", "subvolume", "create", path)
@@ -130,10 +130,11 @@ class Btrfs(Disks):
     def test_with_a_snapshot_recent_files_stay_and_doctor_names_the_cause(self):
         self.fill("btrfs")
         self.as_root("btrfs", "subvolume", "snapshot", self.root, self.top / "snapshot")
-        _, needed = self.want_more_space()
+        self.watch(ttl="1h")
+        self.as_root("sync", "-f", self.root)
+        self.command("set", f"size=free={self.free() + 10 * MIB}", "--yes")
         self.wait_for_finding("disk", "fault", "snapshots")
-        # The first pass and the janitor each need one step to see that.
-        self.assert_no_more_go(2 * needed)
+        self.stay(self.keys[30:])
         self.server.stop()
         self.assertIn("freed 0 B", self.server.text())
 

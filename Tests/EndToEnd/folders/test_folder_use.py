@@ -135,7 +135,8 @@ class Limits(Folder):
         self.assertEqual(first[:4] + second, self.present(first[:4] + second))
 
     def assert_floor(self, flag, size, free_share):
-        self.watch(flag, "40%", ttl="1h", grace="1h")
+        """The files are fresh, so they go only for the hard mark."""
+        self.watch(flag, "80%", ttl="1h", grace="1h")
         keys = self.write(names("", 80), size=size)
         self.wait(lambda: free_share(os.statvfs(self.root)) >= 0.4, "free room, in spite of the grace", 60)
         self.assertGreater(len(self.present(keys)), 20, "not much more goes than needed")

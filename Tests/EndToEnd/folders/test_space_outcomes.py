@@ -11,32 +11,18 @@ import unittest
 import zipfile
 
 import pypi
-from folder_site import DAY, ORDINARY, Folder, names, needs_root
+from folder_site import DAY, ORDINARY, names, needs_root
 from harness import PATIENCE, Sidecar, free_port, leasehold, only_in_soak, run, total
+from space_site import MIB, Site
 
-MIB = 1 << 20
 MINIMUM = 24 * MIB
 STEPS = 16
 # The pace of the writers.
 STEP_SECONDS = 0.3
 
 
-class Site(Folder):
-    def free(self):
-        return (disk := os.statvfs(self.root)).f_bavail * disk.f_frsize
-
-    def old_files(self, keys, content, root=None):
-        """The first is the oldest. A change time cannot be set, so the files are also written in that order."""
-        for place, key in enumerate(keys):
-            self.write([key], root=root)
-            ((root or self.root) / key).write_bytes(content)
-            os.utime((root or self.root) / key, (time.time() - 2 * DAY + 60 * place,) * 2)
-        return keys
-
-    def wait_for_health(self):
-        self.wait(lambda: "✗" not in self.command("doctor", check=False), lambda: self.command("doctor", check=False), 40)
-
-    # Set-ups: each keeps `size`, a value of that setting.
+class SetUps(Site):
+    """Each of them keeps `size`, a value of that setting."""
 
     def under_watch(self, size):
         self.watch(ttl="7d", grace="2m", size=size)
@@ -51,13 +37,14 @@ class Site(Folder):
         self.server.start()
 
     def under_janitor(self, size):
-        self.member = self.node("7d", size=size)
+        """It adopts all files as just used. So it gets twice the minimum, and is judged by the hard mark."""
+        self.member = self.node("7d", size=size.replace(f"free={MINIMUM}", f"free={2 * MINIMUM}"))
         self.cleaner = self.janitor("--adopt-every", "1h")
         self.hit(self.keys[-1])
 
 
 @needs_root
-class Disks(Site):
+class Disks(SetUps):
     """On each of these disks, the first deletions free far less than the size of their files."""
 
     def prepare(self, kind, options="relatime", content=None):
@@ -232,7 +219,7 @@ def add_combinations():
 add_combinations()
 
 
-class WorkThatNeverPauses(Site):
+class WorkThatNeverPauses(SetUps):
     def test_the_size_limit_holds_while_ccache_builds(self):
         compile_next = 'n=$((n+1)); echo "char a[400000] = {$n % 99 + 1}; int b = $n;" >a.c; ccache gcc -c a.c'
         self.environment |= {"CCACHE_DIR": str(self.root), "CCACHE_MAXSIZE": "0", "CCACHE_NOCOMPRESS": "1"}
@@ -274,7 +261,7 @@ class WorkThatNeverPauses(Site):
         self.stay(crates[:15] + new, ttls=0.5)
 
 
-class OnePlan(Site):
+class OnePlan(SetUps):
     @needs_root
     def test_what_a_size_limit_frees_counts_for_the_disk(self):
         self.mount("relatime,size=20M", at=self.space / "disk")
@@ -345,7 +332,7 @@ class OnePlan(Site):
 
 
 @needs_root
-class Trouble(Site):
+class Trouble(SetUps):
     def test_room_is_made_while_the_store_does_not_answer(self):
         self.mount("relatime,size=64M")
         keys = self.old_files(names("", 36), bytes(MIB))

@@ -13,8 +13,8 @@ class Janitors(unittest.TestCase):
     caches = [
         "wrong:ttl=2s,window=500ms,jitter=0", "late:ttl=2s,window=500ms,jitter=0,register=explicit",
         "ccache:ttl=4s,window=1s,jitter=0,register=explicit", "deleted:ttl=1h,jitter=0",
-        "sizes:ttl=1h,jitter=0,size=high=20KiB", "disk:ttl=1h,jitter=0,size=free=30%",
-        "unsized:ttl=1h,jitter=0,size=free=30%"]
+        "sizes:ttl=1h,jitter=0,size=high=20KiB", "disk:ttl=1h,jitter=0,size=free=60%",
+        "unsized:ttl=1h,jitter=0,size=free=60%"]
 
     @classmethod
     def setUpClass(cls):
@@ -218,10 +218,10 @@ class Janitors(unittest.TestCase):
         wait_until(lambda: time.monotonic() > settled + 5, "some more measurements")
         left = sorted(int(key) for key in self.node.entries(cache))
         self.assertEqual(left, list(range(56 - len(left), 56)), "the earliest deadlines have gone")
-        # The limit is 30 % free space plus an eighth of it; without sizes one round may evict more than necessary.
+        # Fresh entries go for the hard mark of 30 %, plus an eighth of it; without sizes one round may evict more than necessary.
         self.assertGreaterEqual(len(left), 41 if by_import else 30)
         self.assertLess(len(left), 46)
-        self.assertEqual(self.status(cache)["policy"]["size"]["free"], "30%")
+        self.assertEqual(self.status(cache)["policy"]["size"]["free"], "60%")
 
 
 if __name__ == "__main__":

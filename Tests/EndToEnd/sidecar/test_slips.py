@@ -162,9 +162,9 @@ class OfAFolder(Folder):
 
     @needs_root
     def test_a_minimum_of_free_space_is_shown_before_it_evicts(self):
-        self.mount("size=20m")
+        self.mount("relatime,size=20m")
+        keys = self.write(names("k", 10), size=1 << 20, age=1_200)
         self.watch(ttl="1h")
-        keys = self.write(names("k", 10), size=1 << 20)
         self.wait_known(keys)
         command = [leasehold(), "set", "size=free=70%", "--api", f"unix:{self.server.api_path}"]
         self.wait(lambda: self.server.call("GET", "/v1/caches/c")[1]["janitors"][0]["free"] <= 10 << 20, "a measurement")

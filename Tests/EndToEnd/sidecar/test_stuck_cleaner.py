@@ -179,10 +179,10 @@ class FullDisk(aging_site.Site):
         wait_until(lambda: not self.present(keys), "the deletion")
 
     def test_the_trash_gives_way_below_the_floor(self):
-        self.begin(folder=self.disk, has_janitor=False, ttl="1h", silence=None, size="free=15%")
+        self.begin(folder=self.disk, has_janitor=False, ttl="1h", silence=None, size="free=30%")
         keys = self.fill()
         self.start_janitor(grace="1h")
-        wait_until(lambda: self.free() >= 0.15, "the floor", 30, log=self.janitor.log)
+        wait_until(lambda: self.free() >= 0.15, "the hard mark, as the files are fresh", 30, log=self.janitor.log)
         self.assertEqual(keys[-100:], self.present(keys[-100:]))
         self.assertEqual([], self.present(keys[:100]))
 

@@ -1,4 +1,5 @@
 import DeliveryCore
+import JanitorCore
 import Primitives
 import SidecarCore
 import SpaceRule
@@ -17,13 +18,14 @@ struct Deletion {
   let janitor: SimulatedJanitor
 }
 
-/// Knows what is really on the disks, and checks the four promises about space after each step.
+/// Knows what is really on the disks, and checks the promises about space after each step.
 final class DiskOracle {
   enum Promise: String {
     case onlyWhenShort = "1. nothing is deleted on a disk that is not short"
     case oldestFirst = "2. nothing is deleted before something older"
     case limitOrFault = "3. a limit holds, or doctor says why not"
     case truePreview = "4. a preview names what is deleted"
+    case hardMark = "5. recent and locked entries go only below half of the minimum, and as far as that needs"
     case pinsAndReferences = "pins and references hold"
   }
 
@@ -34,11 +36,15 @@ final class DiskOracle {
     var prunes = 0
     var faults = 0
     var previews = 0
+    var recentDeletions = 0
+    var deletionsPastLock = 0
+    var deletionsBeforeScan = 0
   }
 
   /// Why a store may lose entries in this step.
   private struct Pressure {
     var isShort = false
+    var isBelowHardMark = false
     var isTooLarge = false
     var isAboveHardMark = false
     /// A plan of an earlier step is still being carried out.
@@ -48,6 +54,8 @@ final class DiskOracle {
   /// The longest time for which a limit may be exceeded although old entries could go. A folder without the kernel's
   /// reports needs a walk first.
   private static let reactionMilliseconds = WalkPace.usualPause.milliseconds + 2 * DiskWorld.stepMilliseconds
+  /// Without the store, a janitor first waits for its answers, and then for the order of use.
+  private static let outageMilliseconds: Int64 = 20_000
   /// A use that the sidecar tells of counts only if it is this much later than the known one.
   private static let toleranceMilliseconds: Int64 = 1_000
 
@@ -58,7 +66,11 @@ final class DiskOracle {
   private var pressures: [String: Pressure] = [:]
   private var previews: [String: Set<Bytes>] = [:]
   private var stepsExceeded: [String: Int64] = [:]
-  private var earlierHolders: [String: [Int64]] = [:]
+  /// The part of these in which something could have gone.
+  private var stepsIdle: [String: Int64] = [:]
+  private var earlierHolders: [String: [[Int64]]] = [:]
+  /// By machine.
+  private var stepsSinceOutage: [String: Int64] = [:]
   private var deleted: [(deletion: Deletion, use: Int64)] = []
 
   init(_ world: DiskWorld) { self.world = world }
@@ -85,19 +97,21 @@ final class DiskOracle {
   }
 
   /// The last uses of what could go. A blob that was once needed may count as used then.
-  private func deletableUses(_ janitor: SimulatedJanitor) -> [Int64] {
+  private func deletableUses(_ janitor: SimulatedJanitor, pastLock: Bool = false) -> [Int64] {
     let store = janitor.store
     guard janitor.own?.waitsForReferences != true else { return [] }
+    let listingMilliseconds = Self.reactionMilliseconds + (lacksStore(janitor) ? Self.outageMilliseconds : 0)
     return store.blobs.compactMap { key, blob in
-      let mayBeUnlisted = store.kind == .loggedFolder && world.now - blob.writtenAt < Self.reactionMilliseconds
+      let mayBeUnlisted = store.kind == .loggedFolder && world.now - blob.writtenAt < listingMilliseconds
+      guard store.lockedAt == nil || pastLock && store.isOlderThanLock(blob) else { return nil }
       guard !store.isUndeletable(blob, at: world.now), !isPinned(key, janitor), !mayBeUnlisted else { return nil }
       return max(use(of: key, blob, janitor), blob.usedAt, blob.neededAt)
     }
   }
 
-  private func deletableUses(besideAndIn janitor: SimulatedJanitor) -> [Int64] {
+  private func deletableUses(besideAndIn janitor: SimulatedJanitor, pastLock: Bool = false) -> [Int64] {
     janitor.machine.janitors.filter { $0.store.disk === janitor.store.disk }.flatMap { one in
-      deletableUses(one) + one.store.prunableBuildCache(at: world.now).map(\.usedAtMilliseconds)
+      deletableUses(one, pastLock: pastLock) + one.store.prunableBuildCache(at: world.now).map(\.usedAtMilliseconds)
     }
   }
 
@@ -105,12 +119,16 @@ final class DiskOracle {
 
   func beginStep() {
     previews = [:]
+    for machine in world.machines {
+      stepsSinceOutage[machine.name] = machine.lacksStore ? 0 : stepsSinceOutage[machine.name].map { $0 + 1 }
+    }
     for janitor in world.janitors {
       let policy = janitor.rules.policy
       var pressure = janitor.own?.hasVictims == true ? pressures[janitor.store.root] ?? Pressure() : Pressure()
       pressure.isLeftOver = janitor.own?.hasVictims == true
       let bytes = max(janitor.store.bytes, janitor.own?.ledger.totalBytes ?? 0) + janitor.store.strayBytes
       if janitor.store.disk.isShort(under: policy) { pressure.isShort = true }
+      if janitor.store.disk.isBelowHardMark(under: policy) { pressure.isBelowHardMark = true }
       if bytes > policy.size?.highBytes ?? .max { pressure.isTooLarge = true }
       if bytes > policy.size?.hardBytes ?? .max { pressure.isAboveHardMark = true }
       pressures[janitor.store.root] = pressure
@@ -132,6 +150,7 @@ final class DiskOracle {
       expect(.pinsAndReferences, referrers.allSatisfy { janitor.store.blobs[$0] == nil }, "\(name) is needed")
       deleted.append((deletion, use(of: deletion.key, deletion.blob, janitor)))
       counts.deletions += 1
+      if !janitor.hasScanned { counts.deletionsBeforeScan += 1 }
       if janitor.machine.isCutOff { counts.deletionsWhileCutOff += 1 }
     }
   }
@@ -146,7 +165,7 @@ final class DiskOracle {
   private static func key(of record: BuildCache.Record) -> Bytes { Bytes("build cache \(record.usedAtMilliseconds)") }
 
   func noteRestart(of janitor: SimulatedJanitor) {
-    for limit in ["size", "disk"] { stepsExceeded["\(janitor.store.root) \(limit)"] = nil }
+    stepsExceeded = stepsExceeded.filter { !$0.key.hasPrefix(janitor.store.root) }
   }
 
   func endStep() {
@@ -167,14 +186,15 @@ final class DiskOracle {
     let pressure = pressures[janitor.store.root] ?? Pressure()
     let isOld = world.now - use + Self.toleranceMilliseconds >= policy.size?.minAgeMilliseconds ?? 0
     // The uses of a logged folder are lost during an outage.
-    let knowsOrder = janitor.store.kind != .loggedFolder || !janitor.machine.isCutOff
+    let knowsOrder = janitor.store.kind != .loggedFolder || !lacksStore(janitor)
     let mayGoForSize = pressure.isAboveHardMark || pressure.isTooLarge && (isOld || !knowsOrder || pressure.isLeftOver)
     expect(.onlyWhenShort, pressure.isShort || mayGoForSize, "\(name) has gone without a need")
+    checkHardMark(deletion, pressure, mayGoForSize: mayGoForSize)
     let isOversized = mayGoForSize && deletion.blob.bytes > policy.size?.highBytes ?? .max
     let isPlanUnderWay = pressure.isLeftOver || janitor.own?.hasVictims == true
     guard knowsOrder, !isOversized, !isPlanUnderWay else { return }
     // With `emit-rate`, each store goes through its part of the plan at its own pace.
-    let isOrderOfStore = mayGoForSize || policy.emitRate != nil || janitor.machine.isCutOff && hasLoggedFolder(janitor)
+    let isOrderOfStore = mayGoForSize || policy.emitRate != nil || lacksStore(janitor)
     let oldest = (isOrderOfStore ? deletableUses(janitor) : deletableUses(besideAndIn: janitor)).min() ?? .max
     let isPrunedEarly = policy.emitRate != nil && deletion.key.hasPrefix("build")
     expect(
@@ -182,8 +202,34 @@ final class DiskOracle {
       "\(name) has gone, and something stays that is older by \(use - oldest) ms")
   }
 
-  private func hasLoggedFolder(_ janitor: SimulatedJanitor) -> Bool {
-    janitor.store.disk.stores.contains { $0.kind == .loggedFolder }
+  private func checkHardMark(_ deletion: Deletion, _ pressure: Pressure, mayGoForSize: Bool) {
+    let store = deletion.janitor.store
+    let name = "\(deletion.key) in \(store.root)"
+    if store.lockedAt != nil {
+      counts.deletionsPastLock += 1
+      let isBeyond = pressure.isBelowHardMark || pressure.isAboveHardMark
+      expect(.hardMark, isBeyond && store.isOlderThanLock(deletion.blob), "\(name) has gone in spite of a lock")
+    }
+    let knownUse = store.kind == .loggedFolder ? deletion.blob.writtenAt : deletion.blob.usedAt
+    let isRecent = world.now - knownUse < FreeSpaceFloor.sparedMilliseconds
+    guard isRecent, !mayGoForSize, !(pressure.isLeftOver && store.kind == .loggedFolder) else { return }
+    counts.recentDeletions += 1
+    expect(.hardMark, pressure.isBelowHardMark, "\(name) was used \(world.now - knownUse) ms ago")
+    let policy = deletion.janitor.rules.policy
+    let hasOtherCause = policy.freeInodes != nil || world.hasReferences || hasOtherPlans(on: store.disk)
+    guard !hasOtherCause, let floor = policy.freeSpace?.bytes(ofDisk: SimulatedDisk.totalBytes) else { return }
+    let largest = deleted.map(\.deletion.blob.bytes).max() ?? 0
+    expect(
+      .hardMark, store.disk.availableBytes - largest < floor * 9 / 16, "\(name) has gone, and less would have done")
+  }
+
+  private func hasOtherPlans(on disk: SimulatedDisk) -> Bool {
+    disk.stores.compactMap { pressures[$0.root] }.contains { $0.isTooLarge || $0.isLeftOver }
+  }
+
+  /// The store does not answer in time, or has not done so since it is back.
+  private func lacksStore(_ janitor: SimulatedJanitor) -> Bool {
+    stepsSinceOutage[janitor.machine.name, default: .max] < Self.outageMilliseconds / DiskWorld.stepMilliseconds
   }
 
   // MARK: Previews
@@ -191,12 +237,12 @@ final class DiskOracle {
   /// `watch` shows a preview before a trash or stray files have come, for stores whose uses it hears itself. It names no entries for
   /// inodes.
   private func preview(_ machine: SimulatedMachine) {
-    guard !machine.isCutOff, !world.hasReferences else { return }
+    guard !lacksStore(machine.janitors[0]), !world.hasReferences else { return }
     for disk in machine.disks where disk.trash.isEmpty && disk.stores.allSatisfy({ $0.strayBytes == 0 }) {
       let janitors = machine.janitors.filter { $0.store.disk === disk }
       let policy = janitors[0].rules.policy
-      let isInOrder = janitors.allSatisfy { $0.store.kind != .loggedFolder }
-      guard isInOrder, policy.emitRate == nil, !disk.lacksInodes(under: policy) else { continue }
+      let isInOrder = janitors.allSatisfy { $0.store.kind != .loggedFolder && $0.store.lockedAt == nil }
+      guard isInOrder, policy.emitRate == nil, !disk.lacks(.inodes, under: policy) else { continue }
       preview(janitors)
     }
   }
@@ -237,41 +283,54 @@ final class DiskOracle {
   private func checkLimits(of janitor: SimulatedJanitor) {
     let store = janitor.store
     let policy = janitor.rules.policy
-    let keepsOnlyHardMark = janitor.machine.isCutOff || policy.size?.minAgeMilliseconds != 0
+    let keepsOnlyHardMark = lacksStore(janitor) || policy.size?.minAgeMilliseconds != 0
     let markBytes = (keepsOnlyHardMark ? policy.size?.hardBytes : policy.size?.highBytes) ?? .max
     let undeletableBytes = store.blobs.values.filter { store.isUndeletable($0, at: world.now) }.reduce(0) {
       $0 + $1.bytes
     }
     // If even an empty rest would not reach the limit, the limit applies to the rest alone.
     let isSizeHopeless = undeletableBytes + store.strayBytes > policy.size?.lowBytes ?? 0
-    let sizeFaults = janitor.faults.filter { $0.text.contains("size limit") }
-    check("size", of: janitor, isExceeded: store.bytes + store.strayBytes > markBytes, sizeFaults) {
-      isSizeHopeless ? [] : deletableUses(janitor)
+    let isOld = { [world] (use: Int64) in world.now - use > FreeSpaceFloor.sparedMilliseconds }
+    let ofSize = janitor.notices.filter { $0.text.contains("size limit") }
+    check("size", of: janitor, isExceeded: store.bytes + store.strayBytes > markBytes, ofSize) {
+      !isSizeHopeless && store.lockedAt == nil && deletableUses(janitor).contains(where: isOld)
     }
-    let diskFaults = janitor.faults.filter { $0.text.contains("minimum") }
-    check("disk", of: janitor, isExceeded: store.disk.isShort(under: policy), diskFaults) {
-      deletableUses(besideAndIn: janitor)
+    for resource in DiskResource.allCases {
+      let notices = janitor.notices.filter { $0.text.contains(resource == .bytes ? "minimum free" : "free inodes") }
+      check("\(resource)", of: janitor, isExceeded: store.disk.lacks(resource, under: policy), notices) {
+        deletableUses(besideAndIn: janitor).contains(where: isOld)
+      }
+      let faults = notices.filter { $0.mark == "fault" }
+      check("half of \(resource)", of: janitor, isExceeded: store.disk.lacks(resource, under: policy, share: 2), faults)
+      {
+        !deletableUses(besideAndIn: janitor, pastLock: true).isEmpty
+      }
     }
-    if let fault = diskFaults.first { checkCause(fault, of: janitor) }
+    if let notice = janitor.notices.first(where: { $0.text.contains("minimum") }) { checkCause(notice, of: janitor) }
   }
 
   private func check(
-    _ limit: String, of janitor: SimulatedJanitor, isExceeded: Bool, _ faults: [JanitorCensus.Notice],
-    deletableUses: () -> [Int64]
+    _ limit: String, of janitor: SimulatedJanitor, isExceeded: Bool, _ notices: [JanitorCensus.Notice],
+    couldDelete: () -> Bool
   ) {
     let name = "\(janitor.store.root) \(limit)"
     stepsExceeded[name] = isExceeded ? stepsExceeded[name, default: 0] + 1 : nil
     let time = (stepsExceeded[name, default: 0] - 1) * DiskWorld.stepMilliseconds
-    counts.faults += faults.count
-    // A logged folder's ledger has the sizes of the last walk.
-    let mayLag = limit == "size" && janitor.own?.ledger.totalBytes ?? 0 > janitor.store.bytes
-    expect(.limitOrFault, isExceeded || mayLag || faults.isEmpty, "\(name) is kept, but doctor says \(faults)")
-    if time >= LimitWatch.delayMilliseconds + Self.reactionMilliseconds {
-      expect(.limitOrFault, !faults.isEmpty, "\(name) is exceeded without a fault")
+    counts.faults += notices.count
+    // A logged folder's ledger has the sizes of the last walk. After an outage, the high mark counts again.
+    let mayLag = limit == "size" && (janitor.own?.ledger.totalBytes ?? 0 > janitor.store.bytes || lacksStore(janitor))
+    expect(.limitOrFault, isExceeded || mayLag || notices.isEmpty, "\(name) is kept, but doctor says \(notices)")
+    // A size limit waits for the first scan, and a listing with references for a slow store.
+    let hasLateListings = janitor.store.kind == .loggedFolder && world.hasReferences && lacksStore(janitor)
+    if limit == "size", !janitor.hasScanned || hasLateListings { stepsExceeded[name] = nil }
+    let reaction = Self.reactionMilliseconds + (lacksStore(janitor) ? Self.outageMilliseconds : 0)
+    if time >= LimitWatch.delayMilliseconds + reaction {
+      expect(.limitOrFault, !notices.isEmpty, "\(name) is exceeded without a word")
     }
-    guard time >= Self.reactionMilliseconds, janitor.rules.policy.emitRate == nil else { return }
-    let hasOldEntries = deletableUses().contains { world.now - $0 > FreeSpaceFloor.sparedMilliseconds }
-    expect(.limitOrFault, !hasOldEntries, "\(name) is exceeded, although old entries could go")
+    let isPaced = janitor.rules.policy.emitRate != nil || world.hasReferences && lacksStore(janitor)
+    stepsIdle[name] = isExceeded && !isPaced && couldDelete() ? stepsIdle[name, default: 0] + 1 : nil
+    let idleTime = (stepsIdle[name, default: 0] - 1) * DiskWorld.stepMilliseconds
+    expect(.limitOrFault, min(time, idleTime) < reaction, "\(name) is exceeded, although entries could go")
   }
 
   /// The first that the fault names must be what holds by far the most.
@@ -290,9 +349,11 @@ final class DiskOracle {
       ]
     }
     holders.sort { $0.bytes > $1.bytes }
-    // A janitor has its neighbours' figures from their last round.
+    // A janitor has its neighbours' figures from their last account.
     let sizes = holders.map(\.bytes)
-    guard earlierHolders.updateValue(sizes, forKey: janitor.store.root) == sizes else { return }
+    let earlier = earlierHolders[janitor.store.root, default: []]
+    earlierHolders[janitor.store.root] = earlier.suffix(2) + [sizes]
+    guard earlier == [sizes, sizes, sizes] else { return }
     guard holders[0].bytes > 2 * holders[1].bytes else { return }
     let first = fault.text.split(separator: "held by ").last?.prefix { $0 != ";" } ?? ""
     expect(

@@ -12,14 +12,15 @@ import Testing
       switch mistake {
       case .forgetsTrash: .onlyWhenShort
       case .reversesOrder: .oldestFirst
-      case .hidesFaults: .limitOrFault
+      case .hidesFaults, .countsNoNewLinks, .obeysLockForEver, .waitsForStore: .limitOrFault
+      case .takesRecentEntries: .hardMark
       case .countsHalf: .truePreview
       case .forgetsReferrers: .pinsAndReferences
       }
     let isFound = try (1...Self.defaultSeeds).contains { seed in
       let world = try DiskWorld(seed: seed, mistake: mistake)
-      return try (0..<Self.stepsPerSeed).contains { _ in
-        try world.step()
+      return (0..<Self.stepsPerSeed).contains { _ in
+        world.step()
         return world.oracle.violations.contains { $0.promise == promise }
       }
     }
@@ -35,7 +36,7 @@ import Testing
     for seed in only.map({ $0...$0 }) ?? 1...count {
       let world = try DiskWorld(seed: seed)
       for step in 0..<Self.stepsPerSeed {
-        try world.step()
+        world.step()
         guard let violation = world.oracle.violations.first else { continue }
         Issue.record("seed \(seed), step \(step): \(violation.promise.rawValue): \(violation.text); \(world.summary)")
         break
@@ -46,6 +47,8 @@ import Testing
     for (what, path) in [
       ("deletions", \DiskOracle.Counts.deletions), ("of them while cut off", \.deletionsWhileCutOff),
       ("prunes", \.prunes), ("faults", \.faults), ("previews", \.previews),
+      ("deletions of recent entries", \.recentDeletions), ("deletions past a lock", \.deletionsPastLock),
+      ("deletions before the first scan", \.deletionsBeforeScan),
     ] {
       let total = all.reduce(0) { $0 + $1[keyPath: path] }
       print("disk simulator: \(total) \(what)")

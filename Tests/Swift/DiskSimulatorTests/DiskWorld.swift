@@ -1,5 +1,5 @@
 import DeliveryCore
-import Janitors
+import JanitorCore
 import Primitives
 import SidecarCore
 
@@ -8,6 +8,7 @@ final class DiskWorld {
   /// A fault that is planted on purpose.
   enum Mistake: CaseIterable {
     case forgetsTrash, reversesOrder, hidesFaults, countsHalf, forgetsReferrers
+    case takesRecentEntries, countsNoNewLinks, obeysLockForEver, waitsForStore
   }
 
   static let begin: Int64 = 1_000_000_000
@@ -19,7 +20,6 @@ final class DiskWorld {
   private static let maxRoundsPerStep = 40
 
   let mistake: Mistake?
-  private let time = Shared(begin)
   private(set) var machines: [SimulatedMachine] = []
   private(set) lazy var cluster = SimulatedCluster(self)
   private(set) lazy var oracle = DiskOracle(self)
@@ -27,19 +27,20 @@ final class DiskWorld {
   let hasReferences: Bool
   private var generator: SeededGenerator
 
-  private(set) var now: Int64 {
-    get { time.value }
-    set { time.value = newValue }
-  }
+  private(set) var now = begin
 
-  private var clock: SpaceClock { SpaceClock(monotonic: { [time] in time.value }, wall: { [time] in time.value }) }
+  var instant: Instant {
+    Instant(wall: WallTime(milliseconds: now), steady: MonotonicTime(nanoseconds: 0).advanced(byMilliseconds: now))
+  }
   var janitors: [SimulatedJanitor] { machines.flatMap(\.janitors) }
 
   var summary: String {
     let stores = machines[0].janitors.map { "\($0.store.kind) with \($0.rules.policy.given["size"] ?? "")" }
     let cutOff = machines.filter(\.isCutOff).map(\.name)
+    let slow = machines.filter(\.isSlow).map(\.name)
     let rate = janitors[0].rules.policy.emitRate.map { "\($0)" } ?? "none"
-    return "\(stores), references: \(hasReferences), grace: \(hasGrace), emit-rate: \(rate), cut off: \(cutOff)"
+    return
+      "\(stores), references: \(hasReferences), grace: \(hasGrace), emit-rate: \(rate), cut off: \(cutOff), slow: \(slow)"
   }
 
   init(seed: UInt64, mistake: Mistake? = nil) throws {
@@ -51,9 +52,9 @@ final class DiskWorld {
     try choosePolicies()
     let kinds = [pick([SimulatedStore.Kind.watchedFolder, .loggedFolder]), pick(SimulatedStore.Kind.allCases)]
     for number in 0..<machineCount {
-      let machine = SimulatedMachine(name: "m\(number)", isAttached: number > 0, clock: clock)
+      let machine = SimulatedMachine(name: "m\(number)", isAttached: number > 0)
       machine.disks = (0..<pick([1, 1, 2])).map { SimulatedDisk(id: "\(machine.name):/disk\($0)") }
-      machine.rules.value = cluster.rules
+      machine.rules = cluster.rules
       for (place, cache) in Self.caches.enumerated() {
         let disk = machine.disks[place % machine.disks.count]
         let store = SimulatedStore(cache: cache, kind: kinds[place], on: disk)
@@ -62,6 +63,7 @@ final class DiskWorld {
       }
       machines.append(machine)
     }
+    for janitor in janitors { janitor.start() }
   }
 
   /// The caches on a disk have the same minimum, and each has a size limit of its own.
@@ -81,10 +83,11 @@ final class DiskWorld {
   private func number(_ range: ClosedRange<Int64>) -> Int64 { .random(in: range, using: &generator) }
   private func anyKey() -> Bytes { Bytes("k\(number(0...Int64(Self.keyCount)))") }
 
-  func step() throws {
+  func step() {
     now += Self.stepMilliseconds
-    for _ in 0..<number(0...4) { try act() }
-    if let machine = machines.first(where: \.isCutOff), number(0...15) == 0 { try toggleConnection(of: machine) }
+    for _ in 0..<number(0...4) { act() }
+    if let machine = machines.first(where: \.isCutOff), number(0...15) == 0 { toggleConnection(of: machine) }
+    if let machine = machines.first(where: \.isSlow), number(0...40) == 0 { machine.isSlow = false }
     cluster.expire()
     for janitor in janitors { janitor.prepare() }
     oracle.beginStep()
@@ -92,20 +95,21 @@ final class DiskWorld {
       guard janitors.map({ $0.round() }).contains(true) || round < Self.minRoundsPerStep else { break }
     }
     for janitor in janitors {
-      try janitor.reportToCluster()
+      janitor.reportToCluster()
       let isPressed = janitor.store.measurement.isShort(under: janitor.rules.policy)
       if isPressed || number(0...20) == 0 { for store in janitor.store.disk.stores { store.trash = [] } }
     }
-    for janitor in janitors { janitor.watchLimits() }
+    // Each janitor now sees what its neighbour's trash has freed.
+    for janitor in janitors { _ = janitor.round() }
     oracle.endStep()
   }
 
   // MARK: What happens
 
-  private func act() throws {
+  private func act() {
     let janitor = pick(janitors)
     let disk = janitor.store.disk
-    switch number(0...199) {
+    switch number(0...204) {
     case 0..<80: write(anyKey(), bytes: number(10...300), janitor)
     case 80..<82: leaveStrayFiles(in: janitor.store)
     case 82..<160: read(anyKey(), janitor)
@@ -116,9 +120,13 @@ final class DiskWorld {
     case 176..<181: changePin(of: janitor.store.cache)
     case 181..<185: openOrClose(anyKey(), janitor.store)
     case 185..<189: build(janitor.store)
-    case 189..<192: try toggleConnection(of: janitor.machine)
+    case 189..<192: toggleConnection(of: janitor.machine)
     case 192..<194: restart(janitor.machine)
     case 194..<199: now += number(1...700) * 1_000
+    case 199..<201: toggleLock(janitor)
+    case 201..<203:
+      janitor.machine.isSlow = true
+      if number(0...1) == 0 { restart(janitor.machine) }
     default: now += 3_600_000
     }
   }
@@ -132,6 +140,7 @@ final class DiskWorld {
     blob.bytes = bytes
     blob.writtenAt = now
     blob.usedAt = now
+    blob.isLinkedIntoJob = store.kind == .watchedFolder && number(0...1) == 0
     store.blobs[key] = blob
     let isAction = hasReferences && store.cache == Self.cacheWithReferences && key.description.hasPrefix("k1")
     report(key, janitor, refs: isAction ? [Bytes("k\(number(20...39))")] : [])
@@ -160,6 +169,11 @@ final class DiskWorld {
     if store.kind == .loggedFolder { store.blobs[key]?.neededAt = now }
   }
 
+  private func toggleLock(_ janitor: SimulatedJanitor) {
+    guard janitor.store.kind == .watchedFolder, !hasReferences else { return }
+    if janitor.store.lockedAt == nil { janitor.store.lockedAt = now } else { janitor.endLock() }
+  }
+
   private func leaveStrayFiles(in store: SimulatedStore) {
     guard store.kind != .engine else { return }
     store.strayBytes = number(0...1) * number(0...min(900, store.strayBytes + store.disk.freeBytes))
@@ -179,35 +193,36 @@ final class DiskWorld {
     } else {
       cluster.rules[cache]?.pins.insert(.key(anyKey()))
     }
-    for machine in machines where !machine.isCutOff { machine.rules.value = cluster.rules }
+    for machine in machines where !machine.isCutOff { machine.rules = cluster.rules }
   }
 
   /// Without the member, no machine has a cluster.
-  private func toggleConnection(of machine: SimulatedMachine) throws {
+  private func toggleConnection(of machine: SimulatedMachine) {
     guard !machine.isAttached || !machines[0].isCutOff else { return }
     let isCutOff = !machine.isCutOff
     for affected in machine.isAttached ? [machine] : machines {
       affected.isCutOff = isCutOff
+      affected.noticesOutage = number(0...2) > 0
       if affected.isAttached { affected.hits = [:] }
-      if !isCutOff { try catchUp(affected) }
+      if !isCutOff { catchUp(affected) }
     }
   }
 
   /// The sidecar hears the present rules, and reports what it has seen.
-  private func catchUp(_ machine: SimulatedMachine) throws {
-    machine.rules.value = cluster.rules
+  private func catchUp(_ machine: SimulatedMachine) {
+    machine.rules = cluster.rules
     for janitor in machine.janitors {
-      try janitor.reportToCluster()
+      janitor.reportToCluster()
       for key in janitor.store.blobs.keys.sorted() { report(key, janitor, refs: nil) }
     }
   }
 
   /// A member starts only with its cluster, and references that no file shows are known only from there.
   private func restart(_ machine: SimulatedMachine) {
-    guard !machine.isCutOff || machine.isAttached && !hasReferences else { return }
-    machine.localDisks = LocalDisks(clock: clock)
+    guard !machine.lacksStore || machine.isAttached && !hasReferences else { return }
+    machine.loop = SpaceLoop()
     for janitor in machine.janitors {
-      janitor.restart()
+      janitor.start()
       oracle.noteRestart(of: janitor)
     }
   }

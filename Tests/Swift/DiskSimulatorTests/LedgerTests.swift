@@ -31,6 +31,7 @@ import Testing
     for (now, victim): (Int64, Bytes) in [(1_500, "newest"), (5_000, "refused"), (10_000, "held")] {
       var store = SpacePlan.Store()
       store.missing.diskBytes = 10
+      store.missingOfHardMark.diskBytes = 10
       ledger.pass(to: now)
       ledger.fill(&store, now: now, sparing: .init())
       let verdict = SpaceVerdict(SpacePlan(for: [store], now: now).decisions[0], for: store, now: now)

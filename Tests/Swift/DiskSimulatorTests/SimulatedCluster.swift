@@ -68,7 +68,7 @@ final class SimulatedCluster {
   /// Every root that hears of it deletes its copy.
   private func evict(_ key: Bytes, of cache: String, cause: Deletion.Cause) {
     let janitors = connected.filter { $0.store.cache == cache }
-    let isVetoed = janitors.contains { $0.store.blobs[key]?.isOpen == true }
+    let isVetoed = janitors.contains { $0.store.blobs[key]?.isOpen == true || $0.store.lockedAt != nil }
     guard !isVetoed else { return }
     for janitor in janitors { janitor.delete(key, cause: cause) }
     entries[cache]?[key] = nil

@@ -10,6 +10,8 @@ struct Blob {
   /// The last use of any entry that has ever referred to it.
   var neededAt: Int64 = 0
   var isOpen = false
+  /// It has a second name in a job's folder, which no scan has seen.
+  var isLinkedIntoJob = false
 }
 
 final class SimulatedDisk {
@@ -36,15 +38,17 @@ final class SimulatedDisk {
   var freeBytes: Int64 { availableBytes - trashBytes }
   var freeInodes: Int64 { availableInodes - Int64(trash.count) }
 
-  func lacksBytes(under policy: CachePolicy) -> Bool {
-    availableBytes < policy.freeSpace?.bytes(ofDisk: Self.totalBytes) ?? 0
+  /// `share` is 1 for the minimum, and 2 for its hard mark.
+  func lacks(_ resource: DiskResource, under policy: CachePolicy, share: Int64 = 1) -> Bool {
+    let floor = resource.floor(of: policy)?.bytes(ofDisk: resource == .bytes ? Self.totalBytes : Self.totalInodes)
+    return (resource == .bytes ? availableBytes : availableInodes) < (floor ?? 0) / share
   }
 
-  func lacksInodes(under policy: CachePolicy) -> Bool {
-    availableInodes < policy.freeInodes?.bytes(ofDisk: Self.totalInodes) ?? 0
+  func isBelowHardMark(under policy: CachePolicy) -> Bool {
+    DiskResource.allCases.contains { lacks($0, under: policy, share: 2) }
   }
 
-  func isShort(under policy: CachePolicy) -> Bool { lacksBytes(under: policy) || lacksInodes(under: policy) }
+  func isShort(under policy: CachePolicy) -> Bool { DiskResource.allCases.contains { lacks($0, under: policy) } }
 }
 
 /// The blobs of one cache on one machine.
@@ -67,6 +71,8 @@ final class SimulatedStore {
   var buildCache: [BuildCache.Record] = []
   /// Files in the folder that are not entries, such as those of broken uploads.
   var strayBytes: Int64 = 0
+  /// Since when a tool holds the lock of the whole folder.
+  var lockedAt: Int64?
 
   init(cache: String, kind: Kind, on disk: SimulatedDisk) {
     self.cache = cache
@@ -81,6 +87,8 @@ final class SimulatedStore {
   func isUndeletable(_ blob: Blob, at now: Int64) -> Bool {
     blob.isOpen || kind == .engine && now - blob.usedAt < Self.holdMilliseconds
   }
+
+  func isOlderThanLock(_ blob: Blob) -> Bool { blob.usedAt < lockedAt ?? .max }
 
   func prunableBuildCache(at now: Int64) -> [BuildCache.Record] {
     buildCache.filter { now - $0.usedAtMilliseconds >= Self.holdMilliseconds }

@@ -166,6 +166,7 @@ import TextFormats
   private func shortage(_ needed: [String: Int64], slack: [String: Int64], mostUnsized: Int) -> DiskShortage {
     var shortage = DiskShortage(disk: "d", neededBytes: needed, mostUnsized: mostUnsized)
     shortage.slackBytes = slack
+    shortage.hardMarkBytes = needed.mapValues { _ in 0 }
     return shortage
   }
 
@@ -180,15 +181,16 @@ import TextFormats
 
   private func plan(
     _ needed: [String: Int64], _ entries: [(String, AgedEntry)], minAge: String = "0s", mostUnsized: Int = 8,
-    slack: [String: Int64] = [:]
+    slack: [String: Int64] = [:], ofHardMark: [String: Int64] = [:]
   ) throws -> SpaceSelection.Plan {
     var rules: [String: CacheRules] = [:]
     for cache in needed.keys {
       rules[cache] = CacheRules(
         policy: try CachePolicy(flag: "\(cache):ttl=10s,rules=kept/;pin,size=free=10%;min-age=\(minAge)"))
     }
-    var selection = SpaceSelection(
-      shortage(needed, slack: slack, mostUnsized: mostUnsized), rules: rules)
+    var shortage = shortage(needed, slack: slack, mostUnsized: mostUnsized)
+    shortage.hardMarkBytes = ofHardMark
+    var selection = SpaceSelection(shortage, rules: rules)
     for (cache, entry) in entries { selection.add(entry, of: cache) }
     return selection.plan()
   }
@@ -208,27 +210,27 @@ import TextFormats
   @Test("Young entries are evicted when the old ones do not suffice")
   func youngEntries() throws {
     let young = (0..<3).map { ("c", entry(Bytes("young\($0)"), Int64($0), size: 10, age: 1_000)) }
-    let plan = try plan(["c": 15], [("c", entry("old", 500, size: 10))] + young, minAge: "10s")
+    let plan = try plan(["c": 15], [("c", entry("old", 500, size: 10))] + young, minAge: "10s", ofHardMark: ["c": 15])
     #expect(plan.victims.map(\.key) == ["old", "young0"])
     #expect(!plan.isTooLittle)
     #expect(try self.plan(["c": 100], young).isTooLittle)
   }
 
-  @Test("If only the slack above the minimum is out of reach, recent entries go as far as the minimum needs")
-  func slackOutOfReach() throws {
-    let ages: [(Bytes, Int64)] = [("old", 700_000), ("recent", 2_000), ("newest", 1_000)]
+  @Test(
+    "What was used in the last minutes goes only for the hard mark, and as far as that needs",
+    arguments: [(0, ["old"]), (10, ["old"]), (11, ["old", "recent"]), (99, ["old", "recent", "newest"])]
+      as [(Int64, [Bytes])])
+  func hardMark(missing: Int64, victims: [Bytes]) throws {
+    let ages: [(Bytes, Int64)] = [("old", 601_000), ("recent", 599_000), ("newest", 1_000)]
     let entries = ages.map { ("c", entry($0, 0, size: 10, age: $1)) }
-    let reached = try plan(["c": 35], entries, slack: ["c": 20])
-    #expect(reached.victims.map(\.key) == ["old", "recent"])
-    #expect(!reached.isTooLittle)
-    #expect(try plan(["c": 55], entries, slack: ["c": 20]).victims.map(\.key) == ["old"])
+    #expect(try plan(["c": 25 + missing], entries, ofHardMark: ["c": missing]).victims.map(\.key) == victims)
   }
 
-  @Test("For a minimum that is out of reach, what was used in the last minutes stays")
+  @Test("A minimum is out of reach only if all entries are too little for it, without the slack")
   func outOfReach() throws {
-    let entries = [("old", 601_000), ("new", 599_000)].map { ("c", entry(Bytes($0), 0, size: 10, age: Int64($1))) }
-    #expect(try plan(["c": 21], entries).victims.map(\.key) == ["old"])
-    #expect(try plan(["c": 20], entries).victims.map(\.key) == ["old", "new"])
+    let entries = [("c", entry("recent", 0, size: 30, age: 1_000))]
+    #expect(try !plan(["c": 50], entries, slack: ["c": 20]).isTooLittle)
+    #expect(try plan(["c": 51], entries, slack: ["c": 20]).isTooLittle)
   }
 
   @Test("A disk that will be full within seconds is looked at more often, until it has been calm for as long")

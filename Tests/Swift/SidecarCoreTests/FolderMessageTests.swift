@@ -103,7 +103,9 @@ import Testing
     for number in Int64(0)..<10 {
       let record = EntryRecord(sizeBytes: number % 2 * 1_000_000, registeredAtMilliseconds: 0, ttlMilliseconds: 1_000)
       selection.add(
-        AgedEntry(key: Bytes("k\(number)"), record: record, remainingMilliseconds: 1, idleMilliseconds: number), of: "c"
+        AgedEntry(
+          key: Bytes("k\(number)"), record: record, remainingMilliseconds: 1, idleMilliseconds: 600_000 + number),
+        of: "c"
       )
     }
     #expect(selection.plan().victims.map(\.key) == ["k9", "k8", "k7"])

@@ -1,6 +1,8 @@
 import AdapterCore
 import EngineAPI
 import HostSupport
+import JanitorCore
+import Janitors
 import SidecarCore
 
 /// Prunes an engine's build cache. While the disk is short, it offers the records to the plan for that disk, so
@@ -13,9 +15,9 @@ struct BuildCacheKeeper {
 
   private(set) var prunedBytes: Int64 = 0
   private let monitor: EngineMonitor
-  /// Times on the monotonic clock.
-  private var listsAgainAt = Int64.min
-  /// What is older and has survived a prune is needed by something else, so no plan may count on it again.
+  private var afterList = Pause()
+  /// What is older and has survived a prune is needed by something else, so no plan may count on it again. It is a time
+  /// on the monotonic clock.
   private var prunedUntil = Int64.min
 
   init(_ monitor: EngineMonitor) { self.monitor = monitor }
@@ -63,11 +65,10 @@ struct BuildCacheKeeper {
       state = .unlisted
       return
     }
-    let begun = monotonicMilliseconds()
-    guard state == .unlisted || begun >= listsAgainAt else { return }
+    guard state == .unlisted || afterList.isOver else { return }
+    let begun = Instant.steadyNow
     let records = prunableRecords()
-    let ended = monotonicMilliseconds()
-    listsAgainAt = ended + Self.restShare * (ended - begun)
+    afterList = Pause(afterWorkSince: begun, share: Self.restShare)
     monitor.host.link.buildCache.withLock { state in
       if case .due = state { return }
       state = .listed(records)

@@ -2,6 +2,7 @@ import AdapterCore
 import DeliveryCore
 import EngineAPI
 import HostSupport
+import JanitorCore
 import Janitors
 import Primitives
 import SidecarCore
@@ -35,7 +36,8 @@ struct EngineJanitor: JanitorStore {
   var buildCache: BuildCacheKeeper
   /// The `EngineMonitor.marksVersion` that the ledger of space has.
   var weighedVersion: Int?
-  var hasVictimsLeft = false
+  /// The last plan has further victims.
+  var isInPlan = false
   var syncs = Interval()
   /// Whether the last report has shown a short disk; nil once the build cache has been told.
   private var hasReportedShortage: Bool?
@@ -48,7 +50,7 @@ struct EngineJanitor: JanitorStore {
   }
 
   var hasUrgentWork: Bool {
-    let hasRemovals = !waiting.isEmpty || hasVictimsLeft
+    let hasRemovals = !waiting.isEmpty || monitor.space.status.hasUrgentWork
     return hasRemovals && monitor.isHearing || hasReportedShortage == true
   }
 
@@ -58,7 +60,8 @@ struct EngineJanitor: JanitorStore {
 
   var sleepMilliseconds: Int64? {
     let hasFloor = monitor.policy.freeSpace ?? monitor.policy.freeInodes != nil
-    return min(monitor.idleMilliseconds, hasFloor || monitor.space.needsAttention ? Self.diskPollMilliseconds : .max)
+    return min(
+      monitor.idleMilliseconds, hasFloor || monitor.space.status.needsAttention ? Self.diskPollMilliseconds : .max)
   }
 
   var summary: String {
@@ -74,8 +77,10 @@ struct EngineJanitor: JanitorStore {
 
   mutating func keepHouse() {
     monitor.tick()
-    if let isShort = hasReportedShortage.take(), !monitor.space.isDeciding { buildCache.noteDisk(isShort: isShort) }
-    if waiting.isEmpty, !hasVictimsLeft, buildCache.pruneWhatIsDue() { hasPruned = true }
+    if let isShort = hasReportedShortage.take(), !monitor.space.status.isDeciding {
+      buildCache.noteDisk(isShort: isShort)
+    }
+    if waiting.isEmpty, !isInPlan, buildCache.pruneWhatIsDue() { hasPruned = true }
     keepSpace()
   }
 
@@ -172,9 +177,9 @@ struct EngineJanitor: JanitorStore {
       totals.freed += 1
       monitor.ledger.noteRemoved(thing, isEvicted: thing == things.last)
       switch cause {
-      case .ownPlan: monitor.space.noteDeletion(of: Bytes(name), bytes: bytes, isEvicted: false)
-      case .eviction(.size): monitor.space.noteDeletion(of: Bytes(name), bytes: bytes, isEvicted: true)
-      case .eviction: monitor.space.forget(Bytes(name))
+      case .ownPlan: monitor.space.noteOwnDeletion(of: Bytes(name), bytes: bytes)
+      case .eviction(.size): monitor.space.note(.deletedForSpace(bytes: bytes), about: Bytes(name))
+      case .eviction: monitor.space.note(.gone, about: Bytes(name))
       }
     }
     return .removed
@@ -220,8 +225,8 @@ struct EngineJanitor: JanitorStore {
     // Without an engine, the other caches of the disk have to make the room.
     told.fits = monitor.isHearing ? true : nil
     told.disk = monitor.session?.disk?.measure()
-    told.isAboveHardMark = monitor.space.isAboveHardMark
-    told.duty = monitor.space.duty
+    told.isAboveHardMark = monitor.space.status.isAboveHardMark
+    told.duty = monitor.space.status.duty
     hasReportedShortage = told.disk?.isShort(under: monitor.policy) == true
     return told
   }

@@ -3,6 +3,7 @@ import DeliveryCore
 import EngineAPI
 import Glibc
 import HostSupport
+import JanitorCore
 import Janitors
 import Primitives
 import SidecarCore
@@ -64,9 +65,8 @@ final class EngineMonitor {
   private var measureFailure: String?
   private var imageReader = ImageReader()
   private var volumeBytes: [String: Int64] = [:]
-  private var volumesDueAt = Int64.min
+  private var afterVolumes = Pause()
   private var waitingEvents: [EngineEvent] = []
-  private var unsentNews: [JanitorNews] = []
   /// The images that got their first leases from this process.
   private var adoptedImages: Set<String> = []
   /// The entries that no limit may take now.
@@ -82,7 +82,6 @@ final class EngineMonitor {
   private var marksDueAt: Int64 = 0
   /// Times on the monotonic clock.
   private var retryAt: Int64 = 0
-  private var slowUntil = Int64.min
   private var listsDueAt: Int64 = 0
   private var lastRescan: (endedAt: Int64, tookMilliseconds: Int64)?
   private var censusSent: (census: JanitorCensus, at: Int64)?
@@ -93,10 +92,11 @@ final class EngineMonitor {
     self.control = control
     ledger = EngineLedger(settings) { fnmatch($0, $1, 0) == 0 }
     status = EngineStatus(address, settings)
+    var setup = JanitorSetup(root: address.description, hearing: .engine(sinceMilliseconds: wallMilliseconds()))
+    setup.isDryRun = settings.isDryRun
+    let cache = host.link.rules().policy.name
     space = SpaceKeeper(
-      cache: host.link.rules().policy.name, root: address.description,
-      hearing: .engine(sinceMilliseconds: wallMilliseconds()), isDryRun: settings.isDryRun, host: host, ask: host.answer
-    )
+      setup, of: cache, index: IndexClient(socketPath: "", cache: cache, host: host), report: control.report)
   }
 
   /// See `JanitorCensus.place`.
@@ -183,28 +183,18 @@ final class EngineMonitor {
     do { return try call(client) } catch { throw .engine(error as? EngineFailure ?? .nonsense("\(error)")) }
   }
 
+  /// Nothing is removed during the wait, so a slow store counts as unreachable while removals are needed.
   @discardableResult
   func askSidecar(_ request: JanitorRequest) throws(Failure) -> JanitorAnswer {
-    do { return try answerUnlessSlow(request) } catch { throw .sidecar(error) }
+    do { return try space.ask(request) { needsRemovals } } catch { throw .sidecar(error) }
   }
 
-  private var isWithoutStore: Bool { host.isCutOff || monotonicMilliseconds() < slowUntil }
-
-  /// Nothing is removed during the wait, so a slow store counts as unreachable while removals are needed.
-  private func answerUnlessSlow(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer {
-    let begun = monotonicMilliseconds()
-    return try host.answer(request) { () throws(IndexClient.Failure) in
-      let now = monotonicMilliseconds()
-      guard now - begun >= StorePatience.briefMilliseconds, needsRemovals else { return }
-      slowUntil = now + StorePatience.slowMilliseconds
-      throw .away("the store is slow")
-    }
-  }
+  private var isWithoutStore: Bool { host.isCutOff || !space.status.slowStore.isOver }
 
   private var needsRemovals: Bool {
     var disk = measureDisk()
     disk.freeBytes -= session?.disk?.mount?.maxHiddenBytes ?? 0
-    return disk.isShort(under: policy) || space.isAboveHardMark
+    return disk.isShort(under: policy) || space.status.isAboveHardMark
   }
 
   /// Reports the last uses, as far as the lists that are known explain them.
@@ -368,11 +358,11 @@ final class EngineMonitor {
   /// A volume that is new since the last rescan has no size, and a plan for space needs one. If the engine does not measure
   /// in time, the plan goes by the former sizes.
   func measureVolumesForPlan() throws(Failure) {
-    let begun = monotonicMilliseconds()
-    guard !ledger.settings.volumes.isEmpty, begun >= volumesDueAt, let client = session?.client else { return }
+    guard !ledger.settings.volumes.isEmpty, afterVolumes.isOver, let client = session?.client else { return }
+    let begun = Instant.steadyNow
     defer {
-      let ended = monotonicMilliseconds()
-      volumesDueAt = ended + max(Self.volumePauseMilliseconds, Self.restShare * (ended - begun))
+      afterVolumes = Pause(
+        afterWorkSince: begun, share: Self.restShare, atLeastMilliseconds: Self.volumePauseMilliseconds)
     }
     do { noteSizes(ofVolumesIn: try client.waiting(atMostSeconds: Self.measurementSeconds).usage()) } catch {
       measureFailure = error.description
@@ -380,7 +370,7 @@ final class EngineMonitor {
     }
     try readLists(all: true)
     try sendNews()
-    space.needsWalk = true
+    space.take(.ledgerIsStale)
   }
 
   private func noteSizes(ofVolumesIn usage: EngineUsage) {
@@ -422,27 +412,19 @@ final class EngineMonitor {
   // MARK: The sidecar
 
   func sendNews() throws(Failure) {
-    unsentNews += ledger.takeNews()
+    let news = ledger.takeNews()
+    for one in news where one.kind != .removed && one.kind != .absent { space.reports.noteArrival(of: one.key) }
+    space.reports.news += news
     // A limit must not choose what has just come.
-    if !unsentNews.isEmpty { markStuckEntries() }
-    guard !isWithoutStore else { return keepNewsForLater() }
-    do { try space.reportDeletions(in: place, by: answerUnlessSlow) } catch { throw .sidecar(error) }
-    while !unsentNews.isEmpty {
-      let part = Array(unsentNews.prefix(JanitorRequest.maxKeys))
-      try askSidecar(.report(part))
-      unsentNews.removeFirst(part.count)
-      let uses = part.filter(\.isFromKernel)
-      if let latest = uses.last { host.note(.uses(count: uses.count, latest: latest.key)) }
+    if !space.reports.isEmpty { markStuckEntries() }
+    guard !isWithoutStore else { return space.reports.compact() }
+    space.reports.seal(in: place)
+    while let request = space.reports.nextRequest {
+      try askSidecar(request)
+      space.reports.noteAnswer()
+      guard case .report(let sent) = request, let latest = sent.last(where: \.isFromKernel) else { continue }
+      host.note(.uses(count: sent.count(where: \.isFromKernel), latest: latest.key))
     }
-  }
-
-  /// One report of each kind for an entry is enough, and the outage may be long.
-  private func keepNewsForLater() {
-    guard unsentNews.count > JanitorNews.Kind.allCases.count * ledger.entries.count + JanitorRequest.maxKeys else {
-      return
-    }
-    var seen: Set<JanitorNews> = []
-    unsentNews = unsentNews.reversed().filter { seen.insert(JanitorNews($0.key, $0.kind)).inserted }.reversed()
   }
 
   func obstacles(isForSpace: Bool) -> [EngineLedger.Thing: EngineLedger.Obstacle] {
@@ -482,7 +464,8 @@ final class EngineMonitor {
   private var faults: [JanitorCensus.Notice] {
     let troubles = EngineTroubles(address: address, ledger: ledger)
     let lacksRoom = hasMarkedAll && !stuckKeys.isEmpty
-    return (lacksRoom ? [troubles.lackOfRoom] : []) + troubles.faults(failedRemovals) + space.faults + faultsOfSetUp
+    return (lacksRoom ? [troubles.lackOfRoom] : []) + troubles.faults(failedRemovals) + space.status.notices
+      + faultsOfSetUp
   }
 
   private func sendCensus() throws(Failure) {

@@ -2,6 +2,7 @@ import AdapterCore
 import DeliveryCore
 import EngineAPI
 import HostSupport
+import Janitors
 import Primitives
 import SidecarCore
 
@@ -22,6 +23,7 @@ struct EngineStatus {
 
   init(_ address: EngineAddress, _ settings: EngineSettings) {
     census = JanitorCensus(root: address.description)
+    census.process = LocalDisks.process
     census.adopts = true
     census.accountsForSpace = true
     census.isDryRun = settings.isDryRun

@@ -44,6 +44,9 @@ package struct FolderJudgement: Hashable, Sendable {
   /// Whether the root's files and subfolders are entries unless they are listed here.
   package var isOfStore: Bool { root == .plain || root == .open }
 
+  /// The root had mostly programs. All that it had then is in `doubts`, and a later subfolder goes by its own content.
+  package var isBesidePrograms: Bool { !doubts.isEmpty && doubts[[]] != nil }
+
   /// Whether this judgement says what the subfolder is.
   func covers(_ folder: FolderPath) -> Bool {
     guard isOfStore else { return false }

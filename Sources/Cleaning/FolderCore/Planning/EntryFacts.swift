@@ -14,6 +14,12 @@ package struct DeletionRequest: Sendable {
   package var cause: Cause?
   package var lastUseMilliseconds: Int64
   package var isPinned: Bool
+  /// The last use in the janitor's own ledger.
+  package var ledgerUseMilliseconds: Int64?
+  /// The ledger has only the uses that were reported, so a later read or write keeps the entry.
+  package var mayLackUses = false
+  /// Space is so short that a tool's lock keeps only what the tool may need.
+  package var isBeyondHardMark = false
 
   package init(_ cause: Cause?, lastUseMilliseconds: Int64, isPinned: Bool = false) {
     self.cause = cause
@@ -76,7 +82,7 @@ package struct EntryFacts: Sendable {
     if isKeptByLinks, !isRequested { return .keep(.linked) }
     let wasOpened = hasUnreportedUse || reportedUseMilliseconds.map(isNew) == true
     if wasOpened, !isRequested { return .keep(.opened) }
-    if isNew(entry.times.written) { return .keep(.written) }
+    if isNew(entry.times.written) || isUnreported(entry.times.written) { return .keep(.written) }
     if isInOpenSweep, !isRequested { return .wait(.openSweep) }
     if let touch = newTimes.first(where: { !sweptTimes.contains($0) }) { return .keep(.touched(touch)) }
     if isLockedByTool { return .wait(.toolLock) }
@@ -95,9 +101,15 @@ package struct EntryFacts: Sendable {
 
   /// The access and change times that show a use unless a sweep has set them.
   package var newTimes: [FileTimes.Touch] {
-    let hasNewTime = isNew(entry.times.accessed) || isNew(entry.times.changed)
-    guard hasNewTime, !ignoresTimes else { return [] }
-    return FileTimes.Touch.allCases.filter { isNew(entry.times[$0]) }
+    let isRead = isNew(entry.times.accessed) || entry.times.isReadSinceChange && isUnreported(entry.times.accessed)
+    let isChanged = isNew(entry.times.changed)
+    guard isRead || isChanged, !ignoresTimes else { return [] }
+    return FileTimes.Touch.allCases.filter { $0 == .access ? isRead : isChanged }
+  }
+
+  private func isUnreported(_ time: Int64) -> Bool {
+    guard request.mayLackUses, let known = request.ledgerUseMilliseconds else { return false }
+    return isNew(time, since: known)
   }
 
   /// Deleting such an entry frees nothing, and the kernel does not report a use through the other name. A directory may
@@ -110,8 +122,10 @@ package struct EntryFacts: Sendable {
     return !timesShowUse
   }
 
-  private func isNew(_ time: Int64) -> Bool {
-    let isAfterLastUse = time - Self.toleranceMilliseconds > request.lastUseMilliseconds
+  private func isNew(_ time: Int64) -> Bool { isNew(time, since: request.lastUseMilliseconds) }
+
+  private func isNew(_ time: Int64, since lastUse: Int64) -> Bool {
+    let isAfterLastUse = time - Self.toleranceMilliseconds > lastUse
     let isBelievable = time <= nowMilliseconds + Self.maxAheadMilliseconds
     return isAfterLastUse && isBelievable
   }

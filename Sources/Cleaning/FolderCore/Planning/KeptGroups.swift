@@ -119,6 +119,7 @@ package struct KeptGroups: Sendable {
   /// Whether a report names the folder around this path, and not the path itself.
   static func standsForFolder(_ reason: KeepReason, _ entry: FolderEntry) -> Bool {
     switch reason {
+    case .protected(.doubted(let doubt)) where doubt.kind == .besideProjects: !entry.place.isEmpty
     case .protected(.doubted(let doubt)): !doubt.isAboutFile
     case .protected(.notAUnit): entry.tool?.hasNoEntries == true
     case .protected(.irreplaceable): entry.tool == nil

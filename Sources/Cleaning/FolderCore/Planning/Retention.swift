@@ -45,6 +45,7 @@ package struct Retention: Sendable {
   package var spaceCutoff: UseOrder.Rank?
   /// Whether the disk lacks inodes, and not only space.
   package var needsInodes = false
+  package var isBelowHardMark = false
   package var job: JobPlan?
   /// The hashes of the keys that the user has agreed to. Nil if nobody was asked.
   package var approvedKeys: Set<UInt64>?
@@ -77,7 +78,9 @@ package struct Retention: Sendable {
     }
     if let spaceCutoff, isWorthDeletingForSpace(entry), UseOrder.Rank(entry) <= spaceCutoff {
       let lastUse = max(lastSeen, spaceCutoff.usedMilliseconds)
-      return Due(reason: .leastRecentlyUsed, request: DeletionRequest(.space, lastUseMilliseconds: lastUse))
+      var request = DeletionRequest(.space, lastUseMilliseconds: lastUse)
+      request.isBeyondHardMark = isBelowHardMark
+      return Due(reason: .leastRecentlyUsed, request: request)
     }
     if let plan = job, plan.isUnused(entry) {
       let request = DeletionRequest(.expired, lastUseMilliseconds: plan.job.begunAtMilliseconds)

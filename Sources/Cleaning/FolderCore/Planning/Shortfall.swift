@@ -24,10 +24,9 @@ package struct Shortfall: Sendable {
 
   package var sentence: String {
     let flag = resource == .bytes ? "--min-free" : "--min-free-inodes"
-    let minutes = FreeSpaceFloor.sparedMilliseconds / 60_000
     return """
       The \(minimum) cannot be reached: other files fill the disk of \(root), which would still lack \
-      \(resource.text(amount)). Only what was used in the last \(minutes) minutes is kept. Lower \(flag), or make room.
+      \(resource.text(amount)). Lower \(flag), or make room. Only \(SpacePlan.ruleForRecentEntries).
       """
   }
 }

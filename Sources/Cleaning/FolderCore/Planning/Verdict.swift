@@ -75,7 +75,8 @@ package enum KeepReason: Hashable, Sendable {
         "it holds files that only another user can delete, such as those that a container has written as root", .fault,
         "run Leasehold as root, or delete it with `sudo rm -rf`"
       )
-    case .toolLock: ("its tool holds a lock", .note, "it is deleted after the tool has finished")
+    case .toolLock:
+      ("its tool holds a lock", .note, "it is deleted when the lock ends: stop that program if space is short")
     case .linked:
       (
         "it has hard links outside of the folder, or among the files that are kept", .note,

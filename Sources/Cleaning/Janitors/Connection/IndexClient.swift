@@ -1,4 +1,5 @@
 import DeliveryCore
+import HostSupport
 import NIOCore
 import NIOPosix
 import Primitives
@@ -13,10 +14,13 @@ package final class IndexClient {
     /// The sidecar is of an earlier version.
     case refused(String)
     case unknownCache(String)
+    /// The answer may still come.
+    case pending
 
     package var description: String {
       switch self {
       case .away(let reason), .refused(let reason), .unknownCache(let reason): reason
+      case .pending: "no answer yet"
       }
     }
   }
@@ -30,14 +34,17 @@ package final class IndexClient {
   /// See `JanitorAnswer.isReported`.
   private(set) var isReported = true
   /// Takes the place of the socket.
-  var host: (any JanitorHost)?
-  /// What the janitor does while it waits for an answer.
-  var meanwhile: (() -> Void)?
+  let host: (any JanitorHost)?
+  /// How long the calls of `poll` may still wait, all together.
+  var patienceMilliseconds: Int64 = 0
   private let client: WebClient
   private let target: String
-  private let patience = StorePatience()
 
-  package init(socketPath: String, cache: String, answerTimeout: TimeAmount = IndexClient.answerTimeout) {
+  package init(
+    socketPath: String, cache: String, host: (any JanitorHost)? = nil,
+    answerTimeout: TimeAmount = IndexClient.answerTimeout
+  ) {
+    self.host = host
     var limits = WebClient.Limits()
     limits.answerTimeout = answerTimeout
     client = WebClient(.unix(path: socketPath), limits: limits)
@@ -48,21 +55,42 @@ package final class IndexClient {
   /// event stream itself takes subscriptions to any name.
   package static func refusal(of cache: String, at socketPath: String) -> String? {
     do throws(Failure) {
-      try IndexClient(socketPath: socketPath, cache: cache, answerTimeout: checkTimeout).ask(.living([]))
+      let index = IndexClient(socketPath: socketPath, cache: cache, answerTimeout: checkTimeout)
+      _ = try index.answer(to: index.send(.living([])), withinMilliseconds: .max)
     } catch {
       if case .unknownCache(let reason) = error { return reason }
     }
     return nil
   }
 
-  /// Blocks the thread.
-  @discardableResult
-  func ask(_ request: JanitorRequest) throws(Failure) -> JanitorAnswer {
-    if let host { return keep(try host.answer(request, meanwhile: meanwhile ?? {})) }
-    let answer = try patience.answer(to: request, meanwhile: meanwhile ?? {}) { [client, target] deliver in
-      Task { deliver(await Self.send(request, to: target, by: client)) }
+  func send(_ request: JanitorRequest) -> StoreRequest {
+    let sent = StoreRequest(request)
+    if let host {
+      host.send(request, answering: sent)
+    } else {
+      Self.send(sent, to: target, by: client)
     }
-    return keep(answer)
+    return sent
+  }
+
+  private static func send(_ sent: StoreRequest, to target: String, by client: WebClient) {
+    Task { sent.deliver(await send(sent.request, to: target, by: client)) }
+  }
+
+  func answer(to sent: StoreRequest, withinMilliseconds time: Int64) throws(Failure) -> JanitorAnswer {
+    keep(try sent.answer(withinMilliseconds: time).get())
+  }
+
+  /// Sends the request unless it is in `sent` already. After `pending`, call it again in a later round.
+  @discardableResult
+  func poll(_ request: JanitorRequest, _ sent: inout StoreRequest?) throws(Failure) -> JanitorAnswer {
+    let open = sent.take().flatMap { $0.request == request ? $0 : nil } ?? send(request)
+    let begun = monotonicMilliseconds()
+    defer { patienceMilliseconds -= monotonicMilliseconds() - begun }
+    do { return try answer(to: open, withinMilliseconds: patienceMilliseconds) } catch {
+      if case .pending = error { sent = open }
+      throw error
+    }
   }
 
   @discardableResult
@@ -71,7 +99,7 @@ package final class IndexClient {
   }
 
   private static func send(_ request: JanitorRequest, to target: String, by client: WebClient) async
-    -> StorePatience.Answer
+    -> StoreRequest.Answer
   {
     let body = ByteBuffer(bytes: request.encoded())
     do {

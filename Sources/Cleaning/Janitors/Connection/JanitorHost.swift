@@ -15,8 +15,14 @@ package enum UseTracking: Sendable {
 }
 
 /// The channel from a janitor to the sidecar in the same process. The sidecar takes lines and requests in the order in which
-/// they were sent. The calls may block.
-package protocol JanitorHost: SpaceHost {
+/// they were sent.
+package protocol JanitorHost {
+  var link: JanitorLink { get }
+  var localDisks: LocalDisks { get }
+  /// Whether other machines may have blobs of the cache.
+  var mayHaveOtherRoots: Bool { get }
+  /// Whether the sidecar has given up on the cluster for now.
+  var isCutOff: Bool { get }
   /// The wall time since which no process has watched the folder; nil unless that time is to count as idle time.
   var downSince: Int64? { get }
   /// Whether the machine was off for that time.
@@ -28,9 +34,10 @@ package protocol JanitorHost: SpaceHost {
   /// Begins a connection for the event protocol.
   func connect() -> any JanitorLines
   func note(_ tracking: UseTracking)
-  /// The questions that come before a deletion wait only briefly.
-  func answer(_ request: JanitorRequest, meanwhile: StorePatience.Meanwhile) throws(IndexClient.Failure)
-    -> JanitorAnswer
+  /// It does not wait.
+  func send(_ request: JanitorRequest, answering sent: StoreRequest)
+  /// Adds the pins and the hits that this process has in memory.
+  func completed(_ standings: Standings) -> Standings
   /// Visits the keys of the entries with the revisions of their last changes, until `body` returns false. It reads no record, and
   /// takes a tenth of a second for a million keys. Returns the store's revision; nil if the store is not in this process.
   func forEachKey(_ body: (_ key: UnsafeBufferPointer<UInt8>, _ modRevision: Int64) -> Bool) -> Int64?
@@ -39,10 +46,6 @@ package protocol JanitorHost: SpaceHost {
 }
 
 extension JanitorHost {
-  package func answer(_ request: JanitorRequest) throws(IndexClient.Failure) -> JanitorAnswer {
-    try answer(request) {}
-  }
-
   /// What to do when another janitor has the name of the one for this `root` or `engine`.
   package func remedyForSecondJanitor(of setting: String) -> String {
     if isAttached { return "another sidecar may have this one's name: give each its own `name`" }

@@ -12,12 +12,4 @@ extension CacheFolder {
     weight.holdMilliseconds = rules.settings.holdMilliseconds(of: entry)
     return weight
   }
-
-  func forEachFile(in layout: JanitorLayout, _ body: (LedgerWalker.File) -> Void) {
-    for entry in FolderWalk(root, rules) where entry.protection == nil {
-      // Such a file belongs to the cache's program, or has just gone.
-      guard let key = try? layout.key(at: entry.path, in: root) else { continue }
-      body(LedgerWalker.File(key, weight(of: entry), writtenAt: entry.times.written, usedAt: entry.lastUseByTimes))
-    }
-  }
 }

@@ -3,6 +3,7 @@ import FolderCore
 import FolderIO
 import Glibc
 import HostSupport
+import JanitorCore
 import Primitives
 import SidecarCore
 import SpaceRule
@@ -10,49 +11,65 @@ import Synchronization
 
 /// Tells the limits on space what the entries take, and when they were used.
 extension FolderMonitor {
-  /// Under `noatime`, only the cluster knows the uses before the start, so it is asked first if there is time.
-  var hasOrderOfUse: Bool { result != nil || space.isCutOff || hasEarlyLedger }
-
   /// What counts towards the size limit; nil if a separate janitor does not know that.
-  var countedBytes: Int64? { host?.link.countedBytes ?? space.update { $0.ledger.totalBytes } }
+  var countedBytes: Int64? { host?.link.countedBytes ?? space.status.entryBytes }
 
   /// Whether the scans and the kernel's events fill the ledger.
-  var feedsLedger: Bool { space.isDeciding && walker == nil }
+  var feedsLedger: Bool { space.status.isDeciding && hearsKernel }
 
   /// False if all that can change a plan wakes the janitor: the kernel's events, and the store in this process.
   var pollsForSpace: Bool {
-    let isWokenByChanges = feedsLedger && host?.isAttached == false
-    return space.update { !isWokenByChanges || !$0.trustsOrderOfUse } == true
+    let isWokenByChanges = hearsKernel && host?.isAttached == false
+    return space.status.isDeciding && (!isWokenByChanges || space.status.doubtsOrderOfUse)
   }
 
   var isShort: Bool { policy.flatMap { folder.disk?.isShort(under: $0) } == true }
 
-  var isShortWithoutOrder: Bool {
-    let mayDeleteForSpace = feedsLedger && folder.trash != nil
-    return !hasOrderOfUse && mayDeleteForSpace && isShort
-  }
-
-  /// It needs no cluster.
-  func updateLedger(at now: Int64, meanwhile keepSpace: () -> Void) {
-    if space.followSidecar(disk: folder.disk, policy: index.policy), walker == nil {
+  /// The janitor carries out the deletions itself.
+  func carryOut(_ action: PlaceAction, on disk: () -> JanitorReport.Disk?, mayDelete: Bool) {
+    switch action {
+    case .prepare:
+      if let policy { followUnitOfSize(under: policy) }
+      collectChanges(at: monotonicMilliseconds())
+    case .measure: space.take(.measured(situation(on: disk(), mayDelete: mayDelete)))
+    case .rescan:
       running = nil
       isStale = true
+    case .walk: walkAlone()
+    case .list(let isFirst): listFiles(isFirst: isFirst)
+    case .account: space.take(.accounted(status.holders))
+    case .delete: break
     }
-    guard space.isDeciding, let policy else { return }
-    followUnitOfSize(under: policy)
-    collectChanges(at: now)
-    if isShortWithoutOrder, !space.needsWalk, !hasNewLinks { hasEarlyLedger = true }
-    // A disk that is short cannot wait until the first scan has been compared with the store.
-    if isShortWithoutOrder, running?.scan.isWalking != true { walkAlone() }
-    space.lacksEarlierUses = result == nil && root.mount.recording == .never
-    let isHostedWithoutCluster = space.isCutOff && host != nil
-    let adopts = hasAdopted ?? (isHostedWithoutCluster && program.folder.adopts)
-    if hasOrderOfUse, let walker, let disk = folder.disk {
-      walker.walkIfDue(on: disk, under: policy, adopts: adopts, meanwhile: keepSpace)
+  }
+
+  private func situation(on disk: JanitorReport.Disk?, mayDelete: Bool) -> Situation {
+    var situation = Situation(disk: disk, mayDelete: mayDelete)
+    situation.knowsStoredUses = result != nil
+    situation.isScanWalking = running?.scan.isWalking == true
+    situation.hasNewLinks = hasNewLinks
+    situation.hearsOwnUses = hearsAllUses
+    situation.recordsReads = root.mount.recording != .never
+    situation.hasAdopted = hasAdopted
+    situation.adopts = program.folder.adopts
+    return situation
+  }
+
+  private func listFiles(isFirst: Bool) {
+    if isFirst { listing = FolderWalk(root, folder.rules) }
+    var files: [ListedFile] = []
+    while files.count < JanitorRequest.maxKeys, let entry = listing?.next() {
+      // A file without a key belongs to the cache's program, or has just gone.
+      guard entry.protection == nil, let key = try? layout.key(at: entry.path, in: root) else { continue }
+      // A limit must not wait for the next scan to learn what a new action names.
+      if references.isAction(key), space.isUnknown(key) { references.note(walked: key, isNew: true) }
+      space.reports.noteArrival(of: key)
+      let writtenAt = WallTime(milliseconds: entry.times.written)
+      let usedAt = WallTime(milliseconds: entry.lastUseByTimes)
+      files.append(ListedFile(key, folder.weight(of: entry), writtenAt: writtenAt, usedAt: usedAt))
     }
-    guard space.isCutOff else { return }
-    if walker == nil, space.needsWalk, now >= nextLoneWalkAt { walkAlone() }
-    compactChanges()
+    let isLast = files.count < JanitorRequest.maxKeys
+    if isLast { listing = nil }
+    space.take(.listed(files, isLast: isLast))
   }
 
   private func followUnitOfSize(under policy: CachePolicy) {
@@ -63,11 +80,10 @@ extension FolderMonitor {
 
   /// Watches the folders and fills the ledger, as a scan does when the cluster answers.
   private func walkAlone() {
-    let begun = monotonicMilliseconds()
     running = nil
     isStale = true
     beginTracking()
-    space.update { $0.ledger.beginWalk() }
+    space.take(.walkBegan)
     for entry in folder.beginScan() {
       folder.scanned(EntryFacts(entry, DeletionRequest(nil, lastUseMilliseconds: .max), now: wallMilliseconds()))
       if entry.protection == nil, let key = try? layout.key(at: entry.path, in: root) {
@@ -75,10 +91,7 @@ extension FolderMonitor {
       }
     }
     folder.endScan()
-    space.endWalk()
-    hasEarlyLedger = true
-    let ended = monotonicMilliseconds()
-    nextLoneWalkAt = ended + Self.restShare * (ended - begun)
+    space.take(.walkEnded)
   }
 
   /// Tells the size limits what an entry takes on the disk. Call it before its length is reported.
@@ -103,16 +116,15 @@ extension FolderMonitor {
     if !folder.links.knows(entry) { hasNewLinks = true }
     folder.note(measured: entry)
     guard feedsLedger else { return }
-    guard entry.protection == nil else { return space.forget(key) }
+    guard entry.protection == nil else { return space.note(.gone, about: key) }
     space.weigh(key, weight, firstUse: entry.lastUseByTimes, laterUse: entry.times.written)
   }
 
   func noteInLedger(_ news: ArraySlice<JanitorNews>) {
-    let now = wallMilliseconds()
-    space.update { store in
-      for one in news where one.kind == .opened || one.kind == .written { store.ledger.noteUse(of: one.key, at: now) }
-      for one in news where one.kind == .removed || one.kind == .absent { store.ledger.remove(one.key) }
-    }
+    guard space.status.isDeciding else { return }
+    let now = WallTime.now
+    for one in news where one.kind == .opened || one.kind == .written { space.note(.used(now), about: one.key) }
+    for one in news where one.kind == .removed || one.kind == .absent { space.note(.gone, about: one.key) }
   }
 
   /// The sidecar hears nothing of this, so no lease is renewed.

@@ -13,7 +13,7 @@ extension FolderMonitor {
   /// Between two scans of a folder whose uses the kernel does not report.
   private static let untrackedIntervalMilliseconds: Int64 = 6 * 3_600_000
   /// The pause before an early scan, as a multiple of the time that the last one took.
-  static let restShare: Int64 = 10
+  private static let restShare: Int64 = 10
   /// The same after new links.
   private static let linkRestShare: Int64 = 100
   private static let watchRetryMilliseconds: Int64 = 10_000
@@ -56,14 +56,23 @@ extension FolderMonitor {
       references.beginScan()
     }
     guard let (scan, isUrgent, begunAt) = running else { return }
-    let end = monotonicMilliseconds() + (isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds)
-    repeat { try scan.step() } while !scan.isDone && monotonicMilliseconds() < end
-    if trash.count > 0 { changes.removeAll { $0.kind == .absent && trash.name(of: $0.key) != nil } }
-    // Keys that come in order are cheaper to store, and fill the pages of the store's index.
-    changes.sort { $0.key < $1.key }
-    try sendChanges()
+    if !scan.isDone {
+      try advance(scan, forMilliseconds: isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds, trash)
+      // Keys that come in order are cheaper to store, and fill the pages of the store's index.
+      space.reports.news.sort { $0.key < $1.key }
+      try sendReports(withLatest: true)
+    }
     // Nothing expires before the end of the first scan, so no blob goes before its action is read.
     if scan.isDone, !references.hasBacklog { try endScan(scan, begunAt: begunAt, at: now) }
+  }
+
+  private func advance(_ scan: FolderScan, forMilliseconds time: Int64, _ trash: TrashQueue) throws(IndexClient.Failure)
+  {
+    defer {
+      if trash.count > 0 { space.reports.news.removeAll { $0.kind == .absent && trash.name(of: $0.key) != nil } }
+    }
+    let end = monotonicMilliseconds() + time
+    repeat { try scan.step() } while !scan.isDone && monotonicMilliseconds() < end
   }
 
   private func endScan(_ scan: FolderScan, begunAt: Int64, at now: Int64) throws(IndexClient.Failure) {

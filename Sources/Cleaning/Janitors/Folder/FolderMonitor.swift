@@ -3,6 +3,7 @@ import FolderCore
 import FolderIO
 import Glibc
 import HostSupport
+import JanitorCore
 import Primitives
 import SidecarCore
 import Synchronization
@@ -33,8 +34,10 @@ package final class FolderMonitor {
   let index: IndexClient
   let host: (any JanitorHost)?
   let space: SpaceKeeper
-  /// Nil if the kernel reports the files.
-  let walker: LedgerWalker?
+  /// Whether the kernel reports the files.
+  let hearsKernel: Bool
+  /// Otherwise they are listed for the ledger.
+  var listing: FolderWalk?
   let references: RootReferences
   /// Whether the last scan has found the folder to be the cache's, and has adopted its files.
   var hasAdopted: Bool?
@@ -50,8 +53,6 @@ package final class FolderMonitor {
   var mayEvictForSpace = true {
     didSet { host?.link.usage.withLock { $0.isMeasured = mayEvictForSpace && result != nil } }
   }
-  /// What the sidecar has not been told yet.
-  var changes: [JanitorNews] = []
   /// Another scan is wanted as soon as may be.
   var isStale = true
   /// Only a scan finds out whether a new hard link is inside the folder.
@@ -74,12 +75,11 @@ package final class FolderMonitor {
   /// Directories whose size has changed, and when each may be measured again.
   var unmeasured: [FolderPath: Int64] = [:]
   var notBefore = Int64.min
-  /// These are for the time without a cluster.
-  var nextLoneWalkAt = Int64.min
-  var hasEarlyLedger = false
-  var compactedCount = 0
   private var postponedSince: Int64?
-  var nextJobLookAt = Int64.min
+  var afterJobLook = Pause()
+  var sentReport: StoreRequest?
+  private var sentCensus: StoreRequest?
+  private var awaitsAnswer = false
   private var roundAt = Int64.min / 2
   /// The last call of `tick` was a whole round.
   private var isUpToDate = false
@@ -99,14 +99,14 @@ package final class FolderMonitor {
     layout = try JanitorLayout(program.folder.layout)
     status = FolderStatus(folder, program, report: report)
     status.isOfServer = program.folder.takesEveryName
-    index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache)
-    index.host = host
-    let hearsKernel = program.folder.kernel == .on || program.folder.kernel == .auto && root.mount.isLocal
-    space = SpaceKeeper(
-      cache: program.cache, root: program.folder.root, hearing: hearsKernel ? .kernel : .sidecar,
-      isDryRun: program.isDryRun, host: host, ask: index.ask)
+    index = IndexClient(socketPath: program.eventSocketPath, cache: program.cache, host: host)
+    hearsKernel = program.folder.kernel == .on || program.folder.kernel == .auto && root.mount.isLocal
+    var setup = JanitorSetup(root: program.folder.root, hearing: hearsKernel ? .kernel : .sidecar)
+    setup.isHosted = host != nil
+    setup.isDryRun = program.isDryRun
+    setup.deletionsPerRound = JanitorRequest.maxKeys / 2
+    space = SpaceKeeper(setup, of: program.cache, index: index, report: report)
     references = RootReferences(index, evicts: program.folder.adopts)
-    walker = hearsKernel ? nil : Self.walker(for: space, in: folder, layout, references)
     folder.isReadForReferences = { [references] in references.mayBeRead(Bytes($0)) }
     guard let link = host?.link else { return }
     folder.hasPin = { [unowned folder] entry in
@@ -117,18 +117,6 @@ package final class FolderMonitor {
       // The pin of a build folder covers the units in it.
       return entry.parts.contains { rules.hasPin(atOrBelow: Bytes($0.path)) }
         || entry.tool?.whole.map { rules.isPinned(Bytes($0.key)) } == true
-    }
-  }
-
-  /// A limit must not wait for the next scan to learn what a new action names.
-  private static func walker(
-    for space: SpaceKeeper, in folder: CacheFolder, _ layout: JanitorLayout, _ references: RootReferences
-  ) -> LedgerWalker {
-    LedgerWalker(space) { body in
-      folder.forEachFile(in: layout) { file in
-        if references.isAction(file.key), space.isUnknown(file.key) { references.note(walked: file.key, isNew: true) }
-        body(file)
-      }
     }
   }
 
@@ -145,7 +133,10 @@ package final class FolderMonitor {
   }
 
   /// Whether `tick` should be called again at once.
-  var hasUrgentWork: Bool { running?.isUrgent == true && monotonicMilliseconds() >= notBefore }
+  var hasUrgentWork: Bool {
+    let hasUrgentScan = running?.isUrgent == true && monotonicMilliseconds() >= notBefore
+    return hasUrgentScan || awaitsAnswer || space.status.hasUrgentWork && root.isCurrent
+  }
 
   var isHurried: Bool { fillRate.isHurried(at: monotonicMilliseconds()) }
 
@@ -167,7 +158,8 @@ package final class FolderMonitor {
 
   /// How long `tick` can wait unless the link's wake-up comes; nil while there is work.
   var idleMilliseconds: Int64? {
-    guard running == nil, changes.isEmpty, unmeasured.isEmpty, folder.tracker?.hasChanges != true, isUpToDate else {
+    guard running == nil, space.reports.isEmpty, unmeasured.isEmpty, folder.tracker?.hasChanges != true, isUpToDate
+    else {
       return nil
     }
     if references.hasFreshActions || references.hasBacklog { return nil }
@@ -176,62 +168,73 @@ package final class FolderMonitor {
     return min(nextWorkAt - monotonicMilliseconds(), pass ?? .max, Self.longestSleepMilliseconds)
   }
 
-  /// Must be called several times a second, or after `idleMilliseconds`. An entry whose file waits in `trash` is restored, and not forgotten.
-  /// `keepSpace` runs in each round. `isForced` begins a round at once.
-  func tick(
-    trash: TrashQueue = TrashQueue(), at now: Int64 = monotonicMilliseconds(), isForced: Bool = false,
-    keepSpace: () -> Void = {}
-  ) {
-    let isRound = isForced || now - roundAt >= (isHurried ? FillRate.hurriedMilliseconds : Self.roundMilliseconds)
+  /// The round of a folder in which nothing may be deleted. It must be called several times a second, or after
+  /// `idleMilliseconds`.
+  func tick() {
+    guard let isRound = beginTick(trashBytes: 0) else { return }
+    if isRound { space.beginRound() }
+    while let action = space.nextAction() { carryOut(action, on: { folder.disk }, mayDelete: false) }
+    talkToSidecar(sparing: TrashQueue(), isRound: isRound)
+  }
+
+  /// Takes the kernel's events and the sidecar's questions. Returns whether a whole round is due; nil if nothing is.
+  func beginTick(trashBytes: Int64) -> Bool? {
+    let now = monotonicMilliseconds()
+    let isRound = space.status.hasUrgentWork || now - roundAt >= roundMilliseconds
     isUpToDate = isRound
-    guard isRound || hasUrgentWork else { return }
+    guard isRound || hasUrgentWork else { return nil }
     if isRound { roundAt = now }
+    awaitsAnswer = false
     catchUp()
     for question in host?.link.takeQuestions() ?? [] { question.answer.yield(status.explain(question, layout)) }
-    guard followRoot() else { return }
-    host?.link.answerQuestionsAboutDisk { folder.account(of: $0, status.holders, trashBytes: trash.bytes) }
-    if isRound {
-      renewEntriesOfJobs(at: now)
-      updateLedger(at: now, meanwhile: keepSpace)
-      keepSpace()
-      if space.isCutOff { status.sayFaults(space.faults) }
-    }
-    guard !postponesReports(at: now) else { return }
-    guard now >= notBefore, host?.isCutOff != true else { return }
-    if isRound { weighNewShares() }
-    if isRound, folder.trash != nil { storeJudgement() }
-    if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
-    withoutActuallyEscaping(keepSpace) { keepSpace in
-      index.meanwhile = { self.keepSpaceWhileWaiting(keepSpace) }
-      defer { index.meanwhile = nil }
-      talkToSidecar(trash, isRound: isRound, at: now)
-    }
+    guard followRoot() else { return nil }
+    host?.link.answerQuestionsAboutDisk { folder.account(of: $0, status.holders, trashBytes: trashBytes) }
+    if isRound { renewEntriesOfJobs() }
+    if isRound, status.agreeCommand != nil { followAgreement() }
+    return isRound
   }
+
+  private func followAgreement() {
+    do {
+      guard try folder.takeAgreement() else { return }
+      status.agreeCommand = nil
+      running = nil
+      isStale = true
+    } catch { status.sayOnce("\(error)") }
+  }
+
+  private var roundMilliseconds: Int64 { isHurried ? FillRate.hurriedMilliseconds : Self.roundMilliseconds }
 
   /// The reports and the scan can wait a while for the deletions on a disk that is short.
   private func postponesReports(at now: Int64) -> Bool {
     let since = postponedSince.take() ?? now
-    guard space.isAtFullSpeed, now - since < Self.reportDelayMilliseconds, isShort else { return false }
+    guard space.status.isMakingRoom, now - since < Self.reportDelayMilliseconds else { return false }
     postponedSince = since
     return true
   }
 
-  /// A slow store must not let the disk fill. This only appends to `changes`, whose beginning may be on its way.
-  private func keepSpaceWhileWaiting(_ keepSpace: () -> Void) {
-    guard space.isDeciding, hasOrderOfUse, root.isCurrent else { return }
-    catchUp()
-    collectChanges(at: monotonicMilliseconds())
-    keepSpace()
-  }
-
-  private func talkToSidecar(_ trash: TrashQueue, isRound: Bool, at now: Int64) {
+  /// It waits for answers no longer than until the next round. An entry whose file is in `trash` is not forgotten.
+  func talkToSidecar(sparing trash: TrashQueue, isRound: Bool) {
+    let now = monotonicMilliseconds()
+    if isRound, space.status.isCutOff {
+      status.sayFaults(space.status.notices)
+      space.reports.compact()
+    }
+    guard !postponesReports(at: now), now >= notBefore, host?.isCutOff != true else { return }
+    if isRound { weighNewShares() }
+    if isRound, folder.trash != nil { storeJudgement() }
+    if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
+    index.patienceMilliseconds = roundMilliseconds
     do throws(IndexClient.Failure) {
       if isRound { try sendStatus(at: now) }
       followPolicyOfReferences()
-      if isRound, !space.isDeciding { collectChanges(at: now) }
-      try sendChanges()
+      if isRound, !space.status.isDeciding { collectChanges(at: now) }
+      // The scan gets its turn between two sets of reports, however many news come.
+      try sendReports(withLatest: space.reports.nextRequest == nil)
       try scan(trash, at: now)
       try readReferences()
+    } catch .pending {
+      awaitsAnswer = true
     } catch .refused(let reason), .unknownCache(let reason) {
       if program.folder.adopts {
         status.sayOnce("the folder cannot be compared with the registered entries: \(reason)")
@@ -243,10 +246,12 @@ package final class FolderMonitor {
     }
   }
 
+  /// Nothing waits for its answer.
   func sendStatus(at now: Int64) throws(IndexClient.Failure) {
-    guard let census = status.censusToSend(host?.link, space, references, at: now) else { return }
-    // Deletions go on during this wait, and use `status`.
-    try index.ask(.census(census))
+    let next =
+      sentCensus?.request ?? status.censusToSend(host?.link, space.status, references, at: now).map { .census($0) }
+    guard case .census(let census) = next else { return }
+    do { try index.poll(.census(census), &sentCensus) } catch .pending { return }
     status.noteSent(census, at: now)
   }
 
@@ -273,8 +278,9 @@ package final class FolderMonitor {
     running = nil
     catchUp()
     collectChanges(at: monotonicMilliseconds())
+    index.patienceMilliseconds = .max
     do {
-      try sendChanges()
+      try sendReports(withLatest: true)
       if references.hasFreshActions { try readReferences() }
     } catch {
       status.sayOnce("the last uses were not reported: \(error)")
@@ -283,7 +289,8 @@ package final class FolderMonitor {
 
   /// The keys among these that have live entries; nil if the sidecar does not say.
   func living(among keys: [Bytes]) -> [Bytes]? {
-    monotonicMilliseconds() < notBefore ? nil : (try? index.ask(.living(keys)))?.entries.map(\.key)
+    guard monotonicMilliseconds() >= notBefore, space.status.slowStore.isOver else { return nil }
+    return (try? space.ask(.living(keys)) { true })?.entries.map(\.key)
   }
 
   /// Whether an unrecognised backup may be what keeps this entry. A change that the kernel has not reported is a new link.
@@ -305,7 +312,7 @@ package final class FolderMonitor {
     running = nil
     lastScan = nil
     isStale = true
-    space.needsWalk = space.isDeciding
+    space.take(.ledgerIsStale)
     return true
   }
 

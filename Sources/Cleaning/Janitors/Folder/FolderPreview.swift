@@ -3,6 +3,7 @@ import FolderCore
 import FolderIO
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// What `watch` has found at its start, and what would be deleted at once, in sentences.
 package struct FolderPreview: Sendable {
@@ -41,6 +42,9 @@ package struct FolderPreview: Sendable {
     let text = ReportText(report, root: settings.root, step: step)
     lines += report.amountsByTool.map { "  \($0.tool): \($0.amount.text("entry"))" }
     lines += text.deletionLines + text.keptLines
+    if policy.hasLimitOnSpace, case .kept? = settings.judgement?.root, report.all.entries == 0 {
+      lines.append("Warning: no limit on space can be kept here, because the whole folder stays.")
+    }
     if folder.restsOnUsersWord(report) { lines.append(text.warningOfMissingEvidence) }
     if !settings.ignoresTimes, folder.root.mount.recording == .never {
       lines.append("It is mounted with noatime, so earlier reads have left no trace: all entries count as used now.")
@@ -97,7 +101,7 @@ package struct FolderPreview: Sendable {
         lines.append(
           """
           When free space falls below the minimum, entries are evicted until the free space is an eighth above the \
-          minimum.
+          minimum. But \(SpacePlan.ruleForRecentEntries).
           """)
       }
     }

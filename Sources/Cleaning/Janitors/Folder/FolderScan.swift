@@ -2,6 +2,7 @@ import DeliveryCore
 import FolderCore
 import FolderIO
 import HostSupport
+import JanitorCore
 import Primitives
 import SidecarCore
 import SpaceRule
@@ -17,7 +18,7 @@ final class FolderScan {
     var bytes: Int64 = 0
     /// What the entries count towards the size limit.
     var usedBytes: Int64 = 0
-    /// What is kept among the entries of a store, and has arrived since the store was judged.
+    /// What is kept among the entries of a store, and has arrived since the store was judged. Beside programs, all of it.
     var arrivedKeptBytes: Int64 = 0
     var inodes: Int64 = 0
     var known: Int64 = 0
@@ -54,6 +55,7 @@ final class FolderScan {
   /// A folder that stays, while its size is being measured.
   private var measured: (entry: FolderEntry, walk: FolderWalk)?
   private var phase = Phase.reading(after: Bytes())
+  private var sent: StoreRequest?
   private var reconciliation: Reconciliation
   private var knownKeys: KnownKeys?
   /// What the walk has found of the `knownKeys` whose records have to be read.
@@ -108,7 +110,7 @@ final class FolderScan {
   func step() throws(IndexClient.Failure) {
     switch phase {
     case .reading(let after):
-      let page = try monitor.index.ask(.entries(after: after))
+      let page = try monitor.index.poll(.entries(after: after), &sent)
       for entry in page.entries { expect(entry) }
       guard page.next.isEmpty else {
         phase = .reading(after: page.next)
@@ -116,11 +118,12 @@ final class FolderScan {
       }
       let walk = folder.beginScan()
       fillsLedger = monitor.feedsLedger
-      if fillsLedger { monitor.space.update { $0.ledger.beginWalk() } }
+      if fillsLedger { monitor.space.take(.walkBegan) }
       // Later scans need no times from the past, because the kernel has reported each use.
       if monitor.result == nil { walk.traces = ReadTraces(folder.root, folder.rules.settings, oldBefore: begunAt) }
       phase = .walking(walk, monitor.host?.link.rules() ?? CacheRules(policy: page.policy))
     case .walking(let walk, let rules):
+      if sent != nil { try takeChangedEntries(rules) }
       for _ in 0..<Self.namesPerStep {
         if measured != nil { measure() } else if let entry = walk.step() { sort(entry, rules) }
       }
@@ -131,17 +134,17 @@ final class FolderScan {
       endWalk(walk, rules.policy)
       phase = phaseAfterWalk
     case .forgettingKeys(let keys):
-      let page = try monitor.index.ask(.entriesWithKeys(Array(keys.prefix(Self.namesPerStep))))
+      let page = try monitor.index.poll(.entriesWithKeys(Array(keys.prefix(Self.namesPerStep))), &sent)
       for entry in page.entries { expect(entry) }
       for entry in page.entries where entry.isLive { forgetIfAbsent(entry) }
       phase = keys.count > Self.namesPerStep ? .forgettingKeys(keys.dropFirst(Self.namesPerStep)) : .done
     case .forgetting(let after):
-      let page = try monitor.index.ask(.entries(after: after))
+      let page = try monitor.index.poll(.entries(after: after), &sent)
       for entry in page.entries where entry.isLive { forgetIfAbsent(entry) }
       phase = page.next.isEmpty ? .done : .forgetting(after: page.next)
     case .done: break
     }
-    if isDone { monitor.changes += exchange(&adoptions, with: [:]).values }
+    if isDone { monitor.space.reports.news += exchange(&adoptions, with: [:]).values }
   }
 
   /// Keys that are registered between earlier ones would leave the nodes of the store's index half empty.
@@ -174,7 +177,7 @@ final class FolderScan {
   private func takeChangedEntries(_ rules: CacheRules) throws(IndexClient.Failure) {
     guard !changedEntries.isEmpty else { return }
     let keys = changedEntries.map { Bytes($0.path) }
-    let page = try monitor.index.ask(.entriesWithKeys(keys))
+    let page = try monitor.index.poll(.entriesWithKeys(keys), &sent)
     // An entry that has ended since the walk has no file any more, and must not be adopted again.
     for key in keys { expect(JanitorAnswer.Entry(key, isLive: false, sizeBytes: 0)) }
     for entry in page.entries { expect(entry) }
@@ -183,7 +186,7 @@ final class FolderScan {
 
   private func endWalk(_ walk: FolderWalk, _ policy: CachePolicy) {
     folder.endScan()
-    if fillsLedger { monitor.space.endWalk() }
+    if fillsLedger { monitor.space.take(.walkEnded) }
     result.report.matchedPatterns = walk.matchedPatterns
     retention.ttlMilliseconds = policy.ttlMilliseconds
     forecast?.endWalk(retention, in: &result.report)
@@ -220,13 +223,13 @@ final class FolderScan {
       if let former = adoptions[unit]?.idleMilliseconds {
         adoptions[unit]?.idleMilliseconds = min(idle, former)
       } else if adopts {
-        monitor.changes.append(JanitorNews(Bytes(unit), .loggedRead, idleMilliseconds: idle))
+        monitor.space.reports.news.append(JanitorNews(Bytes(unit), .loggedRead, idleMilliseconds: idle))
       }
-      if adopts { monitor.changes.append(JanitorNews(key, .absent)) }
+      if adopts { monitor.space.reports.news.append(JanitorNews(key, .absent)) }
       return
     }
     result.absent += 1
-    if adopts { monitor.changes.append(JanitorNews(key, .absent)) }
+    if adopts { monitor.space.reports.news.append(JanitorNews(key, .absent)) }
   }
 
   private func take(_ found: FolderEntry, _ rules: CacheRules) {
@@ -253,7 +256,7 @@ final class FolderScan {
     if let protection = entry.protection { return leave(entry, protection, rules.policy) }
     let usedBytes = count(facts.entry, isKnown: known != nil, rules.policy)
     if forecast != nil, let key { predict(facts, known, as: key, bytes: usedBytes, rules) }
-    let isNewToLedger = fillsLedger && (monitor.space.needsWalk || monitor.result == nil)
+    let isNewToLedger = fillsLedger && (monitor.space.status.needsWalk || monitor.result == nil)
     if monitor.host != nil || fillsLedger, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
     if known?.isLive == true, !monitor.layout.needsFileHeads, let key {
       monitor.references.note(walked: key, isNew: wasWrittenUnseen(facts))
@@ -261,12 +264,12 @@ final class FolderScan {
     guard adopts, let known, known.isLive else { return }
     if isNewToLedger, folder.root.mount.recording == .never, let key {
       let use = lastUse(of: entry, known, rules.policy)
-      monitor.space.update { $0.ledger.noteUse(of: key, at: use) }
+      monitor.space.note(.used(WallTime(milliseconds: use)), about: key)
     }
     if isNewToLedger, !facts.sweptTimes.isEmpty, let key {
       let recorded = known.lastUseMilliseconds(windowMilliseconds: rules.policy.windowMilliseconds)
       let use = max(entry.times.modified, recorded)
-      monitor.space.update { $0.ledger.correctUse(of: key, to: use) }
+      monitor.space.note(.lastUsed(WallTime(milliseconds: use)), about: key)
     }
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
     if entry.times.hidesReads { hasHiddenReads = true }
@@ -274,10 +277,10 @@ final class FolderScan {
     // Another eviction would fail in the same way, and end with a veto that renews the lease too.
     let failsAgain = entry.obstacle != nil && key.map { monitor.failedKeys.contains($0.hashValue) } == true
     if let idle = isUsed || failsAgain ? 0 : idleIfReadUnseen(facts), let key {
-      monitor.changes.append(JanitorNews(key, .touched, idleMilliseconds: idle))
+      monitor.space.reports.news.append(JanitorNews(key, .touched, idleMilliseconds: idle))
     }
     if entry.sizeBytes != known.sizeBytes, let key {
-      monitor.changes.append(JanitorNews(key, .found, sizeBytes: entry.sizeBytes))
+      monitor.space.reports.news.append(JanitorNews(key, .found, sizeBytes: entry.sizeBytes))
     }
   }
 
@@ -323,7 +326,8 @@ final class FolderScan {
     result.report.keep(entry, because: .protected(protection), retention)
     guard let judgement = folder.rules.settings.judgement, judgement.isOfStore, entry.tool == nil else { return }
     let isOfOtherOwner = protection == .excluded || protection == .notAnEntry || protection == .mount
-    if !isOfOtherOwner, entry.times.written > judgement.madeAtMilliseconds { result.arrivedKeptBytes += entry.ownBytes }
+    let counts = entry.times.written > judgement.madeAtMilliseconds || judgement.isBesidePrograms
+    if !isOfOtherOwner, counts { result.arrivedKeptBytes += entry.ownBytes }
   }
 
   private func predict(
@@ -381,7 +385,11 @@ final class FolderScan {
     // Clients use such a file without reading it, so its times do not show its age.
     if monitor.references.mayBeNeeded(key) { idle = min(idle, 1) }
     let news = JanitorNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)
-    if adopts, entry.membership == nil { monitor.changes.append(news) } else if adopts { adoptions[entry.path] = news }
+    if adopts, entry.membership == nil {
+      monitor.space.reports.news.append(news)
+    } else if adopts {
+      adoptions[entry.path] = news
+    }
   }
 
   /// Returns what the entry counts towards the size limit.

@@ -3,6 +3,7 @@ import FolderCore
 import FolderIO
 import Glibc
 import HostSupport
+import JanitorCore
 import Primitives
 import SidecarCore
 import SystemCalls
@@ -34,6 +35,8 @@ struct FolderStatus {
   private let rightsRemedy: String
   /// Whether another user's program writes to the folder. Otherwise the rights are this user's own choice.
   var isOfServer = false
+  /// Set while only the owner's word keeps the files that have arrived beside the root's programs.
+  var agreeCommand: String?
   private var said: Set<String> = []
 
   init(_ folder: CacheFolder, _ program: JanitorProgram, report: @escaping (String) -> Void) {
@@ -48,6 +51,7 @@ struct FolderStatus {
     census.settings = [
       "unit": settings.unit.text, "layout": settings.layout, "tools": folder.rules.knowsTools ? "on" : "off",
     ]
+    census.process = LocalDisks.process
     if settings.hasExplicitUnit, settings.unit == .file { census.settings["unit-given"] = "true" }
     if settings.takesEveryName { census.settings["unit-given"] = FolderSettings.uploadsUnit }
     if settings.groupsSmallFolders { census.settings["small-folders"] = "whole" }
@@ -79,7 +83,7 @@ struct FolderStatus {
     tools = found.report.amountsByTool.map {
       Notice("well", "\(census.root): \($0.tool) has \($0.amount.text("entry"))", remedy: "")
     }
-    kept = KeptNotices(found.report, root: census.root, step: remedyStep)
+    kept = KeptNotices(found.report, root: census.root, step: remedyStep, agreeCommand: agreeCommand)
     setUp = SetUpNotices(folder.root, found.report)
     wrongUnit = folder.rules.hasDirectories ? folder.root.runner().flatMap(notice(aboutUnitIn:)) : nil
   }
@@ -92,10 +96,10 @@ struct FolderStatus {
 
   /// Nil if the sidecar has heard the same a moment ago.
   mutating func censusToSend(
-    _ link: JanitorLink?, _ space: SpaceKeeper, _ references: RootReferences, at now: Int64
+    _ link: JanitorLink?, _ space: SpaceStatus, _ references: RootReferences, at now: Int64
   ) -> JanitorCensus? {
     census.place = place
-    census.accountsForSpace = space.accountsForSpace
+    census.accountsForSpace = link != nil || space.isDeciding
     // `chmod -R` is neither a backup nor a build, so there is nothing to say about it.
     let sweep = folder.lastSweep.flatMap { $0.hasRead || !isOfServer ? $0 : nil }
     (census.sweptAtMilliseconds, census.sweptFiles) = (sweep?.until, Int64(sweep?.files ?? 0))
@@ -110,7 +114,7 @@ struct FolderStatus {
       let outOfReach = link.flatMap { kept?.limitOutOfReach($0, disk: folder.root.space) }
       let limits = [link.flatMap(size), outOfReach, wrongUnit, closureInDryRun].compactMap(\.self)
       census.notices = tools + (kept?.folders ?? []) + keptPaths + directoriesOfOtherUsers
-      census.notices += cautions + limits + space.faults + absentFolders
+      census.notices += cautions + limits + space.notices + absentFolders
       census.notices += setUp?.notices ?? []
       census.notices += references.notices(about: census.root, rightsRemedy: rightsRemedy)
     }
@@ -134,9 +138,14 @@ struct FolderStatus {
         return Notice("well", "\(reason.sentence(about: path, count: count)); \(reason.explanation.remedy)", remedy: "")
       }
       return Notice(
-        (reason.explanation.mark ?? .note).rawValue, reason.sentence(about: path, count: count),
+        (reason.explanation.mark ?? .note).rawValue, reason.sentence(about: path, count: count) + holder(for: reason),
         remedy: remedy(for: reason))
     }
+  }
+
+  private func holder(for reason: KeepReason) -> String {
+    guard reason == .toolLock, let holder = folder.lockHolder else { return "" }
+    return ": \(holder)"
   }
 
   private func remedy(for reason: KeepReason) -> String {

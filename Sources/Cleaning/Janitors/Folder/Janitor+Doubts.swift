@@ -2,6 +2,7 @@ import DeliveryCore
 import FolderCore
 import FolderIO
 import HostSupport
+import JanitorCore
 import Primitives
 import SidecarCore
 
@@ -24,7 +25,7 @@ extension Janitor {
 
   /// Among several roots, a sample of the live entries may have only those of the others.
   private var walkedEntryWithFile: Bytes? {
-    monitor?.walker?.registeredFile.flatMap { hasFile($0.key) ? $0.key : nil }
+    monitor?.space.status.registeredKey.flatMap { hasFile($0) ? $0 : nil }
   }
 
   private func hasFile(_ key: Bytes) -> Bool {
@@ -44,8 +45,8 @@ extension Janitor {
     told.undeletable = monitor?.status.undeletableCount ?? 0
     told.fits = evidence.verdictOnRoot
     told.disk = disk
-    told.isAboveHardMark = monitor?.space.isAboveHardMark == true
-    told.duty = monitor?.space.duty ?? .sidecar
+    told.isAboveHardMark = monitor?.space.status.isAboveHardMark == true
+    told.duty = monitor?.space.status.duty ?? .sidecar
     return told
   }
 

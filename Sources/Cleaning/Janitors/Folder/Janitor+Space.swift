@@ -2,61 +2,53 @@ import DeliveryCore
 import FolderCore
 import FolderIO
 import HostSupport
+import JanitorCore
 import Primitives
 import SidecarCore
 
-/// Deletes for space while the janitor decides that itself. No event asks for these deletions, and no cluster is needed.
+/// Carries out the actions of the `SpaceLoop` in a folder. No event asks for these deletions, and no cluster is needed.
 extension Janitor {
-  /// The janitor takes the kernel's events and its messages again after this many deletions.
-  private static let deletionsPerRound = JanitorRequest.maxKeys / 2
   private static let maxHeldLocks = 16
   /// Begins the names in the trash that have no event.
   static let ownPlanPrefix = "space-"
 
-  /// Call it after the kernel's events have reached the ledger, and before the cluster hears of new entries. The cluster
-  /// then never counts more than the limit.
+  /// Call it before the cluster hears of new entries. The cluster then never counts more than the limit.
   mutating func keepSpace(_ monitor: FolderMonitor) {
-    let space = monitor.space
-    if !hasVictimsLeft { skipsTrash = false }
-    hasVictimsLeft = false
-    if space.isDeciding, let policy = monitor.policy, let total = disk?.totalBytes {
-      floorBytes = policy.freeSpace?.bytes(ofDisk: total) ?? 0
-      let mayDelete = monitor.hasOrderOfUse
-      let hearsOwnUses = monitor.hearsAllUses
-      let hasUnreadActions = monitor.result == nil
-      space.update { store in
-        store.mayDelete = mayDelete
-        store.hasUnreadActions = hasUnreadActions
-        store.hearsOwnUses = hearsOwnUses
-      }
-      if syncs.restart(after: DiskSyncs.pauseMilliseconds, at: monotonicMilliseconds()) {
-        folder.root.revealUnwrittenBytes(floorBytes: floorBytes)
-      }
-      emptyTrash(now: wallMilliseconds())
-      measuringGain { $0.deleteVictims(monitor, policy) }
-      // A writer may have taken what the plan has freed.
-      let needsNextPlan = space.isAtFullSpeed && monitor.isShort
-      hasVictimsLeft = space.endRound(on: disk) || needsNextPlan
+    monitor.space.beginRound()
+    while let action = monitor.space.nextAction() {
+      monitor.carryOut(action, on: { disk }, mayDelete: true)
+      if case .prepare = action { prepareForPlan(monitor) }
+      if case .delete(let deletions) = action { measuringGain { $0.carryOut(deletions, monitor) } }
     }
-    if monitor.hasOrderOfUse { space.watchLimits(on: disk) { _ in monitor.status.holders } }
-    if let line = space.takeLogLine() { report(line) }
   }
 
-  private mutating func deleteVictims(_ monitor: FolderMonitor, _ policy: CachePolicy) {
-    guard let disk, !noticesReleasedLock(monitor) else { return }
-    var victims = monitor.space.takeVictims(on: disk, atMost: Self.deletionsPerRound)
-    if disk.isShort(under: policy) { skipsTrash = true }
-    if skipsTrash { victims = unlinkPlainFiles(among: victims, monitor) }
+  private mutating func prepareForPlan(_ monitor: FolderMonitor) {
+    floorBytes = disk.flatMap { monitor.policy?.freeSpace?.bytes(ofDisk: $0.totalBytes) } ?? 0
+    if syncs.restart(after: DiskSyncs.pauseMilliseconds, at: monotonicMilliseconds()) {
+      folder.root.revealUnwrittenBytes(floorBytes: floorBytes)
+    }
+    emptyTrash(now: wallMilliseconds())
+    _ = noticesReleasedLock(monitor)
+  }
+
+  private mutating func carryOut(_ deletions: Deletions, _ monitor: FolderMonitor) {
+    let victims = deletions.skipsTrash ? unlinkPlainFiles(among: deletions.victims, monitor) : deletions.victims
     for victim in victims {
       if noticesReleasedLock(monitor) { return }
-      monitor.space.delete(victim) { delete($0, monitor) }
+      victim.delete(at: .now) {
+        delete($0, isBeyondHardMark: deletions.isBeyondHardMark, monitor)
+      } note: { key, news in
+        monitor.space.note(news, about: key)
+        // The store ends the entries that refer to the victim together with it.
+        if case .deletedForSpace = news, key == victim.key { monitor.space.reports.noteDeletionForSpace(of: key) }
+      }
     }
   }
 
   private mutating func noticesReleasedLock(_ monitor: FolderMonitor) -> Bool {
     guard !heldLocks.allSatisfy(folder.isLocked) else { return false }
     heldLocks = []
-    monitor.space.noteReleasedLock()
+    monitor.space.take(.lockReleased)
     return true
   }
 
@@ -80,28 +72,34 @@ extension Janitor {
       let rules = monitor.host?.link.rules()
       let requests = files.map { (path: $0.path, request: request(for: victims[$0.place].key, rules)) }
       let entries = folder.unlinkPlainFiles(requests, in: parent.array)
-      var deletions: [(key: Bytes, bytes: Int64)] = []
+      var deleted: [Bytes] = []
       for case (let file, let entry?) in zip(files, entries) {
         let key = victims[file.place].key
         left[file.place] = nil
         noteUnlinked(entry)
         trash.forget(key)
-        deletions.append((key, entry.ownBytes))
+        monitor.space.noteOwnDeletion(of: key, bytes: entry.ownBytes)
+        deleted.append(key)
       }
-      monitor.space.noteDeletions(deletions, areEvicted: false)
-      monitor.host?.link.usage.withLock { usage in for deletion in deletions { usage.set(deletion.key) } }
+      monitor.host?.link.usage.withLock { usage in for key in deleted { usage.set(key) } }
       let earliest = entries.lazy.compactMap(\.self).min { $0.times.modified < $1.times.modified }
       if let earliest { noteFolders(of: earliest) }
     }
     return left.compactMap(\.self)
   }
 
-  private mutating func delete(_ key: Bytes, _ monitor: FolderMonitor) -> SpaceKeeper.Outcome {
+  private mutating func delete(_ key: Bytes, isBeyondHardMark: Bool, _ monitor: FolderMonitor)
+    -> OwnSpace.Victim.Outcome
+  {
     // A key without a path has no file here.
     guard let path = try? layout.path(of: key) else { return .absent }
     let name = Self.ownPlanPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
-    let outcome: SpaceKeeper.Outcome
-    switch folder.remove(path, request(for: key, monitor.host?.link.rules()), as: name) {
+    var request = request(for: key, monitor.host?.link.rules())
+    request.ledgerUseMilliseconds = monitor.space.lastUse(of: key)
+    request.mayLackUses = !monitor.hearsKernel
+    request.isBeyondHardMark = isBeyondHardMark
+    let outcome: OwnSpace.Victim.Outcome
+    switch folder.remove(path, request, as: name) {
     case .moved(let entry):
       noteMoved(entry, as: name, key: key)
       trash.awaitEviction(of: key)
@@ -114,6 +112,9 @@ extension Janitor {
     case .absent: outcome = .absent
     case .stays(let facts):
       if facts.entry.membership?.isBuildFolder != true { monitor.weigh(key, facts.entry) }
+      if request.mayLackUses, [.touched(.access), .written].contains(facts.verdict.reason) {
+        monitor.space.note(.used(WallTime(milliseconds: facts.entry.lastUseByTimes)), about: key)
+      }
       if facts.verdict == .wait(.toolLock), let locked = facts.entry.membership { remember(locked) }
       return .refused
     }

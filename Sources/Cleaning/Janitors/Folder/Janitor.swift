@@ -2,6 +2,7 @@ import DeliveryCore
 import FolderCore
 import FolderIO
 import HostSupport
+import JanitorCore
 import Primitives
 import SidecarCore
 
@@ -70,10 +71,6 @@ package struct Janitor: JanitorStore {
   var floorBytes: Int64 = 0
   /// More in the trash is due than the last round has deleted.
   var hasDueTrash = false
-  /// The same for the deletions for space.
-  var hasVictimsLeft = false
-  /// The present plan has begun on a disk that was short.
-  var skipsTrash = false
   var syncs = Interval()
   /// One entry for each set of locks that has kept an entry from going for space.
   var heldLocks: [Membership] = []
@@ -90,7 +87,7 @@ package struct Janitor: JanitorStore {
     if let error = followRoot() { throw .directory(error.path, error.reason) }
   }
 
-  package var hasUrgentWork: Bool { hasDueTrash || hasVictimsLeft || monitor?.hasUrgentWork == true }
+  package var hasUrgentWork: Bool { hasDueTrash || monitor?.hasUrgentWork == true }
   package var isHurried: Bool { monitor?.isHurried == true }
 
   package var hasUnanswered: Bool { !open.isEmpty || !busy.isEmpty }
@@ -102,7 +99,7 @@ package struct Janitor: JanitorStore {
       time = min(time, oldest + options.folder.graceMilliseconds - wallMilliseconds())
     }
     if policy.freeSpace ?? policy.freeInodes != nil { time = min(time, Self.diskPollMilliseconds) }
-    let hasSpaceToWatch = monitor.pollsForSpace || monitor.space.needsAttention
+    let hasSpaceToWatch = monitor.pollsForSpace || monitor.space.status.needsAttention
     let hasFoldersToRemove = folders?.isEmpty == false || uploadFolders?.isEmpty == false
     if trash.count > 0 || hasFoldersToRemove || hasSpaceToWatch {
       time = min(time, Self.trashPollMilliseconds)
@@ -118,8 +115,9 @@ package struct Janitor: JanitorStore {
   package mutating func take(floorBytes: Int64) { self.floorBytes = floorBytes }
 
   package mutating func keepHouse() {
-    if let monitor {
-      monitor.tick(trash: trash, isForced: hasVictimsLeft) { keepSpace(monitor) }
+    if let monitor, let isRound = monitor.beginTick(trashBytes: trash.bytes) {
+      if isRound { keepSpace(monitor) }
+      monitor.talkToSidecar(sparing: trash, isRound: isRound)
     }
     monitor?.watchFilling()
     emptyTrash(now: wallMilliseconds())
@@ -213,12 +211,12 @@ package struct Janitor: JanitorStore {
       noteFound(key, &reply, now)
       noteMoved(entry, as: name, key: event.cause == .request ? nil : key)
       if event.cause == .request { trash.forget(key) }
-      if event.cause == .space { monitor?.space.noteDeletion(of: key, bytes: entry.ownBytes, isEvicted: true) }
+      if event.cause == .space { monitor?.space.note(.deletedForSpace(bytes: entry.ownBytes), about: key) }
       say("\(options.isDryRun ? "would delete" : "deleted") \(key) (\(entry.sizeBytes) bytes, \(event.reason.text))")
     case .unlinked(let entry):
       noteFound(key, &reply, now)
       noteUnlinked(entry)
-      if event.cause == .space { monitor?.space.noteDeletion(of: key, bytes: entry.ownBytes, isEvicted: true) }
+      if event.cause == .space { monitor?.space.note(.deletedForSpace(bytes: entry.ownBytes), about: key) }
       say(
         "deleted \(key) (\(entry.sizeBytes) bytes, \(event.reason.text)) without grace: it cannot be moved to the trash"
       )
@@ -257,7 +255,7 @@ package struct Janitor: JanitorStore {
     // The event's last use includes the window, and its idle time does not.
     let window = monitor?.policy?.terms(for: event.entry.key).windowMilliseconds ?? 0
     let decidedAt = event.lastUseMilliseconds &- window &+ event.idleMilliseconds
-    return decidedAt < space.begunAtMilliseconds
+    return decidedAt < space.begunAt.milliseconds
   }
 
   /// A backup has a file open only for a moment.
@@ -308,7 +306,7 @@ package struct Janitor: JanitorStore {
 
   private func forget(_ event: EvictEvent, _ reply: inout JanitorReply) {
     monitor?.host?.link.usage.withLock { $0.set(event.entry.key) }
-    if !options.isDryRun { monitor?.space.forget(event.entry.key) }
+    if !options.isDryRun { monitor?.space.note(.gone, about: event.entry.key) }
     if monitor?.failedKeys.isEmpty == false { monitor?.failedKeys.remove(event.entry.key.hashValue) }
     reply.acknowledge([event.sequence])
   }

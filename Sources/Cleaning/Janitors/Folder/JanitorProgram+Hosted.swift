@@ -10,6 +10,8 @@ extension JanitorProgram {
   /// The person who has started `leasehold watch`.
   package protocol Owner: Sendable {
     var jointPreview: JointPreview { get }
+    /// What the owner has to type to agree to further deletions.
+    var agreeCommand: String { get }
     /// `isFirst`: no janitor has worked in this folder before.
     func wantsPreview(isFirst: Bool) -> Bool
     /// If no preview was wanted, only its summary is valid.
@@ -60,11 +62,14 @@ extension JanitorProgram {
     folder.isMountedByContainer = host.runningJobs.isMounted
     let isFirst = !RootGuard.hasBeenKept(folder.root.path)
     folder.judge()
+    let besidePrograms = host.link.rules().policy.hasLimitOnSpace ? folder.judgementBesidePrograms : nil
+    if isFirst, let besidePrograms { folder.adopt(unstored: besidePrograms) }
     if let owner { folder.objection = owner.objection }
     let monitor = try FolderMonitor(self, folder, host: host, report: control.report)
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
     if isFirst { monitor.firstAge = owner == nil && !isDryRun ? .new : .byUse }
     monitor.hasOwner = owner != nil
+    if !isFirst, besidePrograms != nil { monitor.status.agreeCommand = owner?.agreeCommand }
     if owner == nil { monitor.status.isOfServer = true }
     monitor.wantsPreview = owner?.wantsPreview(isFirst: isFirst) ?? false
     defer { monitor.finish() }

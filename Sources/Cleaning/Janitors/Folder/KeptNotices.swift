@@ -11,12 +11,14 @@ struct KeptNotices {
   /// The largest folders one by one with their sizes, and the others in one line.
   private(set) var folders: [Notice] = []
   private let root: String
+  private let agreeCommand: String?
   private let text: ReportText
   private let keptBytes: Int64
   private let largest: KeptGroups.Group?
 
-  init(_ report: CleaningReport, root: String, step: @escaping Remedy.Step) {
+  init(_ report: CleaningReport, root: String, step: @escaping Remedy.Step, agreeCommand: String?) {
     self.root = root
+    self.agreeCommand = agreeCommand
     text = ReportText(report, root: root, step: step)
     keptBytes = report.kept.notEntryBytes
     largest = report.kept.notEntries.max { $0.bytes < $1.bytes }
@@ -93,6 +95,7 @@ struct KeptNotices {
   }
 
   private func wayOut(of group: KeptGroups.Group) -> String {
+    if let agreeCommand { return "`\(agreeCommand)` keeps the programs, and cleans the files that arrive beside them" }
     let remedy = text.remedy(for: group.example, because: group.reason)
     return remedy.isEmpty ? Remedies.ownProgram : remedy
   }

@@ -39,6 +39,12 @@ final class RootReferences {
   /// Actions that lack a blob, with the monotonic time of their last chance.
   private var incomplete: [Bytes: Int64] = [:]
   private var probes = Interval()
+  /// The doubtful actions about which the sidecar is being asked.
+  private var asked: [Bytes] = []
+  /// The actions that have been read, and the requests about them that have no answer yet.
+  private var reading: (keys: [Bytes], cause: Cause, requests: ArraySlice<[ReferenceNews]>)?
+  private var sentQuestion: StoreRequest?
+  private var sentNews: StoreRequest?
 
   init(_ index: IndexClient, evicts: Bool) {
     self.index = index
@@ -46,8 +52,8 @@ final class RootReferences {
   }
 
   /// Whether actions that a scan has found are still to be read.
-  var hasBacklog: Bool { !found.isEmpty || !doubtful.isEmpty }
-  var hasFreshActions: Bool { !written.isEmpty }
+  var hasBacklog: Bool { !found.isEmpty || !doubtful.isEmpty || !asked.isEmpty || reading?.cause == .found }
+  var hasFreshActions: Bool { !written.isEmpty || reading?.cause == .written }
   /// The monotonic time at which `work` has something to do again without news.
   var nextWorkAt: Int64? { incomplete.values.min() }
 
@@ -108,7 +114,8 @@ final class RootReferences {
   /// While a scan walks, only new uploads are read: another read could set an access time that the scan takes for a use.
   func work(on files: ActionFiles, isWalking: Bool, until end: Int64) throws(IndexClient.Failure) {
     retry(in: files, at: monotonicMilliseconds())
-    do {
+    do throws(IndexClient.Failure) {
+      try sendReading()
       while hasFreshActions || hasBacklog && !isWalking {
         if hasFreshActions { try readWritten(files) }
         if !isWalking { try readBacklog(files) }
@@ -119,6 +126,7 @@ final class RootReferences {
       written = []
       found = []
       doubtful = []
+      asked = []
     }
   }
 
@@ -139,20 +147,20 @@ final class RootReferences {
 
   private func readWritten(_ files: ActionFiles) throws(IndexClient.Failure) {
     let keys = Array(written.prefix(Self.actionsPerStep))
-    try send(keys.flatMap { news(about: $0, .written, in: files) })
     written.subtract(keys)
+    try read(keys, .written, in: files)
   }
 
-  /// The janitor may find more files while it waits for an answer. Those are appended, and stay.
   private func readBacklog(_ files: ActionFiles) throws(IndexClient.Failure) {
-    if found.isEmpty, !doubtful.isEmpty {
-      let asked = doubtful.indices.suffix(JanitorRequest.maxKeys)
-      found += try index.ask(.unreadActions(Array(doubtful[asked]))).entries.map(\.key)
-      doubtful.removeSubrange(asked)
+    if found.isEmpty, asked.isEmpty {
+      asked = doubtful.suffix(JanitorRequest.maxKeys)
+      doubtful.removeLast(asked.count)
     }
-    let read = found.indices.suffix(Self.actionsPerStep)
-    try send(found[read].flatMap { news(about: $0, .found, in: files) })
-    found.removeSubrange(read)
+    if !asked.isEmpty { found += try index.poll(.unreadActions(asked), &sentQuestion).entries.map(\.key) }
+    asked = []
+    let keys = Array(found.suffix(Self.actionsPerStep))
+    found.removeLast(keys.count)
+    try read(keys, .found, in: files)
     if !hasBacklog {
       found = []
       doubtful = []
@@ -193,16 +201,33 @@ final class RootReferences {
     if unreadable[kind]?.isEmpty == true { unreadable[kind] = nil }
   }
 
-  private func send(_ news: [ReferenceNews]) throws(IndexClient.Failure) {
-    var request: [ReferenceNews] = []
-    var bytes = 0
-    for (place, one) in news.enumerated() {
-      request.append(one)
+  private func read(_ keys: [Bytes], _ cause: Cause, in files: ActionFiles) throws(IndexClient.Failure) {
+    var requests: [[ReferenceNews]] = []
+    var bytes = Self.maxRequestBytes
+    for one in keys.flatMap({ news(about: $0, cause, in: files) }) {
+      if bytes >= Self.maxRequestBytes || requests.last?.count == JanitorRequest.maxKeys {
+        requests.append([])
+        bytes = 0
+      }
+      requests[requests.count - 1].append(one)
       bytes += one.bytes
-      let isFull = bytes >= Self.maxRequestBytes || request.count == JanitorRequest.maxKeys
-      guard isFull || place == news.count - 1 else { continue }
-      try index.ask(.references(exchange(&request, with: [])))
-      bytes = 0
     }
+    reading = (keys, cause, requests[...])
+    try sendReading()
+  }
+
+  /// After a failure the files are read again, because they may change during an outage.
+  private func sendReading() throws(IndexClient.Failure) {
+    while let request = reading?.requests.first {
+      do { try index.poll(.references(request), &sentNews) } catch {
+        if case .pending = error { throw error }
+        if let failed = reading.take() {
+          if failed.cause == .written { written.formUnion(failed.keys) } else { found += failed.keys }
+        }
+        throw error
+      }
+      reading?.requests.removeFirst()
+    }
+    reading = nil
   }
 }

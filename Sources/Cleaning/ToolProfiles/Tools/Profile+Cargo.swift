@@ -83,12 +83,15 @@ extension Profile {
         parts: [
           "\(profile)/.fingerprint/*-{hash:16}/", "\(profile)/build/*-{hash:16}/", "\(profile)/deps/*-{hash:16}",
           "\(profile)/deps/*-{hash:16}.*", "\(profile)/examples/*-{hash:16}", "\(profile)/examples/*-{hash:16}.*",
-        ], key: "\(profile)/.fingerprint/{hash:16}", locks: locks, since: since),
+        ], key: "\(profile)/.fingerprint/{hash:16}", locks: locks, isOpenedEarly: true, since: since),
       // The new layout has a fingerprint and its files in one folder.
-      Unit(parts: ["\(profile)/build/{package}/{hash:16}/"], marker: "fingerprint", locks: locks, since: .v05),
+      Unit(
+        parts: ["\(profile)/build/{package}/{hash:16}/"], marker: "fingerprint", locks: locks, isOpenedEarly: true,
+        since: .v05),
       // It only speeds up the build after an edit. The lock file tells it from a folder in `doc`, or one of the user's.
       Unit(
-        parts: ["\(profile)/incremental/{crate}-{id}/"], marker: "../../.cargo*lock", locks: locks, since: since),
+        parts: ["\(profile)/incremental/{crate}-{id}/"], marker: "../../.cargo*lock", locks: locks, isOpenedEarly: true,
+        since: since),
     ]
   }
 }

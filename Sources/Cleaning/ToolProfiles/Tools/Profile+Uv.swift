@@ -18,13 +18,14 @@ extension Profile {
           // An install opens `RECORD` and links the rest. uv notices that a wheel of an index has gone. For a wheel that is
           // given by URL or is a local file, it fails as long as a `.http` or `.rev` file in `wheels-v*` names the archive.
           Unit(
-            parts: ["archive-v0/{id}/"], locks: [".lock"], isUsedByLinks: true,
+            parts: ["archive-v0/{id}/"], locks: [".lock"], isOpenedEarly: true, isUsedByLinks: true,
             pointers: .besideLinks("wheels-v{path**}", suffixes: [".http", ".rev"])),
           Unit(parts: ["environments-v2/{name}/"], marker: "pyvenv.cfg", locks: [".lock"]),
           // Since 0.14, most files of an archive have a second name here, by which uv finds equal files. It keeps their space
           // after the archive has gone. An archive does not need it.
           Unit(
-            parts: ["files-v0/{shard:2}/{hash:64}"], locks: [".lock"], since: .v06, isUsedByLinks: true),
+            parts: ["files-v0/{shard:2}/{hash:64}"], locks: [".lock"], isOpenedEarly: true, since: .v06,
+            isUsedByLinks: true),
         ] + uvUnits(uvPackages(wheels: "8", simple: "28", sources: ["sdists-v11"]), since: .v03)
           + uvUnits(uvPackages(wheels: "{n}", simple: "{n}", sources: uvSources) + uvOthers, since: .v05) + uvClones)
     ])

@@ -1,5 +1,6 @@
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// The latest reports of the janitors about their directories, and the evictions that the free-space floors require.
 ///
@@ -84,9 +85,7 @@ package struct DiskBook: Sendable {
       var shortage = DiskShortage(disk: disk, neededBytes: needed.mapValues(\.amount), mostUnsized: mostUnsized)
       shortage.slackBytes = needed.mapValues(\.slack)
       shortage.resource = resource
-      shortage.isStalled =
-        resource == .bytes
-        && measurements.contains { $0.report.disk?.sparesRecentEntries(under: floors[$0.report.cache]) == true }
+      shortage.hardMarkBytes = needed.mapValues(\.ofHardMark)
       return shortage
     }
   }
@@ -113,7 +112,9 @@ package struct DiskBook: Sendable {
         return shares[report.cache]?.part(of: units) ?? units
       }
       let amount = ownPart(of: missing.amount)
-      needed[report.cache] = Missing(amount: amount, slack: amount - ownPart(of: missing.amount - missing.slack))
+      needed[report.cache] = Missing(
+        amount: amount, slack: amount - ownPart(of: missing.amount - missing.slack),
+        ofHardMark: missing.ofHardMark > 0 ? ownPart(of: missing.ofHardMark) : 0)
     }
     return needed
   }
@@ -122,13 +123,16 @@ package struct DiskBook: Sendable {
   package struct Missing: Sendable {
     package var amount: Int64 = 0
     package var slack: Int64 = 0
+    package var ofHardMark: Int64 = 0
   }
 
   /// Nothing is missing if the minimum is kept.
   package static func missing(for minimum: FreeSpaceFloor?, available: Int64, total: Int64) -> Missing {
-    guard let floor = minimum?.bytes(ofDisk: total), available < floor else { return Missing() }
+    guard let minimum, case let floor = minimum.bytes(ofDisk: total), available < floor else { return Missing() }
     let target = min(floor + floor / slackShare, total)
-    return Missing(amount: target - available, slack: max(0, target - floor))
+    let hardMark = minimum.hardMark(ofDisk: total)
+    let ofHardMark = available < hardMark ? hardMark + hardMark / slackShare - available : 0
+    return Missing(amount: target - available, slack: max(0, target - floor), ofHardMark: ofHardMark)
   }
 
   /// Records that entries have been evicted for this shortage, up to these sequence numbers.
@@ -138,9 +142,12 @@ package struct DiskBook: Sendable {
 }
 
 extension JanitorReport.Disk {
-  /// See `SpacePlan.Store.isStalled`. Below half of the minimum, a failed write is the greater risk.
-  func sparesRecentEntries(under floor: FreeSpaceFloor?) -> Bool {
-    isStalled && freeBytes >= (floor?.bytes(ofDisk: totalBytes) ?? 0) / 2
+  /// Whether less than half of a minimum is free. The trash counts as free.
+  package func isBelowHardMark(under policy: CachePolicy) -> Bool {
+    DiskResource.allCases.contains { resource in
+      guard let room = room(for: resource), let floor = resource.floor(of: policy) else { return false }
+      return room.free &+ room.trash < floor.hardMark(ofDisk: room.total)
+    }
   }
 
   /// Whether less is free than the policy asks for.

@@ -21,6 +21,8 @@ package struct JanitorCensus: Hashable, Sendable {
   package var accountsForSpace = false
   /// The folder's `unit`, `layout` and `sweeps`. Empty for a bucket, and from a janitor of an earlier release.
   package var settings: [String: String] = [:]
+  /// A word that is the same for the janitors of one process, which share their plans for space.
+  package var process = ""
   package var notices: [Notice] = []
   /// Whether the comparison changes entries. Otherwise it only counts.
   package var adopts = false
@@ -51,6 +53,7 @@ package struct JanitorCensus: Hashable, Sendable {
   package func encode(into writer: inout JSONWriter) {
     writer.member("root", root)
     if !place.isEmpty { writer.member("place", place) }
+    if !process.isEmpty { writer.member("process", process) }
     if accountsForSpace { writer.member("accounts_for_space", true) }
     writer.member("adopts", adopts)
     writer.member("dry_run", isDryRun)
@@ -94,6 +97,7 @@ package struct JanitorCensus: Hashable, Sendable {
     unfinished = count("unfinished")
     func text(_ value: JSONValue?) -> String { if case .text(let text)? = value { text } else { "" } }
     place = text(value["place"])
+    process = text(value["process"])
     accountsForSpace = value["accounts_for_space"] == .bool(true)
     if case .object(let members)? = value["settings"] { for one in members { settings[one.name] = text(one.value) } }
     guard case .array(let all)? = value["notices"] else { return }

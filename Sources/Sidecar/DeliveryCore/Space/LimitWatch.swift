@@ -1,5 +1,6 @@
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// Finds the limits on space that a store does not keep, whoever decides about them and whatever is in the way. It goes by
 /// measurements alone. Times are on a monotonic clock.
@@ -25,11 +26,14 @@ package struct LimitWatch: Sendable {
 
   private struct Excess {
     let sinceMilliseconds: Int64
-    var sentence: String
-    var isFault: Bool
+    /// Nil between the minimum of free space and its hard mark.
+    let seriousSinceMilliseconds: Int64?
+    let sentence: String
+    /// Nil while the janitor may still mend it.
+    var mark: String?
   }
 
-  /// A limit that is exceeded for this long is a fault.
+  /// A limit that is exceeded for this long is reported.
   package static let delayMilliseconds: Int64 = 10_000
 
   /// Begins the sentence about a disk that is short.
@@ -44,7 +48,8 @@ package struct LimitWatch: Sendable {
   package init() {}
 
   package var isExceeded: Bool { !excesses.isEmpty }
-  package var hasFault: Bool { excesses.values.contains(where: \.isFault) }
+  /// The marks of `notices`.
+  package var marks: [String] { Limit.allCases.compactMap { excesses[$0]?.mark } }
 
   package mutating func take(_ measurement: Measurement, under policy: CachePolicy, at now: Int64) {
     disk = measurement.disk
@@ -54,10 +59,28 @@ package struct LimitWatch: Sendable {
         excesses[limit] = nil
         continue
       }
-      let since = excesses[limit]?.sinceMilliseconds ?? now
+      let isSerious = Self.isSerious(limit, measurement, policy)
+      var excess = Excess(
+        sinceMilliseconds: excesses[limit]?.sinceMilliseconds ?? now,
+        seriousSinceMilliseconds: isSerious ? excesses[limit]?.seriousSinceMilliseconds ?? now : nil, sentence: sentence
+      )
       let isHopeless = measurement.isOutOfReach && limit != .size
-      let isFault = isHopeless || now - since >= Self.delayMilliseconds
-      excesses[limit] = Excess(sinceMilliseconds: since, sentence: sentence, isFault: isFault)
+      func hasLasted(since: Int64) -> Bool { isHopeless || now - since >= Self.delayMilliseconds }
+      if hasLasted(since: excess.sinceMilliseconds) { excess.mark = "note" }
+      if let since = excess.seriousSinceMilliseconds, hasLasted(since: since) { excess.mark = "fault" }
+      excesses[limit] = excess
+    }
+  }
+
+  private static func isSerious(_ limit: Limit, _ measurement: Measurement, _ policy: CachePolicy) -> Bool {
+    switch limit {
+    case .freeSpace:
+      guard let floor = policy.freeSpace, let disk = measurement.disk else { return false }
+      return disk.freeBytes &+ disk.trashBytes < floor.hardMark(ofDisk: disk.totalBytes)
+    case .freeInodes:
+      guard let floor = policy.freeInodes, let inodes = measurement.disk?.inodes else { return false }
+      return inodes.free &+ inodes.trash < floor.hardMark(ofDisk: inodes.total)
+    case .size: return true
     }
   }
 
@@ -86,13 +109,14 @@ package struct LimitWatch: Sendable {
   }
 
   /// `counted` are the holders that count towards the size limit, and `onDisk` all that are known on the disk.
-  package func faults(of root: String, counted: [SpaceHolder], onDisk: [SpaceHolder]) -> [JanitorCensus.Notice] {
+  package func notices(about root: String, counted: [SpaceHolder], onDisk: [SpaceHolder]) -> [JanitorCensus.Notice] {
     Limit.allCases.compactMap { limit in
-      guard let excess = excesses[limit], excess.isFault else { return nil }
+      guard let excess = excesses[limit], let mark = excess.mark else { return nil }
       let ofDisk = disk.map { SpaceHolder.withOtherFiles(onDisk, on: $0) } ?? onDisk
       let list = SpaceHolder.list(limit == .size ? counted : ofDisk)
-      let text = "\(root): \(excess.sentence). The space is held by \(list.text)"
-      return JanitorCensus.Notice("fault", text, remedy: list.remedy)
+      let text = "\(root): \(excess.sentence)" + (list.text.isEmpty ? "" : ". The space is held by \(list.text)")
+      let rule = excess.seriousSinceMilliseconds == nil ? "\(SpacePlan.ruleForRecentEntries); " : ""
+      return JanitorCensus.Notice(mark, text, remedy: rule + list.remedy)
     }
   }
 }

@@ -38,7 +38,7 @@ package struct MachineSpace: Sendable {
     var planned = limits(on: disk)
     for place in planned.indices {
       let cache = planned[place].cache
-      stores[cache]?.ledger.pass(to: now)
+      stores[cache]?.endWaits(under: planned[place].store, at: now)
       stores[cache]?.fill(&planned[place].store, now: now)
     }
     let plan = SpacePlan(for: planned.map(\.store), now: now)

@@ -30,7 +30,9 @@ package struct OwnSpace: Sendable {
   }
   package var ledger = SpaceLedger()
   /// As of its janitor's last round.
-  package var disk: JanitorReport.Disk?
+  package var disk: JanitorReport.Disk? {
+    didSet { if !isBeyondHardMark { passesLocks = false } }
+  }
   /// False while the kernel or the engine may miss uses.
   package var hearsOwnUses = true
   /// Whether each use that the cluster knows counts as a use of this store. It was one if the cache has no other root.
@@ -54,6 +56,8 @@ package struct OwnSpace: Sendable {
   private var victims: [Bytes] = []
   private var verdict: SpaceVerdict?
   private var emissions = Interval()
+  /// The plan was made beyond a hard mark, and the store still is.
+  package private(set) var passesLocks = false
   /// What the keys that this store has had look like.
   private var roles: Set<ReferenceRole> = []
 
@@ -65,6 +69,11 @@ package struct OwnSpace: Sendable {
 
   package var hasVictims: Bool { !victims.isEmpty }
   package var isReady: Bool { mayDelete && ledger.isComplete && disk != nil }
+
+  /// The size limit and the free space each have a hard mark.
+  package var isBeyondHardMark: Bool { isFarTooLarge || disk?.isBelowHardMark(under: rules.policy) == true }
+
+  private var isFarTooLarge: Bool { ledger.totalBytes + nonEntryBytes > rules.policy.size?.hardBytes ?? .max }
 
   /// If not, a size limit deletes only what its hard mark requires: a use, a reference or a new pin may be unknown here.
   package var trustsOrderOfUse: Bool {
@@ -119,7 +128,10 @@ package struct OwnSpace: Sendable {
 
   private mutating func take(_ entry: Standings.Entry, isFromStore: Bool) {
     if isFromStore || entry.isPinned { ledger.note(entry.key, isPinned: entry.isPinned) }
-    var use = entry.referrers.compactMap(ledger.lastUse).reduce(entry.laterUse, max)
+    if let ofReferrers = entry.referrers.compactMap(ledger.lastUse).max() {
+      ledger.noteUse(of: entry.key, at: ofReferrers)
+    }
+    var use = entry.laterUse
     // An entry counts as used when it is registered, although nothing may have used it.
     let isRealUse = entry.storedUse > entry.registeredAt + 2 * Self.toleranceMilliseconds
     switch hearing {
@@ -145,7 +157,8 @@ package struct OwnSpace: Sendable {
   /// Returns those of the entries that the plan still takes.
   package mutating func confirm(_ standings: Standings) -> [Victim] {
     take(standings)
-    victims.removeLast(min(victims.count, standings.entries.count))
+    // The plan may be another one than at the time of the question.
+    for entry in standings.entries where victims.last == entry.key { victims.removeLast() }
     guard let verdict else { return [] }
     let confirmed = standings.entries.filter { ledger.isVictim($0.key, of: verdict, sparing: exemptions) }
     return confirmed.map { Victim(key: $0.key, referrers: $0.referrers) }
@@ -163,16 +176,17 @@ package struct OwnSpace: Sendable {
     store.sizeLimit = (trustsOrderOfUse ? policy.size : policy.size?.onlyHard)?.limit
     store.nonEntryBytes = nonEntryBytes
     store.minAgeMilliseconds = (policy.freeSpace ?? policy.freeInodes)?.minAgeMilliseconds ?? 0
-    store.isStalled = self.disk?.sparesRecentEntries(under: policy.freeSpace) == true
     let available = neighbours.reduce(disk.freeBytes) { $0 + $1.trashBytes + $1.unreleasedBytes }
     let missing = DiskBook.missing(for: policy.freeSpace, available: available, total: disk.totalBytes)
     store.missing.diskBytes = missing.amount
     store.slack.diskBytes = missing.slack
+    store.missingOfHardMark.diskBytes = missing.ofHardMark
     if let inodes = disk.inodes {
       let available = neighbours.reduce(inodes.free) { $0 + ($1.inodes?.trash ?? 0) }
       let missing = DiskBook.missing(for: policy.freeInodes, available: available, total: inodes.total)
       store.missing.inodes = missing.amount
       store.slack.inodes = missing.slack
+      store.missingOfHardMark.inodes = missing.ofHardMark
     }
     return store
   }
@@ -180,6 +194,14 @@ package struct OwnSpace: Sendable {
   func exceeds(_ limits: SpacePlan.Store) -> Bool {
     let isTooLarge = ledger.totalBytes + nonEntryBytes > limits.sizeLimit?.highBytes ?? .max
     return isTooLarge || limits.missing.diskBytes > 0 || limits.missing.inodes > 0
+  }
+
+  /// Beyond a hard mark, entries may go that a tool's lock has kept so far.
+  mutating func endWaits(under limits: SpacePlan.Store, at now: Int64) {
+    let isBeyond = isFarTooLarge || limits.missingOfHardMark.diskBytes > 0 || limits.missingOfHardMark.inodes > 0
+    if isBeyond, !passesLocks { ledger.forgetRefusals() }
+    passesLocks = isBeyond
+    ledger.pass(to: now)
   }
 
   func fill(_ store: inout SpacePlan.Store, now: Int64) {

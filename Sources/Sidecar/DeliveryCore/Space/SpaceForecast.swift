@@ -45,6 +45,7 @@ package struct SpaceForecast: Sendable {
       var store = part.store
       store.missing.diskBytes = missing.amount
       store.slack.diskBytes = missing.slack
+      store.missingOfHardMark.diskBytes = missing.ofHardMark
       return store
     }
     let plan = SpacePlan(for: stores, now: now)

@@ -23,11 +23,12 @@ package struct WalkPace: Sendable {
   /// The next walk may find more, although the disk does not change.
   package mutating func noteChange() { hasChanged = true }
 
-  package mutating func noteWalk(from begun: Int64, until ended: Int64) {
-    lastWalk = (ended, ended - begun)
+  package mutating func noteBegin() {
     grownBytes = 0
     hasChanged = false
   }
+
+  package mutating func noteWalk(ofMilliseconds time: Int64, at now: Int64) { lastWalk = (now, time) }
 
   /// `headroomBytes`: by how much the folder may grow before it exceeds a limit.
   package func isDue(headroomBytes: Int64, at now: Int64) -> Bool {

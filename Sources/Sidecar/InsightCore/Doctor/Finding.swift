@@ -75,6 +75,10 @@ package struct Diagnosis: Hashable, Sendable {
       findings += FolderDiagnosis(checkup: checkup, cache: cache).findings
       findings += AgingDiagnosis(checkup: checkup, cache: cache).findings
     }
+    findings += SplitDisk.all(among: checkup.caches).map { disk in
+      let settings = zip(disk.caches, disk.roots).map { "root=\($1) for \($0)" }.joined(separator: " and ")
+      return disk.finding(remedy: "stop the separate janitors, and start the sidecar with \(settings)")
+    }
     if checkup.caches.contains(where: { $0.hooks.contains { $0.kind == .socket } }) {
       findings += HearingDiagnosis.strays(checkup.strayLines) + HearingDiagnosis.queue(checkup)
     }

@@ -1,6 +1,7 @@
 import DeliveryCore
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// Whether evicted entries are deleted, and how much room the disk has.
 struct JanitorDiagnosis {
@@ -165,9 +166,8 @@ struct JanitorDiagnosis {
         text += ", less than size=free=\(floor.shortText)"
         return Finding(
           .note, cache.name, .disk, text,
-          remedy:
-            "the least recently used entries are evicted until that much is free; check whether other files fill the disk"
-        )
+          remedy: "the least recently used entries are evicted, but \(SpacePlan.ruleForRecentEntries); check whether "
+            + "other files fill the disk")
       }
       guard percent < Self.fullPercent else { return Finding(.well, cache.name, .disk, text) }
       return Finding(

@@ -19,8 +19,8 @@ package struct DiskShortage: Hashable, Sendable {
   package var neededBytes: [String: Int64]
   /// The part of that which goes beyond the minimum.
   package var slackBytes: [String: Int64] = [:]
-  /// See `SpacePlan.Store.isStalled`.
-  package var isStalled = false
+  /// See `SpacePlan.Store.missingOfHardMark`.
+  package var hardMarkBytes: [String: Int64] = [:]
   /// How many entries without a size may be evicted before the disk is measured again.
   package var mostUnsized: Int
 

@@ -15,7 +15,7 @@ package struct SpaceSelection: Sendable {
   package struct Plan: Sendable {
     package var victims: [Victim] = []
     package var kept: [String: SpacePlan.Kept] = [:]
-    /// Even all candidates together do not free enough. Those that were used in the last minutes are then not victims.
+    /// Even all candidates together do not free enough.
     package var isTooLittle = false
     /// Some victims of the size limit were used within the minimum age, or evicting all candidates is not enough.
     package var isAlarming = false
@@ -64,7 +64,7 @@ package struct SpaceSelection: Sendable {
       if rules.hasPins { hasPins = true }
       var store = SpacePlan.Store()
       store.missing.diskBytes = needed
-      store.isStalled = shortage.isStalled
+      store.missingOfHardMark.diskBytes = shortage.hardMarkBytes[name] ?? 0
       store.slack.diskBytes = shortage.slackBytes[name] ?? 0
       store.minAgeMilliseconds = shortage.resource.floor(of: rules.policy)?.minAgeMilliseconds ?? 0
       let idlest = IdlestEntries(neededBytes: needed, mostUnsized: shortage.mostUnsized)

@@ -105,7 +105,8 @@ enum APISchemas {
       "FolderFacts",
       object(
         "root:s adopts:b dry_run:b directories:b compared:s? entries:i bytes:i known:i absent:i unreadable:i kept_by_times:i "
-          + "swept:s? swept_files:i unfinished:i? place:s? accounts_for_space:b? settings:m notices:[FolderNotice")
+          + "swept:s? swept_files:i unfinished:i? place:s? accounts_for_space:b? process:s? settings:m notices:[FolderNotice"
+      )
     ),
     ("FolderNotice", object("mark:s text:s remedy:s")),
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),

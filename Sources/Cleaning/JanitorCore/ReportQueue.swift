@@ -1,0 +1,53 @@
+import DeliveryCore
+import DequeModule
+import Primitives
+
+/// What a janitor has not told the store yet. Its news gather until they are sealed into requests, which no later news
+/// changes, so that an answer may take any number of rounds.
+package struct ReportQueue: Sendable {
+  /// Larger requests do not fit into the processor's cache.
+  private static let keysPerRequest = 1_024
+  /// What does not fit is reported by the next scan.
+  private static let maxDeletedKeys = 100_000
+
+  package var news: [JanitorNews] = []
+  private var deletedForSpace: Set<Bytes> = []
+  private var sealed: Deque<JanitorRequest> = []
+  private var compactedCount = 0
+
+  package init() {}
+
+  package var isEmpty: Bool { news.isEmpty && deletedForSpace.isEmpty && sealed.isEmpty }
+  package var nextRequest: JanitorRequest? { sealed.first }
+
+  package mutating func noteAnswer() { sealed.removeFirst() }
+
+  package mutating func noteDeletionForSpace(of key: Bytes) {
+    if deletedForSpace.count < Self.maxDeletedKeys { deletedForSpace.insert(key) }
+  }
+
+  package mutating func noteArrival(of key: Bytes) { if !deletedForSpace.isEmpty { deletedForSpace.remove(key) } }
+
+  /// The deletions come first, so that the cluster never counts more than the limit. `place` is that of `JanitorCensus`.
+  package mutating func seal(in place: @autoclosure () -> String) {
+    dropNewsOfDeleted()
+    for part in exchange(&deletedForSpace, with: []).sorted().parts(of: Self.keysPerRequest) {
+      sealed.append(.deletedForSpace(Array(part), place: place()))
+    }
+    for part in exchange(&news, with: []).parts(of: Self.keysPerRequest) { sealed.append(.report(Array(part))) }
+    compactedCount = 0
+  }
+
+  /// For an outage, which may be long. One report of each kind for an entry is enough.
+  package mutating func compact() {
+    guard news.count > 2 * compactedCount + Self.keysPerRequest else { return }
+    var seen: Set<JanitorNews> = []
+    news = news.reversed().filter { seen.insert(JanitorNews($0.key, $0.kind)).inserted }.reversed()
+    dropNewsOfDeleted()
+    compactedCount = news.count
+  }
+
+  private mutating func dropNewsOfDeleted() {
+    if !deletedForSpace.isEmpty { news.removeAll { [deletedForSpace] in deletedForSpace.contains($0.key) } }
+  }
+}
