@@ -3,6 +3,7 @@ import ClusterNode
 import EmbeddedStore
 import Gateway
 import HostSupport
+import InsightCore
 import LogStorage
 import Logging
 import NIOCore
@@ -138,7 +139,10 @@ struct NodeProgram {
     } else if !DataDirectory.isEstablished(at: settings.dataDirectory) {
       configuration.joiningAs = await within(Self.successionPatience) { await access.successorIdentity() } ?? nil
     }
-    let progress = OpeningProgress()
+    let progress = OpeningProgress { [logger] count in
+      guard let need = MemoryNeed(entries: count, limitBytes: MemoryLimit.bytes) else { return }
+      logger.warning("\(need.text); \(need.remedy)")
+    }
     configuration.progress = progress
     process.reporter.follow { .starting(progress.snapshot.text) }
     let node = try Node(configuration: configuration, logger: logger, connect: connect)
@@ -165,6 +169,7 @@ struct NodeProgram {
     node.published.onChange(gate.wake)
     host.clock.gate = gate
     host.watch?.node = node
+    host.hasStoreInMemory = true
     host.isAPIWiderThanClientPort = settings.isAPIWiderThanClientPort
     // The folder of a watch is on a workstation's disk, which its janitor measures.
     if watch == nil { host.dataFolders = [settings.dataDirectory, settings.walDirectory].compactMap(\.self) }

@@ -33,6 +33,7 @@ struct SidecarHost {
   var restoredRevision: Int64?
   var hasNewStore = false
   var isAPIWiderThanClientPort = false
+  var hasStoreInMemory = false
   var dataFolders: [String] = []
   /// How others reach an API that listens on all addresses.
   var publicHost = ElectCommand.hostName
@@ -149,6 +150,7 @@ struct SidecarHost {
       checkup.openURLs = openURLs
       checkup.isAPIWiderThanClientPort = isAPIWiderThanClientPort
       checkup.dataDisks = { [dataFolders] in dataFolders.compactMap(Checkup.DataDisk.init(measuring:)) }
+      if hasStoreInMemory { checkup.memoryLimitBytes = { MemoryLimit.bytes } }
       checkup.nameOfOwner = { beats.name(ofOwner: $0) }
       checkup.revocationFiles = { await certificates.readRevocations() }
       if let attachments {

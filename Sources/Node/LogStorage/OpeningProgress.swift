@@ -23,7 +23,10 @@ package final class OpeningProgress: Sendable {
 
   private let current = Mutex(Snapshot())
 
-  package init() {}
+  /// Is told the number of keys before they are read, which may take all the memory that the process is allowed.
+  package let expectKeys: @Sendable (Int64) -> Void
+
+  package init(expectKeys: @escaping @Sendable (Int64) -> Void = { _ in }) { self.expectKeys = expectKeys }
 
   package var snapshot: Snapshot { current.withLock { $0 } }
 

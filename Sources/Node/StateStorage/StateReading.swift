@@ -47,6 +47,7 @@ struct StateReading {
       }
       let totals = record.totals
       let count = totals.blocks.count &+ totals.leases.count &+ totals.keys.count &+ totals.long.count
+      progress?.expectKeys(Int64(clamping: totals.keys.count))
       progress?.begin(.readingState, total: Int64(clamping: count))
       let blocks = try reading.readBlocks(totals)
       let archive = try reading.attempt { () throws(LMDBFailure) in try Archive(of: environment, blocks) }

@@ -45,6 +45,7 @@ extension Checkup {
     self.store.disks = DataDisk.list(in: store)
     self.store.refusedWrite = store.text("refused_write")
     self.store.isAPIWider = store["api_is_wider"] == .bool(true)
+    self.store.memoryLimitBytes = store["memory_limit"] == nil ? nil : store.whole("memory_limit")
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
     guard let found = value["listeners"] else { return }
     listeners.count = found.whole("count")

@@ -20,6 +20,7 @@ extension Checkup {
       DataDisk.encode(store.disks, into: &writer)
       if let reason = store.refusedWrite { writer.member("refused_write", reason) }
       if store.isAPIWider { writer.member("api_is_wider", true) }
+      if let bytes = store.memoryLimitBytes { writer.member("memory_limit", bytes) }
       guard let space = store.space else { return }
       writer.object("space") { writer in
         writer.member("used", space.usedBytes)

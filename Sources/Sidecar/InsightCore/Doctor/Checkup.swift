@@ -196,6 +196,8 @@ package struct Checkup: Hashable, Sendable {
     package var refusedWrite: String?
     /// The sidecar's API lets in certificates that the client port refuses by their names.
     package var isAPIWider = false
+    /// What a node's cgroup allows.
+    package var memoryLimitBytes: Int64?
 
     package init(answerMilliseconds: Int64, problem: String?) {
       self.answerMilliseconds = answerMilliseconds

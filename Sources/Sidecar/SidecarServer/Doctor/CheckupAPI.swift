@@ -24,6 +24,7 @@ package struct CheckupAPI: Sendable {
   package var openURLs: @Sendable () -> [String] = { [] }
   package var isAPIWiderThanClientPort = false
   package var dataDisks: @Sendable () -> [Checkup.DataDisk] = { [] }
+  package var memoryLimitBytes: @Sendable () -> Int64? = { nil }
   /// See `Checkup.shortQueue`.
   package var shortQueue: Int?
   /// See `Checkup.refusedReload`.
@@ -88,6 +89,7 @@ package struct CheckupAPI: Sendable {
     store.openURLs = openURLs()
     store.isAPIWider = isAPIWiderThanClientPort
     store.disks = dataDisks()
+    store.memoryLimitBytes = memoryLimitBytes()
     let subscribers = await sidecar.hub.statistics()
     var caches: [Checkup.Cache] = []
     for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {

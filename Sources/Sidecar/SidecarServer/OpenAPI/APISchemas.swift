@@ -135,7 +135,7 @@ enum APISchemas {
       "StoreFacts",
       object(
         "answers:b took:n reason:s? space:SpaceFacts? open_urls:s? disk_full:b? disks:[DataDisk? refused_write:s? "
-          + "api_is_wider:b?")
+          + "api_is_wider:b? memory_limit:i?")
     ),
     (
       "Checkup",

@@ -1,0 +1,33 @@
+import Primitives
+
+/// Compares the memory that a node needs for its entries with the limit of its cgroup. `sizing.md` has the measurements.
+package struct MemoryNeed {
+  private static let baseBytes: Int64 = 64 << 20
+  private static let restingBytesPerEntry: Int64 = 500
+  /// While all entries expire at once.
+  private static let peakBytesPerEntry: Int64 = 1_000
+
+  private let entries: Int64
+  private let limitBytes: Int64
+
+  /// Nil if the limit is enough.
+  package init?(entries: Int64, limitBytes: Int64?) {
+    guard let limitBytes else { return nil }
+    self.entries = entries
+    self.limitBytes = limitBytes
+    guard entries > 0, neededBytes(perEntry: Self.peakBytesPerEntry) > limitBytes else { return nil }
+  }
+
+  private func neededBytes(perEntry: Int64) -> Int64 { Self.baseBytes &+ entries &* perEntry }
+  private var peakMebibytes: Int64 { neededBytes(perEntry: Self.peakBytesPerEntry) >> 20 + 1 }
+
+  package var text: String {
+    let resting = Figures.bytes(neededBytes(perEntry: Self.restingBytesPerEntry))
+    return "the node's memory limit of \(Figures.bytes(limitBytes)) is too low for \(Figures.count(entries, "entry")): "
+      + "they need up to \(resting), and \(peakMebibytes) MiB if many expire at once"
+  }
+
+  package var remedy: String {
+    "raise the limit of its container, or MemoryMax= of its unit, to \(peakMebibytes) MiB, or the kernel may kill it"
+  }
+}

@@ -1,0 +1,48 @@
+"""A node whose entries may not fit into its cgroup says so, before it reads them."""
+
+import unittest
+
+from folder_site import needs_root
+from harness import Node, Workspace, leasehold, run, wait_until
+from privileges import require_namespaces
+
+ENTRIES = 20_000
+WARNING = r"memory limit of 70\.0 MiB is too low for 20,0\d\d entries"
+
+
+@needs_root
+class MemoryLimit(unittest.TestCase):
+    def start(self, node, limit):
+        """The node sees this limit in the files of both versions of cgroups. The kernel does not enforce it."""
+        script = f"""mount -t tmpfs none /sys/fs/cgroup; cd /sys/fs/cgroup; mkdir memory
+                     echo {limit} | tee memory.max >memory/memory.limit_in_bytes; exec "$@" """
+        node.prefix = ["unshare", "--mount", "sh", "-ec", script, "sh"]
+        node.start()
+
+    def test_the_log_and_doctor_name_the_limit_that_is_needed(self):
+        require_namespaces()
+        space = Workspace()
+        self.addCleanup(space.close)
+        node = space.own(Node(space, None, tls=False, caches=["c:ttl=7d"]))
+
+        def doctor():
+            return run(leasehold(), "doctor", "--api", f"unix:{node.api_path}").stdout
+
+        self.start(node, 70 << 20)
+        self.assertNotIn("memory limit", doctor())
+        for first in range(0, ENTRIES, 1_000):
+            self.assertEqual(200, node.call("POST", "/v1/caches/c/hits", "\n".join(map(str, range(first, first + 1_000))))[0])
+        wait_until(lambda: "too low for 20,000 entries" in doctor(), doctor)
+        self.assertRegex(doctor(), WARNING + r".*\n.*to 84 MiB")
+        node.stop()
+        self.start(node, 70 << 20)
+        self.assertRegex(node.log.read_text(), WARNING + ".*\n.* recovered")
+        for enough in (84 << 20, "max"):
+            node.stop()
+            self.start(node, enough)
+            self.assertNotIn("memory limit", doctor())
+        self.assertEqual(1, node.log.read_text().count("memory limit"))
+
+
+if __name__ == "__main__":
+    unittest.main()
