@@ -42,6 +42,7 @@ import callbacks
 import clean
 import decisions
 import engine
+import entries
 import fleet
 import folder as folder_job
 import footprint
@@ -63,7 +64,7 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"clean", "decisions", "engine", "fleet", "folder", "releases", "scale", "space", "hits", "callbacks"}
+ALONE = {"clean", "decisions", "engine", "entries", "fleet", "folder", "releases", "scale", "space", "hits", "callbacks"}
 
 
 def options():
@@ -255,7 +256,7 @@ def cluster(context):
 SECTIONS = {
     "clean": when_named("clean", whole("clean", clean)), "decisions": when_named("decisions", whole("decisions", decisions)),
     "folder": whole("folder", folder_job), "engine": when_named("engine", whole("engine", engine)),
-    "releases": when_named("releases", whole("releases", releases)),
+    "releases": when_named("releases", whole("releases", releases)), "entries": when_named("entries", whole("entries", entries)),
     "requests": requests, "callers": callers, "leases": leases, "storm": modules("storm", "storm", "eviction_storm"),
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
