@@ -56,6 +56,9 @@ class Replacement(FleetSite):
             self.fleet.start(name)
             self.expect_shut_out(lost, "member", [f"new-{name}"])
             self.hit("server", name)
+            # The sidecar must hear of a new member before it has lost all old ones, which takes two seconds here.
+            address = self.fleet.network.address(f"new-{name}")
+            wait_until(lambda address=address: f"//{address}:" in self.machines["server"].text(), "the list of members")
         self.hit("balanced", "through-haproxy")
         self.assertEqual({balancer}, set(re.findall(r"endpoint=(\S+)", self.machines["balanced"].text())))
         self.assertIn(f'endpoints: "{balancer}"', (self.fleet.folder / "balanced/sidecar.yaml").read_text())

@@ -294,7 +294,7 @@ class LivingNode(unittest.TestCase):
         lines.send("stat")
         lines.expect("ok")
         lines.send("unsub")
-        lines.send({"op": "sub", "name": "survivor"})
+        lines.expect("ok")
 
     def test_an_over_long_line_is_told_and_ends_the_connection(self):
         for line in ("x" * 70_000, "x" * 5_000_000):

@@ -233,7 +233,7 @@ class Pod(Shipped):
             return status.f_bavail / status.f_blocks
 
         self.start()
-        wait_until(lambda: free() >= 0.1, lambda: f"a tenth of free space ({free():.0%})", 60, log=site.node.log)
+        wait_until(lambda: free() >= 0.05, lambda: f"the hard mark for fresh files ({free():.0%})", 60, log=site.node.log)
         self.assertTrue(site.files(), "not more goes than is needed")
         self.assert_uploaded(site.upload("new/[1-3]"), 3)
         wait_until(lambda: site.entry("ccache", "new/3"), "the entry of a new file", log=site.node.log)

@@ -376,10 +376,12 @@ class Guides(unittest.TestCase):
     def test_disk_full(self):
         names = [f"object-{number:02}" for number in range(DISK_MEGABYTES - 2)]
         self.store("ccache", *names, kilobytes=1_024)
+        self.store("ccache", "small", kilobytes=256)
         self.open("space.md", "The disk is full")
         self.assertIn("The new limit evicts", self.shell.paste(self.take("bash"), until="[y/N]"))
         self.assertIn("applies to all entries", self.shell.press("y\n"))
-        wait_until(lambda: int(self.machine.check(f"df --output=pcent {CACHES}").split()[1][:-1]) <= 80, "free space", 60)
+        # The files are fresh, so they go for half of the minimum.
+        wait_until(lambda: int(self.machine.check(f"df --output=pcent {CACHES}").split()[1][:-1]) <= 90, "free space", 60)
         self.look(r"ccache +disk .* free")
         kept = self.files("ccache")
         self.assertIn(names[-1], kept)
