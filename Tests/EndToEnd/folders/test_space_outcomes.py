@@ -146,6 +146,11 @@ class Together(Disks):
         self.wait(lambda: run(*curl, f"127.0.0.1:{port}").returncode == 0, "nginx")
         return lambda number: self.run_as_user(*curl, "-f", "-T", "body", f"127.0.0.1:{port}/new{number}")
 
+    def has_room(self):
+        """When the old files are used up, the fresh ones go only for the hard mark."""
+        has_old_files = self.cleaner or self.present(self.keys)
+        return self.free() >= (MINIMUM if has_old_files else MINIMUM // 2)
+
     # Each trouble is given the number of the step that comes next.
 
     def after_a_restart(self, step):
@@ -157,7 +162,7 @@ class Together(Disks):
             self.server.start()
             if self.cleaner:
                 self.janitor("--adopt-every", "1h")
-            self.wait(lambda: self.free() >= MINIMUM, "the minimum after the restart", 40)
+            self.wait(self.has_room, "room after the restart", 40)
 
     def after_a_slow_store(self, step):
         self.member.process.send_signal(signal.SIGSTOP if step % 4 else signal.SIGCONT)
@@ -191,7 +196,7 @@ class Together(Disks):
             getattr(self, trouble)(STEPS)
         if self.cleaner:  # a node that is killed may forget the only hit so far
             self.hit(self.write(["last"])[0])
-        self.wait(lambda: self.free() >= MINIMUM, "the minimum", 40)
+        self.wait(self.has_room, "room", 40)
         self.wait_for_health()
         # The file that has filled the disk for the restart may go as a whole.
         is_huge_gone = trouble == "after_a_restart" and not self.present(["huge"])
