@@ -46,7 +46,8 @@ struct JanitorRound: Sendable {
 
   private var duty: SpaceDuty {
     let isShare = view?.rules.policy.leavesSpaceToRoots == false
-    return setup.isDryRun || isShare || hasEarlierSidecar ? .sidecar : .janitor
+    let sidecarDecides = setup.isDryRun || isShare || hasEarlierSidecar
+    return sidecarDecides ? .sidecar : .janitor
   }
 
   private var isShort: Bool { view.flatMap { situation.disk?.isShort(under: $0.rules.policy) } == true }
@@ -65,14 +66,17 @@ struct JanitorRound: Sendable {
     status.isDeciding = store != nil
     status.entryBytes = store?.ledger.isComplete == true ? store?.ledger.totalBytes : nil
     status.needsWalk = upkeep.needsWalk
-    status.isShortWithoutOrder = store != nil && isShort && situation.mayDelete && !isActive
+    let lacksOnlyOrder = situation.mayDelete && !isActive
+    status.isShortWithoutOrder = status.isDeciding && isShort && lacksOnlyOrder
     status.doubtsOrderOfUse = store?.trustsOrderOfUse == false
     status.isCutOff = isCutOff
     status.slowStore = contact.slowStore
     // A writer may have taken what the plan has freed.
-    status.isMakingRoom = isUnlimited && isShort && (hasEndedBatch || flow.hasBatch)
+    let isDeleting = hasEndedBatch || flow.hasBatch
+    status.isMakingRoom = isUnlimited && isShort && isDeleting
     let isListing = upkeep.listing.isUnderWay || hasEndedListing
-    let hasDeletions = isActive && (isUnlimited && hasVictims || flow.hasBatch || status.isMakingRoom)
+    let hasDueVictims = isUnlimited && hasVictims || flow.hasBatch
+    let hasDeletions = isActive && (hasDueVictims || status.isMakingRoom)
     status.hasUrgentWork = store != nil && (hasDeletions || isListing)
     status.isExceeded = account.limits.isExceeded
     status.needsAttention = status.isExceeded || !log.isEmpty || contact.awaitedNumber != nil

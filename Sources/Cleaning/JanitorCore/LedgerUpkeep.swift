@@ -36,7 +36,9 @@ struct LedgerUpkeep: Sendable {
     case .kernel where isShortWithoutOrder:
       if !needsWalk, !situation.hasNewLinks { goesWithoutStoredUses = true }
       return goesWithoutStoredUses || situation.isScanWalking ? nil : .walk
-    case .kernel: return isCutOff && needsWalk && afterWalk.isOver(at: now) ? .walk : nil
+    case .kernel:
+      let isWalkDue = needsWalk && afterWalk.isOver(at: now)
+      return isCutOff && isWalkDue ? .walk : nil
     case .sidecar:
       shortSince = isShortWithoutOrder ? shortSince ?? now : nil
       let patienceEnd = shortSince?.advanced(byMilliseconds: Self.orderPatienceMilliseconds)

@@ -135,7 +135,8 @@ package final class FolderMonitor {
   /// Whether `tick` should be called again at once.
   var hasUrgentWork: Bool {
     let hasUrgentScan = running?.isUrgent == true && monotonicMilliseconds() >= notBefore
-    return hasUrgentScan || awaitsAnswer || space.status.hasUrgentWork && root.isCurrent
+    let hasUrgentRound = space.status.hasUrgentWork && root.isCurrent
+    return hasUrgentScan || awaitsAnswer || hasUrgentRound
   }
 
   var isHurried: Bool { fillRate.isHurried(at: monotonicMilliseconds()) }
