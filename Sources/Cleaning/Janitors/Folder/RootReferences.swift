@@ -52,7 +52,12 @@ final class RootReferences {
   }
 
   /// Whether actions that a scan has found are still to be read.
-  var hasBacklog: Bool { !found.isEmpty || !doubtful.isEmpty || !asked.isEmpty || reading?.cause == .found }
+  var hasBacklog: Bool {
+    let hasUnread = !found.isEmpty || !doubtful.isEmpty
+    let awaitsAnswer = !asked.isEmpty || reading?.cause == .found
+    return hasUnread || awaitsAnswer
+  }
+
   var hasFreshActions: Bool { !written.isEmpty || reading?.cause == .written }
   /// The monotonic time at which `work` has something to do again without news.
   var nextWorkAt: Int64? { incomplete.values.min() }
