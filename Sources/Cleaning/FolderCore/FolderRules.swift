@@ -110,6 +110,16 @@ package final class FolderRules: Sendable {
     }
   }
 
+  /// Beside programs, a program or a library that arrives later stays too. Some file systems call every file executable,
+  /// so the name of an archive or of a blob weighs more.
+  package func protection(ofLaterFile path: FolderPath, isExecutable: Bool) -> Protection? {
+    guard settings.judgement?.isBesidePrograms == true else { return nil }
+    let kind = path.withLastName { self.kind(ofFileNamed: Name($0)) }
+    let isProgram = isExecutable && kind != .archive && kind != .digest
+    guard isProgram || kind == .sharedLibrary, !isIncluded(path) else { return nil }
+    return .doubted(Doubt(.programs))
+  }
+
   /// Why a file in an open folder is not an entry; nil if it is one.
   package func protection(ofFile path: FolderPath) -> Protection? {
     guard !hasDirectories else {

@@ -59,6 +59,7 @@ extension CacheFolder {
     guard role.protection == nil, role.membership == nil else { return nil }
     let name = path.lastName.cString
     guard let status = try? stat(name, in: folder), status.isFile, status.st_nlink == 1 else { return nil }
+    guard rules.protection(ofLaterFile: path, isExecutable: status.isExecutable) == nil else { return nil }
     let entry = root.entry(path, status)
     guard removeFile(entry, request, name, in: folder, status) == nil else { return nil }
     tracker?.willMove(path)

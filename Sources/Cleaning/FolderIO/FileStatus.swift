@@ -17,6 +17,7 @@ extension stat {
   }
 
   package var isFile: Bool { st_mode & S_IFMT == S_IFREG }
+  var isExecutable: Bool { st_mode & S_IXUSR != 0 }
   package var isFolder: Bool { st_mode & S_IFMT == S_IFDIR }
   var identity: FileIdentity { FileIdentity(device: UInt64(st_dev), inode: UInt64(st_ino)) }
   package var diskBytes: Int64 { Int64(st_blocks) * 512 }

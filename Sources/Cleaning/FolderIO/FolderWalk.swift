@@ -213,7 +213,9 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       }
       if membership.isReadIdly(path) { entry.times.accessed = 0 }
     } else {
-      entry.protection = role.protection ?? Self.protection(byTypeOf: status)
+      entry.protection =
+        role.protection ?? Self.protection(byTypeOf: status)
+        ?? rules.protection(ofLaterFile: path, isExecutable: status.isExecutable)
       if !status.isFile, entry.protection == .symbolicLink, above.isOpenOrPlain { noteDebris(path, isFolder: false) }
     }
     noteExclusion(of: entry)

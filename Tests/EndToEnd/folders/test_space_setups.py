@@ -5,8 +5,8 @@ import time
 import unittest
 
 from fleet import MEMBERS, Fleet, Namespaces
-from folder_site import DAY, names, needs_root
-from harness import leasehold, wait_until
+from folder_site import DAY, ORDINARY, names, needs_root
+from harness import Node, leasehold, wait_until
 from space_site import MIB, Site
 
 
@@ -31,6 +31,16 @@ class RootOfPrograms(Site):
         self.watch("--max-size=16MiB", ttl="7d")
         self.programs += self.install("node-v22")
         self.check_limit(self.write([f"build-{number}.tar.gz" for number in range(30)], MIB))
+
+    def test_a_loose_program_that_arrives_later_stays_too(self):
+        self.watch("--max-size=16MiB", ttl="7d")
+        loose = self.write(["kubectl", "libz.so.1"], MIB)
+        archive = self.write(["from-a-share.tar.gz"], MIB)
+        for name in ("kubectl", *archive):
+            (self.root / name).chmod(0o755)
+        self.programs += loose
+        self.check_limit(self.write([f"build-{number}.tar.gz" for number in range(30)], MIB))
+        self.assertEqual([], self.present(archive))
 
     def test_an_existing_watch_needs_one_agreement(self):
         self.watch(ttl="7d").stop()
@@ -63,6 +73,15 @@ class SeveralProcesses(Site):
         self.watch(other, "--min-free=1%", ttl="7d")
         self.wait(lambda: doctor().count("is watched") == 2 and "free (" in doctor(), doctor)
         self.assertNotIn("separate processes", doctor())
+
+    def test_doctor_suggests_roots_for_two_janitors_on_one_disk(self):
+        other = self.folder(self.space / "d")
+        self.server = Node(self.space, None, tls=False, caches=[f"{name}:ttl=7d,size=free=1MiB" for name in "cd"])
+        self.server.prefix = ORDINARY
+        self.space.own(self.server).start()
+        self.janitor()
+        self.background(leasehold(), "janitor", "--cache", "d", "--events", self.server.events_path, "--root", other)
+        self.wait_for_finding("folder", "note: ", "separate processes", f"root={self.root} for c and root={other} for d")
 
     def test_a_separate_janitor_keeps_files_that_were_read_without_a_report(self):
         self.node("7d", size="high=3MiB")
