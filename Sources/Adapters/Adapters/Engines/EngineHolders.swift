@@ -2,6 +2,8 @@ import AdapterCore
 import DeliveryCore
 import EngineAPI
 import HostSupport
+import JanitorCore
+import Janitors
 import Primitives
 
 /// Finds out what takes an engine's space. The engine is asked only while a limit is exceeded, or a person wants to know.
@@ -20,20 +22,19 @@ final class EngineHolders {
 
   private unowned let monitor: EngineMonitor
   private var last: Measurement?
-  private var measuresAgainAt = Int64.min
+  private var afterMeasurement = Pause()
 
   init(_ monitor: EngineMonitor) { self.monitor = monitor }
 
   /// If the engine fails, its space counts among the other files. The monitor reports that failure.
   private func measure() -> Measurement? {
     guard let client = monitor.session?.client else { return nil }
-    let begun = monotonicMilliseconds()
-    guard begun >= measuresAgainAt else { return last }
+    guard afterMeasurement.isOver else { return last }
+    let begun = Instant.steadyNow
     last = (try? client.waiting(atMostSeconds: EngineMonitor.measurementSeconds).usage()).map { usage in
       Measurement(usage: usage, logBytes: client.logBytes(ofContainers: usage.containers.map(\.name)))
     }
-    let ended = monotonicMilliseconds()
-    measuresAgainAt = ended + max(Self.pauseMilliseconds, Self.restShare * (ended - begun))
+    afterMeasurement = Pause(afterWorkSince: begun, share: Self.restShare, atLeastMilliseconds: Self.pauseMilliseconds)
     return last
   }
 

@@ -80,9 +80,9 @@ final class EngineMonitor {
   /// Wall times.
   private var heardUntil: Int64?
   private var marksDueAt: Int64 = 0
+  private var afterFailure = Pause()
+  private var afterLists = Pause()
   /// Times on the monotonic clock.
-  private var retryAt: Int64 = 0
-  private var listsDueAt: Int64 = 0
   private var lastRescan: (endedAt: Int64, tookMilliseconds: Int64)?
   private var censusSent: (census: JanitorCensus, at: Int64)?
 
@@ -136,16 +136,16 @@ final class EngineMonitor {
 
   /// How long `tick` can wait unless the link's wake-up comes.
   var idleMilliseconds: Int64 {
-    let now = monotonicMilliseconds()
-    if now < retryAt { return retryAt - now }
+    guard afterFailure.isOver else { return max(1, afterFailure.leftMilliseconds) }
     guard isHearing, !isWithoutStore else { return Self.roundMilliseconds }
-    let lists = waitingEvents.isEmpty ? rescanAt : min(rescanAt, listsDueAt)
+    let now = monotonicMilliseconds()
+    let lists = waitingEvents.isEmpty ? .max : afterLists.leftMilliseconds
     let census = (censusSent?.at ?? now) + Self.censusMilliseconds
-    return max(1, min(min(lists, census) - now, marksDueAt - wallMilliseconds()))
+    return max(1, min(lists, min(rescanAt, census) - now, marksDueAt - wallMilliseconds()))
   }
 
   func tick() {
-    if monotonicMilliseconds() >= retryAt {
+    if afterFailure.isOver {
       attempt { () throws(Failure) in
         if session == nil { try connect() }
         try catchUp(isUrgent: false)
@@ -168,7 +168,7 @@ final class EngineMonitor {
       try work()
       return true
     } catch {
-      retryAt = monotonicMilliseconds() + Self.retryMilliseconds
+      afterFailure = Pause(milliseconds: Self.retryMilliseconds)
       host.runningJobs.noteAbsence(of: address.description)
       // The sidecar itself reports a store that is away.
       guard case .engine(let failure) = error else { return false }
@@ -281,7 +281,7 @@ final class EngineMonitor {
     let endedReplay = session?.replay.flatMap { $0.isOver(at: now) ? $0 : nil }
     // The janitor's own removals change nothing that it does not know.
     let isNeededNow = isUrgent && waitingEvents.contains { $0.subject != .removal } || endedReplay != nil
-    if !waitingEvents.isEmpty, isNeededNow || !isUrgent && monotonicMilliseconds() >= listsDueAt { try readLists() }
+    if !waitingEvents.isEmpty, isNeededNow || !isUrgent && afterLists.isOver { try readLists() }
     if let lostUntil = endedReplay?.lostUntil {
       ledger.noteLoss(until: lostUntil, at: now)
       control.report(
@@ -317,7 +317,7 @@ final class EngineMonitor {
 
   /// Reads what the waiting events may have changed, or with `all` everything.
   private func readLists(all: Bool = false) throws(Failure) {
-    let begun = monotonicMilliseconds()
+    let begun = Instant.steadyNow
     let containers = try ask { try $0.containers() }
     host.runningJobs.note(mounts: containers.flatMap(\.hostPaths).map(resolvedPath), of: address.description)
     let hasUnknownImage = containers.contains { $0.image.map { ledger.family.images[$0] == nil } == true }
@@ -334,8 +334,7 @@ final class EngineMonitor {
     ledger.take(exchange(&waitingEvents, with: []), images: images, containers: containers, volumes: volumes, at: now)
     ledger.note(reading?.tagged ?? [:], at: now)
     marksDueAt = 0
-    let end = monotonicMilliseconds()
-    listsDueAt = end + max(Self.roundMilliseconds, Self.restShare * (end - begun))
+    afterLists = Pause(afterWorkSince: begun, share: Self.restShare, atLeastMilliseconds: Self.roundMilliseconds)
   }
 
   private func findDisk(of images: [EngineImage]) {

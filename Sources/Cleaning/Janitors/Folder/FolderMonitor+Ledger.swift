@@ -30,7 +30,7 @@ extension FolderMonitor {
     switch action {
     case .prepare:
       if let policy { followUnitOfSize(under: policy) }
-      collectChanges(at: monotonicMilliseconds())
+      collectChanges()
     case .measure: space.take(.measured(situation(on: disk(), mayDelete: mayDelete)))
     case .rescan:
       running = nil

@@ -48,7 +48,7 @@ extension FolderMonitor {
   }
 
   /// Only the present state of an entry counts, so most temporary files are never registered.
-  func collectChanges(at now: Int64) {
+  func collectChanges() {
     guard let tracker = folder.tracker else { return }
     let first = space.reports.news.count
     for (path, change) in tracker.takeChanges() {
@@ -68,7 +68,7 @@ extension FolderMonitor {
           folder.jobEntries.noteUse(of: path.array, at: wallMilliseconds())
         }
         let mayHaveChanged = change != .used || file == nil && folder.finder.tool(at: path.array) == nil
-        if mayHaveChanged || mayHaveNewOwner(path), unmeasured[path.array] == nil { unmeasured[path.array] = now }
+        if mayHaveChanged || mayHaveNewOwner(path), unmeasured[path.array] == nil { unmeasured[path.array] = Pause() }
       } else if change.contains(.removed), root.lacks(path.array) {
         space.reports.news.append(JanitorNews(key, .removed))
         if !folder.kept.groups.isEmpty { folder.forget(path.array) }
@@ -79,12 +79,13 @@ extension FolderMonitor {
       host?.note(.uses(count: space.reports.news.count - first, latest: latest))
     }
     // A directory stays on the list until a measurement has come after its last write.
-    for (path, notBefore) in unmeasured where notBefore <= now {
-      let begun = monotonicMilliseconds()
-      let idle = wallMilliseconds() - (tracker.lastUse(of: path) ?? 0)
+    for (path, last) in unmeasured where last.isOver {
+      let begun = Instant.now
+      let idle = begun.wall.milliseconds - (tracker.lastUse(of: path) ?? 0)
       measure(path)
-      let pause = max(Self.retryMilliseconds, Self.measureShare * (monotonicMilliseconds() - begun))
-      unmeasured[path] = idle < pause ? now + pause : nil
+      let pause = Pause(
+        afterWorkSince: begun.steady, share: Self.measureShare, atLeastMilliseconds: Self.retryMilliseconds)
+      unmeasured[path] = idle < pause.leftMilliseconds ? pause : nil
     }
   }
 

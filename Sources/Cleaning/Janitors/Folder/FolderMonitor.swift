@@ -72,9 +72,9 @@ package final class FolderMonitor {
   /// An urgent scan runs at full speed, any other takes a tenth of the time.
   var running: (scan: FolderScan, isUrgent: Bool, begunAt: Int64)?
   var lastScan: (endedAt: Int64, tookMilliseconds: Int64)?
-  /// Directories whose size has changed, and when each may be measured again.
-  var unmeasured: [FolderPath: Int64] = [:]
-  var notBefore = Int64.min
+  /// Directories whose size has changed, with the pause before each is measured again.
+  var unmeasured: [FolderPath: Pause] = [:]
+  private var afterFailure = Pause()
   private var postponedSince: Int64?
   var afterJobLook = Pause()
   var sentReport: StoreRequest?
@@ -134,7 +134,7 @@ package final class FolderMonitor {
 
   /// Whether `tick` should be called again at once.
   var hasUrgentWork: Bool {
-    let hasUrgentScan = running?.isUrgent == true && monotonicMilliseconds() >= notBefore
+    let hasUrgentScan = running?.isUrgent == true && afterFailure.isOver
     let hasUrgentRound = space.status.hasUrgentWork && root.isCurrent
     return hasUrgentScan || awaitsAnswer || hasUrgentRound
   }
@@ -221,7 +221,7 @@ package final class FolderMonitor {
       status.sayFaults(space.status.notices)
       space.reports.compact()
     }
-    guard !postponesReports(at: now), now >= notBefore, host?.isCutOff != true else { return }
+    guard !postponesReports(at: now), afterFailure.isOver, host?.isCutOff != true else { return }
     if isRound { weighNewShares() }
     if isRound, folder.trash != nil { storeJudgement() }
     if !debris.isEmpty, folder.trash != nil { removeDebris(sparing: trash) }
@@ -229,7 +229,7 @@ package final class FolderMonitor {
     do throws(IndexClient.Failure) {
       if isRound { try sendStatus(at: now) }
       followPolicyOfReferences()
-      if isRound, !space.status.isDeciding { collectChanges(at: now) }
+      if isRound, !space.status.isDeciding { collectChanges() }
       // The scan gets its turn between two sets of reports, however many news come.
       try sendReports(withLatest: space.reports.nextRequest == nil)
       try scan(trash, at: now)
@@ -240,10 +240,10 @@ package final class FolderMonitor {
       if program.folder.adopts {
         status.sayOnce("the folder cannot be compared with the registered entries: \(reason)")
       }
-      notBefore = now + Self.refusalMilliseconds
+      afterFailure = Pause(milliseconds: Self.refusalMilliseconds)
     } catch {
       // The janitor's own connection reports a sidecar that is away, and the sidecar a store that is.
-      notBefore = now + Self.retryMilliseconds
+      afterFailure = Pause(milliseconds: Self.retryMilliseconds)
     }
   }
 
@@ -278,7 +278,7 @@ package final class FolderMonitor {
   func finish() {
     running = nil
     catchUp()
-    collectChanges(at: monotonicMilliseconds())
+    collectChanges()
     index.patienceMilliseconds = .max
     do {
       try sendReports(withLatest: true)
@@ -290,7 +290,7 @@ package final class FolderMonitor {
 
   /// The keys among these that have live entries; nil if the sidecar does not say.
   func living(among keys: [Bytes]) -> [Bytes]? {
-    guard monotonicMilliseconds() >= notBefore, space.status.slowStore.isOver else { return nil }
+    guard afterFailure.isOver, space.status.slowStore.isOver else { return nil }
     return (try? space.ask(.living(keys)) { true })?.entries.map(\.key)
   }
 

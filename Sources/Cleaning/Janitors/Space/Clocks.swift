@@ -17,6 +17,15 @@ extension Instant {
 extension Pause {
   package var isOver: Bool { isOver(at: Instant.steadyNow) }
 
+  /// Negative once it is over.
+  package var leftMilliseconds: Int64 { end.map { $0.milliseconds - monotonicMilliseconds() } ?? 0 }
+
+  /// A pause from now on.
+  package init(milliseconds: Int64) {
+    self.init()
+    begin(milliseconds: milliseconds, at: Instant.steadyNow)
+  }
+
   /// The pause after work that has just ended.
   package init(afterWorkSince begun: MonotonicTime, share: Int64, atLeastMilliseconds least: Int64 = 0) {
     self.init()
