@@ -77,16 +77,17 @@ extension Bytes: Comparable {
   /// Negative, zero or positive, like memcmp.
   @inlinable
   package func compare(_ other: Bytes) -> Int {
-    array.withUnsafeBytes { mine in
-      other.array.withUnsafeBytes { theirs in
-        let common = min(mine.count, theirs.count)
-        if common > 0 {
-          let order = memcmp(mine.baseAddress!, theirs.baseAddress!, common)
-          if order != 0 { return Int(order) }
-        }
-        return mine.count - theirs.count
-      }
+    array.withUnsafeBytes { mine in other.array.withUnsafeBytes { theirs in Self.compare(mine, theirs) } }
+  }
+
+  @inlinable
+  package static func compare(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
+    let common = min(left.count, right.count)
+    if common > 0 {
+      let order = memcmp(left.baseAddress!, right.baseAddress!, common)
+      if order != 0 { return Int(order) }
     }
+    return left.count - right.count
   }
 }
 

@@ -9,6 +9,24 @@ struct KeyIndex: Sendable {
   /// The key as stored in the index (so that versions share one buffer) and its history.
   @inline(__always)
   func find(_ key: Bytes) -> (key: Bytes, history: KeyHistory)? {
+    leaf(for: key)._withUnsafeGuaranteedRef { node in
+      guard let index = node.leaf.slots.index(of: key) else { return nil }
+      return (node.leaf.slots.key(at: index), node.leaf.slots[index])
+    }
+  }
+
+  /// Nil unless the key exists now. Unlike `find`, it counts no references, which would write to the key's memory.
+  @inline(__always)
+  func head(of key: Bytes) -> KeyHead? {
+    leaf(for: key)._withUnsafeGuaranteedRef { node in
+      guard let index = node.leaf.slots.index(of: key) else { return nil }
+      let head = node.leaf.slots.item(at: index).pointee.head
+      return head.version.isTombstone ? nil : head
+    }
+  }
+
+  @inline(__always)
+  private func leaf(for key: Bytes) -> Unmanaged<IndexNode> {
     // `root` keeps the nodes alive, so the descent needs no reference counting.
     var node = Unmanaged.passUnretained(root)
     while let child = node._withUnsafeGuaranteedRef({ node -> Unmanaged<IndexNode>? in
@@ -17,10 +35,7 @@ struct KeyIndex: Sendable {
     }) {
       node = child
     }
-    return node._withUnsafeGuaranteedRef { node in
-      guard let index = node.leaf.slots.index(of: key) else { return nil }
-      return (node.leaf.slots.key(at: index), node.leaf.slots[index])
-    }
+    return node
   }
 
   /// The key as stored in the index, and its head before a change.

@@ -154,9 +154,21 @@ extension KeySlots {
   @inline(__always)
   func keyAddress(at index: Int) -> UnsafeRawPointer? { entries[index].key.array.withUnsafeBytes { $0.baseAddress } }
 
-  /// Like `lastIndex(notAbove:)`, for a key that shares the prefix, if no other key has the same head.
+  /// Like `lastIndex(notAbove:)`, for a key that shares the prefix.
+  ///
+  /// Heads are equal in the branches at the ends of a cache's range: there, all keys share only the sidecar's prefix, and
+  /// the cache's name follows. The root is always one of these.
   func likelyIndex(notAbove key: UnsafeRawBufferPointer) -> Int {
-    max(0, headCount(below: Self.head(of: key, behind: sharedCount) &+ 1) - 1)
+    let head = Self.head(of: key, behind: sharedCount)
+    var end = headCount(below: head &+ 1)
+    guard end > 0, heads[end - 1] == head else { return max(0, end - 1) }
+    var begin = headCount(below: head)
+    while begin < end {
+      let middle = (begin + end) / 2
+      let isAbove = entries[middle].key.array.withUnsafeBytes { Bytes.compare($0, key) > 0 }
+      if isAbove { end = middle } else { begin = middle + 1 }
+    }
+    return max(0, end - 1)
   }
 
   /// Does not branch on heads: the processor would guess wrong, and wait, instead of going on with the next key.

@@ -49,8 +49,8 @@ extension Keyspace {
     var prefetched = 0
     for (place, item) in request.items.enumerated() {
       if place == prefetched { prefetched = index.prefetch(place..<request.items.count) { request.items[$0].key } }
-      if let (key, history) = index.find(item.key), history.isAlive, history.latest.main == item.modRevision {
-        delete(key, history.head, wantsPrevious: false, at: &change, events: &events)
+      if let head = index.head(of: item.key), head.version.main == item.modRevision {
+        delete(item.key, head, wantsPrevious: false, at: &change, events: &events)
       } else {
         staying.append(place)
       }
@@ -69,10 +69,9 @@ extension Keyspace {
     var prefetched = 0
     for (place, item) in request.items.enumerated() {
       if place == prefetched { prefetched = index.prefetch(place..<request.items.count) { request.items[$0].key } }
-      if let (key, history) = index.find(item.key), history.isAlive, history.latest.main == item.modRevision,
-        item.absentKey.isEmpty || index.find(item.absentKey)?.history.isAlive != true
-      {
-        write(item.value, to: key, lease: 0, wantsPrevious: false, at: &change, events: &events)
+      let isUnchanged = index.head(of: item.key)?.version.main == item.modRevision
+      if isUnchanged, item.absentKey.isEmpty || index.head(of: item.absentKey) == nil {
+        write(item.value, to: item.key, lease: 0, wantsPrevious: false, at: &change, events: &events)
       } else {
         staying.append(place)
       }
@@ -169,9 +168,9 @@ extension Keyspace {
     _ key: Bytes, _ previous: KeyRecord?, lease: LeaseID, cause: DeletionCause, at change: inout Revision,
     events: inout [KeyspaceEvent]
   ) {
-    let tombstone = KeyRecord(key: key, value: Bytes(), createRevision: 0, modRevision: change.main, version: 0)
     let reference = VersionReference(main: change.main, ordinal: log.nextOrdinal, isTombstone: true)
-    _ = index.append(reference, to: key) { _ in .unknown }
+    let ownKey = index.append(reference, to: key) { _ in .unknown }.key
+    let tombstone = KeyRecord(key: ownKey, value: Bytes(), createRevision: 0, modRevision: change.main, version: 0)
     log.append(StoredVersion(tombstone, sub: change.sub, kind: .delete(cause)))
     change.sub += 1
     keyCount -= 1

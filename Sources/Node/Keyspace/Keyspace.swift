@@ -44,8 +44,7 @@ package struct Keyspace: Sendable {
 
   /// The key's current record, including the changes of a running transaction.
   package func currentRecord(_ key: Bytes) -> KeyRecord? {
-    guard let (_, history) = index.find(key), history.isAlive else { return nil }
-    return log[history.latest.ordinal].record
+    index.head(of: key).map { log[$0.version.ordinal].record }
   }
 
   /// The revision that the next transaction with changes gets.

@@ -59,8 +59,5 @@ extension Keyspace {
   /// The revision of the key's last change; nil if the key does not exist. Reads no record.
   package func modRevision(of key: Bytes) -> Int64? { latest(of: key)?.main }
 
-  private func latest(of key: Bytes) -> VersionReference? {
-    guard let history = index.find(key)?.history, history.isAlive else { return nil }
-    return history.latest
-  }
+  private func latest(of key: Bytes) -> VersionReference? { index.head(of: key)?.version }
 }

@@ -1,5 +1,4 @@
 import CLMDB
-import CPrefetch
 
 /// Reads all records of a database in their order. For `keys` it merges all runs (see `RunMap`) and leaves out their
 /// prefixes: keys rise, and so do the references of each key. Close it before its transaction ends.
@@ -14,7 +13,6 @@ struct DatabaseReader {
     var endOrdinal = UInt64.max
     /// The record that the cursor is on.
     var entry: Cursor.Entry = (.init(start: nil, count: 0), .init(start: nil, count: 0))
-    var page: UInt = 0
   }
 
   private static let damage = LMDBFailure(code: MDB_CORRUPTED, operation: "read the runs of keys")
@@ -85,7 +83,6 @@ struct DatabaseReader {
       entry.key = UnsafeRawBufferPointer(rebasing: entry.key[RunMap.prefixBytes...])
     }
     if lanes.count > 1 { try checkRun(of: entry, at: place) }
-    Self.prefetchPage(of: entry.key, after: &lanes[place].page)
     lanes[place].entry = entry
     lanes[place].run.count += 1
     return true
@@ -97,16 +94,6 @@ struct DatabaseReader {
     guard let ordinal = ReferenceRecord(entry.record)?.ordinal,
       ordinal >= lanes[place].run.firstOrdinal, ordinal < lanes[place].endOrdinal
     else { throw Self.damage }
-  }
-
-  /// Has the processor fetch the record's page if the record before was in another one. In a page, records are in the order
-  /// in which they were written. The processor does not foresee the next one, and would wait for each.
-  @inline(__always)
-  private static func prefetchPage(of key: UnsafeRawBufferPointer, after page: inout UInt) {
-    let pageBytes: UInt = 4_096
-    let next = UInt(bitPattern: key.baseAddress) / pageBytes
-    if next != page { leasehold_prefetch(UnsafeRawPointer(bitPattern: next * pageBytes), Int(pageBytes)) }
-    page = next
   }
 
   // MARK: Heap

@@ -11,8 +11,8 @@ package struct ReferenceList {
   private var count = 0
 
   private static var keyOffset: Int { ReferenceRecord.byteCount + MemoryLayout<Int>.size }
-  /// The room for a reference with a key of usual length.
-  private static let usualBytes = 64
+  /// The room for a reference whose key is a digest behind the prefix of a cache. Room that is not used takes no memory.
+  private static let usualBytes = 160
   private static let headBytes = 8
   /// Beyond this depth whole keys are compared: a client could write thousands of keys that each differ slightly later
   /// than the one before.
