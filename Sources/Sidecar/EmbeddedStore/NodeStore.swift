@@ -81,7 +81,7 @@ package final class NodeStore: SidecarStore, KeyIndexStore {
 
   /// Looks only into the index.
   package func evictionsStand(
-    _ evictions: [NumberedEviction], at revisions: [Int64], mayBeGone: Bool
+    _ evictions: [NumberedEviction], at revisions: [Int64]
   ) async throws(SidecarStoreError) -> Bool {
     let keys = evictions.map { layout.record($0.entry) }
     try await barrier()

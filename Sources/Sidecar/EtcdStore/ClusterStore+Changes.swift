@@ -124,25 +124,11 @@ extension ClusterStore {
     let groups = NestedRequests.groups(of: items, joining: joining)
     let request = TransactionRequest(
       comparisons: lead.comparisons, success: lead.operations + groups.map { .transaction($0.request) })
-    let heads = Self.heads(lead, proof)
-    let sentAt = clock.monotonicMilliseconds()
-    if let heads { state.withLock { $0.ownAppends.send(heads.after, after: heads.before, at: sentAt) } }
     let answer = try await asking { () async throws(EtcdFailure) in try await backend.transact(request) }
-    let revision = answer.result.succeeded ? answer.revision : nil
-    if let heads { state.withLock { $0.ownAppends.answer(heads.after, revision: revision) } }
     guard answer.result.succeeded else { return nil }
     let successes = NestedRequests.successes(of: answer.result.results.dropFirst(lead.operations.count), groups)
     guard successes.count == followers.count else { throw .refused("a nested transaction without its answer") }
     return (successes, answer.revision)
-  }
-
-  /// The journal's heads before and after an append of evictions. The lead compares the first, and the proof is the second.
-  private static func heads(_ lead: Transition, _ proof: Comparison) -> (before: Bytes, after: Bytes)? {
-    guard case .value(let after) = proof.target else { return nil }
-    for comparison in lead.comparisons where comparison.range == proof.range {
-      if case .value(let before) = comparison.target { return (before, after) }
-    }
-    return nil
   }
 
   private func finish(_ placed: Placed, _ succeeded: Bool, _ revision: Int64) -> TransitionOutcome {

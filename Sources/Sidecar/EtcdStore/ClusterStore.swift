@@ -21,7 +21,6 @@ package final class ClusterStore: SidecarStore {
     var sweptMarkers: UInt64 = 0
     var revokedLeases: UInt64 = 0
     var refusedShare = RefusedShare()
-    var ownAppends = OwnAppends()
   }
 
   private let writes: WatchedWrites
@@ -119,10 +118,9 @@ package final class ClusterStore: SidecarStore {
   }
 
   package func evictionsStand(
-    _ evictions: [NumberedEviction], at revisions: [Int64], mayBeGone: Bool
+    _ evictions: [NumberedEviction], at revisions: [Int64]
   ) async throws(SidecarStoreError) -> Bool {
-    if mayBeGone, let first = revisions.min(), try await ownAppendsStand(since: first) { return true }
-    return try await areUnchanged(evictions.map { layout.record($0.entry) }, at: revisions)
+    try await areUnchanged(evictions.map { layout.record($0.entry) }, at: revisions)
   }
 
   /// Compares instead of reading, so that no records are sent.
@@ -140,14 +138,6 @@ package final class ClusterStore: SidecarStore {
     return answer.result.results.allSatisfy { result in
       if case .transaction(let group) = result { group.succeeded } else { false }
     }
-  }
-
-  /// The journal's head tells it of the latest evictions. See `OwnAppends.stand`.
-  private func ownAppendsStand(since revision: Int64) async throws(SidecarStoreError) -> Bool {
-    let now = clock.monotonicMilliseconds()
-    guard state.withLock({ $0.ownAppends.include(revision, at: now) }) else { return false }
-    guard let head = try await range(RangeQuery(.single(layout.journalHead))).records.first else { return false }
-    return state.withLock { $0.ownAppends.stand(since: revision, head: head.value, at: now) }
   }
 
   // MARK: Renewals

@@ -159,8 +159,8 @@ import Testing
       #expect(try await store.commit(plan) == nil, "the journal's head has moved")
       #expect(try await subject.entry("k").isEvicting(as: 1))
       #expect(try await store.renew([late]) == [.gone])
-      #expect(try await store.evictionsStand([(1, subject.name("k"))], at: [revision], mayBeGone: false))
-      #expect(try await !store.evictionsStand([(1, subject.name("k"))], at: [revision - 1], mayBeGone: false))
+      #expect(try await store.evictionsStand([(1, subject.name("k"))], at: [revision]))
+      #expect(try await !store.evictionsStand([(1, subject.name("k"))], at: [revision - 1]))
     }
   }
 

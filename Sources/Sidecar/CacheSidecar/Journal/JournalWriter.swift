@@ -51,10 +51,12 @@ package final class JournalWriter: Sendable {
   let lag: DeliveryLag
   let state = Mutex(State())
   let dueReads: SharedReads
+  private let recentAppends: RecentAppends
 
   init(context: SidecarContext, logger: Logger) {
     self.context = context
-    dueReads = SharedReads { await $0.answer(by: context.store) }
+    recentAppends = RecentAppends(context: context)
+    dueReads = SharedReads { [recentAppends] in await $0.answer(by: context.store, recentAppends) }
     lag = DeliveryLag(context: context)
     planner = JournalPlanner(layout: context.layout)
     self.logger = logger
@@ -230,7 +232,7 @@ package final class JournalWriter: Sendable {
         return try await appendChunk(Array(candidates[..<half]), guards)
           + appendChunk(Array(candidates[half...]), guards)
       }
-      guard let revisions = try await context.store.commit(plan) else {
+      guard let revisions = try await recentAppends.commit(plan, after: head) else {
         try await giveWay(attempt)
         // The journal has not changed, so another guard has failed.
         if state.withLock({ $0.index.head == head }) { return candidates.map { _ in nil } }

@@ -23,10 +23,11 @@ package final class SharedReads: Sendable {
     }
 
     /// See `JournalWriter.revisionsOfDue`. A record that has not changed since it was committed is not decoded.
-    func answer(by store: any SidecarStore) async -> Answer {
+    func answer(by store: any SidecarStore, _ appends: RecentAppends) async -> Answer {
       await Result(awaiting: { () async throws(SidecarStoreError) in
-        if known.min() ?? 0 > 0, try await store.evictionsStand(evictions, at: known, mayBeGone: areNew) {
-          return known
+        if let first = known.min(), first > 0 {
+          if areNew, try await appends.stand(since: first) { return known }
+          if try await store.evictionsStand(evictions, at: known) { return known }
         }
         let records = try await store.get(evictions.map { store.layout.record($0.entry) })
         return try records.indices.map { place throws(SidecarStoreError) in

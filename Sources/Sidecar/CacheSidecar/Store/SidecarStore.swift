@@ -36,9 +36,8 @@ package protocol SidecarStore: Sendable {
   ) async throws(SidecarStoreError) -> [Result<StoredEntry, SidecarStoreError>]
 
   /// Whether the records of these evictions are still at these revisions. A store may say no without looking.
-  /// - Parameter mayBeGone: it is enough that none was cancelled. This process must have committed them.
   func evictionsStand(
-    _ evictions: [NumberedEviction], at revisions: [Int64], mayBeGone: Bool
+    _ evictions: [NumberedEviction], at revisions: [Int64]
   ) async throws(SidecarStoreError) -> Bool
 
   /// Watches the changes under a prefix from a revision on, in order, without splitting a revision. Ends with an error
