@@ -89,6 +89,7 @@ let package = Package(
     pure("Base/TextFormats", ["Primitives"]),
     pure("Base/SpaceRule", ["Primitives"]),
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
+    shell("Base/FreedMemory", []),
     shell("Base/CommandSupport", ["CLinux", "SystemCalls"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
     shell(
@@ -109,15 +110,15 @@ let package = Package(
     pure("Node/EtcdFile", ["BoltFormat", "Keyspace", "Leases", "Primitives", "StateMachine", "TextFormats"]),
     shell("Node/LogStorage", ["CLinux", "LogFormat", "Primitives"]),
     shell(
-      "Node/StateStorage", ["CLMDB", "CLinux", "CPrefetch", "Keyspace", "LogStorage", "Primitives", "StateMachine"]),
+      "Node/StateStorage", ["CLMDB", "CLinux", "FreedMemory", "Keyspace", "LogStorage", "Primitives", "StateMachine"]),
     shell(
       "Node/PeerTransport", ["PeerProtocol", "Primitives", "Raft", "Wire", collections, logging, nioCore, nioPosix]),
     shell(
       "Node/ClusterNode",
       [
-        "BoltFormat", "EtcdAPI", "EtcdCoding", "EtcdFile", "Keyspace", "Leases", "LogStorage", "NodeCore", "PKI",
-        "PeerProtocol", "PeerTransport", "Primitives", "Raft", "ServerMetrics", "StateMachine", "StateStorage",
-        "TextFormats", "Wire", collections, logging, nioCore, nioPosix, protobuf,
+        "BoltFormat", "EtcdAPI", "EtcdCoding", "EtcdFile", "FreedMemory", "Keyspace", "Leases", "LogStorage",
+        "NodeCore", "PKI", "PeerProtocol", "PeerTransport", "Primitives", "Raft", "ServerMetrics", "StateMachine",
+        "StateStorage", "TextFormats", "Wire", collections, logging, nioCore, nioPosix, protobuf,
       ]),
     shell("Node/Gateway", ["EtcdAPI", "Primitives", "TextFormats", "Wire", nioCore, nioPosix, protobuf]),
 
@@ -141,8 +142,8 @@ let package = Package(
     shell(
       "Sidecar/CacheSidecar",
       [
-        "CoordinationCore", "DeliveryCore", "HostSupport", "InsightCore", "Keyspace", "Primitives", "ServerMetrics",
-        "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
+        "CoordinationCore", "DeliveryCore", "FreedMemory", "HostSupport", "InsightCore", "Keyspace", "Primitives",
+        "ServerMetrics", "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ]),
     shell(
       "Sidecar/AttachedSidecars",

@@ -1,4 +1,5 @@
 import CLMDB
+import FreedMemory
 import Glibc
 import LogStorage
 
@@ -8,7 +9,9 @@ import LogStorage
 /// a storm.
 struct KeptMemory: Sendable {
   /// One round frees so much, and so much always stays.
-  static let bytesPerRound: Int64 = 8 << 20
+  static let bytesPerRound: Int64 = 2 << 20
+  /// Less is kept for good.
+  private static let largeBytes: Int64 = 16 << 20
 
   private var keptBytes: Int64 = 0
   private var neededBytes: Int64 = 0
@@ -20,11 +23,11 @@ struct KeptMemory: Sendable {
   }
 
   /// Whether later calls of `takeRounds` may return more than 0.
-  var isLarge: Bool { keptBytes >= 2 * Self.bytesPerRound }
+  var isLarge: Bool { keptBytes >= Self.largeBytes }
 
   /// The rounds that free what no commit since the last call has needed.
   mutating func takeRounds() -> Int {
-    let rounds = max(0, (keptBytes - neededBytes) / Self.bytesPerRound - 1)
+    let rounds = isLarge ? max(0, (keptBytes - neededBytes) / Self.bytesPerRound - 1) : 0
     keptBytes -= rounds * Self.bytesPerRound
     neededBytes = 0
     return Int(rounds)
@@ -61,14 +64,7 @@ extension Environment {
 
   fileprivate func releaseMemory(rounds: Int) {
     guard Self.isKnownVersion else { return }
-    guard let allocator = Mimalloc.linked else { return runRounds(rounds) }
-    allocator.returningAtOnce {
-      runRounds(rounds)
-      allocator.collect(false)
-    }
-  }
-
-  private func runRounds(_ rounds: Int) {
+    defer { FreedMemory.giveBack() }
     do throws(LMDBFailure) {
       try FaultGuard.inside(faultMessage) { () throws(LMDBFailure) in
         for _ in 0..<rounds { try releaseMemory() }
@@ -103,41 +99,5 @@ extension Environment {
         try cursor.put(UInt64.max - UInt64(number), record, flags)
       }
     }
-  }
-}
-
-/// The calls of mimalloc that give memory back to the system. Other allocators need none.
-private struct Mimalloc: Sendable {
-  /// `purge_delay`, which was called `decommit_delay` before 2.1.
-  private static let purgeDelay: Int32 = 15
-  /// The option has this number from 2.0.9 on, in versions 2 and 3.
-  private static let knownVersions: Range<Int32> = 209..<400
-
-  let collect: @convention(c) (Bool) -> Void
-  private let option: @convention(c) (Int32) -> Int
-  private let setOption: @convention(c) (Int32, Int) -> Void
-
-  /// Nil if the program uses another allocator, or a version in which the option may be another one.
-  static let linked: Mimalloc? = {
-    guard let version = dlsym(nil, "mi_version") else { return nil }
-    guard knownVersions.contains(unsafeBitCast(version, to: (@convention(c) () -> Int32).self)()) else { return nil }
-    guard let collect = dlsym(nil, "mi_collect"), let option = dlsym(nil, "mi_option_get"),
-      let setOption = dlsym(nil, "mi_option_set")
-    else { return nil }
-    return Mimalloc(
-      collect: unsafeBitCast(collect, to: (@convention(c) (Bool) -> Void).self),
-      option: unsafeBitCast(option, to: (@convention(c) (Int32) -> Int).self),
-      setOption: unsafeBitCast(setOption, to: (@convention(c) (Int32, Int) -> Void).self))
-  }()
-
-  /// Gives the memory that `body` frees back at once. mimalloc otherwise waits for the delay to pass, and then until the
-  /// thread allocates or frees near that memory. A thread without work never does.
-  func returningAtOnce(_ body: () -> Void) {
-    let delay = option(Self.purgeDelay)
-    // 0: it does so anyway. Less: the operator wants to keep all memory.
-    guard delay > 0 else { return body() }
-    setOption(Self.purgeDelay, 0)
-    defer { setOption(Self.purgeDelay, delay) }
-    body()
   }
 }

@@ -163,6 +163,7 @@ package final class Sidecar: Sendable {
       group.addTask { await self.quiet.run() }
       group.addTask { await self.insight.run() }
       group.addTask { await self.actions.run() }
+      group.addTask { await RenewalSweeper(context).run() }
       group.addTask { await self.keepHouse() }
       let interval = context.store.limits.rescanMilliseconds
       for waits in [pipelines.waits, confirmationWaits] {

@@ -1,6 +1,8 @@
-"""A node whose entries may not fit into its cgroup says so, before it reads them."""
+"""A node gives back the memory of a burst. If its entries may not fit into its cgroup, it says so before it reads them."""
 
+import re
 import unittest
+from pathlib import Path
 
 from folder_site import needs_root
 from harness import Node, Workspace, leasehold, run, wait_until
@@ -8,6 +10,27 @@ from privileges import require_namespaces
 
 ENTRIES = 20_000
 WARNING = r"memory limit of 70\.0 MiB is too low for 20,0\d\d entries"
+
+
+class Burst(unittest.TestCase):
+    def test_an_idle_node_keeps_only_its_entries(self):
+        count = 200_000
+        space = Workspace()
+        self.addCleanup(space.close)
+        node = space.own(Node(space, None, tls=False, caches=["c:ttl=7d,window=1s"])).start()
+
+        def anonymous_bytes():
+            return int(re.search(r"RssAnon:\s+(\d+) kB", Path(f"/proc/{node.process.pid}/status").read_text())[1]) << 10
+
+        empty_bytes = anonymous_bytes()
+        for first in range(0, count, 1_000):
+            keys = "\n".join(f"{number:064x}"[::-1] for number in range(first, first + 1_000))
+            self.assertEqual(200, node.call("POST", "/v1/caches/c/hits", keys)[0])
+
+        def bytes_per_entry():
+            return (anonymous_bytes() - empty_bytes) // count
+
+        wait_until(lambda: bytes_per_entry() < 350, lambda: f"the return of the memory, with {bytes_per_entry()} B an entry", 45)
 
 
 @needs_root
@@ -33,11 +56,11 @@ class MemoryLimit(unittest.TestCase):
         for first in range(0, ENTRIES, 1_000):
             self.assertEqual(200, node.call("POST", "/v1/caches/c/hits", "\n".join(map(str, range(first, first + 1_000))))[0])
         wait_until(lambda: "too low for 20,000 entries" in doctor(), doctor)
-        self.assertRegex(doctor(), WARNING + r".*\n.*to 84 MiB")
+        self.assertRegex(doctor(), WARNING + r".*\n.*to 93 MiB")
         node.stop()
         self.start(node, 70 << 20)
         self.assertRegex(node.log.read_text(), WARNING + ".*\n.* recovered")
-        for enough in (84 << 20, "max"):
+        for enough in (93 << 20, "max"):
             node.stop()
             self.start(node, enough)
             self.assertNotIn("memory limit", doctor())

@@ -70,15 +70,27 @@ extension KeyMark: ExpressibleByStringLiteral {
     }
   }
 
-  @Test("A key is forgotten after twice the memory time")
+  @Test("Without renewals and coalesced hits, all keys are forgotten after the memory time")
+  func quiet() {
+    var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
+    coalescer.remember("k", lease(issuedAt: 0), at: 0)
+    #expect(coalescer.hit("k", at: 30) == .coalesced)
+    #expect(coalescer.emptyAtMilliseconds == 131)
+    coalescer.forgetOld(at: 130)
+    #expect(coalescer.lastHit("k") != nil)
+    coalescer.forgetOld(at: 131)
+    #expect(coalescer.knownCount == 0 && coalescer.emptyAtMilliseconds == nil)
+  }
+
+  @Test("In a busy cache, a key is forgotten after twice the memory time")
   func memory() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
     for number in 0..<50 { coalescer.remember(KeyMark(Bytes("k\(number)")), lease(issuedAt: 0), at: 0) }
     #expect(coalescer.knownCount == 50)
-    _ = coalescer.hit("other", at: 150)
-    #expect(coalescer.knownCount == 50)
-    _ = coalescer.hit("other2", at: 260)
-    #expect(coalescer.knownCount == 0)
+    for time: Int64 in [75, 150] { coalescer.remember("other", lease(issuedAt: time), at: time) }
+    #expect(coalescer.knownCount == 52)
+    for time: Int64 in [225, 260] { coalescer.remember("other", lease(issuedAt: time), at: time) }
+    #expect(coalescer.knownCount == 2)
   }
 
   @Test("Leases are remembered even when every hit renews")

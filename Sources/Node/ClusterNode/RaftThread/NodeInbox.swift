@@ -33,6 +33,8 @@ enum NodeEvent: Sendable {
   case engineCommitted(LogBase, logBytes: Int64)
   /// The disk is full, so the engine cannot commit.
   case engineBlocked
+  /// The engine has stored a burst of changes, and has freed them.
+  case burstEnded
   /// A write was refused for lack of space: raise the alarm.
   case quotaExceeded
   /// Asks for the member's state, and whether this thread lives.

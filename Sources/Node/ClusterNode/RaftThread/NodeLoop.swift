@@ -1,4 +1,5 @@
 import DequeModule
+import FreedMemory
 import Keyspace
 import LogStorage
 import Logging
@@ -153,6 +154,7 @@ final class NodeLoop {
       log.noteBase(base)
       core.take(.stored(index: base.index, logBytes: logBytes), at: now)
     case .engineBlocked: break
+    case .burstEnded: FreedMemory.giveBack()
     case .quotaExceeded: core.take(.quotaExceeded, at: now)
     case .inquiry(let answer): answer(outlook)
     case .survey(let answer): answer(MemberProgress.ofOthers(core.raft, at: now))

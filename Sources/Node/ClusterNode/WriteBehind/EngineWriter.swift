@@ -1,4 +1,5 @@
 import DequeModule
+import FreedMemory
 import LogStorage
 import Logging
 import NodeCore
@@ -36,6 +37,8 @@ final class EngineWriter: Sendable {
     var committed: LogBase
     /// When to look for memory that is no longer needed; nil if there is none.
     var releaseStart: MonotonicTime?
+    /// Large commits have taken memory that the threads have not given back yet.
+    var isInBurst = false
     var stopped: (@Sendable () -> Void)?
   }
 
@@ -177,6 +180,10 @@ final class EngineWriter: Sendable {
   private func releaseMemory(_ progress: inout Progress) {
     let mayFindMore = load.uncommittedBytes >= Self.largeCommitBytes || engine.releaseMemory()
     progress.releaseStart = mayFindMore ? MonotonicTime.now.advanced(byMilliseconds: Self.releaseMilliseconds) : nil
+    let wasInBurst = exchange(&progress.isInBurst, with: mayFindMore)
+    guard wasInBurst, !mayFindMore else { return }
+    FreedMemory.giveBackOfTasks()
+    inbox.post(.burstEnded)
   }
 
   private func takeCut() -> Cut {

@@ -237,6 +237,11 @@ package final class SidecarCache: Sendable {
     for shard in shards { shard.state.withLock { $0.coalescer.forgetOld(at: now) } }
   }
 
+  /// See `HitCoalescer.emptyAtMilliseconds`.
+  var emptyAtMilliseconds: Int64? {
+    shards.compactMap { $0.state.withLock { $0.coalescer.emptyAtMilliseconds } }.max()
+  }
+
   func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
     shard(key).state.withLock { $0.coalescer.isFresh(key, markerRevision: markerRevision, at: now) }
   }

@@ -229,7 +229,6 @@ package final class InsightKeeper: Sendable {
 
   private func passMinute() {
     for cache in context.caches.values {
-      cache.forgetOld(at: context.clock.monotonicMilliseconds())
       let coalesced = cache.unrecordedHitCount
       cache.insight.update { $0.advance(to: $1, coalescedHits: coalesced) }
     }

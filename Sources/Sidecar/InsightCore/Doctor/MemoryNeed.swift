@@ -4,8 +4,9 @@ import Primitives
 package struct MemoryNeed {
   private static let baseBytes: Int64 = 64 << 20
   private static let restingBytesPerEntry: Int64 = 500
-  /// While all entries expire at once.
-  private static let peakBytesPerEntry: Int64 = 1_000
+  /// While all entries come or go at once, their changes wait for the disk. The storage bounds that memory.
+  private static let burstBytesPerEntry: Int64 = 1_000
+  private static let maxBurstBytes: Int64 = 512 << 20
 
   private let entries: Int64
   private let limitBytes: Int64
@@ -15,14 +16,15 @@ package struct MemoryNeed {
     guard let limitBytes else { return nil }
     self.entries = entries
     self.limitBytes = limitBytes
-    guard entries > 0, neededBytes(perEntry: Self.peakBytesPerEntry) > limitBytes else { return nil }
+    guard entries > 0, peakBytes > limitBytes else { return nil }
   }
 
-  private func neededBytes(perEntry: Int64) -> Int64 { Self.baseBytes &+ entries &* perEntry }
-  private var peakMebibytes: Int64 { neededBytes(perEntry: Self.peakBytesPerEntry) >> 20 + 1 }
+  private var restingBytes: Int64 { Self.baseBytes &+ entries &* Self.restingBytesPerEntry }
+  private var peakBytes: Int64 { restingBytes &+ min(entries &* Self.burstBytesPerEntry, Self.maxBurstBytes) }
+  private var peakMebibytes: Int64 { peakBytes >> 20 + 1 }
 
   package var text: String {
-    let resting = Figures.bytes(neededBytes(perEntry: Self.restingBytesPerEntry))
+    let resting = Figures.bytes(restingBytes)
     return "the node's memory limit of \(Figures.bytes(limitBytes)) is too low for \(Figures.count(entries, "entry")): "
       + "they need up to \(resting), and \(peakMebibytes) MiB if many expire at once"
   }

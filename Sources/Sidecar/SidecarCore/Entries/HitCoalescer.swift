@@ -63,6 +63,8 @@ package struct HitCoalescer: Sendable {
   private var current = RenewalTable()
   private var previous = RenewalTable()
   private var currentSinceMilliseconds: Int64
+  /// When a renewal, a loss or a coalesced hit was last noted; nil while the tables are empty.
+  private var writtenAtMilliseconds: Int64?
   private var inFlight = OpenRenewals()
 
   /// `memoryMilliseconds` must be at least the longest window of any entry in this cache.
@@ -76,6 +78,7 @@ package struct HitCoalescer: Sendable {
     self.memoryMilliseconds = max(1, memoryMilliseconds)
     current = RenewalTable()
     previous = RenewalTable()
+    writtenAtMilliseconds = nil
   }
 
   private func knowledge(of key: KeyMark) -> RenewalKnowledge? { current[key] ?? previous[key] }
@@ -96,7 +99,10 @@ package struct HitCoalescer: Sendable {
     if case .renewed(let lease) = current.hit(key, at: now) ?? previous.hit(key, at: now),
       !(tellsSize && lease.lacksSize)
     {
-      if now <= lease.freshUntilMilliseconds { return .coalesced }
+      if now <= lease.freshUntilMilliseconds {
+        noteWrite(at: now)
+        return .coalesced
+      }
       known = lease
     }
     if let number = inFlight.number(of: key) { return .join(number: number) }
@@ -110,6 +116,7 @@ package struct HitCoalescer: Sendable {
   /// A renewal or registration of this key is committed.
   package mutating func remember(_ key: KeyMark, _ lease: RenewedLease, at now: Int64) {
     rotateIfDue(at: now)
+    noteWrite(at: now)
     // A newer renewal or deletion may already be known. It is kept.
     if let known = knowledge(of: key), known.isNewer(than: lease) {
       current.set(known, for: key)
@@ -123,6 +130,7 @@ package struct HitCoalescer: Sendable {
     rotateIfDue(at: now)
     if let known = knowledge(of: key), known.revision > revision { return }
     current.set(.lost(revision: revision), for: key)
+    noteWrite(at: now)
   }
 
   /// The entry was deleted at `revision`, some time after its lease had ended. Most such keys are not known any more.
@@ -137,6 +145,7 @@ package struct HitCoalescer: Sendable {
   /// Whether a use of this key is coalesced, provided its marker is still at `markerRevision`.
   package mutating func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
     guard case .renewed(let known) = current.hit(key, at: now) ?? previous.hit(key, at: now) else { return false }
+    noteWrite(at: now)
     return known.markerRevision == markerRevision && now <= known.freshUntilMilliseconds
   }
 
@@ -152,7 +161,13 @@ package struct HitCoalescer: Sendable {
   /// Forgets old renewals. Each hit does so, too.
   package mutating func forgetOld(at now: Int64) { rotateIfDue(at: now) }
 
+  /// From then on, `forgetOld` leaves nothing unless more is noted. Nil if nothing is known.
+  package var emptyAtMilliseconds: Int64? { writtenAtMilliseconds.map { $0 + memoryMilliseconds + 1 } }
+
+  private mutating func noteWrite(at now: Int64) { writtenAtMilliseconds = max(writtenAtMilliseconds ?? now, now) }
+
   private mutating func rotateIfDue(at now: Int64) {
+    if let emptyAtMilliseconds, now >= emptyAtMilliseconds { forgetAll(memoryMilliseconds: memoryMilliseconds) }
     let age = now - currentSinceMilliseconds
     guard age > memoryMilliseconds else { return }
     previous = age > 2 * memoryMilliseconds ? RenewalTable() : current
