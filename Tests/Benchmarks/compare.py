@@ -17,6 +17,8 @@ Sections, in their order:
   hits       the sidecar's hook
   callbacks  the sidecar's evictions, as a subscriber gets them
   cluster    what requests has, on three members of each; some minutes more, so only where --only names it
+  entries    the life of 100,000 and of a million cache entries beside Redis; half an hour, so only where
+             --only names it
   scale      time and memory of one and of ten million cache entries; a quarter of an hour, so only where
              --only names it
   fleet      fifty sidecars that are attached to three members; only where --only names it

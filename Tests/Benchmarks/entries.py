@@ -5,10 +5,12 @@ Redis does less: it repeats no lost notification, and waits for no acknowledgeme
 
 import contextlib
 import dataclasses
+import functools
 import itertools
 import json
 import os
 import shutil
+import statistics
 import threading
 import time
 
@@ -28,19 +30,21 @@ PROBE_SECONDS = 0.005
 
 @dataclasses.dataclass
 class Figures:
-    """For one entry, apart from the last three."""
+    """For one entry, apart from the last four."""
     memory_bytes: float = 0
     register_microseconds: float = 0
     renew_microseconds: float = 0
     expire_microseconds: float = 0
     storm_seconds: float = 0
+    busy_storm_seconds: float = None
     hit_p99_ms: float = None
     cancel_p99_ms: float = None
 
 
+@functools.lru_cache(maxsize=1)
 def batches(count):
-    for first in range(0, count, loads.BATCH_KEYS):
-        yield [loads.digest(number) for number in range(first, min(first + loads.BATCH_KEYS, count))]
+    return [[loads.digest(number) for number in range(first, min(first + loads.BATCH_KEYS, count))]
+            for first in range(0, count, loads.BATCH_KEYS)]
 
 
 class Node(servers.LeaseholdWithSidecar):
@@ -102,15 +106,23 @@ class Leasehold:
         lines = "\n".join(json.dumps({"key": key.decode(), "ttl": ttl}) for key in keys)
         self.server.ask("POST", f"/v1/caches/{CACHE}/entries", lines, loads.REGISTERING_SECONDS)
 
-    def await_callbacks(self, count, due, figures):
+    def await_callbacks(self, count, due, figures=None):
+        """With `figures`, a caller hits and cancels meanwhile."""
         reader = eviction_storm.Reader(self.server, count)
         time.sleep(max(0.0, due - time.monotonic()))
-        hits = Probe(lambda _: self.server.ask("POST", "/v1/caches/busy/hit/probe", seconds=storm.PATIENCE_SECONDS))
-        cancels = Probe(lambda number: self.server.ask("POST", f"/v1/pipelines/p{number}/cancel", seconds=storm.PATIENCE_SECONDS))
+        probes = [Probe(self.hit_probe), Probe(self.cancel_probe)] if figures else []
         reader.run()
+        reader.subscriber.socket.close()
         if reader.problem:
             raise SystemExit(f"the evictions have not all come: {reader.problem}")
-        figures.hit_p99_ms, figures.cancel_p99_ms = hits.p99_ms(), cancels.p99_ms()
+        if figures:
+            figures.hit_p99_ms, figures.cancel_p99_ms = (probe.p99_ms() for probe in probes)
+
+    def hit_probe(self, _):
+        self.server.ask("POST", "/v1/caches/busy/hit/probe", seconds=storm.PATIENCE_SECONDS)
+
+    def cancel_probe(self, number):
+        self.server.ask("POST", f"/v1/pipelines/p{number}/cancel", seconds=storm.PATIENCE_SECONDS)
 
 
 class Redis:
@@ -149,7 +161,20 @@ class Redis:
                 told += data.count(b"*")
 
 
-def measure(store, count):
+def make_due(store, count, pass_seconds):
+    """Gives all entries one deadline, waits until a second before it, and returns it."""
+    due = time.monotonic() + 2 * pass_seconds + REST_SECONDS
+    for keys in batches(count):
+        if time.monotonic() > due - 3:
+            raise SystemExit("the entries have not all got their deadline in time")
+        store.expire_in(keys, due - time.monotonic())
+    time.sleep(max(0.0, due - 1 - time.monotonic()))
+    return due
+
+
+def measure(store, count, callers=None):
+    """`callers` hit and cancel during the storm ("same"), or during a "second" one: a node slows its evictions down for them."""
+
     def cpu_microseconds():
         return sum(servers.Server.cpu_seconds(one) for one in store.processes) * 1e6 / count
 
@@ -169,26 +194,25 @@ def measure(store, count):
     figures.renew_microseconds = cost(store.renew)
     time.sleep(REST_SECONDS - eviction_storm.WINDOW_SECONDS - 0.5)
     figures.memory_bytes = memory_bytes() - empty_bytes
-    due = time.monotonic() + 2 * pass_seconds + REST_SECONDS
-    for keys in batches(count):
-        if time.monotonic() > due - 3:
-            raise SystemExit("the entries have not all got their deadline in time")
-        store.expire_in(keys, due - time.monotonic())
-    time.sleep(max(0.0, due - 1 - time.monotonic()))
+    due = make_due(store, count, pass_seconds)
     before = cpu_microseconds()
-    store.await_callbacks(count, due, figures)
+    store.await_callbacks(count, due, figures if callers == "same" else None)
     figures.storm_seconds = time.monotonic() - due
     figures.expire_microseconds = cpu_microseconds() - before
+    if callers == "second":
+        due = make_due(store, count, pass_seconds)
+        store.await_callbacks(count, due, figures)
+        figures.busy_storm_seconds = time.monotonic() - due
     return figures
 
 
-def on_node(context, count):
+def on_node(context, count, callers):
     with context.serving(Node, "node") as server:
-        return measure(Leasehold(server), count)
+        return measure(Leasehold(server), count, callers)
 
 
-def on_redis(context, count):
-    with context.own(redis_peer.Redis(os.path.join(context.folder, f"redis-entries-{count}"))) as server:
+def on_redis(context, count, number):
+    with context.own(redis_peer.Redis(os.path.join(context.folder, f"redis-entries-{count}-{number}"))) as server:
         return measure(Redis(server), count)
 
 
@@ -197,7 +221,7 @@ def on_etcd(context, count):
         context.etcd = context.etcd or shutil.which("etcd") or tools.etcd()
         etcd = stack.enter_context(context.serving(servers.Etcd, "etcd"))
         Sidecar.endpoint = etcd.url
-        return measure(Leasehold(stack.enter_context(context.serving(Sidecar, "sidecar")), etcd), count)
+        return measure(Leasehold(stack.enter_context(context.serving(Sidecar, "sidecar")), etcd), count, "same")
 
 
 ROWS = [
@@ -206,6 +230,7 @@ ROWS = [
     ("CPU to renew", "renew_microseconds", "µs", "1"),
     ("CPU to expire, with the callback and its acknowledgement", "expire_microseconds", "µs", "4"),
     ("all due at once: until the last callback", "storm_seconds", "s", "1.5"),
+    ("the same while a caller hits and cancels", "busy_storm_seconds", "s", ""),
     ("p99 of a renewing hit meanwhile", "hit_p99_ms", "ms", ""),
     ("p99 of a cancel meanwhile", "cancel_p99_ms", "ms", "")]
 
@@ -216,12 +241,21 @@ def shown(value, unit):
     return f"{value:,.0f} {unit}" if value >= 10 else f"{value:.1f} {unit}"
 
 
+def medians(rounds):
+    columns = zip(*map(dataclasses.astuple, rounds))
+    known = ([value for value in column if value is not None] for column in columns)
+    return Figures(*(statistics.median(values) if values else None for values in known))
+
+
 def run(context):
     if not redis_peer.is_there():
         raise SystemExit("redis-server is missing")
     most = context.entries or (100_000 if context.quick else 1_000_000)
     for count in sorted({min(most, 100_000), most}):
-        own, redis, beside_etcd = (measure_on(context, count) for measure_on in (on_node, on_redis, on_etcd))
+        rounds = [(on_node(context, count, None if number else "second"), on_redis(context, count, number))
+                  for number in range(context.rounds)]
+        own, redis = map(medians, zip(*rounds))
+        beside_etcd = on_etcd(context, count)
         print(f"| {count:,} entries | Leasehold | Redis | ratio | goal | the sidecar with its etcd |\n|---|---|---|---|---|---|")
         for title, name, unit, goal in ROWS:
             ours, theirs, third = (getattr(one, name) for one in (own, redis, beside_etcd))
