@@ -82,7 +82,9 @@ class FreeSpace(EngineSite):
         engine = self.engine
         for name in ("image-1", "image-2", "image-3"):
             engine.make(name, kilobytes=10 << 10)
-        made = time.monotonic()
+            # The order of use knows only whole seconds.
+            made = time.monotonic()
+            wait_until(lambda: time.monotonic() > made + 1.2, "a later second")
         wait_until(lambda: time.monotonic() > made + 2.5, "a later time")
         self.workspace("work")
         self.fill(free_megabytes=0)
