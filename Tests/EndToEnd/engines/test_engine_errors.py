@@ -1,16 +1,18 @@
 """A real engine that fails in one thing: all else goes on, `doctor` says what is wrong, and no other disk is taken for its own."""
 
+import itertools
 import json
 import os
+import queue
 import shutil
 import threading
 import time
 
-from container_engines import Docker, OlderPodman, Podman
+from container_engines import REGISTRY, Docker, OlderPodman, Podman
 from engine_site import MEGABYTE, EngineSite, StandIn, relayed
 from engine_variants import ALL, AsksDoctor, with_engines
 from folder_site import NOBODY, ORDINARY
-from harness import Background, only_in_soak, wait_until
+from harness import Background, only_in_soak, patient, wait_until
 
 UNKNOWN_DISK = "the disk of the images is not known"
 # All images are fresh, so they go for the hard mark of 24 MiB.
@@ -54,6 +56,58 @@ class UnansweredCalls(Relayed):
             self.wait(lambda: len(engine.names()) <= left, "a removal")
         fill(engine, engine.disk)
         self.wait_for_finding("fault", "minimum free space")
+
+
+@with_engines(ALL, in_ci=[Docker, Podman])
+class LatePulls(AsksDoctor, EngineSite):
+    def watch_with_pulls(self, name):
+        """The relay pulls the image while the call `self.number` of the janitor waits, unless that call ends the removal."""
+        last_call = f"/images/sha256:{self.engine.id(name).removeprefix('sha256:')}"
+        self.number, self.calls, self.has_pulled = None, 0, queue.Queue()
+        has_event = threading.Event()
+
+        def events(body):
+            for part in body:
+                yield part
+                if b'"pull"' in part:
+                    has_event.set()
+
+        def answer(method, path):
+            self.calls += 1
+            is_last = method == "DELETE" and path.endswith(last_call)
+            if self.number and (is_last or self.calls == self.number):
+                self.number = None
+                if not is_last:
+                    has_event.clear()
+                    self.engine("pull", name)
+                    has_event.wait(patient(10))
+                self.has_pulled.put(not is_last)
+            status, body = relayed(self.engine, method, path)
+            return status, events(body) if "/events" in path else body
+
+        self.watch(address=self.space.own(StandIn(self.space / f"{self.cache}.sock", answer)).address, ttl="1h")
+
+    def test_a_pull_keeps_its_image_until_the_last_call_of_a_removal(self):
+        engine = self.engine
+        engine.start_registry()
+        name = engine.make(f"{REGISTRY}/base:1")
+        engine("push", name)
+        engine("rmi", name)
+        engine("pull", name)
+        self.watch_with_pulls(name)
+        for number in itertools.count(1):
+            self.calls = 0
+            self.number = number
+            self.command("evict", name)
+            if not self.has_pulled.get(timeout=patient(40)):
+                break
+            # The janitor answers this between two removals.
+            self.command("why", name, check=False)
+            self.assertEqual({name}, engine.names(), f"after a pull during call {number}")
+            self.wait(lambda: name in self.keys(), "the entry")
+        self.assertGreater(number, 1)
+        self.wait_gone(name)
+        self.assert_healthy()
 
 
 @with_engines(ALL, in_ci=[Docker])

@@ -151,6 +151,9 @@ package struct EngineLedger: Sendable {
 
   // MARK: Uses
 
+  /// What these events have used, by the lists that are known.
+  package func things(usedIn events: [EngineEvent]) -> Set<Thing> { Set(uses(in: events, guessesVolumes: false).keys) }
+
   /// With `guessesVolumes`, a container has come and gone unseen, and may have had any volume.
   private func uses(in events: [EngineEvent], guessesVolumes: Bool) -> [Thing: Int64] {
     var latest: [EngineEvent.Subject: Int64] = [:]

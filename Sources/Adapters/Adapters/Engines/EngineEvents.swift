@@ -60,6 +60,9 @@ final class EngineEvents: Sendable {
     return event
   }
 
+  /// What the next `take` would return.
+  var waiting: [EngineEvent] { inbox.withLock { $0.events } }
+
   /// The events since the last call. After the last one, it throws why no more come.
   func take() throws(EngineFailure) -> [EngineEvent] {
     let taken = inbox.withLock { inbox in

@@ -151,19 +151,21 @@ struct EngineJanitor: JanitorStore {
 
   /// Returns what has become of the last of them.
   mutating func remove(_ things: [EngineLedger.Thing], for cause: Cause) throws(EngineMonitor.Failure) -> Outcome {
-    let begunAt = wallMilliseconds()
+    // An event may be older than the decision, and arrive after it.
+    let knownUses = monitor.ledger.usedAt
     let freeBefore = freeBytes
     defer { totals.freedBytes += max(0, freeBytes - freeBefore) }
     for (place, thing) in things.enumerated() {
       // Each use of a dependent is a use of the last.
       try monitor.catchUp(isUrgent: true)
-      guard !things.contains(where: { monitor.ledger.usedAt[$0] ?? 0 >= begunAt }) else { return .kept }
+      let left = Array(things[place...])
+      guard left.allSatisfy({ monitor.ledger.usedAt[$0] == knownUses[$0] }) else { return .kept }
       guard !monitor.lacksRoomToRemove else { return .kept }
       let name = monitor.ledger.name(of: thing)
       let bytes = monitor.ledger.entries[name]?.sizeBytes ?? 0
       let attemptedAt = wallMilliseconds()
       do throws(EngineMonitor.Failure) {
-        switch try remove(thing, called: name) {
+        switch try remove(thing, called: name, unless: { [monitor] in monitor.hasNewUse(of: left) }) {
         case .done: break
         case .overtaken: return .kept
         case .mounted: return noteRefusal(of: thing, reason: "it is mounted")
@@ -171,7 +173,7 @@ struct EngineJanitor: JanitorStore {
       } catch {
         guard case .engine(let failure) = error, failure.isAnswer else { throw error }
         if failure.isConflict { return noteRefusal(of: thing, reason: failure.description) }
-        monitor.noteFailedRemoval(of: Array(things[place...]), failure, begunAt: attemptedAt)
+        monitor.noteFailedRemoval(of: left, failure, begunAt: attemptedAt)
         return .failed
       }
       totals.freed += 1
@@ -192,11 +194,12 @@ struct EngineJanitor: JanitorStore {
     return .kept
   }
 
-  private func remove(_ thing: EngineLedger.Thing, called name: String) throws(EngineMonitor.Failure)
-    -> ImageRemoval.Result
+  private func remove(_ thing: EngineLedger.Thing, called name: String, unless isUsed: @escaping () -> Bool)
+    throws(EngineMonitor.Failure) -> ImageRemoval.Result
   {
     switch thing {
     case .volume(let volume):
+      if isUsed() { return .overtaken }
       try monitor.ask { try $0.remove(volume: volume) }
       return .done
     case .image(let id):
@@ -207,7 +210,7 @@ struct EngineJanitor: JanitorStore {
       if containers.flatMap(ledger.things(of:)).contains(thing) { return .overtaken }
       return try monitor.ask { client in
         let removal = ImageRemoval(
-          client: client, image: image, ignoresMount: ledger.wasMountedByContainer(id),
+          client: client, image: image, ignoresMount: ledger.wasMountedByContainer(id), isUsed: isUsed,
           report: monitor.control.report)
         return try removal.perform(key: name)
       }

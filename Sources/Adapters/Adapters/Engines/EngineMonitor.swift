@@ -307,6 +307,12 @@ final class EngineMonitor {
     try sendNews()
   }
 
+  /// Whether an event that `catchUp` has not taken yet is a use of one of these. It makes no call.
+  func hasNewUse(of things: [EngineLedger.Thing]) -> Bool {
+    let events = session?.events.waiting.filter { !failedRemovals.isEcho($0) } ?? []
+    return !ledger.things(usedIn: events).isDisjoint(with: things)
+  }
+
   func noteFailedRemoval(of things: [EngineLedger.Thing], _ error: EngineFailure, begunAt: Int64) {
     let span = begunAt...max(begunAt, wallMilliseconds())
     let failure = FailedRemovals.Failure(reason: error.description, remedy: error.remedy, span: span)

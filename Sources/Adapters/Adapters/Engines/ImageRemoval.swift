@@ -9,7 +9,7 @@ import TextFormats
 struct ImageRemoval {
   enum Result {
     case done
-    /// It has got other names or a container since it was listed.
+    /// It has been used, or has got other names or a container, since it was listed.
     case overtaken
     /// podman would remove it, and its files would vanish from the mount.
     case mounted
@@ -22,6 +22,8 @@ struct ImageRemoval {
   let image: EngineImage
   /// Whether it may go although podman has it mounted.
   let ignoresMount: Bool
+  /// The engines have no conditional removal, so this is asked at the last moment before each call.
+  let isUsed: () -> Bool
   let report: (String) -> Void
 
   /// Docker's API would take a manifest list for its image of this platform, so a list goes through podman's own.
@@ -40,10 +42,11 @@ struct ImageRemoval {
     for name in names where name != last {
       // A digest goes together with the last tag of its repository.
       guard let holder = try find(name)?.image else { continue }
-      guard holder.id == image.id else { return .overtaken }
+      guard holder.id == image.id, !isUsed() else { return .overtaken }
       touched.append(name)
       try delete(name)
     }
+    if isUsed() { return .overtaken }
     // An engine may drop the last name before it fails.
     if let last { touched.append(last) }
     try delete(idInCalls)
