@@ -51,14 +51,13 @@ struct LockHolder {
 extension CacheFolder {
   /// A tool that is younger may not have opened all that it needs.
   private static let openingMilliseconds: Int64 = 3_000
-  /// An environment's program loads files at any time, and keeps few of them open.
-  private static let signOfEnvironment = "pyvenv.cfg"
 
   /// Whether the entry may go although its tool holds a lock.
   func mayPassLocks(_ facts: EntryFacts, pointers: [FolderPath]) -> Bool {
     let entry = facts.entry
     guard facts.request.isBeyondHardMark, let membership = entry.membership else { return false }
-    guard membership.unit?.isOpenedEarly == true, !root.has(Self.signOfEnvironment, in: entry.path) else {
+    // An environment's program loads files at any time, and keeps few of them open.
+    guard membership.unit?.isOpenedEarly == true, !root.has(RunningProgram.signOfEnvironment, in: entry.path) else {
       return false
     }
     let holders = LockHolder.all(of: membership.locks, in: root)

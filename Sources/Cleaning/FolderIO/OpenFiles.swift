@@ -31,6 +31,7 @@ package struct OpenFiles {
   /// They are read when a directory first needs them.
   private var programs: [RunningProgram]?
   private var jobs: [JobProcess]?
+  private var packages: LinkedPackages?
 
   /// Reads the tables again after a second, or after fifty times as long as that has taken.
   mutating func refresh(isUrgent: Bool = false) {
@@ -78,14 +79,17 @@ package struct OpenFiles {
     }
   }
 
-  /// Whether a process was started from this directory, or is an interpreter in its project.
+  /// Whether a process was started from this directory, is an interpreter in its project, or has an environment that links
+  /// into it.
   mutating func hasProgram(needing entry: FolderEntry, in root: FolderRoot) -> Bool {
     guard entry.isDirectory, let membership = entry.membership else { return false }
     let running = programs ?? processIDs.compactMap(RunningProgram.init)
     programs = running
+    if packages == nil, membership.unit?.isUsedByLinks == true { packages = LinkedPackages(of: running) }
     let base = resolvedPath(root.path)
     return entry.parts.contains { part in
       let folder = "\(base)/\(part.path.pathText)"
+      if packages?.hasOne(in: folder) == true { return true }
       let project = Self.project(of: folder, membership)
       return running.contains { $0.needs(folder, of: project) }
     }

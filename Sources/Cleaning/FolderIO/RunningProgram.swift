@@ -27,7 +27,9 @@ struct RunningProgram {
 
   private static let maxFileBytes = 4 << 20
   private static let pythons = ["python", "pypy"]
+  static let signOfEnvironment = "pyvenv.cfg"
 
+  private let id: Int32
   /// The file name of its executable.
   private let name: String
   private let workingFolder: String
@@ -45,6 +47,7 @@ struct RunningProgram {
       return nil
     }
     let words = Self.words(in: "/proc/\(id)/cmdline")
+    self.id = id
     name = FolderPath(FolderPath(executable.utf8).lastName).pathText
     workingFolder = folder
     arguments = Array(words.dropFirst())
@@ -62,6 +65,15 @@ struct RunningProgram {
     if workingFolder.path(below: project.workspace) != nil { return true }
     if hasTitle, Workspace.folders(above: project.path).contains(workingFolder) { return true }
     return namedPaths.contains { resolvedPath($0).path(below: project.path) != nil }
+  }
+
+  /// The virtual environments from which it, or a Python that it starts, may load packages. `uv run` puts several at the
+  /// beginning of `PATH`.
+  var searchedEnvironments: [String] {
+    func isEnvironment(_ folder: String) -> Bool { access("\(folder)/\(Self.signOfEnvironment)", F_OK) == 0 }
+    let searched = (Variables(of: id)["PATH"] ?? "").split(separator: ":").map { "\($0)/.." }
+    let own = environments.flatMap { [$0, "\($0)/.."] }
+    return (searched.prefix(while: isEnvironment) + own.filter(isEnvironment)).map(resolvedPath)
   }
 
   /// The existing paths among the arguments, also in `--flag=PATH` and in a class path.

@@ -122,6 +122,8 @@ def main():
         time.sleep(0.05)
     print(len(importlib.resources.files(__name__).joinpath("data").read_bytes()))
 """
+    # It does not even import that package before.
+    LATE_SERVER = SERVER.replace("__name__", "'server'") + "main()\n"
 
     def setUp(self):
         super().setUp()
@@ -180,6 +182,23 @@ def main():
 
     def test_the_lock_of_uvx_has_a_bound(self):
         self.check_server("tool", "run", "--from", self.wheel("server", 1), "server")
+
+    def link_into_cache(self):
+        self.environment["UV_LINK_MODE"] = "symlink"
+        self.sources(self.space, {"late.py": self.LATE_SERVER})
+
+    def test_a_server_keeps_the_wheels_that_its_environment_links_to(self):
+        self.link_into_cache()
+        self.run_as_user(self.uv, "venv")
+        del self.environment["UV_PYTHON"]
+        self.run_as_user(self.uv, "pip", "install", self.wheel("server", 1))
+        self.check_server("run", "--no-project", "late.py")
+
+    def test_the_same_in_an_environment_that_uv_has_cached(self):
+        self.link_into_cache()
+        command = ["run", "--no-project", "--with", self.wheel("server", 1)]
+        self.run_as_user(self.uv, *command, "python", "-c", "")
+        self.check_server(*command, "late.py")
 
 
 @only_in_soak
