@@ -115,9 +115,10 @@ package final class FolderRules: Sendable {
   package func protection(ofLaterFile path: FolderPath, isExecutable: Bool) -> Protection? {
     guard settings.judgement?.isBesidePrograms == true else { return nil }
     let kind = path.withLastName { self.kind(ofFileNamed: Name($0)) }
-    let isProgram = isExecutable && kind != .archive && kind != .digest
+    let isArchive = kind == .archive && !path.withLastName { Name($0).ends(with: ".appimage") }
+    let isProgram = isExecutable && !isArchive && kind != .digest
     guard isProgram || kind == .sharedLibrary, !isIncluded(path) else { return nil }
-    return .doubted(Doubt(.programs))
+    return .doubted(Doubt(.laterProgram))
   }
 
   /// Why a file in an open folder is not an entry; nil if it is one.

@@ -202,6 +202,7 @@ package final class CacheFolder {
   /// The entry of a file that the kernel has reported as written.
   package func arrival(at path: FolderPath, _ status: stat) -> FolderEntry {
     var entry = root.entry(path, status)
+    entry.protection = rules.protection(ofLaterFile: path, isExecutable: status.isExecutable)
     entry.obstacle = tracker?.obstacle(beside: path)
     guard let obstacle = entry.obstacle else { return entry }
     note(FolderEntry(path.parentPath), staysBecause: nil)

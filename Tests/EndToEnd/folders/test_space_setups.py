@@ -34,13 +34,22 @@ class RootOfPrograms(Site):
 
     def test_a_loose_program_that_arrives_later_stays_too(self):
         self.watch("--max-size=16MiB", ttl="7d")
-        loose = self.write(["kubectl", "libz.so.1"], MIB)
+        loose = self.write(["kubectl", "nvim.AppImage", "libz.so.1"], MIB)
         archive = self.write(["from-a-share.tar.gz"], MIB)
-        for name in ("kubectl", *archive):
+        for name in ("kubectl", "nvim.AppImage", *archive):
             (self.root / name).chmod(0o755)
         self.programs += loose
+        self.wait_for_finding("folder", "note: ", "it is a program or a shared library")
         self.check_limit(self.write([f"build-{number}.tar.gz" for number in range(30)], MIB))
         self.assertEqual([], self.present(archive))
+
+    def test_doctor_names_later_libraries_that_fill_the_limit(self):
+        self.watch("--max-size=16MiB", ttl="7d")
+        libraries = self.write([f"lib{number}.so" for number in range(30)], MIB)
+        self.wait_for_finding("folder", "fault: ", "size limit of 16MiB", "lib0.so", "it is a program or a shared library")
+        self.assertNotIn("nothing is cleaned", self.findings("folder"))
+        self.assertEqual({}, self.server.entries("c"))
+        self.assertEqual(libraries, self.present(libraries))
 
     def test_an_existing_watch_needs_one_agreement(self):
         self.watch(ttl="7d").stop()

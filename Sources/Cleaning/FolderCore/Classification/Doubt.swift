@@ -27,6 +27,8 @@ package struct Doubt: Hashable, Sendable {
     case strayFile = 14
     /// A file of a plain folder that begins like a database.
     case database = 15
+    /// A program or a shared library that has arrived beside programs. No judgement stores it.
+    case laterProgram = 16
   }
 
   package let kind: Kind
@@ -47,7 +49,7 @@ package struct Doubt: Hashable, Sendable {
   var admitsCaches: Bool { kind == .unknown || kind == .cacheHome || kind == .projects }
 
   /// Whether it is about one file, and not about the folder around it.
-  package var isAboutFile: Bool { kind == .personalFile || kind == .strayFile || kind == .database }
+  package var isAboutFile: Bool { [.personalFile, .strayFile, .database, .laterProgram].contains(kind) }
 
   /// Whether it stays only because nobody has named it.
   package var lacksOnlyWord: Bool { kind == .unknown || kind == .unknownWithState }
@@ -73,6 +75,7 @@ package struct Doubt: Hashable, Sendable {
       case .personalFile: "it looks like a source file, settings, a database or credentials"
       case .strayFile: "its name does not look like the hashes that name the files next to it"
       case .database: "it is a database"
+      case .laterProgram: "it is a program or a shared library"
       }
     return signs.isEmpty ? reason : "\(reason) (\(signs.joined(separator: ", ")))"
   }
@@ -86,7 +89,7 @@ package struct Doubt: Hashable, Sendable {
     case .projects: "projects"
     case .sources, .knownProject: "sources"
     case .credentials: "credentials"
-    case .programs: "programs"
+    case .programs, .laterProgram: "programs"
     }
   }
 }

@@ -60,7 +60,12 @@ extension FolderMonitor {
       }
       let file = change.contains(.compound) ? nil : try? root.status(path.array)
       if let file, file.isFile, change != .used {
-        weigh(key, folder.arrival(at: path.array, file))
+        let entry = folder.arrival(at: path.array, file)
+        guard entry.protection == nil else {
+          keptGrowth.noteArrival()
+          continue
+        }
+        weigh(key, entry)
         space.reports.news.append(JanitorNews(key, .written, sizeBytes: Int64(file.st_size)))
       } else if change == .used || change.contains(.compound) {
         if change.isUse {
