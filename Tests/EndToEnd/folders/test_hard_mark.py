@@ -122,6 +122,14 @@ def main():
         time.sleep(0.05)
     print(len(importlib.resources.files(__name__).joinpath("data").read_bytes()))
 """
+    SLOW_BACKEND = """
+import os, shutil, time
+def build_wheel(folder, *_, **__):
+    open("../begun", "w").close()
+    while not os.path.exists("../go-on"):
+        time.sleep(0.05)
+    return os.path.basename(shutil.copy("{wheel}", folder))
+"""
     # It does not even import that package before.
     LATE_SERVER = SERVER.replace("__name__", "'server'") + "main()\n"
 
@@ -182,6 +190,24 @@ def main():
 
     def test_the_lock_of_uvx_has_a_bound(self):
         self.check_server("tool", "run", "--from", self.wheel("server", 1), "server")
+
+    def test_an_installation_keeps_its_cached_wheels_while_it_builds_another_package(self):
+        for name in [*names("old", 8), "needed"]:
+            self.job(name)
+        self.age(self.root)
+        self.watch("--min-free=40MiB", ttl="7d")
+        # A second read within a day leaves no trace in the files' times.
+        self.job("needed")
+        project = '[build-system]\nrequires = []\nbuild-backend = "backend"\nbackend-path = ["."]\n'
+        self.sources(self.space, {"slow/pyproject.toml": f'{project}[project]\nname = "slow"\nversion = "1"\n',
+                                  "slow/backend.py": self.SLOW_BACKEND.format(wheel=self.wheel("slow", 0))})
+        target = f"--target={self.space}/job"
+        install = self.background(self.uv, "pip", "install", target, "--no-index", f"--find-links={self.space}", "needed", "./slow")
+        self.wait((self.space / "begun").exists, install.text)
+        self.check_lock_below_hard_mark(lambda: self.cached() - {"needed"}, f"uv (process {install.process.pid})")
+        (self.space / "go-on").touch()
+        self.assertEqual(0, install.process.wait(patient(20)), install.text())
+        self.assertEqual(5 * MIB, (self.space / "job/needed/data").stat().st_size)
 
     def link_into_cache(self):
         self.environment["UV_LINK_MODE"] = "symlink"
