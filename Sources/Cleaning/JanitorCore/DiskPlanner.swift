@@ -10,6 +10,7 @@ struct DiskPlanner: Sendable {
   /// The pause after a plan that has found nothing to delete.
   private static let fruitlessPauseMilliseconds: Int64 = 1_000
 
+  var space = MachineSpace()
   /// By disk.
   private var pauses: [String: Pause] = [:]
   /// By the cache whose janitor has made it: a plan whose duration is not known yet.
@@ -18,8 +19,8 @@ struct DiskPlanner: Sendable {
 
   /// Returns whether it has made a plan. `disk` is a fresh measurement by the janitor of `planner`.
   mutating func plan(
-    _ space: inout MachineSpace, on disk: JanitorReport.Disk, by planner: String, views: [String: SidecarView],
-    awaitsJanitors: Bool, at now: Instant, into actions: inout [SpaceAction]
+    on disk: JanitorReport.Disk, by planner: String, views: [String: SidecarView], awaitsJanitors: Bool,
+    at now: Instant, into actions: inout [SpaceAction]
   ) -> Bool {
     // A plan also covers the stores whose janitors have not had a round since their pins or limits changed.
     for (cache, view) in views {
@@ -28,8 +29,8 @@ struct DiskPlanner: Sendable {
     }
     guard pauses[disk.id]?.isOver(at: now.steady) != false else { return false }
     guard space.needsPlan(for: disk, at: now.wall.milliseconds) else { return false }
-    if awaitsJanitors, waitsForStart(of: space, on: disk, at: now.steady) { return false }
-    guard Self.takeBuildCaches(views, &space, on: disk, at: now, into: &actions) else { return false }
+    if awaitsJanitors, waitsForStart(on: disk, at: now.steady) { return false }
+    guard takeBuildCaches(views, on: disk, at: now, into: &actions) else { return false }
     space.plan(for: disk, at: now.wall.milliseconds)
     let countBefore = actions.count
     for cache in space.caches(on: disk) {
@@ -50,20 +51,16 @@ struct DiskPlanner: Sendable {
       afterWorkSince: plan.begunAt, share: Self.planShare, atLeastMilliseconds: plan.leastPauseMilliseconds, at: now)
   }
 
-  private mutating func waitsForStart(of space: MachineSpace, on disk: JanitorReport.Disk, at now: MonotonicTime)
-    -> Bool
-  {
-    let isShort = space.stores.values.contains { $0.disk?.id == disk.id && disk.isShort(under: $0.rules.policy) }
-    guard isShort else { return false }
+  private mutating func waitsForStart(on disk: JanitorReport.Disk, at now: MonotonicTime) -> Bool {
+    guard space.stores.values.contains(where: { disk.isShort(under: $0.rules.policy) }) else { return false }
     let since = firstShortageAt ?? now
     firstShortageAt = since
     return now < since.advanced(byMilliseconds: Self.startMilliseconds)
   }
 
   /// Returns false while an engine still has to list its build cache, or to prune it.
-  private static func takeBuildCaches(
-    _ views: [String: SidecarView], _ space: inout MachineSpace, on disk: JanitorReport.Disk, at now: Instant,
-    into actions: inout [SpaceAction]
+  private mutating func takeBuildCaches(
+    _ views: [String: SidecarView], on disk: JanitorReport.Disk, at now: Instant, into actions: inout [SpaceAction]
   ) -> Bool {
     var areListed = true
     for (cache, view) in views.sorted(by: { $0.key < $1.key }) where space.stores[cache]?.isReady == true {

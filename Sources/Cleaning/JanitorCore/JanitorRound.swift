@@ -2,8 +2,7 @@ import DeliveryCore
 import Primitives
 import SidecarCore
 
-/// The round of one janitor: follow the policy, fill the ledger, plan, delete one batch, and judge the limits. Its ledger
-/// is in `MachineSpace`, where a plan reads it. `store` is nil while the sidecar decides.
+/// The round of one janitor: follow the policy, fill the ledger, plan, delete one batch, and judge the limits.
 struct JanitorRound: Sendable {
   /// What has been done when the next measurement comes.
   private enum Phase {
@@ -19,12 +18,16 @@ struct JanitorRound: Sendable {
   private static let newsMilliseconds: Int64 = 2_000
   private static let calmNewsMilliseconds: Int64 = 60_000
 
-  let setup: JanitorSetup
+  private let setup: JanitorSetup
+  /// Nil while the sidecar decides. Take it out to change it, because a copy would double a ledger of millions.
+  var store: OwnSpace?
+  /// Those of the present step.
+  var actions: [SpaceAction] = []
   private(set) var situation = Situation(disk: nil, mayDelete: false)
   /// It knows its entries, and may delete them.
   private(set) var hasStarted = false
-  var account = LimitAccount()
-  private(set) var view: SidecarView?
+  private(set) var account = LimitAccount()
+  private var view: SidecarView?
   private var phase = Phase.prepared
   private var contact = StoreContact()
   private var upkeep: LedgerUpkeep
@@ -58,7 +61,7 @@ struct JanitorRound: Sendable {
     return view.rules.policy.hasLimitOnSpace && duty == .janitor && !contact.isAnswered
   }
 
-  func status(_ store: OwnSpace?) -> SpaceStatus {
+  var status: SpaceStatus {
     let isUnlimited = store != nil && view?.rules.policy.emitRate == nil
     let hasVictims = store?.hasVictims == true
     var status = SpaceStatus()
@@ -86,43 +89,78 @@ struct JanitorRound: Sendable {
     return status
   }
 
-  // MARK: The round
-
-  mutating func begin(
-    _ view: SidecarView?, _ store: inout OwnSpace?, at now: Instant, into actions: inout [SpaceAction]
-  ) {
-    if !status(store).hasUrgentWork { skipsTrash = false }
-    self.view = view
-    contact.expectsReferences = view?.rules.policy.refs.readsFiles == true
-    contact.endOverdueQuestions(at: now.steady, into: &actions)
-    askForNews(store, at: now.steady, into: &actions)
-    followPolicy(&store, into: &actions)
-    if store != nil { actions.append(.place(.prepare)) }
-    let isUnderPressure = exchange(&hasEndedBatch, with: false) || account.limits.isExceeded
-    if let store, isUnderPressure, let keys = flow.beginPinCheck(store, at: now.steady) {
-      actions.append(contact.ask(about: keys, for: .pins, at: now.steady))
+  /// `SpaceLoop` takes the events that concern the neighbours too.
+  mutating func step(_ event: SpaceEvent, at now: Instant) {
+    switch event {
+    case .roundBegan(let view): begin(view, at: now.steady)
+    case .measured(let situation): take(situation, at: now.steady)
+    case .viewsRead: serve(mayRest: true, at: now.steady)
+    case .answered(let number, let standings): take(standings, answering: number, at: now.steady)
+    case .refused(let number):
+      take(Standings(.earlierMember, keys: contact.keys(ofQuestion: number)), answering: number, at: now.steady)
+      hasEarlierSidecar = true
+    case .storeWasSlow: contact.noteSlowness(at: now.steady)
+    case .listed(let files, let isLast):
+      upkeep.listing.note(files, isLast: isLast, at: now.steady)
+      actions.append(contact.ask(about: files.map(\.key), for: .listedFiles, at: now.steady))
+    case .walkBegan: store?.ledger.beginWalk()
+    case .walkEnded: endWalk()
+    case .ledgerIsStale: upkeep.restart(needsWalk: store != nil)
+    case .lockReleased:
+      // The entries that the lock has kept are older than those that the plan has chosen in their place.
+      store?.ledger.forgetRefusals()
+      store?.dropPlan()
+    case .accounted(let others): if let view { account.take(others, in: setup.root, store, view) }
     }
-    hasEndedListing = false
-    measure(after: .prepared, into: &actions)
   }
 
-  private mutating func askForNews(_ store: OwnSpace?, at now: MonotonicTime, into actions: inout [SpaceAction]) {
+  mutating func note(_ news: LedgerNews, about key: Bytes) {
+    switch news {
+    case .seen(let weight, let first, let later):
+      store?.weigh(key, weight, firstUse: first.milliseconds, laterUse: later.milliseconds)
+    case .used(let time): store?.ledger.noteUse(of: key, at: time.milliseconds)
+    case .lastUsed(let time): store?.ledger.correctUse(of: key, to: time.milliseconds)
+    case .refused(let time): store?.ledger.noteRefusal(of: key, at: time.milliseconds)
+    case .deletedForSpace(let bytes):
+      log.note(key, bytes: bytes)
+      fallthrough
+    case .gone:
+      store?.ledger.remove(key)
+      upkeep.listing.noteGone(key)
+    }
+  }
+
+  // MARK: The round
+
+  private mutating func begin(_ view: SidecarView?, at now: MonotonicTime) {
+    if !status.hasUrgentWork { skipsTrash = false }
+    self.view = view
+    contact.expectsReferences = view?.rules.policy.refs.readsFiles == true
+    contact.endOverdueQuestions(at: now, into: &actions)
+    askForNews(at: now)
+    followPolicy()
+    if store != nil { actions.append(.place(.prepare)) }
+    let isUnderPressure = exchange(&hasEndedBatch, with: false) || account.limits.isExceeded
+    if let store, isUnderPressure, let keys = flow.beginPinCheck(store, at: now) {
+      actions.append(contact.ask(about: keys, for: .pins, at: now))
+    }
+    hasEndedListing = false
+    measure(after: .prepared)
+  }
+
+  private mutating func askForNews(at now: MonotonicTime) {
     guard !setup.isDryRun, view?.rules.policy.hasLimitOnSpace != false, !contact.isOpen(.news) else { return }
     let lacksAnswer = contact.knowledge == nil || isCutOff
     let isCalm = setup.isHosted && !lacksAnswer && store?.trustsOrderOfUse != false
-    guard news.restart(after: isCalm ? Self.calmNewsMilliseconds : Self.newsMilliseconds, at: now.milliseconds) else {
-      return
-    }
-    actions.append(contact.ask(about: [], for: .news, at: now))
+    let pause = isCalm ? Self.calmNewsMilliseconds : Self.newsMilliseconds
+    if news.restart(after: pause, at: now.milliseconds) { actions.append(contact.ask(about: [], for: .news, at: now)) }
   }
 
   /// Begins or ends the ledger.
-  private mutating func followPolicy(_ store: inout OwnSpace?, into actions: inout [SpaceAction]) {
+  private mutating func followPolicy() {
     guard let view, view.rules.policy.hasLimitOnSpace, duty == .janitor else {
       store = nil
-      upkeep.needsWalk = false
-      upkeep.listing = FileListing()
-      return
+      return upkeep.restart(needsWalk: false)
     }
     guard store == nil else { return }
     store = OwnSpace(view.rules, hearing: setup.hearing)
@@ -133,39 +171,38 @@ struct JanitorRound: Sendable {
     if case .kernel = setup.hearing { actions.append(.place(.rescan)) }
   }
 
-  private mutating func measure(after done: Phase, into actions: inout [SpaceAction]) {
+  private mutating func measure(after done: Phase) {
     phase = done
     actions.append(.place(.measure))
   }
 
-  /// Returns true when the ledger is ready for a plan. The round then goes on with `afterPlan`.
-  mutating func take(_ new: Situation, _ store: inout OwnSpace?, at now: Instant, into actions: inout [SpaceAction])
-    -> Bool
-  {
+  /// A plan takes time, so the disk is measured again after one.
+  mutating func notePlan() { measure(after: .planned) }
+
+  private mutating func take(_ new: Situation, at now: MonotonicTime) {
     situation = new
-    if case .walked(let since) = phase { upkeep.noteWalk(since: since, at: now.steady) }
+    if case .walked(let since) = phase { upkeep.noteWalk(since: since, at: now) }
     var upkeepAction: PlaceAction?
-    store.change { store in
-      store.disk = new.disk
-      if case .prepared = phase { upkeepAction = upkeep.nextAction(&store, new, isCutOff: isCutOff, at: now.steady) }
-      describe(&store)
+    if var own = store.take() {
+      own.disk = new.disk
+      if case .prepared = phase { upkeepAction = upkeep.nextAction(&own, new, isCutOff: isCutOff, at: now) }
+      describe(&own)
+      store = own
     }
     if isActive { hasStarted = true }
     if let upkeepAction {
       actions.append(.place(upkeepAction))
-      if case .walk = upkeepAction { phase = .walked(since: now.steady) } else { phase = .listed }
-      actions.append(.place(.measure))
-      return false
+      if case .walk = upkeepAction { return measure(after: .walked(since: now)) }
+      return measure(after: .listed)
     }
     switch phase {
     case .prepared, .walked, .listed:
-      if store != nil, isActive, new.disk != nil { return true }
-      serve(&store, mayRest: true, at: now, into: &actions)
-    case .planned: serve(&store, mayRest: true, at: now, into: &actions)
-    case .rested: serve(&store, mayRest: false, at: now, into: &actions)
-    case .deleted: end(&store, at: now.steady, into: &actions)
+      let mayPlan = store != nil && isActive && new.disk != nil
+      if mayPlan { actions.append(.readViews) } else { serve(mayRest: true, at: now) }
+    case .planned: serve(mayRest: true, at: now)
+    case .rested: serve(mayRest: false, at: now)
+    case .deleted: end(at: now)
     }
-    return false
   }
 
   /// Gives a plan what it has to know of this janitor.
@@ -181,17 +218,12 @@ struct JanitorRound: Sendable {
     contact.isBeyondHardMark = store.isBeyondHardMark
   }
 
-  /// A plan takes time, so the disk is measured again after one.
-  mutating func afterPlan(wasMade: Bool, _ store: inout OwnSpace?, at now: Instant, into actions: inout [SpaceAction]) {
-    if wasMade { return measure(after: .planned, into: &actions) }
-    serve(&store, mayRest: true, at: now, into: &actions)
-  }
-
-  private mutating func serve(
-    _ store: inout OwnSpace?, mayRest: Bool, at now: Instant, into actions: inout [SpaceAction]
-  ) {
+  private mutating func serve(mayRest: Bool, at now: MonotonicTime) {
     var victims: [OwnSpace.Victim]?
-    store.change { victims = flow.nextVictims(&$0, &contact, at: now.steady, into: &actions) }
+    if var own = store.take() {
+      victims = flow.nextVictims(&own, &contact, at: now, into: &actions)
+      store = own
+    }
     if isShort { skipsTrash = true }
     if let victims {
       hasEndedBatch = true
@@ -199,16 +231,16 @@ struct JanitorRound: Sendable {
         victims: victims, skipsTrash: skipsTrash, isBeyondHardMark: store?.passesLocks == true,
         endsPlan: store?.hasVictims != true)
       actions.append(.place(.delete(deletions)))
-      measure(after: .deleted, into: &actions)
+      measure(after: .deleted)
     } else if mayRest, let number = contact.awaitedNumber {
       actions.append(.rest(untilAnswer: number))
-      measure(after: .rested, into: &actions)
+      measure(after: .rested)
     } else {
-      end(&store, at: now.steady, into: &actions)
+      end(at: now)
     }
   }
 
-  private mutating func end(_ store: inout OwnSpace?, at now: MonotonicTime, into actions: inout [SpaceAction]) {
+  private mutating func end(at now: MonotonicTime) {
     if let line = log.takeLine(about: setup.root, at: now.milliseconds) { actions.append(.log(line)) }
     guard isActive else { return }
     // A separate janitor knows the size of its entries only while it decides.
@@ -218,7 +250,7 @@ struct JanitorRound: Sendable {
     }
     let isAccountDue = account.measure(store, view, on: situation.disk, at: now)
     if !account.limits.isExceeded { store?.kept = nil }
-    let isDeleting = status(store).hasUrgentWork
+    let isDeleting = status.hasUrgentWork
     if !isDeleting, situation.knowsStoredUses, account.wantsRecount(of: store) {
       if case .kernel = setup.hearing { actions.append(.place(.rescan)) } else { upkeep.needsWalk = true }
     }
@@ -226,22 +258,12 @@ struct JanitorRound: Sendable {
     if isAccountDue { actions.append(.place(.account(isUrgent: account.limits.isExceeded && !isDeleting))) }
   }
 
+  /// `holders` are those of all janitors on its disk.
+  mutating func explain(holders: [SpaceHolder]) { account.explain(setup.root, onDisk: holders) }
+
   // MARK: Answers
 
-  mutating func noteSlowStore(at now: Instant) { contact.noteSlowness(at: now.steady) }
-
-  mutating func takeRefusal(
-    of number: Int, _ store: inout OwnSpace?, at now: Instant, into actions: inout [SpaceAction]
-  ) {
-    let standings = Standings(.earlierMember, keys: contact.keys(ofQuestion: number))
-    take(standings, answering: number, &store, at: now, into: &actions)
-    hasEarlierSidecar = true
-  }
-
-  mutating func take(
-    _ standings: Standings, answering number: Int, _ store: inout OwnSpace?, at now: Instant,
-    into actions: inout [SpaceAction]
-  ) {
+  private mutating func take(_ standings: Standings, answering number: Int, at now: MonotonicTime) {
     guard let purpose = contact.close(number, with: standings) else { return }
     if contact.isAnswered { hasEarlierSidecar = false }
     switch purpose {
@@ -249,45 +271,21 @@ struct JanitorRound: Sendable {
     case .news: store?.take(standings)
     case .pins:
       store?.take(standings)
-      guard let keys = flow.continuePinCheck(hasStore: standings.source == .store, at: now.steady) else { return }
-      actions.append(contact.ask(about: keys, for: .pins, at: now.steady))
+      guard let keys = flow.continuePinCheck(hasStore: standings.source == .store, at: now) else { return }
+      actions.append(contact.ask(about: keys, for: .pins, at: now))
     case .listedFiles:
+      guard var own = store.take() else { return }
       let isRootWithoutStore = setup.isHosted && !contact.isAnswered
       let adopts = situation.hasAdopted ?? (isRootWithoutStore && situation.adopts)
-      store.change { hasEndedListing = upkeep.listing.take(standings, into: &$0, adopts: adopts, at: now.steady) }
-      if hasEndedListing { endWalk(&store) }
+      hasEndedListing = upkeep.listing.take(standings, into: &own, adopts: adopts, at: now)
+      store = own
+      if hasEndedListing { endWalk() }
     }
   }
 
-  // MARK: The ledger
-
-  mutating func take(_ files: [ListedFile], isLast: Bool, at now: Instant, into actions: inout [SpaceAction]) {
-    upkeep.listing.note(files, isLast: isLast, at: now.steady)
-    actions.append(contact.ask(about: files.map(\.key), for: .listedFiles, at: now.steady))
-  }
-
-  mutating func endWalk(_ store: inout OwnSpace?) {
+  private mutating func endWalk() {
     store?.ledger.endWalk()
     upkeep.needsWalk = false
     account.noteWalk()
-  }
-
-  mutating func noteStaleLedger() {
-    upkeep.needsWalk = true
-    upkeep.listing = FileListing()
-  }
-
-  mutating func noteGone(_ key: Bytes, deletedBytes: Int64?) {
-    upkeep.listing.noteGone(key)
-    if let deletedBytes { log.note(key, bytes: deletedBytes) }
-  }
-}
-
-extension OwnSpace? {
-  /// Changes it in place, if there is one. A copy would double a ledger of millions.
-  fileprivate mutating func change(_ body: (inout OwnSpace) -> Void) {
-    guard var store = take() else { return }
-    body(&store)
-    self = store
   }
 }

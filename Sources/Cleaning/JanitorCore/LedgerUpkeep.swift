@@ -19,6 +19,12 @@ struct LedgerUpkeep: Sendable {
 
   init(_ hearing: OwnSpace.Hearing) { self.hearing = hearing }
 
+  /// Ends a listing that is under way.
+  mutating func restart(needsWalk: Bool) {
+    self.needsWalk = needsWalk
+    listing = FileListing()
+  }
+
   /// Under `noatime`, only the cluster knows the uses before the start, so it is asked first if there is time.
   func hasOrderOfUse(_ situation: Situation, isCutOff: Bool) -> Bool {
     situation.knowsStoredUses || isCutOff || goesWithoutStoredUses

@@ -46,7 +46,8 @@ package enum SpaceAction: Sendable {
   case recall(Question)
   /// The round has nothing else to do, and may rest until this answer is there.
   case rest(untilAnswer: Int)
-  case readViews(caches: [String])
+  /// Those of `SpaceLoop.neighbours`.
+  case readViews
   case wake(cache: String)
   case prune(cache: String, usedUntil: MonotonicTime)
   case log(String)

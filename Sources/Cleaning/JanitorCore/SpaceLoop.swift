@@ -6,7 +6,6 @@ import SidecarCore
 /// time, and appends the actions for that janitor. The store's answer is an event too, so nothing here can wait for it.
 package struct SpaceLoop: Sendable {
   private let janitorCount: Int
-  private var space = MachineSpace()
   private var planner = DiskPlanner()
   /// By cache.
   private var janitors: [String: JanitorRound] = [:]
@@ -14,84 +13,60 @@ package struct SpaceLoop: Sendable {
   /// The first plan for free space waits a while for this many janitors. The first one would otherwise make all the room.
   package init(janitorCount: Int = 0) { self.janitorCount = janitorCount }
 
-  package mutating func add(_ setup: JanitorSetup, of cache: String) {
-    janitors[cache] = JanitorRound(setup)
-    space.stores[cache] = nil
-  }
+  package mutating func add(_ setup: JanitorSetup, of cache: String) { janitors[cache] = JanitorRound(setup) }
 
-  package mutating func remove(_ cache: String) {
-    janitors[cache] = nil
-    space.stores[cache] = nil
-  }
+  package mutating func remove(_ cache: String) { janitors[cache] = nil }
 
-  package func status(of cache: String) -> SpaceStatus { janitors[cache]?.status(space.stores[cache]) ?? SpaceStatus() }
+  package func status(of cache: String) -> SpaceStatus { janitors[cache]?.status ?? SpaceStatus() }
 
   /// Nil unless the janitor decides.
-  package func store(of cache: String) -> OwnSpace? { space.stores[cache] }
+  package func store(of cache: String) -> OwnSpace? { janitors[cache]?.store }
 
   /// Nil if no ledger has this key.
   package func lastUse(of key: Bytes, in cache: String) -> WallTime? {
-    space.stores[cache]?.ledger.lastUse(of: key).map(WallTime.init)
+    janitors[cache]?.store?.ledger.lastUse(of: key).map(WallTime.init)
   }
 
   package mutating func step(_ event: SpaceEvent, of cache: String, at now: Instant, into actions: inout [SpaceAction])
   {
     planner.noteEvent(of: cache, at: now.steady)
-    switch event {
-    case .roundBegan(let view): janitors[cache]?.begin(view, &space.stores[cache], at: now, into: &actions)
-    case .measured(let situation):
-      let isReadyForPlan = janitors[cache]?.take(situation, &space.stores[cache], at: now, into: &actions) == true
-      if isReadyForPlan, let disk = situation.disk { actions.append(.readViews(caches: space.caches(on: disk))) }
-    case .viewsRead(let views): plan(by: cache, views, at: now, into: &actions)
-    case .answered(let number, let standings):
-      janitors[cache]?.take(standings, answering: number, &space.stores[cache], at: now, into: &actions)
-    case .refused(let number): janitors[cache]?.takeRefusal(of: number, &space.stores[cache], at: now, into: &actions)
-    case .storeWasSlow: janitors[cache]?.noteSlowStore(at: now)
-    case .listed(let files, let isLast): janitors[cache]?.take(files, isLast: isLast, at: now, into: &actions)
-    case .walkBegan: space.stores[cache]?.ledger.beginWalk()
-    case .walkEnded: janitors[cache]?.endWalk(&space.stores[cache])
-    case .ledgerIsStale: if space.stores[cache] != nil { janitors[cache]?.noteStaleLedger() }
-    case .lockReleased:
-      // The entries that the lock has kept are older than those that the plan has chosen in their place.
-      space.stores[cache]?.ledger.forgetRefusals()
-      space.stores[cache]?.dropPlan()
-    case .accounted(let others): account(for: cache, others)
+    if case .viewsRead(let views) = event, plan(by: cache, views, at: now, into: &actions) {
+      janitors[cache]?.notePlan()
+    } else {
+      janitors[cache]?.step(event, at: now)
     }
+    if case .accounted = event { explainLimits(of: cache) }
+    actions += janitors[cache]?.actions ?? []
+    janitors[cache]?.actions = []
   }
 
   package mutating func note(_ news: LedgerNews, about key: Bytes, of cache: String) {
-    switch news {
-    case .seen(let weight, let first, let later):
-      space.stores[cache]?.weigh(key, weight, firstUse: first.milliseconds, laterUse: later.milliseconds)
-    case .used(let time): space.stores[cache]?.ledger.noteUse(of: key, at: time.milliseconds)
-    case .lastUsed(let time): space.stores[cache]?.ledger.correctUse(of: key, to: time.milliseconds)
-    case .refused(let time): space.stores[cache]?.ledger.noteRefusal(of: key, at: time.milliseconds)
-    case .deletedForSpace(let bytes): remove(key, of: cache, deletedBytes: bytes)
-    case .gone: remove(key, of: cache, deletedBytes: nil)
-    }
+    janitors[cache]?.note(news, about: key)
   }
 
-  private mutating func remove(_ key: Bytes, of cache: String, deletedBytes: Int64?) {
-    space.stores[cache]?.ledger.remove(key)
-    janitors[cache]?.noteGone(key, deletedBytes: deletedBytes)
+  /// The caches whose janitors decide on the same disk as this one. It is among them.
+  package func neighbours(of cache: String) -> [String] {
+    let diskID = janitors[cache]?.situation.disk?.id
+    return janitors.filter { $0.value.store != nil && $0.value.store?.disk?.id == diskID }.map(\.key)
   }
 
+  /// Returns whether it has made a plan. The planner has the stores of the disk for that time.
   private mutating func plan(
     by cache: String, _ views: [String: SidecarView], at now: Instant, into actions: inout [SpaceAction]
-  ) {
-    guard let disk = janitors[cache]?.situation.disk else { return }
+  ) -> Bool {
+    guard let disk = janitors[cache]?.situation.disk else { return false }
     let notAwaited = janitors.values.count { $0.hasStarted || $0.situation.disk?.id ?? disk.id != disk.id }
-    let wasMade = planner.plan(
-      &space, on: disk, by: cache, views: views, awaitsJanitors: notAwaited < janitorCount, at: now, into: &actions)
-    janitors[cache]?.afterPlan(wasMade: wasMade, &space.stores[cache], at: now, into: &actions)
+    let caches = neighbours(of: cache)
+    for one in caches { planner.space.stores[one] = janitors[one]?.store.take() }
+    defer { for one in caches { janitors[one]?.store = planner.space.stores.removeValue(forKey: one) } }
+    return planner.plan(
+      on: disk, by: cache, views: views, awaitsJanitors: notAwaited < janitorCount, at: now, into: &actions)
   }
 
-  private mutating func account(for cache: String, _ others: [SpaceHolder]) {
-    guard let root = janitors[cache]?.setup.root, let view = janitors[cache]?.view else { return }
-    janitors[cache]?.account.take(others, in: root, space.stores[cache], view)
+  private mutating func explainLimits(of cache: String) {
     let diskID = janitors[cache]?.situation.disk?.id
     let onDisk = janitors.values.filter { $0.situation.disk?.id == diskID }.flatMap(\.account.holders)
-    janitors[cache]?.account.explain(root, onDisk: onDisk)
+    janitors[cache]?.explain(holders: onDisk)
   }
 }
 

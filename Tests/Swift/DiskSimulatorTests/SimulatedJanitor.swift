@@ -128,7 +128,8 @@ final class SimulatedJanitor {
       asked[question.number] = nil
       take(.answered(question.number, completed(Standings(.memory, keys: question.keys))))
     case .rest(let number): deliverAnswer(to: number)
-    case .readViews(let caches):
+    case .readViews:
+      let caches = machine.loop.neighbours(of: store.cache)
       take(.viewsRead(Dictionary(uniqueKeysWithValues: caches.map { ($0, neighbour($0).view) })))
     case .prune(let cache, let time): neighbour(cache).buildCache = .due(usedUntilMilliseconds: time.milliseconds)
     case .wake, .log: break

@@ -33,7 +33,8 @@ package final class LocalDisks: Sendable {
     var left: [SpaceAction] = []
     for action in actions {
       switch action {
-      case .readViews(let caches):
+      case .readViews:
+        let caches = state.loop.neighbours(of: cache)
         let views = state.links.filter { caches.contains($0.key) }.mapValues(\.view)
         left += step(.viewsRead(views), of: cache, &state)
       case .wake(let other): state.links[other]?.wakeup.signal()
