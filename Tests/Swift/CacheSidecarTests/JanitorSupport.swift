@@ -43,7 +43,8 @@ struct JanitorCache {
     (options.folder.layout, options.folder.graceMilliseconds, options.folder.isDryRun) = (layout, grace, dryRun)
     adjust(&options)
     let reports = reports
-    let store = try Janitor(options, options.openFolder(), report: reports.add)
+    var store = try Janitor(options, options.openFolder(), report: reports.add)
+    try store.beginDeleting()
     var janitor = JanitorLoop(store, options, log: reports.add)
     _ = janitor.take([.hello(.init(node: "n", epoch: 0xab, first: 1, head: 9, acknowledged: 0))])
     return janitor

@@ -2,12 +2,10 @@ import DeliveryCore
 import FolderIO
 import Glibc
 import HostSupport
+import Janitors
 
 /// The disk that has an engine's images. Measuring it needs no right to the engine's folder.
 struct EngineDisk {
-  /// An image has an unknown number of inodes, so a shortage of them evicts one at a time.
-  private static let inodesPerEntry: Int64 = 1 << 30
-
   let path: String
   /// See `Mount.pool`.
   private let pool: String
@@ -47,11 +45,6 @@ struct EngineDisk {
   func measure() -> JanitorReport.Disk? {
     var space = statvfs()
     guard statvfs(path, &space) == 0 else { return nil }
-    var disk = JanitorReport.Disk(id: pool, freeBytes: space.freeBytes, totalBytes: space.totalBytes, trashBytes: 0)
-    guard space.f_files > 0 else { return disk }
-    disk.inodes = JanitorReport.Inodes(
-      free: Int64(clamping: space.f_favail), total: Int64(clamping: space.f_files), trash: 0,
-      perEntry: Self.inodesPerEntry)
-    return disk
+    return JanitorReport.Disk(space, pool: pool, inodesPerEntry: JanitorReport.Disk.unknownInodes)
   }
 }

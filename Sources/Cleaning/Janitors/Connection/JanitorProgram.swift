@@ -74,8 +74,9 @@ package struct JanitorProgram: Sendable {
     try JanitorUser.assume(ownerOf: folder.root)
     let folder = try openFolder()
     folder.judge()
-    let monitor = isDryRun ? nil : try FolderMonitor(self, folder, report: control.report)
-    return try run(Janitor(self, folder, monitor: monitor, report: control.report), control)
+    var janitor = try Janitor(self, folder, report: control.report)
+    try janitor.beginDeleting()
+    return try run(janitor, control)
   }
 
   package func openFolder() throws(JanitorError) -> CacheFolder {

@@ -25,36 +25,19 @@ extension FolderMonitor {
 
   var isShort: Bool { policy.flatMap { folder.disk?.isShort(under: $0) } == true }
 
-  /// The janitor carries out the deletions itself.
-  func carryOut(_ action: PlaceAction, on disk: () -> JanitorReport.Disk?, mayDelete: Bool) {
-    switch action {
-    case .prepare:
-      if let policy { followUnitOfSize(under: policy) }
-      collectChanges()
-    case .measure: space.take(.measured(situation(on: disk(), mayDelete: mayDelete)))
-    case .rescan:
-      running = nil
-      isStale = true
-    case .walk: walkAlone()
-    case .list(let isFirst): listFiles(isFirst: isFirst)
-    case .account: space.take(.accounted(status.holders))
-    case .delete: break
-    }
-  }
-
-  private func situation(on disk: JanitorReport.Disk?, mayDelete: Bool) -> Situation {
+  func situation(on disk: JanitorReport.Disk?, mayDelete: Bool) -> Situation {
     var situation = Situation(disk: disk, mayDelete: mayDelete)
     situation.knowsStoredUses = result != nil
-    situation.isScanWalking = running?.scan.isWalking == true
+    situation.isScanWalking = running?.isWalking == true
     situation.hasNewLinks = hasNewLinks
     situation.hearsOwnUses = hearsAllUses
     situation.recordsReads = root.mount.recording != .never
-    situation.hasAdopted = hasAdopted
+    situation.hasAdopted = result?.hasAdopted
     situation.adopts = program.folder.adopts
     return situation
   }
 
-  private func listFiles(isFirst: Bool) {
+  func listFiles(isFirst: Bool) {
     if isFirst { listing = FolderWalk(root, folder.rules) }
     var files: [ListedFile] = []
     while files.count < JanitorRequest.maxKeys, let entry = listing?.next() {
@@ -72,16 +55,16 @@ extension FolderMonitor {
     space.take(.listed(files, isLast: isLast))
   }
 
-  private func followUnitOfSize(under policy: CachePolicy) {
+  func followUnitOfSize() {
+    guard let policy else { return }
     let isBesideStore = host?.isAttached == false
     let countsLengths = isBesideStore ? countsLengths(policy) : program.folder.countsLengthsAwayFromStore
     if exchange(&folder.countsLengths, with: countsLengths) != countsLengths { isStale = true }
   }
 
   /// Watches the folders and fills the ledger, as a scan does when the cluster answers.
-  private func walkAlone() {
-    running = nil
-    isStale = true
+  func walkAlone() {
+    restartScan()
     beginTracking()
     space.take(.walkBegan)
     for entry in folder.beginScan() {
@@ -108,7 +91,7 @@ extension FolderMonitor {
 
   /// A new name for an old file is not, because the entry with the old name counts that file.
   private func isFirstToHaveFiles(_ key: Bytes, _ entry: FolderEntry) -> Bool {
-    guard let lastScanBegunAt else { return false }
+    guard let lastScanBegunAt = result?.begunAt else { return false }
     return entry.times.modified >= lastScanBegunAt || space.lastUse(of: key) != nil
   }
 

@@ -30,6 +30,12 @@ extension FolderMonitor {
         keptGrowth.pauseMilliseconds(afterScanOf: took) ?? .max)
   }
 
+  /// Drops the scan that is under way, and wants another as soon as may be.
+  func restartScan() {
+    running = nil
+    isStale = true
+  }
+
   func beginTracking() {
     trackingError = nil
     do throws(SystemError) {
@@ -48,22 +54,21 @@ extension FolderMonitor {
       let hasAllEvents = !isStale && !lacksWatches && folder.tracker != nil && references.refusal == nil
       let pathsAreKeys = program.folder.adopts && layout == .plain
       let hasHeardAll = hasAllEvents && pathsAreKeys
-      let scan = FolderScan(for: self, after: hasHeardAll ? lastBegin : nil)
-      running = (scan, program.folder.adopts && (isStale || result == nil), now)
+      running = FolderScan(for: self, after: hasHeardAll ? result?.begin : nil, at: now)
       isStale = false
       hasNewLinks = false
       keptGrowth.beginScan()
       references.beginScan()
     }
-    guard let (scan, isUrgent, begunAt) = running else { return }
+    guard let scan = running else { return }
     if !scan.isDone {
-      try advance(scan, forMilliseconds: isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds, trash)
+      try advance(scan, forMilliseconds: scan.isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds, trash)
       // Keys that come in order are cheaper to store, and fill the pages of the store's index.
       space.reports.news.sort { $0.key < $1.key }
       try sendReports(withLatest: true)
     }
     // Nothing expires before the end of the first scan, so no blob goes before its action is read.
-    if scan.isDone, !references.hasBacklog { try endScan(scan, begunAt: begunAt, at: now) }
+    if scan.isDone, !references.hasBacklog { try endScan(scan, at: now) }
   }
 
   private func advance(_ scan: FolderScan, forMilliseconds time: Int64, _ trash: TrashQueue) throws(IndexClient.Failure)
@@ -75,23 +80,19 @@ extension FolderMonitor {
     repeat { try scan.step() } while !scan.isDone && monotonicMilliseconds() < end
   }
 
-  private func endScan(_ scan: FolderScan, begunAt: Int64, at now: Int64) throws(IndexClient.Failure) {
+  private func endScan(_ scan: FolderScan, at now: Int64) throws(IndexClient.Failure) {
     // The first scan has only collected the hard links. The next one can judge by them.
     let isPreliminary = lastScan == nil && hasNewLinks
     running = nil
-    lastScan = (monotonicMilliseconds(), monotonicMilliseconds() - begunAt)
+    lastScan = (monotonicMilliseconds(), monotonicMilliseconds() - scan.startedAt)
     if isPreliminary {
       isStale = true
       return
     }
     if scan.hasCaughtUp { host?.note(.caughtUp) }
     result = scan.result
-    if let found = scan.forecast { forecast = found }
-    laterAge = .byArrival
-    lastBegin = scan.begin
-    lastScanBegunAt = scan.begunAt
-    status.note(scan.result, adopts: scan.adopts)
-    hasAdopted = scan.adopts
+    age = .byArrival
+    status.note(scan.result)
     host?.link.usage.withLock {
       $0.isMeasured = mayEvictForSpace
       $0.extraBytes = scan.result.usedBytes &- scan.result.bytes

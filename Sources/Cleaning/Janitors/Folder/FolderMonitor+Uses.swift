@@ -121,7 +121,7 @@ extension FolderMonitor {
   /// `withLatest` adds the news that have gathered since the last such call.
   func sendReports(withLatest: Bool) throws(IndexClient.Failure) {
     // The walk must not wait for the registration of what it finds.
-    if running?.scan.isWalking == true, space.status.isShortWithoutOrder { return }
+    if running?.isWalking == true, space.status.isShortWithoutOrder { return }
     if withLatest { space.reports.seal(in: status.place) }
     while let request = space.reports.nextRequest {
       try index.poll(request, &sentReport)

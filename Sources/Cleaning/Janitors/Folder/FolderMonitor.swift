@@ -39,16 +39,11 @@ package final class FolderMonitor {
   /// Otherwise they are listed for the ledger.
   var listing: FolderWalk?
   let references: RootReferences
-  /// Whether the last scan has found the folder to be the cache's, and has adopted its files.
-  var hasAdopted: Bool?
-  var firstAge = FileTimes.Age.byArrival
-  /// The same for the later scans. Where nobody can agree to the deletions on another disk, its files count as new.
-  var laterAge = FileTimes.Age.byArrival
+  /// How the next scan dates the files that have no entry. Where nobody can agree to their deletion, they count as new.
+  var age = FileTimes.Age.byArrival
   var hasOwner = false
   /// Whether the first scan has to find out what would be deleted at once.
   var wantsPreview = false
-  /// What the first scan has found for that preview.
-  var forecast: LeaseForecast?
   /// False until the owner has agreed. Such evictions would outlast a "no".
   var mayEvictForSpace = true {
     didSet { host?.link.usage.withLock { $0.isMeasured = mayEvictForSpace && result != nil } }
@@ -64,13 +59,10 @@ package final class FolderMonitor {
   /// The hashes of the keys whose deletion has failed. Each is logged and counted once.
   var failedKeys: Set<Int> = []
   var status: FolderStatus
+  /// That of the last whole scan.
   var result: FolderScan.Result?
-  var lastBegin: KnownKeys.Moment?
-  /// The wall time at which the last whole scan began.
-  var lastScanBegunAt: Int64?
   var root: FolderRoot
-  /// An urgent scan runs at full speed, any other takes a tenth of the time.
-  var running: (scan: FolderScan, isUrgent: Bool, begunAt: Int64)?
+  var running: FolderScan?
   var lastScan: (endedAt: Int64, tookMilliseconds: Int64)?
   /// Directories whose size has changed, with the pause before each is measured again.
   var unmeasured: [FolderPath: Pause] = [:]
@@ -81,7 +73,7 @@ package final class FolderMonitor {
   private var sentCensus: StoreRequest?
   private var awaitsAnswer = false
   private var roundAt = Int64.min / 2
-  /// The last call of `tick` was a whole round.
+  /// The last tick was a whole round.
   private var isUpToDate = false
   private var hearing = Hearing.notBegun
   var trackingError: SystemError?
@@ -132,7 +124,7 @@ package final class FolderMonitor {
     min(max(ttlMilliseconds / 8, Self.quietMilliseconds.lowerBound), Self.quietMilliseconds.upperBound)
   }
 
-  /// Whether `tick` should be called again at once.
+  /// Whether the next tick should follow at once.
   var hasUrgentWork: Bool {
     let hasUrgentScan = running?.isUrgent == true && afterFailure.isOver
     let hasUrgentRound = space.status.hasUrgentWork && root.isCurrent
@@ -157,7 +149,7 @@ package final class FolderMonitor {
     space.totalBytes - space.freeBytes - link.usedBytes
   }
 
-  /// How long `tick` can wait unless the link's wake-up comes; nil while there is work.
+  /// How long the next tick can wait unless the link's wake-up comes; nil while there is work.
   var idleMilliseconds: Int64? {
     guard running == nil, space.reports.isEmpty, unmeasured.isEmpty, folder.tracker?.hasChanges != true, isUpToDate
     else {
@@ -167,15 +159,6 @@ package final class FolderMonitor {
     let pass = folder.tracker?.filter.nextPassAt.map { $0 - wallMilliseconds() }
     let nextWorkAt = min(nextScanAt, references.nextWorkAt ?? .max)
     return min(nextWorkAt - monotonicMilliseconds(), pass ?? .max, Self.longestSleepMilliseconds)
-  }
-
-  /// The round of a folder in which nothing may be deleted. It must be called several times a second, or after
-  /// `idleMilliseconds`.
-  func tick() {
-    guard let isRound = beginTick(trashBytes: 0) else { return }
-    if isRound { space.beginRound() }
-    while let action = space.nextAction() { carryOut(action, on: { folder.disk }, mayDelete: false) }
-    talkToSidecar(sparing: TrashQueue(), isRound: isRound)
   }
 
   /// Takes the kernel's events and the sidecar's questions. Returns whether a whole round is due; nil if nothing is.
@@ -199,8 +182,7 @@ package final class FolderMonitor {
     do {
       guard try folder.takeAgreement() else { return }
       status.agreeCommand = nil
-      running = nil
-      isStale = true
+      restartScan()
     } catch { status.sayOnce("\(error)") }
   }
 
@@ -257,15 +239,13 @@ package final class FolderMonitor {
   }
 
   private func followPolicyOfReferences() {
-    guard let policy, references.follow(policy, isAttached: host?.isAttached == true) else { return }
-    running = nil
-    isStale = true
+    if let policy, references.follow(policy, isAttached: host?.isAttached == true) { restartScan() }
   }
 
   private func readReferences() throws(IndexClient.Failure) {
     let end = monotonicMilliseconds() + Self.roundMilliseconds
     try references.work(
-      on: ActionFiles(root: root, layout: layout), isWalking: running?.scan.isDone == false, until: end)
+      on: ActionFiles(root: root, layout: layout), isWalking: running?.isDone == false, until: end)
   }
 
   /// Call it only when deletions are permitted: a dry run and a refused start must leave no judgement behind.
@@ -302,17 +282,16 @@ package final class FolderMonitor {
   /// Returns false while the folder is missing.
   private func followRoot() -> Bool {
     do { try folder.reopenIfReplaced() } catch {
-      (running, isStale) = (nil, true)
+      restartScan()
       tell(.folder(reason: error.description, remedy: error.remedy ?? "create the folder again, or mount its disk"))
       return false
     }
     guard root !== folder.root else { return true }
     let isOtherDisk = root.mount.identity != folder.root.mount.identity && !RootGuard.hasBeenKept(root.path)
-    laterAge = isOtherDisk && !hasOwner ? .new : .byArrival
+    if result != nil { age = isOtherDisk && !hasOwner ? .new : .byArrival }
     root = folder.root
-    running = nil
     lastScan = nil
-    isStale = true
+    restartScan()
     space.take(.ledgerIsStale)
     return true
   }

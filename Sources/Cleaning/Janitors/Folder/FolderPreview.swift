@@ -23,7 +23,7 @@ package struct FolderPreview: Sendable {
 
   /// By a scan, whose entries go through leases.
   init(_ found: FolderScan.Result, of folder: CacheFolder, _ policy: CachePolicy, step: @escaping Remedy.Step) {
-    self.init(found.report, folder, policy, leases: found.delayed, verb: "would", step: step)
+    self.init(found.report, folder, policy, leases: found.forecast?.delayed ?? .init(), verb: "would", step: step)
   }
 
   private init(

@@ -11,9 +11,16 @@ import SpaceRule
 /// if some had no file. Only differences go to the sidecar. With `KnownKeys`, it reads only the entries that may differ.
 final class FolderScan {
   struct Result {
+    /// A wall time.
+    let begunAt = wallMilliseconds()
+    /// Nil if the store is not in this process.
+    var begin: KnownKeys.Moment?
+    /// Whether the folder is the cache's, so that its files have got entries.
+    var hasAdopted = false
+    /// Nil unless somebody waits for a preview.
+    var forecast: LeaseForecast?
     /// Its deletions are filled only for a preview.
     var report = CleaningReport()
-    var delayed = LeaseForecast.Delayed()
     var entries: Int64 = 0
     var bytes: Int64 = 0
     /// What the entries count towards the size limit.
@@ -44,14 +51,14 @@ final class FolderScan {
   private static let reportMilliseconds: Int64 = 5_000
 
   private(set) var result = Result()
-  /// Nil if the store is not in this process.
-  let begin: KnownKeys.Moment?
+  /// An urgent scan runs at full speed, any other takes a tenth of the time.
+  let isUrgent: Bool
+  /// On the monotonic clock.
+  let startedAt: Int64
   private unowned let monitor: FolderMonitor
   private let folder: CacheFolder
-  let begunAt: Int64
   private var retention: Retention
-  /// Nil unless somebody waits for a preview.
-  private(set) var forecast: LeaseForecast?
+  private var forecast: LeaseForecast?
   /// A folder that stays, while its size is being measured.
   private var measured: (entry: FolderEntry, walk: FolderWalk)?
   private var phase = Phase.reading(after: Bytes())
@@ -74,16 +81,20 @@ final class FolderScan {
   private var adoptions: [FolderPath: JanitorNews] = [:]
 
   /// `earlier` is the last scan, if the kernel has reported everything since.
-  init(for monitor: FolderMonitor, after earlier: KnownKeys.Moment?) {
-    (self.monitor, folder, evidence) = (monitor, monitor.folder, monitor.program.evidence)
-    begunAt = wallMilliseconds()
-    retention = folder.root.retention(by: folder.rules.settings, at: begunAt)
-    retention.age = monitor.result == nil ? monitor.firstAge : monitor.laterAge
+  init(for monitor: FolderMonitor, after earlier: KnownKeys.Moment?, at now: Int64) {
+    self.monitor = monitor
+    folder = monitor.folder
+    evidence = monitor.program.evidence
+    isUrgent = monitor.program.folder.adopts && (monitor.isStale || monitor.result == nil)
+    startedAt = now
+    retention = folder.root.retention(by: folder.rules.settings, at: result.begunAt)
+    retention.age = monitor.age
     if monitor.result == nil, monitor.wantsPreview, let policy = monitor.policy {
       forecast = LeaseForecast(monitor.folder, under: policy)
     }
     downSince = monitor.result == nil && monitor.host?.wasOff == false ? monitor.host?.downSince : nil
-    begin = monitor.host?.forEachKey { _, _ in false }.map { [begunAt] in .init(revision: $0, wallMilliseconds: begunAt)
+    if let revision = monitor.host?.forEachKey({ _, _ in false }) {
+      result.begin = KnownKeys.Moment(revision: revision, wallMilliseconds: result.begunAt)
     }
     weighsAll = monitor.host?.link.usage.withLock { $0.hasStuckEntries } == true
     let expectedEntries = Int(monitor.result?.entries ?? 0)
@@ -104,7 +115,7 @@ final class FolderScan {
   }
 
   /// Whether it changes entries. Otherwise it only counts, for `doctor`.
-  var adopts: Bool { folder.rules.settings.adopts && evidence.permitsAdoption(liveEntries: liveCount) }
+  private var adopts: Bool { folder.rules.settings.adopts && evidence.permitsAdoption(liveEntries: liveCount) }
 
   /// After an error, the next step is the same one.
   func step() throws(IndexClient.Failure) {
@@ -120,7 +131,9 @@ final class FolderScan {
       fillsLedger = monitor.feedsLedger
       if fillsLedger { monitor.space.take(.walkBegan) }
       // Later scans need no times from the past, because the kernel has reported each use.
-      if monitor.result == nil { walk.traces = ReadTraces(folder.root, folder.rules.settings, oldBefore: begunAt) }
+      if monitor.result == nil {
+        walk.traces = ReadTraces(folder.root, folder.rules.settings, oldBefore: result.begunAt)
+      }
       phase = .walking(walk, monitor.host?.link.rules() ?? CacheRules(policy: page.policy))
     case .walking(let walk, let rules):
       if sent != nil { try takeChangedEntries(rules) }
@@ -144,7 +157,9 @@ final class FolderScan {
       phase = page.next.isEmpty ? .done : .forgetting(after: page.next)
     case .done: break
     }
-    if isDone { monitor.space.reports.news += exchange(&adoptions, with: [:]).values }
+    guard isDone else { return }
+    monitor.space.reports.news += exchange(&adoptions, with: [:]).values
+    result.hasAdopted = adopts
   }
 
   /// Keys that are registered between earlier ones would leave the nodes of the store's index half empty.
@@ -190,7 +205,7 @@ final class FolderScan {
     result.report.matchedPatterns = walk.matchedPatterns
     retention.ttlMilliseconds = policy.ttlMilliseconds
     forecast?.endWalk(retention, in: &result.report)
-    if let forecast { result.delayed = forecast.delayed }
+    result.forecast = forecast.take()
     guard adopts else { return }
     // Before the first start is over, all folders are the server's own.
     let surplus = folder.trash == nil ? [] : folder.root.surplus(ofEmptyFolders: walk.emptyFolders)
@@ -286,7 +301,7 @@ final class FolderScan {
 
   /// Whether a known file may have new content that the kernel has not reported.
   private func wasWrittenUnseen(_ facts: EntryFacts) -> Bool {
-    guard folder.tracker == nil, let lastScan = monitor.lastScanBegunAt else { return facts.verdict == .keep(.written) }
+    guard folder.tracker == nil, let lastScan = monitor.result?.begunAt else { return facts.verdict == .keep(.written) }
     return facts.entry.times.written >= lastScan
   }
 
@@ -403,7 +418,7 @@ final class FolderScan {
     result.usedBytes += usedBytes
     result.report.count(entry, bytes: usedBytes)
     if !folder.links.knows(entry) { monitor.hasNewLinks = true }
-    let mayBeUnderWay = entry.times.changed > begunAt - (adopts ? 0 : Self.reportMilliseconds)
+    let mayBeUnderWay = entry.times.changed > result.begunAt - (adopts ? 0 : Self.reportMilliseconds)
     if isKnown || mayBeUnderWay { result.known += 1 }
     return usedBytes
   }

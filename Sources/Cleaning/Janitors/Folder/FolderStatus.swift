@@ -76,8 +76,10 @@ struct FolderStatus {
     }
   }
 
-  mutating func note(_ found: FolderScan.Result, adopts: Bool) {
-    (census.adopts, census.comparedAtMilliseconds, scanned) = (adopts, wallMilliseconds(), (found.known, found.touched))
+  mutating func note(_ found: FolderScan.Result) {
+    census.adopts = found.hasAdopted
+    census.comparedAtMilliseconds = wallMilliseconds()
+    scanned = (found.known, found.touched)
     (census.entries, census.bytes, census.known) = (found.entries, found.bytes, found.known)
     (census.absent, census.unreadable) = (found.absent, found.unreadable)
     tools = found.report.amountsByTool.map {

@@ -25,7 +25,7 @@ extension Janitor {
 
   /// Among several roots, a sample of the live entries may have only those of the others.
   private var walkedEntryWithFile: Bytes? {
-    monitor?.space.status.registeredKey.flatMap { hasFile($0) ? $0 : nil }
+    monitor.space.status.registeredKey.flatMap { hasFile($0) ? $0 : nil }
   }
 
   private func hasFile(_ key: Bytes) -> Bool {
@@ -42,11 +42,11 @@ extension Janitor {
     told.found = Int64(totals.found)
     told.absent = Int64(totals.absent)
     told.waiting = Int64(open.count)
-    told.undeletable = monitor?.status.undeletableCount ?? 0
+    told.undeletable = monitor.status.undeletableCount
     told.fits = evidence.verdictOnRoot
     told.disk = disk
-    told.isAboveHardMark = monitor?.space.status.isAboveHardMark == true
-    told.duty = monitor?.space.status.duty ?? .sidecar
+    told.isAboveHardMark = monitor.space.status.isAboveHardMark
+    told.duty = monitor.space.status.duty
     return told
   }
 

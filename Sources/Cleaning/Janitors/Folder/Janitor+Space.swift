@@ -13,30 +13,39 @@ extension Janitor {
   static let ownPlanPrefix = "space-"
 
   /// Call it before the cluster hears of new entries. The cluster then never counts more than the limit.
-  mutating func keepSpace(_ monitor: FolderMonitor) {
+  mutating func keepSpace() {
     monitor.space.beginRound()
     while let action = monitor.space.nextAction() {
-      monitor.carryOut(action, on: { disk }, mayDelete: true)
-      if case .prepare = action { prepareForPlan(monitor) }
-      if case .delete(let deletions) = action { measuringGain { $0.carryOut(deletions, monitor) } }
+      switch action {
+      case .prepare: prepareForPlan()
+      case .measure: monitor.space.take(.measured(monitor.situation(on: disk, mayDelete: mayDelete)))
+      case .rescan: monitor.restartScan()
+      case .walk: monitor.walkAlone()
+      case .list(let isFirst): monitor.listFiles(isFirst: isFirst)
+      case .delete(let deletions): measuringGain { $0.carryOut(deletions) }
+      case .account: monitor.space.take(.accounted(monitor.status.holders))
+      }
     }
   }
 
-  private mutating func prepareForPlan(_ monitor: FolderMonitor) {
+  private mutating func prepareForPlan() {
+    monitor.followUnitOfSize()
+    monitor.collectChanges()
+    guard mayDelete else { return }
     floorBytes = disk.flatMap { monitor.policy?.freeSpace?.bytes(ofDisk: $0.totalBytes) } ?? 0
     if syncs.restart(after: DiskSyncs.pauseMilliseconds, at: monotonicMilliseconds()) {
       folder.root.revealUnwrittenBytes(floorBytes: floorBytes)
     }
     emptyTrash(now: wallMilliseconds())
-    _ = noticesReleasedLock(monitor)
+    _ = noticesReleasedLock()
   }
 
-  private mutating func carryOut(_ deletions: Deletions, _ monitor: FolderMonitor) {
-    let victims = deletions.skipsTrash ? unlinkPlainFiles(among: deletions.victims, monitor) : deletions.victims
+  private mutating func carryOut(_ deletions: Deletions) {
+    let victims = deletions.skipsTrash ? unlinkPlainFiles(among: deletions.victims) : deletions.victims
     for victim in victims {
-      if noticesReleasedLock(monitor) { return }
+      if noticesReleasedLock() { return }
       victim.delete(at: .now) {
-        delete($0, isBeyondHardMark: deletions.isBeyondHardMark, monitor)
+        delete($0, isBeyondHardMark: deletions.isBeyondHardMark)
       } note: { key, news in
         monitor.space.note(news, about: key)
         // The store ends the entries that refer to the victim together with it.
@@ -45,7 +54,7 @@ extension Janitor {
     }
   }
 
-  private mutating func noticesReleasedLock(_ monitor: FolderMonitor) -> Bool {
+  private mutating func noticesReleasedLock() -> Bool {
     guard !heldLocks.allSatisfy(folder.isLocked) else { return false }
     heldLocks = []
     monitor.space.take(.lockReleased)
@@ -58,9 +67,7 @@ extension Janitor {
   }
 
   /// Skips the trash, and goes folder by folder. Returns the victims that need a closer look, in their order.
-  private mutating func unlinkPlainFiles(among victims: [OwnSpace.Victim], _ monitor: FolderMonitor)
-    -> [OwnSpace.Victim]
-  {
+  private mutating func unlinkPlainFiles(among victims: [OwnSpace.Victim]) -> [OwnSpace.Victim] {
     var byFolder: [Bytes: [(place: Int, path: FolderPath)]] = [:]
     for (place, victim) in victims.enumerated() where victim.referrers.isEmpty {
       if let path = try? layout.path(of: victim.key) {
@@ -88,9 +95,7 @@ extension Janitor {
     return left.compactMap(\.self)
   }
 
-  private mutating func delete(_ key: Bytes, isBeyondHardMark: Bool, _ monitor: FolderMonitor)
-    -> OwnSpace.Victim.Outcome
-  {
+  private mutating func delete(_ key: Bytes, isBeyondHardMark: Bool) -> OwnSpace.Victim.Outcome {
     // A key without a path has no file here.
     guard let path = try? layout.path(of: key) else { return .absent }
     let name = Self.ownPlanPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)

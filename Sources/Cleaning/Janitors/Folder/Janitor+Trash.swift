@@ -13,9 +13,6 @@ extension Janitor {
   /// The pause before a deletion that has failed is tried again, beside the grace.
   private static let retryMilliseconds: Int64 = 60_000
 
-  /// What a directory of unknown size is taken to hold, so that they are evicted one by one.
-  private static let unknownInodes: Int64 = 1 << 30
-
   package var filesInTrash: Int { trash.count }
 
   /// Unlinks what has been in the trash for the grace period, and removes the folders that are empty since then. While a
@@ -93,7 +90,7 @@ extension Janitor {
     disk.unreleasedBytes = release.unreleasedBytes
     disk.isStalled = release.isStalled
     disk.inodes?.trash = trash.inodes
-    disk.inodes?.perEntry = monitor?.inodesPerEntry ?? Self.unknownInodes
+    disk.inodes?.perEntry = monitor.inodesPerEntry ?? JanitorReport.Disk.unknownInodes
     return disk
   }
 
@@ -101,8 +98,8 @@ extension Janitor {
   /// the hard mark. It goes down to the high mark, which leaves room for the trash's list of paths.
   private var missing: (bytes: Int64, inodes: Int64) {
     guard trash.count > 0, let disk else { return (0, 0) }
-    let policy = monitor?.policy
-    let bytes = (monitor?.countedBytes ?? 0) + trash.bytes
+    let policy = monitor.policy
+    let bytes = (monitor.countedBytes ?? 0) + trash.bytes
     let excess = policy?.ownSize.map { bytes > $0.hardBytes ? bytes - $0.highBytes : 0 } ?? 0
     let inodes = disk.inodes.map { (policy?.freeInodes?.bytes(ofDisk: $0.total) ?? 0) - $0.free }
     return (max(excess, floorBytes - disk.freeBytes), inodes ?? 0)
@@ -110,7 +107,7 @@ extension Janitor {
 
   /// A sidecar that is away has had no hits that could be asked for.
   private mutating func bringBack(_ keys: [Bytes]) {
-    guard !keys.isEmpty, isSubscribed, let living = monitor?.living(among: keys) else { return }
+    guard !keys.isEmpty, isSubscribed, let living = monitor.living(among: keys) else { return }
     for key in living {
       guard let name = trash.name(of: key), let path = try? layout.path(of: key) else { continue }
       trash.forget(key)
@@ -126,7 +123,7 @@ extension Janitor {
     guard restoration == .restored else { return restoration }
     totals.restored += 1
     trash.remove(name)
-    monitor?.noteReturn(of: path)
+    monitor.noteReturn(of: path)
     say("restored \(key)")
     return restoration
   }
@@ -134,14 +131,5 @@ extension Janitor {
 
 extension CacheFolder {
   /// Without the trash.
-  var disk: JanitorReport.Disk? {
-    guard let space = root.space else { return nil }
-    var disk = JanitorReport.Disk(
-      id: root.mount.pool, freeBytes: space.freeBytes, totalBytes: space.totalBytes, trashBytes: 0)
-    disk.reservedBytes = space.unusedBytes - space.freeBytes
-    guard space.f_files > 0 else { return disk }
-    disk.inodes = JanitorReport.Inodes(
-      free: Int64(clamping: space.f_favail), total: Int64(clamping: space.f_files), trash: 0, perEntry: 1)
-    return disk
-  }
+  var disk: JanitorReport.Disk? { root.space.map { JanitorReport.Disk($0, pool: root.mount.pool, inodesPerEntry: 1) } }
 }

@@ -43,8 +43,7 @@ package struct Janitor: JanitorStore {
   /// What the summary calls the things that were deleted.
   private var noun = "file"
   let folder: CacheFolder
-  let layout: JanitorLayout
-  let monitor: FolderMonitor?
+  let monitor: FolderMonitor
   let report: (String) -> Void
   var evidence: RootEvidence
   /// Events whose files are absent, while nothing shows that the janitor looks in the right place.
@@ -77,24 +76,34 @@ package struct Janitor: JanitorStore {
   /// The journal's epoch, which is part of the names in the trash.
   private var epoch: UInt32 = 0
 
-  /// Takes over the files that earlier runs have left in the trash. `report` prints one line.
+  /// It only keeps the entries like the folder, until `beginDeleting`. `report` prints one line.
   package init(
-    _ options: JanitorProgram, _ folder: CacheFolder, monitor: FolderMonitor? = nil, report: @escaping (String) -> Void
+    _ options: JanitorProgram, _ folder: CacheFolder, host: (any JanitorHost)? = nil, report: @escaping (String) -> Void
   ) throws(JanitorError) {
-    (self.options, self.folder, self.monitor, self.report) = (options, folder, monitor, report)
-    (layout, evidence) = (try JanitorLayout(options.folder.layout), options.evidence)
+    self.options = options
+    self.folder = folder
+    self.report = report
+    monitor = try FolderMonitor(options, folder, host: host, report: report)
+    evidence = options.evidence
+  }
+
+  /// Takes over the files that earlier runs have left in the trash.
+  package mutating func beginDeleting() throws(JanitorError) {
+    guard !mayDelete else { return }
     do { try folder.beginDeleting() } catch { throw .directory(error.path, error.reason) }
     if let error = followRoot() { throw .directory(error.path, error.reason) }
   }
 
-  package var hasUrgentWork: Bool { hasDueTrash || monitor?.hasUrgentWork == true }
-  package var isHurried: Bool { monitor?.isHurried == true }
+  var layout: JanitorLayout { monitor.layout }
+  var mayDelete: Bool { folder.trash != nil }
+  package var hasUrgentWork: Bool { hasDueTrash || monitor.hasUrgentWork }
+  package var isHurried: Bool { monitor.isHurried }
 
   package var hasUnanswered: Bool { !open.isEmpty || !busy.isEmpty }
   package var unanswered: [UInt64] { open.keys.sorted() + busy.keys.sorted() }
 
   package var sleepMilliseconds: Int64? {
-    guard let monitor, let policy = monitor.policy, var time = monitor.idleMilliseconds else { return nil }
+    guard let policy = monitor.policy, var time = monitor.idleMilliseconds else { return nil }
     if let oldest = trash.oldestMovedAt {
       time = min(time, oldest + options.folder.graceMilliseconds - wallMilliseconds())
     }
@@ -108,18 +117,21 @@ package struct Janitor: JanitorStore {
   }
 
   package var isCalm: Bool {
-    guard let policy = monitor?.policy, !isHurried, !hasUnanswered else { return false }
+    guard let policy = monitor.policy, !isHurried, !hasUnanswered else { return false }
     return evidence.state != .misses && disk?.isShort(under: policy) != true
   }
 
   package mutating func take(floorBytes: Int64) { self.floorBytes = floorBytes }
 
   package mutating func keepHouse() {
-    if let monitor, let isRound = monitor.beginTick(trashBytes: trash.bytes) {
-      if isRound { keepSpace(monitor) }
+    // The dry run of a separate janitor only shows the evictions.
+    if options.isDryRun, monitor.host == nil { return }
+    if let isRound = monitor.beginTick(trashBytes: trash.bytes) {
+      if isRound { keepSpace() }
       monitor.talkToSidecar(sparing: trash, isRound: isRound)
     }
-    monitor?.watchFilling()
+    guard mayDelete else { return }
+    monitor.watchFilling()
     emptyTrash(now: wallMilliseconds())
     folder.restoreTrash()
   }
@@ -142,14 +154,14 @@ package struct Janitor: JanitorStore {
     isSubscribed = true
     open = [:]
     busy = [:]
-    if !isFirst { monitor?.isStale = true }
+    if !isFirst { monitor.isStale = true }
   }
 
   package mutating func endSubscription() { isSubscribed = false }
 
   package mutating func evict(_ events: [EvictEvent], _ reply: inout JanitorReply, at now: Int64) {
     let trouble = followRoot()?.description
-    monitor?.catchUp()
+    monitor.catchUp()
     for event in events {
       if let trouble { fail(event, trouble, &reply) } else { remove(event, &reply, now) }
     }
@@ -159,7 +171,7 @@ package struct Janitor: JanitorStore {
   package mutating func cancel(_ cancel: CancelledEviction, _ reply: inout JanitorReply, at now: Int64) {
     // If the root is missing, the attempt to restore fails, and says so.
     _ = followRoot()
-    monitor?.catchUp()
+    monitor.catchUp()
     restore(cancel.entry, of: cancel.evictionSequence, &reply, sequence: cancel.sequence, now)
   }
 
@@ -198,25 +210,25 @@ package struct Janitor: JanitorStore {
       say("left alone, it has expired while no use was seen: \(key)")
       return reply.say("keep", event.sequence)
     }
-    if event.reason == .expired, monitor?.references.mayBeNeededByUnreadable(key) == true, !folder.root.lacks(path) {
+    if event.reason == .expired, monitor.references.mayBeNeededByUnreadable(key), !folder.root.lacks(path) {
       totals.newer += 1
       say("left alone, a file that cannot be read may name it: \(key)")
       return reply.say("keep", event.sequence)
     }
     let request = DeletionRequest(
       event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
-      isPinned: monitor?.host?.link.rules().isPinned(key) == true)
+      isPinned: monitor.host?.link.rules().isPinned(key) == true)
     switch folder.remove(path, request, as: name) {
     case .moved(let entry):
       noteFound(key, &reply, now)
       noteMoved(entry, as: name, key: event.cause == .request ? nil : key)
       if event.cause == .request { trash.forget(key) }
-      if event.cause == .space { monitor?.space.note(.deletedForSpace(bytes: entry.ownBytes), about: key) }
+      if event.cause == .space { monitor.space.note(.deletedForSpace(bytes: entry.ownBytes), about: key) }
       say("\(options.isDryRun ? "would delete" : "deleted") \(key) (\(entry.sizeBytes) bytes, \(event.reason.text))")
     case .unlinked(let entry):
       noteFound(key, &reply, now)
       noteUnlinked(entry)
-      if event.cause == .space { monitor?.space.note(.deletedForSpace(bytes: entry.ownBytes), about: key) }
+      if event.cause == .space { monitor.space.note(.deletedForSpace(bytes: entry.ownBytes), about: key) }
       say(
         "deleted \(key) (\(entry.sizeBytes) bytes, \(event.reason.text)) without grace: it cannot be moved to the trash"
       )
@@ -244,33 +256,33 @@ package struct Janitor: JanitorStore {
   /// In a wrong root too, the ledger lacks the key and the file is absent. But nothing has been deleted there.
   private func hasDeletedForSpace(_ key: Bytes, at path: FolderPath) -> Bool {
     let isRightRoot = options.folder.adopts || totals.moved + totals.freed > 0
-    return isRightRoot && monitor?.space.isUnknown(key) == true && folder.root.lacks(path)
+    return isRightRoot && monitor.space.isUnknown(key) && folder.root.lacks(path)
   }
 
   /// The cluster does not always wait for an attached sidecar that is stopped, and under `noatime` the reads of that time
   /// have left no trace.
   private func mayHaveMissedUse(before event: EvictEvent) -> Bool {
     guard event.reason == .expired, folder.root.mount.recording == .never else { return false }
-    guard let space = monitor?.space, monitor?.host?.isAttached == true else { return false }
+    guard monitor.host?.isAttached == true else { return false }
     // The event's last use includes the window, and its idle time does not.
-    let window = monitor?.policy?.terms(for: event.entry.key).windowMilliseconds ?? 0
+    let window = monitor.policy?.terms(for: event.entry.key).windowMilliseconds ?? 0
     let decidedAt = event.lastUseMilliseconds &- window &+ event.idleMilliseconds
-    return decidedAt < space.begunAt.milliseconds
+    return decidedAt < monitor.space.begunAt.milliseconds
   }
 
   /// A backup has a file open only for a moment.
   private var waitMilliseconds: Int64 {
-    let wanted = Self.waitMilliseconds.lowerBound + 2 * (monitor?.quietMilliseconds ?? 0)
+    let wanted = Self.waitMilliseconds.lowerBound + 2 * monitor.quietMilliseconds
     return options.isDryRun ? 0 : min(wanted, Self.waitMilliseconds.upperBound)
   }
 
   /// Tries the evictions of busy entries again.
   package mutating func work(_ reply: inout JanitorReply, at now: Int64) {
-    let isShort = monitor?.policy.flatMap { folder.disk?.isShort(under: $0) } == true
+    let isShort = monitor.isShort
     // The sidecar hears of a new shortage at once.
     if exchange(&wasShort, with: isShort) != isShort { reply.wantsReport = isShort }
     guard !busy.isEmpty, !options.isDryRun, looks.restart(after: Self.lookAgainMilliseconds, at: now) else { return }
-    monitor?.catchUp()
+    monitor.catchUp()
     for (_, waiting) in busy.sorted(by: { $0.key < $1.key }) {
       if now - waiting.since < Self.lockWaitMilliseconds, waiting.locked.map(folder.isLocked) == true { continue }
       remove(waiting.event, &reply, now)
@@ -285,9 +297,9 @@ package struct Janitor: JanitorStore {
       return refuse(event, why, &reply)
     }
     // The monitor sums up the reasons that may keep thousands of files.
-    let isSummed = monitor != nil && (mark ?? .well != .well || facts.entry.protection != nil && event.isDeletedByCache)
-    let isRepeatedFailure = mark == .fault && monitor?.failedKeys.insert(key.hashValue).inserted == false
-    if !isSummed || options.isVerbose, !isRepeatedFailure { report("left alone, \(why): \(key)") }
+    let isSummed = mark ?? .well != .well || facts.entry.protection != nil && event.isDeletedByCache
+    let isRepeatedFailure = mark == .fault && !monitor.failedKeys.insert(key.hashValue).inserted
+    if !isSummed || isVerbose, !isRepeatedFailure { report("left alone, \(why): \(key)") }
     if case .protected = reason { return forget(event, &reply) }
     if isRepeatedFailure {
       noteProof(key, &reply, now)
@@ -295,19 +307,17 @@ package struct Janitor: JanitorStore {
       noteFound(key, &reply, now)
       if mark == .fault { totals.failed += 1 } else { totals.newer += 1 }
     }
-    if let monitor {
-      monitor.status.noteVerdict(isTouched: monitor.isSuspect(facts.verdict))
-      if facts.entry.membership?.isBuildFolder != true { monitor.weigh(key, facts.entry) }
-    }
+    monitor.status.noteVerdict(isTouched: monitor.isSuspect(facts.verdict))
+    if facts.entry.membership?.isBuildFolder != true { monitor.weigh(key, facts.entry) }
     // An entry whose references are gone cannot live on. Parked, it comes again at the next start.
     if mark == .fault, event.reason == .cascade { return reply.say("term", event.sequence, why: why) }
     reply.say("keep", event.sequence)
   }
 
   private func forget(_ event: EvictEvent, _ reply: inout JanitorReply) {
-    monitor?.host?.link.usage.withLock { $0.set(event.entry.key) }
-    if !options.isDryRun { monitor?.space.note(.gone, about: event.entry.key) }
-    if monitor?.failedKeys.isEmpty == false { monitor?.failedKeys.remove(event.entry.key.hashValue) }
+    monitor.host?.link.usage.withLock { $0.set(event.entry.key) }
+    if !options.isDryRun { monitor.space.note(.gone, about: event.entry.key) }
+    if !monitor.failedKeys.isEmpty { monitor.failedKeys.remove(event.entry.key.hashValue) }
     reply.acknowledge([event.sequence])
   }
 
@@ -322,7 +332,7 @@ package struct Janitor: JanitorStore {
     (totals.moved, totals.movedBytes) = (totals.moved + 1, totals.movedBytes + entry.sizeBytes)
     if entry.isDirectory { noun = "entry" }
     guard !options.isDryRun else { return }
-    monitor?.status.noteVerdict(isTouched: false)
+    monitor.status.noteVerdict(isTouched: false)
     let now = wallMilliseconds()
     for (index, part) in CacheFolder.trashNames(of: entry, name).enumerated() {
       let (bytes, inodes) = index == 0 ? (entry.ownBytes, entry.inodes) : (0, 1)
@@ -351,9 +361,9 @@ package struct Janitor: JanitorStore {
     reply.say("nak", event.sequence, why: why)
   }
 
-  func say(_ line: @autoclosure () -> String) {
-    if options.isVerbose || options.isDryRun { report(line()) }
-  }
+  private var isVerbose: Bool { options.isVerbose || options.isDryRun }
+
+  func say(_ line: @autoclosure () -> String) { if isVerbose { report(line()) } }
 
   // MARK: One cancel
 

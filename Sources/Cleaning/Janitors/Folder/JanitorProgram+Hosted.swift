@@ -65,9 +65,10 @@ extension JanitorProgram {
     let besidePrograms = host.link.rules().policy.hasLimitOnSpace ? folder.judgementBesidePrograms : nil
     if isFirst, let besidePrograms { folder.adopt(unstored: besidePrograms) }
     if let owner { folder.objection = owner.objection }
-    let monitor = try FolderMonitor(self, folder, host: host, report: control.report)
+    var janitor = try Janitor(self, folder, host: host, report: control.report)
+    let monitor = janitor.monitor
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
-    if isFirst { monitor.firstAge = owner == nil && !isDryRun ? .new : .byUse }
+    if isFirst { monitor.age = owner == nil && !isDryRun ? .new : .byUse }
     monitor.hasOwner = owner != nil
     if !isFirst, besidePrograms != nil { monitor.status.agreeCommand = owner?.agreeCommand }
     if owner == nil { monitor.status.isOfServer = true }
@@ -77,17 +78,14 @@ extension JanitorProgram {
     var hasShownPreview = false
     // Where no question is asked, a disk that is short need not wait for the end of the first scan.
     let needsNoAnswer = owner == nil || !isFirst && !monitor.wantsPreview
-    var janitor: Janitor?
     func tick(until isReached: () -> Bool) throws(JanitorError) -> Bool {
       while !control.isStopped() {
-        if janitor == nil, needsNoAnswer, !isDryRun, monitor.isShort {
-          janitor = try Janitor(self, folder, monitor: monitor, report: control.report)
-        }
-        if janitor == nil { monitor.tick() } else { janitor?.keepHouse() }
+        if needsNoAnswer, !isDryRun, monitor.isShort { try janitor.beginDeleting() }
+        janitor.keepHouse()
         if isReached() { return true }
         let maySleep = isDryRun && hasShownPreview
         let time = max(Self.pollMilliseconds, maySleep ? monitor.idleMilliseconds ?? 0 : 0)
-        if !(janitor?.hasUrgentWork ?? monitor.hasUrgentWork) { host.link.wakeup.wait(atMostMilliseconds: time) }
+        if !janitor.hasUrgentWork { host.link.wakeup.wait(atMostMilliseconds: time) }
       }
       return false
     }
@@ -97,7 +95,7 @@ extension JanitorProgram {
       guard try tick(until: { monitor.result != nil }), var result = monitor.result else { return }
       let policy = host.link.rules().policy
       var outcome: SpaceForecast.Outcome?
-      if let forecast = monitor.forecast.take(), let joint = owner?.jointPreview {
+      if let forecast = monitor.result?.forecast.take(), let joint = owner?.jointPreview {
         joint.add(forecast.space, of: policy, on: folder.disk)
         func hasOutcome() -> Bool {
           outcome = joint.outcome(for: cache)
@@ -116,10 +114,7 @@ extension JanitorProgram {
     if !mayDelete(), try !tick(until: mayDelete) { return }
     monitor.storeJudgement()
     monitor.mayEvictForSpace = true
-    if let janitor = janitor.take() {
-      try run(janitor, in: host, control)
-      return
-    }
-    try run(Janitor(self, folder, monitor: monitor, report: control.report), in: host, control)
+    try janitor.beginDeleting()
+    try run(janitor, in: host, control)
   }
 }
