@@ -71,7 +71,10 @@ struct RunningProgram {
   /// beginning of `PATH`.
   var searchedEnvironments: [String] {
     func isEnvironment(_ folder: String) -> Bool { access("\(folder)/\(Self.signOfEnvironment)", F_OK) == 0 }
-    let searched = (Variables(of: id)["PATH"] ?? "").split(separator: ":").map { "\($0)/.." }
+    let variables = Variables(of: id)
+    // A folder in the path of any other process may be on a file server that hangs.
+    guard !environments.isEmpty || variables["VIRTUAL_ENV"] != nil else { return [] }
+    let searched = (variables["PATH"] ?? "").split(separator: ":").map { "\($0)/.." }
     let own = environments.flatMap { [$0, "\($0)/.."] }
     return (searched.prefix(while: isEnvironment) + own.filter(isEnvironment)).map(resolvedPath)
   }
