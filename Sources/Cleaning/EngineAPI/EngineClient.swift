@@ -80,11 +80,16 @@ package struct EngineClient {
   /// Throws unless the engine has done it. A blank answer is `null`.
   @discardableResult
   package func call(_ method: String, _ target: String) throws(EngineFailure) -> JSONValue {
-    let patience = EngineExchange.Patience(seconds: answerSeconds, isStopped: isStopped)
-    let (exchange, head) = try begin(method, target, patience)
-    let body = try exchange.readBody(after: head, maxBytes: Self.maxAnswerBytes, patience)
+    let body = try body(method, target)
     let isBlank = body.allSatisfy { $0 <= UInt8(ascii: " ") }
     return isBlank ? .null : try Self.json(body[...])
+  }
+
+  /// For an answer that is not one JSON value.
+  package func body(_ method: String, _ target: String) throws(EngineFailure) -> [UInt8] {
+    let patience = EngineExchange.Patience(seconds: answerSeconds, isStopped: isStopped)
+    let (exchange, head) = try begin(method, target, patience)
+    return try exchange.readBody(after: head, maxBytes: Self.maxAnswerBytes, patience)
   }
 
   /// What the engine stores, in lists. Since version 1.52 they have other names, and need `verbose`.

@@ -80,7 +80,9 @@ class LatePulls(AsksDoctor, EngineSite):
                 if not is_last:
                     has_event.clear()
                     self.engine("pull", name)
-                    has_event.wait(patient(10))
+                    # podman's stream is late, so the janitor must not rely on it.
+                    if self.engine.name == "docker":
+                        has_event.wait(patient(10))
                 self.has_pulled.put(not is_last)
             status, body = relayed(self.engine, method, path)
             return status, events(body) if "/events" in path else body

@@ -151,8 +151,10 @@ package struct EngineLedger: Sendable {
 
   // MARK: Uses
 
-  /// What these events have used, by the lists that are known.
-  package func things(usedIn events: [EngineEvent]) -> Set<Thing> { Set(uses(in: events, guessesVolumes: false).keys) }
+  /// What these events have used later than is known, by the last lists.
+  package func things(newlyUsedIn events: [EngineEvent]) -> Set<Thing> {
+    Set(uses(in: events, guessesVolumes: false).filter { $0.value > usedAt[$0.key] ?? 0 }.keys)
+  }
 
   /// With `guessesVolumes`, a container has come and gone unseen, and may have had any volume.
   private func uses(in events: [EngineEvent], guessesVolumes: Bool) -> [Thing: Int64] {

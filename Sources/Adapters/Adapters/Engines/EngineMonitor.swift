@@ -307,10 +307,11 @@ final class EngineMonitor {
     try sendNews()
   }
 
-  /// Whether an event that `catchUp` has not taken yet is a use of one of these. It makes no call.
+  /// Whether an event that `catchUp` has not taken yet is a use of one of these. It reads no lists.
   func hasNewUse(of things: [EngineLedger.Thing]) -> Bool {
-    let events = session?.events.waiting.filter { !failedRemovals.isEcho($0) } ?? []
-    return !ledger.things(usedIn: events).isDisjoint(with: things)
+    guard let session else { return false }
+    let events = session.events.latest(of: session.client).filter { !failedRemovals.isEcho($0) }
+    return !ledger.things(newlyUsedIn: events).isDisjoint(with: things)
   }
 
   func noteFailedRemoval(of things: [EngineLedger.Thing], _ error: EngineFailure, begunAt: Int64) {
