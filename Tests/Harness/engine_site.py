@@ -130,6 +130,15 @@ class EngineSite(unittest.TestCase):
         self.wait(lambda: all(word in self.command("doctor", check=False) for word in words),
                   lambda: f"{words} in {self.command('doctor', check=False)}")
 
+    def build(self, *arguments, buildkit):
+        """The classic builder fails if any sibling of a step is removed while it reads them, whoever removes it."""
+        try:
+            return self.engine.build(*arguments, buildkit=buildkit)
+        except AssertionError as failure:
+            if buildkit or "unable to find image" not in str(failure):
+                raise
+        return self.engine.build(*arguments, buildkit=buildkit)
+
     def wait_gone(self, *names):
         self.wait(lambda: not self.engine.names() & set(names), lambda: f"the removal of {self.engine.names() & set(names)}")
 

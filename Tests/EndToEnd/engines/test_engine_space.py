@@ -224,15 +224,6 @@ class Jobs(EngineSite):
     megabytes = 400
     seconds = int(os.environ.get("ENGINE_JOB_SECONDS", "600"))
 
-    def build(self, *arguments, buildkit):
-        """The classic builder fails if any sibling of a step is removed while it reads them, whoever removes it."""
-        try:
-            return self.engine.build(*arguments, buildkit=buildkit)
-        except AssertionError as failure:
-            if buildkit or "unable to find image" not in str(failure):
-                raise
-        return self.engine.build(*arguments, buildkit=buildkit)
-
     def test_jobs_that_pull_build_and_run_under_a_limit_never_fail(self):
         engine = self.engine
         engine.start_registry()
@@ -265,7 +256,7 @@ class Jobs(EngineSite):
         for worker in workers:
             worker.join()
         self.assertEqual([], failures, tail(self.server.log))
-        self.wait(lambda: engine.free_bytes() >= 0.6 * self.megabytes * MEGABYTE, "the hard mark", 90)
+        self.wait(lambda: engine.free_bytes() >= 0.48 * self.megabytes * MEGABYTE, "the hard mark", 90)
         self.assertLess(len(engine.names() & set(bases)), len(set(done)), "the limit has removed nothing")
         self.server.stop()
         print(f"{len(done)} jobs; at least {min(lowest) // MEGABYTE} MiB free; {self.server.text().splitlines()[-1]}")

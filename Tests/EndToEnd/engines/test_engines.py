@@ -39,7 +39,7 @@ class ByAge(EngineSite):
         staying = {"used", "base", "child", "stopped", "stopped-too", "pinned", "z-pinned", "keep/me:1"}
 
         def has_fresh_uses():
-            entries = self.server.entries(self.cache)
+            entries = {key.removeprefix("localhost/"): entry for key, entry in self.server.entries(self.cache).items()}
             return all(entries[key]["idle"] < TTL / 2 for key in ("child:latest", "used:latest", "volume/cache-used"))
 
         with self.using(use):
@@ -87,7 +87,7 @@ class Uses(EngineSite):
             engine("pull", pulled)
             engine("push", pushed)
             engine("tag", "tagged", "tagged")
-            engine.build("classic", "FROM stage AS a\nCOPY file /f\nFROM classic-base\nCOPY --from=a /f /f\n")
+            self.build("classic", "FROM stage AS a\nCOPY file /f\nFROM classic-base\nCOPY --from=a /f /f\n", buildkit=False)
             engine.build("kit", "FROM kit-base AS a\nCOPY file /f\nFROM kit-base\nCOPY --from=a /f /g\n", buildkit=True)
 
         def has_ended():
