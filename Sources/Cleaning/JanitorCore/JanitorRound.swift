@@ -21,7 +21,7 @@ struct JanitorRound: Sendable {
   private let setup: JanitorSetup
   /// Nil while the sidecar decides. Take it out to change it, because a copy would double a ledger of millions.
   var store: OwnSpace?
-  /// Those of the present step.
+  /// The actions of the present step.
   var actions: [SpaceAction] = []
   private(set) var situation = Situation(disk: nil, mayDelete: false)
   /// It knows its entries, and may delete them.

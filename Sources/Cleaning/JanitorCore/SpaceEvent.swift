@@ -46,7 +46,7 @@ package enum SpaceAction: Sendable {
   case recall(Question)
   /// The round has nothing else to do, and may rest until this answer is there.
   case rest(untilAnswer: Int)
-  /// Those of `SpaceLoop.neighbours`.
+  /// Read the views of the caches in `SpaceLoop.neighbours`.
   case readViews
   case wake(cache: String)
   case prune(cache: String, usedUntil: MonotonicTime)

@@ -59,7 +59,7 @@ package final class FolderMonitor {
   /// The hashes of the keys whose deletion has failed. Each is logged and counted once.
   var failedKeys: Set<Int> = []
   var status: FolderStatus
-  /// That of the last whole scan.
+  /// The result of the last whole scan.
   var result: FolderScan.Result?
   var root: FolderRoot
   var running: FolderScan?
