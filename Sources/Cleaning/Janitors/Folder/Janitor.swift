@@ -297,7 +297,9 @@ package struct Janitor: JanitorStore {
       return refuse(event, why, &reply)
     }
     // The monitor sums up the reasons that may keep thousands of files.
-    let isSummed = mark ?? .well != .well || facts.entry.protection != nil && event.isDeletedByCache
+    let isNamedByDoctor = mark ?? .well != .well
+    let isNoLongerEntry = facts.entry.protection != nil && event.isDeletedByCache
+    let isSummed = isNamedByDoctor || isNoLongerEntry
     let isRepeatedFailure = mark == .fault && !monitor.failedKeys.insert(key.hashValue).inserted
     if !isSummed || isVerbose, !isRepeatedFailure { report("left alone, \(why): \(key)") }
     if case .protected = reason { return forget(event, &reply) }
