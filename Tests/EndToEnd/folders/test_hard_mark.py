@@ -1,6 +1,7 @@
 """Half of the minimum is the hard mark. Above it, a running build keeps its inputs. Below it, a tool's lock keeps only what
 the tool may need. The tools are real."""
 
+import errno
 import os
 import shutil
 import time
@@ -39,17 +40,34 @@ class SmallDisk(Site):
         for path in [folder, *folder.rglob("*")]:
             os.utime(path, (time.time() - seconds,) * 2, follow_symlinks=False)
 
+    def wait_on_full_disk(self, condition, what):
+        """The download goes on during the wait, because an entry's blocks are freed some time after its name has gone."""
+
+        def fill_and_check():
+            try:
+                self.leave_free(0)
+            except OSError as error:
+                # The janitor may have taken a block since the measurement.
+                self.assertEqual(errno.ENOSPC, error.errno)
+            return condition()
+
+        self.wait(fill_and_check, what, 40)
+
     def check_lock_below_hard_mark(self, old, holder):
         """`old` lists the entries from before the lock. In a container, Leasehold cannot know when that was taken."""
         before = old()
         self.leave_free(10 * MIB)
         if SEES_MACHINE:
             self.wait(lambda: self.free() >= 20 * MIB, lambda: f"the hard mark: {self.findings('folder')}")
-            while left := old():
-                self.leave_free(0)
-                self.wait(lambda left=left: old() < left, "the next deletion")
-            self.leave_free(0)
-        self.wait_for_finding("folder", "fault: ", "its tool holds a lock" + (f": {holder}" if SEES_MACHINE else ""))
+            self.wait_on_full_disk(lambda: not old(), lambda: f"the deletion of {old()}")
+
+            def names_holder():
+                found = self.findings("folder")
+                return "fault: " in found and f"its tool holds a lock: {holder}" in found
+
+            self.wait_on_full_disk(names_holder, lambda: f"a fault and {holder} in {self.findings('folder')!r}")
+        else:
+            self.wait_for_finding("folder", "fault: ", "its tool holds a lock")
         self.assertEqual(set() if SEES_MACHINE else before, old())
         (self.top / "download").unlink()
 
