@@ -10,7 +10,7 @@ import time
 
 from container_engines import REGISTRY, Docker, OlderPodman, Podman
 from engine_site import MEGABYTE, EngineSite, StandIn, relayed
-from engine_variants import ALL, AsksDoctor, with_engines
+from engine_variants import ALL, PODMANS, AsksDoctor, with_engines
 from folder_site import NOBODY, ORDINARY
 from harness import Background, only_in_soak, patient, wait_until
 
@@ -56,6 +56,35 @@ class UnansweredCalls(Relayed):
             self.wait(lambda: len(engine.names()) <= left, "a removal")
         fill(engine, engine.disk)
         self.wait_for_finding("fault", "minimum free space")
+
+
+@with_engines(PODMANS, in_ci=[Podman])
+class UnreadLog(Relayed):
+    def check_removals(self):
+        names = [self.engine.make(f"localhost/image{number}:1") for number in range(3)]
+        self.watch_through_relay("--set", "hold=0s")
+        self.wait_gone(*names)
+        self.wait_for_finding("note", "podman's log of events cannot be read")
+        self.assertEqual(1, self.server.text().count("log of events cannot be read"), self.server.text())
+        self.assert_healthy()
+
+    def test_an_error_is_said_and_stops_no_removal(self):
+        self.fails = lambda method, path: "stream=false" in path
+        self.check_removals()
+
+    def test_a_log_that_is_too_slow_delays_only_the_first_removal(self):
+        ended, calls = threading.Event(), []
+        self.addCleanup(ended.set)
+
+        def fails(method, path):
+            if "stream=false" not in path:
+                return False
+            calls.append(path)
+            return ended.wait()
+
+        self.fails = fails
+        self.check_removals()
+        self.assertEqual(1, len(calls))
 
 
 @with_engines(ALL, in_ci=[Docker, Podman])

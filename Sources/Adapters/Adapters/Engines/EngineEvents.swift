@@ -14,9 +14,6 @@ final class EngineEvents: Sendable {
 
   private static let maxWaitingEvents = 1_000_000
   private static let maxLineBytes = 1 << 20
-  /// podman's stream polls its log, and brings an event up to half a second late. This leaves room for a busy machine.
-  private static let maxDelaySeconds: Int64 = 5
-  private static let logSeconds: Int64 = 2
 
   private let exchange: EngineExchange
   private let inbox = Mutex(Inbox())
@@ -39,7 +36,7 @@ final class EngineEvents: Sendable {
     var bytes = beginning
     while true {
       if let end = bytes.lastIndex(of: UInt8(ascii: "\n")) {
-        let events = try bytes[..<end].split(separator: UInt8(ascii: "\n")).map(Self.event)
+        let events = try Self.events(in: bytes[..<end])
         bytes.removeSubrange(...end)
         let count = inbox.withLock { inbox in
           inbox.events += events
@@ -56,6 +53,10 @@ final class EngineEvents: Sendable {
     }
   }
 
+  static func events(in lines: ArraySlice<UInt8>) throws(EngineFailure) -> [EngineEvent] {
+    try lines.split(separator: UInt8(ascii: "\n")).map(event)
+  }
+
   private static func event(_ line: ArraySlice<UInt8>) throws(EngineFailure) -> EngineEvent {
     guard let event = EngineEvent(try EngineClient.json(line)) else {
       throw .nonsense("an event lacks its type or time")
@@ -63,17 +64,8 @@ final class EngineEvents: Sendable {
     return event
   }
 
-  /// The events up to this moment that `take` has not returned, and some that it has. If podman does not read its log in
-  /// time, the stream has to do.
-  func latest(of client: EngineClient) -> [EngineEvent] {
-    var logged: [EngineEvent] = []
-    if client.isPodman {
-      let target = "/events?stream=false&since=\(wallMilliseconds() / 1_000 - Self.maxDelaySeconds)"
-      let lines = (try? client.waiting(atMostSeconds: Self.logSeconds).body("GET", target)) ?? []
-      logged = lines.split(separator: UInt8(ascii: "\n")).compactMap { try? Self.event($0) }
-    }
-    return logged + inbox.withLock { $0.events }
-  }
+  /// What the next `take` would return.
+  var waiting: [EngineEvent] { inbox.withLock { $0.events } }
 
   /// The events since the last call. After the last one, it throws why no more come.
   func take() throws(EngineFailure) -> [EngineEvent] {

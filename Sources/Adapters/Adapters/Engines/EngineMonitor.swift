@@ -64,6 +64,7 @@ final class EngineMonitor {
   /// Why the engine has not told the sizes of its volumes or containers at the last rescan.
   private var measureFailure: String?
   private var imageReader = ImageReader()
+  private var podmanLog = PodmanLog()
   private var volumeBytes: [String: Int64] = [:]
   private var afterVolumes = Pause()
   private var waitingEvents: [EngineEvent] = []
@@ -310,7 +311,8 @@ final class EngineMonitor {
   /// Whether an event that `catchUp` has not taken yet is a use of one of these. It reads no lists.
   func hasNewUse(of things: [EngineLedger.Thing]) -> Bool {
     guard let session else { return false }
-    let events = session.events.latest(of: session.client).filter { !failedRemovals.isEcho($0) }
+    let logged = podmanLog.latestEvents(of: session.client)
+    let events = (logged + session.events.waiting).filter { !failedRemovals.isEcho($0) }
     return !ledger.things(newlyUsedIn: events).isDisjoint(with: things)
   }
 
@@ -470,8 +472,8 @@ final class EngineMonitor {
   private var faults: [JanitorCensus.Notice] {
     let troubles = EngineTroubles(address: address, ledger: ledger)
     let lacksRoom = hasMarkedAll && !stuckKeys.isEmpty
-    return (lacksRoom ? [troubles.lackOfRoom] : []) + troubles.faults(failedRemovals) + space.status.notices
-      + faultsOfSetUp
+    let ofRemovals = [lacksRoom ? troubles.lackOfRoom : nil, podmanLog.failure.map(troubles.unreadLog)]
+    return ofRemovals.compactMap(\.self) + troubles.faults(failedRemovals) + space.status.notices + faultsOfSetUp
   }
 
   private func sendCensus() throws(Failure) {

@@ -21,6 +21,14 @@ struct EngineTroubles {
       remedy: "images are removed as usual; if one container is broken, remove it with `docker rm` or `podman rm`")
   }
 
+  func unreadLog(_ failure: EngineFailure) -> Notice {
+    Notice(
+      "note", "\(address): podman's log of events cannot be read, because \(failure.description)",
+      remedy:
+        "images are removed as usual, but a pull in the half second before a removal is lost; try `podman events --stream=false --since 5s`"
+    )
+  }
+
   /// One for all failed removals, and one for all images that the engine cannot describe.
   func faults(_ removals: FailedRemovals) -> [Notice] {
     var faults: [Notice] = []
