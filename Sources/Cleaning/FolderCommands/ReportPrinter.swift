@@ -1,6 +1,7 @@
 import CommandSupport
 import FolderCleaner
 import FolderCore
+import FolderIO
 import TextFormats
 
 /// Prints what `clean` would delete, or has deleted.
@@ -36,10 +37,11 @@ package struct ReportPrinter {
 
   /// The warnings about folders of which most stays. They have the remedy if this form does not show it.
   func warnings(about cleaners: [FolderCleaner]) -> [String] {
-    cleaners.map(text(of:)).flatMap { text -> [String] in
+    let ofFolders = cleaners.map(text(of:)).flatMap { text -> [String] in
       guard let warning = text.warningOfKeptFolders else { return [] }
       return ["Warning: \(warning)"] + (form == .faults ? text.remedyLines : [])
     }
+    return ofFolders + ForeignPaths.warnings.map { "Warning: \($0.text); \($0.remedy)" }
   }
 
   private func text(of cleaner: FolderCleaner) -> ReportText {

@@ -1,6 +1,3 @@
-import FolderCore
-import SystemCalls
-
 /// What a process shows of the CI job that it belongs to. All paths are absolute, and have no links.
 struct JobProcess {
   /// The variables in which GitHub Actions, GitLab and Jenkins name a job's workspace.
@@ -16,9 +13,10 @@ struct JobProcess {
     guard let folder = RunningProgram.target(of: "/proc/\(id)/cwd") else { return nil }
     workingFolder = folder
     let variables = RunningProgram.Variables(of: id)
-    workspaces = Self.workspaceVariables.compactMap { variables[$0] }.filter { $0.hasPrefix("/") }.map(resolvedPath)
+    workspaces = ForeignPaths.resolved(
+      Self.workspaceVariables.compactMap { variables[$0] }.filter { $0.hasPrefix("/") })
     guard !workspaces.isEmpty else { return }
     let searched = (variables["PATH"] ?? "").split(separator: ":").filter { $0.hasPrefix("/") }
-    toolFolders = searched.map { resolvedPath(String($0)) }
+    toolFolders = ForeignPaths.resolved(searched.map(String.init))
   }
 }

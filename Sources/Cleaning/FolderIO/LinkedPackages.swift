@@ -10,10 +10,14 @@ struct LinkedPackages {
 
   init(of programs: [RunningProgram]) {
     let environments = Set(programs.flatMap(\.searchedEnvironments))
-    let pythons = environments.flatMap { Self.paths(in: "\($0)/lib") }
-    let descriptions = pythons.flatMap { Self.paths(in: "\($0)/site-packages") }.filter { $0.hasSuffix(".dist-info") }
+    files = ForeignPaths.look(at: Array(environments), with: Self.linkedFiles).flatMap { $0 ?? [] }
+  }
+
+  private static func linkedFiles(of environment: String) -> [String] {
+    let pythons = paths(in: "\(environment)/lib")
+    let descriptions = pythons.flatMap { paths(in: "\($0)/site-packages") }.filter { $0.hasSuffix(".dist-info") }
     let links = descriptions.map { "\($0)/METADATA" }.filter { RunningProgram.target(of: $0) != nil }
-    files = links.map(resolvedPath)
+    return links.map(resolvedPath)
   }
 
   /// The path has no links.

@@ -60,6 +60,7 @@ extension CacheFolder {
     guard membership.unit?.isOpenedEarly == true, !root.has(RunningProgram.signOfEnvironment, in: entry.path) else {
       return false
     }
+    if membership.unit?.isUsedByLinks == true, !openFiles.knowsAllLinks { return false }
     let holders = LockHolder.all(of: membership.locks, in: root)
     guard let lockedAt = holders.first?.startedAtMilliseconds, let latest = holders.last?.startedAtMilliseconds else {
       return false

@@ -32,6 +32,8 @@ package struct OpenFiles {
   private var programs: [RunningProgram]?
   private var jobs: [JobProcess]?
   private var packages: LinkedPackages?
+  /// False if a file server hung when these were read, so an environment's links may be unknown.
+  private(set) var knowsAllLinks = ForeignPaths.allAnswer
 
   /// Reads the tables again after a second, or after fifty times as long as that has taken.
   mutating func refresh(isUrgent: Bool = false) {
@@ -86,6 +88,7 @@ package struct OpenFiles {
     let running = programs ?? processIDs.compactMap(RunningProgram.init)
     programs = running
     if packages == nil, membership.unit?.isUsedByLinks == true { packages = LinkedPackages(of: running) }
+    if !ForeignPaths.allAnswer { knowsAllLinks = false }
     let base = resolvedPath(root.path)
     return entry.parts.contains { part in
       let folder = "\(base)/\(part.path.pathText)"

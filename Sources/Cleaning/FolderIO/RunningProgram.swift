@@ -64,25 +64,24 @@ struct RunningProgram {
     guard let project, project.interpreters.contains(where: name.hasPrefix) else { return false }
     if workingFolder.path(below: project.workspace) != nil { return true }
     if hasTitle, Workspace.folders(above: project.path).contains(workingFolder) { return true }
-    return namedPaths.contains { resolvedPath($0).path(below: project.path) != nil }
+    return namedPaths.contains { $0.path(below: project.path) != nil }
   }
 
   /// The virtual environments from which it, or a Python that it starts, may load packages. `uv run` puts several at the
   /// beginning of `PATH`.
   var searchedEnvironments: [String] {
-    func isEnvironment(_ folder: String) -> Bool { access("\(folder)/\(Self.signOfEnvironment)", F_OK) == 0 }
+    func isEnvironment(_ folder: String) -> Bool { ForeignPaths.exists("\(folder)/\(Self.signOfEnvironment)") }
     let variables = Variables(of: id)
-    // A folder in the path of any other process may be on a file server that hangs.
     guard !environments.isEmpty || variables["VIRTUAL_ENV"] != nil else { return [] }
-    let searched = (variables["PATH"] ?? "").split(separator: ":").map { "\($0)/.." }
+    let searched = (variables["PATH"] ?? "").split(separator: ":").map { Self.path("\($0)/..", in: workingFolder) }
     let own = environments.flatMap { [$0, "\($0)/.."] }
-    return (searched.prefix(while: isEnvironment) + own.filter(isEnvironment)).map(resolvedPath)
+    return ForeignPaths.resolved(searched.prefix(while: isEnvironment) + own.filter(isEnvironment))
   }
 
-  /// The existing paths among the arguments, also in `--flag=PATH` and in a class path.
+  /// The existing paths among the arguments, also in `--flag=PATH` and in a class path. They have no links.
   private var namedPaths: [String] {
     let words = arguments.flatMap { $0.split { $0 == "=" || $0 == ":" } }
-    return words.map { Self.path(String($0), in: workingFolder) }.filter { access($0, F_OK) == 0 }
+    return ForeignPaths.existing(words.map { Self.path(String($0), in: workingFolder) })
   }
 
   /// The activated environment, and the one in whose `bin` the command lies. A link may lead to either.
@@ -90,20 +89,20 @@ struct RunningProgram {
     let variables = Variables(of: id)
     let searched = (variables["PATH"] ?? "").split(separator: ":").map { "\($0)/\(command)" }
     let candidates = (command.contains("/") ? [command] : searched).map { path($0, in: folder) }
-    let bin = candidates.first { access($0, F_OK) == 0 }.map { FolderPath($0.utf8).parentPath.pathText }
+    let bin = candidates.first(where: ForeignPaths.exists).map { FolderPath($0.utf8).parentPath.pathText }
     let activated = variables["VIRTUAL_ENV"].flatMap { $0.isEmpty ? nil : path($0, in: folder) }
-    return [activated, bin].compactMap { $0.map(resolvedPath) }
+    return ForeignPaths.resolved([activated, bin].compactMap(\.self))
   }
 
   private static func path(_ word: String, in folder: String) -> String {
     word.hasPrefix("/") ? word : "\(folder)/\(word)"
   }
 
-  /// The file itself may be a link, as an environment's `python` is. Only a likely path is resolved, because a file server may hang.
+  /// The file itself may be a link, as an environment's `python` is. Only a likely path is resolved, which saves time.
   private static func file(_ path: String, liesIn folder: String) -> Bool {
     let above = FolderPath(path.utf8).parentPath
     guard above.names.contains(Array(FolderPath(folder.utf8).lastName)) else { return false }
-    return resolvedPath(above.pathText).path(below: folder) != nil
+    return ForeignPaths.resolved([above.pathText]).contains { $0.path(below: folder) != nil }
   }
 
   static func target(of link: String) -> String? {

@@ -10,9 +10,10 @@ import time
 
 from container_engines import REGISTRY, Docker, OlderPodman, Podman
 from engine_site import MEGABYTE, EngineSite, StandIn, relayed
-from engine_variants import ALL, PODMANS, AsksDoctor, with_engines
+from engine_variants import ALL, DOCKERS, PODMANS, AsksDoctor, with_engines
 from folder_site import NOBODY, ORDINARY
 from harness import Background, only_in_soak, patient, wait_until
+from silent_server import with_silent_mount
 
 UNKNOWN_DISK = "the disk of the images is not known"
 # All images are fresh, so they go for the hard mark of 24 MiB.
@@ -56,6 +57,21 @@ class UnansweredCalls(Relayed):
             self.wait(lambda: len(engine.names()) <= left, "a removal")
         fill(engine, engine.disk)
         self.wait_for_finding("fault", "minimum free space")
+
+
+@with_engines(DOCKERS, in_ci=[Docker])
+class SilentFileServer(AsksDoctor, EngineSite):
+    def test_the_mount_of_a_container_does_not_stop_the_removals(self):
+        engine, server = self.engine, self.space / "server"
+        (server / "data").mkdir(parents=True)
+        engine("create", "--network=none", f"--volume={server}/data:/v", engine.make("held"), "/bin/sh")
+        unused = engine.make("unused")
+        watch = self.watcher("--yes", "--set", "hold=0s")
+        watch.prefix = [*watch.prefix, *with_silent_mount(server)]
+        watch.start()
+        self.wait_gone(unused)
+        self.assertEqual(1, len(engine.names()))
+        self.assert_healthy()
 
 
 @with_engines(PODMANS, in_ci=[Podman])

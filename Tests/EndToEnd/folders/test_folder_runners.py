@@ -6,9 +6,10 @@ import shutil
 import time
 import unittest
 
-from folder_site import NOBODY, Folder, needs_root
+from folder_site import NOBODY, ORDINARY, Folder, needs_root
 from harness import leasehold, tail
 from runner_layouts import RUNNERS, GitHub, GitLab, Jenkins
+from silent_server import with_silent_mount
 
 MEGABYTE = 1 << 20
 
@@ -120,6 +121,18 @@ class Jobs(RunnerSite):
         self.keep_for_ttls(runner.needs("job"))
         step.stop()
         self.wait_for_deletion(*runner.needs("job"))
+
+    def test_a_job_on_a_file_server_that_hangs_does_not_stop_the_rest(self):
+        runner, server = self.runner, self.folder(self.space / "server")
+        self.sh(runner.install() + runner.past_job("old", days=30) + runner.past_job("job", days=30))
+        variables = {"GITHUB_WORKSPACE": str(runner.workspace("job")), "PATH": f"/usr/bin:/bin:{server}/bin"}
+        step = self.background("sh", "-c", "echo begun; exec sleep 600", env=variables)
+        self.server = step
+        self.wait(lambda: "begun" in step.text(), "the step")
+        self.watch(hold="0s", prefix=[*with_silent_mount(server), *ORDINARY])
+        self.wait_for_finding("folder", "note: ", f"{server} does not answer")
+        self.wait_for_deletion(runner.workspace("old"))
+        self.assertTrue(runner.workspace("job").exists())
 
     def test_the_mark_of_a_job_that_was_killed_ends(self):
         runner = GitLab(self.home)

@@ -9,8 +9,9 @@ import unittest
 import zipfile
 
 import pypi
-from folder_site import DAY, as_user, names, needs_root
+from folder_site import DAY, ORDINARY, as_user, names, needs_root
 from harness import leasehold, only_in_soak, patient, wait_until
+from silent_server import with_silent_mount
 from space_site import MIB, Site
 
 # The kernel's PROC_PID_INIT_INO.
@@ -187,21 +188,28 @@ def build_wheel(folder, *_, **__):
             self.wait(lambda: self.disk_usage() <= 27 * MIB, lambda: f"the hard mark, with {self.disk_usage()} bytes", 5)
         self.wait_for_health()
 
-    def check_server(self, *command):
+    def start_server(self, *command):
+        """It takes the lock of a cache whose entries are old."""
         for name in names("old", 8):
             self.job(name)
         self.age(self.root)
         aged = time.monotonic()
-        self.server = self.watcher("--yes", "--min-free=40MiB", ttl="7d")
         wait_until(lambda: time.monotonic() > aged + 0.1, "a later tick of the kernel's clock")
         server = self.background(self.uv, *command)
         wait_until(lambda: "ready" in server.text(), server.text)
-        self.server.start()
-        self.check_lock_below_hard_mark(lambda: self.cached() - {"server"}, f"uv (process {server.process.pid})")
-        self.job("old0")
+        return server
+
+    def check_answer(self, server):
         (self.space / "ask").touch()
         self.assertEqual(0, server.process.wait(patient(20)), server.text())
         self.assertIn(str(MIB), server.text())
+
+    def check_server(self, *command):
+        server = self.start_server(*command)
+        self.watch("--min-free=40MiB", ttl="7d")
+        self.check_lock_below_hard_mark(lambda: self.cached() - {"server"}, f"uv (process {server.process.pid})")
+        self.job("old0")
+        self.check_answer(server)
 
     def test_the_lock_of_uv_run_has_a_bound(self):
         self.check_server("run", "--no-project", "--with", self.wheel("server", 1), "server")
@@ -231,12 +239,24 @@ def build_wheel(folder, *_, **__):
         self.environment["UV_LINK_MODE"] = "symlink"
         self.sources(self.space, {"late.py": self.LATE_SERVER})
 
-    def test_a_server_keeps_the_wheels_that_its_environment_links_to(self):
+    def make_linked_environment(self):
         self.link_into_cache()
         self.run_as_user(self.uv, "venv")
         del self.environment["UV_PYTHON"]
         self.run_as_user(self.uv, "pip", "install", self.wheel("server", 1))
+
+    def test_a_server_keeps_the_wheels_that_its_environment_links_to(self):
+        self.make_linked_environment()
         self.check_server("run", "--no-project", "late.py")
+
+    def test_the_same_while_the_file_server_of_the_environment_hangs(self):
+        self.make_linked_environment()
+        server = self.start_server("run", "--no-project", "late.py")
+        self.watch("--min-free=40MiB", ttl="7d", prefix=[*with_silent_mount(self.space / ".venv"), *ORDINARY])
+        self.leave_free(MIB)
+        self.wait_for_finding("folder", "fault: ", "its tool holds a lock", ".venv does not answer")
+        self.assertEqual({"server", *names("old", 8)}, self.cached())
+        self.check_answer(server)
 
     def test_the_same_in_an_environment_that_uv_has_cached(self):
         self.link_into_cache()

@@ -5,8 +5,9 @@ import os
 import shutil
 import unittest
 
-from folder_site import DAY, as_user
+from folder_site import DAY, ORDINARY, as_user
 from harness import leasehold, wait_until
+from silent_server import end_silence, with_silent_mount
 from test_clean import Once
 
 LISTS = "cmake_minimum_required(VERSION 3.20)\nproject(app NONE)\n"
@@ -132,6 +133,35 @@ class WhatRuns(Projects):
         self.watch("--unit", "projects")
         self.wait_gone(["idle/.venv", "idle/node_modules", "inside/node_modules", "outside/.venv"])
         self.stay(["inside/.venv", "outside/node_modules"])
+
+    def start_beside_silent_server(self):
+        """Each of the first processes names the server in another way. Returns its folder."""
+        server = self.folder(self.space / "server")
+        program = "import time; print('up'); time.sleep(600)"
+        self.started("env", f"VIRTUAL_ENV={server}/one", "sh", "-c", "echo up; exec sleep 600")
+        self.started("env", f"PATH={server}/two/bin:{self.root}/outside/.venv/bin", "python", "-uc", program)
+        self.started("env", f"VIRTUAL_ENV={server}/three", "/usr/bin/python3", "-uc", program)
+        self.started("node", self.root / "inside/server.js", f"--data={server}/four", folder="..")
+        self.started("sh", "-c", "echo up; sleep 600", f"{server}/idle/.venv/script", folder="..")
+        return server
+
+    def test_a_file_server_that_hangs_does_not_stop_clean(self):
+        server = self.start_beside_silent_server()
+        self.shell("find . -depth -exec touch -h -d '90 days ago' {} +")
+        said = self.clean("--unit", "projects", "--ttl", "14d", "--yes", prefix=with_silent_mount(server))
+        self.assertEqual(["inside/node_modules", "outside/.venv"], self.left())
+        self.assertEqual(1, said.count(f"{server} does not answer"), said)
+
+    def test_nor_watch(self):
+        server = self.start_beside_silent_server()
+        self.watch("--unit", "projects", prefix=[*with_silent_mount(server), *ORDINARY])
+        self.wait_gone(["idle/.venv", "idle/node_modules", "inside/.venv", "outside/node_modules"], 40)
+        self.assertEqual(["inside/node_modules", "outside/.venv"], self.left())
+        self.wait_for_finding("folder", "note: ", f"{server} does not answer")
+        # The one wait was longer than this TTL, so the evictions are late until the janitor has answered them.
+        self.wait(lambda: "✗" not in self.command("doctor", check=False), lambda: self.command("doctor", check=False))
+        end_silence(self.server.process, server)
+        self.wait(lambda: "does not answer" not in self.findings("folder"), "the end of the note", 40)
 
 
 class Scan(Once):

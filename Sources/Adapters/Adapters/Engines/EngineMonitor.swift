@@ -1,6 +1,7 @@
 import AdapterCore
 import DeliveryCore
 import EngineAPI
+import FolderIO
 import Glibc
 import HostSupport
 import JanitorCore
@@ -328,7 +329,7 @@ final class EngineMonitor {
   private func readLists(all: Bool = false) throws(Failure) {
     let begun = Instant.steadyNow
     let containers = try ask { try $0.containers() }
-    host.runningJobs.note(mounts: containers.flatMap(\.hostPaths).map(resolvedPath), of: address.description)
+    host.runningJobs.note(mounts: ForeignPaths.resolved(containers.flatMap(\.hostPaths)), of: address.description)
     let hasUnknownImage = containers.contains { $0.image.map { ledger.family.images[$0] == nil } == true }
     let isOnlyOfContainers = waitingEvents.allSatisfy { if case .container = $0.subject { true } else { false } }
     let hasOtherImages = all || hasUnknownImage || !isOnlyOfContainers

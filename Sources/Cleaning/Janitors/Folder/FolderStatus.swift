@@ -202,6 +202,7 @@ struct FolderStatus {
           "\(census.root): a program has read most files in order. It may be a build, so that has counted as use",
           remedy: "if it is a backup or a scanner, nothing will expire: set sweeps=ignore"))
     }
+    notices += ForeignPaths.warnings.map { Notice("note", "\(census.root): \($0.text)", remedy: $0.remedy) }
     if folder.rules.hasDirectories || !tools.isEmpty, !OpenFiles.seesMachine {
       notices.append(
         Notice(
