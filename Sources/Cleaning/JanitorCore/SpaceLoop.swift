@@ -41,7 +41,9 @@ package struct SpaceLoop: Sendable {
   }
 
   package mutating func note(_ news: LedgerNews, about key: Bytes, of cache: String) {
-    janitors[cache]?.note(news, about: key)
+    // This runs for each file of a walk, and the subscript by key would copy the whole round each time.
+    guard let index = janitors.index(forKey: cache) else { return }
+    janitors.values[index].note(news, about: key)
   }
 
   /// The caches whose janitors decide on the same disk as this one. It is among them.
