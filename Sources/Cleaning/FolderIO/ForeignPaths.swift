@@ -6,9 +6,11 @@ import SystemCalls
 /// Looks at the paths that other processes and containers name. Such a path may lead to a file server that hangs, so another
 /// thread makes the calls, and is left behind if one takes too long.
 package enum ForeignPaths {
-  fileprivate static let maxWaitSeconds = 10
+  private static let maxWaitSeconds = 10
   /// The place at which each thread that was left behind still waits. No path below one of them is looked at.
   fileprivate static let silentPlaces = Mutex<[String]>([])
+
+  fileprivate static var newDeadline: DispatchTime { .now() + .seconds(maxWaitSeconds) }
 
   /// One for each place that does not answer.
   package static var warnings: [(text: String, remedy: String)] {
@@ -30,12 +32,15 @@ package enum ForeignPaths {
 
   static func exists(_ path: String) -> Bool { !existing([path]).isEmpty }
 
-  /// What `body` returns for each of these absolute paths; nil for those that do not answer.
-  static func look<Answer: Sendable>(at paths: [String], with body: @escaping @Sendable (String) -> Answer?)
-    -> [Answer?]
-  {
+  /// What `body` returns for each of these absolute paths; nil for those that do not answer. With `stopsAtFirst`, the paths
+  /// after the first result are not looked at.
+  static func look<Answer: Sendable>(
+    at paths: [String], stopsAtFirst: Bool = false, with body: @escaping @Sendable (String) -> Answer?
+  ) -> [Answer?] {
     var answers: [Answer?] = []
-    while answers.count < paths.count { answers += Lookup(Array(paths[answers.count...]), body).run() }
+    while answers.count < paths.count {
+      answers += Lookup(Array(paths[answers.count...]), stopsAtFirst: stopsAtFirst, body).run()
+    }
     return answers
   }
 }
@@ -46,17 +51,20 @@ private final class Lookup<Answer: Sendable>: Sendable {
     var answers: [Answer?] = []
     /// What the thread is looking at.
     var place: String
+    var deadline = ForeignPaths.newDeadline
     var isLeftBehind = false
   }
 
   private let paths: [String]
+  private let stopsAtFirst: Bool
   private let body: @Sendable (String) -> Answer?
   private let state: Mutex<State>
-  private let answered = DispatchSemaphore(value: 0)
+  private let ended = DispatchSemaphore(value: 0)
 
   /// `paths` is not empty.
-  init(_ paths: [String], _ body: @escaping @Sendable (String) -> Answer?) {
+  init(_ paths: [String], stopsAtFirst: Bool, _ body: @escaping @Sendable (String) -> Answer?) {
     self.paths = paths
+    self.stopsAtFirst = stopsAtFirst
     self.body = body
     state = Mutex(State(place: paths[0]))
   }
@@ -64,11 +72,15 @@ private final class Lookup<Answer: Sendable>: Sendable {
   /// The answers up to the first path that does not answer, for which the last element is nil.
   func run() -> [Answer?] {
     if !ThreadStart({ self.work() }).start() { work() }
-    let isInTime = paths.allSatisfy { _ in
-      answered.wait(timeout: .now() + .seconds(ForeignPaths.maxWaitSeconds)) == .success
+    while ended.wait(timeout: state.withLock { $0.deadline }) == .timedOut {
+      if let answers = leaveBehindIfLate() { return answers }
     }
-    return state.withLock { state in
-      if isInTime || state.answers.count == paths.count { return state.answers }
+    return state.withLock { $0.answers }
+  }
+
+  private func leaveBehindIfLate() -> [Answer?]? {
+    state.withLock { state in
+      guard state.deadline <= .now(), state.answers.count < paths.count else { return nil }
       state.isLeftBehind = true
       ForeignPaths.silentPlaces.withLock { [place = state.place] in $0.append(place) }
       return state.answers + [nil]
@@ -76,15 +88,18 @@ private final class Lookup<Answer: Sendable>: Sendable {
   }
 
   private func work() {
+    var skipsRest = false
     for path in paths {
-      let answer = approach(path) ? body(path) : nil
+      let answer = !skipsRest && approach(path) ? body(path) : nil
+      if stopsAtFirst, answer != nil { skipsRest = true }
       let isAwaited = state.withLock { state in
-        if !state.isLeftBehind { state.answers.append(answer) }
+        state.answers.append(answer)
+        state.deadline = ForeignPaths.newDeadline
         return !state.isLeftBehind
       }
       guard isAwaited else { return endSilence() }
-      answered.signal()
     }
+    ended.signal()
   }
 
   /// Visits the folders on the way first. If a server hangs, that finds its mount, and its other paths cost no second wait.

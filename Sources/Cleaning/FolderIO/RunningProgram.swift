@@ -89,9 +89,11 @@ struct RunningProgram {
     let variables = Variables(of: id)
     let searched = (variables["PATH"] ?? "").split(separator: ":").map { "\($0)/\(command)" }
     let candidates = (command.contains("/") ? [command] : searched).map { path($0, in: folder) }
-    let bin = candidates.first(where: ForeignPaths.exists).map { FolderPath($0.utf8).parentPath.pathText }
+    let bins = ForeignPaths.look(at: candidates, stopsAtFirst: true) { file in
+      access(file, F_OK) == 0 ? resolvedPath(FolderPath(file.utf8).parentPath.pathText) : nil
+    }
     let activated = variables["VIRTUAL_ENV"].flatMap { $0.isEmpty ? nil : path($0, in: folder) }
-    return ForeignPaths.resolved([activated, bin].compactMap(\.self))
+    return ForeignPaths.resolved(activated.map { [$0] } ?? []) + bins.compactMap(\.self)
   }
 
   private static func path(_ word: String, in folder: String) -> String {
