@@ -93,8 +93,7 @@ final class HostedJanitors: Sendable {
       }
     }
     guard store.isHeard else { return }
-    sidecar.target.ears.listen(cache, source: store.source, prefix: "/", kind: .folder)
-    sidecar.target.ears.noteLog(cache, source: store.source, isBehind: true)
+    sidecar.target.ears.listen(cache, source: store.source, prefix: "/", kind: .folder, isBehind: true)
     sidecar.target.ownReads.setWatched(cache, true)
   }
 

@@ -18,8 +18,12 @@ final class AttachedEars: HookEars {
     faults = FailureLog(logger, level: .error)
   }
 
-  func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind) {
-    change(cache, source) { $0 = HookEar(prefix: prefix, kind: kind) }
+  func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind, isBehind: Bool) {
+    let now = clock.monotonicMilliseconds()
+    change(cache, source) { ear in
+      ear = HookEar(prefix: prefix, kind: kind)
+      ear?.noteLog(isBehind: isBehind, at: now)
+    }
   }
 
   func change(_ cache: String, _ source: String, _ body: (inout HookEar?) -> Void) {

@@ -40,6 +40,22 @@ import Testing
     #expect(try await fixture.record("old")?.state != .live)
   }
 
+  @Test("A hook that has to catch up never counts as working before that, also when it listens again")
+  func hookThatBeginsBehind() async throws {
+    let fixture = try await EntryFixture()
+    let hearing = fixture.sidecar.hearing
+    _ = await fixture.register("old")
+    for _ in 0..<2 {
+      hearing.listen("c", source: "/cache", prefix: "/", kind: .folder, isBehind: true)
+      try await pass(12_000, step: 1_000, fixture)
+      #expect(try await fixture.record("old")?.state == .live)
+    }
+    hearing.noteLog("c", source: "/cache", hasEverything: true)
+    hearing.noteLog("c", source: "/cache", isBehind: false)
+    try await pass(12_000, step: 1_000, fixture)
+    #expect(try await fixture.record("old")?.state != .live)
+  }
+
   @Test("With when-deaf=evict, entries expire all the same")
   func whenDeafEvict() async throws {
     let fixture = try await EntryFixture("c:ttl=10s,window=1s,jitter=0,when-deaf=evict")

@@ -73,12 +73,15 @@ package final class HearingKeeper: HookEars {
 
   package var clock: SidecarClock { context.clock }
 
-  package func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind) {
+  package func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind, isBehind: Bool) {
     let checksum = CRC32C.checksum(Array("\(source) \(prefix)".utf8))
+    let now = context.clock.monotonicMilliseconds()
     states.withLock { states in
       let hasHeard = states[cache]?.state?.record.settingsChecksum == checksum
       states[cache]?.ears[source] = HookEar(prefix: prefix, kind: kind, hasHeard: hasHeard)
+      states[cache]?.ears[source]?.noteLog(isBehind: isBehind, at: now)
     }
+    if isBehind { context.clock.gate?.wake() }
   }
 
   /// Called when a janitor has looked at a store's access log. It counts as a hook from then on.

@@ -6,14 +6,15 @@ import SidecarCore
 package protocol HookEars: AnyObject, Sendable {
   var clock: SidecarClock { get }
 
-  /// Called when a hook begins to listen for a cache.
-  func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind)
+  /// Called when a hook begins to listen for a cache. `isBehind`: it has to catch up first. If the hook counted as working for
+  /// a moment before that, the sidecar's downtime could become a gap.
+  func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind, isBehind: Bool)
   func change(_ cache: String, _ source: String, _ body: (inout HookEar?) -> Void)
 }
 
 extension HookEars {
-  package func listen(_ cache: String, source: String, prefix: String) {
-    listen(cache, source: source, prefix: prefix, kind: .log)
+  package func listen(_ cache: String, source: String, prefix: String, kind: HookEar.Kind = .log) {
+    listen(cache, source: source, prefix: prefix, kind: kind, isBehind: false)
   }
 
   /// Called when a hook has ended. Its faults count no longer.

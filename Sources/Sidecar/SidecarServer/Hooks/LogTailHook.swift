@@ -40,8 +40,7 @@ package struct LogTailHook: Sendable {
   /// Determines where reading begins, so that no line written after this call is missed. Must be called before the node
   /// reports that it is ready. If the log cannot be followed yet, the node starts anyway, and `run` tries again.
   package func begin() {
-    sidecar.ears.listen(mapping.cache, source: path, prefix: mapping.prefixText)
-    sidecar.ears.noteLog(mapping.cache, source: path, isBehind: true)
+    sidecar.ears.listen(mapping.cache, source: path, prefix: mapping.prefixText, kind: .log, isBehind: true)
     do { sidecar.ears.noteLog(mapping.cache, source: path, hasEverything: try tail.begin()) } catch { report(error) }
     sidecar.ears.noteLog(mapping.cache, source: path, tail.fault())
   }
