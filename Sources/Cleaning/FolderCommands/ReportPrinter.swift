@@ -35,7 +35,8 @@ package struct ReportPrinter {
     }
   }
 
-  /// The warnings about folders of which most stays. They have the remedy if this form does not show it.
+  /// The warnings about folders of which most stays, with the remedy if this form does not show it, and about paths that do
+  /// not answer.
   func warnings(about cleaners: [FolderCleaner]) -> [String] {
     let ofFolders = cleaners.map(text(of:)).flatMap { text -> [String] in
       guard let warning = text.warningOfKeptFolders else { return [] }

@@ -135,7 +135,7 @@ class WhatRuns(Projects):
         self.stay(["inside/.venv", "outside/node_modules"])
 
     def start_beside_silent_server(self):
-        """Each of the first processes names the server in another way. Returns its folder."""
+        """Each process names the file server in another way. Returns the folder of that server."""
         server = self.folder(self.space / "server")
         program = "import time; print('up'); time.sleep(600)"
         self.started("env", f"VIRTUAL_ENV={server}/one", "sh", "-c", "echo up; exec sleep 600")
