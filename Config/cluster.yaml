@@ -64,7 +64,7 @@ spec:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: leasehold}}}
       containers:
         - name: leasehold
-          image: leasehold:0.8.0
+          image: leasehold:0.9.0
           args: [node, --config-file=/config/member.yaml]
           startupProbe: {httpGet: {path: /livez, port: 2381}, periodSeconds: 2, failureThreshold: 150}
           readinessProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, timeoutSeconds: 5}
@@ -119,7 +119,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: leasehold
-          image: leasehold:0.8.0
+          image: leasehold:0.9.0
           restartPolicy: Always   # it starts before the server, and stops after it
           args:
             - sidecar

@@ -2,7 +2,7 @@
 name: build-cache
 services:
   leasehold:
-    image: leasehold:0.8.0
+    image: leasehold:0.9.0
     environment:
       LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=100GB,silence=1d
     read_only: true

@@ -101,7 +101,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: folders
-          image: &image leasehold:0.8.0
+          image: &image leasehold:0.9.0
           imagePullPolicy: IfNotPresent
           command: [sh, -c, "rm -rf /data/cache/arriving && mkdir -p /data/cache/ccache /data/node"]
           resources:

@@ -48,7 +48,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: leasehold
-          image: leasehold:0.8.0
+          image: leasehold:0.9.0
           restartPolicy: Always   # it starts before the server, and stops after it
           args: [node, --config-file=/config/leasehold.yaml]
           startupProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, failureThreshold: 150}

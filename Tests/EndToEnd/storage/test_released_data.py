@@ -435,6 +435,26 @@ class JobsOfSeventhRelease(JobsOfFourthRelease):
     release = released.SEVENTH
 
 
+class MemberOfEighthRelease(MemberOfSixthRelease):
+    release = released.EIGHTH
+
+
+class SnapshotOfEighthRelease(Snapshot):
+    release = released.EIGHTH
+
+
+class ThreeMembersOfEighthRelease(ThreeMembers):
+    release = released.EIGHTH
+
+
+class WatchOfEighthRelease(WatchOfFourthRelease):
+    release = released.EIGHTH
+
+
+class JobsOfEighthRelease(JobsOfFourthRelease):
+    release = released.EIGHTH
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -477,6 +497,10 @@ class GrowthOfSixthRelease(Growth):
 
 class GrowthOfSeventhRelease(Growth):
     release = released.SEVENTH
+
+
+class GrowthOfEighthRelease(Growth):
+    release = released.EIGHTH
 
 
 class OneAtATime:
