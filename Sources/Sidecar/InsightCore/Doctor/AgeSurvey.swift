@@ -26,9 +26,9 @@ package struct AgeSurvey: Hashable, Sendable {
     if entry.isHeld { return }
     longestIdleMilliseconds = max(longestIdleMilliseconds ?? 0, entry.idleMilliseconds)
     let life = aging.life(of: record, key, ttlMilliseconds: aging.ttlMilliseconds(of: record, key))
-    // The lease of an entry that was pinned runs on for TTL, window and jitter.
-    let lease = entry.remainingMilliseconds > 0 ? 3 * life.ttlMilliseconds : 0
-    let tolerance = max(life.ttlMilliseconds / Self.toleranceShare, Self.minToleranceMilliseconds) + lease
+    // The lease of an entry that was pinned runs on, however long the entry has been unused.
+    guard entry.remainingMilliseconds <= 0 else { return }
+    let tolerance = max(life.ttlMilliseconds / Self.toleranceShare, Self.minToleranceMilliseconds)
     // An import brings entries that have long been due, and they need a moment to go.
     let isImported = record.registeredAtMilliseconds > aging.now.wallMilliseconds - tolerance
     if life.remainingMilliseconds < -tolerance, !isImported, aging.missingSinceMilliseconds == nil {
