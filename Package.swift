@@ -88,6 +88,7 @@ let package = Package(
     pure("Base/Primitives", ["CChecksum", "CPrefetch"]),
     pure("Base/TextFormats", ["Primitives"]),
     pure("Base/SpaceRule", ["Primitives"]),
+    pure("Base/References", ["Primitives", "TextFormats"]),
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/FreedMemory", []),
     shell("Base/CommandSupport", ["CLinux", "SystemCalls"]),
@@ -132,17 +133,23 @@ let package = Package(
 
     // The sidecar. Only its two drivers know the node or the client
     pure("Sidecar/AccessLogs", ["Primitives", "TextFormats"]),
-    pure("Sidecar/SidecarCore", ["AccessLogs", "Keyspace", "Primitives", "SpaceRule", "TextFormats", collections]),
-    pure("Sidecar/DeliveryCore", ["Keyspace", "Primitives", "SidecarCore", "SpaceRule", "TextFormats", collections]),
+    pure(
+      "Sidecar/SidecarCore",
+      ["AccessLogs", "Keyspace", "Primitives", "References", "SpaceRule", "TextFormats", collections]),
+    pure(
+      "Sidecar/DeliveryCore",
+      ["Keyspace", "Primitives", "References", "SidecarCore", "SpaceRule", "TextFormats", collections]),
     pure(
       "Sidecar/InsightCore",
       ["AccessLogs", "DeliveryCore", "Primitives", "SidecarCore", "SpaceRule", "TextFormats", collections]),
     pure("Sidecar/AttachmentCore", ["DeliveryCore", "InsightCore", "Primitives", "SidecarCore", collections]),
-    shell("Sidecar/HostSupport", ["CFolders", "PKI", "Primitives", "SidecarCore", "SystemCalls", logging]),
+    shell(
+      "Sidecar/HostSupport", ["CFolders", "PKI", "Primitives", "References", "SidecarCore", "SystemCalls", logging]),
     shell(
       "Sidecar/CacheSidecar",
       [
         "CoordinationCore", "DeliveryCore", "FreedMemory", "HostSupport", "InsightCore", "Keyspace", "Primitives",
+        "References",
         "ServerMetrics", "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ]),
     shell(
@@ -173,8 +180,11 @@ let package = Package(
     // Cleaning a folder. Only the janitors know the sidecar, and only by its protocols
     pure("Cleaning/ToolProfiles", []),
     pure("Cleaning/FolderCore", ["Primitives", "SpaceRule", "ToolProfiles", collections]),
-    shell("Cleaning/FolderIO", ["CFolders", "FolderCore", "Primitives", "SystemCalls", "TextFormats", "ToolProfiles"]),
-    shell("Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "SpaceRule", "SystemCalls"]),
+    shell(
+      "Cleaning/FolderIO",
+      ["CFolders", "FolderCore", "Primitives", "References", "SystemCalls", "TextFormats", "ToolProfiles"]),
+    shell(
+      "Cleaning/FolderCleaner", ["FolderCore", "FolderIO", "Primitives", "References", "SpaceRule", "SystemCalls"]),
     shell("Cleaning/EngineAPI", ["SystemCalls", "TextFormats"]),
     shell(
       "Cleaning/FolderCommands",
@@ -188,17 +198,19 @@ let package = Package(
       "Cleaning/Janitors",
       [
         "DeliveryCore", "FolderCleaner", "FolderCore", "FolderIO", "HostSupport", "JanitorCore", "Primitives",
+        "References",
         "SidecarCore", "SpaceRule", "TextFormats", "Wire", collections, nioCore, nioPosix,
       ]),
 
     // S3, container engines, ccache and remote execution
-    pure("Adapters/AdapterCore", ["DeliveryCore", "Primitives", "SidecarCore", "TextFormats", collections]),
+    pure(
+      "Adapters/AdapterCore", ["DeliveryCore", "Primitives", "References", "SidecarCore", "TextFormats", collections]),
     shell(
       "Adapters/Adapters",
       [
         "AdapterCore", "CFolders", "DeliveryCore", "EngineAPI", "FolderCore", "FolderIO", "HostSupport", "JanitorCore",
         "Janitors", "PKI",
-        "Primitives", "SidecarCore", "SpaceRule", "TextFormats", "Wire", logging, nioCore, nioPosix,
+        "Primitives", "References", "SidecarCore", "SpaceRule", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
 
     .executableTarget(name: "leasehold", dependencies: ["Commands"]),
@@ -213,7 +225,7 @@ let package = Package(
         "FolderCleaner",
         "FolderCommands", "FolderCore",
         "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",
-        "PeerTransport", "Primitives", "Raft", "ServerMetrics",
+        "PeerTransport", "Primitives", "Raft", "References", "ServerMetrics",
         "Settings", "SidecarCore", "SidecarServer", "StateMachine", "SystemCalls", "TextFormats", "ToolProfiles",
         "Wire", arguments,
         logging, nioCore,
@@ -246,7 +258,10 @@ let package = Package(
       ]),
     tests(
       "AdapterCoreTests",
-      ["AdapterCore", "DeliveryCore", "FolderCore", "PKI", "Primitives", "SidecarCore", "TestSupport", "TextFormats"]),
+      [
+        "AdapterCore", "DeliveryCore", "FolderCore", "PKI", "Primitives", "References", "SidecarCore", "TestSupport",
+        "TextFormats",
+      ]),
     tests(
       "ClusterNodeTests",
       [
@@ -287,7 +302,7 @@ let package = Package(
       "SidecarCoreTests",
       [
         "AccessLogs", "AttachmentCore", "CacheReplays", "CacheSidecar", "DeliveryCore", "InsightCore", "Keyspace",
-        "Primitives", "SidecarCore", "TestSupport", "TextFormats",
+        "Primitives", "References", "SidecarCore", "TestSupport", "TextFormats",
       ]),
     computingTests(
       "SimulatorTests",

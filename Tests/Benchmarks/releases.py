@@ -5,12 +5,18 @@ import glob
 import os
 import shutil
 import subprocess
+import sys
 import time
+from pathlib import Path
 
 import clean
 import folder
 import servers
 
+sys.path.append(str(Path(__file__).resolve().parents[1] / "Harness"))
+from bazel_client import Action
+
+RESULTS = (30_000, 300_000)
 FILES, QUICK_FILES = 200_000, 20_000
 POLL_SECONDS = 0.005
 # A watch makes a few files of its own on the same disk.
@@ -32,6 +38,35 @@ def first_pass(program, root, due_count):
         usage = os.wait4(watch.pid, 0)[2]
     subprocess.run(["rm", "-rf", data, *glob.glob(f"{root}/.leasehold-*")], check=True)
     return seconds, usage.ru_utime + usage.ru_stime
+
+
+def write_results(root, numbers, unused_seconds):
+    """Each result has one output, which looks unused."""
+    actions = [Action(str(number), [b"%d" % number]) for number in numbers]
+    clean.write(root, [key for action in actions for key in action.blobs], clean.UNUSED_SECONDS)
+    os.makedirs(f"{root}/ac", exist_ok=True)
+    for action in actions:
+        Path(root, action.key).write_bytes(action.result)
+        os.utime(f"{root}/{action.key}", (time.time() - unused_seconds,) * 2)
+
+
+def compare_results(context):
+    """`find` only deletes the old files, and so all outputs."""
+    root = f"{context.folder}/results"
+    print("| results of Bazel, half of them due | `clean`: s; s of CPU; MiB | `find`: s; s of CPU |\n|---|---|---|")
+    for count in RESULTS[:1] if context.quick else RESULTS:
+        write_results(root, range(0, count, 2), 0)
+        write_results(root, range(1, count, 2), clean.UNUSED_SECONDS)
+        os.sync()
+        seconds, cpu, memory = clean.timed(context.leasehold, "clean", root, "--unit", "uploads", "--yes")
+        if (left := len(os.listdir(f"{root}/cas"))) != count // 2:
+            raise SystemExit(f"clean has left {left:,} outputs instead of {count // 2:,}")
+        write_results(root, range(1, count, 2), clean.UNUSED_SECONDS)
+        os.sync()
+        peer = clean.timed("find", root, "-type", "f", "-atime", "+7", "-delete")
+        print(f"| {count:,} | {seconds:.2f}; {cpu:.2f}; {memory / (1 << 20):.0f} | {peer[0]:.2f}; {peer[1]:.2f} |", flush=True)
+        shutil.rmtree(root)
+    print()
 
 
 def run(context):
@@ -64,3 +99,4 @@ def run(context):
         medians = [clean.median(runs[job, program]) for job in ("clean", "watch")]
         print(f"| {program} |", " | ".join(f"{seconds / peer[0]:.2f}; {cpu / peer[1]:.2f}" for seconds, cpu in medians), "|")
     print()
+    compare_results(context)

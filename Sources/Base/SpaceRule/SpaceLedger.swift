@@ -21,8 +21,6 @@ package struct SpaceLedger: Sendable {
   /// The keys that a plan must leave alone. Reading a key is what takes time in a plan, so a test is nil if no key meets it.
   package struct Exemptions {
     package var isPinned: ((Bytes) -> Bool)?
-    /// It cannot go for now.
-    package var isWaiting: ((Bytes) -> Bool)?
 
     package init() {}
   }
@@ -147,9 +145,7 @@ package struct SpaceLedger: Sendable {
     var ages = AgeHistogram()
     for index in slots {
       let record = records[slot: index]
-      let candidate = Self.candidate(
-        record, name: 0, isPinned: exempt.isPinned?(records.key(at: index)) == true,
-        isWaiting: exempt.isWaiting?(records.key(at: index)) == true)
+      let candidate = Self.candidate(record, name: 0, isPinned: exempt.isPinned?(records.key(at: index)) == true)
       if store.count(candidate, now: now) == .ranked {
         ages.add(candidate.gain, ageMilliseconds: now &- record.usedMilliseconds)
       }
@@ -186,16 +182,14 @@ package struct SpaceLedger: Sendable {
   private func candidate(_ key: Bytes, at index: Int, _ exempt: Exemptions) -> SpaceCandidate {
     let record = records[slot: index]
     return Self.candidate(
-      record, name: key.array.withUnsafeBytes(UseOrder.Rank.name), isPinned: exempt.isPinned?(key) == true,
-      isWaiting: exempt.isWaiting?(key) == true)
+      record, name: key.array.withUnsafeBytes(UseOrder.Rank.name), isPinned: exempt.isPinned?(key) == true)
   }
 
-  private static func candidate(_ record: Record, name: UInt64, isPinned: Bool, isWaiting: Bool) -> SpaceCandidate {
+  private static func candidate(_ record: Record, name: UInt64, isPinned: Bool) -> SpaceCandidate {
     SpaceCandidate(
       UseOrder.Rank(usedMilliseconds: record.usedMilliseconds, name: name),
       UseOrder.Gain(folderBytes: record.bytes, diskBytes: record.bytes, inodes: Int64(record.inodes)),
-      isPinned: isPinned || record.isKnownAsPinned, isUndeletable: record.isUndeletable || record.isWaiting || isWaiting
-    )
+      isPinned: isPinned || record.isKnownAsPinned, isUndeletable: record.isUndeletable || record.isWaiting)
   }
 }
 

@@ -25,7 +25,7 @@ struct CleaningPass: Sendable {
     var report: CleaningReport
     var links = Links()
     var space = SpacePlan.Store()
-    /// The hashes of the keys that are deleted, if they were asked for or their tool has pointers.
+    /// The hashes of the keys that are deleted, if they were asked for or may refer to others.
     var deletedKeys: Set<UInt64> = []
     /// The hashes of the keys that were due or ranked, and that something keeps.
     var refusedKeys: Set<UInt64> = []
@@ -36,6 +36,8 @@ struct CleaningPass: Sendable {
     var occupiedFolders: Set<UInt64> = []
     /// The due entries that have to wait for the end of the walk.
     var postponed: [DueEntry] = []
+    /// The same for the files of Bazel and Nix, which stay if one of their referrers does.
+    var named: [DueEntry] = []
 
     mutating func add(_ part: Findings) {
       report.add(part.report)
@@ -49,6 +51,7 @@ struct CleaningPass: Sendable {
       emptyFolders += part.emptyFolders
       occupiedFolders.formUnion(part.occupiedFolders)
       postponed += part.postponed
+      named += part.named
     }
   }
 
@@ -57,6 +60,7 @@ struct CleaningPass: Sendable {
   let retention: Retention
   let mode: Mode
   let progress: CleaningProgress
+  let references: FolderReferences
   var detail = CleaningReport.Detail.totals
   var collectsKeys = false
   /// The keys that an earlier pass could not delete. Others have to go for space in their place.

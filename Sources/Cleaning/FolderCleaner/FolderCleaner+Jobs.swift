@@ -14,8 +14,11 @@ extension FolderCleaner {
     let earlier = stored.flatMap(JobUses.init(decoding:)) ?? JobUses()
     let now = wallMilliseconds()
     var plan = JobPlan(job, now: now, ttlMilliseconds: ttlMilliseconds, earlierUses: earlier)
-    for entry in FolderWalk(folder.root, folder.rules) where entry.protection == nil { plan.add(entry) }
     retention = folder.root.retention(by: folder.rules.settings, at: now)
+    for var entry in FolderWalk(folder.root, folder.rules) where entry.protection == nil {
+      references.complete(&entry, entry.membership)
+      plan.add(entry)
+    }
     retention.job = plan
     return plan
   }

@@ -1,5 +1,6 @@
 import FolderCore
 import FolderIO
+import References
 import SpaceRule
 import SystemCalls
 
@@ -17,12 +18,18 @@ package final class FolderCleaner {
   package var judges = false
   /// What the folder was before the deletions. Nil if a signal has stopped the walk.
   package private(set) var judgement: FolderJudgement?
+  /// Without it, a narinfo that is compressed with gzip cannot be read.
+  package var unzip: ActionWalk.Unzip?
   package internal(set) var retention: Retention
   /// The entries that a pass has found to be kept by something. A plan for space counts on others in their place.
   private(set) var refusedKeys: Set<UInt64> = []
   private let progress: CleaningProgress
   private var hasDeleted = false
   private var previewedKeys: Set<UInt64> = []
+  /// All passes share it, so that each file is read once.
+  private(set) lazy var references = FolderReferences(in: folder.root, .keys, unzip: unzip) { [retention] in
+    retention.due($0)?.reason == .expired
+  }
 
   package init(_ settings: FolderSettings, progress: CleaningProgress) throws(FolderError) {
     var settings = settings
@@ -85,6 +92,6 @@ package final class FolderCleaner {
   private func pass(_ mode: CleaningPass.Mode) -> CleaningPass {
     CleaningPass(
       root: folder.root, settings: folder.rules.settings, retention: retention, mode: mode, progress: progress,
-      detail: detail, refusedKeys: refusedKeys)
+      references: references, detail: detail, refusedKeys: refusedKeys)
   }
 }

@@ -7,10 +7,10 @@ import SystemCalls
 final class PassWorker {
   private static let progressSteps = 1_024
 
-  private(set) var findings: CleaningPass.Findings
-  private let pass: CleaningPass
-  private let retention: Retention
-  private let folder: CacheFolder
+  var findings: CleaningPass.Findings
+  let pass: CleaningPass
+  let retention: Retention
+  let folder: CacheFolder
   private let traces: ReadTraces
   private var steps = 0
 
@@ -21,7 +21,8 @@ final class PassWorker {
     folder = CacheFolder(pass.root, FolderRules(pass.settings), links: links, deletes: pass.mode == .delete)
     let ranks = pass.mode == .rank || retention.spaceCutoff != nil
     let ttlBegin = retention.ttlMilliseconds.map { pass.retention.nowMilliseconds - $0 }
-    traces = ReadTraces(pass.root, pass.settings, oldBefore: ranks ? retention.nowMilliseconds : ttlBegin ?? .min)
+    let oldBefore = ranks ? retention.nowMilliseconds : ttlBegin ?? .min
+    traces = ReadTraces(pass.root, pass.settings, oldBefore: oldBefore, references: pass.references)
   }
 
   // MARK: The walk
@@ -56,7 +57,7 @@ final class PassWorker {
   private func take(_ entry: FolderEntry, from walk: FolderWalk) {
     if let protection = entry.protection { return leave(entry, protection) }
     findings.report.count(entry, bytes: entry.ownBytes)
-    let due = retention.due(entry)
+    let due = retention.due(entry) ?? dueForMissingFile(entry)
     if entry.hasLinks {
       findings.links.table.add(entry, after: LinkTable())
       findings.links.blocks.add(entry, isDue: due != nil)
@@ -70,6 +71,7 @@ final class PassWorker {
       }
       return
     }
+    if entry.mayBeNamed { return findings.named.append(DueEntry(entry, due)) }
     if entry.dependsOnOthers { return findings.postponed.append(DueEntry(entry, due)) }
     guard delete(entry, due, from: walk) else { return }
     findings.report.delete(entry, because: due.reason, gain: entry.ownGain, retention)
@@ -113,15 +115,16 @@ final class PassWorker {
   // MARK: Deletions
 
   /// Returns whether the entry is gone, or would be. The caller reports that, because it knows the gain.
-  private func delete(_ entry: FolderEntry, _ due: Retention.Due, from walk: FolderWalk? = nil) -> Bool {
-    let objection = retention.reasonToKeep(wholeFolder: entry, due)
+  func delete(_ entry: FolderEntry, _ due: Retention.Due, from walk: FolderWalk? = nil) -> Bool {
+    let objection = retention.reasonToKeep(wholeFolder: entry, due) ?? reasonOfReferrers(toKeep: entry, due)
     if let reason = objection ?? folder.removeAtOnce(entry, due.request, from: walk) {
       findings.report.keep(entry, because: reason, retention)
       // The units of a build folder may still go, so `deleteBuildFolders` notes the rest of it alone.
       if !entry.isScatteredBuildFolder { noteUndeletable(entry) }
       return false
     }
-    if pass.collectsKeys || entry.tool?.hasPointers == true { findings.deletedKeys.insert(pathHash(entry.path)) }
+    let mayReferToOthers = entry.hasReferences || entry.tool?.hasPointers == true
+    if pass.collectsKeys || mayReferToOthers { findings.deletedKeys.insert(pathHash(entry.path)) }
     guard pass.mode == .delete else { return true }
     let isInNewFolder = entry.membership != nil || walk?.isFirstChangeInFolder() ?? true
     if isInNewFolder { findings.emptiedFolders.formUnion(folder.rules.droppableFolders(of: entry)) }
@@ -157,6 +160,7 @@ final class PassWorker {
     deleted += delete(others.filter { !$0.entry.hasPointers })
     let referred = others.filter(\.entry.hasPointers)
     deleted += deleteWithPointers(referred.sorted { UseOrder.Rank($0.entry) < UseOrder.Rank($1.entry) })
+    deleted += deleteNamedFiles()
     findings.report.deleteTogether(deleted, found: findings.links.blocks, retention)
   }
 

@@ -85,6 +85,7 @@ struct CleanDialogue {
         Console.complain("Warning: \(warning.printable)")
       }
     }
+    for warning in cleaners.compactMap(\.folder.warningOfOwnReads) { Console.complain("Warning: \(warning.printable)") }
     // Under cron, a busy cache would send this with every run.
     if form != .faults { warnOfUncertainOrder() }
     for warning in options.rules.folder.warningsOfIdlePatterns(after: cleaners) { Console.complain(warning.printable) }

@@ -40,6 +40,8 @@ package struct FolderEntry: Sendable {
   /// Nil for a plain file.
   package var membership: Membership?
   package var isDirectory = false
+  /// It is a file of Bazel or Nix that may name others, or be named by them.
+  package var hasReferences = false
   /// See `place`.
   package var placeLength: Int32 = 0
   package var times: FileTimes

@@ -12,7 +12,8 @@ extension CacheFolder {
   package func removeAtOnce(_ entry: FolderEntry, _ request: DeletionRequest, from walk: FolderWalk? = nil)
     -> KeepReason?
   {
-    guard entry.membership == nil else {
+    // The caller sees to the order among files with references, so each of them goes alone.
+    guard entry.membership == nil || entry.hasReferences else {
       return trash == nil ? reasonToKeepUnit(entry, request) : removeUnit(entry, request)
     }
     if let file = walk?.lastFile { return removeFile(entry, request, file.name, in: file.folder, file.status) }

@@ -18,8 +18,7 @@ package final class EntryFinder {
   private var searched: [FolderPath: [FolderPath: [FolderPath]]] = [:]
   /// By the path of their tool's folder, and by their tokens.
   private var pointers: [FolderPath: [[UInt8]: [FolderPath]]] = [:]
-  /// By the path of their tool's folder.
-  private var narInfoGraphs: [FolderPath: NarInfoGraph] = [:]
+  private var references: FolderReferences?
   private var validUntil = Int64.min
 
   /// A command that only needs a key turns `readsStamps` off, because a watch would take these reads for a use.
@@ -56,8 +55,8 @@ package final class EntryFinder {
       walk.visit = visit
       if let part = walk.first(where: { $0.path == key }), found?.merge(part) == nil { found = part }
     }
-    if !isAlone, var entry = found, let cache = entry.membership?.nixCache {
-      narInfoGraph(of: cache).complete(&entry)
+    if !isAlone, var entry = found, let membership = entry.membership, membership.nixCache != nil {
+      withReferences { $0.complete(&entry, membership) }
       return entry
     }
     return found
@@ -66,7 +65,7 @@ package final class EntryFinder {
 
   /// The files that must go before this entry.
   func pointers(to entry: FolderEntry) throws(SystemError) -> [FolderPath] {
-    if let cache = entry.membership?.nixCache { return narInfoGraph(of: cache).referrers(of: entry.path) }
+    if entry.membership?.nixCache != nil { return withReferences { $0.referrers(of: entry) } }
     guard let kind = entry.membership?.unit?.pointers, let tool = entry.tool else { return [] }
     if pointers[tool.path] == nil, case let begun = monotonicMilliseconds() {
       pointers[tool.path] = try root.find(kind, in: tool)
@@ -75,13 +74,13 @@ package final class EntryFinder {
     return pointers[tool.path]?[FolderRoot.token(of: entry.path, for: kind)] ?? []
   }
 
-  private func narInfoGraph(of cache: ToolFolder) -> NarInfoGraph {
-    if let known = narInfoGraphs[cache.path] { return known }
+  private func withReferences<Answer>(_ question: (FolderReferences) -> Answer) -> Answer {
+    if let references { return question(references) }
     let begun = monotonicMilliseconds()
-    let graph = root.narInfoGraph(of: cache)
-    narInfoGraphs[cache.path] = graph
-    validUntil += Self.reuseShare * (monotonicMilliseconds() - begun)
-    return graph
+    defer { validUntil += Self.reuseShare * (monotonicMilliseconds() - begun) }
+    let new = FolderReferences(in: root, .profile)
+    references = new
+    return question(new)
   }
 
   /// The paths of the entry, with the roles in which their walks begin.
@@ -122,7 +121,7 @@ package final class EntryFinder {
     roles = [:]
     searched = [:]
     pointers = [:]
-    narInfoGraphs = [:]
+    references = nil
     validUntil = now + Self.reuseMilliseconds
   }
 

@@ -17,6 +17,8 @@ extension stat {
   }
 
   package var isFile: Bool { st_mode & S_IFMT == S_IFREG }
+  /// Only the owner and root can read a file without setting its access time.
+  var canBeReadWithoutTrace: Bool { st_uid == geteuid() || geteuid() == 0 }
   var isExecutable: Bool { st_mode & S_IXUSR != 0 }
   package var isFolder: Bool { st_mode & S_IFMT == S_IFDIR }
   var identity: FileIdentity { FileIdentity(device: UInt64(st_dev), inode: UInt64(st_ino)) }

@@ -40,12 +40,15 @@ package final class FolderRoot: Sendable {
     var countsPassing = false
     /// Removing one link of a file changes the time of the others. By inode: the time before, and that of the removal.
     var unlinks: [UInt64: (before: Int64, at: Int64)] = [:]
+    /// Reading another user's file sets its access time. By inode: the times before, and the new access time.
+    var reads: [UInt64: (before: FileTimes, at: Int64)] = [:]
   }
 
   static let folderFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
   /// With Linux's O_PATH.
   static let passingFlags = 0o10_000_000 | folderFlags
   private static let maxUnlinks = 250_000
+  private static let maxReads = 2_000_000
 
   package let path: String
   package let mount: Mount
@@ -56,6 +59,7 @@ package final class FolderRoot: Sendable {
   let toolLockTurn = ToolLockTurn()
   /// Spares the threads of a walk the lock.
   private let hasUnlinks = Atomic(false)
+  private let hasReads = Atomic(false)
   private let identity: FileIdentity
 
   /// `path` itself may be a link.
@@ -166,7 +170,28 @@ package final class FolderRoot: Sendable {
       times.changed = unlink.before
       times.unpacked = min(times.unpacked, unlink.before)
     }
+    if hasReads.load(ordering: .relaxed), let read = own.withLock({ $0.reads[status.identity.inode] }),
+      times.accessed == read.at
+    {
+      times.accessed = read.before.accessed
+      times.isReadSinceChange = read.before.isReadSinceChange
+    }
     return times
+  }
+
+  /// How many files have got a new access time by `didRead`. The next run takes that for a use.
+  package var ownReadCount: Int { own.withLock { $0.reads.count } }
+
+  /// Call it after a file was read for its references.
+  func didRead(_ path: FolderPath, before: stat) {
+    guard !before.canBeReadWithoutTrace, let accessed = try? status(path).times.accessed else { return }
+    guard accessed != before.times.accessed else { return }
+    let read = (times(of: before), accessed)
+    hasReads.store(true, ordering: .relaxed)
+    own.withLock { own in
+      if own.reads.count >= Self.maxReads { own.reads = [:] }
+      own.reads[before.identity.inode] = read
+    }
   }
 
   /// Call it after a link of this file was moved or removed.

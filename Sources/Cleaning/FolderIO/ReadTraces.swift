@@ -23,12 +23,12 @@ package final class ReadTraces {
   private let oldBeforeMilliseconds: Int64
   /// The last use of the files that list a file, by the path of their tool's folder and by the file's token.
   private var listUses: [FolderPath: [[UInt8]: FileTimes]] = [:]
-  /// By the path of their tool's folder.
-  private var narInfoGraphs: [FolderPath: NarInfoGraph] = [:]
+  private let references: FolderReferences
 
   /// Only files whose last use seems to be before `oldBefore` are checked.
-  package init(_ root: FolderRoot, _ settings: FolderSettings, oldBefore: Int64) {
+  package init(_ root: FolderRoot, _ settings: FolderSettings, oldBefore: Int64, references: FolderReferences? = nil) {
     self.root = root
+    self.references = references ?? FolderReferences(in: root, .profile)
     opensFiles = !settings.opensNoEntries
     oldBeforeMilliseconds = settings.ignoresTimes || root.mount.recording == .never ? .min : oldBefore
   }
@@ -37,10 +37,7 @@ package final class ReadTraces {
     _ entry: inout FolderEntry, _ membership: Membership?, _ name: UnsafePointer<CChar>, in folder: Int32,
     flag: inout Flag
   ) {
-    if let cache = membership?.nixCache, opensFiles {
-      if narInfoGraphs[cache.path] == nil { narInfoGraphs[cache.path] = root.narInfoGraph(of: cache) }
-      narInfoGraphs[cache.path]?.complete(&entry)
-    }
+    if opensFiles { references.complete(&entry, membership) }
     guard max(entry.times.accessed, entry.times.written) <= oldBeforeMilliseconds else { return }
     if root.mount.overlay?.mayBeLower(entry.path, entry.times) == true { entry.times.hidesReads = true }
     if hasFlag(entry, name, in: folder, &flag) { entry.times.hidesReads = true }

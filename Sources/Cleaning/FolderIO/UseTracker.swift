@@ -57,6 +57,8 @@ package final class UseTracker {
   /// The folders for which the kernel had no watch left since `beginWalk`.
   package private(set) var unwatchedCount = 0
   package private(set) var extent = SweepFilter.Extent()
+  /// Whether it keeps what `wasRead` needs.
+  package var tellsReads = false
   package var hasChanges: Bool { !changes.isEmpty }
   package var folderCount: Int { folders.count }
   /// The wall time since which no event is missing.
@@ -69,6 +71,8 @@ package final class UseTracker {
   private var changes: [Bytes: Change] = [:]
   /// The wall times of the last uses, by the hash of the entry's path, in two generations.
   private var recent: (new: [UInt64: Int64], old: [UInt64: Int64], turnedAt: Int64) = ([:], [:], 0)
+  /// The hashes of the files whose last event was an open. A writer's last event is a close or a change of attributes.
+  private var opened: Set<UInt64> = []
   private var folders: [Int32: Folder] = [:]
   private var numbers: [FolderPath: Int32] = [:]
   private var walk = 0
@@ -105,6 +109,14 @@ package final class UseTracker {
     if abs(now - recent.turnedAt) >= Self.memoryMilliseconds { recent = ([:], recent.new, now) }
     for (path, change) in changes where change.isUse { recent.new[pathHash(path.array)] = now }
     return exchange(&changes, with: [:])
+  }
+
+  /// Tells a read from the other uses, such as the end of a copy or a `chmod`. Call `forgetReads` after each set of changes.
+  package func wasRead(_ path: FolderPath) -> Bool { tellsReads && opened.remove(pathHash(path)) != nil }
+
+  package func forgetReads() {
+    let holdsUsesBack = filter.nextPassAt != nil
+    if !holdsUsesBack, changes.isEmpty, !opened.isEmpty { opened = [] }
   }
 
   /// Takes a use that the kernel cannot report.
@@ -276,6 +288,9 @@ package final class UseTracker {
     if event.has(IN_OPEN), role.membership?.isReadIdly(path) == true { return }
     let entry = role.membership?.key ?? path
     if !isFolder, arrives || leaves { didList(event.folder, fileCount: max(0, folder.fileCount + (arrives ? 1 : -1))) }
+    if tellsReads {
+      if event.has(IN_OPEN) { opened.insert(pathHash(path)) } else { opened.remove(pathHash(path)) }
+    }
     if event.has(IN_OPEN | IN_ATTRIB) {
       let touch = SweepFilter.Touch(
         folder: event.folder, folderPath: folder.path, path: Bytes(path), entry: Bytes(entry),

@@ -211,7 +211,6 @@ struct JanitorRound: Sendable {
     let lacksEarlierUses = !situation.knowsStoredUses && !situation.recordsReads
     store.rules = view.rules
     store.mayDelete = isActive
-    store.hasUnreadActions = !situation.knowsStoredUses
     store.hearsOwnUses = situation.hearsOwnUses
     store.takesStoredUses = lacksEarlierUses || !view.mayHaveOtherRoots
     if !store.mayDelete { store.dropPlan() }

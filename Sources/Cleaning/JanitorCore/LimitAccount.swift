@@ -62,10 +62,6 @@ struct LimitAccount: Sendable {
   private static func entries(of root: String, _ store: OwnSpace?, _ view: SidecarView) -> [SpaceHolder] {
     guard let store else { return SpaceHolder.entries(of: root, bytes: view.entryBytes, kept: view.kept) }
     let bytes = store.ledger.totalBytes
-    if var kept = store.kept, store.holdsLinkedEntries, store.knowledge.source != .store {
-      let heldBytes = exchange(&kept.undeletableBytes, with: 0)
-      return SpaceHolder.entries(of: root, bytes: bytes - heldBytes, kept: kept) + [waiting(root, bytes: heldBytes)]
-    }
     if store.waitsForReferences { return [waiting(root, bytes: bytes)] }
     return SpaceHolder.entries(of: root, bytes: bytes, kept: store.kept)
   }

@@ -73,6 +73,8 @@ package enum PlaceAction: Sendable {
 package struct Question: Sendable {
   package let number: Int
   package let keys: [Bytes]
+  /// False if the answer only fills the ledger.
+  package let decidesDeletions: Bool
 }
 
 package struct Deletions: Sendable {

@@ -20,7 +20,7 @@ package struct StoreContact: Sendable {
   /// A store that takes longer for an answer counts as unreachable for `slowMilliseconds`.
   package static let briefMilliseconds: Int64 = 1_000
   private static let slowMilliseconds: Int64 = 5_000
-  /// Only the store knows the references, so a cache that has some gives it more time.
+  /// The store may know references that no file shows, so a cache that has some gives it more time.
   private static let longMilliseconds: Int64 = 10_000
 
   private(set) var slowStore = Pause()
@@ -45,7 +45,7 @@ package struct StoreContact: Sendable {
 
   mutating func ask(about keys: [Bytes], for purpose: Purpose, at now: MonotonicTime) -> SpaceAction {
     lastNumber += 1
-    let question = Question(number: lastNumber, keys: keys)
+    let question = Question(number: lastNumber, keys: keys, decidesDeletions: purpose == .victims || purpose == .pins)
     open[purpose] = Open(question: question, askedAt: now)
     return isPatient(purpose) || slowStore.isOver(at: now) ? .ask(question) : .recall(question)
   }

@@ -6,6 +6,7 @@ import Logging
 import NIOCore
 import PKI
 import Primitives
+import References
 import ServerMetrics
 import SidecarCore
 import Synchronization

@@ -71,6 +71,8 @@ final class JanitorChannel: JanitorHost {
     return Lines(connection: new, arrivals: arrivals, janitorsWakeup: link.wakeup)
   }
 
+  func hasOpened(_ key: Bytes) -> Bool { sidecar.target.ownReads.expects(EntryName(cache: own.name, key: key)) }
+
   func take(_ report: JanitorReport) -> Int64? { sidecar.take(report, of: own) }
 
   func forEachKey(_ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { sidecar.forEachKey(of: own, body) }

@@ -5,6 +5,7 @@ import FolderIO
 import HostSupport
 import Janitors
 import Primitives
+import References
 import SidecarCore
 import TextFormats
 
@@ -29,17 +30,9 @@ enum FirstPass {
     let policy = folder.setup.policy
     guard folder.isNew, folder.setup.folder?.layout == "{key}" else { return false }
     let hasOtherSubscribers = policy.subscribers.contains { $0 != JanitorProgram.subscriber(of: policy.name) }
-    let goesByTimes =
-      !hasOtherSubscribers && policy.rules.isEmpty && !policy.refs.readsFiles
+    return !hasOtherSubscribers && policy.rules.isEmpty && !policy.refs.readsFiles
       && policy.share == nil && policy.emitRate == nil && policy.lateMilliseconds == 0
       && (policy.size?.minAgeMilliseconds ?? policy.freeSpace?.minAgeMilliseconds ?? 0) == 0
-    return goesByTimes && !mayHaveReferences(folder)
-  }
-
-  /// The times of an output or an archive do not show that a small file still needs it.
-  private static func mayHaveReferences(_ folder: WatchedFolder) -> Bool {
-    guard folder.setup.policy.findsActionsByKey, let root = try? FolderRoot(path: folder.root) else { return false }
-    return root.hasFile(inFoldersNamed: ActionKind.allCases.map(\.blobFolder)) { ReferenceRole(Bytes($0)) != nil }
   }
 
   static func limits(of policy: CachePolicy) -> CleaningRun.Limits {
@@ -68,6 +61,7 @@ enum FirstPass {
     // Where uses may come from other machines, the watch says so and lets nothing expire.
     let cleaners = try settings.map { try FolderCleaner($0, progress: cleaningProgress) }
       .filter { $0.folder.root.mount.isLocal || $0.folder.rules.settings.kernel == .on }
+    for cleaner in cleaners { cleaner.unzip = ActionWalk.gunzip }
     let cleaning = CleaningRun(cleaners, limits(of: policy))
     var affected: [FolderCleaner] { cleaners.filter { $0.report.deleted.entries > 0 } }
     let steps = Dictionary(uniqueKeysWithValues: folders.map { ($0.root, $0.remedyStep) })

@@ -83,7 +83,6 @@ package final class Sidecar: Sendable {
     ttlChanges = TTLChanges(context: context, journal: journal, hearing: hearing, logger: logger)
     quiet = QuietKeeper(context: context, hearing: hearing, decider: decider, logger: logger)
     batcher = RequestBatcher(context: context, journal: journal, decider: decider)
-    actions = ActionReader(context: context, batcher: batcher, roster: roster, contents: setup.contents, logger: logger)
     cancels = PipelineCancels(context: context, journal: journal, prefix: setup.cancelPrefix, logger: logger)
     clockOrigin = ClockOrigin(context: context)
     confirmations = Confirmations(context: context, journal: journal, cancels: cancels, origin: clockOrigin)
@@ -92,6 +91,8 @@ package final class Sidecar: Sendable {
       context: context, journal: journal, roster: roster, batcher: batcher, decider: decider)
     let duties = RootDuties(context: context, roster: roster, hearing: hearing, owner: committer.owner)
     janitors = JanitorReports(context: context, duties: duties)
+    actions = ActionReader(
+      context: context, batcher: batcher, roster: roster, janitors: janitors, contents: setup.contents, logger: logger)
     sizes = SizeKeeper(context: context, decider: decider, hearing: hearing, janitors: janitors, logger: logger)
     freeSpace = FreeSpaceKeeper(
       context: context, journal: journal, decider: decider, janitors: janitors, logger: logger)

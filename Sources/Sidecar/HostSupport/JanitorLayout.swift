@@ -1,5 +1,6 @@
 import PKI
 import Primitives
+import References
 import SidecarCore
 
 /// Finds the path of a key's file below the cache's directory.

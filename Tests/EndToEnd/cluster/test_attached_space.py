@@ -192,7 +192,7 @@ class References(Disks):
                   "the references")
         return keys
 
-    def test_outputs_stay_with_and_without_the_cluster_and_the_other_entries_keep_the_limit(self):
+    def test_outputs_stay_with_and_without_the_cluster_while_their_result_is_used(self):
         self.begin("c:ttl=7d,size=free=60%")
         root = self.attach("a", self.disk("a", 20))
         used, unused = self.upload(root, "used"), self.upload(root, "unused")
@@ -205,6 +205,7 @@ class References(Disks):
             self.fleet.kill(name)
         for round_ in range(6):
             self.write(root, f"without-{round_}-", 20)
+            (root / used[-1]).read_bytes()
             self.wait(lambda: self.free_share(root) >= 0.3, "the hard mark")
         self.assertEqual(used, [key for key in used if (root / key).exists()])
 

@@ -5,23 +5,14 @@ import os
 import time
 import unittest
 
-from bazel_client import Action
 from folder_site import DAY, Folder, as_user, needs_root
 from harness import total
 from nix_client import StorePath
+from operated_cache import bazel, nix
+from steady_use import Stalled, again_after_a_stall
 
 UPLOADS = ("--unit", "uploads")
 OTHER_USER = 12_345
-
-
-def bazel(name, prefix="", size=20):
-    """The files of an action. Its result is the last one."""
-    action = Action(name, [name.encode().ljust(size)], tree=[f"{name} in a tree".encode()])
-    return {prefix + key: content for key, content in (action.blobs | {action.key: action.result}).items()}
-
-
-def nix(name, prefix=""):
-    return {prefix + key: content for key, content in StorePath(name, StorePath(f"{name}-lib")).files().items()}
 
 
 class References(Folder):
@@ -98,16 +89,92 @@ class WithoutASetting(References):
         self.outlive(used[-1:], unused, use=self.hit, ttls=2)
         self.assertTrue(self.present(used) == used or self.pace.stood_still)
 
-    def test_a_narinfo_without_its_archive_goes_although_it_is_used(self):
-        """The next push then uploads both again. An archive that comes a moment late is in time."""
-        self.watch(*UPLOADS, ttl="8s")
-        broken, late = StorePath("broken"), StorePath("late")
-        self.put({broken.key: broken.own[broken.key], late.key: late.own[late.key]})
-        self.wait_known([broken.key, late.key])
-        self.put({late.nar: b"x"})
-        self.live([late.key], lambda: not self.present([broken.key]) or self.read(broken.key), "the narinfo's eviction")
-        self.wait_read(late.key)
-        self.assertGreaterEqual(total(self.server.sidecar_metrics(), "leasehold_actions_read_total", outcome="evicted"), 1)
+    def test_a_download_of_an_archive_keeps_its_narinfo_and_the_closure(self):
+        self.watch(*UPLOADS)
+        *closure, archive, narinfo = self.put(nix("used"))
+        self.check([[*closure, narinfo, archive]], self.put(nix("idle")))
+
+    def test_a_tree_that_comes_after_its_result_keeps_its_files(self):
+        self.watch(*UPLOADS)
+        *outputs, result = bazel("used").items()
+        self.wait_read(self.put(dict([result]))[0])
+        self.check([self.put(dict(outputs)) + [result[0]]], self.put(bazel("idle")))
+
+    def test_narinfo_files_that_name_each_other_go(self):
+        self.watch(*UPLOADS)
+        self.wait_gone(self.put(StorePath("a", StorePath("b")).own | StorePath("b", StorePath("a")).own))
+
+    def test_a_hit_brings_a_result_back_from_the_trash_with_its_outputs(self):
+        self.watch(*UPLOADS, grace="10m")
+        keys = self.put(bazel("late"))
+        self.wait_gone(keys)
+        self.wait_known([])
+        self.command("set", "ttl=1h", "--yes")
+        self.hit(keys[-1])
+        self.wait(lambda: self.present(keys) == keys, "the return of all files")
+
+
+class KeptReferrers(References):
+    def check_kept(self, groups):
+        kept = [key for keys in groups for key in keys]
+        self.wait_gone(self.put(bazel("idle") | nix("idle")))
+        self.stay(kept, ttls=2)
+        self.assert_well()
+
+    def test_an_open_one_keeps_its_files_until_it_is_closed(self):
+        groups = [self.put(bazel("open")), self.put(nix("open"))]
+        holder = self.background("sh", "-c", 'exec sleep infinity 3<"$0" 4<"$1"', *(self.root / keys[-1] for keys in groups))
+        self.watch(*UPLOADS)
+        self.check_kept(groups)
+        self.wait(lambda: f"{groups[0][-1]} stays and names it" in self.server.text(), "the reason in the log")
+        holder.process.kill()
+        self.wait_gone(groups[0] + groups[1])
+
+    def test_an_excluded_one_keeps_its_files(self):
+        groups = [self.put(bazel("one")), self.put(nix("one")), self.put(bazel("folder", "team/"))]
+        self.watch(*UPLOADS, *(f"--exclude={path}" for path in (groups[0][-1], groups[1][-1], "team/ac")))
+        self.check_kept(groups)
+
+    def test_results_behind_a_link_keep_the_outputs_beside_it_and_doctor_says_so(self):
+        keys = self.put(bazel("linked", "team/"))
+        (self.root / "team/ac").symlink_to((self.root / "team/ac").rename(self.space / "ac"))
+        self.watch(*UPLOADS)
+        self.wait_for_finding("folder", "fault", "team/ac is a symbolic link")
+        self.wait_gone(self.put(bazel("idle")))
+        self.stay(keys)
+
+
+class AfterAListing(References):
+    @again_after_a_stall
+    def test_a_read_that_may_be_a_backups_keeps_the_archive(self):
+        """Further first reads keep that question open while the leases end."""
+        self.setUp()
+        self.watch(*UPLOADS, ttl="16s")
+        groups = [self.put(StorePath(f"used{number}").own) for number in range(20)]
+        begun = time.monotonic()
+        self.wait(lambda: time.monotonic() > begun + 10, "the later uploads")
+        others = [self.put(StorePath(f"other{number}").own)[-1] for number in range(100)]
+        self.run_as_user("du", self.root)
+        for keys in groups:
+            self.read(keys[-1])
+        read_at = time.monotonic()
+        self.wait(lambda: self.present(others[-1:]) and self.read(others.pop()) or time.monotonic() > begun + 21, "the expiry")
+        lost = [keys for keys in groups if self.present(keys) != keys]
+        if read_at > begun + 15 or time.monotonic() > read_at + 15:
+            raise Stalled("the reads or the check have come too late")
+        self.assertEqual([], lost)
+        self.assertEqual([], [line for line in self.command("doctor", check=False).splitlines() if "✗" in line])
+
+
+class Unpinned(References):
+    def test_an_entry_whose_lease_still_runs_is_not_late(self):
+        self.watch()
+        self.command("pin", "kept")
+        self.write(["kept"])
+        self.wait(lambda: self.entry("kept").get("idle", 0) > 24 and self.entry("kept")["remaining"] > 2.5, "a new lease", 60)
+        self.command("unpin", "kept")
+        self.assert_well()
+        self.wait_gone(["kept"])
 
 
 class Lookalikes(References):

@@ -1,6 +1,7 @@
 import DeliveryCore
 import InsightCore
 import Primitives
+import References
 import SidecarCore
 import Testing
 

@@ -64,7 +64,7 @@ struct WallTests {
     #expect(Self.reached(from: "ToolProfiles") == [])
     #expect(
       Self.reached(from: "FolderIO") == [
-        "FolderCore", "Primitives", "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles",
+        "FolderCore", "Primitives", "References", "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles",
       ])
   }
 
@@ -74,7 +74,7 @@ struct WallTests {
     #expect(
       targets == [
         "CommandSupport", "EngineAPI", "FolderCleaner", "FolderCommands", "FolderCore", "FolderIO", "Primitives",
-        "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles",
+        "References", "SpaceRule", "SystemCalls", "TextFormats", "ToolProfiles",
       ])
     let lines = targets.flatMap { Self.sources[$0, default: []] }.flatMap {
       $0.lines.filter { $0.hasPrefix("import ") }

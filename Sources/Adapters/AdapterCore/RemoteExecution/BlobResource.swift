@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 
 /// Names of blobs for ByteStream: `INSTANCE/blobs/HASH/SIZE`, and `INSTANCE/uploads/UUID/blobs/HASH/SIZE`.

@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 
 /// The fields of one small protobuf message, by their numbers. If a single field occurs twice, the later one counts.

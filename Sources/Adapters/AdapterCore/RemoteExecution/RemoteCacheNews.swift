@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 
 /// What a call has told about a cache.

@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 
 /// Turns what calls have told into uses of cache entries.

@@ -4,6 +4,7 @@ import FolderCore
 import HostSupport
 import Janitors
 import Primitives
+import References
 import SidecarCore
 
 /// Compares a bucket with its entries again and again: adopts unknown objects, forgets absent ones and corrects sizes.

@@ -87,6 +87,9 @@ package struct CleaningReport: Sendable {
   package private(set) var expired = Amount()
   /// How many of these came into the folder within the TTL.
   package private(set) var copiedCount: Int64 = 0
+  /// The part of the deletions that has lost a file which it names, and one of these entries.
+  package private(set) var incomplete = Amount()
+  private(set) var incompleteExample: Item?
   private var freedInodes: Int64 = 0
   /// The old empty folders and dangling links that are deleted.
   package var debrisCount = 0
@@ -167,6 +170,10 @@ package struct CleaningReport: Sendable {
       path: entry.path, place: caches[index].place, bytes: gain.diskBytes, idleMilliseconds: idle,
       outcome: .deleted(reason))
     addToLargest(item)
+    if case .incomplete = reason {
+      incomplete += amount
+      incompleteExample = incompleteExample ?? item
+    }
     if detail >= .decisions { items.append(item) }
   }
 
@@ -263,6 +270,8 @@ package struct CleaningReport: Sendable {
         cache.shortestIdleMilliseconds, caches[index].shortestIdleMilliseconds)
     }
     expired += other.expired
+    incomplete += other.incomplete
+    incompleteExample = incompleteExample ?? other.incompleteExample
     copiedCount += other.copiedCount
     isOrderUncertain = isOrderUncertain || other.isOrderUncertain
     freedInodes += other.freedInodes

@@ -53,7 +53,14 @@ package struct ReportText {
       rows[rest.indices] = [Row(bytes: bytes, idle: "", what: "\(rest.count) further lines, which --list shows")]
     }
     let heading = line("FREES", "IDLE", "ENTRY")
-    return [heading] + rows.map { line(Figures.bytes($0.bytes), $0.idle, $0.what) }
+    return [heading] + rows.map { line(Figures.bytes($0.bytes), $0.idle, $0.what) } + incompleteLines
+  }
+
+  /// Their idle time does not explain why these entries go.
+  private var incompleteLines: [String] {
+    guard let item = report.incompleteExample else { return [] }
+    let more = report.incomplete.entries > 1 ? " (and \(report.incomplete.entries - 1) more)" : ""
+    return ["  \(relative(item.path))\(more) goes because \(item.reason)"]
   }
 
   private func row(of item: CleaningReport.Item) -> Row {

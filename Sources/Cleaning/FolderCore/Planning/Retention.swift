@@ -3,13 +3,15 @@ import SpaceRule
 /// Answers "is this entry due, and why?" for `scan`, `clean`, jobs, `import`, and the first pass and the preview of `watch`.
 /// `EntryFacts` then says whether something keeps an entry that is due.
 package struct Retention: Sendable {
-  package enum Reason: Sendable {
+  package enum Reason: Equatable, Sendable {
     case expired
     /// It is larger than the size limit by itself. It goes first, so that the others can stay.
     case oversized
     /// It is among the least recently used entries that a size limit or the minimum free space takes.
     case leastRecentlyUsed
     case unusedByJob
+    /// A result of Bazel or a narinfo cannot be used without a file that it names. The text says which.
+    indirect case incomplete(String)
 
     /// Completes "it is deleted because …".
     package var text: String {
@@ -18,6 +20,7 @@ package struct Retention: Sendable {
       case .oversized: "it is larger than the size limit"
       case .leastRecentlyUsed: "space is needed, and it is among the least recently used"
       case .unusedByJob: "the command has not used it"
+      case .incomplete(let text): text
       }
     }
   }
@@ -63,9 +66,16 @@ package struct Retention: Sendable {
   /// Nil if the entry is not due.
   package func due(_ entry: FolderEntry) -> Due? {
     guard let due = dueByLimits(entry) else { return nil }
-    let isApproved = approvedKeys?.contains(pathHash(entry.path)) ?? true
-    return isApproved ? due : nil
+    return isApproved(entry) ? due : nil
   }
+
+  /// For an entry that goes although it may be in use.
+  package func due(incomplete entry: FolderEntry, because text: String) -> Due? {
+    guard isApproved(entry) else { return nil }
+    return Due(reason: .incomplete(text), request: DeletionRequest(.request, lastUseMilliseconds: nowMilliseconds))
+  }
+
+  private func isApproved(_ entry: FolderEntry) -> Bool { approvedKeys?.contains(pathHash(entry.path)) ?? true }
 
   private func dueByLimits(_ entry: FolderEntry) -> Due? {
     let lastSeen = max(entry.times.accessed, entry.times.changed)

@@ -33,6 +33,9 @@ package enum KeepReason: Hashable, Sendable {
   case pinned, notDue, opened, written, openSweep, held, linked, toolLock
   case mounted, inJob, withinHold
   case signOfNixCache
+  case namedByKeptFile
+  /// With the reason why a result of Bazel or a narinfo cannot be read.
+  indirect case mayBeNamed(String)
   /// It is a directory of which this user could delete only a part.
   case ofAnotherUser
   /// Its times are older than the TTL, but they are not evidence.
@@ -50,6 +53,8 @@ package enum KeepReason: Hashable, Sendable {
     switch self {
     case .pinned: ("it is pinned", nil, "")
     case .signOfNixCache: ("Nix recognises its cache by this file, and rarely asks for it", nil, "")
+    case .namedByKeptFile: ("a result of Bazel or a narinfo that stays names it", nil, "")
+    case .mayBeNamed(let why): ("\(why), and may need it", .note, "make that readable, or delete it")
     case .notDue: ("it has not expired yet", nil, "")
     case .justUnpacked:
       (

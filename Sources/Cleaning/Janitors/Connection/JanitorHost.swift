@@ -36,6 +36,8 @@ package protocol JanitorHost {
   func note(_ tracking: UseTracking)
   /// It does not wait.
   func send(_ request: JanitorRequest, answering sent: StoreRequest)
+  /// Whether the sidecar has just opened this entry's file itself, for the setting `refs`.
+  func hasOpened(_ key: Bytes) -> Bool
   /// Adds the pins and the hits that this process has in memory.
   func completed(_ standings: Standings) -> Standings
   /// Visits the keys of the entries with the revisions of their last changes, until `body` returns false. It reads no record, and

@@ -44,7 +44,7 @@ extension FolderMonitor {
       // A file without a key belongs to the cache's program, or has just gone.
       guard entry.protection == nil, let key = try? layout.key(at: entry.path, in: root) else { continue }
       // A limit must not wait for the next scan to learn what a new action names.
-      if references.isAction(key), space.isUnknown(key) { references.note(walked: key, isNew: true) }
+      if actions.isAction(key), space.isUnknown(key) { references.note(walked: key, isNew: true) }
       space.reports.noteArrival(of: key)
       let writtenAt = WallTime(milliseconds: entry.times.written)
       let usedAt = WallTime(milliseconds: entry.lastUseByTimes)

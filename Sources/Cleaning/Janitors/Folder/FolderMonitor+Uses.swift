@@ -5,6 +5,7 @@ import Glibc
 import HostSupport
 import JanitorCore
 import Primitives
+import References
 import SidecarCore
 import Synchronization
 
@@ -20,15 +21,18 @@ extension FolderMonitor {
 
   /// Takes the kernel's events up to this moment.
   func catchUp() {
+    followPolicyOfReferences()
     guard let tracker = folder.tracker else { return }
     let isAuto = program.folder.sweeps == .auto
     tracker.filter.quietMilliseconds = quietMilliseconds
     tracker.filter.expectsTrashVisit = isAuto && folder.trash != nil
     tracker.filter.dayMilliseconds = isAuto ? min(ttlMilliseconds / 8, Self.dayMilliseconds) : 0
+    caughtUpAt = monotonicMilliseconds()
     tracker.catchUp()
     if tracker.hasOverflowed { host?.note(.overflow) }
     if tracker.hasOverflowed || tracker.hasLostFolders {
       isStale = true
+      actions.isComplete = false
       space.take(.ledgerIsStale)
     }
     tracker.hasOverflowed = false
@@ -53,6 +57,7 @@ extension FolderMonitor {
     let first = space.reports.news.count
     for (path, change) in tracker.takeChanges() {
       guard let key = try? layout.key(at: path.array, in: root) else { continue }
+      defer { if tracker.wasRead(path.array) { noteRead(of: key) } }
       guard !change.contains(.regrouped) else {
         space.reports.news.append(JanitorNews(key, .absent))
         unmeasured[path.array] = nil
@@ -61,6 +66,7 @@ extension FolderMonitor {
       let file = change.contains(.compound) ? nil : try? root.status(path.array)
       if let file, file.isFile, change != .used {
         let entry = folder.arrival(at: path.array, file)
+        actions.noteArrival(of: key)
         guard entry.protection == nil else {
           keptGrowth.noteArrival()
           continue
@@ -75,9 +81,13 @@ extension FolderMonitor {
         let mayHaveChanged = change != .used || file == nil && folder.finder.tool(at: path.array) == nil
         if mayHaveChanged || mayHaveNewOwner(path), unmeasured[path.array] == nil { unmeasured[path.array] = Pause() }
       } else if change.contains(.removed), root.lacks(path.array) {
-        space.reports.news.append(JanitorNews(key, .removed))
-        if !folder.kept.groups.isEmpty { folder.forget(path.array) }
+        noteRemoval(of: key)
+        folder.forget(path.array)
       }
+    }
+    tracker.forgetReads()
+    for key in references.removals.takeSettled(in: actions.files, at: caughtUpAt) {
+      space.reports.news.append(JanitorNews(key, .removed))
     }
     noteInLedger(space.reports.news[first...])
     if space.reports.news.count > first, let latest = space.reports.news.last?.key {
@@ -94,6 +104,20 @@ extension FolderMonitor {
     }
   }
 
+  private func mayEndActions(_ key: Bytes) -> Bool {
+    guard references.hasActions || !actions.changed.isEmpty, case .blob? = ReferenceRole(key) else { return false }
+    return true
+  }
+
+  private func noteRemoval(of key: Bytes) {
+    guard mayEndActions(key) else {
+      actions.forget(key)
+      return space.reports.news.append(JanitorNews(key, .removed))
+    }
+    space.note(.gone, about: key)
+    references.removals.note(key, at: monotonicMilliseconds())
+  }
+
   /// The kernel reports `chown` as a use.
   private func mayHaveNewOwner(_ path: Bytes) -> Bool {
     !folder.kept.bytesOfOtherUsers.isEmpty && folder.kept.bytesOfOtherUsers[path.array] != nil
@@ -105,6 +129,8 @@ extension FolderMonitor {
     guard let entry = folder.finder.entry(path, isAlone: true) else {
       space.note(.gone, about: key)
       folder.forget(path)
+      // Its folder may only have moved. The kernel reports a deletion by itself.
+      if mayEndActions(key) { return }
       return space.reports.news.append(JanitorNews(key, .removed))
     }
     guard entry.protection == nil else { return }

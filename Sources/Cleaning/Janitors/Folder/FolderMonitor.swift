@@ -10,7 +10,7 @@ import Synchronization
 
 /// Keeps the sidecar's entries like the folder: it passes on what the kernel reports, and runs the scans. It works on the
 /// janitor's thread, between evictions, so each decision knows the latest uses. This file has its rounds; the uses, the
-/// ledger, the scans and the debris have a file each.
+/// ledger, the scans, the references and the debris have a file each.
 package final class FolderMonitor {
   /// What the sidecar was last told about the kernel's reports.
   private enum Hearing: Equatable {
@@ -70,6 +70,11 @@ package final class FolderMonitor {
   private var postponedSince: Int64?
   var afterJobLook = Pause()
   var sentReport: StoreRequest?
+  /// The monotonic time up to which the kernel's events have been taken.
+  var caughtUpAt: Int64 = 0
+  var sentHitQuestion: StoreRequest?
+  /// The wall time up to which the hits on incomplete actions are known.
+  var hitsKnownUntil = wallMilliseconds()
   private var sentCensus: StoreRequest?
   private var awaitsAnswer = false
   private var roundAt = Int64.min / 2
@@ -98,8 +103,9 @@ package final class FolderMonitor {
     setup.isDryRun = program.isDryRun
     setup.deletionsPerRound = JanitorRequest.maxKeys / 2
     space = SpaceKeeper(setup, of: program.cache, index: index, report: report)
-    references = RootReferences(index, evicts: program.folder.adopts)
-    folder.isReadForReferences = { [references] in references.mayBeRead(Bytes($0)) }
+    references = RootReferences(index, root, layout, evicts: program.folder.adopts)
+    folder.isReadForReferences = { [references] in references.known.mayBeRead(Bytes($0)) }
+    space.completeStandings = { [unowned self] in addReferrers(to: &$0) }
     guard let link = host?.link else { return }
     folder.hasPin = { [unowned folder] entry in
       let rules = link.rules()
@@ -155,9 +161,9 @@ package final class FolderMonitor {
     else {
       return nil
     }
-    if references.hasFreshActions || references.hasBacklog { return nil }
+    if references.hasWork || !hearsKernel && !actions.missing.byAction.isEmpty { return nil }
     let pass = folder.tracker?.filter.nextPassAt.map { $0 - wallMilliseconds() }
-    let nextWorkAt = min(nextScanAt, references.nextWorkAt ?? .max)
+    let nextWorkAt = min(nextScanAt, actions.missing.nextLookAt ?? .max)
     return min(nextWorkAt - monotonicMilliseconds(), pass ?? .max, Self.longestSleepMilliseconds)
   }
 
@@ -170,7 +176,9 @@ package final class FolderMonitor {
     if isRound { roundAt = now }
     awaitsAnswer = false
     catchUp()
-    for question in host?.link.takeQuestions() ?? [] { question.answer.yield(status.explain(question, layout)) }
+    for question in host?.link.takeQuestions() ?? [] {
+      question.answer.yield(status.explain(question, layout) + references.sentences(about: question.key))
+    }
     guard followRoot() else { return nil }
     host?.link.answerQuestionsAboutDisk { folder.account(of: $0, status.holders, trashBytes: trashBytes) }
     if isRound { renewEntriesOfJobs() }
@@ -238,16 +246,6 @@ package final class FolderMonitor {
     status.noteSent(census, at: now)
   }
 
-  private func followPolicyOfReferences() {
-    if let policy, references.follow(policy, isAttached: host?.isAttached == true) { restartScan() }
-  }
-
-  private func readReferences() throws(IndexClient.Failure) {
-    let end = monotonicMilliseconds() + Self.roundMilliseconds
-    try references.work(
-      on: ActionFiles(root: root, layout: layout), isWalking: running?.isDone == false, until: end)
-  }
-
   /// Call it only when deletions are permitted: a dry run and a refused start must leave no judgement behind.
   func storeJudgement() {
     guard let failure = folder.storeJudgement() else { return }
@@ -290,6 +288,7 @@ package final class FolderMonitor {
     let isOtherDisk = root.mount.identity != folder.root.mount.identity && !RootGuard.hasBeenKept(root.path)
     if result != nil { age = isOtherDisk && !hasOwner ? .new : .byArrival }
     root = folder.root
+    followPolicyOfReferences()
     lastScan = nil
     restartScan()
     space.take(.ledgerIsStale)

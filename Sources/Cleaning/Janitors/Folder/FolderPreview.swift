@@ -37,6 +37,9 @@ package struct FolderPreview: Sendable {
     summary = "\(settings.root): \(report.all.text(noun))"
     lines = Self.expiryLines(report, policy, leases, noun: noun, verb: verb)
     lines += Self.spaceLines(report, folder, policy, usesLeases: leases != nil, verb: verb)
+    if report.incomplete.entries > 0 {
+      lines.append("\(report.incomplete.text(noun)) of Bazel or Nix \(verb) be deleted at once, for lack of a file.")
+    }
     deletesAtOnce = !lines.isEmpty
     if lines.isEmpty { lines.append("Nothing would be deleted at once.") }
     let text = ReportText(report, root: settings.root, step: step)
@@ -82,11 +85,11 @@ package struct FolderPreview: Sendable {
     _ report: CleaningReport, _ folder: CacheFolder, _ policy: CachePolicy, usesLeases: Bool, verb: String
   ) -> [String] {
     var lines: [String] = []
-    if report.deleted.entries > report.expired.entries {
+    if report.deleted.entries > report.expired.entries + report.incomplete.entries {
       let limits = [
         policy.ownSize.map { _ in "the size limit" }, policy.freeSpace.map { _ in "the minimum free space" },
       ]
-      let bytes = Figures.bytes(report.deleted.bytes - report.expired.bytes)
+      let bytes = Figures.bytes(report.deleted.bytes - report.expired.bytes - report.incomplete.bytes)
       lines.append(
         "The least recently used \(bytes) \(verb) be deleted at once, to keep \(limits.compactMap(\.self).joined(separator: " and "))."
       )

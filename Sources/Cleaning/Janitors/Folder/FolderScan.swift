@@ -4,6 +4,7 @@ import FolderIO
 import HostSupport
 import JanitorCore
 import Primitives
+import References
 import SidecarCore
 import SpaceRule
 
@@ -40,6 +41,7 @@ final class FolderScan {
     case walking(FolderWalk, CacheRules)
     case forgetting(after: Bytes)
     case forgettingKeys(ArraySlice<Bytes>)
+    case forgettingUnneeded
     case done
   }
 
@@ -79,6 +81,9 @@ final class FolderScan {
   private var hasHiddenReads = false
   /// New entries of several files. They are adopted last, with the newest use among the entries of their files.
   private var adoptions: [FolderPath: JanitorNews] = [:]
+
+  /// The entries without a file that an action may name.
+  private var absentBlobs: [Bytes] = []
 
   /// `earlier` is the last scan, if the kernel has reported everything since.
   init(for monitor: FolderMonitor, after earlier: KnownKeys.Moment?, at now: Int64) {
@@ -155,8 +160,12 @@ final class FolderScan {
       let page = try monitor.index.poll(.entries(after: after), &sent)
       for entry in page.entries where entry.isLive { forgetIfAbsent(entry) }
       phase = page.next.isEmpty ? .done : .forgetting(after: page.next)
+    case .forgettingUnneeded:
+      try forgetUnneededBlobs()
+      phase = .done
     case .done: break
     }
+    if isDone, !absentBlobs.isEmpty { phase = .forgettingUnneeded }
     guard isDone else { return }
     monitor.space.reports.news += exchange(&adoptions, with: [:]).values
     result.hasAdopted = adopts
@@ -243,8 +252,38 @@ final class FolderScan {
       if adopts { monitor.space.reports.news.append(JanitorNews(key, .absent)) }
       return
     }
+    if adopts, monitor.actions.mayBeNeeded(key) { return absentBlobs.append(key) }
+    forget(key)
+  }
+
+  private func forget(_ key: Bytes) {
     result.absent += 1
     if adopts { monitor.space.reports.news.append(JanitorNews(key, .absent)) }
+  }
+
+  /// The end of an entry ends all that name it. Nobody has seen these files being deleted, and they may come back, so each
+  /// entry stays while the folder has an action that names it.
+  private func forgetUnneededBlobs() throws(IndexClient.Failure) {
+    let keys = Array(absentBlobs.suffix(Self.namesPerStep))
+    let standings: Standings?
+    do { standings = try monitor.index.poll(.standings(keys), &sent).standings } catch .refused {
+      // A sidecar of release 0.5 does not know the question. The entries expire in their time.
+      standings = nil
+    }
+    absentBlobs.removeLast(keys.count)
+    guard let standings, standings.source == .store else { return }
+    let actions = monitor.actions
+    actions.readChanged()
+    for entry in standings.entries {
+      let referrers = entry.referrers + actions.graph.directReferrers(of: entry.key)
+      let isNamed = referrers.contains { actions.isAction($0) && actions.files.presence(of: $0) != .absent }
+      // The answer names no referrers if one of them is pinned.
+      guard isNamed || entry.isPinned else {
+        forget(entry.key)
+        continue
+      }
+      actions.noteAbsence(of: entry.key)
+    }
   }
 
   private func take(_ found: FolderEntry, _ rules: CacheRules) {
@@ -261,7 +300,7 @@ final class FolderScan {
       guard key.map(rules.policy.owns) != false else { return }
       if let key {
         retention.ttlMilliseconds = rules.policy.ttlMilliseconds(for: key)
-        if !monitor.references.mayBeNeeded(key), let due = retention.due(entry) { request = due.request }
+        if !monitor.actions.mayBeNeeded(key), let due = retention.due(entry) { request = due.request }
         adopt(entry, as: key)
       }
     }
@@ -275,6 +314,8 @@ final class FolderScan {
     if monitor.host != nil || fillsLedger, !monitor.layout.needsFileHeads, let key { monitor.weigh(key, facts.entry) }
     if known?.isLive == true, !monitor.layout.needsFileHeads, let key {
       monitor.references.note(walked: key, isNew: wasWrittenUnseen(facts))
+      let isUsedSinceLastScan = known?.usedUntilMilliseconds ?? 0 >= monitor.result?.begunAt ?? .max
+      if !monitor.hearsKernel, isUsedSinceLastScan { monitor.actions.noteKept(key) }
     }
     guard adopts, let known, known.isLive else { return }
     if isNewToLedger, folder.root.mount.recording == .never, let key {
@@ -308,6 +349,7 @@ final class FolderScan {
   /// The size of a folder that stays matters for a preview, among the entries of a store, and under a limit. The sources of
   /// projects are not a part of what a limit is for.
   private func leave(_ entry: FolderEntry, _ protection: Protection, _ policy: CachePolicy) {
+    monitor.noteReferences(ofProtected: entry)
     if KeepReason.protected(protection).explanation.mark == .fault { result.unreadable += 1 }
     if adopts, folder.trash != nil, protection == .programFile {
       let ttl = policy.ttlMilliseconds(for: Bytes(entry.path))
@@ -398,7 +440,7 @@ final class FolderScan {
     // A scan may take long, and the sidecar counts the idle time back from the report.
     var idle = retention.idleMilliseconds(of: entry, at: wallMilliseconds())
     // Clients use such a file without reading it, so its times do not show its age.
-    if monitor.references.mayBeNeeded(key) { idle = min(idle, 1) }
+    if monitor.actions.mayBeNeeded(key) { idle = min(idle, 1) }
     let news = JanitorNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)
     if adopts, entry.membership == nil {
       monitor.space.reports.news.append(news)

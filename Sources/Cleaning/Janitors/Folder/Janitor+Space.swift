@@ -48,8 +48,9 @@ extension Janitor {
         delete($0, isBeyondHardMark: deletions.isBeyondHardMark)
       } note: { key, news in
         monitor.space.note(news, about: key)
-        // The store ends the entries that refer to the victim together with it.
-        if case .deletedForSpace = news, key == victim.key { monitor.space.reports.noteDeletionForSpace(of: key) }
+        // The store ends the referrers together with the victim, but it may not know yet what an action names.
+        let isNewsToStore = key == victim.key || monitor.actions.isAction(key)
+        if case .deletedForSpace = news, isNewsToStore { monitor.space.reports.noteDeletionForSpace(of: key) }
       }
     }
   }
@@ -86,6 +87,7 @@ extension Janitor {
         noteUnlinked(entry)
         trash.forget(key)
         monitor.space.noteOwnDeletion(of: key, bytes: entry.ownBytes)
+        monitor.actions.forget(key)
         deleted.append(key)
       }
       monitor.host?.link.usage.withLock { usage in for key in deleted { usage.set(key) } }
@@ -124,6 +126,7 @@ extension Janitor {
       return .refused
     }
     monitor.host?.link.usage.withLock { $0.set(key) }
+    monitor.actions.forget(key)
     return outcome
   }
 

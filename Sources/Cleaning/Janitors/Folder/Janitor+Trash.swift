@@ -108,7 +108,11 @@ extension Janitor {
   /// A sidecar that is away has had no hits that could be asked for.
   private mutating func bringBack(_ keys: [Bytes]) {
     guard !keys.isEmpty, isSubscribed, let living = monitor.living(among: keys) else { return }
-    for key in living {
+    restoreFromTrash(living)
+  }
+
+  private mutating func restoreFromTrash(_ keys: [Bytes]) {
+    for key in keys {
       guard let name = trash.name(of: key), let path = try? layout.path(of: key) else { continue }
       trash.forget(key)
       do { _ = try restore(name, to: path, key) } catch {
@@ -125,6 +129,10 @@ extension Janitor {
     trash.remove(name)
     monitor.noteReturn(of: path)
     say("restored \(key)")
+    if monitor.actions.isAction(key) {
+      // The first round may bring back a tree, which names further files.
+      for _ in 0..<2 { restoreFromTrash(monitor.actions.read(key).namedKeys) }
+    }
     return restoration
   }
 }

@@ -202,6 +202,10 @@ package struct Janitor: JanitorStore {
       noteFound(key, &reply, now)
       return forget(event, &reply)
     }
+    defer { if monitor.actions.isAction(key), !folder.root.lacks(path) { monitor.actions.noteKept(key) } }
+    let request = DeletionRequest(
+      event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
+      isPinned: monitor.host?.link.rules().isPinned(key) == true)
     let canWait = event.cause != .space && !event.isDeletedByCache
     if canWait, folder.isBeingEmptied { return busy[event.sequence] = (event, now, nil) }
     if mayHaveMissedUse(before: event), folder.finder.entry(path) != nil {
@@ -210,14 +214,19 @@ package struct Janitor: JanitorStore {
       say("left alone, it has expired while no use was seen: \(key)")
       return reply.say("keep", event.sequence)
     }
-    if event.reason == .expired, monitor.references.mayBeNeededByUnreadable(key), !folder.root.lacks(path) {
+    if event.reason == .expired, let doubt = monitor.references.doubt(about: key), !folder.root.lacks(path) {
       totals.newer += 1
-      say("left alone, a file that cannot be read may name it: \(key)")
+      say("left alone, \(doubt), and may need it: \(key)")
       return reply.say("keep", event.sequence)
     }
-    let request = DeletionRequest(
-      event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
-      isPinned: monitor.host?.link.rules().isPinned(key) == true)
+    // In a dry run, the referrers that would be deleted are still there.
+    let heedsReferrers = [.expired, .space].contains(event.cause) && !options.isDryRun
+    if heedsReferrers, let why = monitor.reasonOfReferences(toKeep: key, request) {
+      if canWait, now - busySince < waitMilliseconds { return busy[event.sequence] = (event, busySince, nil) }
+      totals.newer += 1
+      report("left alone, \(why): \(key)")
+      return reply.say("keep", event.sequence)
+    }
     switch folder.remove(path, request, as: name) {
     case .moved(let entry):
       noteFound(key, &reply, now)
@@ -319,6 +328,7 @@ package struct Janitor: JanitorStore {
   private func forget(_ event: EvictEvent, _ reply: inout JanitorReply) {
     monitor.host?.link.usage.withLock { $0.set(event.entry.key) }
     if !options.isDryRun { monitor.space.note(.gone, about: event.entry.key) }
+    monitor.actions.forget(event.entry.key)
     if !monitor.failedKeys.isEmpty { monitor.failedKeys.remove(event.entry.key.hashValue) }
     reply.acknowledge([event.sequence])
   }

@@ -1,6 +1,9 @@
 import DeliveryCore
 import FolderCore
+import FolderIO
+import HostSupport
 import Primitives
+import References
 import SidecarCore
 import SystemCalls
 
@@ -18,26 +21,26 @@ final class RootReferences {
 
   private static let actionsPerStep = 256
   private static let maxRequestBytes = 256 << 10
-  /// A copy or a proxy may bring an action before its blobs. They get this long, or a quarter of a short TTL.
-  private static let patienceMilliseconds: Int64 = 60_000
   private static let probeMilliseconds: Int64 = 2_000
 
-  /// The kinds that the janitor reads under the present policy.
-  private(set) var kinds: Set<ActionKind> = []
+  private(set) var known: KnownActions
+  /// False where the setting `refs` has the sidecar read the files itself. The janitor then adds only what comes later.
+  private(set) var isOnlyReader = true
+  /// Whether the folder has had a file with the key of an action.
+  private(set) var hasActions = false
   /// Why the sidecar has taken no references since the last scan began.
   private(set) var refusal: String?
-  /// The actions whose references are unknown because a file cannot be read, with the reasons.
-  private(set) var unreadable: [ActionKind: [Bytes: String]] = [:]
+  /// The scopes in which a link has stood in the place of a folder.
+  var linkedScopes: Set<ReferenceScope> = []
+  var removals = BlobRemovals()
   private let index: IndexClient
+  private let layout: JanitorLayout
   /// Whether an action without its blobs is evicted. A janitor that adopts nothing also ends no entry by itself.
-  private let evicts: Bool
-  private var ttlMilliseconds = CachePolicy.defaultTTLMilliseconds
+  let evicts: Bool
   private var written: Set<Bytes> = []
   private var found: [Bytes] = []
   /// Registered actions that may never have been read.
   private var doubtful: [Bytes] = []
-  /// Actions that lack a blob, with the monotonic time of their last chance.
-  private var incomplete: [Bytes: Int64] = [:]
   private var probes = Interval()
   /// The doubtful actions about which the sidecar is being asked.
   private var asked: [Bytes] = []
@@ -46,8 +49,10 @@ final class RootReferences {
   private var sentQuestion: StoreRequest?
   private var sentNews: StoreRequest?
 
-  init(_ index: IndexClient, evicts: Bool) {
+  init(_ index: IndexClient, _ root: FolderRoot, _ layout: JanitorLayout, evicts: Bool) {
     self.index = index
+    self.layout = layout
+    known = KnownActions([], in: root, layout)
     self.evicts = evicts
   }
 
@@ -59,56 +64,61 @@ final class RootReferences {
   }
 
   var hasFreshActions: Bool { !written.isEmpty || reading?.cause == .written }
-  /// The monotonic time at which `work` has something to do again without news.
-  var nextWorkAt: Int64? { incomplete.values.min() }
+
+  var hasWork: Bool {
+    let hasUnread = !known.changed.isEmpty || !known.withNewTrees.isEmpty
+    let hasUnreported = hasFreshActions || hasBacklog
+    return hasUnread || hasUnreported || !removals.isEmpty
+  }
 
   /// Returns whether files have to be read that the last scan has passed over. With the setting `refs`, the sidecar reads
   /// the files itself, unless they are on an attached machine.
-  func follow(_ policy: CachePolicy, isAttached: Bool) -> Bool {
-    let isJanitorsJob = policy.findsActionsByKey || isAttached
-    let former = exchange(&kinds, with: Set(ActionKind.allCases.filter { isJanitorsJob && policy.reads($0) }))
-    ttlMilliseconds = policy.ttlMilliseconds
-    for kind in former.subtracting(kinds) { unreadable[kind] = nil }
-    return !kinds.isSubset(of: former)
+  func follow(_ policy: CachePolicy, in root: FolderRoot, isAttached: Bool) -> Bool {
+    let wasOnlyReader = exchange(&isOnlyReader, with: policy.findsActionsByKey || isAttached)
+    let kinds = Set(ActionKind.allCases.filter(policy.reads))
+    guard kinds != known.kinds || root !== known.files.root else { return isOnlyReader && !wasOnlyReader }
+    known = KnownActions(kinds, in: root, layout)
+    return !kinds.isEmpty
   }
 
-  func isAction(_ key: Bytes) -> Bool {
-    if case .action(let kind)? = ReferenceRole(key) { kinds.contains(kind) } else { false }
-  }
-
-  /// Whether this is an action, or may be a tree that one names.
-  func mayBeRead(_ key: Bytes) -> Bool { ReferenceRole(key).map { kinds.contains($0.kind) } == true }
-
-  /// Whether an action of this folder may refer to the key.
-  func mayBeNeeded(_ key: Bytes) -> Bool {
-    ReferenceRole(key).map { $0.mayBeNeeded && kinds.contains($0.kind) } == true
-  }
-
-  /// Whether an action that cannot be read may refer to the key.
-  func mayBeNeededByUnreadable(_ key: Bytes) -> Bool {
-    guard !unreadable.isEmpty, let role = ReferenceRole(key), role.mayBeNeeded else { return false }
-    return unreadable[role.kind].map { $0[key] == nil } == true
+  /// Why it is unknown whether an action names this file; nil if that is known.
+  func doubt(about key: Bytes) -> String? {
+    guard isOnlyReader, known.mayBeNeeded(key), let scope = ReferenceScope(key) else { return nil }
+    if let link = known.files.linkedResults(in: scope) {
+      linkedScopes.insert(scope)
+      return link
+    }
+    // A narinfo that cannot be read must be able to expire, or the doubt would never end.
+    return known.graph.unreadable[scope]?[key] == nil ? known.graph.doubt(about: key) : nil
   }
 
   // MARK: News
 
-  func beginScan() { refusal = nil }
+  func beginScan() {
+    refusal = nil
+    linkedScopes = linkedScopes.filter { !links(in: $0).isEmpty }
+  }
 
   /// Takes news that the sidecar has got, so that their entries exist.
   func note(reported news: ArraySlice<JanitorNews>) {
-    for one in news where one.kind != .opened && isAction(one.key) {
+    for one in news where one.kind != .opened && known.mayBeRead(one.key) {
       switch one.kind {
-      case .written: written.insert(one.key)
-      case .found: found.append(one.key)
-      case .removed, .absent: forgetFailure(of: one.key)
-      case .opened, .touched, .loggedRead, .loggedWrite: break
+      case .written where known.isAction(one.key):
+        hasActions = true
+        if isOnlyReader { written.insert(one.key) }
+      case .found: note(walked: one.key, isNew: true)
+      case .absent: known.forget(one.key)
+      case .written, .removed, .opened, .touched, .loggedRead, .loggedWrite: break
       }
     }
   }
 
   /// Takes a file that a walk has found. `isNew`: it may have been written since it was last read.
   func note(walked key: Bytes, isNew: Bool) {
-    guard isAction(key) else { return }
+    if isNew { known.noteArrival(of: key) }
+    guard known.isAction(key) else { return }
+    hasActions = true
+    guard isOnlyReader else { return }
     if isNew { found.append(key) } else { doubtful.append(key) }
   }
 
@@ -117,13 +127,17 @@ final class RootReferences {
   /// Reads and reports until `end`. After an error, the next call goes on with the same actions.
   ///
   /// While a scan walks, only new uploads are read: another read could set an access time that the scan takes for a use.
-  func work(on files: ActionFiles, isWalking: Bool, until end: Int64) throws(IndexClient.Failure) {
-    retry(in: files, at: monotonicMilliseconds())
+  func work(isWalking: Bool, until end: Int64) throws(IndexClient.Failure) {
+    retry(at: monotonicMilliseconds())
     do throws(IndexClient.Failure) {
       try sendReading()
       while hasFreshActions || hasBacklog && !isWalking {
-        if hasFreshActions { try readWritten(files) }
-        if !isWalking { try readBacklog(files) }
+        if hasFreshActions { try readWritten() }
+        if !isWalking { try readBacklog() }
+        if monotonicMilliseconds() >= end { break }
+      }
+      while !isWalking, !hasBacklog, !known.changed.isEmpty {
+        known.readChanged(atMost: Self.actionsPerStep)
         if monotonicMilliseconds() >= end { break }
       }
     } catch .refused(let reason) {
@@ -135,81 +149,60 @@ final class RootReferences {
     }
   }
 
-  private func retry(in files: ActionFiles, at now: Int64) {
-    for (key, lastChance) in incomplete where lastChance <= now {
-      incomplete[key] = nil
-      found.append(key)
-    }
-    guard !unreadable.isEmpty, probes.restart(after: Self.probeMilliseconds, at: now) else { return }
+  private func retry(at now: Int64) {
+    found += known.missing.takeDue(at: now) + exchange(&known.withNewTrees, with: [])
+    let unreadable = known.graph.unreadable
+    guard isOnlyReader, !unreadable.isEmpty, probes.restart(after: Self.probeMilliseconds, at: now) else { return }
     // The same rights keep most of them from being read, so one attempt stands for all.
-    for (kind, failures) in unreadable {
+    for failures in unreadable.values {
       guard let key = failures.keys.randomElement() else { continue }
-      if case .failed = files.reading(of: key) { continue }
+      if case .failed = known.read(key) { continue }
       found += failures.keys
-      unreadable[kind] = nil
     }
   }
 
-  private func readWritten(_ files: ActionFiles) throws(IndexClient.Failure) {
+  private func readWritten() throws(IndexClient.Failure) {
     let keys = Array(written.prefix(Self.actionsPerStep))
     written.subtract(keys)
-    try read(keys, .written, in: files)
+    try read(keys, .written)
   }
 
-  private func readBacklog(_ files: ActionFiles) throws(IndexClient.Failure) {
+  private func readBacklog() throws(IndexClient.Failure) {
     if found.isEmpty, asked.isEmpty {
       asked = doubtful.suffix(JanitorRequest.maxKeys)
       doubtful.removeLast(asked.count)
     }
-    if !asked.isEmpty { found += try index.poll(.unreadActions(asked), &sentQuestion).entries.map(\.key) }
+    if !asked.isEmpty {
+      for entry in try index.poll(.unreadActions(asked), &sentQuestion).entries { note(walked: entry.key, isNew: true) }
+    }
     asked = []
     let keys = Array(found.suffix(Self.actionsPerStep))
     found.removeLast(keys.count)
-    try read(keys, .found, in: files)
+    try read(keys, .found)
     if !hasBacklog {
       found = []
       doubtful = []
     }
   }
 
-  private func news(about key: Bytes, _ cause: Cause, in files: ActionFiles) -> [ReferenceNews] {
-    forgetFailure(of: key)
-    guard isAction(key), let changedAt = files.changedAt(key) else { return [] }
-    var mayEvict: Bool { evicts && files.isPlaceOfBlobs(of: key) }
-    switch files.reading(of: key) {
-    case .found(let refs, let parts, let blobs):
-      if let absent = blobs.first(where: files.lacks), mayEvict {
-        return end(key, changedAt: changedAt, because: ActionReading.reason(absent: absent))
+  private func news(about key: Bytes, _ cause: Cause) -> [ReferenceNews] {
+    guard known.isAction(key) else { return [] }
+    switch known.read(key) {
+    case .found(let refs, let parts, _):
+      if evicts, let file = known.missing.file(ending: key, at: monotonicMilliseconds()) {
+        return [.useless(key, reason: MissingFiles.reason(file))]
       }
       return parts.map(ReferenceNews.part) + [.action(key, refs: refs, isUse: cause == .written)]
-    case .useless(let reason): return mayEvict ? end(key, changedAt: changedAt, because: reason) : []
-    case .notAnAction: return [.plain(key)]
-    case .failed(let reason):
-      if let kind = ReferenceRole(key)?.kind { unreadable[kind, default: [:]][key] = reason }
-      return []
+    case .useless(let reason): return evicts ? [.useless(key, reason: reason)] : []
+    case .notAnAction: return isOnlyReader && known.files.presence(of: key) == .present ? [.plain(key)] : []
+    case .failed: return []
     }
   }
 
-  /// A client uploads nothing while the action is there, so only its eviction repairs the cache.
-  private func end(_ key: Bytes, changedAt: Int64, because reason: String) -> [ReferenceNews] {
-    let patience = min(Self.patienceMilliseconds, ttlMilliseconds / 4)
-    let age = wallMilliseconds() - changedAt
-    guard abs(age) < patience else { return [.useless(key, reason: reason)] }
-    incomplete[key] = monotonicMilliseconds() + patience - age
-    return []
-  }
-
-  private func forgetFailure(of key: Bytes) {
-    incomplete[key] = nil
-    guard !unreadable.isEmpty, let kind = ReferenceRole(key)?.kind else { return }
-    unreadable[kind]?[key] = nil
-    if unreadable[kind]?.isEmpty == true { unreadable[kind] = nil }
-  }
-
-  private func read(_ keys: [Bytes], _ cause: Cause, in files: ActionFiles) throws(IndexClient.Failure) {
+  private func read(_ keys: [Bytes], _ cause: Cause) throws(IndexClient.Failure) {
     var requests: [[ReferenceNews]] = []
     var bytes = Self.maxRequestBytes
-    for one in keys.flatMap({ news(about: $0, cause, in: files) }) {
+    for one in keys.flatMap({ news(about: $0, cause) }) {
       if bytes >= Self.maxRequestBytes || requests.last?.count == JanitorRequest.maxKeys {
         requests.append([])
         bytes = 0

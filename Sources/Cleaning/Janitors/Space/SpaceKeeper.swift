@@ -14,6 +14,8 @@ package final class SpaceKeeper {
   package let begunAt = WallTime.now
   package private(set) var status = SpaceStatus()
   package var reports = ReportQueue()
+  /// Adds what the janitor knows itself to an answer on which a deletion depends.
+  var completeStandings: (inout Standings) -> Void = { _ in }
   private let cache: String
   private let index: IndexClient
   private let disks: LocalDisks
@@ -96,8 +98,7 @@ package final class SpaceKeeper {
     do {
       let standings = try index.answer(to: request, withinMilliseconds: time).standings
       guard let standings, standings.entries.map(\.key) == question.keys else { return recall(question) }
-      asked[number] = nil
-      take(.answered(number, standings))
+      answer(question, with: standings)
     } catch {
       if case .pending = error { return }
       // The janitor's connection reports a sidecar that is away.
@@ -108,9 +109,15 @@ package final class SpaceKeeper {
   }
 
   private func recall(_ question: Question) {
-    asked[question.number] = nil
     let nothing = Standings(.memory, keys: question.keys)
-    take(.answered(question.number, index.host?.completed(nothing) ?? nothing))
+    answer(question, with: index.host?.completed(nothing) ?? nothing)
+  }
+
+  private func answer(_ question: Question, with received: Standings) {
+    asked[question.number] = nil
+    var standings = received
+    if question.decidesDeletions { completeStandings(&standings) }
+    take(.answered(question.number, standings))
   }
 
   /// For a request that has to come before a deletion. It waits only briefly while `isUrgent`, and then fails.

@@ -166,9 +166,10 @@ extension AcknowledgementCommitter {
       }
     }
     let verdict = walk.verdict()
-    if !verdict.broken.isEmpty { try await decider.cascade(verdict.broken) }
+    if !verdict.broken.isEmpty { try await decider.cascade(verdict.broken, after: changes.map(\.entry)) }
     // A conflict means that such an entry has just been revived: the next walk finds it.
     if !verdict.endings.isEmpty { _ = try await context.store.commit(verdict.endings) }
+    if !walk.staleReferences.isEmpty { _ = try await context.store.commit(walk.staleReferences) }
     if !verdict.needed.isEmpty { await revive(verdict.needed) }
     return verdict.free
   }

@@ -1,6 +1,7 @@
 import DeliveryCore
 import Keyspace
 import Primitives
+import References
 import SidecarCore
 
 /// Stores what the janitor of a folder has read in the actions there.
@@ -32,7 +33,7 @@ extension ActionReader {
         context.metrics.countAction(cache.name, "not-an-action")
       case .useless(let key, let reason):
         guard !spared.contains(key) else { continue }
-        await evict(key, in: cache, reason)
+        try await evict(key, in: cache, reason)
         context.metrics.countAction(cache.name, "evicted")
       }
     }

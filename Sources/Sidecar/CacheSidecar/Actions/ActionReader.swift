@@ -3,6 +3,7 @@ import InsightCore
 import Keyspace
 import Logging
 import Primitives
+import References
 import SidecarCore
 import Synchronization
 
@@ -47,13 +48,15 @@ package final class ActionReader: Sendable {
   let context: SidecarContext
   private let batcher: RequestBatcher
   private let roster: SubscriberRoster
+  private let janitors: JanitorReports
   private let logger: Logger
   private let states: Mutex<[String: Progress]>
 
   init(
-    context: SidecarContext, batcher: RequestBatcher, roster: SubscriberRoster, contents: [String: CacheContent],
-    logger: Logger
+    context: SidecarContext, batcher: RequestBatcher, roster: SubscriberRoster, janitors: JanitorReports,
+    contents: [String: CacheContent], logger: Logger
   ) {
+    self.janitors = janitors
     self.roster = roster
     ownReads = OwnReads(clock: context.clock)
     states = Mutex(contents.mapValues { Progress(content: $0) })
@@ -226,7 +229,7 @@ package final class ActionReader: Sendable {
         let change = planner.planReferences([key], stored, record, unreadRevision: revision)
         found.append(Found(stored: stored, unreadRevision: revision, change: change, blobs: []))
       case .useless(let reason):
-        await evict(key, in: cache, reason)
+        try await evict(key, in: cache, reason)
         left.isRepeated = true
       case .failed(let reason):
         note(reason, cache)
@@ -250,7 +253,7 @@ package final class ActionReader: Sendable {
     for (place, found) in found.enumerated() {
       guard let revision = outcomes[place].revision else { continue }
       if let blob = absent[place] {
-        await evict(found.stored.entry.key, in: cache, ActionReading.reason(absent: blob))
+        try await evict(found.stored.entry.key, in: cache, ActionReading.reason(absent: blob))
         continue
       }
       var stored = found.stored
@@ -290,13 +293,14 @@ package final class ActionReader: Sendable {
   }
 
   /// Clients run the action again when its result is gone.
-  func evict(_ key: Bytes, in cache: SidecarCache, _ reason: String) async {
+  func evict(_ key: Bytes, in cache: SidecarCache, _ reason: String) async throws(SidecarStoreError) {
     let subject = ReferenceRole(key) == .action(.nix) ? "a narinfo" : "an action's result"
-    logger.info(
-      "\(subject) is evicted, because the entries that it refers to cannot be retained",
+    logger.warning(
+      "\(subject) is evicted, so that clients upload it again with all that it names",
       metadata: ["cache": "\(cache.name)", "key": "\(key)", "reason": "\(reason)"])
-    // If this fails, the action is still unread, and the next round comes back to it.
-    _ = await batcher.perform([(key, .evict)], in: cache, by: .batch)
+    cache.earlyEnds.withLock { $0.note(key, because: reason) }
+    // No hit takes back a cascade, and clients may ask for this action all the time.
+    try await batcher.decider.cascade([cache.entry(key)])
   }
 
   // MARK: Contents
@@ -325,10 +329,17 @@ package final class ActionReader: Sendable {
   private func reading(of key: Bytes, _ cache: String, _ content: CacheContent) async -> ActionReading {
     let hasActions = states.withLock { $0[cache]?.hasActions ?? false }
     let source = ContentSource(content: content, cache: cache, ownReads: ownReads)
-    let reading = await source.reading(of: key, fits: hasActions)
+    let reading = await source.reading(of: key, fits: hasActions, awaitsTrees: leavesAbsenceToJanitor(cache))
     guard case .found(_, _, let blobs) = reading else { return reading }
     states.withLock { $0[cache]?.hasActions = true }
     return await absentBlob(of: blobs, source).map { .useless(ActionReading.reason(absent: $0)) } ?? reading
+  }
+
+  /// A janitor that adopts files also registers those of a copy that is under way, and decides by `MissingFiles`. Without
+  /// one, a client's request or an import has registered the action.
+  private func leavesAbsenceToJanitor(_ cache: String) -> Bool {
+    guard case .folder? = states.withLock({ $0[cache]?.content?.place }) else { return false }
+    return context.caches[cache]?.janitor != nil || janitors.folders(of: cache).contains(where: \.adopts)
   }
 
   /// The first absent blob of each action; nil if all are there, or if the place cannot tell.
@@ -339,6 +350,7 @@ package final class ActionReader: Sendable {
   }
 
   private func absentBlob(of blobs: [Bytes], _ source: ContentSource) async -> Bytes? {
+    guard !leavesAbsenceToJanitor(source.cache) else { return nil }
     let absent = await source.absent(of: blobs)
     let hasBlobs = states.withLock { states in
       if absent.count < blobs.count { states[source.cache]?.hasBlobs = true }

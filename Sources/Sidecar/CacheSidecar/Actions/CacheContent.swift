@@ -1,6 +1,7 @@
 import HostSupport
 import NIOCore
 import Primitives
+import References
 import SidecarCore
 import TextFormats
 import Wire
@@ -74,14 +75,16 @@ struct ContentSource: Sendable {
 
   private static let patience = Duration.seconds(30)
 
-  /// Reads an action, and the trees and directories that it names.
-  func reading(of key: Bytes, fits: Bool) async -> ActionReading {
+  /// Reads an action, and the trees and directories that it names. `awaitsTrees`: an absent one may still arrive.
+  func reading(of key: Bytes, fits: Bool, awaitsTrees: Bool) async -> ActionReading {
     var walk = ActionWalk(key, .configured(fits: fits)) {
       CompressedMessage.unzipped($0, limit: ActionWalk.maxMessageBytes)
     }
     while true {
       switch walk.state {
-      case .done(let reading): return reading
+      case .done(let reading):
+        guard let tree = walk.absentTree, !awaitsTrees else { return reading }
+        return .useless(ActionReading.reason(absent: tree))
       case .needs(let next):
         do { walk.take(.success(Array(try await read(next).readableBytesView))) } catch { walk.take(.failure(error)) }
       }

@@ -44,6 +44,11 @@ package final class OwnReads: Sendable {
     }
   }
 
+  package func expects(_ entry: EntryName) -> Bool {
+    let now = clock.monotonicMilliseconds()
+    return expected.withLock { now < $0[entry]?.until ?? .min }
+  }
+
   /// Whether this report is about one of the expected downloads, which is then no longer expected.
   package func claims(_ cache: String, _ key: Bytes, _ request: EntryRequest) -> Bool {
     guard expectedCount.load(ordering: .relaxed) > 0, request == .hit else { return false }

@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 
 /// Answers requests, and renews the entries that they refer to.
@@ -50,6 +51,26 @@ extension RequestBatcher {
     return switch result {
     case .success(.registered), .success(.updated), .success(.revived): true
     case .success, .failure: false
+    }
+  }
+
+  /// Nix remembers a narinfo and asks only for its archive, so a download counts as a use of the narinfo.
+  func renewNarInfos(ofArchivesIn batch: [EntryWork]) async {
+    let places = batch.indices.filter { place in
+      guard batch[place].request.isRead, ReferenceRole(batch[place].key) == .blob(.nix) else { return false }
+      return batch[place].cache.policy.reads(.nix)
+    }
+    guard !places.isEmpty else { return }
+    let downloads = places.map { batch[$0] }
+    do {
+      for (download, list) in zip(downloads, try await context.store.referrers(of: downloads.map(\.entry))) {
+        let prefixBytes = context.layout.referrers(of: download.entry).count
+        var use = download
+        use.refs = list.keys.map { Bytes($0.array[prefixBytes...]) }.filter { ReferenceRole($0) == .action(.nix) }
+        touchRefs(of: use)
+      }
+    } catch {
+      context.metrics.countTouch(.failure(error))
     }
   }
 

@@ -35,7 +35,7 @@ package final class RequestBatcher: Sendable {
 
   let context: SidecarContext
   let journal: JournalWriter
-  private let decider: EvictionDecider
+  let decider: EvictionDecider
   private let state = Mutex(State())
 
   init(context: SidecarContext, journal: JournalWriter, decider: EvictionDecider) {
@@ -118,6 +118,7 @@ package final class RequestBatcher: Sendable {
       open = lost + plans.later
     }
     for work in open { finish(work, .failure(.unavailable("too many changes of this entry at the same time"))) }
+    await renewNarInfos(ofArchivesIn: batch)
   }
 
   // MARK: One round

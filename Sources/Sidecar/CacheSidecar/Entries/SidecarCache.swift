@@ -16,6 +16,7 @@ package final class SidecarCache: Sendable {
   package let clock: SidecarClock
   /// Rung when an action waits to be read.
   let unreadActions = Bell()
+  package let earlyEnds = Mutex(EarlyEnds())
   private let configuredPolicy: Mutex<CachePolicy>
   private let janitorLink = Mutex<JanitorLink?>(nil)
   private let heard = Mutex(HeardTime())

@@ -1,4 +1,5 @@
 import Keyspace
+import Logging
 import Primitives
 import SidecarCore
 
@@ -12,9 +13,10 @@ extension EvictionDecider {
   }
 
   /// - Parameter reported: the entries whose blobs the cache has reported as deleted.
+  /// - Parameter gone: the entries whose deletion has caused this decision.
   func decide(
     _ entries: [StoredEntry], _ purpose: ReferrerWalk.Purpose, _ cache: String, _ basis: EvictionDecision.Basis?,
-    reported: Set<EntryName> = []
+    reported: Set<EntryName> = [], after gone: [EntryName] = []
   ) async throws(SidecarStoreError) -> Outcome {
     let store = context.store
     var decision = EvictionDecision(
@@ -41,7 +43,23 @@ extension EvictionDecider {
       try await addDeadlines(to: &verdict.evictions, aging.withoutOpenGap)
     }
     let revisions = try await journal.evict(verdict.evictions, guards: verdict.guards)
+    if purpose != .age { noteCascades(among: verdict.evictions, revisions, after: gone, in: cache) }
     return outcome(of: verdict.evictions, revisions, cache, deferred: changed + verdict.deferred)
+  }
+
+  private func noteCascades(
+    among evictions: [EvictionCandidate], _ revisions: [Int64?], after gone: [EntryName], in cache: String
+  ) {
+    guard evictions.contains(where: { $0.reason == .cascade }) else { return }
+    let committed = zip(evictions, revisions).filter { $1 != nil }.map(\.0)
+    let reasons = EarlyEnds.reasons(among: committed, after: Set(gone.filter { $0.cache == cache }.map(\.key)))
+    context.caches[cache]?.earlyEnds.withLock { ends in for one in reasons { ends.note(one.key, because: one.text) } }
+    // A limit on space has its own line.
+    guard let last = reasons.last, !committed.contains(where: { $0.reason == .size }) else { return }
+    logger.log(
+      level: gone.isEmpty ? .info : .warning,
+      "entries are evicted, because an entry that they refer to was deleted",
+      metadata: ["cache": "\(cache)", "count": "\(reasons.count)", "one": "\(last.key)", "reason": "\(last.text)"])
   }
 
   /// Commits all of the verdict but its evictions. Returns the entries with time left that have changed meanwhile. For

@@ -12,7 +12,7 @@ final class EvictionDecider: Sendable {
   let actions: UnreadActions
   let rules: RulesKeeper
   private let hearing: HearingKeeper
-  private let logger: Logger
+  let logger: Logger
   private let queues: EmissionQueues
   private let isBehindNow = Atomic<Bool>(false)
 
@@ -176,23 +176,24 @@ final class EvictionDecider: Sendable {
 
   /// Evicts those of these entries that are live, because something that they refer to is gone. Entries that refer to them
   /// go, too.
-  func cascade(_ names: [EntryName]) async throws(SidecarStoreError) {
+  func cascade(_ names: [EntryName], after gone: [EntryName] = []) async throws(SidecarStoreError) {
     for (cache, var open) in Self.byCache(names, \.self) {
       for round in 0..<Self.maxRounds where !open.isEmpty {
         if round > 0 { try await rules.load() }
-        open = try await remove(open, .cascade, cache).lost
+        open = try await remove(open, .cascade, cache, after: gone).lost
       }
     }
   }
 
   private func remove(
-    _ names: [EntryName], _ reason: EvictionReason, _ name: String, reported: Set<EntryName> = []
+    _ names: [EntryName], _ reason: EvictionReason, _ name: String, reported: Set<EntryName> = [],
+    after gone: [EntryName] = []
   ) async throws(SidecarStoreError) -> Outcome {
     var basis: EvictionDecision.Basis?
     if let cache = context.caches[name] { basis = .init(rules: cache.rules, aging: try await context.aging(of: cache)) }
     var seen: Set<EntryName> = []
     let entries = try await context.store.readable(names.filter { seen.insert($0).inserted }, datedBy: basis?.aging)
-    return try await decide(entries, .removal(reason), name, basis, reported: reported)
+    return try await decide(entries, .removal(reason), name, basis, reported: reported, after: gone)
   }
 
   /// Evicts these entries of one cache to reduce its size, with all entries that refer to them, except pinned ones.

@@ -26,6 +26,8 @@ package struct AcknowledgementWalk: Sendable {
     package var endings: [EntryChange] = []
   }
 
+  /// Each deletes the key of a reference that its referrer no longer has. Nothing would find it once the entry has gone.
+  package private(set) var staleReferences: [EntryChange] = []
   private let layout: StoreLayout
   /// The changes that record the acknowledgements.
   private let changes: [EntryChange]
@@ -72,6 +74,13 @@ package struct AcknowledgementWalk: Sendable {
       guard let named = unread.removeValue(forKey: stored.entry) else { continue }
       known[stored.entry] = stored
       let refs = Set(stored.record?.refs ?? [])
+      for entry in named where !refs.contains(entry.key) && !stored.isUnreadable {
+        staleReferences.append(
+          EntryChange(
+            entry: stored.entry, before: nil, after: nil,
+            comparisons: [.isAt(layout.record(stored.entry), revision: stored.recordRevision)],
+            operations: [.delete(DeleteRequest(.single(layout.referrer(stored.entry.key, of: entry))))]))
+      }
       for entry in named where refs.contains(entry.key) {
         references[stored.entry, default: []].append(entry)
         referrers[entry, default: []].append(stored.entry)

@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 
 /// What a janitor has read in a file whose key is that of an action.

@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 import SpaceRule
 
@@ -39,8 +40,6 @@ package struct OwnSpace: Sendable {
   package var takesStoredUses = false
   /// False while the janitor cannot delete, or has not learned the earlier uses yet.
   package var mayDelete = false
-  /// True until the janitor has read the actions that were in its folder at the start.
-  package var hasUnreadActions = false
   /// See `SpacePlan.Store.nonEntryBytes`.
   package var nonEntryBytes: Int64 = 0
   /// What the engine could prune, with wall times.
@@ -82,29 +81,24 @@ package struct OwnSpace: Sendable {
     return hearsOwnUses
   }
 
-  /// A blob must not go while an entry that refers to it stays, and only the store knows those entries. Unless the keys show
-  /// where the references come from, they may concern any entry.
+  /// A blob must not go while an entry that refers to it stays. Unless the janitor can read the references in its files, only
+  /// the store knows those entries.
   package var waitsForReferences: Bool {
-    let mayHaveOtherReferences = knowledge.hasReferences && linkedKinds.isEmpty
-    return knowledge.source != .store && (mayHaveOtherReferences || rules.policy.refs.readsFiles)
+    let hasReferences = knowledge.hasReferences || rules.policy.refs.readsFiles
+    return knowledge.source != .store && hasReferences && !readsReferences
   }
 
-  /// Whether only the files of Bazel or Nix wait for their references. Their small files wait too, because a plan would
-  /// otherwise take all of these for the space that the large ones hold.
-  package var holdsLinkedEntries: Bool { (knowledge.source != .store || hasUnreadActions) && !linkedKinds.isEmpty }
-
   /// ccache's `layout=bazel` has the keys of results, but no outputs.
-  private var linkedKinds: [ActionKind] {
-    guard !roles.isEmpty, rules.policy.findsActionsByKey else { return [] }
-    return ActionKind.allCases.filter { roles.contains(.action($0)) && ($0 == .nix || roles.contains(.blob($0))) }
+  private var readsReferences: Bool {
+    ActionKind.allCases.contains { kind in
+      let hasBlobs = kind == .nix || roles.contains(.blob(kind))
+      return rules.policy.reads(kind) && roles.contains(.action(kind)) && hasBlobs
+    }
   }
 
   private var exemptions: SpaceLedger.Exemptions {
     var exemptions = SpaceLedger.Exemptions()
     if rules.hasPins { exemptions.isPinned = { [rules] in rules.isPinned($0) } }
-    if holdsLinkedEntries {
-      exemptions.isWaiting = { [linkedKinds] in ReferenceRole($0).map { linkedKinds.contains($0.kind) } == true }
-    }
     return exemptions
   }
 

@@ -62,6 +62,8 @@ package struct EntryStory: Sendable {
   package private(set) var referrers: [Bytes]
   /// For how long reports were missing between the last use and the last eviction.
   package var missingMilliseconds: Int64 = 0
+  /// See `EarlyEnds`.
+  package var reasonOfCascade: String?
   private let present: Present?
   /// The chronicle has whole seconds.
   private static let precisionMilliseconds: Int64 = 2_000
@@ -134,7 +136,7 @@ extension EntryStory {
   package func sentences(at now: Int64, rememberedSince: Int64) -> [String] {
     var lines: [String] = []
     if let end, let cameBackAt {
-      lines.append("\(Self.line(of: end)) It was asked for again \(Self.time(cameBackAt)).")
+      lines.append("\(line(of: end)) It was asked for again \(Self.time(cameBackAt)).")
     }
     if let registered { lines.append("Registered \(Self.time(registered.at))\(Self.by(registered)).") }
     if let used { lines.append("Last used \(Self.time(used.at))\(Self.by(used)).") }
@@ -142,7 +144,7 @@ extension EntryStory {
       if end.reason == .expired, missingMilliseconds >= Self.precisionMilliseconds {
         lines.append("It was kept because reports were missing for \(Advisor.text(missingMilliseconds)).")
       }
-      lines.append(Self.line(of: end))
+      lines.append(line(of: end))
       for (subscriber, at) in acknowledgements { lines.append("\(subscriber) acknowledged this by \(Self.time(at)).") }
       if state == .evicting { lines.append("Some subscribers have not acknowledged it yet.") }
     }
@@ -168,16 +170,16 @@ extension EntryStory {
     return ["Space was short in \(places[0])."]
   }
 
-  private static func line(of end: End) -> String {
+  private func line(of end: End) -> String {
     let idle = end.idleMilliseconds.map { Advisor.text($0) }
     let reason =
       switch end.reason {
       case .expired: "it had not been used for \(idle ?? "its TTL")"
       case .size: "the cache or its disk was too full\(idle.map { "; it had not been used for \($0)" } ?? "")"
       case .deleted: "it was deleted with `leasehold evict`, over the API, or by another program"
-      case .cascade: "an entry that it refers to was deleted"
+      case .cascade: reasonOfCascade ?? "an entry that it refers to was deleted or missing"
       }
-    return "Evicted \(time(end.at)), because \(reason)."
+    return "Evicted \(Self.time(end.at)), because \(reason)."
   }
 
   private static func line(of present: Present, at now: Int64) -> String {

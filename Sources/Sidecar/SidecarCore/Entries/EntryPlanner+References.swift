@@ -13,6 +13,16 @@ extension EntryPlanner {
     }
   }
 
+  /// Deletes the keys of the references that an entry gives up, together with the write of its record. Those that do not fit
+  /// into one transaction go with the entries that they lead to.
+  func dropping(from stored: StoredEntry, keeping refs: [Bytes]) -> [Operation] {
+    guard let former = stored.record?.refs, !former.isEmpty, former != refs else { return [] }
+    let entry = stored.entry
+    return Set(former).subtracting(refs + [entry.key]).sorted().prefix(Limits.maxStoreOperations).map { ref in
+      .delete(DeleteRequest(.single(layout.referrer(entry.key, of: EntryName(cache: entry.cache, key: ref)))))
+    }
+  }
+
   /// Whether the references of this entry must be read: it is an action that was written, or that has never been read.
   /// `after` is its new record.
   func mustRead(
@@ -42,6 +52,7 @@ extension EntryPlanner {
     if after != record {
       change.after = after
       change.operations.append(stored.writing(after, layout))
+      change.operations += dropping(from: stored, keeping: refs)
       change.preparation = referring(stored.entry, to: refs)
     }
     return change

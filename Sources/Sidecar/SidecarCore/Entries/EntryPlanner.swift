@@ -329,7 +329,10 @@ package struct EntryPlanner: Sendable {
       grants: [EntryLease(id: lease, terms: terms)],
       operations: stored.placing(record, marker, on: lease, writesRecord: writesRecord || record != given, layout),
       revokes: stored.leftLeases)
-    if writesRecord { change.preparation = referring(stored.entry, to: record.refs) }
+    if writesRecord {
+      change.preparation = referring(stored.entry, to: record.refs)
+      change.operations += dropping(from: stored, keeping: record.refs)
+    }
     if isUnread {
       change.operations.append(.put(PutRequest(layout.unreadAction(stored.entry), Bytes())))
       change.isUnread = true

@@ -14,6 +14,15 @@ package enum EntryRequest: Hashable, Sendable {
   /// Evict now: requested by an operator, or because the cache has deleted the blob.
   case evict
 
+  /// Whether a client has asked for the blob itself.
+  package var isRead: Bool {
+    switch self {
+    case .hit, .read: true
+    case .register(let registration): registration.lateUse == .read
+    case .renew, .touch, .evict: false
+    }
+  }
+
   /// How long ago the use was that a late report tells of; nil for any other request.
   package var latenessMilliseconds: Int64? {
     if case .register(let registration) = self, registration.lateUse != nil {

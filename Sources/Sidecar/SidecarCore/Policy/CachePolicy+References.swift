@@ -1,4 +1,5 @@
 import Primitives
+import References
 import TextFormats
 
 /// Rules under which the sidecar reads references from the cache's files. The code calls every file that is read an

@@ -59,6 +59,7 @@ struct WhyAPI: Sendable {
     if let end = story.end, let idle = end.idleMilliseconds {
       story.missingMilliseconds = aging.missingMilliseconds(from: end.at - idle, until: end.at)
     }
+    story.reasonOfCascade = cache.earlyEnds.withLock { $0.reason(for: key) }
     let since = search?.rememberedSince ?? now
     let lastUse = [story.used?.at, story.registered?.at].compactMap(\.self).max() ?? now
     let decision = await cache.janitor?.explain(name, lastUseMilliseconds: lastUse) ?? []

@@ -1,5 +1,6 @@
 import AdapterCore
 import Primitives
+import References
 import SidecarCore
 import TestSupport
 import Testing

@@ -128,7 +128,7 @@ import Testing
     _ = await fixture.register(action("b"))
     #expect(await read(fixture) == .done)
     #expect(try await isLive(fixture, action("a")))
-    #expect(try await fixture.record(action("b"))?.state == .evicting(sequence: 1, reason: .deleted))
+    #expect(try await fixture.record(action("b"))?.state == .evicting(sequence: 1, reason: .cascade))
   }
 
   /// Until its references are stored, nothing protects an action against the deletion of its outputs.

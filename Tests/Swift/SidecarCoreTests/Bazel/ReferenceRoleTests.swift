@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 import Testing
 

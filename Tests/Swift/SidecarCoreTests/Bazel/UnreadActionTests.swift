@@ -1,5 +1,6 @@
 import Keyspace
 import Primitives
+import References
 import SidecarCore
 import TestSupport
 import Testing

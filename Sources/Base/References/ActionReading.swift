@@ -12,6 +12,12 @@ package enum ActionReading: Hashable, Sendable {
   case failed(String)
 
   package static func reason(absent blob: Bytes) -> String { "its output \(blob) is not in the cache" }
+
+  /// All that the action names, also through its parts.
+  package var namedKeys: [Bytes] {
+    guard case .found(let refs, let parts, _) = self else { return [] }
+    return refs + parts.flatMap(\.refs)
+  }
 }
 
 /// An entry that an action refers to, and that refers to more: a tree, or a carrier.

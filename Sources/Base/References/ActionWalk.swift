@@ -14,6 +14,8 @@ package struct ActionWalk {
     case configured(fits: Bool)
     /// Only the form of the key says so. What cannot be an action is an ordinary entry.
     case guessed
+    /// The same, but a narinfo that is not text may be a compressed one that clients use.
+    case cautious
   }
 
   private struct Part {
@@ -22,7 +24,7 @@ package struct ActionWalk {
   }
 
   /// Unpacks a gzip file. Nil if it is not valid, or has more than `maxMessageBytes`.
-  package typealias Unzip = ([UInt8]) -> [UInt8]?
+  package typealias Unzip = @Sendable ([UInt8]) -> [UInt8]?
 
   /// The most that a result or a tree may have: some hundred thousand files.
   package static let maxMessageBytes = 16 * 1024 * 1024
@@ -31,6 +33,10 @@ package struct ActionWalk {
   private static let gzipMark: [UInt8] = [0x1f, 0x8b]
 
   package private(set) var state: State
+  /// A tree that is not there. The reading lacks the files in it.
+  package private(set) var absentTree: Bytes?
+  /// A tree that is shorter than its digest says, as while it is being copied.
+  package private(set) var shortTree: Bytes?
   private let key: Bytes
   private let certainty: Certainty
   private let unzip: Unzip
@@ -75,8 +81,9 @@ package struct ActionWalk {
   private func reading(ofAction failure: ContentFailure) -> ActionReading {
     switch (failure, certainty) {
     case (.absent, .configured(fits: false)): .failed("none of them is there")
-    case (.absent, .guessed): .notAnAction("it is gone")
-    case (.tooLong, .guessed): .notAnAction("it has more than \(Self.maxMessageBytes) bytes")
+    case (.absent, .guessed), (.absent, .cautious): .notAnAction("it is gone")
+    case (.tooLong, .guessed), (.tooLong, .cautious):
+      .notAnAction("it has more than \(Self.maxMessageBytes) bytes")
     default: Self.reading(of: failure, key)
     }
   }
@@ -95,13 +102,14 @@ package struct ActionWalk {
     let key = action.blob(part.digest)
     switch content {
     case .success(let bytes):
+      if bytes.count < part.digest.sizeBytes { shortTree = key }
       // A message that cannot be read counts as empty: clients cannot read it either.
       let inner = try? part.isTree ? BazelReferences.of(tree: bytes) : BazelReferences.of(directory: bytes)
       let refs = add(inner ?? BazelReferences(), of: key, action)
       parts.append(ActionPart(key: key, sizeBytes: part.digest.sizeBytes, refs: refs))
-    case .failure(.absent) where !part.isTree:
+    case .failure(.absent):
       // Bazel does not store the directories of a tree one by one.
-      break
+      if part.isTree { absentTree = key }
     case .failure(let failure):
       state = .done(Self.reading(of: failure, key))
       return
@@ -143,6 +151,10 @@ package struct ActionWalk {
   /// missing, because a cache need not have what its clients get from another one.
   private mutating func takeNarInfo(_ bytes: [UInt8], _ name: NixKey) {
     guard let text = bytes.starts(with: Self.gzipMark) ? unzip(bytes) : bytes else {
+      if case .cautious = certainty {
+        state = .done(reading(ofNarInfo: .notText))
+        return
+      }
       state = .done(.notAnAction("it is not a valid gzip file of at most \(Self.maxMessageBytes) bytes"))
       return
     }
@@ -159,6 +171,7 @@ package struct ActionWalk {
     switch (failure, certainty) {
     case (.noURL, _): .notAnAction("it has no line URL")
     case (.notText, .guessed): .notAnAction("it is neither text nor gzip")
+    case (.notText, .cautious): .failed("\(key) cannot be read as text")
     // Clients may be using it, and nobody knows which nar it needs.
     case (.notText, .configured):
       .failed("\(key) is neither text nor gzip: delete it, and upload with no other narinfo-compression")

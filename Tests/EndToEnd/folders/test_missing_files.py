@@ -1,0 +1,119 @@
+"""A result or a narinfo that lacks a file ends only when the file is still absent a minute after a client's read."""
+
+import time
+import unittest
+
+from harness import leasehold, total
+from operated_cache import bazel, nix
+from test_folder_references import UPLOADS, References
+
+PATIENCE_SECONDS = 60
+
+
+class Watched(References):
+    settings = {}
+    kinds = (bazel, nix)
+
+    def begin(self):
+        self.watch(*UPLOADS, ttl="1h", **self.settings)
+
+    def settle(self, keys):
+        for key in keys:
+            self.wait_read(key)
+        self.wait_for_finding("folder", "note", "which is missing")
+
+    def use(self, key):
+        self.read(key)
+
+    def work(self):
+        """A watch does that by itself."""
+
+    def check_words(self, key, missing, unread):
+        self.assertIn(f"because it needs {missing}, which was still missing", self.command("why", key))
+        self.assertIn(missing, self.server.text())
+        self.assertIn("which is missing", self.command("why", unread))
+        self.assertGreaterEqual(total(self.server.sidecar_metrics(), "leasehold_actions_read_total", outcome="evicted"), 1)
+        self.assert_well()
+
+    def incomplete(self, name, prefix=""):
+        """Returns the key of each referrer, with the file that it lacks."""
+        lacks = {}
+        for kind in self.kinds:
+            files = kind(name, prefix)
+            missing = list(files)[-2]
+            content = files.pop(missing)
+            lacks[self.put(files)[-1]] = {missing: content}
+        return lacks
+
+    def test_only_one_that_was_read_goes(self):
+        self.folder(self.root / "linked")
+        for name in ("cas", "nar"):
+            (self.root / "linked" / name).symlink_to(self.folder(self.space / name))
+        self.begin()
+        read, unread, late = map(self.incomplete, ("read", "unread", "late"))
+        linked = self.incomplete("linked", "linked/")
+        self.settle([*read, *unread, *late, *linked])
+        self.run_as_user("chmod", "g+w", *(self.root / key for key in unread))
+        begun = time.monotonic()
+        for key in [*late, *linked, *read]:
+            self.use(key)
+        for file in late.values():
+            self.put(file)
+        self.wait(lambda: self.work() or self.present(read) != list(read), "the first eviction", PATIENCE_SECONDS + 20)
+        self.assertGreater(time.monotonic() - begun, PATIENCE_SECONDS - 1)
+        self.wait(lambda: self.work() or not self.present(read), "the other eviction")
+        self.stay([*unread, *late, *linked], ttls=0.5)
+        for key, (missing,) in read.items():
+            self.check_words(key, missing, list(unread)[0])
+
+
+class WithTheSetting(Watched):
+    """The sidecar opens each narinfo too, which is not a client's read."""
+
+    settings = {"refs": "nix"}
+    kinds = (nix,)
+
+
+class WithoutTheKernel(Watched):
+    settings = {"kernel": "off", "adopt_every": "2s", "ignore_times": "true"}
+    use = Watched.hit
+
+    def settle(self, keys):
+        super().settle(keys)
+        self.wait(lambda: min(self.entry(key)["idle"] for key in keys) > 3, "a time that tells a hit from the registration")
+
+
+class Cleaned(Watched):
+    def begin(self):
+        self.said, self.cleaned_at = "", 0
+        self.server = self.watcher()
+        self.server.log.touch()
+
+    def settle(self, keys):
+        written = time.monotonic()
+        self.wait(lambda: time.monotonic() > written + 0.1, "a later tick of the files' clock")
+
+    def work(self):
+        if time.monotonic() > self.cleaned_at + 2:
+            self.said += self.run_as_user(leasehold(), "clean", self.root, *UPLOADS, "--yes", "--list").stdout
+            self.cleaned_at = time.monotonic()
+
+    def check_words(self, key, missing, _):
+        self.assertIn(f"{key}: it needs {missing}, which was still missing", self.said)
+
+
+class Deleted(References):
+    def test_why_and_the_log_name_the_file_that_has_taken_its_referrers_along(self):
+        self.watch(*UPLOADS, ttl="1h")
+        for keys, place in ((self.put(nix("app")), 0), (self.put(bazel("app")), 1)):
+            self.wait_read(keys[-1])
+            (self.root / keys[place]).unlink()
+            self.wait_gone(keys[-1:])
+            reason = f"it needs {keys[place]}, which was deleted"
+            self.wait(lambda: reason in self.command("why", keys[-1]), lambda: self.command("why", keys[-1]))
+            self.assertIn(reason, self.server.text())
+        self.assert_well()
+
+
+if __name__ == "__main__":
+    unittest.main()
