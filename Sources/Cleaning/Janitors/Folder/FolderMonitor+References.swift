@@ -102,8 +102,15 @@ extension FolderMonitor {
       let download = all.compactMap(actions.graph.archive).compactMap(space.lastUse).max()
       standings.entries[place].referrers = all.filter { $0 != entry.key }
       standings.entries[place].laterUse = max(entry.laterUse, download ?? 0)
-      if let rules, all.contains(where: rules.isPinned) { standings.entries[place].isPinned = true }
+      let hasPin = rules.map { all.contains(where: $0.isPinned) } == true
+      if hasPin || hasUnregisteredAction(among: all) { standings.entries[place].isPinned = true }
     }
+  }
+
+  /// A janitor that adopts nothing never deletes a file without an entry.
+  private func hasUnregisteredAction(among keys: [Bytes]) -> Bool {
+    guard !program.folder.adopts else { return false }
+    return keys.contains { actions.graph.has($0) && space.isUnknown($0) && actions.files.presence(of: $0) == .present }
   }
 
   private func readAllActions() {
