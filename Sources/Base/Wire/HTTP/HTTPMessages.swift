@@ -101,7 +101,7 @@ package protocol HTTPResponder: AnyObject {
   /// Starts a chunked answer that continues until `end` (NDJSON streams).
   func startStream(status: Int, headers: [(name: String, value: String)]) -> any HTTPStream
   /// Set by the handler. Called if the peer goes away or closes its side before it was answered, so that long work can
-  /// stop. The handler must still answer.
+  /// stop. The handler must still answer. A server that stops answers such a call itself, and then calls this too.
   var onAbandon: (() -> Void)? { get set }
   /// Turns the connection of `request` into a WebSocket and passes it to `ready`, instead of an answer. Invalid
   /// handshakes are refused here.
@@ -112,6 +112,15 @@ extension HTTPResponder {
   package var onAbandon: (() -> Void)? {
     get { nil }
     set {}
+  }
+
+  /// Answers a call that may wait for long, so that it does not hold up the server's stop.
+  func refuseIfWaiting() {
+    guard let abandon = onAbandon else { return }
+    var response = HTTPResponse.problem(503, "the server is stopping; try again")
+    response.headers.append(("retry-after", "1"))
+    respond(response)
+    abandon()
   }
 
   package func openWebSocket(_ request: HTTPRequest, subprotocol: String?, _ ready: @escaping (WebSocket) -> Void) {

@@ -185,6 +185,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler {
     case .answering(let exchange):
       exchange.keepsAlive = false
       waiting.removeAll()
+      exchange.refuseIfWaiting()
     case .backedUp: endConnection(context)
     case .draining, .closing: break
     }

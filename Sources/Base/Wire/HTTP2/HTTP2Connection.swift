@@ -374,6 +374,7 @@ final class HTTP2Connection: ChannelInboundHandler {
   private func quiesce() {
     guard !isQuiescing, let session else { return }
     isQuiescing = true
+    for case let exchange as HTTP2Exchange in streams { exchange.refuseIfWaiting() }
     _ = nghttp2_submit_shutdown_notice(session)
     _ = nghttp2_submit_ping(session, 0, nil)
     setNeedsFlush()

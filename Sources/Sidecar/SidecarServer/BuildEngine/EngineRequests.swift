@@ -100,7 +100,7 @@ extension HTTPResponder {
     }
     let wait = milliseconds > 0 ? RecordWait() : nil
     let timer = wait.map { wait in eventLoop.scheduleTask(in: .milliseconds(milliseconds)) { wait.end() } }
-    onAbandon = { wait?.end() }
+    if let wait { onAbandon = { wait.end() } }
     answerFromStore { () async throws(SidecarStoreError) in
       defer { timer?.cancel() }
       var response = try await body(wait)
