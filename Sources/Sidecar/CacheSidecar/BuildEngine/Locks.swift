@@ -51,6 +51,11 @@ package struct Locks: Sendable {
     return String(decoding: record.key.array.dropLast(suffix.count), as: UTF8.self)
   }
 
+  private static func endsLikeCandidate(_ key: Bytes) -> Bool {
+    let last = key.array.split(separator: UInt8(ascii: "/")).last ?? []
+    return UInt64(String(decoding: last, as: UTF8.self), radix: 16) != nil
+  }
+
   /// The prefix with keys of another meaning that this name would touch.
   package func reservedPrefix(touchedBy name: String) -> Bytes? {
     let own = Bytes("\(name)/")
@@ -142,15 +147,14 @@ package struct Locks: Sendable {
       query.keysOnly = true
       let found = try await store.range(query)
       if found.more { listing.isComplete = false }
-      for record in found.records {
+      // etcd 3.7 leaves the lease out of such an answer. The values of other keys may be large, and are not read.
+      for case let record? in try await store.get(found.records.map(\.key).filter(Self.endsLikeCandidate)) {
         if let name = Self.name(of: record) { queues[name, default: []].append(record) }
       }
     }
-    let names = queues.keys.sorted()
-    let keys = names.compactMap { queues[$0]?.min { $0.createRevision < $1.createRevision }?.key }
-    for (name, record) in zip(names, try await store.get(keys)) {
-      guard let record, let queue = queues[name] else { continue }
-      listing.locks.append((name, Holder(record), queue.count - 1))
+    for (name, queue) in queues.sorted(by: { $0.key < $1.key }) {
+      guard let oldest = queue.min(by: { $0.createRevision < $1.createRevision }) else { continue }
+      listing.locks.append((name, Holder(oldest), queue.count - 1))
     }
     return listing
   }
