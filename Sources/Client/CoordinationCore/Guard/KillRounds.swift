@@ -1,0 +1,51 @@
+import Primitives
+
+/// Kills all processes at a deadline. The guard may not signal a command that runs through sudo as another user, but it
+/// may signal sudo, which kills its command two seconds after SIGALRM.
+struct KillRounds: Sendable {
+  private enum Sudo {
+    case notNeeded
+    case killing(until: MonotonicTime)
+    case failed
+  }
+
+  /// The time from SIGALRM until sudo's command has ended.
+  private static let sudoMilliseconds: Int64 = 2_300
+  /// Processes that are forked in the meantime are found in the next round.
+  private static let roundMilliseconds: Int64 = 10
+  private static let hopelessRoundMilliseconds: Int64 = 250
+
+  private var sudo = Sudo.notNeeded
+
+  /// - Returns: when to call again.
+  mutating func enforce(
+    _ deadline: MonotonicTime, on descendants: Descendants, at now: MonotonicTime, _ output: inout [CommandGuard.Action]
+  ) -> MonotonicTime {
+    let sudoTime = deadline.advanced(byMilliseconds: -Self.sudoMilliseconds)
+    guard now >= sudoTime else { return sudoTime }
+    involveSudo(descendants, at: now, &output)
+    guard now >= deadline else { return deadline }
+    for process in descendants.all where !process.isForeign {
+      if process.isSudo, case .killing = sudo { continue }
+      output.append(.send(.kill, to: process))
+    }
+    if case .failed = sudo { return now.advanced(byMilliseconds: Self.hopelessRoundMilliseconds) }
+    return now.advanced(byMilliseconds: Self.roundMilliseconds)
+  }
+
+  private mutating func involveSudo(
+    _ descendants: Descendants, at now: MonotonicTime, _ output: inout [CommandGuard.Action]
+  ) {
+    let foreign = descendants.all.filter(\.isForeign)
+    switch sudo {
+    case _ where foreign.isEmpty: sudo = .notNeeded
+    case .notNeeded:
+      sudo = .killing(until: now.advanced(byMilliseconds: Self.sudoMilliseconds))
+      output += descendants.firstSudos.map { .send(.alarm, to: $0) }
+    case .killing(let end) where now >= end:
+      sudo = .failed
+      output.append(.say(.outOfReach(foreign)))
+    case .killing, .failed: break
+    }
+  }
+}
