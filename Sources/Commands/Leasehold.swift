@@ -6,8 +6,9 @@ import Glibc
 
 /// Runs the command that the arguments of the process name.
 @MainActor package func runCommandLine() async {
-  Invocation.noteBlockedSignals()
+  Invocation.noteSignals()
   Allocator.exitWhenMemoryRunsOut()
+  GuardProcess.runIfNamed()
   ProcessLimits.exitUnlessThreadsCanStart()
   await Leasehold.main()
 }
@@ -28,9 +29,7 @@ struct Leasehold: AsyncParsableCommand {
       """,
     version: "leasehold \(Version.own) (etcd API \(Version.etcdServer))",
     // These are hidden.
-    subcommands: [
-      GuardCommand.self, GuardedCommand.self, FreePortCommand.self, InterfaceCommand.self, ManualCommand.self,
-    ], groupedSubcommands: groups)
+    subcommands: [FreePortCommand.self, InterfaceCommand.self, ManualCommand.self], groupedSubcommands: groups)
 
   /// Every command states its name. Deriving one from its type costs each start four milliseconds.
   private static let groups = [

@@ -1,15 +1,35 @@
 import CLinux
+import Glibc
 import Synchronization
 
 /// How this process was started.
 package enum Invocation {
-  private static let maskAtStart = Mutex(sigset_t())
+  private static let signalsAtStart = Mutex((blocked: sigset_t(), ignored: sigset_t()))
 
-  /// Must be called on the main thread, because other threads block other signals.
-  package static func noteBlockedSignals() { _ = maskAtStart.withLock { pthread_sigmask(SIG_BLOCK, nil, &$0) } }
+  /// Must be called first, and on the main thread, because other threads block other signals.
+  package static func noteSignals() {
+    signalsAtStart.withLock { signals in
+      pthread_sigmask(SIG_BLOCK, nil, &signals.blocked)
+      for number in 1..<NSIG {
+        var action = sigaction()
+        sigaction(number, nil, &action)
+        let isIgnored = unsafeBitCast(action.__sigaction_handler.sa_handler, to: Int.self) == 1
+        if isIgnored { sigaddset(&signals.ignored, number) }
+      }
+    }
+  }
 
-  /// The signals that the caller has blocked.
-  static var blockedSignals: sigset_t { maskAtStart.withLock { $0 } }
+  /// The signals that the caller has blocked, and those that it has set to be ignored.
+  static var signals: (blocked: sigset_t, ignored: sigset_t) { signalsAtStart.withLock { $0 } }
+
+  package static func ignores(_ signal: Int32) -> Bool {
+    signalsAtStart.withLock { sigismember(&$0.ignored, signal) == 1 }
+  }
+
+  /// The words after `--` as they were given, which need not be UTF-8.
+  package static var wrappedWords: [[UInt8]] {
+    Array(((try? rawArguments()) ?? []).drop { !$0.elementsEqual("--".utf8) }.dropFirst())
+  }
 
   /// Bytes that are not UTF-8 become U+FFFD.
   package static func arguments() throws(CommandFailure) -> [String] {

@@ -73,9 +73,7 @@ package struct CleanCommand: ParsableCommand {
   package init() {}
 
   /// The job's words as they were given, which need not be UTF-8.
-  var command: [[UInt8]] {
-    Array(((try? Invocation.rawArguments()) ?? []).drop { !$0.elementsEqual("--".utf8) }.dropFirst())
-  }
+  var command: [[UInt8]] { Invocation.wrappedWords }
 
   private var isJob: Bool { !command.isEmpty || begin || end || record }
 

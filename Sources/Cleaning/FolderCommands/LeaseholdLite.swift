@@ -11,7 +11,7 @@ package struct LeaseholdLite: ParsableCommand {
 
   /// Runs the command that the arguments of the process name.
   package static func runCommandLine() {
-    Invocation.noteBlockedSignals()
+    Invocation.noteSignals()
     do {
       var command = try parseSuggesting(Array(Invocation.arguments().dropFirst()))
       try command.run()

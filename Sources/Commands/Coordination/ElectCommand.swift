@@ -42,10 +42,9 @@ struct ElectCommand: AsyncParsableCommand {
     guard !listen else { return try await coordinating { try await follow() } }
     let proposal = value ?? Self.ownName
     let run = TenureRun(
-      name: name, value: proposal, options: options, command: command,
+      name: name, value: proposal, options: options, purpose: .server, command: command,
       environment: { [name] _, _ in ["LEASEHOLD_ELECTION": name] }, announcement: [proposal])
-    let code = try await coordinating { try await run.run(through: tenure.route) }
-    if code != 0 { throw ExitCode(code) }
+    WrappedCommand.exit(like: try await coordinating { try await run.run(through: tenure.route) })
   }
 
   private func follow() async throws {
@@ -94,11 +93,13 @@ struct LockCommand: AsyncParsableCommand {
       Uses the same locks as etcdctl lock. The command finds the fencing token in $LEASEHOLD_FENCING_TOKEN. As with \
       etcdctl, $ETCD_LOCK_KEY and $ETCD_LOCK_REV are set too. See `leasehold elect --help` for the exit codes and for \
       what happens when the lock is lost.
+      After exit code 0, the lock is released at once. After a failure, lock first waits up to five minutes for the \
+      processes that are left in the command's session.
       Without a command, lock prints the key and holds the lock until it gets SIGINT or SIGTERM.
       """)
 
   @OptionGroup var tenure: TenureArguments
-  @Option(help: "Give up waiting after this time (default: never).")
+  @Option(help: "Give up after waiting so long behind a holder; 0 takes only a free lock (default: never).")
   var timeout: String?
   @Argument(help: "The lock's name.")
   var name: String
@@ -113,11 +114,11 @@ struct LockCommand: AsyncParsableCommand {
     let options = try tenure.options(standardTTL: .seconds(10))
     let timeout = try timeout.map { try TenureArguments.duration($0, "timeout") }
     let run = TenureRun(
-      name: name, value: ElectCommand.ownName, options: options, timeout: timeout, command: command,
+      name: name, value: ElectCommand.ownName, options: options, purpose: .lock,
+      turn: TurnWait(for: name, timeout: timeout), command: command,
       environment: { [name] key, token in
         ["LEASEHOLD_LOCK": name, "ETCD_LOCK_KEY": key, "ETCD_LOCK_REV": String(token)]
       })
-    let code = try await coordinating { try await run.run(through: tenure.route) }
-    if code != 0 { throw ExitCode(code) }
+    WrappedCommand.exit(like: try await coordinating { try await run.run(through: tenure.route) })
   }
 }

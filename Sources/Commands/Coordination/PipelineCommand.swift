@@ -17,10 +17,11 @@ struct PipelineCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "run", abstract: "Run a command, and stop it when its pipeline is cancelled.",
       discussion: """
-        At a cancel or a signal, the command and its children get SIGTERM, and SIGKILL ten seconds later. They are \
-        also stopped if this process dies. The command does not start if the pipeline is cancelled already.
-        The exit code is that of the command. It is 143 after a cancel or a signal, and 69 if the sidecar could not \
-        be asked within 30 seconds at the start.
+        At a cancel, the command and all that it has started get SIGTERM, and SIGKILL ten seconds later. That includes \
+        daemons. SIGINT, SIGQUIT and SIGTERM are passed on to them, with the same ten seconds. They are also stopped \
+        if this process dies. The command does not start if the pipeline is cancelled already.
+        The exit code is that of the command. It is 130 after Ctrl-C, 143 after a cancel or another signal that stops \
+        the command, and 69 if the sidecar could not be asked within 30 seconds at the start.
         """)
 
     @OptionGroup var connection: APIOptions
@@ -36,8 +37,7 @@ struct PipelineCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-      let code = try await PipelineRun(id: id, command: command, showsJSON: json).run(connection)
-      if code != 0 { throw ExitCode(code) }
+      WrappedCommand.exit(like: try await PipelineRun(id: id, showsJSON: json).run(connection))
     }
   }
 

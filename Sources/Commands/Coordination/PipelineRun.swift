@@ -1,41 +1,43 @@
+import CoordinationCore
 import Glibc
 import TextFormats
 
 /// Runs a command under a guard until its pipeline is cancelled.
 struct PipelineRun: Sendable {
   private static let startPatience = Duration.seconds(30)
-  /// Between SIGTERM and SIGKILL.
-  private static let stopGrace = Duration.seconds(10)
+  private static let stoppedCode = Signal.terminate.exitCode
   private static let retryPause = Duration.seconds(1)
 
   let id: String
-  let command: [String]
   let showsJSON: Bool
 
   private var path: String { PipelineCommand.path(of: id) }
 
-  /// - Returns: the exit code.
-  func run(_ connection: APIOptions) async throws -> Int32 {
-    signal(SIGPIPE, SIG_IGN)
-    let stop = await StopRequest.listen()
-    // Under nohup, the signal stays ignored.
-    let ignoresHangup = signal(SIGHUP, SIG_IGN) != nil
-    let hangup = ignoresHangup ? nil : await SignalSource(SIGHUP) { stop.make() }
-    defer { hangup?.cancel() }
+  /// - Returns: how this process has to end.
+  func run(_ connection: APIOptions) async throws -> WrappedCommand.End {
+    let stop = try StopRequest()
+    let code = try await runUnlessCancelled(connection, stop)
+    let signals = SignalPipe.interruptions
+    if signals.contains(SIGINT) { return .signal(SIGINT) }
+    // A command may outlive SIGHUP.
+    let wasStopped = signals.contains { $0 != SIGHUP || code == Signal.hangup.exitCode }
+    return .code(wasStopped ? Self.stoppedCode : code)
+  }
+
+  private func runUnlessCancelled(_ connection: APIOptions, _ stop: StopRequest) async throws -> Int32 {
     let notice = OutageNotice("cannot ask whether \(id) is cancelled", recovery: "the sidecar answers again")
-    guard let calls = try await stop.interrupting({ try await sidecarUnlessCancelled(connection, notice) }) ?? nil,
-      !stop.isMade
-    else { return TenureRun.interrupted }
-    let run = try GuardedRun(command)
-    run.free()
-    stop.then { run.stop(within: Self.stopGrace) }
+    guard let calls = try await stop.interrupting({ try await sidecarUnlessCancelled(connection, notice) }) ?? nil
+    else { return Self.stoppedCode }
+    let run = try GuardedRun(.job, stop)
+    run.send(.free)
     let watching = Task {
       try await untilCancelled(calls, notice)
-      stop.make()
+      run.send(.stop(graceMilliseconds: CommandGuard.graceMilliseconds))
     }
     let code = await run.untilEnd()
     watching.cancel()
-    return stop.isMade ? TenureRun.interrupted : code
+    guard case .success = await watching.result else { return code }
+    return Self.stoppedCode
   }
 
   private func sidecarUnlessCancelled(_ connection: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls? {

@@ -1,52 +1,83 @@
+import CoordinationCore
 import Glibc
 
 /// Reads the tree of processes from /proc.
 enum ProcessTree {
-  /// The program's name, cut to 15 bytes; nil if the process has ended.
-  static func name(of id: pid_t) -> String? {
-    guard let line = status(of: id), let start = line.firstIndex(of: UInt8(ascii: "(")),
-      let end = line.lastIndex(of: UInt8(ascii: ")"))
-    else { return nil }
-    return String(decoding: line[(start + 1)..<end], as: UTF8.self)
+  /// The line `ID (NAME) STATE PARENT …` of a process. The name may contain any characters.
+  private struct Status {
+    /// Positions after the name.
+    enum Field: Int {
+      case state, parent, group, session
+      case threads = 17
+      case startTicks = 19
+    }
+
+    private static let maxBytes = 512
+
+    let id: pid_t
+    private let line: [UInt8]
+    private let nameEnd: Int
+
+    /// Nil if the process has gone.
+    init?(of id: pid_t) {
+      let file = open("/proc/\(id)/stat", O_RDONLY | O_CLOEXEC)
+      guard file >= 0 else { return nil }
+      defer { close(file) }
+      self.id = id
+      line = [UInt8](unsafeUninitializedCapacity: Self.maxBytes) { buffer, count in
+        count = max(0, read(file, buffer.baseAddress, Self.maxBytes))
+      }
+      guard let nameEnd = line.lastIndex(of: UInt8(ascii: ")")) else { return nil }
+      self.nameEnd = nameEnd
+    }
+
+    var name: String { String(decoding: line[..<nameEnd].drop { $0 != UInt8(ascii: "(") }.dropFirst(), as: UTF8.self) }
+
+    /// A process whose first thread has ended is shown as a zombie too.
+    var isAlive: Bool { !["Z", "X"].contains(text(.state)) || number(.threads) > 1 }
+
+    func text(_ field: Field) -> String {
+      let fields = line[(nameEnd + 1)...].split(separator: UInt8(ascii: " "), maxSplits: field.rawValue + 1)
+      return String(decoding: fields.dropFirst(field.rawValue).first ?? [], as: UTF8.self)
+    }
+
+    func number(_ field: Field) -> Int64 { Int64(text(field)) ?? 0 }
   }
 
-  /// All descendants that are alive.
-  static func descendants(of root: pid_t) -> [pid_t] {
-    var children: [pid_t: [pid_t]] = [:]
-    guard let folder = opendir("/proc") else { return [] }
+  /// The living descendants of this process, each parent before its children.
+  static func descendants(withCommand command: pid_t) -> [Descendants.Process] {
+    var children = childrenByParent()
+    var found: [Status] = []
+    var next = [getpid()]
+    while let id = next.popLast() {
+      let own = children.removeValue(forKey: id) ?? []
+      found += own
+      next += own.map(\.id)
+    }
+    // The command itself may have begun a session.
+    let sessions = [getsid(0), command].map { Int64($0) }
+    return found.filter(\.isAlive).map { status in
+      var process = Descendants.Process(id: status.id, parent: pid_t(status.number(.parent)), name: status.name)
+      process.startedBy = BootClock.time(ofTicks: status.number(.startTicks) + 1)
+      process.isInGroup = status.number(.group) == getpgrp()
+      process.isInSession = sessions.contains(status.number(.session))
+      process.isSuspended = status.text(.state) == "T"
+      process.isForeign = kill(status.id, 0) != 0 && errno == EPERM
+      return process
+    }
+  }
+
+  private static func childrenByParent() -> [pid_t: [Status]] {
+    var children: [pid_t: [Status]] = [:]
+    guard let folder = opendir("/proc") else { return [:] }
     defer { closedir(folder) }
     while let entry = readdir(folder) {
       let name = withUnsafePointer(to: &entry.pointee.d_name) {
         $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
       }
-      guard let id = pid_t(name), let parent = livingParent(of: id) else { continue }
-      children[parent, default: []].append(id)
+      guard let status = pid_t(name).flatMap(Status.init) else { continue }
+      children[pid_t(status.number(.parent)), default: []].append(status)
     }
-    var found: [pid_t] = []
-    var next = [root]
-    while let id = next.popLast() {
-      let own = children[id] ?? []
-      found += own
-      next += own
-    }
-    return found
-  }
-
-  /// The line `ID (NAME) STATE PARENT …`. The name may contain any characters.
-  private static func status(of id: pid_t) -> ArraySlice<UInt8>? {
-    let file = open("/proc/\(id)/stat", O_RDONLY | O_CLOEXEC)
-    guard file >= 0 else { return nil }
-    defer { close(file) }
-    var buffer = [UInt8](repeating: 0, count: 512)
-    let count = read(file, &buffer, buffer.count)
-    return count > 0 ? buffer[..<count] : nil
-  }
-
-  /// Nil if the process has ended, even if its parent has not collected its status yet.
-  static func livingParent(of id: pid_t) -> pid_t? {
-    guard let line = status(of: id), let end = line.lastIndex(of: UInt8(ascii: ")")) else { return nil }
-    let fields = line[(end + 1)...].split(separator: UInt8(ascii: " "), maxSplits: 2)
-    guard fields.count >= 2, !fields[0].elementsEqual("Z".utf8), !fields[0].elementsEqual("X".utf8) else { return nil }
-    return pid_t(String(decoding: fields[1], as: UTF8.self))
+    return children
   }
 }

@@ -1,4 +1,4 @@
-import Glibc
+import CoordinationCore
 import HostSupport
 
 /// Registers a service instance while a command runs.
@@ -11,10 +11,9 @@ struct RegisteredRun {
   /// Keeps the instance registered until its task is cancelled. Calls its argument when that has succeeded.
   let register: @Sendable (_ onSuccess: @escaping @Sendable () -> Void) async throws -> Void
 
-  /// - Returns: the exit code.
-  func run() async throws -> Int32 {
-    signal(SIGPIPE, SIG_IGN)
-    let stop = await StopRequest.listen()
+  /// - Returns: how this process has to end.
+  func run() async throws -> WrappedCommand.End {
+    let stop = try StopRequest()
     let (news, reporter) = AsyncStream<Bool>.makeStream(bufferingPolicy: .bufferingOldest(1))
     notice.onFailure { reporter.yield(true) }
     let registering = Task { [register] in
@@ -27,19 +26,18 @@ struct RegisteredRun {
     guard !command.isEmpty, mayStart != false else {
       // Returns when a signal arrives, and throws if the registration is refused.
       try await registering.value
-      return command.isEmpty ? 0 : TenureRun.interrupted
+      return command.isEmpty ? .code(0) : stop.endOfWait
     }
-    return try await runCommand(beside: registering, stop)
+    return stop.end(afterCode: try await runCommand(beside: registering, stop))
   }
 
   private func runCommand(beside registering: Task<Void, any Error>, _ stop: StopRequest) async throws -> Int32 {
-    let run = try GuardedRun(command)
-    run.free()
-    stop.then { run.signal(SIGTERM) }
+    let run = try GuardedRun(.server, stop)
+    run.send(.free)
     let watching = Task {
       if case .failure(let error) = await registering.result {
         Console.complain("Error: cannot register: \(error)")
-        run.signal(SIGTERM)
+        run.send(.signal(.terminate))
       }
     }
     let code = await run.untilEnd()

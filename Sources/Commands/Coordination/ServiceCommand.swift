@@ -23,7 +23,7 @@ struct ServiceCommand: AsyncParsableCommand {
       until end: ContinuousClock.Instant? = nil, _ notice: OutageNotice, _ body: (StoreRoute) async throws -> Value
     ) async throws -> Value {
       let needsEtcd = prefix != ServiceKeys.standardPrefix
-      let found = needsEtcd ? .etcd(try route.cluster.orLocalNode.client()) : try await route.find(until: end, notice)
+      let found = try await route.find(until: end, needsEtcd: needsEtcd, notice)
       let outcome: Result<Value, any Error>
       do { outcome = .success(try await coordinating { try await body(found) }) } catch { outcome = .failure(error) }
       await found.close()
@@ -83,7 +83,7 @@ struct ServiceCommand: AsyncParsableCommand {
       let instance = ServiceInstance(id: id, address: address, metadata: pairs)
       let keys = try place.keys(of: name)
       let notice = OutageNotice("\(name) is not registered yet", recovery: "\(name) is registered")
-      let code = try await RegisteredRun(command: command, notice: notice) { [self, options] onSuccess in
+      let end = try await RegisteredRun(command: command, notice: notice) { [self, options] onSuccess in
         try await place.reach(notice) { route in
           switch route {
           case .sidecar(let calls):
@@ -95,7 +95,7 @@ struct ServiceCommand: AsyncParsableCommand {
           }
         }
       }.run()
-      if code != 0 { throw ExitCode(code) }
+      WrappedCommand.exit(like: end)
     }
 
     private static func keep(

@@ -88,8 +88,7 @@ extension SidecarCalls {
     self.init(shown: client.shown) { try await client.send($0.method, $0.path, body: $0.body, headers: $0.headers) }
   }
 
-  /// The sidecar that `ls` would ask. A command stays with the first one that answers. Locks and cancels are for all
-  /// users, so the user's own watch comes last.
+  /// The sidecar that is named, or else the `SharedSidecar`. The user's own watch serves only where no node is set up.
   static func find(
     _ options: APIOptions, until end: ContinuousClock.Instant?, _ notice: OutageNotice
   ) async throws -> SidecarCalls {
@@ -98,13 +97,15 @@ extension SidecarCalls {
 
   static func findOnce(_ options: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls {
     if options.isGiven { return SidecarCalls(try options.client()) }
-    if LocalSidecar.isAbsent, let watch = try LocalWatch.find(cache: try? CacheOptions.name(nil)) {
+    let shared = SharedSidecar.address(hasTLS: options.hasTLS)
+    if shared == nil, let watch = try LocalWatch.find(cache: try? CacheOptions.name(nil)) {
       SidecarClient.warnOnce("no node runs here, so this uses your watch of \(watch.cache), which only you can reach")
       return SidecarCalls(try options.client(at: watch.address))
     }
-    let address = LocalSidecar.find(hasTLS: options.cacert != nil || options.cert != nil)
+    let address = shared ?? LocalSidecar.address
     let calls = SidecarCalls(try options.client(at: address))
     _ = try await calls.once(Request(.GET, "/v1/subscribers"), notice)
+    SharedSidecar.warnOfRival(to: address)
     return calls
   }
 }

@@ -21,6 +21,7 @@ final class SidecarTenure: HeldPlace {
   private static let lateFarewell = Duration.milliseconds(500)
   /// A renewal is sent again so often before the deadline, whether or not the earlier attempts have ended.
   private static let renewalAttempts = 8
+  private static let shortestRenewalPause = Duration.milliseconds(100)
   private static let longestRenewalPause = Duration.seconds(1)
 
   private let lock: SidecarLock
@@ -31,11 +32,13 @@ final class SidecarTenure: HeldPlace {
   private let actions = AsyncStream<Candidate.Action>.makeStream()
 
   /// A candidate that loses its lease while it waits starts again at the end of the queue.
-  static func win(_ lock: SidecarLock, value: String, _ options: TenureOptions) async throws -> SidecarTenure {
+  static func win(
+    _ lock: SidecarLock, value: String, _ options: TenureOptions, onWait: @escaping @Sendable () async -> Void
+  ) async throws -> SidecarTenure {
     while true {
       let (place, sentAt) = try await lock.enqueue(value: value, ttl: options.ttl)
       let tenure = SidecarTenure(lock, place, options, sentAt: sentAt)
-      if await tenure.stand() { return tenure }
+      if await tenure.stand(onWait) { return tenure }
       await tenure.release()
       try await Task.sleep(for: SidecarCalls.retryPause.jittered)
     }
@@ -84,7 +87,7 @@ final class SidecarTenure: HeldPlace {
   // MARK: The queue
 
   /// Returns false if the lease was lost, or the task was cancelled.
-  private func stand() async -> Bool {
+  private func stand(_ onWait: @escaping @Sendable () async -> Void) async -> Bool {
     start(.renewing) { try await self.keepLease() }
     start(.timing) { try await self.keepDeadline() }
     step { candidate, now, output in candidate.start(at: now, &output) }
@@ -96,6 +99,7 @@ final class SidecarTenure: HeldPlace {
         return true
       case .ask(let question, let number):
         start(.asking) {
+          if case .await = question { await onWait() }
           let answer = try await self.answer(to: question)
           self.step { candidate, now, output in candidate.answered(answer, number: number, at: now, &output) }
         }
@@ -131,10 +135,12 @@ final class SidecarTenure: HeldPlace {
     let spareTime = options.ttl - options.effectiveMargin - options.effectiveRenewal
     let pause = min(spareTime / Self.renewalAttempts, Self.longestRenewalPause, options.effectiveRenewal)
     while true {
-      let due = state.withLock { $0.renewedAt } + options.effectiveRenewal
-      let isDue = .now >= due
-      if isDue { Task { await renew() } }
-      try await Task.sleep(until: isDue ? .now + pause : due)
+      try await Task.sleep(until: state.withLock { $0.renewedAt } + options.effectiveRenewal)
+      // A sidecar that restarts refuses at once, and is asked again sooner than one that is silent.
+      let earliestRepetition = ContinuousClock.now + min(pause, Self.shortestRenewalPause)
+      let attempt = Task { await renew() }
+      _ = await within(pause) { await attempt.value }
+      try await Task.sleep(until: earliestRepetition)
     }
   }
 

@@ -16,7 +16,7 @@ struct RouteOptions: ParsableArguments {
   @Option(
     help: """
       The sidecar's HTTP API: unix:/path, host:port or https://host:port. Without this and without endpoints, the \
-      command uses an etcd at \(ClusterOptions.standardEndpoint), or else the sidecar that `leasehold ls` finds.
+      command uses $LEASEHOLD_API, an etcd at \(ClusterOptions.standardEndpoint), or else the node that is set up here.
       """)
   var api: String?
   @Option(
@@ -26,23 +26,80 @@ struct RouteOptions: ParsableArguments {
   var tokenFile: String?
   @OptionGroup var cluster: ClusterOptions
 
-  /// Looks until something answers. A command then stays with that route, because another one may lead to another store.
-  func find(until end: ContinuousClock.Instant? = nil, _ notice: OutageNotice) async throws -> StoreRoute {
+  /// A command stays with its route, because another one may lead to another store.
+  /// - Parameter needsEtcd: the command has `--prefix`, which only etcd's API can serve.
+  func find(
+    until end: ContinuousClock.Instant? = nil, needsEtcd: Bool = false, _ notice: OutageNotice
+  ) async throws -> StoreRoute {
     let options = try apiOptions()
     if api != nil { return .sidecar(SidecarCalls(try options.client())) }
     // Wrong flags are refused at once.
     _ = try cluster.settings()
     return try await SidecarCalls.retrying(until: end, notice) {
-      if cluster.namesEndpoints { return try await throughClientPort(notice) }
-      guard LocalSidecar.isStoreListening(hasTLS: cluster.hasTLS) else {
-        return .sidecar(try await findSidecar(options, notice))
-      }
-      if options.isGiven {
-        SidecarClient.warnOnce(
-          "this uses the store at \(ClusterOptions.standardEndpoint), and not LEASEHOLD_API: to choose, give --api")
-      }
-      return try await throughClientPort(notice)
+      if needsEtcd { return .etcd(try localStore().client()) }
+      if cluster.namesEndpoints { return try await throughClientPort(cluster, notice) }
+      if let address = options.given, !address.isEmpty { return try await follow(variable: address, options, notice) }
+      return try await guess(options, notice)
     }
+  }
+
+  private func follow(variable address: String, _ options: APIOptions, _ notice: OutageNotice) async throws
+    -> StoreRoute
+  {
+    if let setting = cluster.settingOnlyOfEtcd {
+      SidecarClient.warnOnce(
+        "\(setting) is given, so this uses etcd's API of this machine, and not LEASEHOLD_API: "
+          + "to choose, give --api or --endpoints")
+      return try await throughClientPort(try localStore(), notice)
+    }
+    let calls = SidecarCalls(try options.client())
+    // A port that does not answer costs only the warning.
+    let hasRival = (try? LocalSidecar.isStoreListening(hasTLS: cluster.hasTLS)) ?? false
+    if hasRival, let verb = try await compareWithPort(calls).doubt {
+      SidecarClient.warnOnce(
+        "this uses LEASEHOLD_API (\(address)), which \(verb) another store than \(ClusterOptions.standardEndpoint): "
+          + "if your locks or services are at that port, give --endpoints; --api ends this warning")
+    }
+    return .sidecar(calls)
+  }
+
+  private func guess(_ options: APIOptions, _ notice: OutageNotice) async throws -> StoreRoute {
+    guard try LocalSidecar.isStoreListening(hasTLS: cluster.hasTLS) else {
+      return .sidecar(try await findSidecar(options, notice))
+    }
+    if let calls = localSidecar(options), let verb = try await compareWithPort(calls).doubt {
+      SidecarClient.warnOnce(
+        "this uses the store at \(ClusterOptions.standardEndpoint), but this machine's sidecar at \(calls.shown) "
+          + "\(verb) another store: to choose, set LEASEHOLD_API or give --endpoints")
+    }
+    return try await throughClientPort(cluster, notice)
+  }
+
+  /// Nil if this machine has none, or if the options do not let this command ask it.
+  private func localSidecar(_ options: APIOptions) -> SidecarCalls? {
+    guard let address = SharedSidecar.address(hasTLS: false) else { return nil }
+    let isPort = address == LocalSidecar.address
+    if isPort, LocalSidecar.probe(LocalSidecar.port) == .closed { return nil }
+    return try? SidecarCalls((isPort ? options : APIOptions.parse([])).client(at: address))
+  }
+
+  private func compareWithPort(_ calls: SidecarCalls) async throws -> StoreComparison {
+    let client = try cluster.client()
+    let comparison = await StoreComparison(calls, client)
+    await client.close()
+    return comparison
+  }
+
+  /// etcd's API of this machine, unless endpoints are named. Throws until it is known whether that is the usual port or the
+  /// package's socket.
+  private func localStore() throws -> ClusterOptions {
+    if cluster.namesEndpoints || cluster.hasTLS { return cluster.orLocalNode }
+    if try LocalSidecar.isStoreListening(hasTLS: false) { return cluster }
+    let local = cluster.orLocalNode
+    guard local.endpoints == [ClusterOptions.standardEndpoint] else { return local }
+    throw CommandFailure(
+      "no etcd answers without TLS at \(ClusterOptions.standardEndpoint) (--endpoints names another)",
+      code: .unavailable)
   }
 
   private func findSidecar(_ options: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls {
@@ -53,7 +110,7 @@ struct RouteOptions: ParsableArguments {
     }
   }
 
-  private func throughClientPort(_ notice: OutageNotice) async throws -> StoreRoute {
+  private func throughClientPort(_ cluster: ClusterOptions, _ notice: OutageNotice) async throws -> StoreRoute {
     let attached = try await coordinating { try await SidecarCalls.attachedForRole(try cluster.settings(), notice) }
     return try attached.map(StoreRoute.sidecar) ?? .etcd(cluster.client())
   }

@@ -58,7 +58,7 @@ struct ClusterOptions: ParsableArguments {
     if insecureSkipTlsVerify { arguments.append("--insecure-skip-tls-verify") }
     var environment = ProcessInfo.processInfo.environment.filter { $0.key.hasPrefix("ETCDCTL_") }
     if endpoints.isEmpty, environment["ETCDCTL_ENDPOINTS"]?.isEmpty ?? true {
-      environment["ETCDCTL_ENDPOINTS"] = Self.standardEndpoint
+      environment["ETCDCTL_ENDPOINTS"] = (hasCertificates ? "https://" : "") + Self.standardEndpoint
     }
     do throws(SettingsError) {
       let raw = try SettingsReader(SettingDefinition.clusterAccess).read(
@@ -73,9 +73,20 @@ struct ClusterOptions: ParsableArguments {
 
   var namesEndpoints: Bool { !endpoints.isEmpty || Self.variables["ETCDCTL_ENDPOINTS"] != nil }
 
-  var hasTLS: Bool {
-    let files = [cacert, cert, Self.variables["ETCDCTL_CACERT"], Self.variables["ETCDCTL_CERT"]]
-    return insecureSkipTlsVerify || files.contains { $0 != nil }
+  /// A flag or a variable that was given, and that means nothing to a sidecar's API.
+  var settingOnlyOfEtcd: String? {
+    let flags = [
+      ("--user", user != nil), ("--password", password != nil), ("--insecure-skip-tls-verify", insecureSkipTlsVerify),
+      ("--dial-timeout", dialTimeout != nil), ("--command-timeout", commandTimeout != nil),
+    ]
+    let names = SettingDefinition.clusterAccess.map(\.environmentName)
+    return flags.first { _, isGiven in isGiven }?.0 ?? names.first { Self.variables[$0] != nil }
+  }
+
+  var hasTLS: Bool { insecureSkipTlsVerify || hasCertificates }
+
+  private var hasCertificates: Bool {
+    [cacert, cert, Self.variables["ETCDCTL_CACERT"], Self.variables["ETCDCTL_CERT"]].contains { $0 != nil }
   }
 
   /// These options with the node of this machine, unless they name endpoints.

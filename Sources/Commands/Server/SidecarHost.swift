@@ -210,7 +210,7 @@ struct SidecarHost {
     return NodeBeats(
       store: sidecar.context.store, layout: layout, name: name, address: address,
       metadata: [
-        "process": ElectCommand.ownName, "version": Version.own,
+        "process": ElectCommand.ownName, "version": Version.own, "prefix": settings.prefix,
         NodeBeats.ownerName: String(sidecar.hub.owner, radix: 16),
       ],
       intervalMilliseconds: settings.beatIntervalMilliseconds, clock: clock, logger: logger,

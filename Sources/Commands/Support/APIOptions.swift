@@ -36,16 +36,17 @@ struct APIOptions: ParsableArguments {
   }
 
   /// Whether the user has said where the sidecar is.
-  var isGiven: Bool { !api.isEmpty || ProcessInfo.processInfo.environment["LEASEHOLD_API"] != nil }
+  var isGiven: Bool { given != nil }
+  var given: String? { api.last ?? ProcessInfo.processInfo.environment["LEASEHOLD_API"] }
+  var hasTLS: Bool { cacert != nil || cert != nil }
 
   /// `cache` chooses among the user's watches.
   func client(for cache: String? = nil, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
-    let given = api.last ?? ProcessInfo.processInfo.environment["LEASEHOLD_API"]
     let name = try? CacheOptions.name(cache)
     if let address = try given ?? LocalWatch.find(cache: name)?.address {
       return try client(at: address, limits: limits)
     }
-    let address = LocalSidecar.find(hasTLS: cacert != nil || cert != nil)
+    let address = LocalSidecar.find(hasTLS: hasTLS)
     var client = try client(at: address, limits: limits)
     let hasWatches = LocalWatch.all.contains { $0.root != nil }
     if hasWatches || address == LocalSidecar.address { client.absence = LocalWatch.absence(ofCache: name) }
@@ -55,7 +56,7 @@ struct APIOptions: ParsableArguments {
   func client(at address: String, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
     let environment = ProcessInfo.processInfo.environment
     var text = address
-    var isSecure = cacert != nil || cert != nil
+    var isSecure = hasTLS
     if text.hasPrefix("https://") {
       isSecure = true
       text.removeFirst("https://".count)

@@ -4,6 +4,16 @@ import HostSupport
 
 /// The sidecar that commands ask when none is named.
 enum LocalSidecar {
+  /// What a port does with a request in plain HTTP.
+  enum Port {
+    case closed
+    case plain
+    /// A server with TLS closes the connection, or sends an alert.
+    case secure
+    /// A server that stands still may have TLS or not.
+    case silent
+  }
+
   static let port: UInt16 = 7379
   static let address = "127.0.0.1:\(port)"
   private static let storePort: UInt16 = 2379
@@ -20,55 +30,68 @@ enum LocalSidecar {
   /// `--data-dir`, and a package whose service has stopped. A port with TLS gives way to the package's socket, or to
   /// that of a member in the folder `cluster`, unless the command has certificates.
   static func find(hasTLS: Bool = false) -> String {
-    if let port = connected(to: port) {
-      guard !hasTLS, let other = hasSocket ? socket : socketOfMember, refusesPlainHTTP(port) else { return address }
+    if connected(to: port) != nil {
+      guard !hasTLS, let other = hasSocket ? socket : socketOfMember, probe(port) != .plain else { return address }
       return "unix:\(other)"
     }
     if hasSocket { return "unix:\(socket)" }
-    let folders = (try? FileManager.default.contentsOfDirectory(atPath: ".")) ?? []
-    let near = folders.filter { $0.hasSuffix(".etcd") || $0 == "sidecar" }.map { "\($0)/api.sock" }.filter(accepts)
-    if near.count == 1 { return "unix:\(near[0])" }
+    if let near = onlyNearSocket { return "unix:\(near)" }
     return access(settingsFile, F_OK) == 0 ? "unix:\(socket)" : address
   }
 
-  /// Whether `find` has found nothing, and only returns the default.
-  static var isAbsent: Bool { connected(to: port) == nil && find() == address }
+  static var isPackageInstalled: Bool { hasSocket || mayExist(settingsFile) }
+
+  /// The data folders of services that were started in the working directory without `--data-dir`.
+  static var nearFolders: [String] {
+    let names = (try? FileManager.default.contentsOfDirectory(atPath: ".")) ?? []
+    return names.filter { $0.hasSuffix(".etcd") || $0 == "sidecar" }
+  }
+
+  static var onlyNearSocket: String? {
+    let sockets = nearFolders.map { "\($0)/api.sock" }.filter(accepts)
+    return sockets.count == 1 ? sockets[0] : nil
+  }
 
   /// The same for etcd's API: the port if it is usable, and otherwise the package's socket if there is one.
   static func findStore(hasTLS: Bool) -> String {
     guard !hasTLS else { return "https://\(storeAddress)" }
-    guard mayExist(etcdSocket), !isStoreListening(hasTLS: false) else { return storeAddress }
+    guard mayExist(etcdSocket), [.closed, .secure].contains(probe(storePort)) else { return storeAddress }
     return "unix://\(etcdSocket)"
   }
 
-  /// Whether a command with or without TLS can use what listens at etcd's usual address.
-  static func isStoreListening(hasTLS: Bool) -> Bool {
-    guard let port = connected(to: storePort) else { return false }
-    return hasTLS || !refusesPlainHTTP(port)
+  /// Whether a command with or without TLS can use what listens at etcd's usual address. Throws if that does not tell.
+  static func isStoreListening(hasTLS: Bool) throws(CommandFailure) -> Bool {
+    guard !hasTLS else { return connected(to: storePort) != nil }
+    switch probe(storePort) {
+    case .plain: return true
+    case .closed, .secure: return false
+    case .silent: throw CommandFailure("the server at \(storeAddress) does not answer", code: .unavailable)
+    }
   }
 
   /// Whether a program listens on this Unix socket.
-  private static func accepts(path: String) -> Bool { (try? LocalSocket.connected(to: path).descriptor) != nil }
+  static func accepts(path: String) -> Bool { (try? LocalSocket.connected(to: path).descriptor) != nil }
 
   /// Also true for users who may not look into its folder, so that they learn that permission is missing.
   private static func mayExist(_ path: String) -> Bool { access(path, F_OK) == 0 || errno == EACCES }
-  private static var hasSocket: Bool { mayExist(socket) }
+  static var hasSocket: Bool { mayExist(socket) }
 
-  /// The socket of a running member that `cluster init` has made in the working directory.
-  private static var socketOfMember: String? {
+  /// The folders of the members that `cluster init` has made in the working directory.
+  static var memberFolders: [String] {
     let machines = (try? FileManager.default.contentsOfDirectory(atPath: "cluster")) ?? []
     // An attached sidecar may have a role.
-    let members = machines.filter { access("cluster/\($0)/leasehold.yaml", F_OK) == 0 }
-    return members.sorted().map { "cluster/\($0)/api.sock" }.first(where: accepts)
+    return machines.sorted().map { "cluster/\($0)" }.filter { access("\($0)/leasehold.yaml", F_OK) == 0 }
   }
 
-  /// A server with TLS closes the connection, or sends an alert.
-  private static func refusesPlainHTTP(_ port: borrowing LocalSocket) -> Bool {
+  private static var socketOfMember: String? { memberFolders.map { "\($0)/api.sock" }.first(where: accepts) }
+
+  static func probe(_ number: UInt16) -> Port {
+    guard let port = connected(to: number) else { return .closed }
     do {
       try port.send(Array("GET /v1/status HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n".utf8))
-      return try port.receive(patienceSeconds: probePatienceSeconds).starts(with: "HTTP/".utf8) == false
+      return try port.receive(patienceSeconds: probePatienceSeconds).starts(with: "HTTP/".utf8) ? .plain : .secure
     } catch {
-      return error.code != EAGAIN
+      return error.code == EAGAIN ? .silent : .secure
     }
   }
 

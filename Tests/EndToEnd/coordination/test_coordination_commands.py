@@ -226,7 +226,7 @@ class Successions(OnServer):
         waiter = self.candidate("waiter", ttl=LONG_TTL)
         self.queued(2)
         waiter.terminate()
-        self.assertEqual(waiter.wait(30), 143)
+        self.assertEqual(waiter.wait(30), -signal.SIGTERM, "systemd would take the exit code 143 for a failure")
         self.queued(1)
 
 
@@ -349,7 +349,7 @@ class Services(OnServer):
         self.assertIn([self.name, "1"], [line.split() for line in self.call("service", "ls").stdout.splitlines()])
         wait_until(lambda: '"added"' in self.text("watch"), "the watcher's word of it")
         child.terminate()
-        self.assertEqual(child.wait(30), 143)
+        self.assertEqual(child.wait(30), -signal.SIGTERM)
         self.assertEqual(self.listed(), [])
         wait_until(lambda: '"removed"' in self.text("watch"), "the watcher's word of the end")
         events = [json.loads(line)["event"] for line in self.text("watch").splitlines()]
@@ -399,7 +399,7 @@ class Guard(unittest.TestCase):
         self.addCleanup(self.end_orders)
         for order in orders:
             self.order(order)
-        words = " ".join([leasehold(), "guard", "--", "sh", "-c", f'"{script}"'])
+        words = " ".join([leasehold(), "guard", "server", "3", "--", "sh", "-c", f'"{script}"'])
         child = spawn(["bash", "-c", f"exec {words} 3<&{reading}"], self.space / "log", pass_fds=(reading,))
         os.close(reading)
         self.addCleanup(lambda: child.poll() is None and (child.kill(), child.wait()))

@@ -33,8 +33,8 @@ class Job(unittest.TestCase):
     def cancel(self, pipeline):
         self.assertEqual(202, self.node.call("POST", f"/v1/pipelines/{quote(pipeline, safe='')}/cancel")[0])
 
-    def assert_stopped(self, job):
-        self.assertEqual(143, job.process.wait(20), job.text())
+    def assert_stopped(self, job, status=143):
+        self.assertEqual(status, job.process.wait(20), job.text())
         wait_until(lambda: not Path("/proc", self.child, "cwd").exists(), "the end of the job's child")
 
     def test_any_id_is_cancelled_however_the_job_takes_the_signal(self):
@@ -49,10 +49,10 @@ class Job(unittest.TestCase):
         self.assertEqual((7, ""), (job.process.wait(20), job.text()))
 
     def test_a_signal_to_the_script_stops_the_job(self):
-        for number in (signal.SIGTERM, signal.SIGINT):
+        for number, status in ((signal.SIGTERM, 143), (signal.SIGINT, -signal.SIGINT)):
             job = self.running("p")
             job.signal(number)
-            self.assert_stopped(job)
+            self.assert_stopped(job, status)
 
     def test_a_job_does_not_outlive_a_killed_script(self):
         self.running("p").process.kill()

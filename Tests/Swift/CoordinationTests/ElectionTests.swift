@@ -203,7 +203,9 @@ import Testing
         try await group.waitForAll()
       }
       #expect(resource.state.tokens.count == 24 && resource.state.mostUsers == 1 && resource.state.refused == 0)
+      try await lock.acquire(timeout: .zero).release()
       let held = try #require(try await lock.tryAcquire())
+      await #expect(throws: CoordinationError.timedOut) { try await lock.acquire(timeout: .zero) }
       #expect(try await lock.tryAcquire() == nil)
       await #expect(throws: CoordinationError.timedOut) { try await lock.acquire(timeout: .milliseconds(200)) }
       try await waitUntil("who gave up has left the queue, long before its lease's end", within: .seconds(25)) {

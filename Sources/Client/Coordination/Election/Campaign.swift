@@ -11,6 +11,8 @@ struct Campaign: Sendable {
   let value: [UInt8]
   let options: TenureOptions
   let logger: Logger
+  /// Called each time that the candidate begins to wait for another one.
+  var onWait: @Sendable () async -> Void = {}
 
   /// Time between two attempts to reach a store that does not answer.
   private static let pause = Duration.milliseconds(200)
@@ -98,7 +100,9 @@ struct Campaign: Sendable {
           switch question {
           case .enqueue: return try await enqueue(key, lease)
           case .look(let revision): return try await look(key, revision)
-          case .await(let other, let revision): return try await untilDeleted(other, from: revision)
+          case .await(let other, let revision):
+            await onWait()
+            return try await untilDeleted(other, from: revision)
           }
         } catch {
           if error.isLeaseNotFound { return .answer(.leaseGone, storeRevision: 0) }

@@ -35,9 +35,11 @@ public struct Election: Sendable {
   /// - Parameter value: the leader's value for observers, such as its name or address.
   /// - Throws: `EtcdError` if repeating the request cannot help; `CancellationError` if the task is cancelled. The
   ///   candidacy has then ended.
-  public func campaign(_ value: String) async throws -> Tenure {
+  public func campaign(_ value: String) async throws -> Tenure { try await campaign(value) {} }
+
+  package func campaign(_ value: String, onWait: @escaping @Sendable () async -> Void) async throws -> Tenure {
     let campaign = Campaign(
-      client: client, prefix: prefix, value: Array(value.utf8), options: options, logger: logger)
+      client: client, prefix: prefix, value: Array(value.utf8), options: options, logger: logger, onWait: onWait)
     guard let tenure = try await campaign.win() else { preconditionFailure("a candidate waits its turn") }
     return tenure
   }

@@ -11,6 +11,9 @@ public struct Lock: Sendable {
   public let options: TenureOptions
   private let campaign: Campaign
 
+  /// How long the store may take to say whether the lock is free.
+  private static let answerPatience = Duration.seconds(10)
+
   public init(
     _ name: String, client: EtcdClient, options: TenureOptions = TenureOptions(),
     logger: Logger = Logger(label: "lock", factory: { _ in SwiftLogNoOpLogHandler() })
@@ -22,15 +25,16 @@ public struct Lock: Sendable {
   }
 
   /// Waits for the lock, also while the store is unavailable.
-  /// - Parameter timeout: nil to wait as long as necessary.
+  /// - Parameter timeout: nil to wait as long as necessary; zero to take the lock only if it is free.
   /// - Throws: `CoordinationError.timedOut`; `EtcdError` if repeating the request cannot help; `CancellationError`. The
   ///   caller has then left the queue.
   public func acquire(timeout: Duration? = nil) async throws -> Tenure {
     guard let timeout else { return try await wait() }
+    let onlyIfFree = timeout == .zero
     return try await withThrowingTaskGroup(of: Tenure?.self) { group in
-      group.addTask { try await wait() }
+      group.addTask { try await campaign.win(onlyIfFree: onlyIfFree) }
       group.addTask {
-        try await Task.sleep(for: timeout)
+        try await Task.sleep(for: onlyIfFree ? Self.answerPatience : timeout)
         return nil
       }
       let first = try await group.next() ?? nil

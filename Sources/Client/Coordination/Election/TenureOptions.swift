@@ -8,7 +8,7 @@ public struct TenureOptions: Hashable, Sendable {
   /// The lease's TTL, in whole seconds, at least 1. If the holder dies, the place is free within this time, plus the
   /// time that the store takes to notice (half a second with etcd).
   public var ttl: Duration
-  /// Time between two renewals; nil: half the TTL.
+  /// Time between two renewals; nil: a fifth of the TTL.
   public var renewal: Duration?
   /// How long before the lease's end the place counts as lost; nil: a sixth of the TTL.
   public var margin: Duration?
@@ -19,7 +19,7 @@ public struct TenureOptions: Hashable, Sendable {
     self.margin = margin
   }
 
-  package var effectiveRenewal: Duration { renewal ?? ttl / 2 }
+  package var effectiveRenewal: Duration { renewal ?? ttl / 5 }
   package var effectiveMargin: Duration { margin ?? ttl / 6 }
 
   package func check() throws(CoordinationError) {

@@ -1,0 +1,27 @@
+import CLinux
+import Glibc
+
+/// A child process that only reports the signals that reach it. A signal does not say who else has got it.
+package struct SignalWitness {
+  package let id: pid_t
+  /// Becomes readable at a report.
+  package let descriptor: Int32
+
+  package init() throws(CommandFailure) {
+    let reports = try ChildProcess.pipe()
+    defer { close(reports.write) }
+    descriptor = reports.read
+    id = leasehold_start_signal_witness(reports.write)
+    guard id > 0 else { throw CommandFailure("cannot start a process: \(String(cString: strerror(errno)))") }
+  }
+
+  /// The signals since the last call.
+  package func take(waitingMilliseconds time: Int32 = 0) -> [Int32] {
+    readNumbers(from: descriptor, waitingMilliseconds: time)
+  }
+
+  package func end() {
+    kill(id, SIGKILL)
+    while waitpid(id, nil, 0) < 0, errno == EINTR {}
+  }
+}

@@ -1,0 +1,183 @@
+import CLinux
+import CoordinationCore
+import Glibc
+import Primitives
+
+/// The process between a wrapper, such as `leasehold lock`, and its command. It carries out the actions of a
+/// `CommandGuard`, so the command ends in time even if the wrapper is suspended or killed.
+///
+/// It has one thread. So when it learns that a signal to the group has ended the command, its own handler has run.
+struct GuardProcess {
+  /// The first argument: `guard PURPOSE DESCRIPTOR,… NAME=VALUE… -- COMMAND…`. The first descriptor has the orders, and
+  /// the others are for the command. A name without a value is unset.
+  static let word = "guard"
+  private static let maxOrderBytes = 4_096
+
+  private let signals: SignalPipe
+  private let timer: Int32
+  private var core: CommandGuard
+  /// Nil when the wrapper has ended.
+  private var orders: Int32?
+  private var partialOrder: [UInt8] = []
+  private var witness: SignalWitness?
+  private var command: pid_t?
+  /// Messages wait until standard error takes them, because a full pipe must not hold up a deadline.
+  private var messages: [String] = []
+
+  /// Returns only if this process is not a guard. Call it before the first thread starts.
+  static func runIfNamed() {
+    // A failure to read the arguments is reported when they are parsed.
+    guard let words = try? Invocation.arguments().dropFirst(), words.first == word else { return }
+    do {
+      var process = try GuardProcess(Array(words.dropFirst().prefix { $0 != "--" }))
+      while true { process.turn() }
+    } catch {
+      error.exit()
+    }
+  }
+
+  private init(_ words: [String]) throws(CommandFailure) {
+    let descriptors = words.dropFirst().first?.split(separator: ",").compactMap { Int32($0) } ?? []
+    guard let orders = descriptors.first, let purpose = CommandGuard.Purpose(rawValue: words[0]),
+      fcntl(orders, F_SETFD, FD_CLOEXEC) == 0, !Invocation.wrappedWords.isEmpty
+    else { throw CommandFailure("only `leasehold lock` and its like start a guard", code: .usage) }
+    self.orders = orders
+    _ = fcntl(orders, F_SETFL, O_NONBLOCK)
+    for descriptor in try InheritedDescriptors.list() where !descriptors.contains(descriptor) { close(descriptor) }
+    for variable in words.dropFirst(2) { putenv(strdup(variable)) }
+    core = CommandGuard(purpose, ignoring: Set(SignalPipe.stopping.filter(Invocation.ignores).map(Signal.init)))
+    leasehold_signal_at_parent_death(0)
+    leasehold_name_thread(Descendants.guardName)
+    leasehold_adopt_orphans()
+    // Job control suspends the command, but not its deadlines.
+    for number in [SIGTSTP, SIGTTIN, SIGTTOU] { signal(number, SIG_IGN) }
+    signals = try SignalPipe()
+    var none = sigset_t()
+    pthread_sigmask(SIG_SETMASK, &none, nil)
+    let witness = try SignalWitness()
+    setpgid(witness.id, witness.id)
+    self.witness = witness
+    timer = timerfd_create(CLOCK_BOOTTIME, Int32(TFD_CLOEXEC | TFD_NONBLOCK))
+    guard timer >= 0 else { throw CommandFailure("cannot guard a command: \(String(cString: strerror(errno)))") }
+  }
+
+  private mutating func turn() {
+    wait()
+    // The time is read first, so that a decision knows all that has happened before it.
+    let now = BootClock.now
+    readEvents()
+    if now >= core.nextDeadline {
+      let descendants = findDescendants()
+      readEvents()
+      handle(.deadline(descendants), at: now)
+    }
+    printMessages()
+  }
+
+  private func wait() {
+    var setting = itimerspec(it_interval: timespec(), it_value: BootClock.timerValue(of: core.nextDeadline))
+    timerfd_settime(timer, Int32(TFD_TIMER_ABSTIME), &setting, nil)
+    let sources = [orders, timer, signals.descriptor, witness?.descriptor].compactMap(\.self)
+    var waits = sources.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
+    if !messages.isEmpty { waits.append(Self.roomForMessages) }
+    poll(&waits, nfds_t(waits.count), -1)
+  }
+
+  // MARK: Events
+
+  private mutating func readEvents() {
+    readOrders()
+    while case let numbers = signals.take(), !numbers.isEmpty {
+      for number in numbers where StopRequest.isForCommand(number) { handle(.signal(Signal(number), .group)) }
+      reap()
+    }
+    for number in witness?.take() ?? [] { handle(.signal(Signal(number), .everyone)) }
+  }
+
+  private mutating func readOrders() {
+    var buffer = [UInt8](repeating: 0, count: Self.maxOrderBytes)
+    while let orders, case let count = read(orders, &buffer, buffer.count), count >= 0 {
+      guard count > 0, partialOrder.count < Self.maxOrderBytes else {
+        self.orders = nil
+        return handle(.wrapperEnded)
+      }
+      partialOrder += buffer[..<count]
+      while let end = partialOrder.firstIndex(of: UInt8(ascii: "\n")) {
+        if let order = GuardOrder(line: String(decoding: partialOrder[..<end], as: UTF8.self)) { handle(.order(order)) }
+        partialOrder.removeSubrange(...end)
+      }
+    }
+  }
+
+  /// - Returns: whether a child is left. Orphans become children of the guard.
+  @discardableResult private mutating func reap() -> Bool {
+    while true {
+      var status: Int32 = 0
+      switch waitpid(-1, &status, WNOHANG) {
+      case -1: return false
+      case 0: return true
+      case witness?.id: witness = nil
+      case command: handle(.commandEnded(code: ChildProcess.exitCode(ofStatus: status)))
+      default: handle(.orphanEnded)
+      }
+    }
+  }
+
+  private mutating func findDescendants() -> Descendants {
+    guard let command else { return Descendants([]) }
+    let found = ProcessTree.descendants(withCommand: command).filter { $0.id != witness?.id }
+    guard found.isEmpty else { return Descendants(found) }
+    witness.take()?.end()
+    return Descendants([], hasUnseen: reap())
+  }
+
+  // MARK: Actions
+
+  private mutating func handle(_ event: CommandGuard.Event, at time: MonotonicTime = BootClock.now) {
+    var actions: [CommandGuard.Action] = []
+    core.handle(event, at: time, &actions)
+    for action in actions {
+      switch action {
+      case .start: start()
+      case .send(let signal, let process): Self.send(signal, to: process)
+      case .say(let notice): messages.append(notice.text)
+      case .exit(let code):
+        witness?.end()
+        printMessages()
+        exit(code)
+      }
+    }
+  }
+
+  private mutating func start() {
+    do {
+      let id = try WrappedCommand.start(Invocation.wrappedWords)
+      command = id
+      handle(.commandStarted(id: id))
+    } catch {
+      messages.append(error.reason)
+      handle(.commandEnded(code: error.code))
+    }
+  }
+
+  /// sudo takes no signal from its own process group, to which the guard belongs. So a shell in another group sends it.
+  private static func send(_ signal: Signal, to process: Descendants.Process) {
+    let words = ["sh", "-c", "kill -\(signal.number) \(process.id) 2>/dev/null"]
+    guard process.isSudo, signal != .kill,
+      let sender = try? ChildProcess("sh", words, environment: ChildProcess.environment, group: 0)
+    else {
+      kill(process.id, signal.number)
+      return
+    }
+    while waitpid(sender.id, nil, 0) < 0, errno == EINTR {}
+  }
+
+  private static var roomForMessages: pollfd { pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0) }
+
+  private mutating func printMessages() {
+    var room = Self.roomForMessages
+    while !messages.isEmpty, poll(&room, 1, 0) > 0 {
+      Console.complain("leasehold: \(messages.removeFirst())".printable)
+    }
+  }
+}
