@@ -13,6 +13,8 @@ package final class CleaningRun {
     package var maxBytes: Int64?
     package var minFree: FreeSpaceFloor?
     package var minFreeInodes: FreeSpaceFloor?
+    /// See `Retention.sparesHiddenReads`. The previews of a watch go without it, as its janitor does.
+    package var sparesHiddenReads = false
 
     package init(ttlMilliseconds: Int64?, maxBytes: Int64? = nil, minFree: FreeSpaceFloor? = nil) {
       self.ttlMilliseconds = ttlMilliseconds
@@ -147,8 +149,10 @@ package final class CleaningRun {
       let first = sharingDisk[0]
       let missing = missing(of: first, FreeSpaceFloor.bytes)
       let ofHardMark = self.missing(of: first, FreeSpaceFloor.hardMark)
-      let isNeeded = limits.maxBytes != nil || missing.diskBytes > 0 || missing.inodes > 0
+      let isShort = missing.diskBytes > 0 || missing.inodes > 0
+      let isNeeded = limits.maxBytes != nil || isShort
       let stores = sharingDisk.map { cleaner in
+        cleaner.retention.sparesHiddenReads = limits.sparesHiddenReads && isShort
         cleaner.retention.needsInodes = missing.inodes > 0
         cleaner.retention.isBelowHardMark = ofHardMark.diskBytes > 0 || ofHardMark.inodes > 0
         var store = isNeeded ? cleaner.rank() : SpacePlan.Store()

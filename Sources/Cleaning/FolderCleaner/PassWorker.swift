@@ -96,7 +96,7 @@ final class PassWorker {
     let reason = folder.facts(about: entry, request, checksProcesses: false).verdict.reason
     let wasRefused = !pass.refusedKeys.isEmpty && pass.refusedKeys.contains(pathHash(entry.path))
     if reason == nil, !wasRefused {
-      findings.space.candidates.add(UseOrder.Rank(entry), plannedGain(of: entry))
+      findings.space.candidates.add(retention.rank(of: entry), plannedGain(of: entry))
     } else {
       noteUndeletable(entry)
     }

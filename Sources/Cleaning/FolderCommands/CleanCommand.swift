@@ -113,6 +113,7 @@ package struct CleanCommand: ParsableCommand {
     limits.minFreeInodes = try Self.value("--min-free-inodes", space.minFreeInodes, "5%") { text in
       text.hasSuffix("%") ? FreeSpaceFloor(text: text) : nil
     }
+    limits.sparesHiddenReads = true
     if folders.contains("") { throw CommandFailure("the name of a folder is empty", code: .usage) }
     let missing = roots.filter { realPath($0) == nil }
     let present = missing == roots ? roots : roots.filter { !missing.contains($0) }

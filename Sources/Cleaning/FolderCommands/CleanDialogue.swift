@@ -124,10 +124,11 @@ struct CleanDialogue {
     let missingInodes = cleaning.missingInodes(of: cleaner)
     guard missingBytes > 0 || missingInodes > 0 else { return nil }
     let missing = missingBytes > 0 ? Figures.bytes(missingBytes) : Figures.count(missingInodes, "inode")
+    let hidden = cleaner.retention.recording == .daily ? ", and under relatime all that was read within a day" : ""
     let cause =
       cleaning.hasFreedLittle
       ? "the deletions have freed little: look for snapshots and links"
-      : "other files fill the disk, or \(rest); \(SpacePlan.ruleForRecentEntries)"
+      : "other files fill the disk, or \(rest); \(SpacePlan.ruleForRecentEntries)\(hidden)"
     return "the disk of \(root) lacks \(missing); \(cause)"
   }
 }

@@ -11,6 +11,7 @@ import zipfile
 import pypi
 from folder_site import DAY, ORDINARY, as_user, names, needs_root
 from harness import leasehold, only_in_soak, patient, wait_until
+from preloads import days_ahead, faketime_library
 from silent_server import with_silent_mount
 from space_site import MIB, Site
 
@@ -82,6 +83,10 @@ class RunningBuild(SmallDisk):
     """Go's linker reads the packages from the cache, long after the build has found them there."""
 
     MINIMUM = 40 * MIB
+    WAITING_LINKER = """
+case "$1 $2" in */link\\ -o) touch "${0%/*}/begun"; until [ -e "${0%/*}/go-on" ]; do sleep 0.05; done ;; esac
+exec "$@"
+"""
 
     def setUp(self):
         super().setUp()
@@ -91,13 +96,13 @@ class RunningBuild(SmallDisk):
         self.old = self.old_files([f"00/{number:064x}-d" for number in range(3)], bytes(MIB))
         self.wait_for_build(self.build(0))
 
-    def build(self, version):
+    def build(self, version, *flags):
         data = ", ".join(str(version + number) for number in range(20_000))
         packages = {f"p{number}/p.go": f"package p{number}\nvar Data = []int{{{data}}}\n" for number in range(4)}
         imports = "".join(f'import _ "project/p{number}"\n' for number in range(4))
         self.sources(self.project, packages | {
             "go.mod": "module project\ngo 1.19\n", "main.go": f"package main\n{imports}func main() {{}}\n"})
-        return self.background("go", "build", "-o", self.space / "program", cwd=self.project)
+        return self.background("go", "build", *flags, "-o", self.space / "program", cwd=self.project)
 
     def wait_for_build(self, build):
         self.assertEqual(0, build.process.wait(patient(120)), build.text())
@@ -128,6 +133,28 @@ class RunningBuild(SmallDisk):
         self.check_builds_during_a_download(lambda: codes.append(self.run_as_user(*command, check=False).returncode))
         self.assertEqual(5, codes[-1])
         self.assertLessEqual(set(codes), {0, 5})
+
+    @unittest.skipUnless(faketime_library(), "libfaketime is missing")
+    def test_clean_spares_a_warm_build_whose_reads_relatime_hides(self):
+        def clean():
+            return self.run_as_user(*days_ahead(self.space, 11 * 60 / DAY), leasehold(), "clean", self.root,
+                                    f"--min-free={self.MINIMUM}", "--yes", check=False)
+
+        (self.space / "program").unlink()
+        self.sources(self.space, {"tool": self.WAITING_LINKER})
+        self.wait_for_build(self.build(0))
+        (self.space / "program").unlink()
+        self.leave_free(self.MINIMUM * 5 // 8)
+        build = self.build(0, f"-toolexec=sh {self.space}/tool")
+        wait_until((self.space / "begun").exists, build.text, 120)
+        done = clean()
+        (self.space / "go-on").touch()
+        self.wait_for_build(build)
+        self.assertEqual((5, []), (done.returncode, self.present(self.old)))
+        self.assertIn("under relatime all that was read within a day", done.stderr)
+        self.leave_free(self.MINIMUM // 2 - MIB // 8)
+        self.assertIn("order of use is unknown", clean().stderr)
+        self.assertGreaterEqual(self.free(), self.MINIMUM // 2)
 
 
 class Uv(SmallDisk):

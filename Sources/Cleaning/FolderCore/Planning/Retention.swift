@@ -1,3 +1,4 @@
+import Primitives
 import SpaceRule
 
 /// Answers "is this entry due, and why?" for `scan`, `clean`, jobs, `import`, and the first pass and the preview of `watch`.
@@ -49,6 +50,8 @@ package struct Retention: Sendable {
   /// Whether the disk lacks inodes, and not only space.
   package var needsInodes = false
   package var isBelowHardMark = false
+  /// Whether a read that `relatime` may have hidden counts as one of the last minutes: see `rank`.
+  package var sparesHiddenReads = false
   package var job: JobPlan?
   /// The hashes of the keys that the user has agreed to. Nil if nobody was asked.
   package var approvedKeys: Set<UInt64>?
@@ -86,8 +89,8 @@ package struct Retention: Sendable {
     if sizeLimit?.isOversized(bytes: entry.diskBytes, idleMilliseconds: idleMilliseconds(of: entry)) == true {
       return Due(reason: .oversized, request: DeletionRequest(.space, lastUseMilliseconds: lastSeen))
     }
-    if let spaceCutoff, isWorthDeletingForSpace(entry), UseOrder.Rank(entry) <= spaceCutoff {
-      let lastUse = max(lastSeen, spaceCutoff.usedMilliseconds)
+    if let spaceCutoff, isWorthDeletingForSpace(entry), rank(of: entry) <= spaceCutoff {
+      let lastUse = max(lastSeen, latestUse(of: entry, within: spaceCutoff))
       var request = DeletionRequest(.space, lastUseMilliseconds: lastUse)
       request.isBeyondHardMark = isBelowHardMark
       return Due(reason: .leastRecentlyUsed, request: request)
@@ -108,9 +111,27 @@ package struct Retention: Sendable {
   /// An empty file frees no space, but it frees an inode.
   package func isWorthDeletingForSpace(_ entry: FolderEntry) -> Bool { entry.diskBytes > 0 || needsInodes }
 
+  /// The entry's place in the order of use. Entries that a running build may need rank a day later than their times say. So
+  /// they keep their order among each other, and the plan takes all of them for recent.
+  package func rank(of entry: FolderEntry) -> UseOrder.Rank {
+    UseOrder.Rank(entry, lastUseMilliseconds: entry.lastUseByTimes + (isSpared(entry) ? FileTimes.dayMilliseconds : 0))
+  }
+
+  /// The latest use with which the entry is still within the cutoff.
+  private func latestUse(of entry: FolderEntry, within cutoff: UseOrder.Rank) -> Int64 {
+    if isSpared(entry) { return cutoff.usedMilliseconds - FileTimes.dayMilliseconds }
+    return sparesHiddenReads ? min(cutoff.usedMilliseconds, sparedAfterMilliseconds) : cutoff.usedMilliseconds
+  }
+
+  private var sparedAfterMilliseconds: Int64 { nowMilliseconds - FreeSpaceFloor.sparedMilliseconds }
+
+  private func isSpared(_ entry: FolderEntry) -> Bool {
+    sparesHiddenReads && (entry.lastUseByTimes > sparedAfterMilliseconds || mayHideRecentRead(of: entry))
+  }
+
   /// `relatime` records no further read for a day after the one that it has recorded.
   func mayHideRecentRead(of entry: FolderEntry) -> Bool {
-    let isWithinDay = entry.times.accessed > nowMilliseconds - FileTimes.dayMilliseconds
+    let isWithinDay = entry.times.accessed > sparedAfterMilliseconds - FileTimes.dayMilliseconds
     return recording == .daily && entry.times.isReadSinceChange && isWithinDay
   }
 
