@@ -15,6 +15,8 @@ struct DiskPlanner: Sendable {
   private var pauses: [String: Pause] = [:]
   /// By the cache whose janitor has made it: a plan whose duration is not known yet.
   private var lastPlans: [String: (disk: String, begunAt: MonotonicTime, leastPauseMilliseconds: Int64)] = [:]
+  /// The disks whose last plan has found nothing, but had to spare the entries of the last minutes.
+  private var sparedDisks: Set<String> = []
   private var firstShortageAt: MonotonicTime?
 
   /// Returns whether it has made a plan. `disk` is a fresh measurement by the janitor of `planner`.
@@ -27,6 +29,9 @@ struct DiskPlanner: Sendable {
       space.stores[cache]?.rules = view.rules
       space.stores[cache]?.nonEntryBytes = view.nonEntryBytes
     }
+    let isBelowHardMark = space.stores.values.contains { disk.isBelowHardMark(under: $0.rules.policy) }
+    // The disk may be full before the pause is over.
+    if isBelowHardMark, sparedDisks.remove(disk.id) != nil { pauses[disk.id] = nil }
     guard pauses[disk.id]?.isOver(at: now.steady) != false else { return false }
     guard space.needsPlan(for: disk, at: now.wall.milliseconds) else { return false }
     if awaitsJanitors, waitsForStart(on: disk, at: now.steady) { return false }
@@ -40,7 +45,9 @@ struct DiskPlanner: Sendable {
       }
       if space.stores[cache]?.hasVictims == true { actions.append(.wake(cache: cache)) }
     }
-    lastPlans[planner] = (disk.id, now.steady, actions.count > countBefore ? 0 : Self.fruitlessPauseMilliseconds)
+    let isFruitless = actions.count == countBefore
+    if isFruitless, !isBelowHardMark { sparedDisks.insert(disk.id) } else { sparedDisks.remove(disk.id) }
+    lastPlans[planner] = (disk.id, now.steady, isFruitless ? Self.fruitlessPauseMilliseconds : 0)
     return true
   }
 
