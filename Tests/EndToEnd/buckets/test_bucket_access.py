@@ -128,6 +128,16 @@ class Access(BucketCase):
         self.assertEqual(0, self.list(store.url, **uri, AWS_CONTAINER_AUTHORIZATION_TOKEN=token.read_text()).returncode)
         self.assertRegex(self.list(store.url, **uri).stderr, "the container's agent at .* gives no keys, but the status 401")
 
+    def test_a_call_for_keys_that_fails_for_a_moment_is_repeated(self):
+        keys = json.dumps({"AccessKeyId": "a", "SecretAccessKey": "s", "Token": "t", "Expiration": "2099-01-01T00:00:00Z"})
+        answers = [(429, {}, ""), (500, {}, ""), (200, {}, keys)]
+        agent = Mock(self.space, lambda _: answers.pop(0) if answers else (503, {}, "out of\nbreath"))
+        store = Mock(self.space, listing)
+        done = self.list(store.url, AWS_CONTAINER_CREDENTIALS_FULL_URI=agent.url)
+        self.assertEqual(0, done.returncode, done.stderr)
+        done = self.list(store.url, AWS_CONTAINER_CREDENTIALS_FULL_URI=agent.url)
+        self.assertIn("the status 503 (out of breath): try again later", done.stderr)
+
     @only_in_soak
     def test_the_guides_file_for_an_instance_role(self):
         def metadata(request):

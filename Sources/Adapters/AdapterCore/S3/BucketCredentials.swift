@@ -104,9 +104,11 @@ package struct KeyRenewal: Sendable {
 
   package func isDue(at now: Int64) -> Bool { now >= max(renewAt, restsUntil) }
 
+  package func hasValidKeys(at now: Int64) -> Bool { now < keys?.expiresAtMilliseconds ?? .min }
+
   /// Keys that are still valid serve while their renewal fails. Nil before the first result.
   package func current(at now: Int64) -> Result<BucketCredentials, BucketFault>? {
-    if let fault, now >= keys.map({ $0.expiresAtMilliseconds ?? .min }) ?? .min { return .failure(fault) }
+    if let fault, !hasValidKeys(at: now) { return .failure(fault) }
     return keys.map { .success($0) }
   }
 

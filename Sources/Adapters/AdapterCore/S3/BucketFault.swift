@@ -25,7 +25,7 @@ package struct StoreRefusal: Error, Hashable, Sendable, CustomStringConvertible 
 
   private static let temporaryCodes: Set<String> = [
     "SlowDown", "RequestTimeout", "InternalError", "ServiceUnavailable", "OperationAborted", "ThrottlingException",
-    "TooManyRequests",
+    "TooManyRequests", "Throttling", "IDPCommunicationError",
   ]
   private static let credentialCodes: Set<String> = ["ExpiredToken", "InvalidToken", "TokenRefreshRequired"]
   private static let maxMessageCharacters = 300
@@ -58,8 +58,12 @@ package struct StoreRefusal: Error, Hashable, Sendable, CustomStringConvertible 
     status == 401 || status == 403 || status == 400 && code.isEmpty || Self.credentialCodes.contains(code)
   }
 
+  /// The beginning of the message, on one line.
+  package var words: Substring {
+    message.split { $0.isWhitespace }.joined(separator: " ").prefix(Self.maxMessageCharacters)
+  }
+
   package var description: String {
-    let words = message.split { $0.isWhitespace }.joined(separator: " ").prefix(Self.maxMessageCharacters)
     var text = "the store answers \(status)"
     if !code.isEmpty { text += " \(code)" }
     if !words.isEmpty { text += ": \(words)" }

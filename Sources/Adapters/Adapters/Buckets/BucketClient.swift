@@ -79,7 +79,7 @@ package final class BucketClient: Sendable {
     // Finds wrong settings at the start.
     try connections.client(for: address)
     self.connections = connections
-    keys = KeyKeeper(connections: connections) { () throws(BucketFault) in
+    keys = KeyKeeper(connections: connections, maxTries: purpose.maxTries) { () throws(BucketFault) in
       try BucketFiles.access(environment: environment, endpoint: endpoint).keys
     }
     route = Mutex((access, address))

@@ -3,21 +3,26 @@ import CFolders
 import Glibc
 import HostSupport
 import NIOCore
+import Primitives
 import Wire
 
 /// Fetches the keys for a store, and renews them before they expire.
 actor KeyKeeper {
   private static let maxProcessSeconds = 60
   private static let pollInterval = Duration.milliseconds(10)
+  private static let pauses = Backoff(firstMilliseconds: 200, longestMilliseconds: 2_000)
 
   /// Reads variables and files again, because keys are replaced there, too.
   private let source: @Sendable () throws(BucketFault) -> KeySource
   private let connections: StoreConnections
+  private let maxTries: Int
   private var renewal = KeyRenewal()
   private var fetching: Task<Void, Never>?
 
-  init(connections: StoreConnections, source: @escaping @Sendable () throws(BucketFault) -> KeySource) {
-    (self.connections, self.source) = (connections, source)
+  init(connections: StoreConnections, maxTries: Int, source: @escaping @Sendable () throws(BucketFault) -> KeySource) {
+    self.connections = connections
+    self.maxTries = maxTries
+    self.source = source
   }
 
   /// - Parameter wereRefused: the store has refused the last ones.
@@ -57,13 +62,10 @@ actor KeyKeeper {
     let (client, context) = (
       try connections.client(for: address), "\(address.server) gives no keys for \(identity.role)"
     )
-    let answer: WebAnswer
-    do throws(WebFailure) {
-      answer = try await client.send(
+    let answer = try await repeating(context) { () async throws(WebFailure) in
+      try await client.send(
         "POST", address.path(of: nil), headers: [("content-type", "application/x-www-form-urlencoded")],
         body: ByteBuffer(bytes: identity.form(token: token)), isIdempotent: true)
-    } catch {
-      throw .answer("\(context): \(error)")
     }
     let body = Array(answer.body.readableBytesView)
     guard answer.status == 200 else { throw .answer("\(context): \(StoreRefusal(status: answer.status, body: body))") }
@@ -74,14 +76,37 @@ actor KeyKeeper {
     let headers = try authorization(agent.token).map { [("authorization", $0)] } ?? []
     let context = "the container's agent at \(agent.address.server) gives no keys"
     let client = try connections.agentClient(for: agent.address)
-    let answer: WebAnswer
-    do throws(WebFailure) { answer = try await client.send("GET", agent.target, headers: headers) } catch {
-      throw .answer("\(context): \(error)")
+    let answer = try await repeating(context) { () async throws(WebFailure) in
+      try await client.send("GET", agent.target, headers: headers)
     }
+    let body = Array(answer.body.readableBytesView)
     guard answer.status == 200 else {
-      throw .answer("\(context), but the status \(answer.status): check the role of this task or service account")
+      let refusal = StoreRefusal(status: answer.status, body: body)
+      let words = refusal.words.isEmpty ? "" : " (\(refusal.words))"
+      let remedy = refusal.isTemporary ? "try again later" : "check the role of this task or service account"
+      throw .answer("\(context), but the status \(answer.status)\(words): \(remedy)")
     }
-    return try BucketCredentials(agentAnswer: Array(answer.body.readableBytesView))
+    return try BucketCredentials(agentAnswer: body)
+  }
+
+  /// Repeats a call that may succeed soon, and returns its last answer. Requests wait meanwhile, so it is made only once while
+  /// the present keys are valid: `KeyRenewal` then has it repeated later.
+  private func repeating(_ context: String, _ call: @Sendable () async throws(WebFailure) -> WebAnswer)
+    async throws(BucketFault) -> WebAnswer
+  {
+    var pauses = Self.pauses
+    while true {
+      let isLast = pauses.count + 1 >= maxTries || renewal.hasValidKeys(at: wallMilliseconds())
+      do throws(WebFailure) {
+        let answer = try await call()
+        let isTemporary = StoreRefusal(status: answer.status, body: Array(answer.body.readableBytesView)).isTemporary
+        if isLast || !isTemporary { return answer }
+      } catch {
+        if isLast { throw .answer("\(context): \(error)") }
+      }
+      // Nothing cancels this task.
+      try? await Task.sleep(for: .milliseconds(pauses.nextMilliseconds()))
+    }
   }
 
   private func authorization(_ token: ContainerAgent.Token?) throws(BucketFault) -> String? {
