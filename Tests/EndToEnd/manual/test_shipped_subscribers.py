@@ -128,6 +128,7 @@ class RedisWithoutReports(unittest.TestCase):
 
     def start(self):
         self.consumer = self.space.own(Background(self.space, "consumer", [
+            "env", f"XDG_STATE_HOME={self.space}/state",
             sys.executable, REPOSITORY / "Examples/redis-consumer", "--events", self.node.events_path, "--api", self.node.api_path,
             "--cache", "ccache", "--prefix", "ccache:", "--redis", f"127.0.0.1:{self.port}"]))
 
@@ -187,6 +188,26 @@ class RedisWithoutReports(unittest.TestCase):
             wait_until(lambda: not names(), "the end of the subscription")
             self.start()
             self.assertEqual([first], wait_until(names, "the subscription"))
+
+    def test_the_name_outlives_the_data_of_redis(self):
+        def subscribers():
+            return {one["name"]: one["connected"] for one in self.node.call("GET", "/v1/subscribers")[1]["subscribers"]}
+
+        for first in ("other", "ccache:k", "leasehold-subscriber:ccache"):
+            self.begin("ttl=1h")
+            self.redis("SET", first, "redis-0123abcd")
+            self.start()
+            (name,) = wait_until(subscribers, "the subscription")
+            self.assertEqual("subscriber" in first, name == "redis-0123abcd")
+            for left in ("other", "ccache:k"):
+                self.consumer.stop()
+                wait_until(lambda: not any(subscribers().values()), "the end of the subscription")
+                self.redis("FLUSHALL")
+                self.redis("SET", left, "x")
+                self.start()
+                wait_until(lambda: any(subscribers().values()), "the subscription", log=self.consumer.log)
+                self.assertEqual({name: True}, subscribers())
+            wait_until(lambda: self.doctor().returncode == 0, lambda: self.doctor().stdout)
 
     def test_it_says_so_if_redis_cannot_tell_idle_times(self):
         self.begin("ttl=1h", "--maxmemory-policy", "allkeys-lfu")
