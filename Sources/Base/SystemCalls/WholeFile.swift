@@ -54,6 +54,7 @@ package enum WholeFile {
     guard written == bytes.count, fdatasync(descriptor) == 0 else {
       let reason = describe(errno)
       close(descriptor)
+      unlink(draft)
       return "\(draft): \(reason)"
     }
     close(descriptor)

@@ -44,10 +44,14 @@ package enum UnixSocketFile {
   /// Sets the mode of the new socket and renames it.
   package static func publish(_ temporary: String, as path: String, mode: UInt16) throws(WireError) {
     guard chmod(temporary, mode_t(mode)) == 0, rename(temporary, path) == 0 else {
-      let reason = describe(errno)
+      let code = errno
       unlink(temporary)
-      throw .cannotListen(path, reason: reason)
+      throw failure(code, at: path)
     }
+  }
+
+  static func failure(_ code: Int32, at address: String) -> WireError {
+    code == ENOSPC || code == EDQUOT ? .noRoom(address) : .cannotListen(address, reason: describe(code))
   }
 
   static func remove(_ path: String) { unlink(path) }

@@ -21,10 +21,13 @@ package final class WireServer: Sendable {
   private struct State {
     var isStopping = false
     var listeners: [Listener] = []
+    var waitsForRoom: [Task<Void, Never>] = []
     var connections: [ObjectIdentifier: any Channel] = [:]
     /// Set while connections are refused because the limit is reached, so that this is logged once.
     var isFull = false
   }
+
+  private static let roomRetryMilliseconds = 250
 
   private let group: any EventLoopGroup
   private let threadPool: NIOThreadPool
@@ -93,11 +96,10 @@ package final class WireServer: Sendable {
   }
 
   /// Serves HTTP on a Unix socket, and the line protocol installed by `lines` if the first bytes are not HTTP.
-  @discardableResult
   package func listenUnix(
     path: String, mode: UInt16 = 0o660, services: WireServices,
     lines: (@Sendable (any Channel) throws -> Void)? = nil
-  ) async throws -> Listener {
+  ) async throws {
     try await listenUnix(path: path, mode: mode, limits: services.limits) { channel in
       if let lines {
         try WirePipeline.installHTTPOrLines(on: channel, services: services, lines: lines)
@@ -110,11 +112,37 @@ package final class WireServer: Sendable {
   /// Listens on a Unix socket and passes every accepted connection to `initialize`, on its event loop, before the first
   /// read. A stale socket file is replaced; a socket that another process listens on is an error. When a peer closes
   /// its sending side, `ChannelEvent.inputClosed` is fired.
-  @discardableResult
+  ///
+  /// If the disk is full, the socket appears when there is room: this process may be the one that has to make it.
   package func listenUnix(
     path: String, mode: UInt16 = 0o660, limits: WireLimits = WireLimits(),
     initialize: @escaping @Sendable (any Channel) throws -> Void
-  ) async throws -> Listener {
+  ) async throws {
+    let open: @Sendable () async throws -> Void = { try await self.openUnix(path, mode, limits, initialize) }
+    do { try await open() } catch WireError.noRoom {
+      logger.warning("\(WireError.noRoom(path)); the socket is made as soon as there is room")
+      let task = Task { await self.retryUntilRoom(open) }
+      state.withLock { $0.waitsForRoom.append(task) }
+    }
+  }
+
+  private func retryUntilRoom(_ open: () async throws -> Void) async {
+    while true {
+      do {
+        try await Task.sleep(for: .milliseconds(Self.roomRetryMilliseconds))
+        return try await open()
+      } catch WireError.noRoom {
+        continue
+      } catch {
+        if !Task.isCancelled { logger.error("\(error); correct that, and restart this process") }
+        return
+      }
+    }
+  }
+
+  private func openUnix(
+    _ path: String, _ mode: UInt16, _ limits: WireLimits, _ initialize: @escaping @Sendable (any Channel) throws -> Void
+  ) async throws {
     try UnixSocketFile.checkFree(path)
     let temporary = UnixSocketFile.temporaryPath(beside: path)
     let reachable = try UnixSocketFile.ReachablePath(temporary)
@@ -124,11 +152,14 @@ package final class WireServer: Sendable {
     do {
       channel = try await bootstrap.bind(to: .unixSocket(path: reachable.path)).get()
     } catch {
-      throw Self.listenError(error, path)
+      let failure = Self.listenError(error, path)
+      // A stale socket has an inode for the next try.
+      if failure == .noRoom(path) { UnixSocketFile.remove(path) }
+      throw failure
     }
     do {
       try UnixSocketFile.publish(temporary, as: path, mode: mode)
-      return try adopt(channel, path: path)
+      _ = try adopt(channel, path: path)
     } catch {
       try? await channel.close().get()
       throw error
@@ -199,6 +230,10 @@ package final class WireServer: Sendable {
   /// Stops listening, lets open requests finish for `grace` (HTTP/2 peers get a GOAWAY), and closes the remaining
   /// connections.
   package func stop(grace: TimeAmount) async {
+    for task in state.withLock({ $0.waitsForRoom }) {
+      task.cancel()
+      await task.value
+    }
     let (listeners, connections) = state.withLock { state in
       state.isStopping = true
       defer { state.listeners = [] }
@@ -247,7 +282,7 @@ package final class WireServer: Sendable {
     switch error {
     case let error as WireError: error
     case let error as IOError where error.errnoCode == EADDRINUSE: .addressInUse(address)
-    case let error as IOError: .cannotListen(address, reason: UnixSocketFile.describe(error.errnoCode))
+    case let error as IOError: UnixSocketFile.failure(error.errnoCode, at: address)
     case is SocketAddressError: .cannotListen(address, reason: "no such host or address")
     default: .cannotListen(address, reason: "\(error)")
     }

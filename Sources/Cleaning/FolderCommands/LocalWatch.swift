@@ -25,8 +25,6 @@ package struct LocalWatch: Sendable {
     case shutdown
     /// The name of the systemd unit.
     case unit
-    /// Blocks that the next start frees if the disk is full.
-    case reserve
   }
 
   package let cache: String

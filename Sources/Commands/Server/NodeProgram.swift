@@ -58,6 +58,8 @@ struct NodeProgram {
     var host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger)
     host?.hasNewStore = isNew
     try checkPorts()
+    let reserve = host == nil ? nil : StartReserve(dataDirectory: settings.dataDirectory)
+    reserve?.freeIfNeeded()
     let group = MultiThreadedEventLoopGroup.singleton
     let access = try PeerAccess(settings, group: group, logger: logger)
     let reloads = watch == nil ? await ReloadRequests.listen() : nil
@@ -67,6 +69,7 @@ struct NodeProgram {
       peers = transport
       return TransportLink(transport)
     }
+    let reserving = reserve?.keep()
     let termination = if let watch { watch.termination } else { await Termination.listen() }
     node.milestones.end.whenReached { termination.request() }
     let witnesses = WitnessRound(node, access, peers)
@@ -105,6 +108,8 @@ struct NodeProgram {
     }
     await stop(node, server, started?.sidecar, peers)
     questions.stopAnswering()
+    reserving?.cancel()
+    await reserving?.value
     if let loss = node.milestones.loss { throw await witnesses.announce(loss) }
     if case .failure(let error) = result, !(error is CancellationError) { throw error }
   }

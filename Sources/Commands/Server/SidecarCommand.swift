@@ -49,14 +49,17 @@ struct SidecarProgram {
     guard let host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger) else {
       preconditionFailure("this command always has a sidecar")
     }
+    try makeFolder()
     let client = try EtcdClient(
       settings.cluster.clientConfiguration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger)
     let reloads = await ReloadRequests.listen()
     let termination = await Termination.listen()
     process.reporter.watch(VitalPart.common(.singleton))
+    let reserve = StartReserve(dataDirectory: settings.dataDirectory)
+    reserve.freeIfNeeded()
+    let reserving = reserve.keep()
     // Waits for the cluster, which may take some time.
     let start = {
-      try makeFolder()
       if let started = try await attach(host, reloads) { return started }
       return try await startOnStore(host, client, reloads)
     }
@@ -67,6 +70,8 @@ struct SidecarProgram {
       await started.stop()
     }
     await client.close()
+    reserving.cancel()
+    await reserving.value
     if case .failure(let error) = result, !(error is CancellationError) { throw error }
   }
 

@@ -25,7 +25,11 @@ final class LogOutputs: Sendable {
       case .standardError: descriptors.append(STDERR_FILENO)
       case .standardOutput: descriptors.append(STDOUT_FILENO)
       case .file(let path):
-        let descriptor = Self.open(path)
+        var descriptor = Self.open(path)
+        if descriptor < 0, errno == ENOSPC || errno == EDQUOT {
+          Console.complain("leasehold: the disk has no room for \(path), so the log goes here until the next reload")
+          descriptor = fcntl(STDERR_FILENO, F_DUPFD_CLOEXEC, 0)
+        }
         guard descriptor >= 0 else {
           throw SettingsError("--log-outputs: cannot open \(path): \(String(cString: strerror(errno)))")
         }

@@ -164,10 +164,12 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     try await WatchUnit.install(all, arguments: unitArguments(all)) { try await watch(all) }
   }
 
-  /// A first pass needs no data, but it knows no images.
+  /// A first pass needs no data, but it knows neither images nor a minimum of inodes.
   private func needsInterimData(_ all: [WatchedFolder]) -> Bool {
-    guard !dryRun, all[0].setup.policy.freeSpace != nil, !all.allSatisfy(\.hasRoomForData) else { return false }
-    return foldersOfFirstPass(among: all).count < all.count
+    let policy = all[0].setup.policy
+    let makesRoom = !dryRun && (policy.freeSpace != nil || policy.freeInodes != nil)
+    guard makesRoom, !all.allSatisfy(\.hasRoomForData) else { return false }
+    return policy.freeInodes != nil || foldersOfFirstPass(among: all).count < all.count
   }
 
   /// Returns only if the watch is stopped before there is room.

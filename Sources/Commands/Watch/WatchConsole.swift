@@ -79,9 +79,8 @@ final class WatchConsole: JanitorProgram.Owner, JanitorProgram.EngineOwner {
     if cache.rules.overrides != former { overrides.withLock { $0 = former } }
   }
 
-  /// Renews the reserve, which this start may have used. Without a yes, the changed flags leave no trace.
+  /// Without a yes, the changed flags leave no trace.
   func end(_ sidecar: Sidecar) async {
-    if folder.hasRoom(forDataOf: 1) { folder.keepReserve() }
     guard !hasAgreed, let former = overrides.withLock({ $0 }), let cache = sidecar.caches[watch.cache] else { return }
     do { try await sidecar.set(former, of: cache, appliesNow: false) } catch {
       say("`leasehold set` has to be repeated: \(error)")

@@ -13,6 +13,7 @@ import SidecarCore
 struct WatchedFolder {
   /// What a new node writes at once.
   private static let minFreeBytes: Int64 = 512 << 10
+  private static let minFreeInodes = 32
   /// If the watch starts later after a boot, programs may have used the folder meanwhile.
   private static let maxBootMilliseconds: Int64 = 120_000
 
@@ -96,7 +97,7 @@ struct WatchedFolder {
       guard let slash = place.dropLast().lastIndex(of: "/") else { return true }
       place = place[...slash]
     }
-    return space.freeBytes >= Int64(nodeCount) * Self.minFreeBytes
+    return space.hasRoom(bytes: Int64(nodeCount) * Self.minFreeBytes, inodes: nodeCount * Self.minFreeInodes)
   }
 
   /// Makes the data directory. `downtime` is the flag, which later starts remember.
@@ -108,30 +109,20 @@ struct WatchedFolder {
       throw CommandFailure(
         "\(watch.dataDirectory) cannot be made (\(reason)): name another folder with --data-dir, or \(room)")
     }
-    keepReserve()
-    if named.divertedWatch == nil { try recordPlace() }
-    if let downtime = downtime ?? (isNew ? .count : nil) { try watch.write(.downtime, downtime.rawValue) }
-  }
-
-  /// XFS needs free blocks even for a socket, so the watch could not start again when it is needed most.
-  func keepReserve() {
-    guard setup.policy.freeSpace != nil, (try? FolderRoot(path: watch.dataDirectory))?.mount.type == "XFS" else {
-      return
-    }
-    if !hasRoom(forDataOf: 1) {
-      watch.note(.reserve, nil)
-      (try? FolderRoot(path: watch.dataDirectory))?.syncDisk()
-    } else if hasRoom(forDataOf: 4) {
-      watch.note(.reserve, String(repeating: " ", count: Int(Self.minFreeBytes)))
+    if named.divertedWatch == nil { recordPlace() }
+    if let downtime = downtime ?? (isNew ? .count : nil), watch[.downtime] != downtime.rawValue {
+      // If the new choice cannot be written, there is none, and entries do not age.
+      try watch.write(.downtime, nil)
+      watch.note(.downtime, downtime.rawValue)
     }
   }
 
-  private func recordPlace() throws {
+  private func recordPlace() {
     if let former = watch.root, former != root {
       Console.say("\(former) has moved to \(root), and keeps its leases and pins.")
     }
     if !hasData { warnOfLostPins() }
-    try watch.write(.root, root)
+    watch.note(.root, root)
     if realPath(root) == root { watch.note(.identity, WatchPlaces.identity(of: root)) }
     if let link = named.link { watch.note(.link, link) }
   }

@@ -18,6 +18,10 @@ package struct MemberIdentity: Hashable, Sendable {
 /// however it ends. `wal` may be a link to another directory.
 package final class DataDirectory: Sendable {
   package static let version = "leasehold 2"
+  /// Linux's FS_IOC_GETFLAGS, FS_IOC_SETFLAGS and FS_NOCOW_FL.
+  private static let getFlagsRequest: UInt = 0x8008_6601
+  private static let setFlagsRequest: UInt = 0x4008_6602
+  private static let noCopyOnWriteFlag = 0x80_0000
 
   package let path: String
   package var memberPath: String { "\(path)/member" }
@@ -46,12 +50,26 @@ package final class DataDirectory: Sendable {
       try settleVersion(member)
       let identity = try readIdentity(member)
       let log = try LogPlace(memberPath: member, dataDirectory: path).settle(in: walDirectory)
+      for folder in [member, "\(member)/wal", "\(member)/state"] { avoidCopyOnWrite(in: folder) }
       return DataDirectory(
         path: path, identity: identity, lockDescriptors: [descriptor] + (log.map { [$0] } ?? []))
     } catch {
       releaseLock(descriptor)
       throw error
     }
+  }
+
+  /// Btrfs needs new blocks for each overwrite, so the reserves of the log and the state would be of no use on a full disk.
+  /// New files and folders inherit the attribute. The log and the state have checksums of their own.
+  private static func avoidCopyOnWrite(in folder: String) {
+    let descriptor = openFile(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+    guard descriptor >= 0 else { return }
+    defer { _ = closeFile(descriptor) }
+    var flags = 0
+    guard ioctl(descriptor, getFlagsRequest, &flags) == 0, flags & noCopyOnWriteFlag == 0 else { return }
+    flags |= noCopyOnWriteFlag
+    // Other file systems refuse it.
+    _ = ioctl(descriptor, setFlagsRequest, &flags)
   }
 
   /// Whether the directory already belongs to a member. Does not take the lock.
@@ -167,13 +185,16 @@ package final class DataDirectory: Sendable {
       if code == EWOULDBLOCK { throw .locked(path: directory, process: holder) }
       throw .io(DiskFailure(operation: "lock", path: file, code: code))
     }
-    let text = Array("\(getpid())\n".utf8)
-    guard ftruncate(descriptor, 0) == 0, pwrite(descriptor, text, text.count, 0) == text.count else {
-      let failure = DiskFailure(operation: "write", path: file, code: errno)
-      releaseLock(descriptor)
-      throw .io(failure)
-    }
+    noteHolder(descriptor)
     return descriptor
+  }
+
+  /// Overwrites the first line in place: a full disk may not give a block back that the file has freed. The number only serves
+  /// the message for a second process, which names none if the file is empty.
+  private static func noteHolder(_ descriptor: Int32) {
+    let text = Array("\(getpid())\n".utf8)
+    let isWritten = pwrite(descriptor, text, text.count, 0) == text.count
+    _ = ftruncate(descriptor, isWritten ? off_t(text.count) : 0)
   }
 
   private static func holder(_ descriptor: Int32) -> Int32? {
@@ -210,6 +231,7 @@ package final class DataDirectory: Sendable {
       try disk.rename(path + temporarySuffix, to: path)
       try disk.syncDirectory(Paths.parent(of: path))
     } catch {
+      unlink(path + temporarySuffix)
       throw .io(error)
     }
   }

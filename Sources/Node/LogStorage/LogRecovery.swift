@@ -196,7 +196,11 @@ struct LogRecovery {
   /// their sync failed, the next start would read them while the disk still held the torn batch. Nil if the disk has no room
   /// for a copy.
   private func copy(_ bytes: [UInt8], upTo offset: Int, _ path: String) throws(DiskFailure) -> (any DiskFile)? {
-    let copy = try disk.open(path + temporarySuffix, create: true)
+    let copy: any DiskFile
+    do { copy = try disk.open(path + temporarySuffix, create: true) } catch {
+      guard error.isOutOfSpace else { throw error }
+      return nil
+    }
     do { try copy.fillWithZeros(0..<bytes.count) } catch {
       copy.close()
       guard error.isOutOfSpace else { throw error }

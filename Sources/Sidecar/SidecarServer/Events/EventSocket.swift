@@ -7,16 +7,15 @@ package enum EventSocket {
   package static let defaultName = "events.sock"
 
   /// Everyone who may open the socket may subscribe: by default, its owner and group (mode 0660).
-  @discardableResult
   package static func listen(
     _ hub: EventHub, on server: WireServer, path: String, mode: UInt16 = 0o660,
     limits: WireLimits = WireLimits(), folders: FolderAPI? = nil
-  ) async throws -> WireServer.Listener {
+  ) async throws {
     var router = HTTPRouter()
     EventHTTP.register(hub, on: &router)
     folders?.addRoute(to: &router)
     router = ConnectionReserve(of: server, limits).guarding(UnknownNames.warning(in: router))
-    return try await server.listenUnix(path: path, mode: mode, services: WireServices(http: router, limits: limits)) {
+    try await server.listenUnix(path: path, mode: mode, services: WireServices(http: router, limits: limits)) {
       channel in
       try installLines(hub, on: channel)
     }
