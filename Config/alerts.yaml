@@ -80,8 +80,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            The subscriber {{ $labels.subscriber }} has failed to handle {{ printf "%.0f" $value }} events. Its log says why. Then let it
-            try again with kick.
+            The subscriber {{ $labels.subscriber }} has failed to handle {{ printf "%.0f" $value }} events. Its log says why. Then run
+            leasehold doctor, which prints the command that delivers them again.
 
       - alert: LeaseholdJanitorFindsNothing
         expr: >-
@@ -217,6 +217,17 @@ groups:
           summary: >-
             {{ $labels.instance }} has a fault of the kind {{ $labels.kind }}. Run leasehold doctor, which names the cause and
             the remedy.
+
+      - alert: LeaseholdMemoryLimitLow
+        expr: >-
+          leasehold_memory_lacking_bytes > 0
+          unless on (job) leasehold:repeated_job
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            The memory limit of {{ $labels.instance }} is {{ $value | humanize1024 }}B too low for its entries. Raise it, or the
+            kernel may kill the node when many entries expire at once.
 
       - alert: LeaseholdClockWrong
         expr: >-

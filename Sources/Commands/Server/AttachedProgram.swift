@@ -74,6 +74,7 @@ final class AttachedProgram: Sendable {
       checkup.events = FileAccess.absolute(settings.sidecar.eventsPath)
       checkup.certificates += await certificates.read()
       checkup.shortQueue = shortQueue
+      checkup.isInImage = ContainerImage.isPresent
       checkup.refusedReload = reporter.refusedReload
       checkup.configDifference = reporter.configDifference
       return checkup

@@ -146,7 +146,7 @@ struct NodeProgram {
     }
     let progress = OpeningProgress { [logger] count in
       guard let need = MemoryNeed(entries: count, limitBytes: MemoryLimit.bytes) else { return }
-      logger.warning("\(need.text); \(need.remedy)")
+      logger.warning("\(need.text); \(need.remedy(isInImage: ContainerImage.isPresent))")
     }
     configuration.progress = progress
     process.reporter.follow { .starting(progress.snapshot.text) }

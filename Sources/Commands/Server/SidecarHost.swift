@@ -163,6 +163,7 @@ struct SidecarHost {
       }
       checkup.cluster = { [witnesses] in (await witnesses?.survey() ?? [], beats.certificatesOfOthers) }
       checkup.shortQueue = shortQueue
+      checkup.isInImage = ContainerImage.isPresent
       checkup.refusedReload = { reporter.refusedReload }
       checkup.configDifference = { reporter.configDifference }
       let router = SidecarAPI.router(
@@ -243,6 +244,7 @@ struct SidecarHost {
   ) async throws -> Sidecar {
     guard let witnesses, secondSocket != nil else { return try await open() }
     let waiting = WaitingAPI(name: name, eventsPath: settings.eventsPath) { checkup in
+      checkup.isInImage = ContainerImage.isPresent
       checkup.members = await witnesses.survey()
       checkup.certificates = await certificates.read()
       checkup.revocationFiles = await certificates.readRevocations()

@@ -132,9 +132,10 @@ struct SidecarClient: Sendable {
     if let fault = certificate?.fault(isRefused: reason.contains(FailureText.refusedCertificate)) {
       return CommandFailure("cannot connect to the sidecar at \(shown) (\(reason)), and \(fault)", code: .unavailable)
     }
+    let status = ContainerImage.isPresent ? "the log of Leasehold's container" : "`systemctl status leasehold-node`"
     let remedy =
       shown == "unix:\(LocalSidecar.socket)"
-      ? "see `systemctl status leasehold-node`, or name another one with --api"
+      ? "see \(status), or name another one with --api"
       : "is a sidecar running with this --sidecar-api, and is --api (LEASEHOLD_API) right?"
     return CommandFailure("no sidecar answers at \(shown) (cannot connect: \(reason)): \(remedy)", code: .unavailable)
   }

@@ -272,7 +272,8 @@ package final class Sidecar: Sendable {
 
   /// Whether the cache's blobs are kept in more than one place. Janitors that are away are known only by their names.
   package func hasSeveralPlaces(_ cache: SidecarCache, with janitor: String?) -> Bool {
-    let roots = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report.root)
+    let reports = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report)
+    let roots = reports.filter { !$0.isOfServer }.map(\.root)
     var owners = hub.directory.waiters(for: .max, cache: cache.name).filter { !$0.hasSuffix("-dry-run") }
     if let janitor { owners.insert(janitor) }
     // Among several machines, any subscriber may be a cache server that has blobs of its own.

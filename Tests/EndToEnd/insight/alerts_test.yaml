@@ -42,6 +42,7 @@ tests:
       - {series: 'leasehold_quota_used_bytes{job="node", instance="a:2381"}', values: '50x130'}
       - {series: 'etcd_server_quota_backend_bytes{job="node", instance="a:2381"}', values: '100x130'}
       - {series: 'leasehold_raft_loop_busy_ratio{job="node", instance="a:2381"}', values: '0.2x130'}
+      - {series: 'leasehold_memory_lacking_bytes{job="node", instance="a:2381"}', values: '0x130'}
       - {series: 'etcd_server_proposals_failed_total{job="node", instance="a:2381"}', values: '4x130'}
       - {series: 'leasehold_lease_expiry_lag_seconds_bucket{job="node", instance="a:2381", le="0.128"}', values: '0+9x130'}
       - {series: 'leasehold_lease_expiry_lag_seconds_bucket{job="node", instance="a:2381", le="+Inf"}', values: '0+9x130'}
@@ -64,6 +65,7 @@ tests:
       - {eval_time: 2h, alertname: LeaseholdStoreSlow}
       - {eval_time: 2h, alertname: LeaseholdDown}
       - {eval_time: 2h, alertname: LeaseholdFault}
+      - {eval_time: 2h, alertname: LeaseholdMemoryLimitLow}
       - {eval_time: 2h, alertname: LeaseholdClockWrong}
       - {eval_time: 2h, alertname: LeaseholdCertificateExpires}
       - {eval_time: 2h, alertname: LeaseholdAttachedCertificateExpires}
@@ -155,7 +157,21 @@ tests:
           - exp_labels: {severity: warning, job: cache, subscriber: s}
             exp_annotations:
               summary: >-
-                The subscriber s has failed to handle 2 events. Its log says why. Then let it try again with kick.
+                The subscriber s has failed to handle 2 events. Its log says why. Then run leasehold doctor, which prints the
+                command that delivers them again.
+
+  - interval: 1m
+    input_series:
+      - {series: 'leasehold_memory_lacking_bytes{job="node", instance="a:2381"}', values: '2097152x20'}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: LeaseholdMemoryLimitLow
+        exp_alerts:
+          - exp_labels: {severity: warning, job: node, instance: 'a:2381'}
+            exp_annotations:
+              summary: >-
+                The memory limit of a:2381 is 2MiB too low for its entries. Raise it, or the kernel may kill the node when many
+                entries expire at once.
 
   - interval: 1m
     input_series:

@@ -9,14 +9,16 @@ import time
 import unittest
 from pathlib import Path
 
+import cache_traffic
 from bazel_client import Action
 from certificates import Forge, replace
 from fault_rows import KINDS_WITH_A_ROW, Examined, fault
 from fleet import MEMBERS, Subscriber, checked
 from fleet_site import FleetSite
-from harness import REPOSITORY, Etcd, Node, Sidecar, Workspace, free_port, leasehold, wait_until
+from harness import REPOSITORY, Etcd, Node, Sidecar, Workspace, free_port, leasehold, run, wait_until
 from preloads import days_ahead, faketime_library
 from privileges import needs_namespaces
+from task_pages import blocks, filled
 
 DAY = 86_400
 # A janitor expects the report of a new file for this long.
@@ -199,6 +201,78 @@ class Subscribers(Site):
         self.janitor("--adopt-every", "2s", prefix=WITHOUT_PRIVILEGES)
         yield
         (self.root / "closed").chmod(0o755)
+
+
+class Parked(Site):
+    SAYS = r"1 eviction waits.*refused or not answered 1 event.* → restart it if it hangs.*`curl "
+
+    def park(self, answer=None):
+        self.begin()
+        lines = self.space.own(self.server.subscribe("deleter", cache="c", ackwait="1h" if answer else "100ms"))
+        lines.expect("hello")
+        self.evict("k")
+        event = lines.expect("evict")
+        if answer:
+            lines.send(f"{answer} {event['seq']}")
+            lines.expect("ok")
+
+    def restart_both(self):
+        self.server.stop()
+        self.server.start()
+        return self.subscribe()
+
+    @fault("parked-evictions", SAYS, alert="SubscriberParked")
+    def test_a_subscriber_has_hung(self):
+        self.park()
+        yield
+        self.restart_both()
+        wait_until(lambda: not self.server.entry("c", "k"), "the end of the eviction")
+
+    @fault("parked-evictions", SAYS, alert="SubscriberParked")
+    def test_a_subscriber_has_refused(self):
+        self.park("term")
+        subscriber = self.restart_both()
+        remedy = yield
+        self.assertEqual([], subscriber.events)
+        checked(*self.typed(remedy, "curl"))
+        wait_until(lambda: not self.server.entry("c", "k"), "the end of the eviction")
+
+
+class Servers(Site):
+    def doctor(self):
+        return run(leasehold(), "doctor", "--api", f"unix:{self.server.api_path}").stdout
+
+    @needs_namespaces
+    @fault("full-cache-disk", r"files: .* free \(\d %\) → size=free=15%", alert="DiskFull")
+    def test_a_volume_is_smaller_than_the_size_limit(self):
+        self.begin("ttl=7d,size=80GiB")
+        port = free_port()
+        self.background("server", [*on_own_disk(self.root, 10), REPOSITORY / "Examples/cache-server", "--root", self.root,
+                                   "--sidecar", self.server.api_path, "--cache", "c", "--port", port])
+        wait_until(lambda: "is more than the whole disk" in self.doctor(), self.doctor)
+
+        def upload():
+            return cache_traffic.status("PUT", f"http://127.0.0.1:{port}/{time.monotonic_ns()}", bytes(100_000))
+
+        wait_until(lambda: upload() == "PUT 507", "a full volume", interval=0)
+        remedy = yield
+        self.command(leasehold(), "set", re.search(r"size=free=\S+", remedy)[0], "--cache", "c")
+        wait_until(lambda: upload() == "PUT 201", "room for an upload")
+
+    @fault("impossible-limit", 'no subscriber measures the disk → let your subscriber send {"op":"stat","disk"')
+    def test_a_server_does_not_report_its_disk(self):
+        self.begin("ttl=7d,size=80GiB")
+        self.subscribe("mine")
+        self.server.call("PUT", "/v1/caches/c/entries/k", {"size": 5})
+        wait_until(lambda: re.search("! .*no subscriber reports a disk", self.doctor()), self.doctor, 30, 0.5)
+        for wrong in ({"free": 1}, {"free": 2, "total": 1}, {"free": -1, "total": 1}):
+            answer = self.server.call("POST", "/v1/ack?name=mine", {"op": "stat", "disk": {"cache": "c", **wrong}})[1]
+            self.assertEqual("badjson", answer["code"])
+        self.command(leasehold(), "set", "size=free=1MiB", "--cache", "c")
+        yield
+        (report,), _ = blocks("docs/cache-server.md", "Report your disk")
+        own = {"sudo ": "", "/run/leasehold/api.sock": self.server.api_path, "blobs": "c", " . ": " /dev/shm "}
+        self.background("reports", ["bash", "-ec", f"while sleep 1; do {filled(report, own)} done"])
 
 
 class Hanging(Site):

@@ -57,6 +57,7 @@ class MemoryLimit(unittest.TestCase):
             self.assertEqual(200, node.call("POST", "/v1/caches/c/hits", "\n".join(map(str, range(first, first + 1_000))))[0])
         wait_until(lambda: "too low for 20,000 entries" in doctor(), doctor)
         self.assertRegex(doctor(), WARNING + r".*\n.*to 93 MiB")
+        self.assertEqual(22, int(node.sidecar_metrics()["leasehold_memory_lacking_bytes"]) >> 20)
         node.stop()
         self.start(node, 70 << 20)
         self.assertRegex(node.log.read_text(), WARNING + ".*\n.* recovered")
@@ -64,6 +65,7 @@ class MemoryLimit(unittest.TestCase):
             node.stop()
             self.start(node, enough)
             self.assertNotIn("memory limit", doctor())
+            self.assertEqual(0, node.sidecar_metrics()["leasehold_memory_lacking_bytes"])
         self.assertEqual(1, node.log.read_text().count("memory limit"))
 
 

@@ -41,6 +41,23 @@ import TextFormats
     Diagnosis(checkup(change)).findings.filter { $0.mark != .well }
   }
 
+  @Test("In the container image, no remedy needs systemd or the folder of a cluster", arguments: [false, true])
+  func image(isInImage: Bool) {
+    var broken = Checkup.Certificate(file: "b.crt", use: "y")
+    broken.problem = "no certificate in it"
+    let found = troubles {
+      $0.isInImage = isInImage
+      $0.certificates = [Checkup.Certificate(file: "expired.crt", use: "x"), broken]
+      $0.caches[0].goneSidecars = ["c@d", AttachedHearing.hearer("a")]
+      $0.store.memoryLimitBytes = 1 << 20
+    }
+    let remedies = found.compactMap(\.remedy)
+    #expect(remedies.count == 5)
+    for remedy in remedies {
+      #expect((remedy.contains("leasehold cluster") || remedy.contains("MemoryMax")) != isInImage, "\(remedy)")
+    }
+  }
+
   @Test("Members that are down or far behind are named")
   func cluster() {
     func texts(_ lags: [Int64?]) -> [String] {
@@ -211,6 +228,7 @@ import TextFormats
       $0.caches[0].hooks[0].fault = .init(reason: "r", remedy: "s")
       $0.caches[0].hooks.append(.init(.socket, source: "hits.sock", prefix: "/"))
       $0.caches[0].subscribers[0].parked = 4
+      $0.isInImage = true
     }
     var writer = JSONWriter()
     writer.object { given.encode(into: &$0) }

@@ -177,6 +177,7 @@ package final class EventHub: Sendable {
     }
     try await hold(name, for: subscription.role)
     let service = try await claim(name)
+    try await asking { () async throws(SidecarStoreError) in try await service.recallUnanswered() }
     let displaces = await service.hasStream
     let machine = subscription.attachedSidecar ?? roster.node
     turns.withLock { $0.note(name, from: machine, displaces: displaces, at: context.clock.monotonicMilliseconds()) }

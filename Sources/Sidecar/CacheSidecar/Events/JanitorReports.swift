@@ -60,7 +60,12 @@ package final class JanitorReports: Sendable {
   package func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64?) -> Int64? {
     let now = context.clock.monotonicMilliseconds()
     var settled = report
-    settled.duty = duties.settle(report, from: subscriber)
+    if report.isOfServer {
+      settled.disk?.id = "of \(subscriber)"
+      if report.root.isEmpty { settled.root = "the disk of \(subscriber)" }
+    } else {
+      settled.duty = duties.settle(report, from: subscriber)
+    }
     disks.withLock { [settled] in $0.take(settled, from: subscriber, workedThrough: workedThrough, at: now) }
     if let policy = context.caches[report.cache]?.policy, report.disk?.isShort(under: policy) == true {
       context.clock.gate?.wake()
@@ -68,8 +73,9 @@ package final class JanitorReports: Sendable {
     return report.disk.flatMap { context.caches[report.cache]?.policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
   }
 
-  func hasReported(_ subscriber: String, on cache: String) -> Bool {
-    disks.withLock { $0.measurements(of: cache).contains { $0.subscriber == subscriber } }
+  func isJanitor(_ subscriber: String, of cache: String) -> Bool {
+    let measurements = disks.withLock { $0.measurements(of: cache) }
+    return measurements.contains { $0.subscriber == subscriber && !$0.measurement.report.isOfServer }
   }
 
   func forgetReport(from subscriber: String) { disks.withLock { $0.forget(subscriber) } }

@@ -70,6 +70,19 @@ package actor SubscriberService {
   var hasStream: Bool { state.hasStream }
   var parkings: [UInt64: SubscriberState.Parking] { state.parkings }
 
+  /// Call it before `attach`.
+  func recallUnanswered() async throws(SidecarStoreError) {
+    guard state.lacksUnanswered else { return }
+    let context = committer.context
+    var events = UnansweredEvents()
+    if let stored = try await context.store.get([context.layout.unansweredEvents(name)])[0] {
+      do { events = try UnansweredEvents(decoding: stored.value) } catch {
+        logger.warning("the key \(stored.key) cannot be read (\(error)), so all parked events wait for `kick`")
+      }
+    }
+    process(.recalled(events))
+  }
+
   package func attach(_ connection: UInt64, _ subscription: Subscription, _ kind: AttachmentKind, _ sink: any EventSink)
   {
     guard !isRetired else {
@@ -96,7 +109,8 @@ package actor SubscriberService {
   }
 
   package func detach(_ connection: UInt64) {
-    if state.connection == connection { janitors.forgetReport(from: name) }
+    // A report outlasts a poll.
+    if state.connection == connection, state.hasStream { janitors.forgetReport(from: name) }
     sinks[connection] = nil
     process(.detached(connection: connection))
   }
@@ -328,7 +342,7 @@ package actor SubscriberService {
       }
       let outcome = try await committer.keep(entry, sequence: sequence, ttlMilliseconds: ttl)
       // A janitor keeps a file for many reasons, and its vetoes must not hide that the reports are missing.
-      if outcome == .kept, !name.hasPrefix(CacheRoots.prefixOfJanitors), !janitors.hasReported(name, on: entry.cache) {
+      if outcome == .kept, !name.hasPrefix(CacheRoots.prefixOfJanitors), !janitors.isJanitor(name, of: entry.cache) {
         committer.context.metrics.countVeto(in: entry.cache)
       }
       process(.kept(request: request, sequence: sequence, outcome))
@@ -349,6 +363,7 @@ package actor SubscriberService {
   private func finishForget(_ answer: Answer?, _ result: Result<Void, SidecarStoreError>) {
     switch result {
     case .success:
+      janitors.forgetReport(from: name)
       onForget(name)
       answer?(.ok(.plain(op: "unsub")))
       guard let connection = state.connection, let sink = sinks.removeValue(forKey: connection) else { return }

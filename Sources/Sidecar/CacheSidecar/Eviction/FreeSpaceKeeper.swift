@@ -114,7 +114,7 @@ final class FreeSpaceKeeper: Sendable {
       } else if let since = unmeasuredSince[cache] {
         guard now - since >= Self.patienceMilliseconds else { continue }
         logger.warning(
-          "size=free has no effect: no janitor of this cache is connected to measure the disk",
+          "size=free has no effect: no janitor of this cache is connected to measure the disk, and no server reports one",
           metadata: ["cache": "\(cache)"])
         unmeasuredSince[cache] = now + Self.reminderMilliseconds
       } else {

@@ -81,8 +81,11 @@ extension Sidecar {
 extension Sidecar {
   /// Adds the metrics of the janitors that are connected to this sidecar.
   private func addJanitors(to text: inout MetricsText) {
+    let now = context.clock.monotonicMilliseconds()
     let reports = caches.keys.sorted().flatMap { cache in
-      janitors.disks.withLock { $0.measurements(of: cache) }.map { (cache, $0.subscriber, $0.measurement.report) }
+      let measurements = janitors.disks.withLock { $0.measurements(of: cache) }
+      let present = measurements.filter { !$0.measurement.isOfSilentServer(at: now) }
+      return present.map { (cache, $0.subscriber, $0.measurement.report) }
     }
     func family(_ name: String, _ kind: String, _ help: String, _ value: (JanitorReport) -> Int64?) {
       text.family(name, kind, help)

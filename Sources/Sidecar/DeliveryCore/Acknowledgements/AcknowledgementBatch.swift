@@ -70,6 +70,7 @@ package struct AcknowledgementBatch: Sendable {
   package private(set) var acknowledgements: [Acknowledgement] = []
   private let before: SubscriberDirectory
   private var touched: Set<String> = []
+  private var unanswered: [String: UnansweredEvents] = [:]
   /// The number of acknowledgements that each request has added.
   private var counts: [Int] = []
 
@@ -84,6 +85,7 @@ package struct AcknowledgementBatch: Sendable {
     touched.insert(name)
     directory.acknowledge(settlement.sequences, by: name)
     if let parked = settlement.parked { directory.setParked(parked, of: name) }
+    if let events = settlement.unanswered { unanswered[name] = events }
     if acknowledgements.isEmpty { acknowledgements.reserveCapacity(settlement.evictions.count) }
     var (cache, settled): (String?, ClosedRange<UInt64>?) = (nil, nil)
     for eviction in settlement.evictions {
@@ -143,10 +145,12 @@ package struct AcknowledgementBatch: Sendable {
       operations: [.put(PutRequest(layout.roster, Bytes()))], isNew: true)
     for name in touched.sorted() {
       let record = directory.records[name]
-      guard record != before.records[name] else { continue }
+      let changesUnanswered = record != nil && unanswered[name] != nil
+      guard record != before.records[name] || changesUnanswered else { continue }
       let key = layout.subscriber(name)
       guard let record else {
-        let deletions = [key, layout.nameHolder(name)].map { Operation.delete(DeleteRequest(.single($0))) }
+        let keys = [key, layout.nameHolder(name), layout.unansweredEvents(name)]
+        let deletions = keys.map { Operation.delete(DeleteRequest(.single($0))) }
         changes.append(CursorChange(records: [name: nil], operations: deletions))
         continue
       }
@@ -157,10 +161,17 @@ package struct AcknowledgementBatch: Sendable {
         new.comparisons.append(guarding)
         new.operations.append(put)
       } else {
-        changes.append(CursorChange(records: [name: record], comparisons: [guarding], operations: [put]))
+        let operations = [put] + storingUnanswered(of: name, layout)
+        changes.append(CursorChange(records: [name: record], comparisons: [guarding], operations: operations))
       }
     }
     return new.records.isEmpty ? changes : changes + [new]
+  }
+
+  private func storingUnanswered(of name: String, _ layout: StoreLayout) -> [Operation] {
+    guard let events = unanswered[name] else { return [] }
+    let key = layout.unansweredEvents(name)
+    return [events.sequences.isEmpty ? .delete(DeleteRequest(.single(key))) : .put(PutRequest(key, events.encoded()))]
   }
 
   /// Applies the same changes to newer records than they were planned for: a cursor gains the same numbers, and the
@@ -169,6 +180,7 @@ package struct AcknowledgementBatch: Sendable {
     _ names: [String], onto current: SubscriberDirectory, _ layout: StoreLayout
   ) -> [CursorChange] {
     var again = AcknowledgementBatch(current)
+    again.unanswered = unanswered
     for name in names {
       guard let wanted = directory.records[name] else {
         again.forget(name)

@@ -12,6 +12,8 @@ package enum SubscriberEvent: Sendable {
   case fenced
   /// Its record has been changed through another sidecar.
   case learned(SubscriberRecord)
+  /// See `SubscriberState.lacksUnanswered`.
+  case recalled(UnansweredEvents)
   /// The journal has grown or was trimmed.
   case advanced(JournalBounds)
   /// The connection has too many unsent bytes.
@@ -105,6 +107,8 @@ package struct CursorAdvance: Hashable, Sendable {
   package var passed = SequenceSet()
   /// All parked events, if they have changed.
   package var parked: SequenceSet?
+  /// Comes with `parked`, if it is known.
+  package var unanswered: UnansweredEvents?
 
   package init() {}
 

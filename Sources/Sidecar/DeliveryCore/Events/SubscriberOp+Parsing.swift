@@ -51,6 +51,9 @@ private struct JSONOpParser {
   }
 
   private func stat() throws(OpFailure) -> SubscriberOp {
+    if let disk = fields["disk"], case .object = disk {
+      return .report(try JanitorReport(diskOfServer: disk), wantedKeys: 0)
+    }
     guard let janitor = fields["janitor"], case .object = janitor else { return .stat }
     let report = try JanitorReport(fields: janitor)
     guard case .integer(let wanted)? = fields["live"] else { return .report(report, wantedKeys: 0) }

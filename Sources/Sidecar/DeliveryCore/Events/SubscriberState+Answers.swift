@@ -180,6 +180,7 @@ extension SubscriberState {
     guard isWaiting(sequence), let event = tracked[sequence] else { return notWaiting(sequence) }
     let wait = after.map { min($0, Self.maxAskedWaitMilliseconds) } ?? backOff(deliveries: event.deliveries)
     setPhase(.backingOff(until: now + wait), of: sequence)
+    note(.refused, to: sequence)
     return .ok(.one(op: "nak", sequence: sequence, afterMilliseconds: wait))
   }
 
@@ -256,12 +257,7 @@ extension SubscriberState {
   /// Delivers parked events again, with their delivery count reset.
   private mutating func kick(request: UInt64, into actions: inout [SubscriberAction]) {
     let count = parked.count
-    if !parked.isEmpty {
-      callBack(parked)
-      parked = SequenceSet()
-      parkings = [:]
-      isParkedUnpersisted = true
-    }
+    if !parked.isEmpty { unpark(parked) }
     settle(request, .kicked(count), into: &actions)
   }
 

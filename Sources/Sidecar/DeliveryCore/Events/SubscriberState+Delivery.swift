@@ -8,7 +8,7 @@ extension SubscriberState {
     if let moment = readAgainAt, now >= moment { readAgainAt = nil }
     guard let attachment, !attachment.isPaused, !attachment.isCongested, attachment.allowance > 0 else { return }
     guard !isReading, verifying.isEmpty, readAgainAt == nil else { return }
-    parkExhausted()
+    parkExhausted(at: now)
     if ready.isEmpty {
       readNew(attachment, into: &actions)
     } else {
@@ -41,11 +41,14 @@ extension SubscriberState {
     }
   }
 
-  private mutating func parkExhausted() {
+  private mutating func parkExhausted(at now: Int64) {
     guard !ready.isEmpty else { return }
     for sequence in Array(ready.sequences) {
-      guard let event = tracked[sequence], event.deliveries >= Limits.maxDeliveryTries else { continue }
+      guard let event = tracked[sequence], event.isExhausted else { continue }
       park(sequence)
+      guard event.response != .refused else { continue }
+      unanswered?.sequences.insert(sequence)
+      unansweredSince = unansweredSince ?? now
     }
   }
 
@@ -56,6 +59,7 @@ extension SubscriberState {
     }
     untrack(sequence)
     parked.insert(sequence)
+    unanswered?.sequences.remove(sequence)
     isParkedUnpersisted = true
   }
 
@@ -189,13 +193,22 @@ extension SubscriberState {
       nextDeadline = .max
       for (sequence, event) in tracked {
         guard let deadline = event.phase.deadline else { continue }
-        if deadline <= now { makeReady(sequence) } else { nextDeadline = min(nextDeadline, deadline) }
+        guard deadline <= now else {
+          nextDeadline = min(nextDeadline, deadline)
+          continue
+        }
+        if event.response == .awaited { note(.overdue, to: sequence) }
+        makeReady(sequence)
       }
     }
     let isOld = unpersistedSince.map { now - $0 >= Self.persistDelayMilliseconds } ?? false
     if isOld || isParkedUnpersisted {
       actions.append(.settle(takeUnpersisted(into: CursorAdvance())))
     }
+  }
+
+  mutating func note(_ response: Response, to sequence: UInt64) {
+    if let place = tracked.place(of: sequence) { tracked[place].response = response }
   }
 
   /// Adds all progress that waits to be committed.
@@ -206,6 +219,7 @@ extension SubscriberState {
     unpersistedSince = nil
     if isParkedUnpersisted {
       result.parked = parked
+      result.unanswered = unanswered
       isParkedUnpersisted = false
       parkedUnderWay += 1
     }

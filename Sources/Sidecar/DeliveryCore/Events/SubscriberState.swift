@@ -37,12 +37,24 @@ package struct SubscriberState: Sendable {
     }
   }
 
+  /// What has become of an event's deliveries so far.
+  enum Response: Sendable {
+    case awaited
+    /// `ackwait` has passed without an answer.
+    case overdue
+    /// The subscriber has sent a `nak`, whatever came of the other tries.
+    case refused
+  }
+
   struct Tracked: Sendable {
     var item: JournalItem
     /// See `CursorAdvance.Eviction`.
     var recordRevision: Int64
     var deliveries = 0
     var phase = Phase.ready
+    var response = Response.awaited
+
+    var isExhausted: Bool { deliveries >= Limits.maxDeliveryTries }
 
     func eviction(_ sequence: UInt64) -> CursorAdvance.Eviction? {
       var eviction = item.eviction(sequence: sequence)
@@ -99,6 +111,10 @@ package struct SubscriberState: Sendable {
   package internal(set) var parked: SequenceSet
   /// Why events were parked, as far as this process has seen it.
   package internal(set) var parkings: [UInt64: Parking] = [:]
+  /// Nil until it has been read from the store.
+  var unanswered: UnansweredEvents?
+  /// When this process parked the first of them.
+  var unansweredSince: Int64?
   var bounds: JournalBounds
   /// The next sequence number to read.
   var readPosition: UInt64
@@ -145,6 +161,7 @@ package struct SubscriberState: Sendable {
     kinds = if case .cache = record.scope { [.evict] } else { EventKind.usual }
     cursor = record.cursor
     parked = record.parked
+    unanswered = record.parked.isEmpty ? UnansweredEvents() : nil
     readPosition = record.cursor.floor + 1
     generator = SeededGenerator(seed: seed)
   }
@@ -202,6 +219,7 @@ package struct SubscriberState: Sendable {
       }
       attachment = nil
     case .learned(let record): learn(record)
+    case .recalled(let stored): unanswered = unanswered ?? stored
     case .advanced(let bounds):
       self.bounds.first = max(self.bounds.first, bounds.first)
       self.bounds.head = max(self.bounds.head, bounds.head)
@@ -233,6 +251,7 @@ package struct SubscriberState: Sendable {
       actions.append(
         .close(connection: older.connection, .refused(.fenced, "a newer connection has subscribed as \(name)")))
     }
+    if isReturn(by: kind, at: now) { callBackUnanswered() }
     var allowance = Int.max
     if case .poll(let limit) = kind {
       allowance = limit

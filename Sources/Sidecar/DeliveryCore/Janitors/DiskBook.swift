@@ -12,6 +12,11 @@ package struct DiskBook: Sendable {
     /// The janitor has answered every eviction up to this sequence number.
     package var workedThrough: UInt64
     package var toldAtMilliseconds: Int64
+
+    /// A server that polls has no connection whose end would remove its report.
+    package func isOfSilentServer(at now: Int64) -> Bool {
+      report.isOfServer && now - toldAtMilliseconds >= DiskBook.freshMilliseconds
+    }
   }
 
   private struct Round {

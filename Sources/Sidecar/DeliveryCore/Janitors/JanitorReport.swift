@@ -75,6 +75,8 @@ package struct JanitorReport: Hashable, Sendable {
   package var duty = SpaceDuty.sidecar
   /// See `LimitWatch.isAboveHardMark`.
   package var isAboveHardMark = false
+  /// It comes from a user's own program, which only measures its disk.
+  package var isOfServer = false
 
   package init(cache: String, root: String, layout: String) {
     self.cache = cache
@@ -96,6 +98,7 @@ package struct JanitorReport: Hashable, Sendable {
     if undeletable > 0 { writer.member("undeletable", undeletable) }
     if hidden > 0 { writer.member("hidden", hidden) }
     if isAboveHardMark { writer.member("above_hard", true) }
+    if isOfServer { writer.member("server", true) }
     if duty == .janitor { writer.member("keeps_space", true) }
     if duty == .janitorIfShared { writer.member("can_keep_space", true) }
     guard let disk else { return }
@@ -112,16 +115,28 @@ package struct JanitorReport: Hashable, Sendable {
     writer.member("entry_inodes", inodes.perEntry)
   }
 
-  package init(fields: JSONValue) throws(OpFailure) {
+  /// The report of a cache server: `{"op":"stat","disk":{"cache":"c","free":123,"total":456}}`.
+  package init(diskOfServer fields: JSONValue) throws(OpFailure) {
+    let given = try JanitorReport(fields: fields, named: "disk")
+    guard let measured = given.disk, measured.totalBytes > 0, measured.freeBytes <= measured.totalBytes else {
+      throw OpFailure(.badjson, "disk: give `free` and `total` in bytes; `total` must be above 0, and at least `free`")
+    }
+    self.init(cache: given.cache, root: given.root, layout: "")
+    disk = measured
+    fits = true
+    isOfServer = true
+  }
+
+  package init(fields: JSONValue, named field: String = "janitor") throws(OpFailure) {
     guard case .text(let cache)? = fields["cache"] else {
-      throw OpFailure(.badjson, "janitor.cache: a string is required")
+      throw OpFailure(.badjson, "\(field).cache: a string is required")
     }
     func text(_ name: String) -> String { if case .text(let text)? = fields[name] { text } else { "" } }
     func number(_ name: String) throws(OpFailure) -> Int64? {
       switch fields[name] {
       case nil, .null: return nil
       case .integer(let value) where value >= 0: return value
-      default: throw OpFailure(.badjson, "janitor.\(name): must be a number that is 0 or greater")
+      default: throw OpFailure(.badjson, "\(field).\(name): must be a number that is 0 or greater")
       }
     }
     self.init(cache: cache, root: text("root"), layout: text("layout"))
@@ -132,6 +147,7 @@ package struct JanitorReport: Hashable, Sendable {
     undeletable = try number("undeletable") ?? 0
     if fields["can_keep_space"] == .bool(true) { duty = .janitorIfShared }
     isAboveHardMark = fields["above_hard"] == .bool(true)
+    isOfServer = fields["server"] == .bool(true)
     if fields["keeps_space"] == .bool(true) { duty = .janitor }
     if case .bool(let fits)? = fields["fits"] { self.fits = fits }
     guard let free = try number("free"), let total = try number("total") else { return }

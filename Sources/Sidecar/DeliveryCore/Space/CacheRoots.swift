@@ -42,6 +42,7 @@ package struct CacheRoots: Sendable {
   private let policy: CachePolicy
   private let roots: [Subscriber]
   private let hasOtherSubscribers: Bool
+  private let hasSubscriberElsewhere: Bool
 
   package static let prefixOfJanitors = "janitor"
 
@@ -59,6 +60,7 @@ package struct CacheRoots: Sendable {
     self.policy = policy
     roots = subscribers.filter { $0.hasNameOfJanitor || hasChosenNames }
     hasOtherSubscribers = roots.count < subscribers.count
+    hasSubscriberElsewhere = subscribers.contains { $0.server == .other }
     isShared = policy.leavesSpaceToRoots && (roots.count > 1 || mayGainRoots)
   }
 
@@ -66,7 +68,7 @@ package struct CacheRoots: Sendable {
   package var mayHaveCopies: Bool { roots.count > 1 }
 
   /// Whether a disk may keep its limits although no janitor reports to this sidecar.
-  package var mayBeKeptElsewhere: Bool { roots.contains { isShared || $0.server == .other } }
+  package var mayBeKeptElsewhere: Bool { hasSubscriberElsewhere || isShared && !roots.isEmpty }
 
   package func isLeftToJanitor(_ duty: SpaceDuty) -> Bool { duty == .janitor || duty == .janitorIfShared && isShared }
 

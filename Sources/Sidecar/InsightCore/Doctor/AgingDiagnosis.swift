@@ -13,7 +13,7 @@ struct AgingDiagnosis {
   /// Gaps explain an entry that has been unused for so many TTLs, but the operator should know of them.
   private static let manyTTLs: Int64 = 4
   /// A janitor has reported its disk by this time after the sidecar's start.
-  private static let reportMilliseconds: Int64 = 10_000
+  static let reportMilliseconds: Int64 = 10_000
 
   var findings: [Finding] { [outcome, olderTTL, marks, floor].compactMap(\.self) }
 
@@ -27,8 +27,8 @@ struct AgingDiagnosis {
 
   private var outcome: Finding? {
     let connected = cache.subscribers.filter(\.isConnected)
-    let least =
-      connected.allSatisfy { $0.janitor != nil } ? Self.minOwedMilliseconds.janitor : Self.minOwedMilliseconds.other
+    let areJanitors = connected.allSatisfy { $0.janitor?.isOfServer == false }
+    let least = areJanitors ? Self.minOwedMilliseconds.janitor : Self.minOwedMilliseconds.other
     if let waited = cache.owedMilliseconds, waited > max(cache.ttlMilliseconds, least), !connected.isEmpty,
       connected.count == cache.subscribers.count
     {
@@ -110,7 +110,7 @@ struct AgingDiagnosis {
       return Finding(
         .fault(.impossibleLimit), cache.name, .size,
         "size=free=\(floor.shortText) cannot work: no subscriber measures the disk",
-        remedy: "run `leasehold janitor` on the cache's folder, or limit the cache by size=high=… instead")
+        remedy: "\(JanitorDiagnosis.diskReport(of: cache.name)), or limit the cache by size=high=… instead")
     }
     // Such a janitor names what holds the space itself.
     guard cache.hasSizes, let survey = cache.survey, !cache.folders.contains(where: \.accountsForSpace) else {

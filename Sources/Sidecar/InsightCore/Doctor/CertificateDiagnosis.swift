@@ -10,16 +10,20 @@ enum CertificateDiagnosis {
   private static let lateShare: Int64 = 4
   private static let shortLifeMilliseconds: Int64 = 31 * 86_400_000
   private static let lateShareOfShortLife: Int64 = 20
-  private static let renewal = "`leasehold cluster renew` or your own authority makes one"
+
+  private static func renewal(isInImage: Bool) -> String {
+    "`leasehold \(isInImage ? "pki issue" : "cluster renew")` or your own authority makes one"
+  }
 
   /// `own` are the certificates of the command that asks.
   static func findings(_ checkup: Checkup, own: [Checkup.Certificate]) -> [Finding] {
     let now = checkup.wallMilliseconds
+    let isInImage = checkup.isInImage
     let certificates = own + checkup.certificates
-    var troubles = joined(certificates).compactMap { trouble(with: $0, at: now) }
-    troubles += checkup.revocationFiles.compactMap { trouble(with: $0, at: now) }
+    var troubles = joined(certificates).compactMap { trouble(with: $0, at: now, isInImage: isInImage) }
+    troubles += checkup.revocationFiles.compactMap { trouble(with: $0, at: now, isInImage: isInImage) }
     troubles += outdated(checkup.revocationFiles, ownName: checkup.name)
-    troubles += checkup.refusedClients.sorted { $0.name < $1.name }.map(refusal)
+    troubles += checkup.refusedClients.sorted { $0.name < $1.name }.map { refusal($0, isInImage: isInImage) }
     if !troubles.isEmpty { return troubles }
     guard let first = certificates.min(by: { $0.endsMilliseconds < $1.endsMilliseconds }) else { return [] }
     let name = first.file + place(first.machine)
@@ -49,17 +53,17 @@ enum CertificateDiagnosis {
       }
   }
 
-  private static func trouble(with certificate: Checkup.Certificate, at now: Int64) -> Finding? {
+  private static func trouble(with certificate: Checkup.Certificate, at now: Int64, isInImage: Bool) -> Finding? {
     let name = "\(certificate.file)\(place(certificate.machine)) (\(certificate.use))"
-    if let problem = certificate.problem { return unreadable(name, problem) }
+    if let problem = certificate.problem { return unreadable(name, problem, isInImage: isInImage) }
     return end(
       of: name, from: certificate.beginsMilliseconds, until: certificate.endsMilliseconds, at: now,
-      remedy: "replace the file; the new one is loaded without a restart (\(renewal))")
+      remedy: "replace the file; the new one is loaded without a restart (\(renewal(isInImage: isInImage)))")
   }
 
-  private static func trouble(with list: Checkup.RevocationFile, at now: Int64) -> Finding? {
+  private static func trouble(with list: Checkup.RevocationFile, at now: Int64, isInImage: Bool) -> Finding? {
     let name = "\(list.file)\(place(list.machine)) (revocation list for \(list.use))"
-    if let problem = list.problem { return unreadable(name, problem) }
+    if let problem = list.problem { return unreadable(name, problem, isInImage: isInImage) }
     guard list.isStrict, let last = list.endsMilliseconds else { return nil }
     return end(
       of: name, from: list.signedMilliseconds, until: last, at: now,
@@ -69,12 +73,13 @@ enum CertificateDiagnosis {
         """)
   }
 
-  private static func unreadable(_ name: String, _ problem: String) -> Finding {
-    Finding(
+  private static func unreadable(_ name: String, _ problem: String, isInImage: Bool) -> Finding {
+    let hint = isInImage ? "" : " (`leasehold cluster renew` prints the command)"
+    return Finding(
       .fault(.unusableCertificate), .certificate, "\(name) cannot be used: \(problem)",
       remedy: """
-        put the whole file there, a certificate with its key, and let the service's user read it (`leasehold cluster \
-        renew` prints the command): the version that was loaded earlier is used only until the process exits
+        put the whole file there, a certificate with its key, and let the service's user read it\(hint): \
+        the version that was loaded earlier is used only until the process exits
         """)
   }
 
@@ -109,8 +114,10 @@ enum CertificateDiagnosis {
     }
   }
 
-  private static func refusal(_ client: Checkup.RefusedClient) -> Finding {
-    switch client.reason {
+  private static func refusal(_ client: Checkup.RefusedClient, isInImage: Bool) -> Finding {
+    let renewal = Self.renewal(isInImage: isInImage)
+    let issuing = isInImage ? "pki issue" : "cluster attach \(client.name)"
+    return switch client.reason {
     case .expired:
       Finding(
         .fault(.expiringCertificate), .certificate,
@@ -119,7 +126,7 @@ enum CertificateDiagnosis {
     case .revoked:
       Finding(
         .note, .certificate, "\(client.name) is refused: its certificate has been revoked",
-        remedy: "stop the program that uses it, or give it a new one with `leasehold cluster attach \(client.name)`")
+        remedy: "stop the program that uses it, or give it a new one with `leasehold \(issuing)`")
     }
   }
 }

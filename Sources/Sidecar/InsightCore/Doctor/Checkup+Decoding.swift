@@ -46,6 +46,7 @@ extension Checkup {
     self.store.refusedWrite = store.text("refused_write")
     self.store.isAPIWider = store["api_is_wider"] == .bool(true)
     self.store.memoryLimitBytes = store["memory_limit"] == nil ? nil : store.whole("memory_limit")
+    isInImage = value["image"] == .bool(true)
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
     guard let found = value["listeners"] else { return }
     listeners.count = found.whole("count")

@@ -50,6 +50,7 @@ extension Checkup {
     writer.object("stray_lines") { strayLines.encode(into: &$0) }
     if let refusedReload { writer.member("refused_reload", refusedReload) }
     configDifference?.encode(asMemberOf: &writer)
+    if isInImage { writer.member("image", true) }
     if let shortQueue { writer.member("short_queue", shortQueue) }
     guard listeners.count > 0 else { return }
     writer.object("listeners") { writer in

@@ -7,6 +7,7 @@ extension Finding {
     case unreadableReferences = "unreadable-references"
     case noSubscriber = "no-subscriber"
     case absentSubscriber = "absent-subscriber"
+    case parkedEvictions = "parked-evictions"
     case sharedName = "shared-name"
     case noFiles = "no-files"
     case stuckJanitor = "stuck-janitor"

@@ -91,9 +91,8 @@ package struct Diagnosis: Hashable, Sendable {
     findings += ClusterDiagnosis.findings(checkup.members, hasQuorum: checkup.store.problem == nil)
     findings += FleetDiagnosis(checkup: checkup).findings
     if let quota = checkup.store.space.flatMap(Self.quota) { findings.append(quota) }
-    let entries = checkup.caches.reduce(0) { $0 &+ $1.liveEntries }
-    if let need = MemoryNeed(entries: entries, limitBytes: checkup.store.memoryLimitBytes) {
-      findings.append(Finding(.note, .store, need.text, remedy: need.remedy))
+    if let need = MemoryNeed(checkup) {
+      findings.append(Finding(.note, .store, need.text, remedy: need.remedy(isInImage: checkup.isInImage)))
     }
     findings += checkup.store.openURLs.map(Self.openPort)
     if checkup.store.isAPIWider { findings.append(Self.widerAPI) }

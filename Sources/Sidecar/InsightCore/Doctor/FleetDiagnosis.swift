@@ -47,11 +47,15 @@ struct FleetDiagnosis {
     machines.sorted { $0.key < $1.key }.compactMap { name, sessions in
       let count = Set(sessions.compactMap(\.process)).count
       guard count > 1 else { return nil }
+      let temporary =
+        checkup.isInImage
+        ? "start them with --temporary and without a name"
+        : "write one folder for all with `leasehold cluster attach NAME --temporary`"
       return Finding(
         .fault(.clonedSidecar), .cluster, "\(count) sidecars are attached under the name \(name)",
         remedy: """
           they displace each other's janitors and subscribers: give each another `name` in its sidecar.yaml, or \
-          write one folder for all with `leasehold cluster attach NAME --temporary`
+          \(temporary)
           """)
     }
   }

@@ -48,19 +48,18 @@ struct HearingDiagnosis {
 
   private func gone(_ hearer: String) -> Finding {
     guard let name = AttachedHearing.sidecar(hearer) else {
+      let removal = checkup.isInImage ? "" : ", or after `leasehold cluster remove \(hearer.prefix { $0 != "@" })`"
       return Finding(
         .note, cache.name, .hearing,
         "the sidecar \(hearer) has stopped, so the uses that are reported to it are missing",
-        remedy: """
-          start it again; if that sidecar was removed, entries age again after a day at the latest, or after \
-          `leasehold cluster remove \(hearer.prefix { $0 != "@" })`
-          """)
+        remedy: "start it again; if that sidecar was removed, entries age again after a day at the latest\(removal)")
     }
+    let removal = checkup.isInImage ? "" : "`leasehold cluster remove \(name)` ends the wait, and "
     return Finding(
       .note, cache.name, .hearing,
       "the sidecar \(name) is not attached, so the uses that are reported to it are missing",
-      remedy: "entries do not expire until it is back, for a day at most; `leasehold cluster remove \(name)` ends "
-        + "the wait, and nothing waits for a sidecar with --temporary")
+      remedy: "entries do not expire until it is back, for a day at most; \(removal)"
+        + "nothing waits for a sidecar with --temporary")
   }
 
   // MARK: Without a fault

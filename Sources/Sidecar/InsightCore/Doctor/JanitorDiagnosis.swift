@@ -21,7 +21,35 @@ struct JanitorDiagnosis {
     guard !cache.subscribers.isEmpty || cache.hasTemporaryRoots else { return stoppedFolders.isEmpty ? [nobody] : [] }
     let lasting = cache.subscribers.filter { !isExplained($0) && !hasLeft($0) }
     return (lasting.isEmpty && stoppedFolders.isEmpty ? [onlyTemporary] : lasting.map(finding)) + disks + inodes
-      + versions
+      + versions + limitsWithoutMinimum
+  }
+
+  /// How a cache gets a measured disk.
+  static func diskReport(of cache: String) -> String {
+    let request = #"{"op":"stat","disk":{"cache":"\#(cache)","free":BYTES,"total":BYTES}}"#
+    return "let your subscriber send \(request) every few seconds, or run `leasehold janitor` on the cache's folder"
+  }
+
+  /// A size limit keeps a disk from filling only if that disk is large enough.
+  private var limitsWithoutMinimum: [Finding] {
+    guard let high = cache.highBytes, cache.freeSpace == nil else { return [] }
+    let limit = "the size limit of \(ByteSizeText.shortText(bytes: high))"
+    let minimum = "add free=15% to the cache's `size`"
+    let reports = cache.subscribers.compactMap(\.janitor)
+    let areAllConnected = !cache.subscribers.isEmpty && cache.subscribers.allSatisfy(\.isConnected)
+    if reports.isEmpty, areAllConnected, checkup.runningMilliseconds > AgingDiagnosis.reportMilliseconds {
+      return [
+        Finding(
+          .note, cache.name, .disk, "no subscriber reports a disk, so it may be full before \(limit) is reached",
+          remedy: "\(Self.diskReport(of: cache.name)); then \(minimum)")
+      ]
+    }
+    return reports.compactMap { report in
+      guard let total = report.disk?.totalBytes, total > 0, total < high else { return nil }
+      return Finding(
+        .note, cache.name, .disk, "\(report.root): \(limit) is more than the whole disk, \(Figures.bytes(total))",
+        remedy: "lower the limit, or \(minimum)")
+    }
   }
 
   /// The janitor of a temporary sidecar is forgotten soon after it has gone.
@@ -114,16 +142,23 @@ struct JanitorDiagnosis {
       text +=
         "; \(Figures.count(janitor.found, janitor.root.namesEngine ? "item" : "file")) found, \(Figures.count(janitor.absent)) absent"
     }
-    if subscriber.parked > 0 {
-      return Finding(
-        .note, cache.name, .janitor, "\(text); it has given up \(subscriber.parked) of them",
-        remedy: "see its output for the reason; `kick` on the event socket delivers those evictions again")
-    }
+    if subscriber.parked > 0 { return parked(subscriber, text) }
     if cache.owed > 0, let waiting = cache.owedMilliseconds, waiting > Self.slowMilliseconds {
       return Finding(
         .note, cache.name, .janitor, text, remedy: "see that subscriber's output to find out what delays it")
     }
     return Finding(.well, cache.name, .janitor, text)
+  }
+
+  /// If no eviction of this cache waits, the events are others, or a use has cancelled them.
+  private func parked(_ subscriber: Checkup.Subscriber, _ text: String) -> Finding {
+    let socket = checkup.events.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#)
+    let kick = "curl --unix-socket '\(socket)' -d kick 'http://s/v1/ack?name=\(subscriber.name)'"
+    let events = Figures.count(Int64(subscriber.parked), "event")
+    return Finding(
+      cache.owed > 0 ? .fault(.parkedEvictions) : .note, cache.name, .janitor,
+      "\(text); it has refused or not answered \(events), which the sidecar has parked",
+      remedy: "restart it if it hangs, or see its output for the reason; `\(kick)` delivers them again")
   }
 
   private func absent(_ subscriber: Checkup.Subscriber) -> Finding {
@@ -150,11 +185,13 @@ struct JanitorDiagnosis {
       var text = "\(janitor.root): \(Figures.bytes(free)) of \(Figures.bytes(disk.totalBytes)) free (\(percent) %)"
       if disk.trashBytes > 0 { text += ", including \(Figures.bytes(disk.trashBytes)) in the trash" }
       if let silence = subscriber.toldMilliseconds, silence > Self.stuckMilliseconds, subscriber.isConnected {
+        let program = janitor.isOfServer ? "server" : "janitor"
         return Finding(
           .fault(.stuckJanitor), cache.name, .disk,
-          "\(janitor.root): its janitor has not measured the disk for \(Figures.duration(seconds: Double(silence) / 1_000))",
+          "\(janitor.root): its \(program) has not measured the disk for \(Figures.duration(seconds: Double(silence) / 1_000))",
           remedy:
-            "no limit is kept meanwhile: check whether the disk or the container engine hangs, and restart the janitor")
+            "no limit is kept meanwhile: check whether the disk or the container engine hangs, and restart the \(program)"
+        )
       }
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
       if disk.isStalled, free < floor?.bytes(ofDisk: disk.totalBytes) ?? 0 {

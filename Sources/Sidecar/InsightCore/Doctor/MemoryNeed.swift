@@ -19,6 +19,10 @@ package struct MemoryNeed {
     guard entries > 0, peakBytes > limitBytes else { return nil }
   }
 
+  package init?(_ checkup: Checkup) {
+    self.init(entries: checkup.caches.reduce(0) { $0 &+ $1.liveEntries }, limitBytes: checkup.store.memoryLimitBytes)
+  }
+
   private var restingBytes: Int64 { Self.baseBytes &+ entries &* Self.restingBytesPerEntry }
   private var peakBytes: Int64 { restingBytes &+ min(entries &* Self.burstBytesPerEntry, Self.maxBurstBytes) }
   private var peakMebibytes: Int64 { peakBytes >> 20 + 1 }
@@ -29,7 +33,11 @@ package struct MemoryNeed {
       + "they need up to \(resting), and \(peakMebibytes) MiB if many expire at once"
   }
 
-  package var remedy: String {
-    "raise the limit of its container, or MemoryMax= of its unit, to \(peakMebibytes) MiB, or the kernel may kill it"
+  /// How much higher the limit has to be.
+  package var lackingBytes: Int64 { peakBytes - limitBytes }
+
+  package func remedy(isInImage: Bool) -> String {
+    let unit = isInImage ? "" : ", or MemoryMax= of its unit,"
+    return "raise the limit of its container\(unit) to \(peakMebibytes) MiB, or the kernel may kill it"
   }
 }

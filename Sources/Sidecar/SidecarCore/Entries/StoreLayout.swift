@@ -28,6 +28,7 @@ import Primitives
 /// | `s/NAME` | a subscriber: its acknowledged floor and what it has acknowledged above it | none |
 /// | `s/` | the roster: written whenever a subscriber is added, so that no eviction is settled without it | none |
 /// | `sr/NAME` | the role or the worker to which a subscriber's name belongs: `NameHolder` | none |
+/// | `su/NAME` | the parked events that a subscriber has never refused: `UnansweredEvents` | none |
 /// | `y/NAME` | when a subscriber with `expire=` ends: `NameExpiry` | none |
 /// | `z` | after a restore, the epoch that subscribers are told, in hex | none |
 /// | `format` | the version of this layout, if it is not 1 | none |
@@ -95,6 +96,7 @@ package struct StoreLayout: Hashable, Sendable {
   /// Stored as a subscriber with an empty name, so that a watch on all subscribers includes it.
   package var roster: Bytes { allSubscribers }
   package func nameHolder(_ name: String) -> Bytes { prefix + "sr/" + Bytes(name) }
+  package func unansweredEvents(_ name: String) -> Bytes { prefix + "su/" + Bytes(name) }
   package var allNameExpiries: Bytes { prefix + "y/" }
   package func nameExpiry(_ name: String) -> Bytes { allNameExpiries + Bytes(name) }
   package var shownEpoch: Bytes { prefix + "z" }

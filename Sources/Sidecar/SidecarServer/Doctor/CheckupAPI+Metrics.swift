@@ -24,6 +24,11 @@ extension CheckupAPI {
     .set(Double(checkup.store.answerMilliseconds) / 1_000)
     registry.gauge("leasehold_attached_sidecars", "Sidecars on other machines that are attached to this member.")
       .set(Double(attachments.count))
+    registry.gauge(
+      "leasehold_memory_lacking_bytes",
+      "How much more memory than its limit the node needs if many entries expire at once; 0 if the limit is enough."
+    )
+    .set(Double(MemoryNeed(checkup)?.lackingBytes ?? 0))
     return registry.exposition()
   }
 

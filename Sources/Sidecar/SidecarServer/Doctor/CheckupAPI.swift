@@ -23,6 +23,7 @@ package struct CheckupAPI: Sendable {
   /// See `Checkup.Store.openURLs`.
   package var openURLs: @Sendable () -> [String] = { [] }
   package var isAPIWiderThanClientPort = false
+  package var isInImage = false
   package var dataDisks: @Sendable () -> [Checkup.DataDisk] = { [] }
   package var memoryLimitBytes: @Sendable () -> Int64? = { nil }
   /// See `Checkup.shortQueue`.
@@ -110,6 +111,7 @@ package struct CheckupAPI: Sendable {
       events: eventsPath, store: store)
     (checkup.caches, checkup.members) = (caches, members)
     checkup.shortQueue = shortQueue
+    checkup.isInImage = isInImage
     checkup.listeners = listeners(among: subscribers)
     checkup.refusedReload = refusedReload()
     checkup.configDifference = configDifference()
@@ -224,7 +226,8 @@ package struct CheckupAPI: Sendable {
       subscriber.expires = expiring.contains(name)
       subscriber.isRequired = cache.policy.subscribers.contains(name)
       subscriber.parked = known?.parked ?? 0
-      let last = reports.first { $0.subscriber == name }?.measurement
+      var last = reports.first { $0.subscriber == name }?.measurement
+      if last?.report.isOfServer == true, !subscriber.isConnected { last = nil }
       subscriber.janitor = last?.report
       subscriber.toldMilliseconds = last.map { sidecar.context.clock.monotonicMilliseconds() - $0.toldAtMilliseconds }
       return subscriber

@@ -12,7 +12,11 @@ extension APISchemas {
     ("Events", object("events:[Event warnings:[s?")),
     ("Event", merging { !["hello", "hb", "ok", "err"].contains($0) }),
     ("Replies", schema("[Reply")),
-    ("Reply", object("op:ack|nak|wip|keep|term|kick|stat seq:i? seqs:[i? to:i? gone:b? after:s? ttl:s? why:s?")),
+    (
+      "Reply",
+      object("op:ack|nak|wip|keep|term|kick|stat seq:i? seqs:[i? to:i? gone:b? after:s? ttl:s? why:s? disk:ServerDisk?")
+    ),
+    ("ServerDisk", object("cache:s root:s? free:i total:i free_inodes:i? total_inodes:i?")),
     ("Answers", object("answers:[Answer warnings:[s?")),
     ("Answer", merging(["ok", "err"].contains)),
   ]

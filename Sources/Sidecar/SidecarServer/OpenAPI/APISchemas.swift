@@ -6,7 +6,7 @@ import TextFormats
 enum APISchemas {
   private static let janitorReport =
     "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? undeletable:i? keeps_space:b? can_keep_space:b? "
-    + "above_hard:b? disk:s? free:i? total:i? trash:i? unreleased:i? stalled:b? "
+    + "above_hard:b? server:b? disk:s? free:i? total:i? trash:i? unreleased:i? stalled:b? "
     + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?"
 
   private static let types: [(name: String, schema: String)] = [
@@ -141,7 +141,7 @@ enum APISchemas {
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
-          + "stray_lines:Lines short_queue:i? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? name:s? "
+          + "stray_lines:Lines short_queue:i? image:b? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? name:s? "
           + "attached:[Attached shared_names:m? revocation_lists:[RevocationList refused_clients:[RefusedClient")
     ),
     (

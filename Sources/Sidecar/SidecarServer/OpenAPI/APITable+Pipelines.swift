@@ -179,7 +179,7 @@ extension APITable {
       examples: [.init(target: "/v1/events?name=me&limit=10&wait=20s", body: "", status: 200)]),
     APIOperation(
       "POST", "/v1/ack",
-      "Acknowledges or otherwise answers events. The body is a JSON array, or has one operation per line: ack, nak, wip, keep or term.",
+      "Acknowledges or otherwise answers events. The body is a JSON array, or has one operation per line: ack, nak, wip, keep, term, kick or stat.",
       query: [("name", "The subscriber.")],
       headers: [accept], jsonBody: "Replies", body: ("text/plain", "Text"), lenientSchema: "Reply",
       [
