@@ -1,4 +1,4 @@
-# Three members with mutual TLS, and a cache server whose sidecar attaches to them (Kubernetes 1.29 or later).
+# Three members with mutual TLS, and a cache server whose sidecar attaches to them.
 # docs/containers.md has the commands, which also make the Secrets and the ConfigMap cache-server.
 apiVersion: v1
 kind: ConfigMap
@@ -25,7 +25,7 @@ data:
       api: unix:/run/leasehold/api.sock
       events: /run/leasehold/events.sock
       caches:
-        blobs: {ttl: 7d, size: 80GiB, silence: 1d}
+        blobs: {ttl: 7d, size: {high: 80GiB, free: 15%, free-inodes: 5%}, silence: 1d}
 ---
 apiVersion: v1
 kind: Service
@@ -93,6 +93,7 @@ apiVersion: v1
 kind: Service
 metadata: {name: blobs}
 spec:
+  publishNotReadyAddresses: true    # the pod is not ready while Leasehold is down, but the server serves
   selector: {app: blobs}
   ports: [{name: http, port: 80, targetPort: 8090}]
 ---
@@ -117,10 +118,9 @@ spec:
         fsGroup: 101          # for the volumes, and for Leasehold's sockets
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      initContainers:
-        - name: leasehold
+      containers:
+        - name: leasehold     # not an init container: if that fails, the server never starts
           image: leasehold:0.9.0
-          restartPolicy: Always   # it starts before the server, and stops after it
           args:
             - sidecar
             - --temporary         # expiry must not wait for a pod that a roll-out has ended
@@ -128,6 +128,7 @@ spec:
             - --cacert=/tls/ca.crt
             - --cert=/tls/tls.crt
             - --key=/tls/tls.key
+          readinessProbe: {exec: {command: [leasehold, ls, --subscribers]}, periodSeconds: 5, timeoutSeconds: 15}
           resources:
             requests: {cpu: 50m, memory: 256Mi}
             limits: {memory: 1Gi}
@@ -139,11 +140,11 @@ spec:
             - {name: state, mountPath: /var/lib/leasehold}
             - {name: sockets, mountPath: /run/leasehold}
             - {name: tls, mountPath: /tls}
-      containers:
-        - name: server        # put your own server here
+        - name: server        # put your own server here. It has to report its disk
           image: python:3-slim
           command: [python3, /server/cache-server, --root=/data/blobs, --sidecar=/run/leasehold/api.sock, --host=0.0.0.0]
           readinessProbe: {tcpSocket: {port: 8090}}
+          resources: {requests: {cpu: 100m, memory: 128Mi}}
           securityContext: {<<: *hardened, runAsUser: 1000}
           volumeMounts:
             - {name: blobs, mountPath: /data}
@@ -154,4 +155,4 @@ spec:
         - {name: state, emptyDir: {}}
         - {name: sockets, emptyDir: {medium: Memory}}
         - {name: server, configMap: {name: cache-server}}
-        - {name: tls, secret: {secretName: leasehold-client}}
+        - {name: tls, secret: {secretName: leasehold-client, optional: true}}    # the server starts without it

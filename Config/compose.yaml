@@ -4,14 +4,15 @@ services:
   leasehold:
     image: leasehold:0.9.0
     environment:
-      LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=100GB,silence=1d
+      LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=high=100GB;free=15%;free-inodes=5%,silence=1d
     read_only: true
     restart: unless-stopped
     volumes:
       - leases:/var/lib/leasehold
       - sockets:/run/leasehold
 
-  # Put your own server here. It reports hits to api.sock, and reads its events there or from events.sock.
+  # Put your own server here. It reports hits and its disk to api.sock, and reads its events there or from events.sock.
+  # It has no `depends_on`, so that it also starts while Leasehold cannot.
   server:
     image: python:3-slim
     command: [python3, /cache-server, --root=/var/tmp/blobs, --sidecar=/run/leasehold/api.sock, --host=0.0.0.0]
@@ -19,8 +20,6 @@ services:
     group_add: ["101"]      # the group of Leasehold's sockets
     read_only: true
     restart: unless-stopped
-    depends_on:
-      leasehold: {condition: service_healthy}
     ports: ["127.0.0.1:8090:8090"]
     volumes:
       - ../Examples/cache-server:/cache-server:ro

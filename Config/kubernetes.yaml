@@ -101,7 +101,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       initContainers:
         - name: folders
-          image: &image leasehold:0.9.0
+          image: &nginx nginxinc/nginx-unprivileged:stable   # nginx starts without Leasehold's image
           imagePullPolicy: IfNotPresent
           command: [sh, -c, "rm -rf /data/cache/arriving && mkdir -p /data/cache/ccache /data/node"]
           resources:
@@ -115,7 +115,7 @@ spec:
             - {name: data, mountPath: /data}
       containers:
         - name: leasehold
-          image: *image
+          image: leasehold:0.9.0
           imagePullPolicy: IfNotPresent
           command: [leasehold, node, --config-file, /etc/leasehold/config/node.yaml]
           ports:
@@ -143,7 +143,7 @@ spec:
             - {name: sockets, mountPath: /run/leasehold}
             - {name: config, mountPath: /etc/leasehold/config, readOnly: true}
         - name: nginx
-          image: nginxinc/nginx-unprivileged:stable
+          image: *nginx
           imagePullPolicy: IfNotPresent
           ports:
             - {name: http, containerPort: 8080}

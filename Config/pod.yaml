@@ -1,4 +1,4 @@
-# A cache server, and Leasehold as its native sidecar (Kubernetes 1.29 or later). Other machines reach Leasehold's API with TLS.
+# A cache server, and Leasehold as its sidecar. Other machines reach Leasehold's API with TLS.
 # docs/containers.md has the commands, which also make the Secret and the ConfigMap cache-server.
 apiVersion: v1
 kind: ConfigMap
@@ -18,12 +18,13 @@ data:
       key-file: /tls/tls.key
       trusted-ca-file: /tls/ca.crt
       caches:
-        blobs: {ttl: 7d, size: 80GiB, silence: 1d}
+        blobs: {ttl: 7d, size: {high: 80GiB, free: 15%, free-inodes: 5%}, silence: 1d}
 ---
 apiVersion: v1
 kind: Service
 metadata: {name: cache}
 spec:
+  publishNotReadyAddresses: true    # the pod is not ready while Leasehold is down, but the server serves
   selector: {app: cache}
   ports:
     - {name: http, port: 80, targetPort: 8090}
@@ -46,12 +47,12 @@ spec:
         fsGroup: 101          # for the volumes, and for Leasehold's sockets
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      initContainers:
-        - name: leasehold
+      containers:
+        - name: leasehold     # not an init container: if that fails, the server never starts
           image: leasehold:0.9.0
-          restartPolicy: Always   # it starts before the server, and stops after it
           args: [node, --config-file=/config/leasehold.yaml]
           startupProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, failureThreshold: 150}
+          readinessProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 5, timeoutSeconds: 5}
           livenessProbe: {httpGet: {path: /livez, port: 2381}, timeoutSeconds: 5, failureThreshold: 6}
           resources:          # for a million entries
             requests: {cpu: 100m, memory: 512Mi}
@@ -65,11 +66,11 @@ spec:
             - {name: sockets, mountPath: /run/leasehold}
             - {name: config, mountPath: /config}
             - {name: tls, mountPath: /tls}
-      containers:
-        - name: server        # put your own server here
+        - name: server        # put your own server here. It has to report its disk
           image: python:3-slim
           command: [python3, /server/cache-server, --root=/data/blobs, --sidecar=/run/leasehold/api.sock, --host=0.0.0.0]
           readinessProbe: {tcpSocket: {port: 8090}}
+          resources: {requests: {cpu: 100m, memory: 128Mi}}
           securityContext: {<<: *hardened, runAsUser: 1000}
           volumeMounts:
             - {name: blobs, mountPath: /data}
@@ -77,9 +78,9 @@ spec:
             - {name: server, mountPath: /server}
       volumes:
         - {name: sockets, emptyDir: {medium: Memory}}
-        - {name: config, configMap: {name: cache}}
+        - {name: config, configMap: {name: cache, optional: true}}    # the server starts without Leasehold's files
         - {name: server, configMap: {name: cache-server}}
-        - {name: tls, secret: {secretName: cache-tls}}
+        - {name: tls, secret: {secretName: cache-tls, optional: true}}
   volumeClaimTemplates:
     - metadata: {name: data}
       spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 10Gi}}}

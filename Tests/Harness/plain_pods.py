@@ -13,6 +13,7 @@ from privileges import require_namespaces
 from shipped import CONFIG, image_instructions
 
 NETWORK = "10.77.0"
+BLOB_MEGABYTES = 40
 
 
 def check(*command):
@@ -39,6 +40,15 @@ class Projection:
             (self.folder / f"..{self.version}" / name).write_text(text)
         (self.folder / "..next").symlink_to(f"..{self.version}")
         (self.folder / "..next").replace(self.folder / "..data")
+
+
+class SmallVolume:
+    def __init__(self, folder):
+        self.folder = folder
+        check("mount", "-t", "tmpfs", "-o", f"size={BLOB_MEGABYTES}M", "none", folder)
+
+    def stop(self):
+        check("umount", "--lazy", self.folder)
 
 
 class Network:
@@ -95,7 +105,10 @@ class Pod:
             return self.manifest.projections[source.get("configMap", {}).get("name") or source["secret"]["secretName"]].folder
         folder = self.space / (source.get("persistentVolumeClaim", {}).get("claimName") or f"{name}-{self.name}")
         if not folder.exists():
-            (folder / "lost+found").mkdir(parents=True)
+            folder.mkdir()
+            if name == "blobs":
+                self.space.own(SmallVolume(folder))
+            (folder / "lost+found").mkdir()
             os.chown(folder, 0, self.template["spec"]["securityContext"]["fsGroup"])
             folder.chmod(0o2775)
         return folder
@@ -154,6 +167,10 @@ class Pod:
     def wait_until_ready(self):
         for container in self.containers.values():
             for probe in (container[name] for name in ("startupProbe", "readinessProbe", "livenessProbe") if name in container):
+                if "exec" in probe:
+                    words = self.command(container["name"], probe["exec"]["command"])
+                    wait_until(lambda: run(*words).returncode == 0, f"{probe} of {self.name}", 60, log=self.log)
+                    continue
                 (kind,) = {"httpGet", "tcpSocket"} & set(probe)
                 passes = (0,) if kind == "httpGet" else (0, 22)
                 wait_until(lambda: self.curl(probe[kind]["port"], probe[kind].get("path", "/")).returncode in passes,

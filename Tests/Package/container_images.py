@@ -8,7 +8,7 @@ from container_engines import Docker
 from debian_package import output, slim_debian
 from harness import REPOSITORY, leasehold
 from shipped import image_instructions
-from task_pages import blocks
+from task_pages import blocks, quoted
 
 PACKAGE_SECONDS = 300
 BASE = image_instructions()["ARG"].split("=")[1]
@@ -46,7 +46,8 @@ def build_own_image(engine):
     # The engine's namespaces hide the list of installed packages.
     output("env", f"--chdir={engine.space.path}", f"LEASEHOLD={os.path.abspath(leasehold())}", "DPKG_DEB_COMPRESSOR_TYPE=none",
            "bash", "-ec", package, seconds=PACKAGE_SECONDS)
-    in_checkout(engine, build.replace("docker build", f"{engine.name} build --network host"), BUILDAH_ISOLATION="chroot")
+    flags = quoted("docs/containers.md", "^--format") if engine.name == "podman" else ""
+    in_checkout(engine, build.replace("docker build", f"{engine.name} build {flags} --network host"), BUILDAH_ISOLATION="chroot")
 
 
 def docker_with_images(space, stand_ins):

@@ -71,7 +71,7 @@ def fresh_debian(release=12):
 @functools.cache
 def slim_debian():
     """The same with only the packages of debian:12-slim."""
-    return bootstrapped("debian-12-slim", 12, [], ["procps", "python3", "nginx"])
+    return bootstrapped("debian-12-slim", 12, [], ["procps", "curl", "python3", "nginx"])
 
 
 def bootstrapped(name, release, options, downloads):

@@ -16,7 +16,8 @@ PACKAGES = ["containerd", "runc", "containernetworking-plugins", "tini", "nftabl
 PROGRAMS = ["kubernetes-server=1.34", "kubernetes-client=1.34", "kubernetes-node=1.34", "etcd"]
 HIERARCHIES = ["cpu", "cpuacct", "cpuset", "memory", "devices", "freezer", "blkio", "pids", "name=systemd"]
 NODE, PODS, SERVICES = "10.244.0.1", "10.244.0.0/24", "10.96.0.0/24"
-VOLUMES = 12
+VOLUMES = 24
+VOLUME_MEGABYTES = 200
 COMMAND_SECONDS = 600
 
 
@@ -153,7 +154,7 @@ class Kubernetes:
         volumes = []
         for number in range(VOLUMES):
             path = self.space / f"volume-{number}"
-            self.shell(f"mkdir {path}; truncate -s 1G {path}.image; mkfs.ext4 -q {path}.image; mount -o loop {path}.image {path}")
+            self.shell(f"mkdir {path}; mkfs.ext4 -q {path}.image {VOLUME_MEGABYTES}M; mount -o loop {path}.image {path}")
             here = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "Exists"}]}
             volumes.append({"apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": path.name}, "spec": {
                 "capacity": {"storage": "100Gi"}, "accessModes": ["ReadWriteOnce"], "local": {"path": str(path)},

@@ -4,14 +4,17 @@ import json
 import re
 import unittest
 
+import cache_traffic
 from container_engines import Podman
 from container_images import BASE, build_own_image, docker_with_images, in_checkout, own_image
 from debian_package import output
-from harness import Workspace, leasehold, wait_until
+from harness import Background, Workspace, leasehold, wait_until
 from privileges import needs_namespaces
 from task_pages import blocks, quoted
 
 VOLUMES = ["--volume", "leases:/var/lib/leasehold", "--volume", "sockets:/run/leasehold"]
+URL = "http://127.0.0.1:8090"
+SIDECAR = "build-cache-leasehold-1"
 UNKNOWN_USER = "4321:4321"
 USUAL_FILE = "/etc/leasehold/leasehold.yaml"
 
@@ -27,10 +30,13 @@ class WithPodman(unittest.TestCase):
         settings.write_text(settings.read_text().replace("ulimits = []", 'ulimits = ["nproc=4096:4096", "nofile=1024:1024"]'))
         build_own_image(podman)
         self.assertEqual(output(leasehold(), "--version").strip(), podman("run", "--rm", own_image(), "--version"))
+        self.assertIn("ls --subscribers", podman("inspect", "--format", "{{json .HealthCheck}}", own_image()))
 
 
 @needs_namespaces
 class WithDocker(unittest.TestCase):
+    files = "Config/compose.yaml"
+
     @classmethod
     def setUpClass(cls):
         cls.space = Workspace()
@@ -38,7 +44,7 @@ class WithDocker(unittest.TestCase):
         cls.docker = docker_with_images(cls.space, ["python:3-slim"])
 
     def tearDown(self):
-        self.docker.shell("sh", "-c", "docker ps -aq | xargs -r docker rm -f; docker volume prune --all --force")
+        self.docker.shell("sh", "-c", "docker ps -aq | xargs -r docker rm -f; docker volume ls -q | xargs -r docker volume rm")
 
     def start(self, *options, arguments=()):
         self.docker("rm", "--force", "node", check=False)
@@ -141,9 +147,79 @@ class WithDocker(unittest.TestCase):
         wait_until(lambda: "build-7" in paste(quoted("docs/containers.md", "compose logs")), "the cancel")
         self.assertEqual({"✓"}, set(re.findall(r"(?m)^([✓✗!])  ", ask("doctor"))))
         paste(save)
+        ask("unpin '*'")
+        ask("pin later")
+        paste(f"docker compose stop leasehold\n{save}mv backup.db whole.db; head -c 9000 whole.db >backup.db")
+        paste(f"set +e\n{restore}mv whole.db backup.db")
+        self.assertIn("later", ask("pin"))
         self.assertIn("restored", paste(restore))
         self.assertIn("*", ask("pin"))
         self.assertEqual(len(used), ask("ls").count("live"))
+        self.assertNotIn("later", ask("pin"))
+        self.wait_until_well()
+
+    def compose(self, words, **changes):
+        """`changes` are those of an override file, and stay for the later calls."""
+        if changes:
+            (self.space / "override.json").write_text(json.dumps(changes))
+            self.files = "Config/compose.yaml:override.json"
+        return in_checkout(self.docker, f"docker compose {words}", COMPOSE_FILE=self.files)
+
+    def doctor(self):
+        return self.compose("exec -T leasehold leasehold doctor 2>&1 || true")
+
+    def wait_until_well(self):
+        wait_until(lambda: re.fullmatch(r"(✓.*\n?)+", self.doctor()), self.doctor, 20, 1)
+
+    def request(self, *options):
+        return self.docker.shell("curl", "-fsS", "--retry", 30, "--retry-all-errors", "--retry-delay", 1, *options, f"{URL}/blob")
+
+    def test_the_server_serves_through_kills_and_starts_beside_a_wrong_setting(self):
+        self.compose("up --detach --wait")
+        self.request("-X", "PUT", "-d", "x")
+        asking = cache_traffic.command("ask", f"{URL}/blob", self.space / "stop")
+        client = self.space.own(Background(self.space, "client", [*self.docker.inside, *asking]))
+        for _ in range(3):
+            self.wait_until_well()
+            self.docker.shell("kill", "-KILL", self.docker("inspect", "--format", "{{.State.Pid}}", SIDECAR))
+        self.wait_until_well()
+        self.assertEqual("3", self.docker("inspect", "--format", "{{.RestartCount}}", SIDECAR))
+        (self.space / "stop").touch()
+        client.process.wait(60)
+        self.assertEqual({"GET 200"}, set(json.loads(client.text())))
+        self.compose("down")
+        self.compose("up --detach", services={"leasehold": {"environment": {"LEASEHOLD_CACHE": "blobs:size=80Gi0"}}})
+        self.assertEqual("x", self.request())
+        self.assertNotEqual("healthy", self.docker("inspect", "--format", "{{.State.Health.Status}}", SIDECAR))
+        self.compose("up --detach --wait", services={})
+        self.wait_until_well()
+
+    def test_all_volumes_on_one_small_disk(self):
+        disk, names = self.space / "small", ("leases", "blobs", "sockets")
+        in_checkout(self.docker, f"mkdir {disk}; mkfs.ext4 -q {disk}.image 200M; mount -o loop {disk}.image {disk}")
+        self.docker.shell("mkdir", *(disk / name for name in names))
+        self.compose("up --detach --wait", volumes={
+            name: {"driver_opts": {"type": "none", "o": "bind", "device": f"{disk}/{name}"}} for name in names})
+        self.request("-X", "PUT", "-d", "x")
+        statuses = self.docker.shell(*cache_traffic.command("upload", URL, 600))
+        self.assertEqual(cache_traffic.without_failures(600), json.loads(statuses))
+        self.assertRegex(self.compose("exec -T leasehold leasehold doctor"), "/var/tmp/blobs: .* less than size=free=15%")
+        self.compose("down")
+        self.docker.shell("dd", "if=/dev/zero", f"of={disk}/of-root", "bs=1k", check=False)
+        self.compose("up --detach --wait")
+        self.request("-X", "PUT", "-d", "x")
+
+    def test_another_user_and_a_new_installation_on_the_old_leases(self):
+        self.compose("up --detach --wait", services={"leasehold": {"user": UNKNOWN_USER}})
+        self.request("-X", "PUT", "-d", "x")
+        self.wait_until_well()
+        self.compose("down")
+        self.docker("volume", "rm", "build-cache_blobs")
+        self.compose("up --detach --wait")
+        wait_until(lambda: " is connected" in self.doctor(), self.doctor, 20, 1)
+        self.compose("exec -T leasehold " + re.search("`(leasehold forget .*?)`", self.doctor())[1])
+        self.wait_until_well()
+        self.compose("exec -T leasehold curl -fsS --unix-socket /run/leasehold/api.sock http://s/health")
 
 
 if __name__ == "__main__":

@@ -5,9 +5,10 @@ import re
 import threading
 import unittest
 
+import cache_traffic
 from container_images import STAND_INS, docker_with_images, own_image
-from harness import Workspace, wait_until
-from kubernetes_node import Kubernetes
+from harness import Background, Workspace, wait_until
+from kubernetes_node import VOLUME_MEGABYTES, Kubernetes
 from privileges import needs_namespaces
 from prometheus_server import Prometheus, lacking_alerts
 from task_pages import blocks
@@ -81,23 +82,78 @@ class Manifests(unittest.TestCase):
         lacking = {name for name in self.lacking_alerts("build-cache-0") if "Certificate" not in name}
         self.assertLessEqual(lacking, {"ReportsLost", "RevocationListExpires"})
 
-    def test_a_native_sidecar_with_tls_a_new_secret_and_a_restore(self):
+    def test_a_sidecar_with_tls_a_new_secret_and_a_restore(self):
         self.follow(blocks("docs/containers.md", "In a pod, with TLS"), "pod.yaml")
         self.upload(f"{self.url('cache')}/saved")
         self.wait_until_well("cache-0")
-        self.shell("""leasehold pki issue --dir leasehold-ca --name runner --client
-            leasehold pki issue --dir leasehold-ca --name renewed --server --host cache
-            kubectl create secret generic cache-tls --dry-run=client -o yaml --from-file=leasehold-ca/ca.crt \\
-                --from-file=tls.crt=leasehold-ca/renewed.crt --from-file=tls.key=leasehold-ca/renewed.key | kubectl apply -f -""")
+        self.shell("leasehold pki issue --dir leasehold-ca --name runner --client")
+        self.renew(0, "cache-0")
         self.wait(f"""cd leasehold-ca; curl -fsv --resolve cache:7379:{self.url('cache').removeprefix('http://')} --cacert ca.crt \\
-            --cert runner.crt --key runner.key -X POST https://cache:7379/v1/caches/blobs/hit/saved""",
-                  "(?s)CN ?= ?renewed.*HTTP\\S+ 204")
+            --cert runner.crt --key runner.key -X POST https://cache:7379/v1/caches/blobs/hit/saved""", "HTTP\\S+ 204")
         *_, save, restore = blocks("docs/containers.md", "Back up and restore")[0]
         self.shell("kubectl exec cache-0 -c leasehold -- leasehold pin saved")
         self.shell(save)
         self.shell("kubectl exec cache-0 -c leasehold -- leasehold unpin saved")
+        self.shell("kubectl exec cache-0 -c leasehold -- leasehold pin later")
+        self.shell(f"mv backup.db whole.db; head -c 9000 whole.db >backup.db\n{restore}mv whole.db backup.db")
+        self.wait("kubectl exec cache-0 -c leasehold -- leasehold pin", "(?m)^later")
         self.shell(restore + "kubectl rollout status statefulset/cache")
         self.wait("kubectl exec cache-0 -c leasehold -- leasehold pin", "(?m)^saved")
+
+    def renew(self, block, pod):
+        """The new certificates end earlier, so that `doctor` names them."""
+        commands = blocks("docs/containers.md", "Renew the certificates")[0][block].replace("mktemp -d", "mktemp -d -p ~")
+        self.shell(commands.replace("pki issue", "pki issue --days 100"))
+        day = self.shell("date -u -d '100 days' +%Y-%m").strip()
+        self.wait(f"kubectl exec {pod} -c leasehold -- leasehold doctor", f"first to expire is .*, on {day}")
+
+    def sidecar_status(self, app):
+        (pod,) = json.loads(self.shell(f"kubectl get pods -l app={app} -o json"))["items"]
+        return next((one for one in pod["status"].get("containerStatuses", []) if one["name"] == "leasehold"), {})
+
+    def check_kills(self, app, url):
+        stop = self.space / f"stop-{app}"
+        asking = cache_traffic.command("ask", url, stop)
+        client = self.space.own(Background(self.space, f"client-{app}", [*self.box.inside, *asking]))
+        for _ in range(3):
+            before = self.sidecar_status(app)
+            self.shell(f"ctr -n k8s.io tasks kill --signal KILL {before['containerID'].split('/')[-1]}")
+            wait_until(lambda: (now := self.sidecar_status(app))["ready"] and now["restartCount"] > before["restartCount"],
+                       "the sidecar's restart", 60, 1)
+        stop.touch()
+        client.process.wait(60)
+        self.assertEqual({"GET 200"}, set(json.loads(client.text())))
+
+    def check_wrong_setting(self, file, app, url):
+        """An attached sidecar has no ConfigMap, but loses its members."""
+        self.shell(f"sed 's/ttl: 7d/ttl: 7x/' Config/{file} | kubectl apply -f -; kubectl delete --all pods")
+        self.wait(f"curl -sS -m 5 {url}", r"\Ax\Z")
+        self.assertFalse(self.sidecar_status(app).get("ready"))
+        self.shell(f"kubectl apply -f Config/{file}")
+        wait_until(lambda: self.sidecar_status(app).get("ready"), "the sidecar's return", 60, 1)
+
+    def check_troubles(self, section, file, app, pod, path=""):
+        self.follow(section, file)
+        url = self.url(app) + path
+        self.upload(f"{url}/blob")
+        self.check_kills(app, f"{url}/blob")
+        self.check_wrong_setting(file, app, f"{url}/blob")
+        self.wait(f"kubectl exec {pod} -c leasehold -- leasehold doctor", r"\A[^✗]*✓[^✗]*\Z")
+        megabytes = 3 * VOLUME_MEGABYTES
+        statuses = self.shell(" ".join(cache_traffic.command("upload", url, megabytes)))
+        self.assertEqual(cache_traffic.without_failures(megabytes), json.loads(statuses))
+        self.wait(f"kubectl exec {pod} -c leasehold -- leasehold doctor", r"\A[^✗]*less than size=free[^✗]*\Z", 5)
+
+    def test_troubles_of_the_pod(self):
+        self.check_troubles(blocks("docs/containers.md", "In a pod, with TLS"), "pod.yaml", "cache", "cache-0")
+
+    def test_troubles_of_three_members(self):
+        self.check_troubles(blocks("docs/containers.md", "Three members"), "cluster.yaml", "blobs", "deployment/blobs")
+        self.renew(1, "deployment/blobs")
+
+    def test_troubles_of_nginx(self):
+        section = blocks("docs/containers.md", "nginx in a pod")
+        self.check_troubles(section, "kubernetes.yaml", "build-cache", "build-cache-0", "/cache")
 
     def cancel(self, pod, pipeline):
         """Through the pod's socket, as a program beside the member would."""

@@ -5,15 +5,17 @@ import re
 import time
 import unittest
 
+import cache_traffic
 import yaml
-from harness import REPOSITORY, Workspace, leasehold, run, wait_until
-from plain_pods import Manifest, check
+from harness import REPOSITORY, Workspace, leasehold, only_in_soak, run, wait_until
+from plain_pods import BLOB_MEGABYTES, Manifest, check
 from prometheus_server import Prometheus, lacking_alerts
 from shipped import CONFIG
 from task_pages import blocks
 
 PAGE = "docs/containers.md"
 SERVER = 8090
+SOCKET = "unix:/run/leasehold/api.sock"
 MEMBERS = [f"leasehold-{number}" for number in range(3)]
 
 
@@ -49,6 +51,15 @@ class Pods(unittest.TestCase):
         self.assertEqual(0, pod.curl(SERVER, f"/{key}", "-X", "PUT", "-d", "x").returncode)
         wait_until(lambda: key in pod.leasehold("ls").stdout, f"the entry {key}", 60, log=pod.log)
 
+    def check_steady_uploads(self, pod):
+        megabytes = 2 * BLOB_MEGABYTES
+        client = cache_traffic.command("upload", f"http://{pod.address}:{SERVER}", megabytes)
+        done = run(*self.manifest.network.inside, *client, timeout=120)
+        self.assertEqual(cache_traffic.without_failures(megabytes), json.loads(done.stdout))
+        doctor = pod.leasehold("doctor")
+        self.assertEqual(0, doctor.returncode, doctor.stdout)
+        self.assertRegex(doctor.stdout, f"/data/blobs: .* of {BLOB_MEGABYTES}.0 MiB free")
+
     def wait_until_deleted(self, pod, key):
         """A download would be a use."""
         wait_until(lambda: not list(pod.volume("blobs").glob(f"blobs/{key}.*")), f"the deletion of {key}", 60, log=pod.log)
@@ -73,6 +84,22 @@ class OnePod(Pods):
         wait_until(lambda: "restart the service" in str(self.findings(self.pod)), "the need for a restart", log=self.pod.log)
         self.assertNotIn("is ignored", self.pod.log.read_text())
 
+    def test_a_small_volume_takes_every_upload_and_keeps_the_used_blobs(self):
+        self.check_steady_uploads(self.pod)
+
+    def test_the_server_starts_beside_a_wrong_file_and_reports_later(self):
+        self.pod.stop()
+        self.edit("cache", "80GiB", "80Gi0")
+        self.assertNotEqual(0, self.pod.start().processes["leasehold"].process.wait(60))
+        wait_until(lambda: self.pod.curl(SERVER, "/first").returncode == 0, "the server's answer")
+        self.assertEqual(0, self.pod.curl(SERVER, "/meanwhile", "-X", "PUT", "-d", "x").returncode)
+        self.assertIn("see the log of Leasehold's container", self.pod.leasehold("doctor", "--api", SOCKET).stderr)
+        self.pod.stop()
+        self.edit("cache", "80Gi0", "80GiB")
+        self.pod.start().wait_until_ready()
+        wait_until(lambda: "meanwhile" in self.pod.leasehold("ls").stdout, "the entry", 60, log=self.pod.log)
+        self.wait_until_well(self.pod)
+
     def test_other_machines_need_a_certificate(self):
         check(leasehold(), "pki", "issue", "--dir", self.ca, "--name", "runner", "--client")
         hit = [*self.manifest.network.inside, "curl", "-fsS", "--noproxy", "*", "--resolve", f"cache:7379:{self.pod.address}",
@@ -86,9 +113,8 @@ class OnePod(Pods):
         job = {"static_configs": [{"targets": [f"{self.pod.address}:{notes['prometheus.io/port']}"]}]}
         prometheus = self.space.own(Prometheus(self.space, {"pods": job}, prefix=self.manifest.network.inside))
         self.assertEqual(0, self.pod.leasehold("evict", "first").returncode)
-        # The pod has no janitor, no log, no attached machine and no revocation list.
-        others = {"JanitorFindsNothing", "CannotDelete", "DiskFull", "InodesExhausted", "ReportsLost",
-                  "AttachedCertificateExpires", "RevocationListExpires"}
+        # The pod has no log, no attached machine and no revocation list.
+        others = {"ReportsLost", "AttachedCertificateExpires", "RevocationListExpires"}
         wait_until(lambda: lacking_alerts(prometheus) <= others, lambda: f"data for {lacking_alerts(prometheus) - others}", 30, 0.5)
 
 
@@ -96,6 +122,14 @@ class ThreeMembers(Pods):
     def cancel(self, pod, pipeline):
         check("curl", "-fsS", "--unix-socket", pod.volume("sockets") / "api.sock", "-X", "POST",
               f"http://s/v1/pipelines/{pipeline}/cancel")
+
+    @only_in_soak
+    def test_a_small_volume_takes_every_upload_and_keeps_the_used_blobs(self):
+        hosts = [f"{name}.leasehold" for name in MEMBERS]
+        self.begin("Three members", "cluster.yaml", [*hosts, "blobs"], {"leasehold-member": "member", "leasehold-client": "client"})
+        for name, host in zip(MEMBERS, hosts):
+            self.manifest.pod("leasehold", name, host).start()
+        self.check_steady_uploads(self.manifest.pod("blobs", "blobs").start().wait_until_ready())
 
     def test_a_roll_out_and_a_lost_volume_stop_no_expiry_and_lose_no_cancel(self):
         hosts = [f"{name}.leasehold" for name in MEMBERS]
@@ -137,6 +171,17 @@ class Files(unittest.TestCase):
         version = run(leasehold(), "--version").stdout.split()[1]
         for path in [REPOSITORY / PAGE, CONFIG / "Containerfile", *CONFIG.glob("*.yaml")]:
             self.assertLessEqual(set(re.findall(r"\bleasehold:(\d+\.[\d.]*\d)", path.read_text())), {version}, path)
+
+    def test_no_server_waits_for_leasehold_and_readiness_shows_its_absence(self):
+        self.assertNotIn("depends_on", yaml.safe_load((CONFIG / "compose.yaml").read_text())["services"]["server"])
+        for name in ("pod.yaml", "cluster.yaml", "kubernetes.yaml"):
+            for one in yaml.safe_load_all((CONFIG / name).read_text()):
+                if one["kind"] == "Service":
+                    self.assertTrue(one["spec"]["publishNotReadyAddresses"], name)
+                elif one["kind"] in ("StatefulSet", "Deployment"):
+                    pod = one["spec"]["template"]["spec"]
+                    self.assertNotIn("leasehold", str([first["image"] for first in pod.get("initContainers", [])]), name)
+                    self.assertTrue(all("readinessProbe" in container for container in pod["containers"]), name)
 
     def test_a_node_has_memory_for_a_million_entries(self):
         for name in ("pod.yaml", "cluster.yaml", "kubernetes.yaml"):

@@ -73,6 +73,8 @@ class Outputs(Folder):
         api = "--api unix:cluster/m1/api.sock"
         self.typed("\n".join([
             STOP_JOBS, start, until(f"leasehold hit saved {api} && echo stored", "stored"), save, "kill $!; wait",
+            "mv backup.db whole.db; head -c 9000 whole.db >backup.db", restore, "test ! -e cluster/m1/data.old",
+            "mv whole.db backup.db", save, "test -s backup.db",
             restore, start.splitlines()[1], until(f"leasehold ls {api}", "saved")]))
 
     def test_cluster(self):
