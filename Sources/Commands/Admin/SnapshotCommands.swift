@@ -1,6 +1,7 @@
 import ArgumentParser
 import ClusterNode
 import FoundationEssentials
+import Glibc
 import HostSupport
 import LogStorage
 import PKI
@@ -50,6 +51,8 @@ struct SnapshotCommand: ParsableCommand {
         --initial-… flags that you used to restore it.
         """)
 
+    /// A first start makes the log and the reserves.
+    private static let startBytes: UInt = 32 << 20
     private static let usualName = "default"
     private static let usualToken = "etcd-cluster"
     private static let usualPeerURL = "http://localhost:2380"
@@ -144,6 +147,14 @@ struct SnapshotCommand: ParsableCommand {
       }
     }
 
+    private func warnIfDiskIsFull(at path: String) {
+      var disk = statvfs()
+      guard statvfs(path, &disk) == 0, disk.f_bavail * disk.f_frsize < Self.startBytes else { return }
+      Console.complain(
+        "warning: the disk of \(path) is nearly full, so the node may fail to start there: make sure that "
+          + "\(Figures.bytes(Int64(Self.startBytes))) are free first")
+    }
+
     func run() throws {
       let member = try configuredMember()
       let (outcome, configuration) = try restore(member)
@@ -152,6 +163,7 @@ struct SnapshotCommand: ParsableCommand {
           + "\(configuration.dataDirectory) as member \(String(outcome.identity.memberID, radix: 16)) of cluster "
           + String(outcome.identity.clusterID, radix: 16))
       if member != nil { print("its members are \(configuration.initialCluster.text)") }
+      warnIfDiskIsFull(at: configuration.dataDirectory)
       if let first = outcome.strandedKeys.first {
         Console.complain(
           "warning: keys whose lease is missing in \(file) are restored without a lease and never expire: "

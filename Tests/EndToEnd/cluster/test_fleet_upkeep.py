@@ -241,10 +241,12 @@ class Service(FleetSite):
                            lambda machine=machine: run(*machine, leasehold(), "ls").stderr, 60)
             return members
 
-        def typed(name, page, beginning):
-            text = (REPOSITORY / "docs" / page).read_text()
-            line = re.search(rf"^sudo ({beginning}.*)$", text, re.MULTILINE)[1]
-            return checked(*machines[name], *(leasehold() if word == "leasehold" else word for word in shlex.split(line)))
+        def typed(name, page, words):
+            """The block with these words. These machines have neither systemd nor the package's user."""
+            blocks = re.findall(r"```bash\n(.*?)```", (REPOSITORY / "docs" / page).read_text(), re.DOTALL)
+            program = shlex.quote(str(leasehold()))
+            sudo = f'sudo() {{ case $1 in leasehold) {program} "${{@:2}}" ;; systemctl | chown) ;; *) "$@" ;; esac; }}\n'
+            return checked(*machines[name], "bash", "-c", sudo + next(block for block in blocks if words in block))
 
         members = start()
         checked(*machines["m1"], leasehold(), "hit", "k")
@@ -256,7 +258,6 @@ class Service(FleetSite):
         for member in members:
             member.stop()
         for name in MEMBERS:
-            typed(name, "cluster.md", "mv /var/lib/leasehold")
             typed(name, "cluster.md", "leasehold snapshot restore")
         start()
         self.assertRegex(checked(*machines["m3"], leasehold(), "ls"), r"\bk\b")

@@ -75,6 +75,8 @@ class Outputs(Folder):
             STOP_JOBS, start, until(f"leasehold hit saved {api} && echo stored", "stored"), save, "kill $!; wait",
             "mv backup.db whole.db; head -c 9000 whole.db >backup.db", restore, "test ! -e cluster/m1/data.old",
             "mv whole.db backup.db", save, "test -s backup.db",
+            "mv cluster/m1/leasehold.yaml away.yaml", f"{restore.strip()} || test -d cluster/m1/data/member",
+            "mv away.yaml cluster/m1/leasehold.yaml",
             restore, start.splitlines()[1], until(f"leasehold ls {api}", "saved")]))
 
     def test_cluster(self):
