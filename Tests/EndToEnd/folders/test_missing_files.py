@@ -4,6 +4,7 @@ import time
 import unittest
 
 from harness import leasehold, total
+from nix_client import StorePath
 from operated_cache import bazel, nix
 from test_folder_references import UPLOADS, References
 
@@ -102,7 +103,37 @@ class Cleaned(Watched):
         self.assertIn(f"{key}: it needs {missing}, which was still missing", self.said)
 
 
+class SlowMove(References):
+    def test_a_move_to_another_disk_that_takes_over_a_minute_loses_no_narinfo(self):
+        self.watch(*UPLOADS, ttl="1h")
+        paths = [StorePath(str(number)) for number in range(330)]
+        self.wait_read([self.put(path.own) for path in paths][-1][-1])
+        other, last = self.folder(self.space / "nar"), time.monotonic()
+        for path in paths:
+            time.sleep(0.2)
+            (self.root / path.nar).rename(self.space / path.nar)
+            if time.monotonic() - last > 1.5:
+                self.skipTest("the machine is too busy to move the files without a pause")
+            last = time.monotonic()
+        (self.root / "nar").rmdir()
+        (self.root / "nar").symlink_to(other)
+        self.wait_for_finding("folder", "note", "nar is a symbolic link")
+        self.wait(lambda: "which is missing" not in self.findings("folder"), "the end of the note about missing files", 40)
+        self.stay([path.key for path in paths])
+        self.assert_well()
+
+
 class Deleted(References):
+    def test_doctor_names_a_file_that_has_gone_while_nothing_watched(self):
+        self.watch(*UPLOADS, ttl="1h")
+        lost, *rest = self.put(bazel("app"))
+        self.wait_read(rest[-1])
+        self.server.stop()
+        (self.root / lost).unlink()
+        self.watch(*UPLOADS, ttl="1h")
+        self.wait_for_finding("folder", "note", f"names {lost}, which is missing")
+        self.stay(rest, ttls=0.5)
+
     def test_why_and_the_log_name_the_file_that_has_taken_its_referrers_along(self):
         self.watch(*UPLOADS, ttl="1h")
         for keys, place in ((self.put(nix("app")), 0), (self.put(bazel("app")), 1)):

@@ -21,13 +21,17 @@ struct BlobRemovals {
     keys.append(key)
   }
 
-  /// Returns the blobs that are gone for certain.
-  mutating func takeSettled(in files: ActionFiles, at now: Int64) -> [Bytes] {
-    guard let last = keys.last else { return [] }
-    let goesOn = now - lastAt < Self.calmMilliseconds
+  /// `deleted` are gone for certain. The `others` may be on their way to another place, and are merely absent.
+  mutating func takeSettled(in files: ActionFiles, at now: Int64) -> (deleted: [Bytes], others: [Bytes]) {
+    guard let last = keys.last else { return ([], []) }
+    if now - lastAt < Self.calmMilliseconds {
+      let isLongSeries = now - firstAt >= MissingFiles.patienceMilliseconds
+      return ([], isLongSeries ? exchange(&keys, with: []) : [])
+    }
     let lacksFolder = files.path(last).map { files.presence(at: $0.parentPath) } == .absent
-    let mayWait = now - firstAt < MissingFiles.patienceMilliseconds
-    if mayWait, goesOn || lacksFolder { return [] }
-    return exchange(&keys, with: []).filter { files.presence(of: $0) == .absent }
+    if lacksFolder, now - lastAt < MissingFiles.patienceMilliseconds { return ([], []) }
+    var all = exchange(&keys, with: [])
+    let firstOther = all.partition { files.presence(of: $0) != .absent }
+    return (Array(all[..<firstOther]), Array(all[firstOther...]))
   }
 }

@@ -10,6 +10,8 @@ import SidecarCore
 /// Connects the files of Bazel and Nix to the rounds, the scans and the limits on space.
 extension FolderMonitor {
   private static let hitQuestionMilliseconds: Int64 = 5_000
+  /// The folders are `ac`, `cas` and `nar`.
+  private static let longestFolderNameBytes = 3
 
   var actions: KnownActions { references.known }
 
@@ -59,13 +61,13 @@ extension FolderMonitor {
   func noteReferences(ofProtected entry: FolderEntry) {
     guard layout == .plain else { return }
     actions.noteKept(Bytes(entry.path))
-    guard entry.isDirectory || entry.protection == .symbolicLink else { return }
+    guard entry.path.lastName.count <= Self.longestFolderNameBytes else { return }
     for kind in actions.kinds {
       let scope = ReferenceScope(kind, prefix: Bytes(entry.path[..<entry.path.nameStart]))
       guard [scope.actionFolder.array, scope.blobFolder.array].contains(entry.path) else { continue }
-      if entry.protection == .symbolicLink {
-        references.linkedScopes.insert(scope)
-      } else if entry.path == scope.actionFolder.array {
+      if actions.files.isLink(entry.path) {
+        actions.linkedScopes.insert(scope)
+      } else if entry.isDirectory, entry.path == scope.actionFolder.array {
         do { try actions.files.forEachAction(in: entry.path) { key, _ in actions.noteKept(key) } } catch {
           status.sayOnce("\(root.shown(entry.path)) cannot be read, so its results keep no outputs: \(error)")
         }
@@ -84,7 +86,7 @@ extension FolderMonitor {
     if !actions.graph.has(key) { actions.read(key) }
     guard let archive = actions.graph.archive(of: key), let path = actions.files.path(archive) else { return nil }
     let reason = folder.facts(about: FolderEntry(path), request, checksProcesses: false).verdict.reason
-    return reason == .opened || reason == .openSweep ? "its archive \(archive) was just read" : nil
+    return reason == .opened || reason == .openSweep ? "its archive \(archive) was just read or written" : nil
   }
 
   // MARK: Space

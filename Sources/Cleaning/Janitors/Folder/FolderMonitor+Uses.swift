@@ -74,7 +74,9 @@ extension FolderMonitor {
         weigh(key, entry)
         space.reports.news.append(JanitorNews(key, .written, sizeBytes: Int64(file.st_size)))
       } else if change == .used || change.contains(.compound) {
-        if change.isUse {
+        // A read from just before a cascade would register the action again, without its file.
+        let hasEnded = file == nil && actions.isAction(key) && root.lacks(path.array)
+        if change.isUse, !hasEnded {
           space.reports.news.append(JanitorNews(key, .opened))
           folder.jobEntries.noteUse(of: path.array, at: wallMilliseconds())
         }
@@ -86,9 +88,9 @@ extension FolderMonitor {
       }
     }
     tracker.forgetReads()
-    for key in references.removals.takeSettled(in: actions.files, at: caughtUpAt) {
-      space.reports.news.append(JanitorNews(key, .removed))
-    }
+    let removals = references.removals.takeSettled(in: actions.files, at: caughtUpAt)
+    space.reports.news += removals.deleted.map { JanitorNews($0, .removed) }
+    for key in removals.others { actions.noteAbsence(of: key) }
     noteInLedger(space.reports.news[first...])
     if space.reports.news.count > first, let latest = space.reports.news.last?.key {
       host?.note(.uses(count: space.reports.news.count - first, latest: latest))

@@ -282,7 +282,7 @@ final class FolderScan {
         forget(entry.key)
         continue
       }
-      actions.noteAbsence(of: entry.key)
+      actions.noteAbsence(of: entry.key, stored: entry.referrers)
     }
   }
 

@@ -25,6 +25,8 @@ final class KnownActions {
   var withNewTrees: Set<Bytes> = []
   /// Whether the graph and `changed` have all actions of the folder.
   var isComplete = false
+  /// The scopes in which a link has stood in the place of a folder.
+  var linkedScopes: Set<ReferenceScope> = []
   /// For each action of which not all is known: a tree that is still to be read, or a file behind a link.
   private var uncertain: [Bytes: Bytes] = [:]
   /// A server may keep Bazel's outputs in another place than its results. In these scopes it does not.
@@ -59,8 +61,9 @@ final class KnownActions {
     }
   }
 
-  /// Takes a file that has gone unseen. An action that the graph lacks is read when a client uses it.
-  func noteAbsence(of key: Bytes) {
+  /// Takes a file that has gone unseen. `stored` are its referrers in the store.
+  func noteAbsence(of key: Bytes, stored: [Bytes] = []) {
+    if files.presence(of: key) == .absent { for referrer in stored { noteKept(referrer) } }
     noteScope(ofBlob: key)
     changed.formUnion(graph.directReferrers(of: key).filter { missing.byAction[$0] == nil && uncertain[$0] == nil })
   }
@@ -102,9 +105,22 @@ final class KnownActions {
       }
       if absent == nil, unknown == nil, let blob = blobs.first { noteScope(ofBlob: blob) }
     }
+    if let scope = unknown.flatMap(ReferenceScope.init), files.isLink(scope.blobFolder.array) {
+      linkedScopes.insert(scope)
+    }
     missing.note(action, lacks: absent)
     uncertain[action] = unreadTree ?? unknown
     return reading
+  }
+
+  /// A link or a mount may bring all missing files at once, without an event for any of them.
+  func checkMissingFiles() {
+    guard changed.isEmpty, let (action, file) = missing.byAction.first else { return }
+    switch files.presence(of: file) {
+    case .absent: break
+    case .present: changed.insert(action)
+    case .unknown: changed.formUnion(missing.byAction.keys)
+    }
   }
 
   func readChanged(atMost count: Int = .max) {

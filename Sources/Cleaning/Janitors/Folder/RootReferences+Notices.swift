@@ -13,7 +13,7 @@ extension RootReferences {
   /// What `doctor` says about references that are unknown or lead nowhere. `rightsRemedy` lets the janitor read the files.
   func notices(about root: String, rightsRemedy: String) -> [JanitorCensus.Notice] {
     var notices = isOnlyReader ? unreadableActions(rightsRemedy) : []
-    notices += linkedScopes.prefix(Self.maxNamedScopes).flatMap(links)
+    notices += known.linkedScopes.prefix(Self.maxNamedScopes).flatMap(links)
     if let (action, file) = known.missing.byAction.first {
       let text = "\(root): \(action)\(Self.more(than: known.missing.byAction.count)) names \(file), which is missing"
       notices.append(Notice("note", text, remedy: "that is usual during a copy. " + ruleForMissingFiles))

@@ -30,8 +30,6 @@ final class RootReferences {
   private(set) var hasActions = false
   /// Why the sidecar has taken no references since the last scan began.
   private(set) var refusal: String?
-  /// The scopes in which a link has stood in the place of a folder.
-  var linkedScopes: Set<ReferenceScope> = []
   var removals = BlobRemovals()
   private let index: IndexClient
   private let layout: JanitorLayout
@@ -85,7 +83,7 @@ final class RootReferences {
   func doubt(about key: Bytes) -> String? {
     guard isOnlyReader, known.mayBeNeeded(key), let scope = ReferenceScope(key) else { return nil }
     if let link = known.files.linkedResults(in: scope) {
-      linkedScopes.insert(scope)
+      known.linkedScopes.insert(scope)
       return link
     }
     // A narinfo that cannot be read must be able to expire, or the doubt would never end.
@@ -96,7 +94,7 @@ final class RootReferences {
 
   func beginScan() {
     refusal = nil
-    linkedScopes = linkedScopes.filter { !links(in: $0).isEmpty }
+    known.linkedScopes = known.linkedScopes.filter { !links(in: $0).isEmpty }
   }
 
   /// Takes news that the sidecar has got, so that their entries exist.
@@ -151,6 +149,7 @@ final class RootReferences {
 
   private func retry(at now: Int64) {
     found += known.missing.takeDue(at: now) + exchange(&known.withNewTrees, with: [])
+    known.checkMissingFiles()
     let unreadable = known.graph.unreadable
     guard isOnlyReader, !unreadable.isEmpty, probes.restart(after: Self.probeMilliseconds, at: now) else { return }
     // The same rights keep most of them from being read, so one attempt stands for all.
