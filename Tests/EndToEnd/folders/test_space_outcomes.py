@@ -349,7 +349,8 @@ class Trouble(SetUps):
             self.write([key], 8 * MIB)
             self.wait(lambda: self.free() >= MINIMUM, "the minimum", 4)
         self.member.process.send_signal(signal.SIGCONT)
-        self.wait_known(self.present(keys) + names("new", 3))
+        # The janitor goes on deleting a little beyond the minimum.
+        self.wait(lambda: self.known() == {*self.present(keys), *names("new", 3)}, "the report of the deletions")
         self.wait_for_health()
 
     def test_a_watch_starts_again_on_a_full_xfs_with_its_pins(self):

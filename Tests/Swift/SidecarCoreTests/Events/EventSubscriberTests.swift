@@ -288,12 +288,16 @@ import Testing
     var acknowledged: Set<UInt64> = []
     var highestFirst: UInt64 = 0
     var isConnected = false
-    // A kick starts the count of attempts again.
+    // A kick starts the count of attempts again, and so does a new connection after an unanswered last try.
     var everParked: Set<UInt64> = []
+    var exhausted: Set<UInt64> = []
     func check(_ lines: [String]) {
+      for line in lines where line.contains(": evict ") && line.hasSuffix("try \(Limits.maxDeliveryTries)") {
+        exhausted.insert(UInt64(line.split(separator: " ")[2])!)
+      }
       for line in lines where line.contains(": evict ") && line.hasSuffix("try 1") {
         let sequence = UInt64(line.split(separator: " ")[2])!
-        guard !everParked.contains(sequence) else { continue }
+        guard !everParked.contains(sequence), !exhausted.contains(sequence) else { continue }
         #expect(sequence > highestFirst)
         highestFirst = sequence
       }
