@@ -49,9 +49,12 @@ struct SidecarProgram {
     guard let host = try SidecarHost.checked(process.configuration, settings.tls, logger: logger) else {
       preconditionFailure("this command always has a sidecar")
     }
-    try makeFolder()
     let client = try EtcdClient(
       settings.cluster.clientConfiguration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger)
+    do { try makeFolder() } catch {
+      await client.close()
+      throw error
+    }
     let reloads = await ReloadRequests.listen()
     let termination = await Termination.listen()
     process.reporter.watch(VitalPart.common(.singleton))

@@ -17,6 +17,7 @@ struct StartReserve: Sendable {
 
   let dataDirectory: String
 
+  var paths: [String] { [pathOfBlocks] + emptyFiles }
   private var pathOfBlocks: String { "\(dataDirectory)/reserve" }
   private var emptyFiles: [String] { (1..<Self.inodeCount).map { "\(dataDirectory)/.reserve-\($0)" } }
   /// Nil before the first start has made it.
@@ -25,7 +26,7 @@ struct StartReserve: Sendable {
   /// Call it before the first write of a start.
   func freeIfNeeded() {
     guard let folder, !Self.hasRoom(in: folder, forReserves: 1) else { return }
-    let freedCount = ([pathOfBlocks] + emptyFiles).count { unlink($0) == 0 }
+    let freedCount = paths.count { unlink($0) == 0 }
     if freedCount > 0 { folder.syncDisk() }
   }
 

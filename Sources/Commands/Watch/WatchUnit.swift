@@ -110,7 +110,8 @@ enum WatchUnit {
       "member", "api.sock", "events.sock", "etcd.sock", "length-limit-\(name)", "profiles-\(name)",
       "chronicle-\(name).ring", "insight-\(name).state", JudgementFile.name(of: name),
     ]
-    for path in own.map({ "\(watch.dataDirectory)/\($0)" }) + LocalWatch.File.allCases.reversed().map(watch.path) {
+    let paths = own.map { "\(watch.dataDirectory)/\($0)" } + StartReserve(dataDirectory: watch.dataDirectory).paths
+    for path in paths + LocalWatch.File.allCases.reversed().map(watch.path) {
       for file in [path, path + ".new"] where realPath(file) != nil { try FileManager.default.removeItem(atPath: file) }
     }
     if rmdir(watch.dataDirectory) != 0 { Console.say("\(watch.dataDirectory) stays: \(describe(errno))") }
