@@ -135,6 +135,9 @@ class Views(unittest.TestCase):
         self.assertEqual({pin.get("key") or pin["key64"] for pin in pins}, {*ODD_KEYS, self.key64()})
 
     def test_advice_evictions_health_and_store(self):
+        # This note comes some seconds after the start, and must not come between the two looks.
+        command = [leasehold(), "doctor", "--api", f"unix:{self.node.api_path}"]
+        wait_until(lambda: "no subscriber reports a disk" in run(*command).stdout, "the note about the disk")
         page = self.open("advice")
         # Both name the time of observation, which goes on.
         texts_of_advice = texts(page, "#advice-fact")[0], self.api("/v1/caches/c/advice")["text"]
@@ -144,7 +147,7 @@ class Views(unittest.TestCase):
         self.assertIn("1 eviction waits for remover", page.text("#evictions-fact"))
         self.assertIn("ac/000001", texts(page, "#evicted a.key"))
         self.turn(page, "health")
-        doctor = run(leasehold(), "doctor", "--json", "--api", f"unix:{self.node.api_path}")
+        doctor = run(*command, "--json")
         findings = json.loads(doctor.stdout)["findings"]
         shown = {"hearing": "reports", "janitor": "subscriber", "sweeps": "bulk reads"}
         topics = [shown.get(finding["topic"], finding["topic"]) for finding in findings]

@@ -24,8 +24,8 @@ from test_bad_input import complaint
 CACHES = ["ccache:ttl=7d,window=1h,jitter=0,register=on-hit", "short:ttl=2s,window=1s,jitter=0,register=on-hit"]
 # The prefixes of a running sidecar's sessions, which end within seconds without it.
 SESSIONS = ("/leasehold/e/", "/leasehold/nodes/")
-# The longest time that a released member continued to run after the expected values were recorded. That of 0.5 ran for 6.1 s.
-RAN_ON_SECONDS = 7
+# The longest time that a released member continued to run after the expected values were recorded. That of 0.8 ran for 13 s.
+RAN_ON_SECONDS = 14
 # Stored in the cluster's data: the members use these ports to reach each other.
 FIRST_CLIENT_PORT, FIRST_PEER_PORT = 26_800, 26_810
 ADVICE = "use the program that wrote it, or a later one"
@@ -87,7 +87,8 @@ class Released(unittest.TestCase):
         ran = RAN_ON_SECONDS + time.monotonic() - self.begun
         self.assertTrue(then - ran <= remaining <= then, f"{remaining} s are left, {then} s were")
 
-    def assert_leases(self, node):
+    def assert_leases(self, node, older_seconds=0):
+        """`older_seconds`: the data was saved up to this long before the lease was listed."""
         stored = lasting(records(self.release.expected("keys.json")))
         wanted = {record["lease"] for record in stored.values() if "lease" in record}
         found = {int(lease, 16) for lease in node.etcdctl("lease", "list").stdout.splitlines()[1:]}
@@ -98,7 +99,7 @@ class Released(unittest.TestCase):
         found = re.fullmatch(shape, said)
         self.assertIsNotNone(found, said)
         self.assertEqual((found[1], found[2], found[4]), (lease, granted, keys))
-        self.assert_remaining(int(found[3]), int(remaining))
+        self.assert_remaining(int(found[3]), int(remaining) + older_seconds)
 
 
 class Member(Released):
@@ -221,7 +222,7 @@ class Snapshot(Released):
         self.assertEqual(result.returncode, 0, result.stderr)
         node = self.node(data).start()
         self.assertEqual(lasting(self.keys(node)), lasting(records(self.release.expected("keys.json"))))
-        self.assert_leases(node)
+        self.assert_leases(node, older_seconds=2)
 
 
 class ThreeMembers(Released):
