@@ -1,4 +1,5 @@
 import FolderCore
+import Glibc
 import Primitives
 import References
 import Synchronization
@@ -80,8 +81,30 @@ package final class FolderReferences: Sendable {
   }
 
   private func scope(of path: FolderPath, _ membership: Membership?) -> ReferenceScope? {
-    guard let membership else { return reach == .keys ? ReferenceScope(Bytes(path)) : nil }
+    guard let membership else {
+      guard reach == .keys, path.withUnsafeBytes(Self.mayHaveScope) else { return nil }
+      return ReferenceScope(Bytes(path))
+    }
     return membership.nixCache.map { ReferenceScope(.nix, prefix: Bytes($0.path.appending(name: []))) }
+  }
+
+  /// A quick test that nearly all other paths fail, since a walk asks for each file. It looks only at the last two letters of
+  /// each name: those of `ac`, `cas`, `nar`, `.narinfo` and `.ls`.
+  private static func mayHaveScope(_ path: UnsafeRawBufferPointer) -> Bool {
+    guard let base = path.baseAddress else { return false }
+    var start = 0
+    while start < path.count {
+      let nextSlash = memchr(base + start, Int32(UInt8(ascii: "/")), path.count - start)
+      let end = nextSlash.map { UnsafeRawPointer($0) - base } ?? path.count
+      if end - start >= 2 {
+        switch (Unicode.Scalar(path[end - 2]), Unicode.Scalar(path[end - 1])) {
+        case ("a", "c"), ("a", "s"), ("a", "r"), ("f", "o"), ("l", "s"): return true
+        default: break
+        }
+      }
+      start = end + 1
+    }
+    return false
   }
 
   private func ask<Answer: Sendable>(_ scope: ReferenceScope, _ question: (ScopeSurvey) -> Answer) -> Answer {
