@@ -72,7 +72,8 @@ package final class WireServer: Sendable {
   ) async throws -> Listener {
     let name = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
     let (threadPool, logger) = (threadPool, logger)
-    let bootstrap = bootstrap(limits) { channel in
+    // With half-closure, NIOSSL would report a half-closed connection as truncated.
+    let bootstrap = bootstrap(limits, allowsHalfClosure: tls == nil) { channel in
       guard let tls else { return try initialize(channel, nil, nil) }
       try TLSGate.install(
         on: channel, settings: tls, timeout: limits.handshakeTimeout, threadPool: threadPool, logger: logger,
@@ -86,8 +87,6 @@ package final class WireServer: Sendable {
     .childChannelOption(
       .tcpOption(NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)), value: .init(limits.socketUnsentBytes)
     )
-    // With half-closure, NIOSSL would report a half-closed connection as truncated.
-    .childChannelOption(.allowRemoteHalfClosure, value: tls == nil)
     do {
       return try adopt(try await bootstrap.bind(host: host, port: port).get(), path: nil)
     } catch {
@@ -147,7 +146,7 @@ package final class WireServer: Sendable {
     let temporary = UnixSocketFile.temporaryPath(beside: path)
     let reachable = try UnixSocketFile.ReachablePath(temporary)
     defer { reachable.close() }
-    let bootstrap = bootstrap(limits, initialize).childChannelOption(.allowRemoteHalfClosure, value: true)
+    let bootstrap = bootstrap(limits, allowsHalfClosure: true, initialize)
     let channel: any Channel
     do {
       channel = try await bootstrap.bind(to: .unixSocket(path: reachable.path)).get()
@@ -167,7 +166,7 @@ package final class WireServer: Sendable {
   }
 
   private func bootstrap(
-    _ limits: WireLimits, _ initialize: @escaping @Sendable (any Channel) throws -> Void
+    _ limits: WireLimits, allowsHalfClosure: Bool, _ initialize: @escaping @Sendable (any Channel) throws -> Void
   ) -> ServerBootstrap {
     ServerBootstrap(group: group)
       .serverChannelOption(.backlog, value: 1_024)
@@ -180,9 +179,11 @@ package final class WireServer: Sendable {
         .writeBufferWaterMark,
         value: .init(low: limits.socketLowWaterBytes, high: limits.socketHighWaterBytes)
       )
+      .childChannelOption(.allowRemoteHalfClosure, value: allowsHalfClosure)
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
           try self.track(channel, limit: limits.maxConnections)
+          if allowsHalfClosure { try channel.pipeline.syncOperations.addHandler(ReadCompleter()) }
           try initialize(channel)
         }
       }
