@@ -18,7 +18,9 @@ extension FolderPath {
   package var names: [[UInt8]] { split(separator: slash).map { [UInt8]($0) } }
   package var lastName: ArraySlice<UInt8> { self[nameStart...] }
   /// The index at which the last name begins.
-  package var nameStart: Int { withUnsafeBufferPointer { $0.lastIndex(of: UInt8(ascii: "/")).map { $0 + 1 } ?? 0 } }
+  package var nameStart: Int {
+    withUnsafeBufferPointer { $0.lastIndex(ofByte: UInt8(ascii: "/")).map { $0 + 1 } ?? 0 }
+  }
   /// Empty for the root, and for what lies in it.
   package var parentPath: FolderPath { FolderPath(self[..<Swift.max(0, nameStart - 1)]) }
   package var pathText: String { String(decoding: self, as: UTF8.self) }

@@ -62,7 +62,7 @@ package struct ProgramFiles: Sendable {
   }
 
   func contains(name: UnsafeBufferPointer<UInt8>) -> Bool {
-    let candidates = name.contains(Self.dot) ? patterns : patternsWithoutDot
+    let candidates = name.lastIndex(ofByte: Self.dot) == nil ? patternsWithoutDot : patterns
     return candidates.contains { $0.matches(name) }
   }
 

@@ -37,13 +37,14 @@ struct Name {
   }
 
   /// The dot that begins a hidden name does not count.
-  private var lastDot: Int? { bytes.dropFirst().lastIndex(of: Self.dot) }
+  private var lastDot: Int? { bytes.lastIndex(ofByte: Self.dot).flatMap { $0 > 0 ? $0 : nil } }
 
   var fileExtension: Name? { lastDot.map { Name(bytes[($0 + 1)...]) } }
   var withoutExtension: Name { lastDot.map { Name(bytes[..<$0]) } ?? self }
 
   /// The part before all extensions: `a-1.2` of `a-1.2.meta.json`.
   var stem: Name {
+    guard lastDot != nil else { return self }
     let end = bytes.indices.dropFirst().dropLast().first { bytes[$0] == Self.dot && bytes[$0 + 1].isLetter }
     return end.map { Name(bytes[..<$0]) } ?? self
   }
