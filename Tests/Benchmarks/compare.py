@@ -73,7 +73,8 @@ def options():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--leasehold", required=True, help="the executable (Tests/Benchmarks/run builds it)")
     parser.add_argument("--etcd", help="another etcd, or a server with its flags; default: the newest packaged one")
-    parser.add_argument("--against", action="append", default=[], metavar="PROGRAM", help="another build, for releases")
+    parser.add_argument("--against", action="append", default=[], metavar="PROGRAM",
+                        help="another build, for releases, requests and entries")
     parser.add_argument("--quick", action="store_true", help="one short round, a tenth of the leases")
     parser.add_argument("--rounds", type=int, help="default 3, with --quick 1")
     parser.add_argument("--seconds", type=float, help=f"of each measurement; default about {ROUND_SECONDS}")
@@ -135,11 +136,11 @@ class Context:
             thing.stop()
 
     @contextlib.contextmanager
-    def serving(self, kind, name, identity=None):
+    def serving(self, kind, name, identity=None, build=None):
         """A new member or cluster on an empty directory, healthy. It is stopped and its data removed at the end. `identity`:
-        TLS for this server, where --tls does not choose it for all."""
+        TLS for this server, where --tls does not choose it for all. `build`: one of --against."""
         folder = tempfile.mkdtemp(dir=self.folder)
-        binary = self.etcd if kind in (servers.Etcd, servers.EtcdCluster) else self.leasehold
+        binary = self.etcd if kind in (servers.Etcd, servers.EtcdCluster) else build or self.leasehold
         server = kind(name, binary, os.path.join(folder, name.replace(" ", "-")), identity or self.identity)
         try:
             server.await_health()
@@ -150,13 +151,20 @@ class Context:
 
     def compare(self, chosen, prepare, what="load"):
         """Runs loads on etcd and on leasehold alternately and prints the results side by side."""
-        with self.serving(servers.Etcd, "etcd") as etcd, self.serving(servers.Leasehold, "leasehold") as leasehold:
-            self.compare_both([etcd, leasehold], chosen, prepare, what)
+        with contextlib.ExitStack() as stack:
+            etcd = stack.enter_context(self.serving(servers.Etcd, "etcd"))
+            own, *others = [stack.enter_context(self.serving(servers.Leasehold, "leasehold", build=build))
+                            for build in [self.leasehold, *self.other_builds]]
+            self.compare_both([etcd, own], chosen, prepare, what, others)
 
-    def compare_both(self, both, chosen, prepare, what):
-        for server in both:
+    def compare_both(self, both, chosen, prepare, what, others=()):
+        for server in [*both, *others]:
             prepare(server)
-        tables.print_comparison(sampling.measure(both, chosen, self.rounds), self.etcd_title, what)
+        results = sampling.measure([*both, *others], chosen, self.rounds)
+        tables.print_comparison({name: figures[:2] for name, figures in results.items()}, self.etcd_title, what)
+        for place, other in enumerate(others, start=2):
+            print()
+            tables.print_comparison({name: (figures[place], figures[1]) for name, figures in results.items()}, other.binary, what)
 
 
 # ---- The sections ----------------------------------------------------------------------------------------------------

@@ -206,8 +206,8 @@ def measure(store, count, callers=None):
     return figures
 
 
-def on_node(context, count, callers):
-    with context.serving(Node, "node") as server:
+def on_node(context, count, callers, build=None):
+    with context.serving(Node, "node", build=build) as server:
         return measure(Leasehold(server), count, callers)
 
 
@@ -247,10 +247,24 @@ def medians(rounds):
     return Figures(*(statistics.median(values) if values else None for values in known))
 
 
+def compare_builds(context, count):
+    """With --against, the other builds take the place of Redis and etcd."""
+    builds = [context.leasehold, *context.other_builds]
+    rounds = [[on_node(context, count, None, build) for build in builds] for _ in range(context.rounds)]
+    columns = list(map(medians, zip(*rounds)))
+    print(f"| {count:,} entries | {' | '.join(builds)} |\n|---|{'---|' * len(builds)}")
+    for title, name, unit, _ in ROWS:
+        cells = [shown(getattr(figures, name), unit) for figures in columns]
+        if any(cells):
+            print(f"| {title} | {' | '.join(cells)} |")
+
+
 def run(context):
+    most = context.entries or (100_000 if context.quick else 1_000_000)
+    if context.other_builds:
+        return compare_builds(context, most)
     if not redis_peer.is_there():
         raise SystemExit("redis-server is missing")
-    most = context.entries or (100_000 if context.quick else 1_000_000)
     for count in sorted({min(most, 100_000), most}):
         rounds = [(on_node(context, count, None if number else "second"), on_redis(context, count, number))
                   for number in range(context.rounds)]
