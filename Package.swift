@@ -26,7 +26,9 @@ func support(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 
 /// Tests that compute: simulations, models, and readers of ten thousands of events.
 func computingTests(_ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []) -> Target {
-  .testTarget(name: name, dependencies: dependencies, path: "Tests/Swift/\(name)", exclude: exclude)
+  .testTarget(
+    name: name, dependencies: dependencies + ["SerialByDefault", "ShortForm"], path: "Tests/Swift/\(name)",
+    exclude: exclude)
 }
 
 /// Optimizing takes at least twice as long as the rest of a compilation. A separate job for the module would expand the macros
@@ -127,7 +129,7 @@ let package = Package(
     shell("Client/EtcdAPI", [nioCore, protobuf], exclude: ["Protos"]),
     shell("Client/EtcdCoding", ["Keyspace", "Primitives", nioCore]),
     shell(
-      "Client/EtcdClient", ["EtcdAPI", "PKI", "Primitives", "Wire", collections, logging, nioCore, nioPosix, protobuf]),
+      "Client/EtcdClient", ["EtcdAPI", "Primitives", "Wire", collections, logging, nioCore, nioPosix, protobuf]),
     pure("Client/CoordinationCore", ["Primitives"]),
     shell("Client/Coordination", ["CoordinationCore", "EtcdClient", "Primitives", lifecycle, logging]),
 
@@ -245,6 +247,7 @@ let package = Package(
     support("CacheReplays", ["InsightCore", "Primitives", "SidecarCore", "SpaceRule"]),
     support("NodeTestSupport", ["ClusterNode", "Keyspace", "LogStorage", "Primitives", "StateMachine", nioCore]),
     support("SerialByDefault", []),
+    support("ShortForm", []),
     support("TestSupport", ["Keyspace", "LogStorage", "Primitives", "StateMachine"]),
     computingTests("BoltFormatTests", ["BoltFormat", "Primitives"]),
     tests(
@@ -357,18 +360,20 @@ if let names = Context.environment["LEASEHOLD_ONLY"] {
   package.products = []
 }
 
-// Swift checks at run time that no two accesses to one variable overlap; in our hot paths, whose state lives in classes
-// and is reached through C callbacks, that costs several percent of the CPU. Debug builds check.
-for target in package.targets where target.type != .system && target.type != .plugin {
-  target.swiftSettings =
-    (target.swiftSettings ?? []) + [
-      .unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))
-    ]
+// Swift checks at run time that no two accesses to one variable overlap. These targets keep the state of hot paths in
+// classes, so the optimized build leaves the checks out there. Debug builds and `Config/compile --quick` have them.
+// The two libraries import none of these targets.
+let hotTargets = [
+  "CacheSidecar", "ClusterNode", "EmbeddedStore", "FolderCleaner", "FolderIO", "Janitors", "Keyspace", "SidecarServer",
+  "StateStorage",
+]
+for target in package.targets where hotTargets.contains(target.name) {
+  target.swiftSettings = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 }
 
 // These run once for each command. They are optimized for size, to shorten the build.
 for target in package.targets where ["Commands", "FolderCommands", "Settings"].contains(target.name) {
-  target.swiftSettings?.append(.unsafeFlags(["-Osize"], .when(configuration: .release)))
+  target.swiftSettings = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 }
 
 // The release build of a program contains Swift's libraries, so it runs on machines without Swift. The linker takes only what
@@ -388,7 +393,6 @@ for target in package.targets where ["leasehold", "leasehold-lite"].contains(tar
 // All tests are one program, so these settings apply to all. They get the linker and the allocator of the product.
 for target in package.targets where target.name == "StateStorageTests" {
   target.linkerSettings = [.unsafeFlags(ownSync + ["-use-ld=lld"]), .linkedLibrary("mimalloc")]
-  target.dependencies.append("SerialByDefault")
 }
 
 // Examples/BuildEngine is a package of its own. Whoever has built everything here need not build it all again for that one:

@@ -74,7 +74,7 @@ Config/install-packages "$1"
 if [ -n "${LEASEHOLD:-}" ]; then
   leasehold=$(realpath --no-symlinks "$(command -v "$LEASEHOLD")")
 else
-  command -v swift >/dev/null || die "Swift 6.2 or later is needed: https://www.swift.org/install"
+  Config/check-swift
   if [ -x .build/release/leasehold ]; then
     tell "updating the optimized leasehold in .build/release"
     watched_build build Config/compile --product leasehold

@@ -128,7 +128,7 @@ def trace(history):
 
 def program():
     """It has a build folder of its own, because its target changes the manifest."""
-    command = ["swift", "build", "-c", "release", "--package-path", REPOSITORY, "--scratch-path", REPOSITORY / ".build-decisions"]
+    command = [REPOSITORY / "Config" / "compile", "--scratch-path", REPOSITORY / ".build-decisions"]
     variables = {**os.environ, "LEASEHOLD_DECISIONS": "1"}
     subprocess.run([*command, "--product", "Decisions"], env=variables, check=True, stdout=subprocess.DEVNULL)
     return REPOSITORY / ".build-decisions/release/Decisions"

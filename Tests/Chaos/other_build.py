@@ -11,7 +11,7 @@ from harness import REPOSITORY, run, tail
 GIT_SECONDS = 120
 # SwiftPM ends its compilers when it is interrupted, so it is interrupted when this program ends, for whatever reason.
 BUILD = ["env", "--default-signal=INT", "setpriv", "--pdeathsig", "INT",
-         "swift", "build", "-c", "release", "--product", "leasehold"]
+         "swift", "build", "--build-system", "native", "-c", "release", "--product", "leasehold"]
 
 
 def cache_folder():

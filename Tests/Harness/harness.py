@@ -61,12 +61,7 @@ STOP_SECONDS = 60
 
 def leasehold():
     """The executable under test: $LEASEHOLD, or the release build of this repository."""
-    if "LEASEHOLD" not in os.environ:
-        folder = subprocess.run(
-            ["swift", "build", "-c", "release", "--show-bin-path"], cwd=REPOSITORY, check=True, capture_output=True,
-            text=True).stdout.strip()
-        os.environ["LEASEHOLD"] = f"{folder}/leasehold"
-    return os.environ["LEASEHOLD"]
+    return os.environ.setdefault("LEASEHOLD", str((REPOSITORY / ".build" / "release").resolve() / "leasehold"))
 
 
 # Ports below the range that the system uses for outgoing connections, which could take a port while its server restarts.
@@ -173,6 +168,10 @@ def tail(path, lines=15):
         return "(no output)"
 
 
+# The message, and the beginning of the backtrace.
+FAILED_CHECK = re.compile(rb"(?m)^(\S+[.]swift:\d+: (Assertion failed|Precondition failed|Fatal error)|Simultaneous accesses)(.*\n){1,40}")
+
+
 class Workspace:
     """A temporary folder and the processes in it. Paths are short, because a Unix socket's path is limited to 107 bytes."""
 
@@ -180,6 +179,13 @@ class Workspace:
         self.path = Path(tempfile.mkdtemp(prefix="lh-"))
         self._exits = contextlib.ExitStack()
         self._exits.callback(shutil.rmtree, self.path, ignore_errors=True)
+        self._exits.callback(self._report_failed_checks)
+
+    def _report_failed_checks(self):
+        """A test that kills and restarts its servers would not notice that one of Swift's checks has ended one."""
+        for log in filter(Path.is_file, self.path.glob("*.log")):
+            if found := FAILED_CHECK.search(log.read_bytes()):
+                raise AssertionError(f"{log.name}: {found[0].decode(errors='replace')}")
 
     def __str__(self):
         return str(self.path)
@@ -383,6 +389,8 @@ class Etcd(Server):
     program = "etcd"
 
     def __init__(self, space, pki, name="default", tls=True, extra=()):
+        if not shutil.which("etcd"):
+            raise unittest.SkipTest("etcd is missing: Config/install-packages unpacks it if this system can verify Debian 12's package")
         super().__init__(space, pki, name, tls)
         self.extra = list(extra)
 

@@ -86,7 +86,7 @@ private final class Workshop: TaskTransport {
   private func withWorkers(
     _ count: Int, _ body: (ServiceDirectory, [Task<Void, any Error>]) async throws -> Void
   ) async throws {
-    let (server, configuration) = try await soleServer(.etcd)
+    let (server, configuration) = try await soleServer(Program.installed[0])
     defer { server.kill() }
     try await EtcdClient.withClient(configuration) { client in
       let directory = ServiceDirectory(service: "w", client: client)

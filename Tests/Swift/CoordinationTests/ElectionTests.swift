@@ -6,7 +6,7 @@ import Testing
 @Suite("Coordination: elections", .timeLimit(.minutes(10))) struct ElectionTests {
   @Test(
     "The first candidate leads, a resignation takes effect at once, and observers see each leader",
-    arguments: Program.allCases)
+    arguments: Program.installed)
   func succession(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -39,7 +39,7 @@ import Testing
   }
 
   @Test(
-    "A leader without the store stops before its lease can end"
+    "A leader without the store stops before its lease can end", .needsEtcd
   )
   func cutOff() async throws {
     let (server, configuration) = try await soleServer(.etcd)
@@ -67,7 +67,7 @@ import Testing
     }
   }
 
-  @Test("A leader learns at once that its key or lease is gone", arguments: Program.allCases)
+  @Test("A leader learns at once that its key or lease is gone", arguments: Program.installed)
   func deposed(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -84,7 +84,7 @@ import Testing
     }
   }
 
-  @Test("A candidate that stops waiting leaves no key behind")
+  @Test("A candidate that stops waiting leaves no key behind", .needsEtcd)
   func givingUp() async throws {
     let (server, configuration) = try await soleServer(.etcd)
     defer { server.kill() }
@@ -105,7 +105,7 @@ import Testing
 
   @Test(
     "Among many candidates, there are never two leaders at once, and no token is used twice",
-    arguments: Program.allCases)
+    arguments: Program.installed)
   func crowd(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -135,7 +135,7 @@ import Testing
 
   @Test(
     "An election continues when the cluster's leader is killed",
-    arguments: Program.allCases)
+    arguments: Program.installed)
   func cluster(_ program: Program) async throws {
     let places = Place.free(3)
     let servers = places.map { Server(program, $0, cluster: places) }
@@ -181,7 +181,7 @@ import Testing
 }
 
 @Suite("Coordination: locks", .timeLimit(.minutes(10))) struct LockTests {
-  @Test("A lock has one holder at a time, in order, and a wait can have a limit", arguments: Program.allCases)
+  @Test("A lock has one holder at a time, in order, and a wait can have a limit", arguments: Program.installed)
   func locks(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }

@@ -6,7 +6,7 @@ import Testing
 
 /// Registration, discovery, balancing and beats on real servers.
 @Suite("Coordination: services", .timeLimit(.minutes(10))) struct ServiceTests {
-  @Test("The list of instances, its updates and a single request agree", arguments: Program.allCases)
+  @Test("The list of instances, its updates and a single request agree", arguments: Program.installed)
   func discovery(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -68,7 +68,7 @@ import Testing
     }
   }
 
-  @Test("A registration that is lost, or whose key is deleted, comes back", arguments: Program.allCases)
+  @Test("A registration that is lost, or whose key is deleted, comes back", arguments: Program.installed)
   func comesBack(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -98,7 +98,7 @@ import Testing
 
   @Test(
     "The end of a registration is reported after the safety margin",
-    arguments: Program.allCases)
+    arguments: Program.installed)
   func margin(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -130,7 +130,7 @@ import Testing
     }
   }
 
-  @Test("The list is usable, but stale, while the store is unavailable")
+  @Test("The list is usable, but stale, while the store is unavailable", .needsEtcd)
   func away() async throws {
     let (server, configuration) = try await soleServer(.etcd)
     defer { server.kill() }
@@ -156,7 +156,7 @@ import Testing
     await other.close()
   }
 
-  @Test("The list notices deletions that were compacted while the store was down")
+  @Test("The list notices deletions that were compacted while the store was down", .needsEtcd)
   func compaction() async throws {
     let (server, configuration) = try await soleServer(.etcd)
     defer { server.kill() }
@@ -178,7 +178,7 @@ import Testing
     await other.close()
   }
 
-  @Test("The list follows a store that was restored to an older state")
+  @Test("The list follows a store that was restored to an older state", .needsEtcd)
   func restored() async throws {
     let place = Place.free(1)
     let before = Server(.etcd, place[0], cluster: place)
@@ -206,7 +206,7 @@ import Testing
     await other.close()
   }
 
-  @Test("Requests go to existing instances, and failing ones are avoided")
+  @Test("Requests go to existing instances, and failing ones are avoided", .needsEtcd)
   func balancing() async throws {
     let (server, configuration) = try await soleServer(.etcd)
     defer { server.kill() }
@@ -237,7 +237,7 @@ import Testing
     }
   }
 
-  @Test("An instance that died gets no request after its TTL", arguments: Program.allCases)
+  @Test("An instance that died gets no request after its TTL", arguments: Program.installed)
   func death(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -278,7 +278,7 @@ import Testing
 
   @Test(
     "A node that leaves is down at once, and a killed one after a missed heartbeat",
-    arguments: Program.allCases)
+    arguments: Program.installed)
   func beats(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -320,7 +320,7 @@ import Testing
     }
   }
 
-  @Test("A graceful shutdown removes the registration and resigns")
+  @Test("A graceful shutdown removes the registration and resigns", .needsEtcd)
   func serviceGroup() async throws {
     let (server, configuration) = try await soleServer(.etcd)
     defer { server.kill() }

@@ -5,7 +5,7 @@ import Testing
 @Suite("EtcdClient: a cluster", .timeLimit(.minutes(10))) struct ClusterTests {
   @Test(
     "No put, event or lease is lost when the leader is killed",
-    arguments: Program.allCases)
+    arguments: Program.installed)
   func leaderKill(_ program: Program) async throws {
     let places = Place.free(3)
     let servers = places.map { Server(program, $0, cluster: places) }
@@ -38,7 +38,7 @@ import Testing
     }
   }
 
-  @Test("The client leaves a member that has lost its cluster")
+  @Test("The client leaves a member that has lost its cluster", .needsEtcd)
   func minority() async throws {
     let places = Place.free(3)
     // A short election timeout, so that an isolated member notices its isolation within the second below.

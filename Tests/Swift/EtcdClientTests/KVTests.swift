@@ -3,7 +3,7 @@ import Testing
 
 /// Keys and values on real servers.
 @Suite("EtcdClient: keys", .timeLimit(.minutes(10))) struct KVTests {
-  @Test("Puts, reads, deletes, transactions and compactions work", arguments: Program.allCases)
+  @Test("Puts, reads, deletes, transactions and compactions work", arguments: Program.installed)
   func keys(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }

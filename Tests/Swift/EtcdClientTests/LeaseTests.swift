@@ -3,7 +3,7 @@ import Testing
 
 /// Leases on real servers.
 @Suite("EtcdClient: leases", .timeLimit(.minutes(10))) struct LeaseTests {
-  @Test("Leases can be granted, shown, listed, renewed and revoked", arguments: Program.allCases)
+  @Test("Leases can be granted, shown, listed, renewed and revoked", arguments: Program.installed)
   func calls(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -30,7 +30,7 @@ import Testing
   }
 
   @Test(
-    "A kept lease outlives its TTL, until it is revoked or released", arguments: Program.allCases)
+    "A kept lease outlives its TTL, until it is revoked or released", arguments: Program.installed)
   func kept(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -51,7 +51,7 @@ import Testing
     }
   }
 
-  @Test("Without answers, a lease is lost at its deadline, and not before", .timeLimit(.minutes(10)))
+  @Test("Without answers, a lease is lost at its deadline, and not before", .needsEtcd, .timeLimit(.minutes(10)))
   func overdue() async throws {
     let (server, configuration) = try await soleServer(.etcd)
     defer { server.kill() }

@@ -5,7 +5,7 @@ import Testing
 
 /// TLS with certificates on both sides, and users.
 @Suite("EtcdClient: TLS and users", .timeLimit(.minutes(10))) struct SecurityTests {
-  @Test("Certificates of both sides are verified, and replaced files are read", arguments: Program.allCases)
+  @Test("Certificates of both sides are verified, and replaced files are read", arguments: Program.installed)
   func tls(_ program: Program) async throws {
     let folder = TemporaryDirectory()
     let authority = try CertificateAuthority.create(directory: folder.file("ca"), name: "test CA")
@@ -64,7 +64,7 @@ import Testing
 
   @Test(
     "A user logs in, gets a new token when the old one has expired, and has its roles' rights",
-    arguments: Program.allCases)
+    arguments: Program.installed)
   func users(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }

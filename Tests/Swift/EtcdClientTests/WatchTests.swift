@@ -3,7 +3,7 @@ import Testing
 
 /// Watches on real servers.
 @Suite("EtcdClient: watches", .timeLimit(.minutes(10))) struct WatchTests {
-  @Test("Events of all kinds, from now on and from the past, until the watch is cancelled", arguments: Program.allCases)
+  @Test("Events of all kinds, from now on and from the past, until the watch is cancelled", arguments: Program.installed)
   func events(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -45,7 +45,7 @@ import Testing
     }
   }
 
-  @Test("A slow consumer receives everything once, in order, and delays no other", arguments: Program.allCases)
+  @Test("A slow consumer receives everything once, in order, and delays no other", arguments: Program.installed)
   func slow(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -68,7 +68,7 @@ import Testing
     }
   }
 
-  @Test("A revision larger than a message arrives complete", arguments: Program.allCases)
+  @Test("A revision larger than a message arrives complete", arguments: Program.installed)
   func fragments(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -87,7 +87,7 @@ import Testing
     }
   }
 
-  @Test("The error for a compacted start names the oldest revision left", arguments: Program.allCases)
+  @Test("The error for a compacted start names the oldest revision left", arguments: Program.installed)
   func compacted(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }
@@ -104,7 +104,7 @@ import Testing
     }
   }
 
-  @Test("No put or event is lost or doubled when the server is killed and restarted", arguments: Program.allCases)
+  @Test("No put or event is lost or doubled when the server is killed and restarted", arguments: Program.installed)
   func restart(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }

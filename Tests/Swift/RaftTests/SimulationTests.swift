@@ -1,4 +1,5 @@
 import Foundation
+import ShortForm
 import Testing
 
 /// Seeded runs of whole clusters under faults. `RAFT_SEEDS=5000` runs more of them. A failure reports its seed;
@@ -10,7 +11,7 @@ struct SimulationTests {
 
   @Test("Raft stays safe under faults and makes progress after them", arguments: [1, 3, 5]) func faults(voters: Int) {
     let first = Self.setting("RAFT_FIRST_SEED", default: 1)
-    let count = Self.setting("RAFT_SEEDS", default: 100)
+    let count = Self.setting("RAFT_SEEDS", default: ShortForm.choose(10, otherwise: 100))
     var sum = Cluster.Counts()
     var changes = 0
     var jointChanges = 0

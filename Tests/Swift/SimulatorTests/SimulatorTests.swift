@@ -1,6 +1,7 @@
 import Foundation
 import Keyspace
 import NodeCore
+import ShortForm
 import StateMachine
 import Testing
 
@@ -9,7 +10,7 @@ import Testing
 /// without it the order of a dictionary's keys may differ.
 @Suite("Simulator", .serialized)
 struct SimulatorTests {
-  private static let defaultSeeds = 60
+  private static let defaultSeeds = ShortForm.choose(3, otherwise: 60)
   private static let firstSeed: UInt64 = 1
 
   @Test("Nothing acknowledged is lost, nothing happens twice, no lease expires early, and the cluster recovers")

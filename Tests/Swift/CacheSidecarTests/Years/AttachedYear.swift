@@ -41,9 +41,9 @@ final class AttachedYear {
   private var hourOfYear: Int64 { model.now.real / Self.hour }
   private func happens(every hours: Int) -> Bool { Int.random(in: 0..<hours, using: &random) == 0 }
 
-  func run() async throws {
+  func run(days: Int64) async throws {
     try await site.start()
-    while hourOfYear < 365 * 24 {
+    while hourOfYear < days * 24 {
       if link == nil, hourOfYear >= awayUntilHour { try await attach() }
       try await work()
       if link != nil { try await disturb() }

@@ -18,7 +18,6 @@ final class Year {
   }
 
   private static let (minute, hour, day) = (Int64(60_000), YearModel.hour, YearModel.day)
-  private static let hours: Int64 = 365 * 24
   private static let upgradeHour: Int64 = 10 * 24
   private static let floorPercent: Int64 = 20
   /// More than an entry takes of the quota at any time of its life.
@@ -52,12 +51,12 @@ final class Year {
   private var hourOfYear: Int64 { model.now.real / Self.hour }
   private var isDeaf: Bool { site.isDeaf || site.running.count < site.sidecars.count }
 
-  func run() async throws {
+  func run(days: Int64 = 365) async throws {
     model.isUpgrading = setup.beginsOld
     if setup.beginsOld { try await site.setOlderSidecar(true) }
     try await site.start()
     site.caughtUp()
-    while hourOfYear < Self.hours {
+    while hourOfYear < days * 24 {
       try await pass(Self.hour - Self.minute)
       await site.look()
       if happens(every: 120) { try await restart() }

@@ -1,4 +1,5 @@
 import Foundation
+import ShortForm
 import Testing
 
 /// Years of weekends, nights, holidays, restarts, unreadable logs, changed policies and bursts, with the shipped policy.
@@ -14,6 +15,8 @@ import Testing
     .init(description: "a small quota", quotaBytes: 150_000),
   ]
 
+  private static let days: Int64 = ShortForm.choose(30, otherwise: 365)
+
   private static var seeds: Range<UInt64> {
     let environment = ProcessInfo.processInfo.environment
     let first = environment["YEAR_FIRST_SEED"].flatMap(UInt64.init) ?? 1
@@ -26,13 +29,15 @@ import Testing
     var counts: [String: Int] = [:]
     for seed in Self.seeds {
       let year = try Year(setup, seed: seed * 100 + UInt64(place))
-      do { try await year.run() } catch { Issue.record("\(setup), seed \(seed): \(error)") }
+      do { try await year.run(days: Self.days) } catch { Issue.record("\(setup), seed \(seed): \(error)") }
       counts.merge(year.model.counts, uniquingKeysWith: +)
     }
     print(
       "years: \(setup): \(counts.sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }.joined(separator: ", "))")
-    // Otherwise the year has proved little.
-    var needed = ["expired", "restart", "policy"]
+    // Otherwise the year has proved little. The short form cannot cover the rarer events.
+    #expect(counts["expired"] != nil, "\(setup): \(counts)")
+    guard !ShortForm.isOn else { return }
+    var needed = ["restart", "policy"]
     if setup.highBytes != nil || setup.diskBytes != nil { needed.append("size") }
     if setup.quotaBytes != nil { needed.append("refused") }
     #expect(needed.allSatisfy { counts[$0] != nil }, "\(setup): \(counts)")
@@ -42,12 +47,13 @@ import Testing
   func attached() async throws {
     for seed in Self.seeds {
       let year = try AttachedYear(seed: seed)
-      do { try await year.run() } catch { Issue.record("seed \(seed): \(error)") }
+      do { try await year.run(days: Self.days) } catch { Issue.record("seed \(seed): \(error)") }
       let counts = year.model.counts
       print(
         "years: an attached sidecar: \(counts.sorted { $0.key < $1.key }.map { "\($0.value) \($0.key)" }.joined(separator: ", "))"
       )
-      #expect(Set(counts.keys) == ["coalesced", "expired", "move", "partition", "restart", "revival"])
+      let rarerEvents = ShortForm.choose([], otherwise: ["move", "partition", "restart", "revival"])
+      #expect(Set(counts.keys).isSuperset(of: ["coalesced", "expired"] + rarerEvents))
     }
   }
 

@@ -9,7 +9,11 @@ import Wire
 
 /// The same etcdctl commands must print the same for our services and for Debian's etcd 3.4. IDs and terms are masked.
 /// Commands whose output differs between 3.4 and 3.5 are left out.
-@Suite("etcdctl sees no difference", .enabled(if: Control.isInstalled, "run Config/install-packages main-tests"))
+@Suite(
+  "etcdctl sees no difference",
+  .enabled(
+    if: Control.isInstalled,
+    "etcd is missing: Config/install-packages unpacks it if this system can verify Debian 12's package"))
 struct EtcdctlComparisonTests {
   /// One command per line. The text after `<` is its standard input. `@` ends the command after a second.
   static let script = """

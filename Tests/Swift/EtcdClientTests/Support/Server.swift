@@ -9,6 +9,9 @@ enum Program: String, CaseIterable, CustomTestStringConvertible {
   case etcd
   case leasehold
 
+  /// Without etcd where that is missing. The tests with `needsEtcd` report it.
+  static let installed = allCases.filter { $0 == .leasehold || FileManager.default.fileExists(atPath: $0.path) }
+
   var testDescription: String { rawValue }
 
   fileprivate var path: String {
@@ -25,6 +28,14 @@ enum Program: String, CaseIterable, CustomTestStringConvertible {
 
   private static let root = URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
     .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent().path
+}
+
+extension Trait where Self == ConditionTrait {
+  static var needsEtcd: Self {
+    .enabled(
+      if: Program.installed.contains(.etcd),
+      "etcd is missing: Config/install-packages unpacks it if this system can verify Debian 12's package")
+  }
 }
 
 /// A member in its own process, with a folder that is deleted with this object.

@@ -1,10 +1,11 @@
 import Foundation
+import ShortForm
 import Testing
 
 /// Confirmations through all faults of the simulator. `SIMULATOR_SEEDS` and `SIMULATOR_SEED` work as in `SimulatorTests`.
 @Suite("Simulator: confirmations", .serialized)
 struct ConfirmationSimulatorTests {
-  private static let defaultSeeds: UInt64 = 12
+  private static let defaultSeeds: UInt64 = ShortForm.choose(2, otherwise: 12)
   private static let mostSeedsForAMistake: UInt64 = 40
 
   /// Half of the worlds have wrong clocks, and a third has only one member.
@@ -28,7 +29,9 @@ struct ConfirmationSimulatorTests {
       counts.merge(world.engine?.oracle.counts ?? [:], uniquingKeysWith: +)
     }
     print("simulator: confirmations \(counts.sorted { $0.key < $1.key }.map { "\($0.key) \($0.value)" })")
-    guard only == nil else { return }
+    #expect(!counts.isEmpty)
+    // A few seeds cannot cover every outcome.
+    guard only == nil, !ShortForm.isOn else { return }
     #expect(Set(counts.keys) == ["approved", "rejected", "rejected by a cancel", "timed out", "refused for a clock"])
   }
 
