@@ -8,6 +8,8 @@ package struct RelayedHead: Sendable {
   package var query = ""
   /// The name in the certificate of the sidecar's own client; empty without one.
   package var clientName = ""
+  /// Describes the sidecar's own client; empty if unknown. Releases up to 0.8 neither send nor read it.
+  package var caller = ""
   /// A response has this.
   package var status = 0
   package var headers: [(name: String, value: String)] = []
@@ -22,6 +24,7 @@ package struct RelayedHead: Sendable {
       writer.writeText(header.name)
       writer.writeText(header.value)
     }
+    if !caller.isEmpty { writer.writeText(caller) }
     return writer.bytes
   }
 
@@ -33,5 +36,6 @@ package struct RelayedHead: Sendable {
     clientName = try reader.readText()
     status = Int(clamping: try reader.readVarint())
     headers = try reader.readList { reader throws(DecodingFailure) in (try reader.readText(), try reader.readText()) }
+    if !reader.isAtEnd { caller = try reader.readText() }
   }
 }

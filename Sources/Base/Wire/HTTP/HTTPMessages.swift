@@ -10,6 +10,7 @@ package struct HTTPRequest: Sendable {
   package var headers: [(name: String, value: String)]
   package var body: ByteBuffer
   package var peerCommonName: String?
+  package var source = RequestSource.unknown
 
   package init(
     method: String, path: String, query: String = "", headers: [(name: String, value: String)] = [],

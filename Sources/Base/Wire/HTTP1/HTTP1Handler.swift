@@ -33,6 +33,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler {
 
   let services: WireServices
   private let peerCommonName: String?
+  private var source = RequestSource.unknown
   private(set) var context: ChannelHandlerContext?
   private var state = State.waitingForHead
   private var waiting = CircularBuffer<Arrival>()
@@ -58,6 +59,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler {
 
   func handlerAdded(context: ChannelHandlerContext) {
     self.context = context
+    source = RequestSource(of: context.channel)
     // Keeps this handler alive until `tearDown`. A weak reference would make every retain and release of the handler
     // slower.
     timeout = MovingTimeout(on: context.eventLoop) { self.timedOut() }
@@ -219,6 +221,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler {
     exchange.request = HTTPRequest(
       method: head.method.rawValue, path: target.path, query: target.query, headers: headers,
       peerCommonName: peerCommonName)
+    exchange.request.source = source
     state = .receiving(exchange)
     hasTimeoutChanged = true
 

@@ -21,6 +21,7 @@ final class HTTP2Connection: ChannelInboundHandler {
   let observer: (any GRPCObserver)?
   let limits: WireLimits
   let peerCommonName: String?
+  private(set) var source = RequestSource.unknown
   private(set) var eventLoop: any EventLoop
 
   private var context: ChannelHandlerContext?
@@ -93,6 +94,7 @@ final class HTTP2Connection: ChannelInboundHandler {
 
   func handlerAdded(context: ChannelHandlerContext) {
     self.context = context
+    source = RequestSource(of: context.channel)
     eventLoop = context.eventLoop
     startSession()
     waitForOwed()

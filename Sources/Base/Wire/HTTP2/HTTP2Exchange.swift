@@ -23,6 +23,7 @@ final class HTTP2Exchange: HTTP2Stream, HTTPResponder, HTTPStream {
     request = HTTPRequest(
       method: String(decoding: headers.method, as: UTF8.self), path: path, query: query,
       headers: headers.block.fields, peerCommonName: connection.peerCommonName)
+    request.source = connection.source
     super.init(id: id, connection: connection)
   }
 

@@ -69,6 +69,7 @@ final class RequestRelay: GRPCCallReceiver {
     head.path = request.path
     head.query = request.query
     head.clientName = request.peerCommonName ?? ""
+    head.caller = request.caller ?? ""
     // A token of this sidecar's API is none of the member's business.
     head.headers = request.headers.filter { $0.name.lowercased() != "authorization" }
     call.send(ByteBuffer(bytes: head.encoded()))

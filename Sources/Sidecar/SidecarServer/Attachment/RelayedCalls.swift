@@ -41,6 +41,7 @@ final class RequestCall: GRPCHandler, HTTPResponder {
       method: head.method, path: head.path, query: head.query,
       headers: [(HTTPRequest.attachedSidecarHeader, session.sidecar)] + head.headers,
       peerCommonName: hasRole ? session.commonName : head.clientName)
+    request?.source = .relay(caller: session.caller(for: head.caller))
   }
 
   func halfClosed() {

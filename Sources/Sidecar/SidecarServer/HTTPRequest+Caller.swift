@@ -1,0 +1,29 @@
+import Wire
+
+extension HTTPRequest {
+  /// Who has sent the request, as far as TLS or the kernel vouches for it: `certificate ada`, `user ada`, or through an
+  /// attached sidecar `user ada via certificate builder`. Nil for a token, and for TCP without a certificate.
+  package var caller: String? {
+    switch source {
+    case .relay(let caller): caller
+    case .socket(let user): "user \(UserNames.name(of: user))"
+    case .unknown: peerCommonName.map(Self.caller(withCertificate:))
+    }
+  }
+
+  static func caller(withCertificate name: String) -> String { "certificate \(name)" }
+}
+
+extension AttachmentService.Session {
+  private static let maxClaimedCharacters = 80
+
+  /// The caller of a relayed request. Only the sidecar vouches for its `client`, so the sidecar is named too.
+  func caller(for client: String) -> String? {
+    let certificate = commonName.map(HTTPRequest.caller(withCertificate:))
+    guard !client.isEmpty else { return certificate }
+    let relay = certificate ?? "sidecar \(Self.cut(sidecar))"
+    return "\(Self.cut(client)) via \(relay)"
+  }
+
+  private static func cut(_ text: String) -> String { String(text.unicodeScalars.prefix(maxClaimedCharacters)) }
+}
