@@ -9,6 +9,7 @@ import Primitives
 
 /// The systemd unit of a `leasehold watch`.
 enum WatchUnit {
+  private static let packagedProgram = "/usr/bin/leasehold"
   private static let startPolls = 600
   private static let startPause = Duration.milliseconds(100)
 
@@ -160,11 +161,13 @@ enum WatchUnit {
     let needsShell = program.unicodeScalars.contains { $0 < " " || "'\"\\*?[\u{7f}".unicodeScalars.contains($0) }
     let command = (needsShell ? ["/bin/sh", "-c", #"exec "$0" "$@""#] : []) + [program] + arguments
     let words = command.prefix(1) + command.dropFirst().map { $0.replacing("$", with: "$$") }
+    // The package may be removed. Another path may be on a disk that is mounted late, so its unit keeps trying.
+    let condition = realPath(program) == packagedProgram ? "ConditionPathExists=\(packagedProgram)\n" : ""
     return """
       # Written by `leasehold watch --install`. Run that again to change it.
       [Unit]
       Description=Leasehold keeps cache folders clean
-
+      \(condition)
       [Service]
       Type=exec
       Environment=\(variables.joined(separator: " "))
