@@ -171,13 +171,17 @@ package struct NodeSettings: Sendable {
     }
   }
 
-  /// Nil if no caches are configured.
+  /// Nil if neither a cache nor the API is configured. A CI engine needs only the API.
   static func sidecar(_ values: SettingValues, dataDirectory: String) throws(SettingsError) -> Sidecar? {
     let caches = values.all("cache")
     let names = SettingDefinition.node.map(\.name).filter { $0.hasPrefix("sidecar-") && values.given($0) != nil }
-    guard !caches.isEmpty else {
-      if let first = names.first { throw SettingsError("--\(first) needs a cache to serve: give --cache NAME:ttl=7d") }
-      return nil
+    if caches.isEmpty {
+      let hasAPI = names.contains("sidecar-api")
+      let onlyForCaches = ["syslog", "tail", "strip", "format", "content", "share"].map { "sidecar-\($0)" }
+      if let useless = names.first(where: { !hasAPI || onlyForCaches.contains($0) }) {
+        throw SettingsError("--\(useless) needs a cache to serve: give --cache NAME:ttl=7d")
+      }
+      guard hasAPI else { return nil }
     }
     return try Sidecar(values, dataDirectory: dataDirectory)
   }

@@ -24,6 +24,9 @@ struct CacheChoice {
       throw CommandFailure("the answer is not a list of caches: check --api")
     }
     names = caches.compactMap { $0["cache"]?.plainText }
+    if names.isEmpty {
+      throw CommandFailure("this sidecar has no cache: add one to the node's config file", code: .usage)
+    }
   }
 
   /// The cache that this key, path or name of an image means.

@@ -117,6 +117,10 @@ extension ClusterCommand {
       for flag in cache {
         let setup: CacheSetup
         do { setup = try CacheSetup(flag: flag) } catch { throw MemberPlace.usage(error.description) }
+        if known.isEmpty {
+          throw MemberPlace.usage(
+            "the cluster has no cache: first add \(setup.policy.name) to the members' config files")
+        }
         guard known.contains(setup.policy.name) else {
           throw MemberPlace.usage(
             """

@@ -14,7 +14,7 @@ struct ClusterCommand: ParsableCommand {
       commandName: "init", abstract: "Write a folder with certificates and a config file for each member.",
       discussion: """
         One host makes a single node, to which `leasehold cluster add` can add members later. The command also writes \
-        the folders `client` and `authority`. It never overwrites anything.
+        the folders `client` and `authority`. It never overwrites anything. A CI engine needs no --cache.
         With --service, one host and no --cache, it gives TLS to this machine's service. That node keeps its name, \
         its data and its settings.
         """)
@@ -40,10 +40,6 @@ struct ClusterCommand: ParsableCommand {
 
     @Flag(help: "Use the paths of the packaged systemd service for the data and the socket.")
     var service = false
-
-    func validate() throws {
-      if cache.isEmpty, !service { throw ValidationError("name a cache, such as --cache blobs:ttl=7d") }
-    }
 
     func run() async throws {
       let plan = try ClusterPlan(hosts: hosts, caches: cache, ports: ports, isForService: service)

@@ -27,14 +27,11 @@ struct ClusterPlan {
       throw MemberPlace.usage("two members stop when either one is lost: name one host, or three hosts")
     }
     for flag in flags { try add(cache: flag) }
-    if flags.isEmpty { try takeOverService() }
+    if flags.isEmpty, isForService, members.count == 1 { try takeOverService() }
   }
 
   private mutating func takeOverService() throws {
     let file = LocalSidecar.settingsFile
-    guard members.count == 1 else {
-      throw MemberPlace.usage("name a cache with --cache; or name only this machine, and add the others afterwards")
-    }
     let settings = try NodeSettings(try Configuration<NodeSettings>.read(["--config-file=\(file)"]))
     guard settings.sidecar != nil else { throw MemberPlace.usage("\(file) has no cache: name one with --cache") }
     guard settings.clientTLS == nil, settings.cluster.peerTLS == nil, settings.cluster.initial.members.count == 1 else {
@@ -106,6 +103,10 @@ struct ClusterPlan {
     return "\(text.text.trimmed)\n\n\(transportSecurity)\n"
   }
 
+  private var cacheLines: [String] {
+    caches.isEmpty ? ["  # caches:", "  #   blobs: {ttl: 7d, silence: 1d}"] : ["  caches:"] + caches.values.sorted()
+  }
+
   private func newConfiguration(of member: MemberPlace) -> String {
     let here = SettingsReader.folderVariable
     let ports = member.ports
@@ -127,8 +128,7 @@ struct ClusterPlan {
         api: "\(listening):\(ports.api),unix:\(isForService ? LocalSidecar.socket : "\(here)/api.sock")"
         events: \(isForService ? LocalSidecar.eventSocket : "\(here)/events.sock")
         \(Self.fileLines)
-        caches:
-      \(caches.values.sorted().joined(separator: "\n"))
+      \(cacheLines.joined(separator: "\n"))
 
       """
   }
@@ -145,8 +145,14 @@ struct ClusterPlan {
     } else if isForService {
       lines += ClusterFolder.replacementOfService
     }
+    let hasCache = present != nil || !caches.isEmpty
+    if !hasCache {
+      lines.append(
+        "There is no --cache, so this serves only a CI engine. You can add caches to the config files later.")
+    }
+    let use = hasCache ? "report hits" : "use the API"
     lines += [
-      "Local programs in the node's group report hits at \(sockets)/api.sock, and subscribe at \(sockets)/events.sock.",
+      "Local programs in the node's group \(use) at \(sockets)/api.sock, and subscribe at \(sockets)/events.sock.",
       "With TLS, the API is at \(members.map { $0.url($0.ports.api) }.joined(separator: " ")). For curl and leasehold, add:",
       "  --cacert \(client)/ca.crt --cert \(client)/client.crt --key \(client)/client.key",
       members[0].isLoopback

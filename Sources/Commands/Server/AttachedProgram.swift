@@ -245,7 +245,10 @@ final class AttachedProgram: Sendable {
   }
 
   private func lack(of cache: String, in plan: SidecarPlan) -> String {
-    if plan.policies.isEmpty { return CertificateRole.engine.refusal(to: "report the use of the cache \(cache)") }
+    if plan.policies.isEmpty {
+      let refusal = CertificateRole.engine.refusal(to: "report the use of the cache \(cache)")
+      return "the cluster offers this sidecar no cache: add \(cache) to the members. If they have it, \(refusal)"
+    }
     return "the cluster has no cache \(cache), only \(plan.summary): correct the name, or add the cache to the members"
   }
 

@@ -92,8 +92,8 @@ import Testing
       message { _ = try NodeSettings(try read(["--listen-client-urls", "127.0.0.1:1"])) }
         == "--listen-client-urls: '127.0.0.1:1' is not a usable URL: it must start with http:// or https://")
     #expect(
-      message { _ = try NodeSettings(try read(["--sidecar-api", "127.0.0.1:1"])) }
-        == "--sidecar-api needs a cache to serve: give --cache NAME:ttl=7d")
+      message { _ = try NodeSettings(try read(["--sidecar-api", "127.0.0.1:1", "--sidecar-tail", "c=/log"])) }
+        == "--sidecar-tail needs a cache to serve: give --cache NAME:ttl=7d")
     #expect(
       message { _ = try NodeSettings(try read(["--election-timeout", "400"])) }
         == "--election-timeout[400ms] should be at least as 5 times as --heartbeat-interval[100ms]")
