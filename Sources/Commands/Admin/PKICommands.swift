@@ -121,7 +121,8 @@ extension CertificateRole: ExpressibleByArgument {
   static let help =
     """
     Limit what the certificate allows. A worker runs jobs: it reports hits and uploads, cleans its own folder, \
-    registers itself, and asks for confirmations. An engine may cancel pipelines, decide confirmations, register any \
+    registers itself, asks for confirmations, and holds locks whose names begin with jobs/. \
+    An engine may cancel pipelines, decide confirmations, register any \
     service, elect and lock. A runner may report hits and uploads, and evict every entry that is not pinned, also \
     those of other machines. All may read the API and receive events.
     """

@@ -1,4 +1,5 @@
 import ArgumentParser
+import FoundationEssentials
 import Primitives
 import SidecarCore
 import TextFormats
@@ -17,6 +18,20 @@ struct ConfirmCommand: AsyncParsableCommand {
     return "\(id) is \(state)\(confirmation.remarkText)"
   }
 
+  /// Prints the outcome, and below it what else the record has.
+  static func show(_ confirmation: JSONValue, _ options: EngineOptions) {
+    options.show(confirmation, as: sentence(about: confirmation))
+    guard !options.json else { return }
+    if confirmation["caller"] != nil {
+      print("Decided at \(confirmation.word("ended")) by \(confirmation.word("caller")).".printable)
+    }
+    let question = lines(of: confirmation.word("question"))
+    if !question.isEmpty { print("The question was:") }
+    for line in question { print("  \(line)".printable) }
+  }
+
+  private static func lines(of text: String) -> [Substring] { text.split(whereSeparator: \.isNewline) }
+
   struct Ask: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "ask", abstract: "Open a confirmation, and wait until somebody decides it.",
@@ -31,7 +46,10 @@ struct ConfirmCommand: AsyncParsableCommand {
     var timeout = "30m"
     @Option(help: ArgumentHelp("What is to be approved.", valueName: "text"))
     var note = ""
-    @Option(help: ArgumentHelp("A pipeline whose cancel rejects the confirmation.", valueName: "id"))
+    @Option(
+      help: ArgumentHelp(
+        "A pipeline whose cancel rejects the confirmation (default: $LEASEHOLD_PIPELINE, which `pipeline run` sets).",
+        valueName: "id"))
     var pipeline: String?
     @Argument(help: "The confirmation's ID.")
     var id: String
@@ -43,10 +61,14 @@ struct ConfirmCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+      LiteralName.confirmation.check(id)
+      if let pipeline { LiteralName.pipeline.check(pipeline) }
+      let surrounding = ProcessInfo.processInfo.environment[PipelineRun.variable].flatMap { $0.isEmpty ? nil : $0 }
       let question = ConfirmationQuestion(
-        id: id, timeout: try TenureArguments.duration(timeout, "timeout"), note: note, pipeline: pipeline)
+        id: id, timeout: try TenureArguments.duration(timeout, "timeout"), note: note, pipeline: pipeline,
+        surroundingPipeline: surrounding)
       let outcome = try await question.outcome(options.connection, isQuiet: options.json)
-      options.show(outcome, as: sentence(about: outcome))
+      ConfirmCommand.show(outcome, options)
       switch outcome.word("state") {
       case "approved": return
       case "rejected": throw ExitCode(CommandFailure.Code.refused.rawValue)
@@ -64,10 +86,16 @@ struct ConfirmCommand: AsyncParsableCommand {
     static let exitCodes = "The exit code is 3 if there is no such confirmation, and 1 if it has ended in another way."
 
     func send(_ action: String) async throws {
+      LiteralName.confirmation.check(id)
       let request = SidecarCalls.Request(.POST, "\(path(of: id))/\(action)", fields: remark.fields)
       do {
+        // Only the decision itself says whether this caller is refused.
+        let known = try await options.answer(to: SidecarCalls.Request(.GET, path(of: id)), doing: "\(action) \(id)")
+        let hadEnded = try known.status == 200 && JSONValue.answer(known.body).word("state") != "open"
         let confirmation = try await options.ask(request, doing: "\(action) \(id)") ?? .null
-        options.show(confirmation, as: sentence(about: confirmation))
+        let wasDecided = hadEnded || confirmation.word("by") != remark.fields["by"]
+        if wasDecided { SidecarClient.warnOnce("\(id) was decided already, so this decision is not recorded") }
+        ConfirmCommand.show(confirmation, options)
       } catch let failure as CommandFailure where failure.code == .unknown {
         throw CommandFailure("no confirmation is called \(id): `leasehold confirm ls` lists them", code: .unknown)
       }
@@ -97,13 +125,30 @@ struct ConfirmCommand: AsyncParsableCommand {
       commandName: "ls", abstract: "List the confirmations that wait for a decision.")
 
     @OptionGroup var options: EngineOptions
+    @Flag(help: "Also list those that have ended in the last seven days, the newest first.")
+    var all = false
+
+    private static func oneLine(_ text: String) -> String { lines(of: text).joined(separator: " | ") }
+
+    private func listAll() async throws {
+      let listed = try await options.list("confirmations")
+      let open = listed.filter { $0.word("state") == "open" }
+      let ended = listed.filter { $0.word("state") != "open" }.sorted { $0.word("ended") > $1.word("ended") }
+      let columns = ["CONFIRMATION", "STATE", "ENDED", "BY", "CALLER", "PIPELINE", "COMMENT", "NOTE"]
+      options.show(open + ended, columns: columns) { confirmation in
+        let question = confirmation["question"] == nil ? "note" : "question"
+        let fields = ["id", "state", "ended", "by", "caller", "pipeline", "comment", question]
+        return fields.map { Self.oneLine(confirmation.word($0)) }
+      }
+    }
 
     func run() async throws {
+      if all { return try await listAll() }
       // A member up to release 0.7 lists all.
       let open = try await options.list("confirmations", query: ["state=open"]).filter { $0.word("state") == "open" }
       options.show(open, columns: ["CONFIRMATION", "TIME LEFT", "PIPELINE", "NOTE"]) { confirmation in
         let left = Figures.duration(seconds: confirmation["remaining"]?.seconds ?? 0)
-        return [confirmation.word("id"), left, confirmation.word("pipeline"), confirmation.word("note")]
+        return [confirmation.word("id"), left, confirmation.word("pipeline"), Self.oneLine(confirmation.word("note"))]
       }
     }
   }

@@ -10,6 +10,8 @@ struct ConfirmationQuestion {
   let timeout: Duration
   let note: String
   let pipeline: String?
+  /// That of the `pipeline run` around this command.
+  let surroundingPipeline: String?
 
   private var path: String { ConfirmCommand.path(of: id) }
 
@@ -17,7 +19,7 @@ struct ConfirmationQuestion {
     let notice = OutageNotice("cannot ask for the confirmation \(id)", recovery: "the sidecar answers again")
     let startEnd = ContinuousClock.now + timeout
     let calls = try await SidecarCalls.find(connection, until: startEnd, notice)
-    var confirmation = try await open(calls, until: startEnd, notice)
+    var confirmation = try await open(in: pipeline ?? surroundingPipeline, calls, until: startEnd, notice)
     let opening = confirmation["opening"]
     if confirmation.word("state") == "open", !isQuiet {
       Console.complain(
@@ -35,16 +37,20 @@ struct ConfirmationQuestion {
   }
 
   private func open(
-    _ calls: SidecarCalls, until end: ContinuousClock.Instant, _ notice: OutageNotice
+    in chosen: String?, _ calls: SidecarCalls, until end: ContinuousClock.Instant, _ notice: OutageNotice
   ) async throws -> JSONValue {
-    var fields = ["timeout": timeout.settingText]
-    fields["note"] = note.isEmpty ? nil : note
-    fields["pipeline"] = pipeline
+    var fields = ["timeout": timeout.settingText, "note": note]
+    fields["pipeline"] = chosen
     let answer = try await calls.persistently(SidecarCalls.Request(.PUT, path, fields: fields), until: end, notice)
     if answer.status == 409 {
       let known = try await calls.persistently(SidecarCalls.Request(.GET, path), until: end, notice)
       let earlier = try JSONValue.answer(try SidecarClient.checked(known).body)
       if earlier.word("state") != "open" { return try refusing(earlier) }
+      // Jobs of several pipelines may wait for one confirmation.
+      if let chosen, pipeline == nil, earlier.word("pipeline") != chosen {
+        SidecarClient.warnOnce("\(id) was opened outside of the pipeline \(chosen), whose cancel does not reject it")
+        return try await open(in: nil, calls, until: end, notice)
+      }
     }
     let confirmation = try JSONValue.answer(try SidecarClient.checked(answer).body)
     let isOtherQuestion =

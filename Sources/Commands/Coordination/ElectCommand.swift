@@ -38,6 +38,7 @@ struct ElectCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
+    LiteralName.election.check(name)
     let options = try tenure.options(standardTTL: .seconds(60))
     guard !listen else { return try await coordinating { try await follow() } }
     let proposal = value ?? Self.ownName
@@ -111,6 +112,7 @@ struct LockCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
+    LiteralName.lock.check(name)
     let options = try tenure.options(standardTTL: .seconds(10))
     let timeout = try timeout.map { try TenureArguments.duration($0, "timeout") }
     let run = TenureRun(

@@ -11,11 +11,16 @@ struct EngineOptions: ParsableArguments {
   var json = false
 
   /// Repeats the request for a few seconds while nothing answers. `doing` completes "cannot …".
-  func ask(_ request: SidecarCalls.Request, doing: String) async throws -> JSONValue? {
+  func answer(to request: SidecarCalls.Request, doing: String) async throws -> SidecarClient.Answer {
     let notice = OutageNotice("cannot \(doing)")
     let end = ContinuousClock.now + SidecarCalls.patience
     let calls = try await SidecarCalls.find(connection, until: end, notice)
-    let answer = try SidecarClient.checked(try await calls.persistently(request, until: end, notice))
+    return try await calls.persistently(request, until: end, notice)
+  }
+
+  /// Like `answer`, but throws for a refusal.
+  func ask(_ request: SidecarCalls.Request, doing: String) async throws -> JSONValue? {
+    let answer = try SidecarClient.checked(try await self.answer(to: request, doing: doing))
     return answer.body.isEmpty ? nil : try JSONValue.answer(answer.body)
   }
 
@@ -69,6 +74,7 @@ extension JSONValue {
   /// For example ` by ada: wrong branch`.
   var remarkText: String {
     let by = word("by").isEmpty ? "" : " by \(word("by"))"
-    return word("note").isEmpty ? by : "\(by): \(word("note"))"
+    let comment = word(self["comment"] == nil ? "note" : "comment")
+    return comment.isEmpty ? by : "\(by): \(comment)"
   }
 }

@@ -19,7 +19,8 @@ struct PipelineCommand: AsyncParsableCommand {
       discussion: """
         At a cancel, the command and all that it has started get SIGTERM, and SIGKILL ten seconds later. That includes \
         daemons. SIGINT, SIGQUIT and SIGTERM are passed on to them, with the same ten seconds. They are also stopped \
-        if this process dies. The command does not start if the pipeline is cancelled already.
+        if this process dies. The command does not start if the pipeline is cancelled already. It finds the ID in \
+        $LEASEHOLD_PIPELINE.
         The exit code is that of the command. It is 130 after Ctrl-C, 143 after a cancel or another signal that stops \
         the command, and 69 if the sidecar could not be asked within 30 seconds at the start.
         """)
@@ -37,6 +38,7 @@ struct PipelineCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+      LiteralName.pipeline.check(id)
       WrappedCommand.exit(like: try await PipelineRun(id: id, showsJSON: json).run(connection))
     }
   }
@@ -52,10 +54,24 @@ struct PipelineCommand: AsyncParsableCommand {
     var id: String
 
     func run() async throws {
+      LiteralName.pipeline.check(id)
+      let waiters = try await findWaiters()
       var request = SidecarCalls.Request(.POST, "\(path(of: id))/cancel", fields: remark.fields)
       // The request may be repeated, and must still be one event.
       request.headers = [("idempotency-key", String(UInt64.random(in: 0...UInt64.max), radix: 36))]
       options.show(try await options.ask(request, doing: "cancel \(id)"), as: "\(id) is cancelled")
+      if !options.json, let summary = waiters?.summary { print(summary) }
+      Console.flush()
+      if let warning = waiters?.warning { SidecarClient.warnOnce(warning) }
+    }
+
+    /// Nil if the sidecar does not tell, like one up to release 0.8. That must not prevent the cancel.
+    private func findWaiters() async throws -> PipelineWaiters? {
+      let request = SidecarCalls.Request(.GET, "\(path(of: id))/waiting")
+      let answer = try await options.answer(to: request, doing: "cancel \(id)")
+      guard answer.status == 200 else { return nil }
+      let waiters: PipelineWaiters = try answer.decoded()
+      return waiters
     }
   }
 
@@ -69,6 +85,7 @@ struct PipelineCommand: AsyncParsableCommand {
     var id: String
 
     func run() async throws {
+      LiteralName.pipeline.check(id)
       let pipeline = try await options.ask(SidecarCalls.Request(.GET, path(of: id)), doing: "ask for \(id)") ?? .null
       options.show(pipeline, as: sentence(about: pipeline))
       if pipeline["cancelled"] == .bool(true) { throw ExitCode(CommandFailure.Code.refused.rawValue) }
@@ -98,7 +115,12 @@ struct PipelineCommand: AsyncParsableCommand {
     var id: String
 
     func run() async throws {
+      LiteralName.pipeline.check(id)
+      let before = try await options.ask(SidecarCalls.Request(.GET, path(of: id)), doing: "clear \(id)")
       _ = try await options.ask(SidecarCalls.Request(.DELETE, path(of: id)), doing: "clear \(id)")
+      if before?["cancelled"] == .bool(false) {
+        SidecarClient.warnOnce("\(id) had no cancel to take back: `leasehold pipeline ls` lists the cancels")
+      }
       let pipeline = JSONValue.object([JSONMember("id", .text(id)), JSONMember("cancelled", .bool(false))])
       options.show(pipeline, as: sentence(about: pipeline))
     }

@@ -4,6 +4,8 @@ import TextFormats
 
 /// Runs a command under a guard until its pipeline is cancelled.
 struct PipelineRun: Sendable {
+  /// Tells the command its pipeline.
+  static let variable = "LEASEHOLD_PIPELINE"
   private static let startPatience = Duration.seconds(30)
   private static let stoppedCode = Signal.terminate.exitCode
   private static let retryPause = Duration.seconds(1)
@@ -28,7 +30,7 @@ struct PipelineRun: Sendable {
     let notice = OutageNotice("cannot ask whether \(id) is cancelled", recovery: "the sidecar answers again")
     guard let calls = try await stop.interrupting({ try await sidecarUnlessCancelled(connection, notice) }) ?? nil
     else { return Self.stoppedCode }
-    let run = try GuardedRun(.job, stop)
+    let run = try GuardedRun(.job, environment: [Self.variable: id], stop)
     run.send(.free)
     let watching = Task {
       try await untilCancelled(calls, notice)

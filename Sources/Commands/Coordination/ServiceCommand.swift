@@ -35,6 +35,7 @@ struct ServiceCommand: AsyncParsableCommand {
         throw CommandFailure("--prefix '\(prefix)' must end with a slash", code: .usage)
       }
       guard !service.isEmpty else { throw CommandFailure("the service's name must not be empty", code: .usage) }
+      LiteralName.service.check(service)
       return "\(prefix)\(service)/"
     }
   }
@@ -80,6 +81,7 @@ struct ServiceCommand: AsyncParsableCommand {
       var options = ServiceRegistration.Options()
       options.ttl = try TenureArguments.duration(ttl, "ttl")
       guard options.ttl >= .seconds(1) else { throw CommandFailure("--ttl must be at least 1s", code: .usage) }
+      if let id { LiteralName.instance.check(id) }
       let instance = ServiceInstance(id: id, address: address, metadata: pairs)
       let keys = try place.keys(of: name)
       let notice = OutageNotice("\(name) is not registered yet", recovery: "\(name) is registered")
@@ -179,7 +181,11 @@ struct ServiceCommand: AsyncParsableCommand {
     func run() async throws {
       guard let name else { return try await listServices() }
       var table = TextTable([.left("ID"), .left("ADDRESS"), .left("METADATA")])
-      for instance in try await instances(of: name) {
+      let found = try await instances(of: name)
+      if found.isEmpty, !json {
+        SidecarClient.warnOnce("\(name) has no instance: `leasehold service ls` lists the services that have one")
+      }
+      for instance in found {
         if json {
           print(Self.jsonText(instance))
         } else {

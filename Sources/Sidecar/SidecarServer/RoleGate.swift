@@ -2,12 +2,13 @@ import PKI
 import Wire
 
 /// Refuses the requests to the sidecar's API that the role of a client's certificate does not allow. Every role may read.
-/// The handlers check what depends on the store: to which role a subscriber belongs, and whether an entry is pinned.
+/// The handlers check what depends on the store: to whom a subscriber or a candidate belongs, and whether an entry is pinned.
 package enum RoleGate {
   /// The reports of use below `/v1/caches/CACHE/`, by method.
   private static let reports: [String: Set<Substring>] = [
     "POST": ["hit", "hits", "log", "entries"], "PUT": ["entries"],
   ]
+  private static let prefixOfWorkersLocks = "jobs/"
   private static let engineRoots = [
     PipelinesAPI.root, ConfirmationsAPI.all + "/", ServicesAPI.all + "/", LocksAPI.all + "/",
   ]
@@ -28,7 +29,8 @@ package enum RoleGate {
     case .worker:
       let asksForConfirmation = request.method == "PUT" && request.path.hasPrefix(ConfirmationsAPI.all + "/")
       let isAboutItself = instance(in: request).map(role.isOwn(instance:)) ?? false
-      return isReport(request) || asksForConfirmation || isAboutItself
+      let isAboutJobsLock = lock(in: request)?.utf8.starts(with: prefixOfWorkersLocks.utf8) ?? false
+      return isReport(request) || asksForConfirmation || isAboutItself || isAboutJobsLock
     }
   }
 
@@ -48,7 +50,18 @@ package enum RoleGate {
     return request.pathSegments?.dropFirst(3).first
   }
 
+  /// The name in a path `/v1/locks/NAME`.
+  private static func lock(in request: HTTPRequest) -> String? {
+    guard request.path.hasPrefix(LocksAPI.all + "/") else { return nil }
+    return request.pathSegments?.dropFirst(2).first
+  }
+
   private static func refusal(of request: HTTPRequest, to role: CallerRole) -> HTTPResponse {
+    if role.kind == .worker, let name = lock(in: request) {
+      let rule = "it may hold only locks whose names begin with \(prefixOfWorkersLocks)"
+      let detail = "a certificate with the role worker may not lock or lead \(name): \(rule)"
+      return .problem(403, "\(detail), such as \(prefixOfWorkersLocks)\(name)", field: "lock")
+    }
     guard role.kind == .worker, let id = instance(in: request) else {
       let isForEngine = engineRoots.contains(where: request.path.hasPrefix)
       let refusal = role.refusal(to: "\(request.method) \(request.path)")

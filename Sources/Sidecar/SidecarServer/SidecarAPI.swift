@@ -13,7 +13,7 @@ package enum SidecarAPI {
     var router = HTTPRouter()
     let entries = EntriesAPI(sidecar: sidecar, links: links, webhook: webhook, otherMembers: checkup.otherMembers)
     entries.addRoutes(to: &router)
-    PipelinesAPI(pipelines: sidecar.pipelines).addRoutes(to: &router)
+    PipelinesAPI(pipelines: sidecar.pipelines, otherMembers: checkup.otherMembers).addRoutes(to: &router)
     ConfirmationsAPI(confirmations: sidecar.confirmations, waits: sidecar.confirmationWaits).addRoutes(to: &router)
     ServicesAPI(store: sidecar.context.store).addRoutes(to: &router)
     LocksAPI(locks: sidecar.locks).addRoutes(to: &router)

@@ -21,7 +21,7 @@ DISK_MEGABYTES = 20
 OWN_SITE = "/etc/nginx/conf.d/own.conf"
 WITH_API_OF_ROLE = """#!/bin/sh
 case "$1 $2" in
-  "pipeline run" | "confirm ask" | "service register") machine=builder ;;
+  "pipeline run" | "confirm ask" | "service register" | "lock "*) machine=builder ;;
   *) machine=ci ;;
 esac
 LEASEHOLD_API=unix:cluster/$machine/api.sock exec /usr/bin/leasehold "$@"
@@ -168,7 +168,7 @@ class Guides(unittest.TestCase):
         self.assertRegex(self.follow(), r"ccache: deleted [12] of")
 
     def test_ci_engine(self):
-        """The same commands beside the package, beside the README's node, and on attached machines with their roles."""
+        """The same commands beside the package, beside a node without a cache, and on attached machines with their roles."""
         self.machine.install("redis-server")
         self.machine.check("systemctl start redis-server; usermod -aG leasehold ada")
         self.addCleanup(self.machine.check, "systemctl stop redis-server; gpasswd -d ada leasehold")
@@ -177,7 +177,6 @@ class Guides(unittest.TestCase):
         self.use_ci_engine(shell)
         self.machine.check("systemctl stop leasehold-node")
         (start,), _ = blocks("docs/ci-engine.md", "Start a node")
-        self.assertIn(start, blocks("README.md")[0])
         shell.paste(f"{start}node=$!; disown")
         self.use_ci_engine(shell)
         shell.paste(f"kill $node; tail --pid $node -f /dev/null; rm -r cluster; {start}")

@@ -38,6 +38,7 @@ ALLOWED = {
     "GET /v1/store": ALL,
     "POST /v1/pipelines/{id}/cancel": "engine",
     "GET /v1/pipelines/{id}": ALL,
+    "GET /v1/pipelines/{id}/waiting": ALL,
     "DELETE /v1/pipelines/{id}": "engine",
     "GET /v1/pipelines": ALL,
     "PUT /v1/confirmations/{id}": "engine worker",
@@ -65,6 +66,15 @@ ALLOWED = {
     "GET /health": ALL,
     "GET /metrics": ALL,
     "GET /openapi.json": ALL,
+}
+LOCKS_OF_JOBS = {
+    "POST /v1/locks/jobs%2Fdeploy": "engine worker",
+    "PUT /v1/locks/jobs%2Fdeploy/{candidate}": "engine worker",
+    "DELETE /v1/locks/jobs%2Fdeploy/{candidate}": "engine worker",
+    "POST /v1/locks/jobs": "engine",
+    "PUT /v1/locks/jobs/{candidate}": "engine",
+    "POST /v1/locks/jobs2%2Fdeploy": "engine",
+    "POST /v1/locks/x%2Fjobs%2Fdeploy": "engine",
 }
 # The worker's name is `worker`.
 VALUES = {"cache": "c", "service": "s", "candidate": "1f", "id": "another"}
@@ -97,7 +107,7 @@ class RoleTable(unittest.TestCase):
         document = json.loads(self.fleet.curl("m1", "GET", "/openapi.json")[1])
         routes = {f"{method.upper()} {path}" for path, methods in document["paths"].items() for method in methods}
         self.assertEqual(routes, set(ALLOWED))
-        for route, roles in ALLOWED.items():
+        for route, roles in (ALLOWED | LOCKS_OF_JOBS).items():
             method, path = re.sub(r"{(\w+)}", lambda name: VALUES.get(name[1], "x"), route).split()
             for role in ROLES:
                 with self.subTest(route=route, role=role):
@@ -112,6 +122,19 @@ class RoleTable(unittest.TestCase):
         self.fleet.call("engine", "PUT", path, {"timeout": "1h", "note": "deploy"})
         answer = self.fleet.call("worker", "PUT", path, {"timeout": "1s", "note": "harmless"})[1]
         self.assertEqual(("1h", "deploy"), (answer["timeout"], answer["note"]))
+
+    def test_a_worker_renews_and_releases_only_its_own_candidates(self):
+        self.fleet.attach("other", "--role", "worker")
+        lock = "/v1/locks/jobs%2Fshared"
+        for owner, releaser in (("other", "other"), ("other", "engine"), ("engine", "engine"), ("m1", "m1")):
+            place = self.fleet.call(owner, "POST", lock, {"ttl": "1h", "value": "worker"})[1]
+            path = f"{lock}/{place['candidate']}"
+            for method in ("PUT", "DELETE"):
+                self.assertEqual([False] * 2, self.is_allowed("worker", method, path))
+                claimed = self.fleet.curl("m2", method, path, holder="worker", headers=("-H", f"leasehold-worker: {owner}"))
+                self.assertEqual(403, claimed[0])
+            self.assertEqual([204, 204, 410], [self.fleet.call(machine, method, path)[0] for machine, method in (
+                (owner, "PUT"), (releaser, "DELETE"), (owner, "PUT"))])
 
     def test_an_earlier_release_takes_a_worker_for_a_runner(self):
         with open(self.fleet.folder / "worker/client.crt") as file:

@@ -31,7 +31,7 @@ package final class Confirmations: Sendable {
 
   /// - Parameter mayChange: otherwise a confirmation that is open keeps its timeout.
   package func open(
-    _ id: String, timeoutMilliseconds: Int64, pipeline: String? = nil, note: String = "", mayChange: Bool = true
+    _ id: String, timeoutMilliseconds: Int64, pipeline: String? = nil, note: String? = nil, mayChange: Bool = true
   ) async throws(SidecarStoreError) -> Opened {
     for _ in 0..<Self.maxRounds {
       let (stored, clock) = try await settle(id)
@@ -61,11 +61,11 @@ package final class Confirmations: Sendable {
   }
 
   package func resolve(
-    _ id: String, _ decision: ConfirmationDecision, by: String, note: String
+    _ id: String, _ decision: ConfirmationDecision, by: String, note: String, caller: String? = nil
   ) async throws(SidecarStoreError) -> Resolved {
     for _ in 0..<Self.maxRounds {
       let (stored, clock) = try await settle(id)
-      switch planner.resolve(stored, decision, by: by, note: note, clock) {
+      switch planner.resolve(stored, decision, by: by, note: note, caller: caller, clock) {
       case .refused(let refusal): return .refused(refusal)
       case .addition(let addition): if try await journal.add(addition) != nil { return .done }
       }
@@ -103,6 +103,7 @@ package final class Confirmations: Sendable {
     package var opening: Int64
     package var pipeline: String?
     package var remainingMilliseconds: Int64?
+    package var details: DecisionDetails?
   }
 
   package func view(_ id: String) async throws(SidecarStoreError) -> View? {
@@ -114,7 +115,7 @@ package final class Confirmations: Sendable {
   package func outcome(of id: String, waiting wait: RecordWait, among waits: RecordWaits)
     async throws(SidecarStoreError) -> View?
   {
-    try await waits.state(of: id, waiting: wait) { () async throws(SidecarStoreError) in
+    let last: View? = try await waits.state(of: id, waiting: wait) { () async throws(SidecarStoreError) in
       try await view(id)
     } update: { view, record throws(SidecarStoreError) in
       guard record.createRevision == view?.opening else { return }
@@ -124,6 +125,10 @@ package final class Confirmations: Sendable {
     } isFinal: {
       $0?.record.state != .open
     }
+    guard let seen = last, case .decided = seen.record.state, seen.details == nil else { return last }
+    // The watch reports only the record.
+    let whole = try await view(id)
+    return whole?.opening == seen.opening ? whole : seen
   }
 
   private static func unreadable(_ id: String, _ failure: DecodingFailure) -> SidecarStoreError {
@@ -134,10 +139,27 @@ package final class Confirmations: Sendable {
   package func list(
     after: String?, limit: Int, onlyOpen: Bool
   ) async throws(SidecarStoreError) -> (views: [View], next: String?) {
-    let base = onlyOpen ? context.layout.allConfirmationMarkers : context.layout.allConfirmations
-    let page = try await context.store.page(below: base, after: after, limit: limit)
-    let views = try await views(of: try await read(page.items.map(\.name)))
-    return (views.filter { !onlyOpen || $0.record.state == .open }, page.next)
+    let page = try await context.store.page(below: listedKeys(onlyOpen: onlyOpen), after: after, limit: limit)
+    return (try await views(named: page.items.map(\.name), onlyOpen: onlyOpen), page.next)
+  }
+
+  /// The confirmations that were opened, changed or ended last, the newest first.
+  package func recent(limit: Int, onlyOpen: Bool) async throws(SidecarStoreError) -> [View] {
+    let base = listedKeys(onlyOpen: onlyOpen)
+    var query = RangeQuery(.prefix(base), limit: Int64(limit))
+    query.keysOnly = true
+    query.sortTarget = .mod
+    query.sortOrder = .descend
+    let ids = try await context.store.range(query).records.compactMap { $0.name(behind: base) }
+    return try await views(named: ids, onlyOpen: onlyOpen)
+  }
+
+  private func listedKeys(onlyOpen: Bool) -> Bytes {
+    onlyOpen ? context.layout.allConfirmationMarkers : context.layout.allConfirmations
+  }
+
+  private func views(named ids: [String], onlyOpen: Bool) async throws(SidecarStoreError) -> [View] {
+    try await views(of: try await read(ids)).filter { !onlyOpen || $0.record.state == .open }
   }
 
   private func views(of stored: [StoredConfirmation]) async throws(SidecarStoreError) -> [View] {
@@ -153,19 +175,21 @@ package final class Confirmations: Sendable {
       }
       return View(
         id: stored.id, record: record, opening: stored.opening, pipeline: stored.pipeline,
-        remainingMilliseconds: remaining)
+        remainingMilliseconds: remaining, details: stored.details)
     }
   }
 
   private func read(_ ids: [String]) async throws(SidecarStoreError) -> [StoredConfirmation] {
     let pairs = ids.flatMap { [context.layout.confirmation($0), context.layout.confirmationMarker($0)] }
-    let records = try await context.store.get(pairs + ids.map(context.layout.confirmationTerms))
+    let extras = ids.flatMap { [context.layout.confirmationTerms($0), context.layout.decisionDetails($0)] }
+    let records = try await context.store.get(pairs + extras)
     var stored: [StoredConfirmation] = []
     for (index, id) in ids.enumerated() {
       do throws(DecodingFailure) {
         stored.append(
           try StoredConfirmation(
-            id, record: records[2 * index], marker: records[2 * index + 1], terms: records[pairs.count + index]))
+            id, record: records[2 * index], marker: records[2 * index + 1], terms: records[pairs.count + 2 * index],
+            details: records[pairs.count + 2 * index + 1]))
       } catch {
         throw Self.unreadable(id, error)
       }
@@ -202,9 +226,11 @@ package final class Confirmations: Sendable {
   package func scan() async throws(SidecarStoreError) -> (revision: Int64, remainingMilliseconds: [String: Int64]) {
     let layout = context.layout
     let records = try await context.store.all(.prefix(layout.allConfirmations), keysOnly: true)
-    let terms = try await context.store.all(.prefix(layout.allConfirmationTerms), keysOnly: true)
     var ids = Set(records.records.compactMap { $0.name(behind: layout.allConfirmations) })
-    ids.formUnion(terms.records.compactMap { $0.name(behind: layout.allConfirmationTerms) })
+    for prefix in [layout.allConfirmationTerms, layout.allDecisionDetails] {
+      let extras = try await context.store.all(.prefix(prefix), keysOnly: true)
+      ids.formUnion(extras.records.compactMap { $0.name(behind: prefix) })
+    }
     var remaining: [String: Int64] = [:]
     for page in ids.sorted().parts(of: Self.scanPage) {
       for stored in try await read(Array(page)) { remaining[stored.id] = try await tend(stored) }

@@ -64,18 +64,27 @@ package struct Locks: Sendable {
 
   // MARK: Candidates
 
-  /// Puts a candidate at the end of the queue.
+  /// Puts a candidate at the end of the queue. Its `owner` gets a key of its own, because the value is the caller's.
   package func enqueue(
-    _ name: String, value: String, ttlMilliseconds: Int64
+    _ name: String, value: String, ttlMilliseconds: Int64, owner: String?
   ) async throws(SidecarStoreError) -> (lease: LeaseID, token: Int64) {
     let lease = try await store.openSession(ttlMilliseconds: ttlMilliseconds)
-    var put = Transition(operations: [.put(PutRequest(Self.key(name, lease), Bytes(value), lease: lease))])
+    var requests = [PutRequest(Self.key(name, lease), Bytes(value), lease: lease)]
+    if let owner { requests.append(PutRequest(store.layout.lockOwner(lease), Bytes(owner), lease: lease)) }
+    var put = Transition(operations: requests.map { .put($0) })
     put.needsRoom = true
     let isStored = try await store.commit([put])[0].revision != nil
     guard isStored, let token = try await token(of: name, lease) else {
       throw .unavailable("the lease has ended meanwhile")
     }
     return (lease, token)
+  }
+
+  /// Whether the candidate exists, and has another owner or none.
+  package func isForeign(_ name: String, _ lease: LeaseID, to owner: String) async throws(SidecarStoreError) -> Bool {
+    let record = try await store.get([store.layout.lockOwner(lease)])[0]
+    if record?.value == Bytes(owner) { return false }
+    return try await token(of: name, lease) != nil
   }
 
   /// Returns false if the candidate is gone.

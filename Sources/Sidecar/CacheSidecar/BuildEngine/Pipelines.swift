@@ -62,6 +62,18 @@ package final class Pipelines: Sendable {
     return last.cancel
   }
 
+  /// The calls that wait for the cancel at this sidecar, or at one that is attached to it.
+  package func waitingCallCount(of id: String) -> Int { waits.count(of: id) }
+
+  package func openConfirmationCount(of id: String) async throws(SidecarStoreError) -> Int {
+    try await context.store.all(.prefix(context.layout.links(to: id)), keysOnly: true).records.count
+  }
+
+  /// The running sidecars at which calls may wait, without the attached ones.
+  package func sidecarCount() async throws(SidecarStoreError) -> Int {
+    try await context.store.all(.prefix(context.layout.allNodes), keysOnly: true).records.count
+  }
+
   package typealias Cancelled = (id: String, cancel: PipelineCancel)
 
   /// Returns at most `limit` cancelled pipelines after `after`, sorted by ID, and the `after` of the next page.

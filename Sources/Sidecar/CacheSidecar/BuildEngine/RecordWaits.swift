@@ -58,6 +58,8 @@ package final class RecordWaits: Sendable {
     return state
   }
 
+  func count(of id: String) -> Int { waits.withLock { $0[id]?.count ?? 0 } }
+
   private func forget(_ connection: UInt64, of id: String) {
     hub.leaderWatch.forget(connection)
     waits.withLock { waits in

@@ -19,7 +19,7 @@ package struct ConfirmationPlanner: Sendable {
   }
 
   package enum Opening: Hashable, Sendable {
-    /// It is already open with the same time-out.
+    /// It is already open with the same time-out, or with another note.
     case known
     case refused(Refusal)
     case change(comparisons: [Comparison], grant: EntryLease, operations: [Operation], revokes: [LeaseID])
@@ -35,16 +35,18 @@ package struct ConfirmationPlanner: Sendable {
   package init(layout: StoreLayout) { self.layout = layout }
 
   /// An open confirmation keeps its pipeline if `pipeline` is nil. It always keeps its note, which a person may have read.
+  /// A request with another note is about another question, and changes nothing.
   package func open(
-    _ stored: StoredConfirmation, timeoutMilliseconds: Int64, pipeline: String?, note: String = "", lease: LeaseID,
+    _ stored: StoredConfirmation, timeoutMilliseconds: Int64, pipeline: String?, note: String? = nil, lease: LeaseID,
     _ clock: ConfirmationClock
   ) -> Opening {
     var record = ManualConfirmation(
       timeoutMilliseconds: timeoutMilliseconds, openedAtMilliseconds: clock.now.wallMilliseconds)
-    record.note = stored.record?.note ?? note
+    record.note = stored.record?.note ?? note ?? ""
     if let before = stored.record {
       guard before.state == .open else { return .refused(.state(before.state)) }
       guard pipeline == nil || pipeline == stored.pipeline else { return .refused(.pipeline(stored.pipeline)) }
+      if let note, note != before.note { return .known }
       if before.timeoutMilliseconds == timeoutMilliseconds { return .known }
       if let doubt = Self.doubt(about: stored, clock) { return .refused(doubt) }
       record.openedAtMilliseconds = before.openedAtMilliseconds
@@ -66,12 +68,13 @@ package struct ConfirmationPlanner: Sendable {
   }
 
   package func resolve(
-    _ stored: StoredConfirmation, _ decision: ConfirmationDecision, by: String, note: String, _ clock: ConfirmationClock
+    _ stored: StoredConfirmation, _ decision: ConfirmationDecision, by: String, note: String, caller: String?,
+    _ clock: ConfirmationClock
   ) -> Deciding {
     guard let record = stored.record else { return .refused(.unknown) }
     guard record.state == .open else { return .refused(.state(record.state)) }
     if decision == .approved, let doubt = Self.doubt(about: stored, clock) { return .refused(doubt) }
-    var addition = deciding(stored, record, decision, by: by, note: note, at: clock.now)
+    var addition = deciding(stored, record, decision, by: by, note: note, caller: caller, at: clock.now)
     if let pipeline = stored.pipeline { addition.comparisons.append(.isAbsent(layout.cancel(pipeline))) }
     return .addition(addition)
   }
@@ -89,12 +92,12 @@ package struct ConfirmationPlanner: Sendable {
     guard let cancel, let pipeline = stored.pipeline else { return nil }
     let reason = "the pipeline \(pipeline) is cancelled" + (cancel.note.isEmpty ? "" : ": \(cancel.note)")
     let note = EngineNotice.cut(reason, to: EngineNotice.maxNoteBytes)
-    return deciding(stored, record, .rejected, by: cancel.by, note: note, at: clock.now)
+    return deciding(stored, record, .rejected, by: cancel.by, note: note, caller: nil, at: clock.now)
   }
 
   /// Deletes all keys of a confirmation that is not open.
   package func removal(of stored: StoredConfirmation) -> (comparisons: [Comparison], operations: [Operation]) {
-    let keys = [layout.confirmation(stored.id), layout.confirmationTerms(stored.id)]
+    let keys = [layout.confirmation(stored.id), layout.confirmationTerms(stored.id), layout.decisionDetails(stored.id)]
     return (guards(stored), keys.map { .delete(DeleteRequest(.single($0))) } + unlinking(stored))
   }
 
@@ -105,13 +108,17 @@ package struct ConfirmationPlanner: Sendable {
 
   private func deciding(
     _ stored: StoredConfirmation, _ open: ManualConfirmation, _ decision: ConfirmationDecision, by: String,
-    note: String, at now: StoreMoment
+    note: String, caller: String?, at now: StoreMoment
   ) -> JournalAddition {
     var record = open
     record.state = .decided(decision)
     record.by = by
     if !note.isEmpty { record.note = note }
-    return ending(stored, as: record, .confirmResolved(id: stored.id, decision: decision, by: by, note: note), at: now)
+    let notice = EngineNotice.confirmResolved(id: stored.id, decision: decision, by: by, note: note)
+    let details = DecisionDetails(question: open.note, comment: note, caller: caller)
+    var addition = ending(stored, as: record, notice, at: now)
+    addition.operations.append(.put(PutRequest(layout.decisionDetails(stored.id), details.encoded())))
+    return addition
   }
 
   private func ending(

@@ -16,7 +16,7 @@ package struct ManualConfirmation: Hashable, Sendable {
   package var openedAtMilliseconds: Int64
   package var endedAtMilliseconds: Int64 = 0
   package var by = ""
-  /// What is to be approved. A comment on the decision replaces it.
+  /// What is to be approved. A comment on the decision replaces it, and `DecisionDetails` keeps both.
   package var note = ""
 
   package init(state: State = .open, timeoutMilliseconds: Int64, openedAtMilliseconds: Int64) {

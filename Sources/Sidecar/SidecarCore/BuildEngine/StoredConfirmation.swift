@@ -35,7 +35,7 @@ package struct ConfirmationTerms: Hashable, Sendable {
   }
 }
 
-/// A confirmation as stored, with all its keys. The terms must not be read before the record.
+/// A confirmation as stored, with all its keys. The terms and the details must not be read before the record.
 ///
 /// A sidecar of 0.5 changes and deletes a record without its terms. The revisions tell which of them still apply.
 package struct StoredConfirmation: Hashable, Sendable {
@@ -47,10 +47,14 @@ package struct StoredConfirmation: Hashable, Sendable {
   package var marker: EntryMarker?
   package var markerRevision: Int64 = 0
   package var lease: LeaseID = 0
+  /// Nil unless it is decided, and if a sidecar up to 0.8 has written the decision.
+  package var details: DecisionDetails?
   var terms: ConfirmationTerms?
   private var termsRevision: Int64 = 0
 
-  package init(_ id: String, record: KeyRecord?, marker: KeyRecord?, terms: KeyRecord?) throws(DecodingFailure) {
+  package init(
+    _ id: String, record: KeyRecord?, marker: KeyRecord?, terms: KeyRecord?, details: KeyRecord? = nil
+  ) throws(DecodingFailure) {
     self.id = id
     if let record {
       self.record = try ManualConfirmation(decoding: record.value)
@@ -65,6 +69,10 @@ package struct StoredConfirmation: Hashable, Sendable {
     if let terms {
       self.terms = try ConfirmationTerms(decoding: terms.value)
       termsRevision = terms.modRevision
+    }
+    // A sidecar up to 0.8 leaves the details of an earlier opening behind.
+    if let details, details.modRevision == recordRevision {
+      self.details = try DecisionDetails(decoding: details.value)
     }
   }
 

@@ -20,7 +20,9 @@ import Primitives
 /// | `f/ID` | a manual confirmation: `ManualConfirmation` | none |
 /// | `g/ID` | its marker while it is open: `EntryMarker` | its time-out |
 /// | `d/ID` | when its time-out began, and its pipeline: `ConfirmationTerms` | none |
+/// | `fd/ID` | its question, and the comment and the caller of its decision: `DecisionDetails` | none |
 /// | `l/PIPELINE ID` | empty: this open confirmation belongs to the pipeline. A zero byte separates the two | none |
+/// | `lo/LEASE16` | the worker to which a candidate for a lock belongs, as text | the candidate's |
 /// | `k/ID` | a cancelled pipeline: `PipelineCancel` | seven days |
 /// | `i/ID KEY` | the event of the cancel with this idempotency key: `JournalAddition.Receipt`. A zero byte separates the two | seven days |
 /// | `x/ID` | the revision of this pipeline's last reported cancellation | none |
@@ -143,6 +145,9 @@ package struct StoreLayout: Hashable, Sendable {
   package func confirmationMarker(_ id: String) -> Bytes { allConfirmationMarkers + Bytes(id) }
   package var allConfirmationTerms: Bytes { prefix + "d/" }
   package func confirmationTerms(_ id: String) -> Bytes { allConfirmationTerms + Bytes(id) }
+  package var allDecisionDetails: Bytes { prefix + "fd/" }
+  package func decisionDetails(_ id: String) -> Bytes { allDecisionDetails + Bytes(id) }
+  package func lockOwner(_ lease: LeaseID) -> Bytes { prefix + "lo/" + Self.hex16(UInt64(bitPattern: lease)) }
 
   // An ID has no control characters, so a zero byte can end it.
 

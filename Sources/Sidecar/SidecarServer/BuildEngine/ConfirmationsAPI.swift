@@ -9,6 +9,7 @@ import Wire
 struct ConfirmationsAPI: Sendable {
   static let all = "/v1/confirmations"
   private static let decisions: [String: ConfirmationDecision] = ["approve": .approved, "reject": .rejected]
+  private static let otherNoteWarning = "nothing was changed, because the confirmation is open with another note"
 
   let confirmations: Confirmations
   let waits: RecordWaits
@@ -28,7 +29,7 @@ struct ConfirmationsAPI: Sendable {
     let target = try EngineTarget(request, actions: Array(Self.decisions.keys))
     let id = target.id
     switch (target.action.flatMap { Self.decisions[$0] }, request.method) {
-    case (let decision?, "POST"): resolve(id, decision, try Remark(request.body), responder)
+    case (let decision?, "POST"): try resolve(id, decision, request, responder)
     case (_?, _): EntriesAPI.refuseMethod(request, responder, allow: "POST")
     case (nil, "PUT"): try open(id, request, responder)
     case (nil, "DELETE"): remove(id, responder)
@@ -47,8 +48,8 @@ struct ConfirmationsAPI: Sendable {
       ConfirmationPlanner.timeoutRange.contains(timeout)
     else { throw EngineProblem(field: "timeout", detail: "timeout: send {\"timeout\":\"30m\"}, from 1s to 3650d") }
     let pipeline = try Self.pipeline(in: value?["pipeline"])
-    let given = if case .text(let text)? = value?["note"] { text } else { "" }
-    let note = EngineNotice.cut(given, to: EngineNotice.maxNoteBytes)
+    let given: String? = if case .text(let text)? = value?["note"] { text } else { nil }
+    let note = given.map { EngineNotice.cut($0, to: EngineNotice.maxNoteBytes) }
     let warnings = note == given ? [] : ["the note is cut to \(EngineNotice.maxNoteBytes) bytes"]
     // A short timeout would end the confirmation of another machine.
     let mayChange = request.role?.kind != .worker
@@ -57,7 +58,11 @@ struct ConfirmationsAPI: Sendable {
         id, timeoutMilliseconds: timeout, pipeline: pipeline, note: note, mayChange: mayChange)
       switch opened {
       case .new: return try await shown(id, status: 201).warning(of: warnings)
-      case .known, .changed: return try await shown(id)
+      case .changed: return try await shown(id)
+      case .known:
+        let view = try await confirmations.view(id)
+        let isOtherQuestion = note != nil && view?.record.state == .open && view?.record.note != note
+        return Self.response(id, view).warning(of: isOtherQuestion ? [Self.otherNoteWarning] : [])
       case .refused(.state(let state)):
         return Self.conflict(id, "is \(state.text) already: DELETE it first, or use another ID")
       case .refused(let refusal): return Self.problem(id, refusal)
@@ -74,10 +79,13 @@ struct ConfirmationsAPI: Sendable {
     }
   }
 
-  private func resolve(_ id: String, _ decision: ConfirmationDecision, _ remark: Remark, _ responder: any HTTPResponder)
-  {
+  private func resolve(
+    _ id: String, _ decision: ConfirmationDecision, _ request: HTTPRequest, _ responder: any HTTPResponder
+  ) throws(EngineProblem) {
+    let remark = try Remark(request.body)
+    let caller = request.caller
     responder.answerFromStore { () async throws(SidecarStoreError) in
-      switch try await confirmations.resolve(id, decision, by: remark.by, note: remark.note) {
+      switch try await confirmations.resolve(id, decision, by: remark.by, note: remark.note, caller: caller) {
       case .done, .refused(.state(.decided(decision))): return try await shown(id)
       case .refused(let refusal): return Self.problem(id, refusal)
       }
@@ -124,13 +132,23 @@ struct ConfirmationsAPI: Sendable {
     return .object(status: status) { view.encode(into: &$0) }
   }
 
+  private func read(
+    _ page: PageRequest, onlyOpen: Bool
+  ) async throws(SidecarStoreError) -> (views: [Confirmations.View], next: String?) {
+    if page.isRecentFirst { return (try await confirmations.recent(limit: page.limit, onlyOpen: onlyOpen), nil) }
+    return try await confirmations.list(after: page.after, limit: page.limit, onlyOpen: onlyOpen)
+  }
+
   private func list(_ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
     let page = try PageRequest(request)
     let state = request.parameter("state")
     let onlyOpen = state == ManualConfirmation.State.open.text
-    let warnings = state == nil || onlyOpen ? [] : ["the parameter state is ignored, because it takes only open"]
-    responder.answerFromStore { () async throws(SidecarStoreError) in
-      let (views, next) = try await confirmations.list(after: page.after, limit: page.limit, onlyOpen: onlyOpen)
+    var warnings = state == nil || onlyOpen ? [] : ["the parameter state is ignored, because it takes only open"]
+    if let order = request.parameter("order"), order != "id", !page.isRecentFirst {
+      warnings.append("the parameter order is ignored, because it takes only id, or recent without after")
+    }
+    responder.answerFromStore { [warnings] () async throws(SidecarStoreError) in
+      let (views, next) = try await read(page, onlyOpen: onlyOpen)
       let response = HTTPResponse.object { writer in
         writer.array("confirmations") { writer in for view in views { writer.object { view.encode(into: &$0) } } }
         if let next { writer.member("next", next) }
@@ -169,5 +187,9 @@ extension Confirmations.View {
     } else if !record.note.isEmpty {
       writer.member("note", record.note)
     }
+    guard let details else { return }
+    writer.member("question", details.question)
+    writer.member("comment", details.comment)
+    if let caller = details.caller { writer.member("caller", caller) }
   }
 }

@@ -36,16 +36,18 @@ struct EngineTarget {
   }
 }
 
-/// Parses `?after=ID&limit=100`.
+/// Parses `?after=ID&limit=100` or `?order=recent&limit=100`.
 struct PageRequest: Sendable {
   private static let usualLimit = 100
 
   let after: String?
   let limit: Int
+  let isRecentFirst: Bool
 
   init(_ request: HTTPRequest) throws(EngineProblem) {
     after = request.parameter("after")
     limit = request.parameter("limit").map { Int($0) ?? 0 } ?? Self.usualLimit
+    isRecentFirst = after == nil && request.parameter("order") == "recent"
     guard (1...Limits.maxListPage).contains(limit) else {
       throw EngineProblem(field: "limit", detail: "limit: write a number from 1 to \(Limits.maxListPage)")
     }

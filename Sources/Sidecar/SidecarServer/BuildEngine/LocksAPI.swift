@@ -1,6 +1,7 @@
 import CacheSidecar
 import Keyspace
 import NIOCore
+import PKI
 import Primitives
 import SidecarCore
 import TextFormats
@@ -32,12 +33,13 @@ struct LocksAPI: Sendable {
     if let prefix = locks.reservedPrefix(touchedBy: name) {
       throw EngineProblem(field: "lock", detail: "the keys below \(prefix) have another meaning: choose another name")
     }
+    let worker = request.role.flatMap { $0.kind == .worker ? $0.name : nil }
     switch (segments.dropFirst(3).first, request.method) {
     case (nil, "GET"), (nil, "HEAD"): try show(name, request, responder)
-    case (nil, "POST"): try enqueue(name, request.body, responder)
+    case (nil, "POST"): try enqueue(name, request.body, worker: worker, responder)
     case (nil, _): EntriesAPI.refuseMethod(request, responder, allow: "GET, HEAD, POST")
-    case (let id?, "PUT"): renew(name, try Self.lease(id), responder)
-    case (let id?, "DELETE"): leave(name, try Self.lease(id), responder)
+    case (let id?, "PUT"): renew(name, try Self.lease(id), worker: worker, responder)
+    case (let id?, "DELETE"): leave(name, try Self.lease(id), worker: worker, responder)
     case (_?, _): EntriesAPI.refuseMethod(request, responder, allow: "DELETE, PUT")
     }
   }
@@ -49,7 +51,9 @@ struct LocksAPI: Sendable {
     return LeaseID(bitPattern: number)
   }
 
-  private func enqueue(_ name: String, _ body: ByteBuffer, _ responder: any HTTPResponder) throws(EngineProblem) {
+  private func enqueue(
+    _ name: String, _ body: ByteBuffer, worker: String?, _ responder: any HTTPResponder
+  ) throws(EngineProblem) {
     guard let fields = try? JSONValue(parsing: body.readableBytesView, maxBytes: Self.maxBodyBytes).withoutNulls,
       case .text(let text)? = fields["ttl"], let ttl = DurationText.milliseconds(text),
       Self.ttlMillisecondsRange.contains(ttl), case .text(let value) = fields["value"] ?? .text("")
@@ -58,7 +62,7 @@ struct LocksAPI: Sendable {
       throw EngineProblem(field: "body", detail: detail)
     }
     responder.answerFromStore { () async throws(SidecarStoreError) in
-      let (lease, token) = try await locks.enqueue(name, value: value, ttlMilliseconds: ttl)
+      let (lease, token) = try await locks.enqueue(name, value: value, ttlMilliseconds: ttl, owner: worker)
       return .object(status: 201) { writer in
         writer.member("candidate", Locks.id(of: lease))
         writer.member("token", token)
@@ -66,16 +70,27 @@ struct LocksAPI: Sendable {
     }
   }
 
-  private func renew(_ name: String, _ lease: LeaseID, _ responder: any HTTPResponder) {
+  /// A worker may renew and release only its own candidates.
+  private func refusal(
+    _ name: String, _ lease: LeaseID, to worker: String?
+  ) async throws(SidecarStoreError) -> HTTPResponse? {
+    guard let worker, try await locks.isForeign(name, lease, to: worker) else { return nil }
+    let detail = "the candidate \(Locks.id(of: lease)) of the lock \(name) does not belong to the worker \(worker)"
+    return .problem(403, "\(detail): only its own machine or an engine may renew or release it", field: "candidate")
+  }
+
+  private func renew(_ name: String, _ lease: LeaseID, worker: String?, _ responder: any HTTPResponder) {
     responder.answerFromStore { () async throws(SidecarStoreError) in
+      if let refused = try await refusal(name, lease, to: worker) { return refused }
       if try await locks.renew(name, lease) { return .noContent }
       return .problem(
         410, "the lock \(name) has no candidate \(Locks.id(of: lease)): stop its work", field: "candidate")
     }
   }
 
-  private func leave(_ name: String, _ lease: LeaseID, _ responder: any HTTPResponder) {
+  private func leave(_ name: String, _ lease: LeaseID, worker: String?, _ responder: any HTTPResponder) {
     responder.answerFromStore { () async throws(SidecarStoreError) in
+      if let refused = try await refusal(name, lease, to: worker) { return refused }
       try await locks.leave(name, lease)
       return .noContent
     }

@@ -12,6 +12,7 @@ struct PipelinesAPI: Sendable {
   private static let idempotencyHeader = "Idempotency-Key"
 
   let pipelines: Pipelines
+  let otherMembers: OtherMembers
 
   func addRoutes(to router: inout HTTPRouter) {
     router.on("GET", Self.all) { request, responder in
@@ -25,8 +26,10 @@ struct PipelinesAPI: Sendable {
   }
 
   private func handle(_ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
-    let target = try EngineTarget(request, actions: ["cancel"])
+    let target = try EngineTarget(request, actions: ["cancel", "waiting"])
     switch (target.action, request.method) {
+    case ("waiting"?, "GET"), ("waiting"?, "HEAD"): showWaiting(target.id, responder)
+    case ("waiting"?, _): EntriesAPI.refuseMethod(request, responder, allow: "GET, HEAD")
     case (_?, "POST"): try cancel(target.id, request, responder)
     case (_?, _): EntriesAPI.refuseMethod(request, responder, allow: "POST")
     case (nil, "GET"), (nil, "HEAD"): try show(target.id, request, responder)
@@ -65,10 +68,27 @@ struct PipelinesAPI: Sendable {
     }
   }
 
+  private func showWaiting(_ id: String, _ responder: any HTTPResponder) {
+    responder.answerFromStore { () async throws(SidecarStoreError) in
+      let isCancelled = try await pipelines.cancel(of: id) != nil
+      let confirmationCount = try await pipelines.openConfirmationCount(of: id)
+      let sidecarCount = try await pipelines.sidecarCount()
+      let callCounts = await otherMembers.waitingCallCounts(of: id) + [pipelines.waitingCallCount(of: id)]
+      let jobCount: Int = callCounts.reduce(0, +)
+      return .object { writer in
+        writer.member("id", id)
+        writer.member("cancelled", isCancelled)
+        writer.member("jobs", jobCount)
+        writer.member("confirmations", confirmationCount)
+        writer.member("complete", callCounts.count >= sidecarCount)
+      }
+    }
+  }
+
   private func list(_ request: HTTPRequest, _ responder: any HTTPResponder) throws(EngineProblem) {
     let page = try PageRequest(request)
     let order = request.parameter("order") ?? "id"
-    guard order == "id" || order == "recent" && page.after == nil else {
+    guard order == "id" || page.isRecentFirst else {
       throw EngineProblem(field: "order", detail: "order: write id, or recent without after")
     }
     responder.answerFromStore { () async throws(SidecarStoreError) in

@@ -15,11 +15,15 @@ package struct OtherMembers: Sendable {
     case checkup, attached, subscribers
     /// The name of a cache follows it.
     case ages
+    /// The ID of a pipeline follows it.
+    case waiting
   }
 
   /// Longer than a member's checkup waits for a store without a quorum.
   private static let checkupPatience = Duration.seconds(3)
   private static let patience = Duration.seconds(2)
+  /// A cancel waits for this answer.
+  private static let waitingPatience = Duration.milliseconds(500)
 
   private let ask: Ask
 
@@ -55,6 +59,12 @@ package struct OtherMembers: Sendable {
     await ask("\(Topic.ages) \(cache)", Self.patience).compactMapValues { try? InsightRecord(decoding: $0).ages }
   }
 
+  /// One number for each member that knows the question.
+  func waitingCallCounts(of pipeline: String) async -> [Int] {
+    let answers = await ask("\(Topic.waiting) \(pipeline)", Self.waitingPatience)
+    return answers.values.compactMap { Int(String(decoding: $0, as: UTF8.self)) }
+  }
+
   private static func json(_ bytes: [UInt8]) -> JSONValue? { try? JSONValue(parsing: bytes, maxBytes: .max) }
 
   // MARK: Answering
@@ -74,6 +84,9 @@ package struct OtherMembers: Sendable {
       var record = InsightRecord(at: 0)
       record.ages = AdviceAPI.presentAges(of: cache)
       return record.encoded()
+    case .waiting?:
+      let id = String(decoding: question.utf8.dropFirst("\(Topic.waiting) ".utf8.count), as: UTF8.self)
+      return Array(String(sidecar.pipelines.waitingCallCount(of: id)).utf8)
     case nil: return []
     }
   }

@@ -59,13 +59,14 @@ enum APISchemas {
     ("Remark", object("by:s? note:s?")),
     ("Cancelled", object("id:s seq:i")),
     ("Pipeline", object("id:s cancelled:b time:s? by:s? note:s?")),
+    ("PipelineWaiters", object("id:s cancelled:b jobs:i confirmations:i complete:b")),
     ("Pipelines", object("pipelines:[Pipeline next:s?")),
     ("Opening", object("timeout:s pipeline:s? note:s?")),
     (
       "Confirmation",
       object(
         "id:s state:open|approved|rejected|timed-out timeout:s opened:s opening:i? pipeline:s? remaining:n? ended:s? "
-          + "by:s? note:s? warnings:[s?")
+          + "by:s? note:s? question:s? comment:s? caller:s? warnings:[s?")
     ),
     ("Confirmations", object("confirmations:[Confirmation next:s?")),
     ("Subscriber", object("name:s connected:b paused:b head:i acked:i unacked:i parked:i redelivered:i")),

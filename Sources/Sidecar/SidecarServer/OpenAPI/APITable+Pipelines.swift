@@ -8,6 +8,8 @@ extension APITable {
   private static let ended = APIOperation.Answer.problem(
     409, "The confirmation has already ended with a different outcome.")
   private static let otherRole = APIOperation.Answer.problem(403, "The name belongs to another role.")
+  private static let otherMachine = APIOperation.Answer.problem(
+    403, "A worker has named a candidate of another machine.")
   private static let accept = ("Accept", "With `application/json` and no wildcard, the answer is one JSON object.")
   private static let paging = [
     ("after", "List only the IDs that sort after this ID."),
@@ -39,6 +41,10 @@ extension APITable {
         .init(target: "/v1/pipelines/build-812?wait=1h", body: "", status: 200),
         .init(target: "/v1/pipelines/build-813", body: "", status: 200),
       ]),
+    APIOperation(
+      "GET", "/v1/pipelines/{id}/waiting", "Counts the jobs and confirmations that a cancel would reach now.",
+      [.json(200, "The counts.", "PipelineWaiters"), bad] + store,
+      examples: [.init(target: "/v1/pipelines/build-813/waiting", body: "", status: 200)]),
     APIOperation(
       "GET", "/v1/pipelines", "A page of cancelled pipelines.",
       query: paging + [
@@ -76,8 +82,11 @@ extension APITable {
         + store,
       examples: [.init(target: "/v1/confirmations/deploy-17", body: "", status: 200)]),
     APIOperation(
-      "GET", "/v1/confirmations", "A page of confirmations in the order of their IDs.",
-      query: paging + [("state", "`open` lists only those that wait for a decision.")],
+      "GET", "/v1/confirmations", "A page of confirmations.",
+      query: paging + [
+        ("state", "`open` lists only those that wait for a decision."),
+        ("order", "`id` is the default. `recent` gives one page of those that changed last, the newest first."),
+      ],
       [.json(200, "The page.", "Confirmations"), bad] + store,
       examples: [.init(target: "/v1/confirmations?limit=10", body: "", status: 200)]),
     APIOperation(
@@ -137,11 +146,12 @@ extension APITable {
       examples: [.init(target: "/v1/locks", body: "", status: 200)]),
     APIOperation(
       "PUT", "/v1/locks/{lock}/{candidate}", "Renews the lease of a candidate.",
-      [.empty(204, "Renewed."), bad, .problem(410, "The candidate is gone, and does not hold the lock.")] + store,
+      [.empty(204, "Renewed."), bad, otherMachine, .problem(410, "The candidate is gone, and does not hold the lock.")]
+        + store,
       examples: [.init(target: "/v1/locks/scheduler/1f", body: "", status: 410)]),
     APIOperation(
       "DELETE", "/v1/locks/{lock}/{candidate}", "Removes a candidate, so that the next one gets the lock at once.",
-      [.empty(204, "The candidate is gone."), bad] + store,
+      [.empty(204, "The candidate is gone."), bad, otherMachine] + store,
       examples: [.init(target: "/v1/locks/scheduler/1f", body: "", status: 204)]),
   ]
 

@@ -1,0 +1,184 @@
+"""On a cluster without a cache, an approval says who gave it, and the commands of a CI engine say what they have matched."""
+
+import http.server
+import json
+import os
+import pwd
+import threading
+import unittest
+from urllib.parse import quote
+
+from fleet import MEMBERS, Fleet
+from harness import Background, Workspace, leasehold, run, wait_until
+from task_pages import blocks
+
+USER = f"user {pwd.getpwuid(os.geteuid()).pw_name}"
+
+
+class Approvals(unittest.TestCase):
+    @classmethod
+    def setUpClass(cls):
+        cls.space = Workspace()
+        cls.addClassCleanup(cls.space.close)
+        cls.fleet = Fleet(cls.space, [])
+        cls.fleet.start(*MEMBERS)
+        cls.fleet.attach("ci", "--role", "engine")
+        cls.fleet.attach("builder", "--role", "worker")
+        (cls.space / "bin").mkdir()
+        (cls.space / "bin/leasehold").symlink_to(os.path.abspath(leasehold()))
+        cls.started = 0
+
+    def shell(self, machine, script):
+        return ["env", f"PATH={self.space / 'bin'}:{os.environ['PATH']}",
+                f"LEASEHOLD_API=unix:{self.fleet.folder / machine / 'api.sock'}", "bash", "-c", script]
+
+    def command(self, line, on="m1", code=0):
+        done = run(*self.shell(on, f"leasehold {line}"))
+        self.assertEqual(code, done.returncode, done.stdout + done.stderr)
+        return done
+
+    def start(self, script, on="builder", says="Waiting up to"):
+        type(self).started += 1
+        job = self.space.own(Background(self.space, f"job-{self.started}", self.shell(on, script)))
+        wait_until(lambda: says in job.text(), says, log=job.log)
+        return job
+
+    def record(self, name):
+        listed = map(json.loads, self.command("confirm ls --all --json", on="m2").stdout.splitlines())
+        return next(one for one in listed if one["id"] == name)
+
+    def test_doctor_finds_no_fault_and_commands_for_caches_say_that_there_is_none(self):
+        for machine in ("m1", "ci", "builder"):
+            wait_until(lambda machine=machine: run(*self.shell(machine, "leasehold doctor")).returncode == 0,
+                       lambda machine=machine: self.fleet.doctor(machine))
+        self.assertIn("has no cache", self.command("ls", code=64).stderr)
+
+    def test_the_record_has_the_question_the_comment_and_the_caller(self):
+        tls = f"--api {self.fleet.url('m3')} {' '.join(map(str, self.fleet.tls()))}"
+        for name, machine, flags, caller in (
+                ("socket", "m1", "", USER), ("tls", "m1", tls, "certificate client"),
+                ("attached", "ci", "", f"{USER} via certificate leasehold-engine:ci")):
+            job = self.start(f"leasehold confirm ask {name} --note $'Deploy\\n4.2' && leasehold lock jobs/deploy -- echo deployed")
+            done = self.command(f"confirm approve {name} --by ada --note fine {flags}", on=machine)
+            self.assertEqual((f"{name} is approved by ada: fine", ""), (done.stdout.splitlines()[0], done.stderr))
+            self.assertEqual(0, job.process.wait(60), job.text())
+            self.assertIn(f"by {caller}.\nThe question was:\n  Deploy\n  4.2\ndeployed", job.text())
+            self.assertIn("not recorded", self.command(f"confirm approve {name} --by bob").stderr)
+            record = self.record(name)
+            self.assertEqual(["Deploy\n4.2", "fine", "fine", "ada", caller],
+                             [record[field] for field in ("question", "comment", "note", "by", "caller")])
+            self.assertRegex(self.command("confirm ls --all").stdout,
+                             rf"{name} +approved +\S+Z +ada +{caller} +fine +Deploy \| 4.2")
+
+    def test_a_refused_second_question_changes_nothing(self):
+        first = self.start("leasehold confirm ask twice --note A --timeout 1h")
+        for note in ("--note B", "", "--note A --pipeline other"):
+            self.command(f"confirm ask twice {note} --timeout 2s", code=1)
+            self.assertEqual("1h", self.record("twice")["timeout"])
+        self.assertEqual("twice is rejected by ada", self.command("confirm reject twice --by ada").stdout.splitlines()[0])
+        self.assertEqual(6, first.process.wait(60))
+
+    def test_a_question_belongs_to_the_pipeline_around_it(self):
+        self.start("leasehold pipeline run outer -- leasehold confirm ask inner --note Deploy")
+        self.start("leasehold pipeline run outer -- leasehold confirm ask named --pipeline another")
+        joined = self.start("leasehold pipeline run third -- leasehold confirm ask named")
+        self.assertIn("opened outside of the pipeline third", joined.text())
+        self.assertIn("1 open confirmation", self.command("pipeline cancel outer").stdout)
+        self.assertEqual(("rejected", "Deploy"), (self.record("inner")["state"], self.record("inner")["question"]))
+        self.command("confirm approve named")
+        self.assertEqual(0, joined.process.wait(60))
+
+    def test_a_cancel_counts_the_jobs_on_all_machines_and_warns_of_none(self):
+        name = "feature/log in#41"
+        jobs = [self.start(f"leasehold pipeline run '{name}' -- sleep 600", machine, "") for machine in ("builder", "m2", "m3")]
+        waiting = f"/v1/pipelines/{quote(name, safe='')}/waiting"
+        all_jobs = {"id": name, "cancelled": False, "jobs": 3, "confirmations": 0, "complete": True}
+        wait_until(lambda: self.fleet.call("m1", "GET", waiting)[1] == all_jobs, "the three jobs")
+        for wrong in ("feature/log*", "feature/", "faeture/log in#41"):
+            done = self.command(f"pipeline cancel '{wrong}'")
+            self.assertEqual(f"{wrong} is cancelled\n", done.stdout)
+            self.assertIn("Warning: no job or confirmation was waiting", done.stderr)
+        done = self.command(f"pipeline cancel '{name}'", on="m2")
+        self.assertRegex(done.stdout + done.stderr, r"is cancelled\nIt had (3|at least \d) running jobs?\.\n$")
+        self.assertEqual([143] * 3, [job.process.wait(60) for job in jobs])
+        self.assertIn("cancelled already", self.command(f"pipeline cancel '{name}'").stderr)
+        self.assertEqual("", self.command(f"pipeline clear '{name}'").stderr)
+        self.assertIn("no cancel to take back", self.command(f"pipeline clear '{name}'").stderr)
+
+    def test_a_star_and_a_closing_slash_get_a_warning(self):
+        for line, code in (("pipeline run {} -- true", 0), ("pipeline cancel {}", 0), ("pipeline clear {}", 0),
+                           ("confirm approve {}", 3), ("confirm reject {}", 3), ("lock {} -- true", 0), ("elect {} -- true", 0),
+                           ("service ls {}", 0)):
+            self.assertIn("Warning: a * is not a pattern", self.command(line.format("'x*'"), code=code).stderr)
+            self.assertIn("Warning: a closing /", self.command(line.format("x/"), code=code).stderr)
+            self.assertNotIn("exactly", self.command(line.format("x"), code=code).stderr)
+
+    def test_a_worker_is_told_which_locks_it_may_hold(self):
+        for line in ("lock deploy -- true", "elect deploy -- true"):
+            self.assertIn("begin with jobs/, such as jobs/deploy", self.command(line, on="builder", code=77).stderr)
+
+    def test_the_recipe_tells_an_approver(self):
+        messages = []
+
+        class Chat(http.server.BaseHTTPRequestHandler):
+            def do_POST(self):
+                messages.append(json.loads(self.rfile.read(int(self.headers["content-length"]))))
+                self.send_response_only(204)
+                self.end_headers()
+
+        (recipe,), _ = blocks("docs/ci-engine.md", "Tell an approver")
+        with http.server.HTTPServer(("127.0.0.1", 0), Chat) as chat:
+            threading.Thread(target=chat.handle_request, daemon=True).start()
+            job = self.start(f"CHAT_WEBHOOK=http://127.0.0.1:{chat.server_port}\n{recipe}")
+        self.command(f"confirm approve {messages[0]['text'].split('#confirm=')[1]}", on="ci")
+        self.assertEqual(0, job.process.wait(60), job.text())
+        self.assertIn("deploying", job.text())
+
+    def test_the_recipe_lets_a_push_cancel_the_older_run(self):
+        (recipe,), _ = blocks("docs/ci-engine.md", "Let a push cancel the older run")
+        recipe = recipe.replace("./build", "sh -c 'echo building; sleep 600'")
+        older, newer = (self.start(f"branch=feature/x run={number}\n{recipe}", "ci", "building") for number in (1, 2))
+        self.assertEqual(143, older.process.wait(60))
+        self.assertIsNone(newer.process.poll())
+        self.command("pipeline cancel feature/x#2")
+
+
+class OtherSetUps(unittest.TestCase):
+    def setUp(self):
+        self.space = Workspace()
+        self.addCleanup(self.space.close)
+
+    def test_a_restart_adds_the_first_cache(self):
+        fleet = Fleet(self.space, [])
+        fleet.start(*MEMBERS)
+        fleet.attach("builder", "--role", "worker")
+        for member in MEMBERS:
+            file = fleet.folder / member / "leasehold.yaml"
+            file.write_text(file.read_text().replace("# caches:\n  # ", "caches:\n  "))
+            fleet.processes[member].stop()
+            fleet.start(member)
+        wait_until(lambda: fleet.call("builder", "POST", "/v1/caches/blobs/hit/a")[0] in (201, 204), "a hit")
+
+    @unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "it needs the program of a release")
+    def test_a_member_of_the_release_reads_a_decision_and_its_own_gets_no_earlier_caller(self):
+        fleet = Fleet(self.space, ["c"])
+        fleet.spawn("m2", os.environ["LEASEHOLD_RELEASED"])
+        fleet.start("m1", "m3")
+        path = "/v1/confirmations/d"
+        wait_until(lambda: fleet.call("m2", "PUT", path, {"timeout": "1h"})[0] in (200, 201), "the question")
+        self.assertEqual(USER, fleet.call("m1", "POST", f"{path}/approve", {"by": "ada"})[1]["caller"])
+        self.assertEqual("ada", fleet.call("m2", "GET", path)[1]["by"])
+        fleet.call("m2", "DELETE", path)
+        fleet.call("m2", "PUT", path, {"timeout": "1h"})
+        fleet.curl("m2", "POST", f"{path}/reject")
+        record = fleet.call("m1", "GET", path)[1]
+        self.assertEqual("rejected", record["state"])
+        self.assertNotEqual(USER, record.get("caller"))
+        for member, warning in (("m1", "at the sidecars that could be asked"), ("m2", "^$")):
+            done = run(leasehold(), "pipeline", "cancel", member, f"--api=unix:{fleet.folder / member / 'api.sock'}")
+            self.assertEqual(f"{member} is cancelled\n", done.stdout)
+            self.assertRegex(done.stderr, warning)
+
+
+if __name__ == "__main__":
+    unittest.main()
