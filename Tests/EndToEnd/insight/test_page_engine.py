@@ -2,13 +2,23 @@
 
 import json
 import os
+import pwd
 import unittest
 
 from browser import Chromium
-from harness import Background, Node, Workspace, leasehold, wait_until
+from harness import Background, Nginx, Node, Workspace, free_port, leasehold, run, wait_until
 from page_checks import CONTRAST, CUT_OFF, OVERFLOW, Opened, texts, turn
+from task_pages import fenced, filled
 
 MARKUP = "<img src=x onerror=alert(1)>"
+PHONE = {"width": 390, "height": 844, "phone": True}
+PLAN = "\n".join(["Deploy 4.2 to production:", *(f"  ~ update web-{number}" for number in range(8)), MARKUP])
+USER = f"user {pwd.getpwuid(os.geteuid()).pw_name}"
+
+
+class Proxy(Nginx):
+    def configuration(self, locations):
+        return f"server {{ listen 127.0.0.1:{self.port}; location = /healthz {{ return 204; }}\n{locations}\n}}"
 
 
 class EngineView(unittest.TestCase):
@@ -36,8 +46,21 @@ class EngineView(unittest.TestCase):
         turn(page, "c/engine")
         return page
 
+    def follow_link(self, url):
+        """Taps a link in a message on another site."""
+        page = self.browser.open(f"data:text/html,<a href='{url.replace('#', '%23')}'>link</a>", **PHONE)
+        self.addCleanup(page.close)
+        page.wait("document.readyState === 'complete' && document.links.length", "the message")
+        page.follow("a")
+        page.wait("document.body?.dataset.shown && !document.querySelector('#line-text').innerText.startsWith('Asking')",
+                  "the page")
+        return page
+
+    def box(self, page, selector):
+        return page.value(f"document.querySelector({json.dumps(selector)}).getBoundingClientRect().toJSON()")
+
     def click(self, page, selector):
-        box = page.value(f"document.querySelector({json.dumps(selector)}).getBoundingClientRect().toJSON()")
+        box = self.box(page, selector)
         for kind in ("mousePressed", "mouseReleased"):
             page.ask("Input.dispatchMouseEvent", type=kind, x=box["x"] + 5, y=box["y"] + 5, button="left", clickCount=1)
 
@@ -60,7 +83,67 @@ class EngineView(unittest.TestCase):
         self.node.call("PUT", "/v1/confirmations/late", {"timeout": "2s"})
         self.assertEqual(7, late.process.wait(20))
         page.wait("document.querySelector('#confirmations').innerText.includes('timed out')", "the timeout")
-        self.assertEqual(["approved by ada", "rejected by ada", "timed out"], texts(page, "#confirmations td:last-child"))
+        self.assertEqual(["approved by ada", "rejected by ada", "timed out"], texts(page, "#confirmations .outcome"))
+        self.assertEqual([], page.exceptions + page.complaints)
+
+    def test_a_person_follows_a_link_on_a_phone_and_the_record_outlasts_a_restart(self):
+        self.ask("another")
+        asking = self.ask("team/deploy", "--note", PLAN, "--pipeline", "build-813")
+        page = self.follow_link(f"{self.opened.url}&confirm=team/deploy")
+        self.assertEqual([PLAN], texts(page, "#confirmations .question"))
+        self.assertEqual(PLAN, page.text("#confirmations .lines"))
+        self.assertEqual("(2) Leasehold", page.value("document.title"))
+        findings = self.node.call("GET", "/v1/findings")[1]["findings"]
+        self.assertEqual({"c"}, {one.get("cache") for one in findings if one["mark"] == "fault"})
+        self.assertEqual("note", page.value("document.querySelector('#line').className"))
+        approve, reject = self.box(page, ".approve"), self.box(page, ".reject")
+        self.assertGreaterEqual(min(approve["height"], reject["left"] - approve["right"]), 44)
+        self.assertLess(approve["bottom"], PHONE["height"])
+        self.assertEqual([0, [], []], [page.value(one) for one in ("document.images.length", CUT_OFF, CONTRAST)])
+        self.click(page, ".reject")
+        self.assertEqual("decider", page.value("document.activeElement.id"), "a decision needs a name")
+        page.type("<b>ada")
+        self.click(page, ".approve")
+        self.assertEqual(0, asking.process.wait(60))
+        self.node.kill()
+        self.node.start()
+        listed = run(leasehold(), "confirm", "ls", "--all", f"--api=unix:{self.node.api_path}").stdout
+        self.assertRegex(listed, f"team/deploy +approved .* <b>ada +{USER} .*Deploy 4.2")
+        page = self.follow_link(self.opened.url)
+        self.assertEqual([PLAN, "approved by <b>ada", f"sent by {USER}"],
+                         texts(page, "#decisions :is(.question, .outcome, .caller)"))
+        self.assertEqual("<b>ada", page.value("document.querySelector('#decider').value"))
+        turn(page, "c/store")
+        self.ask("third")
+        page.wait("document.title.startsWith('(2)') && document.querySelector('#waiting').innerText === '2'", "the count")
+
+    def test_the_proxy_of_the_manual_passes_only_the_decisions_of_its_own_page(self):
+        (locations,) = fenced("docs/reference/access.md", "Behind a reverse proxy", "")
+        proxy = Proxy(self.space, filled(locations, {"/run/leasehold/api.sock": self.node.api_path}))
+        url = f"http://127.0.0.1:{proxy.port}/leasehold/"
+        page = self.follow_link(f"{url}#confirm=team/deploy")
+        self.assertIn("not open yet", page.text("#engine-fact"))
+        asking = self.ask("team/deploy")
+        for site, path in (("cross-site", "confirmations/team%2Fdeploy/reject"), ("same-origin", "pipelines/p/cancel"),
+                           ("same-origin", "pipelines/x%2F..%2F..%2Fconfirmations%2Fp/cancel")):
+            self.assertIn("403", run("curl", "-s", "-d", "", "-H", f"Sec-Fetch-Site: {site}", f"{url}v1/{path}").stdout)
+        page.wait("!!document.querySelector('.approve')", "the question")
+        self.click(page, "#decider")
+        page.type("ada")
+        self.click(page, ".approve")
+        self.assertEqual(0, asking.process.wait(60))
+
+    def test_a_node_without_a_cache_has_the_views_that_need_none(self):
+        port = free_port()
+        node = Node(self.space, None, tls=False, name="bare")
+        node.extra = ["--sidecar-api", f"127.0.0.1:{port}"]
+        self.space.own(node.start())
+        wait_until(lambda: run("curl", "-fs", f"http://127.0.0.1:{port}/health").returncode == 0, "the API", log=node.log)
+        page = self.follow_link(f"http://127.0.0.1:{port}/")
+        self.assertEqual("engine", page.value("document.body.dataset.shown"))
+        self.assertEqual(["CI engine", "Health", "Store"], page.text("nav").splitlines())
+        for view in ("health", "store"):
+            turn(page, f"/{view}")
         self.assertEqual([], page.exceptions + page.complaints)
 
     def test_it_shows_cancels_leaders_and_services_as_text_on_every_screen(self):

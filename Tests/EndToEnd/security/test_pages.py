@@ -59,6 +59,14 @@ class Pages(unittest.TestCase):
         # One message per origin, not per request.
         self.assertEqual(node.log.read_text().count("from=http://evil.example"), 1, tail(node.log))
 
+    def test_a_link_from_elsewhere_opens_only_the_page(self):
+        self.start()
+        link = [*FIREFOX, "Sec-Fetch-Site: cross-site", "Sec-Fetch-Dest: document"]
+        self.assertEqual(200, self.ask("/", *link)[0])
+        self.refusal("/v1/events?name=evil", *link)
+        self.refusal("/", *link, host="evil.example")
+        self.refusal("/", *link[:-1], "Sec-Fetch-Dest: iframe")
+
     def test_a_name_that_a_page_has_pointed_here(self):
         self.start()
         for headers in (FIREFOX, [*FIREFOX, f"Origin: http://evil.example:{self.port}"], FIREFOX[:1], FIREFOX[1:]):

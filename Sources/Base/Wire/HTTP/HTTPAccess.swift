@@ -33,7 +33,7 @@ package struct HTTPAccess: Sendable {
   }
 
   func verdict(on request: HTTPRequest) -> Verdict {
-    if let refusal = pages?.refusal(of: request.header) {
+    if let refusal = pages?.refusal(of: request) {
       refused(refusal.subject)
       return .answer(refusal.answer)
     }

@@ -26,6 +26,16 @@ package struct PageRule: Sendable, Equatable {
     self.takesAnyHost = takesAnyHost
   }
 
+  /// Any site may link to the page at `/`, as a chat does for an approver. That page holds no data, and acts only at a
+  /// click.
+  func refusal(of request: HTTPRequest) -> Refusal? {
+    let isForPage = request.method == "GET" && request.path == "/"
+    guard isForPage, request.header("sec-fetch-dest") == "document" else { return refusal(of: request.header) }
+    var rule = self
+    rule.origins = nil
+    return rule.refusal(of: request.header)
+  }
+
   /// Returns nil if the request may be served. `header` returns the value of a header, or nil.
   package func refusal(of header: (String) -> String?) -> Refusal? {
     let host = (header("host") ?? "").lowercased()

@@ -70,10 +70,10 @@ export const api = {
 
 /** The token comes with the address, as `#token=…`, which browsers do not send, or from the form. The tab keeps it. */
 export function takeToken() {
-  const given = /^#token=([\x21-\x7e]+)$/.exec(location.hash);
+  const given = /^#token=([\x21-\x7e]+?)(?:&(confirm=.+))?$/.exec(location.hash);
   if (given) {
     sessionStorage.setItem('token', given[1]);
-    history.replaceState(null, '', location.pathname);
+    history.replaceState(null, '', location.pathname + (given[2] ? `#${given[2]}` : ''));
   }
   api.token = sessionStorage.getItem('token');
 }

@@ -1,6 +1,6 @@
 // What leasehold doctor finds: the line at the top, and the view of all findings.
 
-import { api } from './api.js';
+import { api, known } from './api.js';
 import { $, cell, element, fill, say } from './elements.js';
 import { count, many } from './figures.js';
 import { link, route } from './route.js';
@@ -10,12 +10,12 @@ const MEANINGS = { well: 'well', note: 'worth knowing', fault: 'a fault' };
 const ICON = $('icon').href;
 const FAULT_ICON = ICON.replace(/fill='%23\w+'/, "fill='%23c0281c'");
 
-/** The two parts of the tab's title. */
-const tab = { sign: '', name: 'Leasehold' };
+/** The parts of the tab's title. */
+const tab = { waiting: '', sign: '', name: 'Leasehold' };
 
 export function nameTab(parts) {
   Object.assign(tab, parts);
-  document.title = tab.sign + tab.name;
+  document.title = tab.waiting + tab.sign + tab.name;
 }
 
 export function sign(mark) {
@@ -48,7 +48,12 @@ export function showHealthLine(mark, text, hasMore = false) {
 export async function lookAtHealth() {
   const doctor = await api.getIfKnown('v1/findings');
   if (!doctor) return showHealthLine('note', 'This sidecar is older than the page. leasehold doctor tells how it is.');
-  const worst = worstOf(doctor.findings);
+  const isForEngine = route.view === 'engine' || known.caches.size === 0;
+  const worst = worstOf(doctor.findings.filter((finding) => !isForEngine || !finding.cache));
+  if (isForEngine && worst.length === 0) {
+    const hasFault = marked(doctor.findings, 'fault').length > 0;
+    return hasFault ? showHealthLine('note', 'A cache has a fault.', true) : showHealthLine('well', 'The store is well.');
+  }
   if (worst.length === 0) return showHealthLine('well', 'All is well: uses are reported, and what is evicted gets deleted.');
   const { mark, cache, text } = worst[0];
   showHealthLine(mark, `${cache ? `${cache}: ` : ''}${text}${andMore(worst)}`, true);

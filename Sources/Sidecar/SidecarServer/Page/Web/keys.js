@@ -33,6 +33,14 @@ export function keyNodes(entry) {
   return nodes;
 }
 
+export const usersText = (text) => element('bdi', {}, keyNodes({ key: text ?? '' }));
+
+/** A text that keeps its line breaks and indentation. Other characters that cannot be seen get their marks. */
+export function usersLines(text) {
+  const parts = (text ?? '').split(/(\r?\n|\t)/).flatMap((part, place) => (place % 2 ? part : keyNodes({ key: part })));
+  return element('bdi', { class: 'lines' }, parts);
+}
+
 export const keyText = (entry) => keyNodes(entry).map((node) => node.textContent ?? node).join('');
 
 export function keyLink(entry, cache = route.cache) {

@@ -3,6 +3,7 @@
 import { showAdvice } from './advice.js';
 import { api, known, Problem, takeToken } from './api.js';
 import { showCaches } from './caches.js';
+import { countWaiting } from './confirmations.js';
 import { cachesWithDisk, showDisks } from './disks.js';
 import { $, element, nameTables, say } from './elements.js';
 import { showEngine } from './engine.js';
@@ -17,6 +18,8 @@ import { showStore } from './store.js';
 import { findEntry, showWhy } from './why.js';
 
 const PERIOD_MS = 5000;           // Between two looks at what changes all the time.
+const HIDDEN_PERIOD_MS = 30000;
+const VIEWS_WITHOUT_CACHE = ['engine', 'health', 'store'];
 
 /** Each asks the API, and returns a function that shows the answer. */
 const views = {
@@ -27,7 +30,10 @@ const views = {
 async function learnCaches() {
   const { caches } = await api.getRarely('v1/caches');
   known.caches = new Map(caches.map((cache) => [cache.cache, cache]));
-  // Those who have not chosen see the largest cache first, with its disk if any cache has one.
+  const hasView = (view) => caches.length > 0 || VIEWS_WITHOUT_CACHE.includes(view);
+  if (!hasView(route.view)) route.view = 'engine';
+  if (route.view === null && await countWaiting() > 0) route.view ??= 'engine';
+  // Otherwise, those who have not chosen see the largest cache first, with its disk if any cache has one.
   const largest = [...caches].sort((one, other) => other.entries.live - one.entries.live).map((cache) => cache.cache);
   const withDisk = route.view === null ? await cachesWithDisk() : [];
   route.cache ??= largest.find((name) => withDisk.includes(name)) ?? largest[0];
@@ -39,8 +45,10 @@ async function learnCaches() {
     select.replaceChildren(...names.map((name) => element('option', {}, name)));
   }
   select.value = route.cache;
-  select.hidden = false;
+  select.hidden = caches.length === 0 || route.confirmation !== null;
+  $('search').hidden = select.hidden;
   for (const item of document.querySelectorAll('nav a')) {
+    item.hidden = !hasView(item.dataset.view);
     item.href = link(route.cache, item.dataset.view);
     if (item.dataset.view === route.view) item.setAttribute('aria-current', 'page');
     else item.removeAttribute('aria-current');
@@ -52,16 +60,21 @@ let timer;
 /** What is on the screen. Charts are drawn again for another width. */
 const drawn = { show: () => {}, hash: null, width: 0 };
 
-/** Asks for what the open view shows, and again after a while. Nothing is asked while the page is hidden. */
+/** Asks for what the open view shows, and again after a while. A hidden page only counts the open confirmations. */
 async function refresh() {
   clearTimeout(timer);
-  if (document.hidden) return;
   const mine = ++turn;
+  if (document.hidden) {
+    timer = setTimeout(refresh, HIDDEN_PERIOD_MS);
+    await countWaiting();
+    return;
+  }
   try {
     await learnCaches();
     const health = lookAtHealth();
     // The view does not wait for it. A failure is handled below.
     health.catch(() => {});
+    if (route.view !== 'engine') countWaiting();
     const show = await views[route.view]();
     if (mine !== turn) return;
     notices.isWanted = false;
@@ -71,7 +84,8 @@ async function refresh() {
     show();
     Object.assign(drawn, { show, hash: location.hash, width: $('main').clientWidth });
     if (!notices.isWanted) endNotice();
-    nameTab({ name: ['disks', 'caches', 'engine'].includes(route.view) ? 'Leasehold' : `${route.cache} – Leasehold` });
+    const isAboutAll = !route.cache || ['disks', 'caches', 'engine'].includes(route.view);
+    nameTab({ name: isAboutAll ? 'Leasehold' : `${route.cache} – Leasehold` });
     document.body.dataset.shown = route.view;
     $('fresh').dataset.at = moment(Date.now() / 1000, CLOCK, { second: '2-digit' });
     say('fresh', $('fresh').dataset.at);
@@ -86,6 +100,7 @@ async function refresh() {
 }
 
 addEventListener('hashchange', () => {
+  takeToken();
   readRoute();
   refresh();
 });

@@ -1,18 +1,34 @@
-// The open view: #/CACHE/VIEW, #/CACHE/why/KEY or #/CACHE/why64/KEY.
+// The open view: #/CACHE/VIEW, #/CACHE/why/KEY, #/CACHE/why64/KEY or #confirm=ID.
 
 const VIEWS = ['disks', 'caches', 'forecast', 'history', 'advice', 'evictions', 'engine', 'health', 'store'];
 /** Other names of views, which bookmarks may have. */
 const ALIASES = new Map([['horizon', 'forecast'], ['right', 'advice'], ['owed', 'evictions']]);
 
 /** The cache and the view are null until the caches are known, if the address does not name them. */
-export const route = { cache: null, view: null, entry: null };
-export const link = (cache, view) => `#/${encodeURIComponent(cache)}/${view}`;
+export const route = { cache: null, view: null, entry: null, confirmation: null };
+export const link = (cache, view) => `#/${encodeURIComponent(cache ?? '')}/${view}`;
+export const confirmationLink = (id) => `#confirm=${encodeURIComponent(id)}`;
 
 export function whyLink(entry, cache) {
   return link(cache, entry.key === undefined ? `why64/${entry.key64}` : `why/${encodeURIComponent(entry.key)}`);
 }
 
+/** A script may put an ID into a link without encoding it. */
+function linkedConfirmation() {
+  const id = /^#confirm=(.+)/.exec(location.hash)?.[1];
+  try {
+    return id ? decodeURIComponent(id) : null;
+  } catch {
+    return id;
+  }
+}
+
 export function readRoute() {
+  route.confirmation = linkedConfirmation();
+  if (route.confirmation !== null) {
+    Object.assign(route, { view: 'engine', entry: null });
+    return;
+  }
   let parts;
   try {
     parts = location.hash.split('/').map(decodeURIComponent);
