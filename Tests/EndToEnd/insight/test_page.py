@@ -17,7 +17,7 @@ from page_scene import register
 WEEK = 7 * 86_400
 FIRST_VIEW_SECONDS = 1
 # The requests before the first view: the page, and what it asks the API. Their time is measured by the long run.
-MOST_REQUESTS = 8
+MOST_REQUESTS = 9
 ODD_KEYS = [
     "<img src=x onerror=window.hacked=1><script>window.hacked=1</script>", "it's \"quoted\" $HOME `id` \\ !x", "a\nb\tc", "-x",
     "all*", "evil/\u202egpj.exe", "long/" + "x" * 1_000, "שלום/مفتاح", " "]

@@ -32,10 +32,10 @@ async function learnCaches() {
   known.caches = new Map(caches.map((cache) => [cache.cache, cache]));
   const hasView = (view) => caches.length > 0 || VIEWS_WITHOUT_CACHE.includes(view);
   if (!hasView(route.view)) route.view = 'engine';
-  if (route.view === null && await countWaiting() > 0) route.view ??= 'engine';
-  // Otherwise, those who have not chosen see the largest cache first, with its disk if any cache has one.
+  // Those who have not chosen see the open confirmations, or else the largest cache, with its disk if any cache has one.
   const largest = [...caches].sort((one, other) => other.entries.live - one.entries.live).map((cache) => cache.cache);
-  const withDisk = route.view === null ? await cachesWithDisk() : [];
+  const [withDisk, waiting] = route.view === null ? await Promise.all([cachesWithDisk(), countWaiting()]) : [[], 0];
+  if (waiting > 0) route.view ??= 'engine';
   route.cache ??= largest.find((name) => withDisk.includes(name)) ?? largest[0];
   if (withDisk.includes(route.cache)) route.view ??= 'disks';
   route.view ??= caches.length > 1 ? 'caches' : 'forecast';
@@ -74,7 +74,6 @@ async function refresh() {
     const health = lookAtHealth();
     // The view does not wait for it. A failure is handled below.
     health.catch(() => {});
-    if (route.view !== 'engine') countWaiting();
     const show = await views[route.view]();
     if (mine !== turn) return;
     notices.isWanted = false;
@@ -90,6 +89,7 @@ async function refresh() {
     $('fresh').dataset.at = moment(Date.now() / 1000, CLOCK, { second: '2-digit' });
     say('fresh', $('fresh').dataset.at);
     await health;
+    if (route.view !== 'engine') await countWaiting();
   } catch (problem) {
     if (mine !== turn) return;
     if (!(problem instanceof Problem)) throw problem;
