@@ -1,7 +1,7 @@
 import Wire
 
 extension HTTPRequest {
-  /// Who has sent the request, as far as TLS or the kernel vouches for it: `certificate ada`, `user ada`, or through an
+  /// The sender of the request, as far as TLS or the kernel vouches for it: `certificate ada`, `user ada`, or through an
   /// attached sidecar `user ada via certificate builder`. Nil for a token, and for TCP without a certificate.
   package var caller: String? {
     switch source {
