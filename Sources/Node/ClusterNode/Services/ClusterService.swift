@@ -43,7 +43,7 @@ struct ClusterService<Node: NodeHandle>: Sendable {
     guard let urls = PeerURL.list(request.peerUrls) else { return reply.fail(EtcdErrors.badMemberURLs) }
     let id = InitialCluster.memberID(
       peerURLs: urls, token: String(context.node.header.clusterID, radix: 16),
-      addedAtSeconds: Int64(Date().timeIntervalSince1970))
+      addedAtMilliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
     let member = ClusterMember(id: id, peerURLs: urls, isLearner: request.isLearner)
     change(.add(member), reply) { members in
       var response = EtcdMemberAddResponse()
