@@ -3,12 +3,15 @@
 /// file replaces everything else; otherwise flags override the environment, which overrides the defaults.
 package struct SettingsReader {
   /// The settings of a cache that people take for settings of the process.
-  private static let usualCacheSettings: Set = ["ttl", "size", "root", "window", "silence", "refs", "rules"]
+  static let usualCacheSettings: Set = ["ttl", "size", "root", "window", "silence", "refs", "rules"]
 
   let definitions: [SettingDefinition]
   let byName: [String: SettingDefinition]
+  private let reads: (String) -> Bool
 
-  package init(_ definitions: [SettingDefinition]) {
+  /// `reads` says whether a variable applies to this command.
+  package init(_ definitions: [SettingDefinition], reads: @escaping (String) -> Bool = { _ in true }) {
+    self.reads = reads
     self.definitions = definitions
     byName = Dictionary(uniqueKeysWithValues: definitions.map { ($0.name, $0) })
   }
@@ -28,15 +31,19 @@ package struct SettingsReader {
     var settings = RawSettings()
     try parse(arguments, into: &settings)
     if settings.wantsHelp || settings.wantsVersion { return settings }
+    let environment = environment.filter { reads($0.key) }
+    let unread = UnreadVariables(environment, definitions: definitions, reads: reads)
     let fileVariable = byName["config-file"]?.environmentName ?? ""
     let fileName = settings.values["config-file"]?.last ?? environment[fileVariable] ?? ""
     if !fileName.isEmpty {
       var fromFile = try parseFile(fileName, hostName: environment["HOSTNAME"] ?? "", readFile)
       fromFile.warnings += others(than: "config-file", in: settings)
       fromFile.warnings += hiddenVariables(environment, by: fileName, fromFile)
+      fromFile.warnings += unread.warnings(besideFile: fileName)
       return warned(fromFile)
     }
     try readEnvironment(environment, into: &settings)
+    settings.warnings += unread.warnings()
     return warned(settings)
   }
 
@@ -63,16 +70,6 @@ package struct SettingsReader {
         settings.warnings.append("\(variable) is ignored, because --\(definition.name) is given")
       }
     }
-    let known = Set(definitions.map(\.environmentName))
-    for name in environment.keys.sorted() where name.hasPrefix("ETCD_") && !known.contains(name) {
-      if !Self.describesService(name) { settings.warnings.append("unrecognized environment variable \(name)") }
-    }
-  }
-
-  /// Kubernetes sets NAME_SERVICE_HOST, NAME_PORT and the like for each Service, which may be called `etcd`.
-  private static func describesService(_ variable: String) -> Bool {
-    let words = variable.split(separator: "_")
-    return words.contains("PORT") || variable.hasSuffix("_SERVICE_HOST")
   }
 
   private func hiddenVariables(_ environment: [String: String], by file: String, _ fromFile: RawSettings) -> [String] {

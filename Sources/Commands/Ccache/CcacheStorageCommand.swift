@@ -45,7 +45,10 @@ struct CcacheStorageCommand: AsyncParsableCommand {
   private static let maxWaitingReports = 100_000
   private static let maxReportAgeMilliseconds: Int64 = 3_600_000
 
-  func run() async throws { try await program().run() }
+  func run() async throws {
+    Console.warnOfUnreadVariables()
+    try await program().run()
+  }
 
   /// Checks the options.
   func program() throws -> CcacheStorageProgram {

@@ -115,6 +115,7 @@ struct JanitorCommand: ParsableCommand {
   }
 
   func run() throws {
+    Console.warnOfUnreadVariables()
     let program = try program()
     try Self.check(program.cache, at: events)
     signal(SIGPIPE, SIG_IGN)

@@ -40,6 +40,7 @@ struct ReapiCommand: AsyncParsableCommand {
   private static let stopGrace = TimeAmount.seconds(10)
 
   func run() async throws {
+    Console.warnOfUnreadVariables()
     signal(SIGPIPE, SIG_IGN)
     let log = try ServiceLog(.info, NodeSettings.Logging(outputs: [.standardError], format: .console))
     let logger = log.logger

@@ -50,9 +50,9 @@ struct Configuration<Settings: ServiceSettings>: Sendable {
 
   /// Reads all settings, and notes faults of the config file in the result. Throws errors of flags and variables.
   static func read(_ arguments: [String]) throws(SettingsError) -> RawSettings {
-    var environment = ProcessInfo.processInfo.environment.filter { Settings.concerns(variable: $0.key) }
+    var environment = ProcessInfo.processInfo.environment
     environment["HOSTNAME"] = environment["HOSTNAME"] ?? machineName()
-    return try SettingsReader(Settings.definitions).inspect(
+    return try SettingsReader(Settings.definitions, reads: Settings.concerns).inspect(
       arguments: arguments, environment: environment,
       readFile: { try WholeFile.text($0, maxBytes: Limits.maxConfigFileBytes) })
   }

@@ -134,6 +134,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   }
 
   func run() async throws {
+    Console.warnOfUnreadVariables()
     let named = try presentFolders()
     for warning in RootGuard.warnings { Console.complain("Warning: \(warning.printable)") }
     let roots = named.map(\.root)

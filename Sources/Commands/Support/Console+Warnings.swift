@@ -1,0 +1,12 @@
+import FoundationEssentials
+import Settings
+
+extension Console {
+  /// Warns on standard error, because scripts compare the standard output.
+  static func warn(_ text: String) { complain("Warning: \(text.printable)") }
+
+  /// For a server that takes its settings only as flags.
+  static func warnOfUnreadVariables() {
+    for warning in UnreadVariables(ProcessInfo.processInfo.environment).warnings() { warn(warning) }
+  }
+}
