@@ -174,9 +174,9 @@ package struct SpaceLedger: Sendable {
     return taken.map(\.key)
   }
 
-  /// Whether the plan still takes this entry, after all that has become known since.
-  package func isVictim(_ key: Bytes, of verdict: SpaceVerdict, sparing exempt: Exemptions) -> Bool {
-    records.slot(of: key).map { verdict.takes(candidate(key, at: $0, exempt)) } ?? false
+  /// The limit for which the plan still takes this entry, after all that has become known since; nil if it stays.
+  package func limit(taking key: Bytes, by verdict: SpaceVerdict, sparing exempt: Exemptions) -> SpaceLimit? {
+    records.slot(of: key).flatMap { verdict.limit(taking: candidate(key, at: $0, exempt)) }
   }
 
   private func candidate(_ key: Bytes, at index: Int, _ exempt: Exemptions) -> SpaceCandidate {
@@ -213,11 +213,13 @@ package struct SpaceVerdict: Sendable {
     return isOldEnough || mayBeOversized
   }
 
-  package func takes(_ candidate: SpaceCandidate) -> Bool {
+  package func takes(_ candidate: SpaceCandidate) -> Bool { limit(taking: candidate) != nil }
+
+  fileprivate func limit(taking candidate: SpaceCandidate) -> SpaceLimit? {
     switch limits.fate(of: candidate, now: plannedAtMilliseconds) {
-    case .stays: false
-    case .oversized: true
-    case .ranked: decision.takes(candidate.rank)
+    case .stays: nil
+    case .oversized: .size
+    case .ranked: decision.limit(taking: candidate.rank)
     }
   }
 }

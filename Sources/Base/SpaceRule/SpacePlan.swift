@@ -45,8 +45,19 @@ package struct SpacePlan: Sendable {
     /// The entries that are older than the minimum age do not bring the store below its hard mark.
     package var isAboveHardMark = false
     package var kept = Kept()
+    /// The `cutoff` that the size limit needs, and the one that it needs together with the free bytes.
+    var sizeCutoff: UseOrder.Rank?
+    var bytesCutoff: UseOrder.Rank?
 
     package func takes(_ rank: UseOrder.Rank) -> Bool { cutoff.map { rank <= $0 } ?? false }
+
+    /// The first limit that takes an entry of this rank; nil if it stays.
+    package func limit(taking rank: UseOrder.Rank) -> SpaceLimit? {
+      guard takes(rank) else { return nil }
+      if let sizeCutoff, rank <= sizeCutoff { return .size }
+      if let bytesCutoff, rank <= bytesCutoff { return .freeBytes }
+      return .freeInodes
+    }
   }
 
   /// What a disk can run out of.
@@ -89,10 +100,12 @@ package struct SpacePlan: Sendable {
       let forHardMark = cutoffs(for: \.missingOfHardMark, of: resource, through: .last(at: .max), after: forMinimum)
       for (index, cutoff) in forHardMark.enumerated() {
         decisions[index].cutoff = Self.later(decisions[index].cutoff, cutoff)
+        if resource == .bytes { decisions[index].bytesCutoff = decisions[index].cutoff }
       }
       unreachable[resource] = unreachableAmount(of: resource, after: forSize)
     }
     for (index, store) in stores.enumerated() {
+      decisions[index].sizeCutoff = forSize[index]
       decisions[index].kept = Kept(
         pinnedBytes: store.pinnedBytes, undeletableBytes: store.undeletableBytes, isOutOfReach: !unreachable.isEmpty)
     }

@@ -1,6 +1,7 @@
 import DeliveryCore
 import DequeModule
 import Primitives
+import SpaceRule
 
 /// What a janitor has not told the store yet. Its news gather until they are sealed into requests, which no later news
 /// changes, so that an answer may take any number of rounds.
@@ -11,7 +12,7 @@ package struct ReportQueue: Sendable {
   private static let maxDeletedKeys = 100_000
 
   package var news: [JanitorNews] = []
-  private var deletedForSpace: Set<Bytes> = []
+  private var deletedForSpace: [Bytes: SpaceLimit] = [:]
   private var sealed: Deque<JanitorRequest> = []
   private var compactedCount = 0
 
@@ -22,17 +23,20 @@ package struct ReportQueue: Sendable {
 
   package mutating func noteAnswer() { sealed.removeFirst() }
 
-  package mutating func noteDeletionForSpace(of key: Bytes) {
-    if deletedForSpace.count < Self.maxDeletedKeys { deletedForSpace.insert(key) }
+  package mutating func noteDeletionForSpace(of key: Bytes, under limit: SpaceLimit) {
+    if deletedForSpace.count < Self.maxDeletedKeys { deletedForSpace[key] = limit }
   }
 
-  package mutating func noteArrival(of key: Bytes) { if !deletedForSpace.isEmpty { deletedForSpace.remove(key) } }
+  package mutating func noteArrival(of key: Bytes) { if !deletedForSpace.isEmpty { deletedForSpace[key] = nil } }
 
   /// The deletions come first, so that the cluster never counts more than the limit. `place` is that of `JanitorCensus`.
   package mutating func seal(in place: @autoclosure () -> String) {
     dropNewsOfDeleted()
-    for part in exchange(&deletedForSpace, with: []).sorted().parts(of: Self.keysPerRequest) {
-      sealed.append(.deletedForSpace(Array(part), place: place()))
+    let deleted = exchange(&deletedForSpace, with: [:])
+    for limit in SpaceLimit.allCases where !deleted.isEmpty {
+      for part in deleted.compactMap({ $0.value == limit ? $0.key : nil }).sorted().parts(of: Self.keysPerRequest) {
+        sealed.append(.deletedForSpace(Array(part), place: place(), limit: limit))
+      }
     }
     for part in exchange(&news, with: []).parts(of: Self.keysPerRequest) { sealed.append(.report(Array(part))) }
     compactedCount = 0
@@ -48,6 +52,6 @@ package struct ReportQueue: Sendable {
   }
 
   private mutating func dropNewsOfDeleted() {
-    if !deletedForSpace.isEmpty { news.removeAll { [deletedForSpace] in deletedForSpace.contains($0.key) } }
+    if !deletedForSpace.isEmpty { news.removeAll { [deletedForSpace] in deletedForSpace[$0.key] != nil } }
   }
 }

@@ -105,7 +105,7 @@ struct AttachedHosting: HostingSidecar {
     }
     if case .standings(let keys) = request { return await api.standings(of: keys, in: cache) }
     let response = await api.answer(to: post(JanitorRequest.path, "cache", cache.name, request.encoded()))
-    if response.status == 400, case .deletedForSpace(let keys, _) = request {
+    if response.status == 400, case .deletedForSpace(let keys, _, _) = request {
       // A member of release 0.5 knows only that the files are gone.
       return try await answer(.report(keys.map { JanitorNews($0, .removed) }), about: cache)
     }

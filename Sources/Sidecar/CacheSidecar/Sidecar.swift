@@ -260,10 +260,21 @@ package final class Sidecar: Sendable {
     return results
   }
 
+  /// Evicts an entry for a caller of the API, whom the chronicle names.
+  package func evict(_ key: Bytes, from cache: SidecarCache, for caller: String?) async -> EntryResult {
+    let result = await batcher.evict(key, from: cache, for: .caller(caller))
+    count([result], cache: cache, hook: .http)
+    return result
+  }
+
   /// Evicts these entries, so that the subscribers hear of them. If another root may have a copy, the entries stay.
-  func evict(deletedForSpace keys: [Bytes], from cache: SidecarCache) async throws(SidecarStoreError) {
+  func evict(deletedForSpace keys: [Bytes], from cache: SidecarCache, for limit: EvictionCause?)
+    async throws(SidecarStoreError)
+  {
     guard !janitors.roots(of: cache).mayHaveCopies else { return }
-    for page in keys.parts(of: SizeKeeper.evictionPage) { _ = try await decider.shrink(page.map { ($0, 0) }, cache) }
+    for page in keys.parts(of: SizeKeeper.evictionPage) {
+      _ = try await decider.shrink(page.map { ($0, 0) }, cache, for: limit)
+    }
   }
 
   func knowsNeeds(of cache: SidecarCache) async throws(SidecarStoreError) -> Bool {

@@ -33,6 +33,7 @@ ALLOWED = {
     "GET /v1/caches/{cache}/disk": ALL,
     "GET /v1/caches/{cache}/advice": ALL,
     "GET /v1/caches/{cache}/history": ALL,
+    "GET /v1/caches/{cache}/gone": ALL,
     "GET /v1/caches/{cache}/why/{key}": ALL,
     "GET /v1/deliveries": ALL,
     "GET /v1/store": ALL,

@@ -227,7 +227,7 @@ final class SimulatedJanitor {
   func reportToCluster() {
     guard !machine.isCutOff else { return }
     reports.seal(in: store.root)
-    while case .deletedForSpace(let keys, _) = reports.nextRequest {
+    while case .deletedForSpace(let keys, _, _) = reports.nextRequest {
       reports.noteAnswer()
       guard world.machines.count == 1 else { continue }
       for key in keys where store.blobs[key] == nil { world.cluster.entries[store.cache]?[key] = nil }
@@ -260,7 +260,7 @@ final class SimulatedJanitor {
           return .refused
         }
         delete(key, cause: key == victim.key ? .space : .reference)
-        reports.noteDeletionForSpace(of: key)
+        reports.noteDeletionForSpace(of: key, under: victim.limit)
         return .deleted(bytes: blob.bytes)
       } note: {
         note($0, $1)

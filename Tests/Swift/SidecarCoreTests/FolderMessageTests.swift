@@ -16,7 +16,8 @@ import Testing
   private static let requests: [JanitorRequest] = [
     .entries(after: Bytes()), .entries(after: [0xff, 0]), .living(["a", [0xfe]]), .census(census),
     .report(JanitorNews.Kind.allCases.map { JanitorNews("k", $0, sizeBytes: 7, idleMilliseconds: 9) }),
-    .deletedForSpace(["a", [0xfe]], place: "/srv/c on a"), .standings(["a", [0xfe]]), .standings([]),
+    .deletedForSpace(["a", [0xfe]], place: "/srv/c on a", limit: nil),
+    .deletedForSpace(["a"], place: "/srv/c on a", limit: .freeInodes), .standings(["a", [0xfe]]), .standings([]),
     .unreadActions(["a", [0xfe]]),
     .references([
       .part(ActionPart(key: "t", sizeBytes: 7, refs: ["f"])), .action("a", refs: ["t", [0xfe]], isUse: true),

@@ -41,7 +41,7 @@ extension EngineJanitor {
 
   /// A round has one victim, so that the janitor hears of each use in between.
   private mutating func carryOut(_ deletions: Deletions) {
-    for victim in deletions.victims { removeForSpace(victim.key) }
+    for victim in deletions.victims { removeForSpace(victim.key, under: victim.limit) }
     isInPlan = !deletions.endsPlan
     // The next plan must see what this one has freed.
     if deletions.endsPlan, isShort { monitor.session?.disk?.rootForSync?.syncDisk() }
@@ -69,7 +69,7 @@ extension EngineJanitor {
     weighedVersion = monitor.marksVersion
   }
 
-  private mutating func removeForSpace(_ key: Bytes) {
+  private mutating func removeForSpace(_ key: Bytes, under limit: SpaceLimit) {
     let lastUse = monitor.space.lastUse(of: key)
     monitor.attempt { () throws(EngineMonitor.Failure) in
       try monitor.catchUpForRemoval()
@@ -80,7 +80,7 @@ extension EngineJanitor {
         monitor.space.note(.refused(.now), about: key)
         monitor.space.take(.ledgerIsStale)
       case .remove(let things):
-        guard try remove(things, for: .ownPlan) == .removed else { return }
+        guard try remove(things, for: .ownPlan(limit)) == .removed else { return }
         monitor.wantPrune(afterRemovalOfIdleMilliseconds: wallMilliseconds() - (lastUse ?? 0))
       }
     }

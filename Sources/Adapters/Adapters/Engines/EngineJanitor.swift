@@ -6,6 +6,7 @@ import JanitorCore
 import Janitors
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// Removes evicted images and volumes through the engine's API, one at a time, so that it hears of each use in between.
 ///
@@ -14,7 +15,7 @@ struct EngineJanitor: JanitorStore {
   /// What has chosen an entry for its removal.
   enum Cause {
     case eviction(EvictionReason)
-    case ownPlan
+    case ownPlan(SpaceLimit)
   }
 
   enum Outcome {
@@ -179,7 +180,7 @@ struct EngineJanitor: JanitorStore {
       totals.freed += 1
       monitor.ledger.noteRemoved(thing, isEvicted: thing == things.last)
       switch cause {
-      case .ownPlan: monitor.space.noteOwnDeletion(of: Bytes(name), bytes: bytes)
+      case .ownPlan(let limit): monitor.space.noteOwnDeletion(of: Bytes(name), bytes: bytes, under: limit)
       case .eviction(.size): monitor.space.note(.deletedForSpace(bytes: bytes), about: Bytes(name))
       case .eviction: monitor.space.note(.gone, about: Bytes(name))
       }

@@ -50,7 +50,9 @@ extension Janitor {
         monitor.space.note(news, about: key)
         // The store ends the referrers together with the victim, but it may not know yet what an action names.
         let isNewsToStore = key == victim.key || monitor.actions.isAction(key)
-        if case .deletedForSpace = news, isNewsToStore { monitor.space.reports.noteDeletionForSpace(of: key) }
+        if case .deletedForSpace = news, isNewsToStore {
+          monitor.space.reports.noteDeletionForSpace(of: key, under: victim.limit)
+        }
       }
     }
   }
@@ -86,7 +88,7 @@ extension Janitor {
         left[file.place] = nil
         noteUnlinked(entry)
         trash.forget(key)
-        monitor.space.noteOwnDeletion(of: key, bytes: entry.ownBytes)
+        monitor.space.noteOwnDeletion(of: key, bytes: entry.ownBytes, under: victims[file.place].limit)
         monitor.actions.forget(key)
         deleted.append(key)
       }

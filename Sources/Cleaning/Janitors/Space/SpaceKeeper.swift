@@ -145,9 +145,9 @@ package final class SpaceKeeper {
   }
 
   /// For a deletion that the sidecar has not asked for.
-  package func noteOwnDeletion(of key: Bytes, bytes: Int64) {
+  package func noteOwnDeletion(of key: Bytes, bytes: Int64, under limit: SpaceLimit) {
     note(.deletedForSpace(bytes: bytes), about: key)
-    reports.noteDeletionForSpace(of: key)
+    reports.noteDeletionForSpace(of: key, under: limit)
   }
 
   /// Nil if no ledger has this key.

@@ -25,6 +25,8 @@ struct EntryWork: Sendable {
   var age: LeaseAge?
   /// The wave of the original hit, if this request renews an entry that the hit entry refers to.
   var wave: RefsWave?
+  /// The caller of an eviction, if more is known than the hook.
+  var cause: EvictionCause?
 
   var entry: EntryName { cache.entry(key) }
 

@@ -56,6 +56,17 @@ extension RequestBatcher {
       perform(requests, in: cache, by: hook) { continuation.resume(returning: $0) }
     }
   }
+
+  func evict(_ key: Bytes, from cache: SidecarCache, for cause: EvictionCause) async -> EntryResult {
+    context.clock.gate?.wake()
+    return await withCheckedContinuation { continuation in
+      var work = EntryWork(
+        cache: cache, key: key, mark: KeyMark(key), request: .evict, policyNumber: cache.policyNumber)
+      work.cause = cause
+      work.completion = { continuation.resume(returning: $0) }
+      submit([work])
+    }
+  }
 }
 
 /// Collects the results of one batch.

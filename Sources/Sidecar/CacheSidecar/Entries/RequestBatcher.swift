@@ -345,8 +345,11 @@ package final class RequestBatcher: Sendable {
   private func evict(_ evictions: [(work: EntryWork, candidate: EvictionCandidate)]) async -> [EntryWork] {
     if evictions.isEmpty { return [] }
     let revisions: [EntryName: Int64]
-    let reported = Set(evictions.lazy.filter(\.work.hook.isObserver).map(\.work.entry))
-    do { revisions = try await decider.delete(evictions.map(\.work.entry), reported: reported) } catch {
+    var causes: [EntryName: EvictionCause] = [:]
+    for (work, _) in evictions where causes[work.entry]?.isProgram != true {
+      causes[work.entry] = work.hook.isObserver ? .program(work.hook.reporter) : work.cause ?? .caller(nil)
+    }
+    do { revisions = try await decider.delete(evictions.map(\.work.entry), for: causes) } catch {
       for eviction in evictions { finish(eviction.work, .failure(error)) }
       return []
     }

@@ -26,9 +26,9 @@ package final class JanitorReports: Sendable {
 
   func roots(of cache: SidecarCache) -> CacheRoots { duties.roots(of: cache) }
 
-  func noteDeletions(of keys: [Bytes], in place: String, cache: String) {
+  func noteDeletions(of keys: [Bytes], in place: String, for cause: EvictionCause?, cache: String) {
     let now = context.clock.wallMilliseconds()
-    deletions.withLock { $0[cache, default: RecentDeletions()].note(keys, in: place, at: now) }
+    deletions.withLock { $0[cache, default: RecentDeletions()].note(keys, in: place, for: cause, at: now) }
   }
 
   /// Only the sidecar to which the janitor has reported knows that, and only for a while.

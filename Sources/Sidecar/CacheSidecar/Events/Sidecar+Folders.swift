@@ -35,9 +35,10 @@ extension Sidecar {
       let evicted = news.filter { $0.request == .evict }.map(\.key)
       let spared = try await pins.spared(among: evicted, in: cache, from: right)
       try await take(news.filter { $0.request != .evict || !spared.contains($0.key) }, of: cache)
-    case .deletedForSpace(let keys, let place):
-      janitors.noteDeletions(of: keys, in: place, cache: cache.name)
-      if right != .nothing { try await evict(deletedForSpace: keys, from: cache) }
+    case .deletedForSpace(let keys, let place, let limit):
+      let cause = EvictionCause(limit, of: cache.policy)
+      janitors.noteDeletions(of: keys, in: place, for: cause, cache: cache.name)
+      if right != .nothing { try await evict(deletedForSpace: keys, from: cache, for: cause) }
     case .standings(let keys): answer.standings = await standings(of: keys, in: cache)
     case .unreadActions(let keys):
       let unread = try await actions.unread(among: keys, in: cache)

@@ -12,20 +12,22 @@ extension EvictionDecider {
     var lost: [EntryName] = []
   }
 
-  /// - Parameter reported: the entries whose blobs the cache has reported as deleted.
+  /// - Parameter causes: who has deleted each entry.
+  /// - Parameter limit: the cause of the evictions for space.
   /// - Parameter gone: the entries whose deletion has caused this decision.
   func decide(
     _ entries: [StoredEntry], _ purpose: ReferrerWalk.Purpose, _ cache: String, _ basis: EvictionDecision.Basis?,
-    reported: Set<EntryName> = [], after gone: [EntryName] = []
+    causes: [EntryName: EvictionCause] = [:], limit: EvictionCause? = nil, after gone: [EntryName] = []
   ) async throws(SidecarStoreError) -> Outcome {
     let store = context.store
+    let isReported = causes.values.contains(where: \.isProgram)
     var decision = EvictionDecision(
       entries, of: cache, purpose: purpose, basis: basis, layout: context.layout, storesUse: context.storesUse)
     while let need = decision.need {
       switch need {
       case .actionsAreRead: decision.take(actionsAreRead: try await actions.areRead(in: cache))
       // The report may be wrong, and no veto takes back a cascade.
-      case .hasReferences where !reported.isEmpty && rules.hasSubscribers(of: cache): decision.ignoreReferrers()
+      case .hasReferences where isReported && rules.hasSubscribers(of: cache): decision.ignoreReferrers()
       case .hasReferences: decision.take(hasReferences: try await store.hasReferences(in: cache))
       case .walk(.referrers(let names)): decision.take(referrers: try await store.referrers(of: names))
       case .walk(.entries(let names)): decision.take(entries: try await store.readable(names, datedBy: basis?.aging))
@@ -35,8 +37,12 @@ extension EvictionDecider {
       }
     }
     var verdict = decision.verdict(at: context.clock.wallMilliseconds(), newLease: context.leaseNumbers.next)
-    for place in verdict.evictions.indices where !reported.isEmpty && verdict.evictions[place].reason == .deleted {
-      verdict.evictions[place].isDeletedByCache = reported.contains(verdict.evictions[place].entry)
+    for place in verdict.evictions.indices where purpose != .age {
+      switch verdict.evictions[place].reason {
+      case .deleted: verdict.evictions[place].cause = causes[verdict.evictions[place].entry]
+      case .size: verdict.evictions[place].cause = limit
+      case .expired, .cascade: break
+      }
     }
     let changed = try await keep(verdict, cache)
     if purpose != .age, let aging = basis?.aging {

@@ -163,11 +163,12 @@ final class EvictionDecider: Sendable {
 
   /// Evicts these entries now, with all entries that refer to them. Returns the revision of each eviction. An entry
   /// that is missing from the result has changed in the meantime or did not exist.
-  func delete(_ names: [EntryName], reported: Set<EntryName> = []) async throws(SidecarStoreError) -> [EntryName: Int64]
+  func delete(_ names: [EntryName], for causes: [EntryName: EvictionCause]) async throws(SidecarStoreError)
+    -> [EntryName: Int64]
   {
     var done: [EntryName: Int64] = [:]
     for (cache, names) in Self.byCache(names, \.self) {
-      for (entry, revision) in try await remove(names, .deleted, cache, reported: reported).done {
+      for (entry, revision) in try await remove(names, .deleted, cache, causes: causes).done {
         done[entry] = revision
       }
     }
@@ -186,20 +187,20 @@ final class EvictionDecider: Sendable {
   }
 
   private func remove(
-    _ names: [EntryName], _ reason: EvictionReason, _ name: String, reported: Set<EntryName> = [],
+    _ names: [EntryName], _ reason: EvictionReason, _ name: String, causes: [EntryName: EvictionCause] = [:],
     after gone: [EntryName] = []
   ) async throws(SidecarStoreError) -> Outcome {
     var basis: EvictionDecision.Basis?
     if let cache = context.caches[name] { basis = .init(rules: cache.rules, aging: try await context.aging(of: cache)) }
     var seen: Set<EntryName> = []
     let entries = try await context.store.readable(names.filter { seen.insert($0).inserted }, datedBy: basis?.aging)
-    return try await decide(entries, .removal(reason), name, basis, reported: reported, after: gone)
+    return try await decide(entries, .removal(reason), name, basis, causes: causes, after: gone)
   }
 
   /// Evicts these entries of one cache to reduce its size, with all entries that refer to them, except pinned ones.
   /// An entry stays if it was used after it was chosen for its idle time. Returns the number of bytes evicted.
   func shrink(
-    _ victims: [(key: Bytes, idleMilliseconds: Int64)], _ cache: SidecarCache
+    _ victims: [(key: Bytes, idleMilliseconds: Int64)], _ cache: SidecarCache, for limit: EvictionCause?
   ) async throws(SidecarStoreError) -> Int64 {
     let (aging, now) = (try await context.aging(of: cache), context.clock.monotonicMilliseconds())
     let entries = try await context.store.readable(victims.map { cache.entry($0.key) }, datedBy: aging)
@@ -208,7 +209,8 @@ final class EvictionDecider: Sendable {
       let idle = cache.idleMilliseconds(of: record, victim.key, aging, at: now)
       return idle >= victim.idleMilliseconds - Self.idleSpreadMilliseconds
     }
-    return try await decide(found.map(\.1), .size, cache.name, .init(rules: cache.rules, aging: aging)).bytes
+    let basis = EvictionDecision.Basis(rules: cache.rules, aging: aging)
+    return try await decide(found.map(\.1), .size, cache.name, basis, limit: limit).bytes
   }
 
   /// Groups elements by the cache of their entries. Nearly always there is only one.

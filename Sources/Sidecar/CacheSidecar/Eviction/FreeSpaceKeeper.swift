@@ -76,8 +76,9 @@ final class FreeSpaceKeeper: Sendable {
     for cache in names.compactMap({ caches[$0] }) {
       cache.janitor?.usage.withLock { $0.kept = plan.kept[cache.name] }
       let victims = plan.victims.filter { $0.cache == cache.name }.prefix(Int(cache.policy.ownEmitRate ?? .max))
+      let limit = EvictionCause(shortage.resource == .bytes ? .freeBytes : .freeInodes, of: cache.policy)
       for page in Array(victims).parts(of: Self.evictionPage) {
-        _ = try await decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache)
+        _ = try await decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache, for: limit)
       }
     }
     if !plan.victims.isEmpty {

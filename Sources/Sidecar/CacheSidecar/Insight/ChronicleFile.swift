@@ -82,6 +82,19 @@ final class ChronicleFile: Sendable {
     return nil
   }
 
+  /// Calls `body` with the blocks from this one back, for as long as it returns true.
+  func readBack(from newest: UInt64, _ body: (ChronicleBlock) -> Bool) {
+    let step = UInt64(Self.blocksPerRead)
+    var last = newest
+    while last > 0, newest - last < UInt64(ringCount) {
+      let earlier = last - min(last, step)
+      var blocks: [ChronicleBlock] = []
+      read(from: earlier + 1, through: last) { blocks.append($0) }
+      guard blocks.reversed().allSatisfy(body) else { return }
+      last = earlier
+    }
+  }
+
   /// Calls `body` with the blocks of these numbers that are still there, the oldest first. There may be 64 MiB.
   func read(from first: UInt64 = 1, through last: UInt64, _ body: (ChronicleBlock) -> Void) {
     var next = max(first, last >= UInt64(ringCount) ? last - UInt64(ringCount) + 1 : 1)

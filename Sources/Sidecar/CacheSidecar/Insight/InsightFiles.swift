@@ -170,28 +170,36 @@ final class InsightFiles: Sendable {
 
   // MARK: Reading
 
-  func search(_ key: Bytes, in cache: String, epoch: UInt32) -> ChronicleSearch? {
-    noteAcknowledgements(epoch: epoch)
+  /// Writes what is new, and gives the number of the newest block and the times that the cache remembers.
+  private func chronicle(of cache: String) -> (file: ChronicleFile, last: UInt64, seconds: ClosedRange<UInt32>)? {
     flush()
     guard let file = files.withLock({ $0[cache]?.chronicle }), let insight = context.caches[cache]?.insight else {
       return nil
     }
-    let (last, oldest) = insight.update { book, now in
-      let oldest = (now.wall - book.rules.policy.chronicleMilliseconds) / 1_000
-      return ((book.pages?.nextNumber ?? 1) - 1, UInt32(clamping: oldest))
+    return insight.update { book, now in
+      let oldest = UInt32(clamping: (now.wall - book.rules.policy.chronicleMilliseconds) / 1_000)
+      return (file, (book.pages?.nextNumber ?? 1) - 1, oldest...UInt32(clamping: now.wall / 1_000))
     }
-    var search = ChronicleSearch(key, oldestSeconds: oldest)
+  }
+
+  func gone(_ query: GonePage.Query, in cache: String) -> GonePage? {
+    guard let (file, last, seconds) = chronicle(of: cache) else { return nil }
+    var page = GonePage(query, oldestSeconds: seconds.lowerBound, nowSeconds: seconds.upperBound)
+    file.readBack(from: last) { page.add($0) }
+    return page
+  }
+
+  func search(_ key: Bytes, in cache: String, epoch: UInt32) -> ChronicleSearch? {
+    noteAcknowledgements(epoch: epoch)
+    guard let (file, last, seconds) = chronicle(of: cache) else { return nil }
+    var search = ChronicleSearch(key, oldestSeconds: seconds.lowerBound)
     file.read(through: last) { search.add($0) }
     for (name, record) in roster.directory.records { search.noteStart(record.start, of: name) }
     return search
   }
 
   func firstRemembered(among keys: [Bytes], in cache: String) -> Bytes? {
-    flush()
-    guard let file = files.withLock({ $0[cache]?.chronicle }), let insight = context.caches[cache]?.insight else {
-      return nil
-    }
-    let last = insight.update { book, _ in (book.pages?.nextNumber ?? 1) - 1 }
+    guard let (file, last, _) = chronicle(of: cache) else { return nil }
     var unseen = Set(keys.map(KeyMark.stableHash))
     file.read(through: last) { block in
       // swift-format-ignore: ReplaceForEachWithForLoop

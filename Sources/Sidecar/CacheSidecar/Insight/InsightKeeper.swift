@@ -63,6 +63,11 @@ package final class InsightKeeper: Sendable {
     await files.work { self.files.search(key, in: cache.name, epoch: self.journal.epoch) }
   }
 
+  /// Nil if the cache has no chronicle.
+  package func gone(_ query: GonePage.Query, in cache: SidecarCache) async -> GonePage? {
+    await files.work { self.files.gone(query, in: cache.name) }
+  }
+
   /// The first of these keys of which the chronicle has a record.
   func firstRemembered(among keys: [Bytes], in cache: SidecarCache) async -> Bytes? {
     await files.work { self.files.firstRemembered(among: keys, in: cache.name) }

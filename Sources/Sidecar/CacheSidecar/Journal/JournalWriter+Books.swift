@@ -58,11 +58,18 @@ extension JournalWriter {
           let eviction = RecentEvictions.Item(
             key: entry.key, sequence: sequence, generation: generation, reason: reason, sizeBytes: size,
             idleMilliseconds: idle, at: min(now.wall, max(lastUse, 0 &- lastUse) + unused))
+          let cause: EvictionCause? =
+            switch reason {
+            case .deleted: lastUse < 0 ? .program(nil) : .caller(nil)
+            case .size: EvictionCause(nil, of: book.rules.policy)
+            case .expired, .cascade: nil
+            }
           book.note(
             [
               EntryEnd(
                 eviction: eviction, hasOwnTTL: false, registeredAt: registered,
-                deadline: reason == .expired || left <= 0 ? nil : now.steady + left, order: .sequence(sequence))
+                deadline: reason == .expired || left <= 0 ? nil : now.steady + left, order: .sequence(sequence),
+                cause: cause)
             ], at: now)
         }
       case .cancel(let entry, let of, let generation):
@@ -90,6 +97,6 @@ extension EntryEnd {
         reason: candidate.reason, sizeBytes: candidate.record.sizeBytes, idleMilliseconds: candidate.idleMilliseconds,
         at: candidate.decidedAtMilliseconds),
       hasOwnTTL: candidate.record.hasOwnTTL, registeredAt: candidate.record.registeredAtMilliseconds,
-      deadline: candidate.deadlineMilliseconds, order: .revision(revision))
+      deadline: candidate.deadlineMilliseconds, order: .revision(revision), cause: candidate.cause)
   }
 }

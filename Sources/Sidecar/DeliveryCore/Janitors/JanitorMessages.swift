@@ -1,5 +1,6 @@
 import Primitives
 import SidecarCore
+import SpaceRule
 import TextFormats
 
 /// What a janitor has learned about one file, directory, object, image or volume.
@@ -63,7 +64,8 @@ package enum JanitorRequest: Hashable, Sendable {
   /// The entries that have these keys. Only a janitor in the sidecar's process asks this.
   case entriesWithKeys([Bytes])
   /// The janitor has deleted the blobs of these entries for space by itself. See `JanitorCensus.place`.
-  case deletedForSpace([Bytes], place: String)
+  /// Janitors up to release 0.8 name no limit.
+  case deletedForSpace([Bytes], place: String, limit: SpaceLimit?)
   /// Asks for `Standings`.
   case standings([Bytes])
   /// Asks which of these keys have live entries whose references are not known.
@@ -121,9 +123,9 @@ package enum JanitorRequest: Hashable, Sendable {
     case .references(let news):
       writer.writeByte(9)
       for one in news { one.encode(into: &writer) }
-    case .deletedForSpace(let keys, let place):
+    case .deletedForSpace(let keys, let place, let limit):
       writer.writeByte(6)
-      writer.writeText(place)
+      writer.writeText(place + Self.suffix(naming: limit))
       for key in keys { writer.writeBytes(key) }
     }
     return writer.bytes
@@ -145,13 +147,19 @@ package enum JanitorRequest: Hashable, Sendable {
     case 6:
       let place = try reader.readText()
       let keys = try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() }
-      self = .deletedForSpace(keys, place: place)
+      let limit = SpaceLimit.allCases.first { place.hasSuffix(Self.suffix(naming: $0)) }
+      self = .deletedForSpace(keys, place: String(place.dropLast(Self.suffix(naming: limit).count)), limit: limit)
     case 7: self = .standings(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
     case 8: self = .unreadActions(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
     case 9: self = .references(try reader.readAll(ReferenceNews.init))
     default: throw .malformed(offset: 1, "an unknown kind of request")
     }
     try reader.finish()
+  }
+
+  /// The limit is sent at the end of the place, which a sidecar of an earlier release only prints.
+  private static func suffix(naming limit: SpaceLimit?) -> String {
+    limit.map { ", by the limit `\($0.rawValue)`" } ?? ""
   }
 
   private static func news(_ reader: inout ByteReader) throws(DecodingFailure) -> JanitorNews {

@@ -19,6 +19,7 @@ package struct OwnSpace: Sendable {
     package let key: Bytes
     /// See `Standings.Entry.referrers`.
     package let referrers: [Bytes]
+    package let limit: SpaceLimit
   }
 
   /// The store and the sidecar know the time of a use to about a second.
@@ -154,8 +155,10 @@ package struct OwnSpace: Sendable {
     // The plan may be another one than at the time of the question.
     for entry in standings.entries where victims.last == entry.key { victims.removeLast() }
     guard let verdict else { return [] }
-    let confirmed = standings.entries.filter { ledger.isVictim($0.key, of: verdict, sparing: exemptions) }
-    return confirmed.map { Victim(key: $0.key, referrers: $0.referrers) }
+    return standings.entries.compactMap { entry in
+      let limit = ledger.limit(taking: entry.key, by: verdict, sparing: exemptions)
+      return limit.map { Victim(key: entry.key, referrers: entry.referrers, limit: $0) }
+    }
   }
 
   package mutating func dropPlan() {

@@ -1,10 +1,12 @@
 import Primitives
+import SidecarCore
 
 /// The latest blobs of one cache that janitors have deleted for space by themselves, for `why`.
 package struct RecentDeletions: Sendable {
   package struct Deletion: Hashable, Sendable {
     /// See `JanitorCensus.place`.
     package let place: String
+    package let cause: EvictionCause?
     package let wallMilliseconds: Int64
   }
 
@@ -17,9 +19,11 @@ package struct RecentDeletions: Sendable {
 
   package init() {}
 
-  package mutating func note(_ keys: [Bytes], in place: String, at wallMilliseconds: Int64) {
+  package mutating func note(_ keys: [Bytes], in place: String, for cause: EvictionCause?, at wallMilliseconds: Int64) {
     if current.count >= Self.generationCount { previous = exchange(&current, with: [:]) }
-    for key in keys { current[key.hashValue] = Deletion(place: place, wallMilliseconds: wallMilliseconds) }
+    for key in keys {
+      current[key.hashValue] = Deletion(place: place, cause: cause, wallMilliseconds: wallMilliseconds)
+    }
   }
 
   package func last(of key: Bytes) -> Deletion? { current[key.hashValue] ?? previous[key.hashValue] }

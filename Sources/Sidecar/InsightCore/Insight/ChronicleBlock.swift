@@ -14,6 +14,7 @@ import Primitives
 /// | 24 to 27 | time of its first record, in seconds since 1970 |
 /// | 28 to 31 | number of blocks in the ring |
 /// | from 32 on | records |
+/// | after them | the key and the cause of each eviction among them. Releases up to 0.8 write zeros, and do not read it |
 package struct ChronicleBlock: Sendable {
   package static let byteCount = 4_096
   static let headCount = 32
@@ -29,6 +30,7 @@ package struct ChronicleBlock: Sendable {
   package var begunAtSeconds: UInt32
   package var ringCount: UInt32
   package private(set) var records: [UInt8] = []
+  private var notes: [UInt8] = []
 
   package init(number: UInt64, epoch: UInt32, begunAtSeconds: UInt32, ringCount: UInt32 = standardRingCount) {
     self.number = number
@@ -43,11 +45,16 @@ package struct ChronicleBlock: Sendable {
   /// Returns false if the block has no room for the record.
   mutating func append(_ record: ChronicleRecord) -> Bool {
     let count = records.count
+    let notesCount = notes.count
     var writer = ByteWriter()
     swap(&writer.bytes, &records)
     record.encode(into: &writer)
     swap(&writer.bytes, &records)
-    guard Self.headCount + records.count <= Self.byteCount else {
+    swap(&writer.bytes, &notes)
+    record.encodeNote(into: &writer)
+    swap(&writer.bytes, &notes)
+    guard Self.headCount + records.count + notes.count <= Self.byteCount else {
+      notes.removeSubrange(notesCount...)
       records.removeSubrange(count...)
       return false
     }
@@ -65,7 +72,7 @@ package struct ChronicleBlock: Sendable {
     writer.writeFixed(number)
     writer.writeFixed(begunAtSeconds)
     writer.writeFixed(ringCount)
-    var bytes = writer.bytes + records
+    var bytes = writer.bytes + records + notes
     bytes += repeatElement(0, count: Self.byteCount - bytes.count)
     withUnsafeBytes(of: CRC32C.checksum(bytes[4...]).littleEndian) { checksum in
       for (index, byte) in checksum.enumerated() { bytes[index] = byte }
@@ -109,6 +116,7 @@ package struct ChronicleBlock: Sendable {
       begunAtSeconds = try reader.readFixed()
       ringCount = try reader.readFixed()
       records = Array(try reader.readSlice(count: UInt64(head.used)))
+      notes = Array(bytes.dropFirst(Self.headCount + records.count))
     } catch { throw .damaged }
     guard ringCount > 0 else { throw .damaged }
   }
@@ -128,7 +136,12 @@ package struct ChronicleBlock: Sendable {
   /// Calls `body` with each record. A record of an unknown kind ends the block.
   package func forEach(_ body: (ChronicleRecord) -> Void) {
     var reader = ByteReader(records)
-    while !reader.isAtEnd, let record = try? ChronicleRecord(decoding: &reader) { body(record) }
+    var noteReader = ByteReader(notes)
+    while !reader.isAtEnd, var record = try? ChronicleRecord(decoding: &reader) {
+      // The records are of use without their notes.
+      do { try record.decodeNote(from: &noteReader) } catch { noteReader = ByteReader([UInt8]()) }
+      body(record)
+    }
   }
 }
 
@@ -143,8 +156,8 @@ package struct ChroniclePages: Sendable {
   /// Blocks that were dropped because nobody has written them in time.
   package private(set) var lostCount = 0
 
-  /// Four megabytes of blocks wait at most.
-  private static let maxWaiting = 1_024
+  /// Sixteen megabytes of blocks wait at most.
+  private static let maxWaiting = 4_096
 
   package init(nextNumber: UInt64 = 1, epoch: UInt32, ringCount: UInt32 = ChronicleBlock.standardRingCount) {
     self.nextNumber = nextNumber

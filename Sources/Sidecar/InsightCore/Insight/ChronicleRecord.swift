@@ -16,11 +16,25 @@ package struct ChronicleRecord: Hashable, Sendable {
     case acknowledged(String, through: UInt64)
   }
 
+  /// What a block keeps of an eviction after its records.
+  package struct Note: Hashable, Sendable {
+    package let key: Bytes
+    package let cause: EvictionCause?
+
+    package init(_ key: Bytes, cause: EvictionCause?) {
+      self.key = key
+      self.cause = cause
+    }
+  }
+
   package var hash: UInt64
   package var atSeconds: UInt32
   package var event: Event
+  /// Nil unless it is an eviction, and for those that a release up to 0.8 has recorded.
+  package var note: Note?
 
-  package init(_ hash: UInt64, at seconds: UInt32, _ event: Event) {
+  package init(_ hash: UInt64, at seconds: UInt32, _ event: Event, note: Note? = nil) {
+    self.note = note
     self.hash = hash
     atSeconds = seconds
     self.event = event
@@ -96,6 +110,20 @@ package struct ChronicleRecord: Hashable, Sendable {
     case 4: event = .acknowledged(try reader.readText(), through: try reader.readVarint())
     default: throw .malformed(offset: at, "an unknown kind of record")
     }
+  }
+
+  /// Zeros, with which a block is filled up, stand for an eviction without a note.
+  func encodeNote(into writer: inout ByteWriter) {
+    guard case .evicted = event else { return }
+    guard let note else { return writer.writeCount(0) }
+    writer.writeBytes(note.key)
+    EvictionCause.encode(note.cause, into: &writer)
+  }
+
+  mutating func decodeNote(from reader: inout ByteReader) throws(DecodingFailure) {
+    guard case .evicted = event, !reader.isAtEnd else { return }
+    let key = try reader.readBytes()
+    if !key.isEmpty { note = Note(key, cause: try EvictionCause.decode(from: &reader)) }
   }
 
   private static func reporter(_ number: UInt8, _ offset: Int) throws(DecodingFailure) -> Reporter {

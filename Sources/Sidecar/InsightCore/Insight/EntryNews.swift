@@ -70,11 +70,13 @@ package struct EntryEnd: Sendable {
   /// Nil if it has passed.
   package var deadline: Int64?
   package var order: DeadlineChange.Order
+  package var cause: EvictionCause?
 
   package init(
     eviction: RecentEvictions.Item, hasOwnTTL: Bool, registeredAt: Int64 = 0, deadline: Int64?,
-    order: DeadlineChange.Order
+    order: DeadlineChange.Order, cause: EvictionCause? = nil
   ) {
+    self.cause = cause
     self.eviction = eviction
     self.registeredAt = registeredAt
     self.hasOwnTTL = hasOwnTTL

@@ -48,6 +48,7 @@ package struct EntryStory: Sendable {
     package var sequence: UInt64
     /// Nil if the use is unknown.
     package var idleMilliseconds: Int64?
+    package var cause: EvictionCause?
   }
 
   package private(set) var state = State.unknown
@@ -56,7 +57,7 @@ package struct EntryStory: Sendable {
   package private(set) var registered: Report?
   package private(set) var used: Report?
   /// The last eviction. The entry may have come back since.
-  package private(set) var end: End?
+  package var end: End?
   package private(set) var cameBackAt: Int64?
   package private(set) var acknowledgements: [(subscriber: String, at: Int64)] = []
   package private(set) var referrers: [Bytes]
@@ -89,6 +90,7 @@ package struct EntryStory: Sendable {
     case .used(let reporter): used = Report(at: at, by: reporter)
     case .evicted(let reason, let generation, let sequence, let size, let idle):
       end = End(at: at, reason: reason, sequence: sequence, idleMilliseconds: Int64(clamping: idle) &* 1_000)
+      end?.cause = record.note?.cause
       cameBackAt = nil
       self.generation = generation
       sizeBytes = size.bytes
@@ -130,6 +132,26 @@ package struct EntryStory: Sendable {
   }
 }
 
+extension EntryStory.End {
+  /// Whether another sidecar may have decided it, and know more.
+  package var lacksCause: Bool {
+    (reason == .size || reason == .deleted) && [nil, .caller(nil), .program(nil)].contains(cause)
+  }
+
+  /// Completes "it was evicted because …". Releases up to 0.8 have not recorded a cause.
+  package func text(reasonOfCascade: String?) -> String {
+    let idle = idleMilliseconds.map { Advisor.text($0) }
+    switch reason {
+    case .expired: return "it had not been used for \(idle ?? "its TTL")"
+    case .size:
+      let limit = cause?.text ?? "the cache or its disk was too full"
+      return limit + (idle.map { "; it had not been used for \($0)" } ?? "")
+    case .deleted: return cause?.text ?? "it was deleted with `leasehold evict`, over the API, or by another program"
+    case .cascade: return reasonOfCascade ?? "an entry that it refers to was gone"
+    }
+  }
+}
+
 /// The story in sentences.
 extension EntryStory {
   /// `rememberedSince` is the beginning of the chronicle's memory.
@@ -163,7 +185,8 @@ extension EntryStory {
   /// Names the machine and the disk whose space has cost the entry or a copy of it. `stores` are those of the janitors.
   package func sentences(aboutSpace deletion: RecentDeletions.Deletion?, _ stores: [JanitorCensus]) -> [String] {
     if let deletion, end?.reason != .size {
-      return ["Its copy in \(deletion.place) was deleted for space \(Self.time(deletion.wallMilliseconds))."]
+      let cause = deletion.cause.map { ", because \($0.text)" } ?? ""
+      return ["Its copy in \(deletion.place) was deleted for space \(Self.time(deletion.wallMilliseconds))\(cause)."]
     }
     let places = deletion.map { [$0.place] } ?? stores.map(\.place).filter { !$0.isEmpty }
     guard end?.reason == .size, places.count == 1 else { return [] }
@@ -171,15 +194,7 @@ extension EntryStory {
   }
 
   private func line(of end: End) -> String {
-    let idle = end.idleMilliseconds.map { Advisor.text($0) }
-    let reason =
-      switch end.reason {
-      case .expired: "it had not been used for \(idle ?? "its TTL")"
-      case .size: "the cache or its disk was too full\(idle.map { "; it had not been used for \($0)" } ?? "")"
-      case .deleted: "it was deleted with `leasehold evict`, over the API, or by another program"
-      case .cascade: reasonOfCascade ?? "an entry that it refers to was deleted or missing"
-      }
-    return "Evicted \(Self.time(end.at)), because \(reason)."
+    "Evicted \(Self.time(end.at)), because \(end.text(reasonOfCascade: reasonOfCascade))."
   }
 
   private static func line(of present: Present, at now: Int64) -> String {

@@ -34,6 +34,7 @@ extension InsightBook {
   package mutating func recall(_ block: ChronicleBlock, at now: Moment) {
     let oldest = Int64(now.wallSeconds) - rules.policy.chronicleMilliseconds / 1_000
     block.forEach { record in
+      recalled.add(record, in: block.epoch)
       switch record.event {
       case .registered, .revived: _ = self.record.gone.take(record.hash)
       case .evicted(let reason, _, _, let size, let idle) where reason == .expired || reason == .size:

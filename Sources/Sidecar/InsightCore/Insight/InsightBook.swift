@@ -15,6 +15,7 @@ package struct InsightBook: Sendable {
   package private(set) var newsCount: UInt64 = 0
   /// Nil if the cache has no chronicle.
   package var pages: ChroniclePages?
+  var recalled = RecalledEnds()
   package private(set) var rules: CacheRules
   /// Pins, rules, deadlines or bins have changed since the last count began.
   var isOutdated = false
@@ -126,17 +127,23 @@ package struct InsightBook: Sendable {
         DeadlineChange(
           eviction.key, from: EntryFootprint(deadline: end.deadline, size: size), to: nil, usedAt: 0,
           isPinned: rules.isPinned(eviction.key), end.order))
-      pages?.append(
+      appendOnce(
         ChronicleRecord(
           hash, at: UInt32(clamping: eviction.at / 1_000),
           .evicted(
             eviction.reason, generation: eviction.generation, sequence: eviction.sequence, size,
-            idleSeconds: UInt64(max(0, eviction.idleMilliseconds) / 1_000))))
+            idleSeconds: UInt64(max(0, eviction.idleMilliseconds) / 1_000)),
+          note: ChronicleRecord.Note(eviction.key, cause: end.cause)), end.order)
       noteGone(end, hash, size, at: now)
     }
     for end in ends { addToSample(end) }
     record.days.note(evicted: evicted, at: now.wall)
     deadlines.note(changes, at: now.steady)
+  }
+
+  private mutating func appendOnce(_ record: ChronicleRecord, _ order: DeadlineChange.Order) {
+    if case .sequence = order, recalled.take(record, in: pages?.epoch) { return }
+    pages?.append(record)
   }
 
   /// Whether the last use was reported since the start of these figures.
@@ -171,7 +178,7 @@ package struct InsightBook: Sendable {
       _ = record.gone.take(hash)
       record.evictions.cancel(revival.sequence)
       record.days.takeBack(EntryAmount(entries: 1, bytes: revival.after.size.bytes))
-      pages?.append(ChronicleRecord(hash, at: now.wallSeconds, .revived(generation: revival.generation)))
+      appendOnce(ChronicleRecord(hash, at: now.wallSeconds, .revived(generation: revival.generation)), revival.order)
     }
     let changes = revivals.map { revival in
       DeadlineChange(

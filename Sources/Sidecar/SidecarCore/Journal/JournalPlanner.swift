@@ -53,7 +53,7 @@ package struct JournalPlanner: Sendable {
         sizeBytes: candidate.record.sizeBytes, idleMilliseconds: candidate.idleMilliseconds,
         registeredAtMilliseconds: candidate.record.registeredAtMilliseconds,
         lastUseMilliseconds: (candidate.decidedAtMilliseconds - candidate.unusedMilliseconds)
-          * (candidate.isDeletedByCache ? -1 : 1))
+          * (candidate.cause?.isProgram == true ? -1 : 1))
     }
     var append = append(items, after: head, appendID: appendID)
     append.comparisons += guards

@@ -3,6 +3,7 @@ import CacheSidecar
 import DeliveryCore
 import InsightCore
 import Primitives
+import SidecarCore
 import TextFormats
 
 /// Asks the sidecars of the other members what only they know, so that each member gives the same answers. A member that
@@ -13,6 +14,8 @@ package struct OtherMembers: Sendable {
 
   private enum Topic: String {
     case checkup, attached, subscribers
+    /// A cache, the first and the last sequence number, and a prefix in base64 follow it.
+    case causes
     /// The name of a cache follows it.
     case ages
     /// The ID of a pipeline follows it.
@@ -55,6 +58,30 @@ package struct OtherMembers: Sendable {
     return own.map { $0.isConnected ? $0 : byName[$0.name] ?? $0 }
   }
 
+  /// Adds the causes that only the member knows which has decided an eviction. The keys of `ends` begin with `prefix`.
+  func completing(_ ends: [EntryStory.End], below prefix: Bytes, in cache: String) async -> [EntryStory.End] {
+    let sequences = ends.filter(\.lacksCause).map(\.sequence)
+    guard let first = sequences.min(), let last = sequences.max() else { return ends }
+    let answers = await ask("\(Topic.causes) \(cache) \(first) \(last) \(Base64.text(of: prefix))", Self.patience)
+    var completed = ends
+    for causes in answers.values.compactMap({ try? Self.causes(in: $0) }) {
+      for place in ends.indices where completed[place].lacksCause {
+        if let cause = causes[ends[place].sequence] { completed[place].cause = cause }
+      }
+    }
+    return completed
+  }
+
+  private static func causes(in bytes: [UInt8]) throws(DecodingFailure) -> [UInt64: EvictionCause] {
+    var reader = ByteReader(bytes)
+    var causes: [UInt64: EvictionCause] = [:]
+    while !reader.isAtEnd {
+      let sequence = try reader.readVarint()
+      causes[sequence] = try EvictionCause.decode(from: &reader)
+    }
+    return causes
+  }
+
   func ages(of cache: String) async -> [String: AgeBook] {
     await ask("\(Topic.ages) \(cache)", Self.patience).compactMapValues { try? InsightRecord(decoding: $0).ages }
   }
@@ -79,6 +106,7 @@ package struct OtherMembers: Sendable {
       writer.object { Checkup.Attached.encode(api.attachments.facts, into: &$0) }
       return writer.bytes
     case .subscribers?: return encoded(await sidecar.hub.statistics().filter(\.isConnected))
+    case .causes?: return await causes(askedBy: Array(words.dropFirst()), sidecar)
     case .ages?:
       guard let cache = words.last.flatMap({ sidecar.caches[$0] }) else { return [] }
       var record = InsightRecord(at: 0)
@@ -89,6 +117,21 @@ package struct OtherMembers: Sendable {
       return Array(String(sidecar.pipelines.waitingCallCount(of: id)).utf8)
     case nil: return []
     }
+  }
+
+  private static func causes(askedBy words: [String], _ sidecar: Sidecar) async -> [UInt8] {
+    guard words.count >= 3, let cache = sidecar.caches[words[0]] else { return [] }
+    guard let first = UInt64(words[1]), let last = UInt64(words[2]), first <= last else { return [] }
+    let prefix = words.dropFirst(3).first.flatMap { Base64.bytes(of: $0) } ?? Bytes()
+    // The members record evictions in slightly different orders, so these numbers may span more than a page.
+    var query = GonePage.Query(prefix: prefix, limit: 2 * Limits.maxListPage)
+    query.sequences = first...last
+    var writer = ByteWriter()
+    for item in await sidecar.insight.gone(query, in: cache)?.items ?? [] where !item.end.lacksCause {
+      writer.writeVarint(item.end.sequence)
+      EvictionCause.encode(item.end.cause, into: &writer)
+    }
+    return writer.bytes
   }
 
   private static func encoded(_ connected: [SubscriberStatistics]) -> [UInt8] {

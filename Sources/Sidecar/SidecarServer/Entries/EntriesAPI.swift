@@ -91,11 +91,14 @@ struct EntriesAPI: Sendable {
     case "history" where target.rest == nil:
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
       HistoryAPI(sidecar: sidecar, answers: answers).history(cache, responder)
+    case "gone" where target.rest == nil:
+      guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
+      GoneAPI(sidecar: sidecar, otherMembers: otherMembers).list(cache, request, responder)
     case "why":
       guard isRead else { return Self.refuseMethod(request, responder, allow: "GET, HEAD") }
       let guesses = request.parameter("guess") == "true"
       withOwnKey(cache, request, target.rest, responder) {
-        WhyAPI(sidecar: sidecar).why(cache, $0, guesses: guesses, $1)
+        WhyAPI(sidecar: sidecar, otherMembers: otherMembers).why(cache, $0, guesses: guesses, $1)
       }
     case "" where target.rest == nil:
       switch request.method {
@@ -126,7 +129,7 @@ struct EntriesAPI: Sendable {
     withOwnKey(cache, request, path, responder) { key, responder in
       switch request.method {
       case "PUT": register(cache, key, request, responder)
-      case "DELETE": evict(cache, key, by: request.role, responder)
+      case "DELETE": evict(cache, key, request, responder)
       case "GET", "HEAD": show(cache, key, responder)
       default: Self.refuseMethod(request, responder, allow: "DELETE, GET, HEAD, PUT")
       }
@@ -188,13 +191,13 @@ struct EntriesAPI: Sendable {
     }
   }
 
-  private func evict(_ cache: SidecarCache, _ key: Bytes, by role: CallerRole?, _ responder: any HTTPResponder) {
+  private func evict(_ cache: SidecarCache, _ key: Bytes, _ request: HTTPRequest, _ responder: any HTTPResponder) {
     responder.answerFromStore { [sidecar] () async throws(SidecarStoreError) in
-      if let role, try await !sidecar.pins.protected(among: [key], in: cache).isEmpty {
+      if let role = request.role, try await !sidecar.pins.protected(among: [key], in: cache).isEmpty {
         return .problem(
           403, role.refusal(to: "evict \(key), which is pinned or needed by a pinned entry"), field: "key")
       }
-      let result = await sidecar.perform([(key, .evict)], in: cache, hook: .http)[0]
+      let result = await sidecar.evict(key, from: cache, for: request.caller)
       return switch result {
       case .success(.evictionStarted): .json("{\"outcome\":\"evicted\"}\n".utf8, status: 202)
       case .success: .problem(404, "the cache \(cache.name) has no entry \(key)", field: "key")

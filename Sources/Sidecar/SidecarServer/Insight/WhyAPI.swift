@@ -9,6 +9,7 @@ import Wire
 /// Serves `GET /v1/caches/{cache}/why/{key}`: the story of one entry, from the store and the chronicle.
 struct WhyAPI: Sendable {
   let sidecar: Sidecar
+  let otherMembers: OtherMembers
 
   private static let maxReferrers: Int64 = 100
 
@@ -59,21 +60,23 @@ struct WhyAPI: Sendable {
     if let end = story.end, let idle = end.idleMilliseconds {
       story.missingMilliseconds = aging.missingMilliseconds(from: end.at - idle, until: end.at)
     }
+    if let end = story.end { story.end = await otherMembers.completing([end], below: key, in: cache.name)[0] }
     story.reasonOfCascade = cache.earlyEnds.withLock { $0.reason(for: key) }
     let since = search?.rememberedSince ?? now
     let lastUse = [story.used?.at, story.registered?.at].compactMap(\.self).max() ?? now
     let decision = await cache.janitor?.explain(name, lastUseMilliseconds: lastUse) ?? []
     var text = story.state == .unknown && !decision.isEmpty ? [] : story.sentences(at: now, rememberedSince: since)
-    // The chronicle stores the reports of an engine as those of a folder.
-    if sidecar.hearing.ears(of: cache.name).keys.contains(where: \.namesEngine) {
-      text = text.map {
-        $0.replacing("by the kernel", with: "by the engine").replacing("of the folder", with: "of the engine")
-      }
-    }
+    text = text.map { Self.namingEngine(in: $0, of: cache, sidecar) }
     text += story.sentences(
       aboutSpace: sidecar.janitors.lastDeletion(of: key, in: cache.name), sidecar.janitors.folders(of: cache.name))
     let first = story.state == .unknown && decision.isEmpty ? cache.janitor?.firstPass : nil
     return Self.encoded(story, cache.name, key, text: text + decision + (first.map { [$0] } ?? []), since: since)
+  }
+
+  /// The chronicle stores the reports of an engine as those of a folder.
+  static func namingEngine(in text: String, of cache: SidecarCache, _ sidecar: Sidecar) -> String {
+    guard sidecar.hearing.ears(of: cache.name).keys.contains(where: \.namesEngine) else { return text }
+    return text.replacing("by the kernel", with: "by the engine").replacing("of the folder", with: "of the engine")
   }
 
   private static func present(_ view: EntryView, _ aging: Aging) -> EntryStory.Present {
@@ -116,14 +119,7 @@ struct WhyAPI: Sendable {
       if let size = story.sizeBytes { writer.member("size", size) }
       if let registered = story.registered { writer.object("registered") { encode(registered, into: &$0) } }
       if let used = story.used { writer.object("hit") { encode(used, into: &$0) } }
-      if let end = story.end {
-        writer.object("went") { writer in
-          writer.member("time", timestamp: end.at)
-          writer.member("why", end.reason.label)
-          if let idle = end.idleMilliseconds { writer.member("idle", secondsOfMilliseconds: idle) }
-          writer.member("seq", end.sequence)
-        }
-      }
+      if let end = story.end { writer.object("went") { end.encode(into: &$0) } }
       writer.array("acknowledged") { writer in
         for (subscriber, at) in story.acknowledgements {
           writer.object { writer in

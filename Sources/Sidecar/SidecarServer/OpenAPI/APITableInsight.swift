@@ -70,6 +70,14 @@ extension APITable {
         .init(target: "/v1/caches/c/why/?key64=_w", body: "", status: 200),
       ]),
     APIOperation(
+      "GET", "/v1/caches/{cache}/gone", "The evictions in this sidecar's history, newest first.",
+      query: [
+        ("prefix", "Only keys that start with this."), ("limit", "At most this many entries (default: 100)."),
+        ("before", "The `next` of the page before."),
+      ],
+      [.json(200, "One page.", "GonePage"), bad, noCache, .problem(500, "The store refused the request."), silent],
+      examples: [.init(target: "/v1/caches/c/gone?prefix=cas/&limit=10", body: "", status: 200)]),
+    APIOperation(
       "GET", "/v1/deliveries", "The events that each subscriber has not acknowledged yet, and the last 100 evictions.",
       query: [("cache", "Only the evictions of this cache.")],
       [.json(200, "The subscribers and evictions.", "Deliveries"), noCache, silent],
@@ -122,7 +130,12 @@ extension APISchemas {
     ("Day", object("from:s live:Amount freed:Amount hits:i misses:i")),
     ("History", object("cache:s time:s ttl:n days:[Day")),
     ("Report", object("time:s by:\(words(Reporter.allCases.map(\.name)))?")),
-    ("Departure", object("time:s why:\(reasons) idle:n? seq:i")),
+    (
+      "Departure",
+      object("time:s why:\(reasons) idle:n? seq:i by:caller|program? caller:s? limit:high|free|free-inodes?")
+    ),
+    ("Gone", object("key:s? key64:s? state:live|evicting|gone size:i because:s went:Departure")),
+    ("GonePage", object("cache:s entries:[Gone next:s? memory:Memory?")),
     ("Acknowledged", object("subscriber:s time:s")),
     ("Memory", object("since:s")),
     (

@@ -46,7 +46,14 @@ import Testing
     case 4: event = .revived(generation: generator.next())
     default: event = .acknowledged("janitor-\(seconds)", through: generator.next())
     }
-    return ChronicleRecord(generator.next(), at: seconds, event)
+    var record = ChronicleRecord(generator.next(), at: seconds, event)
+    if case .evicted = event, Bool.random(using: &generator) {
+      let causes: [EvictionCause?] = [
+        nil, .caller(nil), .caller("user ada"), .program(reporter), .limit(.size, value: "1GB"),
+      ]
+      record.note = ChronicleRecord.Note(Bytes("key/\(seconds)"), cause: causes[Int(seconds) % causes.count])
+    }
+    return record
   }
 
   @Test("Every record comes back as it was", arguments: [1, 2, 3] as [UInt64])
@@ -135,6 +142,33 @@ import Testing
     #expect(throws: ChronicleBlock.Problem.empty) {
       try ChronicleBlock(decoding: [UInt8](repeating: 0, count: ChronicleBlock.byteCount)[...])
     }
+  }
+
+  @Test("The pages of what has gone have each eviction once, but none that was cancelled or has no key")
+  func gonePages() {
+    var ring = Ring()
+    for number in 1...400 as ClosedRange<UInt32> {
+      let key = Bytes("\(number % 2)/\(number)")
+      let event = ChronicleRecord.Event.evicted(
+        .expired, generation: 1, sequence: UInt64(number), CompactSize(1), idleSeconds: 1)
+      let note = number > 10 ? ChronicleRecord.Note(key, cause: nil) : nil
+      ring.pages.append(ChronicleRecord(KeyMark.stableHash(key), at: number, event, note: note))
+    }
+    append(&ring, "0/12", 401, .revived(generation: 2))
+    var query = GonePage.Query(prefix: "0/", limit: 7)
+    var sequences: [UInt64] = []
+    for _ in 0..<100 {
+      var page = GonePage(query, oldestSeconds: 0, nowSeconds: 500)
+      _ = ring.readable.reversed().allSatisfy { page.add($0) }
+      sequences += page.items.map(\.end.sequence)
+      guard let next = page.next else {
+        #expect(page.sinceSeconds == 10)
+        break
+      }
+      query.before = next
+    }
+    let expected: [UInt64] = Array(stride(from: 400, through: 14, by: -2))
+    #expect(sequences == expected)
   }
 
   // MARK: Stories
