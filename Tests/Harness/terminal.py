@@ -4,6 +4,7 @@ import os
 import pty
 import re
 import select
+import subprocess
 import time
 
 from harness import patient, spawn
@@ -13,6 +14,16 @@ PROMPT = "ready> "
 _BEGINNING = b"\x1b[?2004l"
 # Control sequences to remove: colours, cursor movements, modes.
 _CONTROL = re.compile(r"\x1b\[[0-9;?]*[A-Za-z]|\r")
+
+
+def at_terminal(command, answer):
+    """Returns the exit code and the output of a command whose user types this answer."""
+    keyboard, inner = pty.openpty()
+    os.write(keyboard, f"{answer}\n".encode())
+    done = subprocess.run(list(map(str, command)), stdin=inner, capture_output=True, text=True, timeout=patient(30))
+    os.close(inner)
+    os.close(keyboard)
+    return done.returncode, done.stdout + done.stderr
 
 
 class Terminal:

@@ -41,12 +41,14 @@ struct CheckConfigCommand: ParsableCommand {
   }
 
   /// A cache whose settings cannot be read has a fault instead.
-  private static func warningsAboutSizes(in raw: RawSettings) -> [String] {
-    (raw.values["cache"] ?? []).compactMap { flag in
-      guard let (name, settings) = try? CachePolicy.settings(ofFlag: flag),
-        let warning = settings.first(where: { $0.key == "size" }).flatMap({ CachePolicy.warning(aboutSize: $0.value) })
-      else { return nil }
-      return raw.places.located("cache \"\(name)\": \(warning)", ["cache \(name) size", "cache \(name)", "cache"])
+  private static func warningsAboutCaches(in raw: RawSettings) -> [String] {
+    (raw.values["cache"] ?? []).flatMap { flag -> [String] in
+      guard let (name, settings) = try? CachePolicy.settings(ofFlag: flag) else { return [] }
+      return settings.compactMap { setting in
+        guard let warning = CachePolicy.warning(about: setting.key, setting.value) else { return nil }
+        let places = ["cache \(name) \(setting.key)", "cache \(name)", "cache"]
+        return raw.places.located("cache \"\(name)\": \(warning)", places)
+      }
     }
   }
 
@@ -63,7 +65,7 @@ struct CheckConfigCommand: ParsableCommand {
     var faults: [SettingsError] = []
     do throws(SettingsError) {
       let raw = try Configuration<Settings>.read(arguments)
-      for warning in raw.warnings + warningsAboutSizes(in: raw) { print("!  \(warning)") }
+      for warning in raw.warnings + warningsAboutCaches(in: raw) { print("!  \(warning)") }
       faults = Configuration<Settings>.faults(in: raw)
       if faults.isEmpty, let node = try Settings(raw) as? NodeSettings {
         faults = refusalsByPeers(of: node).map { SettingsError(raw.places.located($0)) }

@@ -44,6 +44,11 @@ struct CacheChoice {
     for place in [argument ?? ".", "."] {
       if let watch = watches.first(where: { candidates.contains($0.cache) && $0.covers(place) }) { return watch.cache }
     }
+    if knowing.isEmpty, let argument, argument.hasSuffix("*") || argument.hasSuffix("/") {
+      let prefix = argument.hasSuffix("*") ? String(argument.dropLast()) : argument
+      for name in names where try await has("gone", withPrefix: prefix, cache: name) { knowing.append(name) }
+      if knowing.count == 1 { return knowing[0] }
+    }
     throw CommandFailure(refusal(argument, among: candidates, isKnown: !knowing.isEmpty), code: .usage)
   }
 
@@ -71,7 +76,13 @@ struct CacheChoice {
     let state = story.status == 200 ? try JSONValue.answer(story.body)["state"]?.plainText : nil
     if let state, state != EntryStory.State.unknown.rawValue { return true }
     let prefix = argument.hasSuffix("*") || text.hasSuffix("/") ? text : text + "/"
-    let page = try await client.send(.GET, own.path("/entries?limit=1&prefix=\(prefix.percentEncodedPath)"))
+    return try await has("entries", withPrefix: prefix, cache: cache)
+  }
+
+  private func has(_ list: String, withPrefix prefix: String, cache: String) async throws -> Bool {
+    var own = options
+    own.cache = cache
+    let page = try await own.client().send(.GET, own.path("/\(list)?limit=1&prefix=\(prefix.percentEncodedPath)"))
     guard page.status == 200, case .array(let entries)? = try JSONValue.answer(page.body)["entries"] else {
       return false
     }

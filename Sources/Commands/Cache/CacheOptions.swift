@@ -2,6 +2,7 @@ import ArgumentParser
 import FolderCommands
 import FoundationEssentials
 import Glibc
+import NIOHTTP1
 import TextFormats
 import Wire
 
@@ -74,6 +75,14 @@ struct CacheOptions: ParsableArguments {
       default: return
       }
     }
+  }
+
+  func pins(_ client: SidecarClient) async throws -> [JSONValue] {
+    guard case .array(let pins)? = try JSONValue.answer(try await client.succeed(.GET, path("/pins")).body)["pins"]
+    else {
+      throw CommandFailure("the answer is not a list of pins: check --api")
+    }
+    return pins
   }
 
   /// Prints the outcome of a command for one key, as a word or as JSON.

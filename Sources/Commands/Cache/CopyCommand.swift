@@ -39,6 +39,9 @@ struct CopyCommand: AsyncParsableCommand {
         "\(Figures.count(Int64(copied), "entry")) copied, \(Figures.count(Int64(known))) known already, "
           + "\(Figures.count(Int64(elsewhere))) of other shares left out, \(pins) pins")
     }
+    if copied + known == 0 {
+      Console.warn("the source has no live entry that belongs to a destination: check --api, --cache and --to")
+    }
   }
 
   private func put(_ path: String, _ body: String, to owner: ShareOwners.Owner) async throws {
@@ -54,25 +57,18 @@ struct CopyCommand: AsyncParsableCommand {
   }
 
   private func copyPins(from source: SidecarClient, to target: ShareOwners) async throws -> Int {
-    let answer = try JSONValue.answer(try await source.succeed(.GET, try options.path("/pins")).body)
-    guard case .array(let pins)? = answer["pins"] else { throw CommandFailure("the answer is not a list of pins") }
+    let pins = try await options.pins(source)
     for pin in pins {
-      if let key = Self.bytes(pin, "key", "key64") {
+      if let key = pin.bytes("key") {
         guard let place = target.place(of: key) else { continue }
         try await put(try options.path("/pins/?key64=\(Base64.text(of: key))"), "", to: target.owners[place])
-      } else if let prefix = Self.bytes(pin, "prefix", "prefix64") {
+      } else if let prefix = pin.bytes("prefix") {
         for owner in target.owners {
           try await put(try options.path("/pins/?prefix64=\(Base64.text(of: prefix))"), "", to: owner)
         }
       }
     }
     return pins.count
-  }
-
-  private static func bytes(_ value: JSONValue, _ text: String, _ base64: String) -> Bytes? {
-    if case .text(let text)? = value[text] { return Bytes(text) }
-    if case .text(let text)? = value[base64] { return Base64.bytes(of: text) }
-    return nil
   }
 
   // MARK: Entries
@@ -90,7 +86,7 @@ struct CopyCommand: AsyncParsableCommand {
       }
       var bodies = [String](repeating: "", count: target.owners.count)
       for entry in entries {
-        guard let key = Self.bytes(entry, "key", "key64"), let place = target.place(of: key) else {
+        guard let key = entry.bytes("key"), let place = target.place(of: key) else {
           elsewhere += 1
           continue
         }

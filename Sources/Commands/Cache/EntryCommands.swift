@@ -20,10 +20,16 @@ struct HitCommand: AsyncParsableCommand {
     if keys == ["-"] { return try await report(names) }
     for argument in keys {
       for key in try await names.keys(argument) {
-        options.say(
-          try await names.succeed(.POST, "hit", key).status == 201 ? "registered" : "live", key: key.text ?? "\(key)")
+        let isNew = try await names.succeed(.POST, "hit", key).status == 201
+        options.say(isNew ? "registered" : "live", key: key.text ?? "\(key)")
+        Self.warnOfPattern(in: key.array)
       }
     }
+  }
+
+  private static func warnOfPattern(in key: [UInt8]) {
+    guard key.contains(UInt8(ascii: "*")) || key.last == UInt8(ascii: "/") else { return }
+    SidecarClient.warnOnce("hit takes no pattern or prefix, so \(Bytes(key)) is one key, and renews no other entry")
   }
 
   private func report(_ names: EntryNames) async throws {
@@ -47,7 +53,9 @@ struct HitCommand: AsyncParsableCommand {
     }
     var lines = InputLines()
     while let line = try lines.next() {
-      body += Self.listed(try names.listedKey(line))
+      let key = try names.listedKey(line)
+      Self.warnOfPattern(in: key)
+      body += Self.listed(key)
       count += 1
       if count == Self.keysPerRequest { try await send() }
     }
@@ -55,6 +63,7 @@ struct HitCommand: AsyncParsableCommand {
     finish(sums, refused)
     if !refused[0].keys.isEmpty { throw ExitCode(CommandFailure.Code.unknown.rawValue) }
     if !refused[1].keys.isEmpty { throw ExitCode(CommandFailure.Code.evicting.rawValue) }
+    if sums["hits"] == 0 { Console.warn("the standard input had no key, so nothing was renewed") }
   }
 
   /// The line of the request for this key.

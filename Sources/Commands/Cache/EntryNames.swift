@@ -21,18 +21,25 @@ struct EntryNames {
     let key: Bytes
     let sizeBytes: Int64
     let isPinned: Bool
+    let isLive: Bool
+    let idleMilliseconds: Int64
 
     init?(_ entry: JSONValue) {
-      let encoded = entry["key64"].flatMap { Base64.bytes(of: $0.plainText[...]) }
-      guard let key = entry["key"].map({ Bytes($0.plainText) }) ?? encoded else { return nil }
+      guard let key = entry.bytes("key") else { return nil }
       self.key = key
       sizeBytes = entry["size"]?.whole ?? 0
       isPinned = entry["pinned"] == .bool(true)
+      isLive = entry["state"] == .text("live")
+      idleMilliseconds = Int64(exactly: ((entry["idle"]?.seconds ?? 0) * 1_000).rounded()) ?? 0
     }
   }
 
   let client: SidecarClient
-  private let options: CacheOptions
+  let options: CacheOptions
+  /// False if a token permits only some changes.
+  let mayRead: Bool
+  /// The part of a divided cache that this sidecar has.
+  let share: String?
   private var folder: FolderSettings?
 
   /// `argument` chooses among the user's watches.
@@ -41,9 +48,10 @@ struct EntryNames {
     (self.options, client) = (options, try options.client())
     // A token may permit hits only. All arguments are keys then.
     let answer = try await client.send(.GET, options.path(""))
-    guard answer.status == 200, let facts = try JSONValue.answer(answer.body)["folder"],
-      case .text(let root)? = facts["root"]
-    else { return }
+    mayRead = answer.status == 200
+    let cache: JSONValue? = answer.status == 200 ? try JSONValue.answer(answer.body) : .none
+    share = cache?["policy"]?["share"]?.plainText
+    guard let facts = cache?["folder"], case .text(let root)? = facts["root"] else { return }
     folder = FolderSettings(root: root)
     try folder?.take(["unit", "layout", "tools"].compactMap { name in facts[name].map { (name, $0.plainText) } })
     folder?.hasExplicitUnit = facts["unit-given"] != nil
@@ -77,6 +85,13 @@ struct EntryNames {
       return key == path ? .key(path) : .part(of: key)
     }
     return hasStar ? .prefix(String(path.dropLast())) : isFolder ? .prefix(path.isEmpty ? "" : path + "/") : .key(path)
+  }
+
+  /// For the commands that delete nothing: a closing slash makes a prefix too.
+  func wideTarget(_ argument: String) throws -> Target {
+    let target = try target(argument, allowsStar: true)
+    if case .key(let key) = target, key.hasSuffix("/") { return .prefix(key) }
+    return target
   }
 
   private static func isFolder(_ path: String) -> Bool {
@@ -130,11 +145,12 @@ struct EntryNames {
     }
   }
 
-  func entries(withPrefix prefix: String) async throws -> [Listed] {
+  func entries(withPrefix prefix: String, limit: Int = .max) async throws -> [Listed] {
     var entries: [Listed] = []
     // The API takes only text as a prefix.
     let text = String(prefix.unicodeScalars.prefix { $0 != "\u{fffd}" })
-    try await options.pages(client, query: text.isEmpty ? "" : "&prefix=\(text.percentEncodedPath)") { page in
+    try await options.pages(client, query: text.isEmpty ? "" : "&prefix=\(text.percentEncodedPath)", limit: limit) {
+      page in
       entries += page.compactMap(Listed.init)
     }
     let typed = Bytes(Invocation.typedBytes(of: prefix))

@@ -27,8 +27,7 @@ struct EvictCommand: AsyncParsableCommand {
     for argument in keys {
       switch try await target(of: argument, names) {
       case .key(let key):
-        _ = try await names.succeed(.DELETE, "entries", Bytes(Invocation.typedBytes(of: key)))
-        options.say("evicting", key: key)
+        try await evict(key, names)
       case .part(let key):
         throw CommandFailure(
           "\(argument) is a part of the entry \(key), which can only be deleted as a whole: name that entry",
@@ -47,13 +46,32 @@ struct EvictCommand: AsyncParsableCommand {
     return exists ? literal : try names.target(argument, allowsStar: true)
   }
 
+  private func evict(_ key: String, _ names: EntryNames) async throws {
+    do {
+      _ = try await names.succeed(.DELETE, "entries", Bytes(Invocation.typedBytes(of: key)))
+    } catch let failure as CommandFailure where failure.code == .unknown && names.mayRead {
+      let advice = try await names.advice(forUnmatched: key, isPrefix: false)
+      throw CommandFailure("\(failure); \(advice)", code: .unknown)
+    }
+    options.say("evicting", key: key)
+  }
+
   private func evictAll(withPrefix prefix: String, named argument: String, _ names: EntryNames) async throws {
-    let entries = try await names.entries(withPrefix: prefix).filter { !$0.isPinned }
+    let all = try await names.entries(withPrefix: prefix)
+    if let share = names.share { Console.warn("this reaches only the share \(share): repeat it at the other nodes") }
+    guard !all.isEmpty else {
+      let advice = try await names.advice(forUnmatched: prefix, isPrefix: true)
+      throw CommandFailure("\(argument) has no entries; \(advice)", code: .unknown)
+    }
+    let entries = all.filter { !$0.isPinned }
     guard !entries.isEmpty else {
       throw CommandFailure("\(argument.printable) has no entries without a pin", code: .unknown)
     }
     let bytes = entries.reduce(0) { $0 &+ $1.sizeBytes }
     Console.complain("\(argument.printable) has \(Figures.count(entries.count, "entry")) (\(Figures.bytes(bytes))).")
+    if all.count > entries.count {
+      Console.complain("Pins keep \(Figures.count(all.count - entries.count, "entry")) more.")
+    }
     guard yes || !Console.hasPerson || Console.asks("Evict them?") else {
       throw CommandFailure("nothing was evicted; answer y, or give --yes to evict without the question")
     }

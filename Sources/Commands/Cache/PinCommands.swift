@@ -1,4 +1,3 @@
-import AdapterCore
 import ArgumentParser
 import InsightCore
 import NIOHTTP1
@@ -17,7 +16,8 @@ struct PinCommand: AsyncParsableCommand {
   @OptionGroup var place: PinPlace
   @Argument(
     help:
-      "A key, a file, a folder, or a key prefix followed by *, such as 'release/*'. A prefix also pins future entries.")
+      "A key, a file, a folder, or a key prefix that ends in / or *, such as 'release/*'. A prefix also pins future entries."
+  )
   var key: String?
   @Argument(help: "Further ones.")
   var more: [String] = []
@@ -31,10 +31,7 @@ struct PinCommand: AsyncParsableCommand {
       _ = try await names.client.succeed(.PUT, options.path(place.path(text, isPrefix: isPrefix)))
       options.say("pinned", key: text + (isPrefix ? "*" : ""))
       if try await warnOfLosses(text, isPrefix: isPrefix, names) { isTooLate = true }
-      guard !options.json, let count = try await coveredCount(text, isPrefix: isPrefix, names) else { continue }
-      // Scripts compare the standard output.
-      let line = "\(text.printable)\(isPrefix ? "*" : "") covers \(Figures.count(count, "entry")) now"
-      Console.complain(count > 0 ? line : "Warning: \(line), so it protects nothing yet; `leasehold ls` shows the keys")
+      try await tellCoverage(text, isPrefix: isPrefix, names)
     }
     if isTooLate { throw ExitCode(CommandFailure.Code.evicting.rawValue) }
   }
@@ -62,28 +59,25 @@ struct PinCommand: AsyncParsableCommand {
     return true
   }
 
-  /// Nil in a cache that has neither a folder nor an engine in the sidecar's process.
-  private func coveredCount(_ text: String, isPrefix: Bool, _ names: EntryNames) async throws -> Int? {
-    if names.hasFolder {
-      return try await names.entries(withPrefix: text).count {
-        isPrefix || $0.key.array == Invocation.typedBytes(of: text)
-      }
+  private func tellCoverage(_ text: String, isPrefix: Bool, _ names: EntryNames) async throws {
+    guard let coverage = try await names.coverage(of: text, isPrefix: isPrefix) else { return }
+    let line = "\(text)\(isPrefix ? "*" : "") \(coverage.text)"
+    if coverage.count == 0 {
+      let advice = try await names.advice(forUnmatched: text, isPrefix: isPrefix)
+      Console.warn("\(line), so it protects nothing yet; \(advice)")
+    } else if !options.json {
+      Console.complain(line.printable)
     }
-    let pin = isPrefix ? text + "*" : text
-    // A token may permit pins only.
-    let answer = try await names.client.send(.GET, options.path(EntryNames.path(of: Bytes(pin), in: "why")))
-    guard answer.status == 200, case .array(let sentences)? = try JSONValue.answer(answer.body)["text"] else {
-      return nil
-    }
-    return PinCoverage.count(ofPin: pin, in: sentences.map(\.plainText))
   }
 
   private func list(_ client: SidecarClient) async throws {
-    let answer = try JSONValue.answer(try await client.succeed(.GET, try options.path("/pins")).body)
-    guard case .array(let pins)? = answer["pins"] else {
-      throw CommandFailure("the answer is not a list of pins: check --api")
-    }
+    let pins = try await options.pins(client)
     for pin in pins { print(options.json ? pin.jsonText : Self.shown(pin)) }
+    // The API stores such a pin as a key, and so did this command up to release 0.8.
+    let prefixes = Set(pins.compactMap { $0["prefix"]?.plainText })
+    for key in pins.compactMap({ $0["key"]?.plainText }) where key.hasSuffix("/") && !prefixes.contains(key) {
+      Console.warn("the pin \(key) covers only this one key; pin it again to keep all that begin with it")
+    }
   }
 
   private static func shown(_ pin: JSONValue) -> String {
@@ -106,20 +100,34 @@ struct UnpinCommand: AsyncParsableCommand {
     let names = try await EntryNames(&options, for: key)
     // A pin may have been stored as it was typed, through the API or by an earlier release.
     let typed = place.exact ? place.path(key, isPrefix: false) : "/pins/\(key.percentEncodedPath)"
+    var isPrefix = !place.exact && key.hasSuffix("*")
+    var text = isPrefix ? String(key.dropLast()) : key
     if try await names.client.send(.DELETE, options.path(typed)).status != 204 {
-      let (text, isPrefix) = try place.pin(key, names)
-      _ = try await names.client.succeed(.DELETE, options.path(place.path(text, isPrefix: isPrefix)))
+      (text, isPrefix) = try place.pin(key, names)
+      let answer = try await names.client.send(.DELETE, options.path(place.path(text, isPrefix: isPrefix)))
+      if answer.status == 404, names.mayRead {
+        throw CommandFailure(
+          "the cache \(try options.name()) has no such pin as \(key); `leasehold pin` lists them", code: .unknown)
+      }
+      _ = try SidecarClient.checked(answer)
     }
     options.say("unpinned", key: key)
+    guard let coverage = try await names.coverage(of: text, isPrefix: isPrefix || key.hasSuffix("/")) else { return }
+    if coverage.pinnedCount > 0 {
+      let count = Figures.count(coverage.pinnedCount, "entry")
+      Console.warn("another pin or a rule still keeps \(count) of \(key); `leasehold pin` lists the pins")
+    } else if coverage.count > 0, !options.json {
+      Console.complain("\(key.printable) \(coverage.text), which can expire again")
+    }
   }
 }
 
 struct PinPlace: ParsableArguments {
-  @Flag(help: "Treat a trailing * as part of the key, not as a wildcard.")
+  @Flag(help: "Treat a trailing * or / as part of the key, not as a wildcard.")
   var exact = false
 
   func pin(_ argument: String, _ names: EntryNames) throws -> (text: String, isPrefix: Bool) {
-    switch try names.target(argument, allowsStar: !exact) {
+    switch try exact ? names.target(argument) : names.wideTarget(argument) {
     case .key(let key), .part(let key): (key, false)
     case .prefix(let prefix): (prefix, true)
     }

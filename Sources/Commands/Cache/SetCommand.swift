@@ -48,10 +48,7 @@ struct SetCommand: AsyncParsableCommand {
       due += Self.amount(effect["due"])
       overLimit += Self.amount(effect["over_limit"])
     }
-    for setting in settings where setting.hasPrefix("size=") {
-      let warning = CachePolicy.warning(aboutSize: String(setting.dropFirst("size=".count)))
-      if let warning { Console.complain("Warning: \(warning.printable)") }
-    }
+    for setting in settings { try await tellMatches(of: setting, in: cache) }
     if overLimit.entries > 0 { tell("The new limit evicts \(Self.words(overLimit)) at once.") }
     if shortened.entries > 0 {
       let part = cache["policy"]?["share"].map { clients.count == 1 ? " in the share \($0.plainText)" : "" } ?? ""
@@ -65,6 +62,27 @@ struct SetCommand: AsyncParsableCommand {
     print("\(try options.name()): \(settings.joined(separator: " ")) applies to all entries")
   }
 
+  private static func sides(of setting: String) -> (name: String, value: String) {
+    let name = String(setting.prefix { $0 != "=" })
+    return (name, String(setting.dropFirst(name.count + 1)))
+  }
+
+  private func tellMatches(of setting: String, in cache: JSONValue) async throws {
+    let (name, value) = Self.sides(of: setting)
+    if let warning = CachePolicy.warning(about: name, value) { Console.warn(warning) }
+    if value.isEmpty, cache["overrides"]?[name] == nil {
+      Console.warn("\(setting) changes nothing: it restores the configured value, which is in force already")
+    }
+    guard name == "rules" else { return }
+    var options = options
+    let names = try await EntryNames(&options, for: nil)
+    for prefix in try PrefixRule.parse(value, cache: options.name()).compactMap(\.prefix.text) {
+      guard let coverage = try await names.coverage(of: prefix, isPrefix: true) else { continue }
+      let line = "the rule for \(prefix) \(coverage.text)"
+      if coverage.count == 0 { Console.warn(line) } else { Console.complain(line.printable) }
+    }
+  }
+
   /// The body of the PUT, which replaces all overrides. A value that the configuration has already stays the configuration's.
   private func overrides(of cache: JSONValue) throws -> [UInt8] {
     guard case .object(let members)? = cache["overrides"] else {
@@ -72,8 +90,7 @@ struct SetCommand: AsyncParsableCommand {
     }
     var overrides = Dictionary(members.map { ($0.name, $0.value.plainText) }) { $1 }
     for setting in settings {
-      let name = String(setting.prefix { $0 != "=" })
-      let value = String(setting.dropFirst(name.count + 1))
+      let (name, value) = Self.sides(of: setting)
       // The API prints `1w` as `7d`.
       let printed = DurationText.milliseconds(value).map(DurationText.text) ?? value
       // The policy shows `refs=renew` also where the keys decide.

@@ -21,8 +21,10 @@ struct ImportCommand: AsyncParsableCommand {
       "Adopt an existing cache in a directory or an S3 bucket: register each file with its idle time.",
     discussion: """
       Each file's first lease is shortened by the time for which the file has already been unused, so the first \
-      evictions do not wait for a whole TTL. Entries that are already registered are not changed, so you can \
-      safely run the command again. Links are not followed. If several nodes share the cache, give --api once for \
+      evictions do not wait for a whole TTL. On a terminal, the command shows how much would be evicted at once, \
+      and asks. Of the units, it takes `file` and `uploads`. Entries that are already registered are not changed, \
+      so you can safely run the command again. \
+      Links are not followed. If several nodes share the cache, give --api once for \
       each node: every file is registered at the node that is responsible for its key.
       """)
 
@@ -37,67 +39,152 @@ struct ImportCommand: AsyncParsableCommand {
   @Option(help: ArgumentHelp("Save the progress in this file, and resume from it on the next run.", valueName: "file"))
   var state: String?
   @OptionGroup var folder: FolderOptions
-  @Flag(help: "Show what would be registered, but register nothing.")
+  @Flag(help: "Show what would be registered and how much would be evicted at once, but register nothing.")
   var dryRun = false
+  @Flag(name: [.short, .long], help: "Do not ask.")
+  var yes = false
 
   private static let filesPerRequest = 1_000
 
   func validate() throws {
     try bucket.validate(root: root)
     if rate < 0 { throw ValidationError("--rate must be 0 or more") }
-    if folder.unit.defaultValueDescription != "file" {
+    if !["file", FolderSettings.uploadsUnit].contains(folder.unit.defaultValueDescription) {
       throw ValidationError(
-        "an import registers files, so its only --unit is file; `leasehold watch` supports the other units")
+        "an import registers files, so its --unit is file or uploads; `leasehold watch` supports the other units")
     }
   }
 
   mutating func run() async throws {
-    for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
     let store = try bucket.client()
     if let root, let reason = RootGuard.foreignIndex(in: root) { throw CommandFailure("\(root): \(reason)") }
-    if !dryRun { try await options.chooseCache() }
+    if dryRun { return try await rehearse(store) }
     // Reports a wrong cache or address before the walk begins.
-    let owners = dryRun ? nil : try await ShareOwners(options.clients(), of: options)
-    let place = store.map { "\($0.place)" } ?? resolvedPath(root ?? "")
-    let name = try options.name()
-    let position = state.map { ImportPosition(path: $0, subject: "\(name) \(layout) \(place)") }
-    let after = try position?.load() ?? []
+    let owners = try await findOwners()
     let progress = ImportProgress(isJSON: options.json)
-    if !after.isEmpty { progress.note("resuming after \(FolderPath(names: after).pathText)") }
-    var feed = try feed(store, after: FolderPath(names: after), progress)
+    let (position, after) = try start(in: store, progress)
+    if !yes, Console.hasPerson { try await ask(owners, store, after: after) }
+    Self.catchSignals()
+    var feed = try feed(store, after: after, progress)
+    progress.begin()
     try await register(&feed, owners, position, progress)
-    progress.finish(feed.skipped, isInterrupted: stopRequested.load(ordering: .relaxed), isDryRun: dryRun)
-    if let doubt = feed.skipped.doubt { progress.complain(doubt) }
-    if let path = feed.skipped.foreign.first, let advice = try JanitorLayout(layout).advice(forPath: path) {
-      progress.complain(advice)
-    }
-    if stopRequested.load(ordering: .relaxed) { throw ExitCode(130) }
-    if feed.skipped.unreadable > 0 { throw ExitCode(CommandFailure.Code.failed.rawValue) }
+    try summarize(feed, isWhole: after.isEmpty, progress)
+    try checkEnd(of: feed)
     try position?.remove()
   }
 
-  private func feed(_ store: BucketClient?, after: FolderPath, _ progress: ImportProgress) throws -> any ImportFeed {
+  /// The list of files needs no sidecar.
+  private mutating func rehearse(_ store: BucketClient?) async throws {
+    let progress = ImportProgress(isJSON: options.json)
+    var preview: ImportPreview?
+    var failure = ""
+    do {
+      let owners = try await findOwners()
+      preview = try await ImportPreview(owners, of: options, root: root)
+    } catch {
+      failure = "\(error)"
+    }
+    let after = try start(in: store, progress).after
+    Self.catchSignals()
+    var feed = try feed(store, after: after, progress)
+    while !stopRequested.load(ordering: .relaxed),
+      let batch = try await feed.next(maxFiles: Self.filesPerRequest, now: wallMilliseconds())
+    {
+      progress.show(batch)
+      preview?.add(batch)
+    }
+    try summarize(feed, isWhole: after.isEmpty, progress)
+    if let preview { _ = preview.show() } else { Console.warn("how much would be evicted is not known: \(failure)") }
+    try checkEnd(of: feed)
+  }
+
+  private func ask(_ owners: ShareOwners, _ store: BucketClient?, after: FolderPath) async throws {
+    var preview = try await ImportPreview(owners, of: options, root: root)
+    var feed = try feed(store, after: after, nil)
+    while let batch = try await feed.next(maxFiles: Self.filesPerRequest, now: wallMilliseconds()) {
+      preview.add(batch)
+    }
+    guard preview.show() else { return }
+    if after.isEmpty { try warnOfIdlePatterns(in: feed) }
+    guard Console.asks("Import the files?") else {
+      throw CommandFailure("nothing was imported; answer y, or give --yes to import without the question")
+    }
+  }
+
+  private mutating func findOwners() async throws -> ShareOwners {
+    try await options.chooseCache()
+    return try await ShareOwners(options.clients(), of: options)
+  }
+
+  private static func catchSignals() {
+    for number in [SIGTERM, SIGINT] { signal(number) { _ in stopRequested.store(true, ordering: .relaxed) } }
+  }
+
+  private func start(
+    in store: BucketClient?, _ progress: ImportProgress
+  ) throws -> (position: ImportPosition?, after: FolderPath) {
+    let place = store.map { "\($0.place)" } ?? resolvedPath(root ?? "")
+    let name = try options.name()
+    let position = state.map { ImportPosition(path: $0, subject: "\(name) \(layout) \(place)") }
+    let after = FolderPath(names: try position?.load() ?? [])
+    if !after.isEmpty { progress.note("resuming after \(after.pathText)") }
+    return (position, after)
+  }
+
+  /// `isWhole`: the walk has not resumed an earlier one.
+  private func summarize(_ feed: any ImportFeed, isWhole: Bool, _ progress: ImportProgress) throws {
+    let isInterrupted = stopRequested.load(ordering: .relaxed)
+    progress.finish(feed.skipped, isInterrupted: isInterrupted, isDryRun: dryRun)
+    if let doubt = feed.skipped.doubt {
+      let remedy = ". What is left out never expires: if all files here are uploads, give --unit uploads"
+      progress.complain(try settings().takesEveryName ? doubt : doubt + remedy)
+    }
+    if let path = feed.skipped.foreign.first, let advice = try JanitorLayout(layout).advice(forPath: path) {
+      progress.complain(advice)
+    }
+    guard isWhole, !isInterrupted else { return }
+    if progress.files == 0 { Console.warn("\(root ?? "this place in the bucket") has no file to import") }
+    try warnOfIdlePatterns(in: feed)
+  }
+
+  private func warnOfIdlePatterns(in feed: any ImportFeed) throws {
+    for warning in folder.warningsOfIdlePatterns(in: [(try settings(), feed.matchedPatterns)]) {
+      Console.complain(warning.printable)
+    }
+  }
+
+  private func checkEnd(of feed: any ImportFeed) throws {
+    if stopRequested.load(ordering: .relaxed) { throw ExitCode(130) }
+    if feed.skipped.unreadable > 0 { throw ExitCode(CommandFailure.Code.failed.rawValue) }
+  }
+
+  private func settings() throws -> FolderSettings {
     var settings = FolderSettings(root: root ?? "")
     settings.layout = layout
     try folder.apply(to: &settings)
-    if store == nil { settings.anchorExcludedPaths() }
-    let rules = FolderRules(settings, includeWins: true)
+    if root != nil { settings.anchorExcludedPaths() }
+    return settings
+  }
+
+  /// The walk before the question has no `progress`: the next one reports the same.
+  private func feed(_ store: BucketClient?, after: FolderPath, _ progress: ImportProgress?) throws -> any ImportFeed {
+    let rules = FolderRules(try settings(), includeWins: true)
     if let store { return try BucketListing(store, rules, after: after.isEmpty ? nil : Bytes(after)) }
-    let root = try FolderRoot(path: settings.root)
+    let root = try FolderRoot(path: rules.settings.root)
     if !folder.ignoresTimes, root.mount.recording == .never {
-      progress.complain(
+      progress?.complain(
         """
         \(root.path) is mounted with noatime, so reads leave no trace: all files count as used now (with \
         --ignore-times, as last used when they were written)
         """
       )
     }
-    if progress.wantsTotal { progress.total = Self.count(root, rules, after: after) }
-    return try ImportSource(root, rules, after: after, report: progress.complain)
+    if let progress, progress.wantsTotal, !dryRun { progress.total = Self.count(root, rules, after: after) }
+    return try ImportSource(root, rules, after: after) { progress?.complain($0) }
   }
 
   private func register(
-    _ source: inout any ImportFeed, _ owners: ShareOwners?, _ position: ImportPosition?, _ progress: ImportProgress
+    _ source: inout any ImportFeed, _ owners: ShareOwners, _ position: ImportPosition?, _ progress: ImportProgress
   ) async throws {
     let begun = ContinuousClock.now
     // At most a second's worth of files per request.
@@ -106,12 +193,8 @@ struct ImportCommand: AsyncParsableCommand {
     while !stopRequested.load(ordering: .relaxed),
       let batch = try await source.next(maxFiles: size, now: wallMilliseconds())
     {
-      if let owners {
-        if batch.files > 0 { progress.add(try await send(batch, to: owners), batch, old: owners.oldCount(in: batch)) }
-      } else {
-        progress.show(batch)
-      }
-      if !dryRun { try position?.save(batch.position) }
+      if batch.files > 0 { progress.add(try await send(batch, to: owners), batch, old: owners.oldCount(in: batch)) }
+      try position?.save(batch.position)
       sent += batch.files
       if rate > 0 {
         let due = begun + .milliseconds(Int64(sent) * 1_000 / Int64(rate))

@@ -14,9 +14,9 @@ final class ImportProgress {
   var total: Int?
   private let isJSON: Bool
   private let isTerminal = isatty(STDOUT_FILENO) == 1
-  private let begun = ContinuousClock.now
+  private var begun = ContinuousClock.now
   private var shownAt = ContinuousClock.now
-  private var files = 0
+  private(set) var files = 0
   private var bytes: Int64 = 0
   private var registered = 0
   private var known = 0
@@ -29,6 +29,9 @@ final class ImportProgress {
 
   /// Counting needs an extra walk, so it is only done for the bar.
   var wantsTotal: Bool { isTerminal && !isJSON }
+
+  /// The time of a question does not count.
+  func begin() { begun = .now }
 
   func add(_ answer: ImportAnswer, _ batch: ImportBatch, old: Int) {
     due += min(old, answer.registered)

@@ -1,6 +1,14 @@
+import Primitives
 import TextFormats
 
 extension JSONValue {
+  /// The member of this name, or the one in base64 that stands for it.
+  func bytes(_ name: String) -> Bytes? {
+    if case .text(let text)? = self[name] { return Bytes(text) }
+    if case .text(let text)? = self[name + "64"] { return Base64.bytes(of: text) }
+    return nil
+  }
+
   /// Parses an answer of the sidecar. Throws `CommandFailure` if it is not JSON.
   static func answer(_ text: String) throws -> JSONValue {
     do { return try JSONValue(parsing: Array(text.utf8)[...], maxBytes: text.utf8.count) } catch {

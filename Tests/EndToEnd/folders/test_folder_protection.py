@@ -94,7 +94,8 @@ class TemporaryFiles(Folder):
 class Rules(Folder):
     def test_import_and_watch_agree_on_what_an_entry_is(self):
         self.write(["blob", "a.lock", "stats.db", "tmp/t", "x/.hg/store", "x/main.c"], age=10 * DAY)
-        listed = self.run_as_user(leasehold(), "import", "--dry-run", "--cache", "c", "--root", self.root).stdout
+        listed = self.run_as_user(
+            leasehold(), "import", "--dry-run", "--cache", "c", "--root", self.root, "--api", f"unix:{self.space}/none").stdout
         self.watch(ttl="30d")
         self.assertEqual(({"blob"}, ["blob"]), (self.known(), [json.loads(line)["key"] for line in listed.splitlines()]))
 

@@ -2,26 +2,14 @@
 
 import gzip
 import json
-import os
-import pty
-import subprocess
 import unittest
 
 from cache_servers import ShippedNginx, ShippedNode
 from folder_site import Folder, names, needs_root
-from harness import Node, Workspace, leasehold, patient, run, total, wait_until
+from harness import Node, Workspace, leasehold, run, total, wait_until
+from terminal import at_terminal
 
 MB = 1_000_000
-
-
-def at_terminal(command, answer):
-    """Returns the exit code and the output of a command whose user types this answer."""
-    keyboard, inner = pty.openpty()
-    os.write(keyboard, f"{answer}\n".encode())
-    done = subprocess.run(list(map(str, command)), stdin=inner, capture_output=True, text=True, timeout=patient(30))
-    os.close(inner)
-    os.close(keyboard)
-    return done.returncode, done.stdout + done.stderr
 
 
 class OfAServer(unittest.TestCase):
@@ -78,7 +66,8 @@ class Pins(OfAServer):
         self.register(["part", "other", "gcc/1", "gcc/2"], ttl="1s")
         self.register(["one"], ttl="1s", refs=["part"])
         self.wait_evicting(5)
-        self.assertEqual("pinned\npinned\n", self.command("pin", "one", "gcc/*"))
+        self.assertEqual(
+            "pinned\npinned\none covers 1 entry now\ngcc/* covers 2 entries now\n", self.command("pin", "one", "gcc/*"))
         self.assertEqual({"other"}, self.keys("evicting"))
         self.assertEqual(["other"], [line.split()[-1] for line in self.command("dry-run").splitlines() if " expired " in line])
         self.assertIn("pinned", self.command("why", "gcc/1").lower())
@@ -102,7 +91,7 @@ class Pins(OfAServer):
         subscriber.send("ack 1 2")
         self.wait_evicting(0)
         self.assertIn("gone was deleted already", self.command("pin", "gone"))
-        self.assertEqual("pinned\n", self.command("pin", "future"))
+        self.assertRegex(self.command("pin", "future"), r"^pinned\nWarning: future covers 0 entries now.*\n$")
 
 
 class Prefixes(OfAServer):

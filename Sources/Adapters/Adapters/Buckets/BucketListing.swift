@@ -15,6 +15,7 @@ package struct BucketListing: ImportFeed {
   private var isAtEnd = false
   private var objects: ArraySlice<StoredObject> = []
   package private(set) var skipped = SkippedFiles()
+  package private(set) var matchedPatterns: Set<String> = []
 
   /// - Parameter after: the object after which to begin; nil for all. It need not exist any more.
   package init(_ client: BucketClient, _ rules: FolderRules, after: Bytes?) throws(JanitorError) {
@@ -36,6 +37,7 @@ package struct BucketListing: ImportFeed {
         batch.add(key, sizeBytes: object.sizeBytes, idleMilliseconds: idle)
       } else {
         skipped.add(object.key.array, protection)
+        matchedPatterns.formUnion(rules.exclusions(of: FolderPath(names: names), isFolder: false))
       }
     }
     return batch.position.isEmpty ? nil : batch

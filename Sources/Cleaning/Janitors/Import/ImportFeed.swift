@@ -5,6 +5,8 @@ import TextFormats
 /// Where an import gets its registrations from: a folder or a bucket.
 package protocol ImportFeed {
   var skipped: SkippedFiles { get }
+  /// The exclusions that have left something out.
+  var matchedPatterns: Set<String> { get }
 
   /// Returns the next batch; nil at the end. `now` is in milliseconds since 1970.
   mutating func next(maxFiles: Int, now: Int64) async throws -> ImportBatch?
@@ -16,6 +18,7 @@ package struct ImportBatch {
   package private(set) var lines: [(key: Bytes, end: Int)] = []
   /// How long the file of each line has been unused.
   package private(set) var idleMilliseconds: [Int64] = []
+  package private(set) var sizesBytes: [Int64] = []
   package private(set) var bytes: Int64 = 0
   /// The last file that was read. After the batch is registered, a later import may begin after this file.
   package var position: [[UInt8]] = []
@@ -35,6 +38,7 @@ package struct ImportBatch {
     writer.endLine()
     lines.append((key, writer.bytes.count))
     idleMilliseconds.append(idle)
+    sizesBytes.append(sizeBytes)
     bytes += sizeBytes
   }
 }
@@ -45,7 +49,7 @@ package struct SkippedFiles {
   package private(set) var foreign: (count: Int, first: String?) = (0, nil)
   /// Files of the cache program's own, checkouts, and what the user has excluded.
   package private(set) var leftOut: (count: Int, first: String?) = (0, nil)
-  /// The first path that was left out for lack of evidence, with the reason and the remedy.
+  /// The first path that was left out without the user's word, with the reason.
   package private(set) var doubt: String?
   package private(set) var links = 0
   /// Sockets, devices and other file systems.
@@ -56,16 +60,16 @@ package struct SkippedFiles {
 
   /// Without a protection, the file has no key.
   package mutating func add(_ path: FolderPath, _ protection: Protection?) {
-    if doubt == nil, let protection, case let reason = KeepReason.protected(protection), reason.doubt != nil {
-      doubt = "\(path.pathText) is left out because \(reason.explanation.text); \(reason.explanation.remedy)"
-    }
     switch protection {
     case nil: foreign = (foreign.count + 1, foreign.first ?? path.pathText)
     case .notAnEntry: break
     case .symbolicLink: links += 1
     case .specialFile, .mount: others += 1
     case .unreadable: unreadable += 1
-    default: leftOut = (leftOut.count + 1, leftOut.first ?? path.pathText)
+    case let protection?:
+      leftOut = (leftOut.count + 1, leftOut.first ?? path.pathText)
+      guard doubt == nil, protection != .excluded else { return }
+      doubt = "\(path.pathText) is left out because \(KeepReason.protected(protection).explanation.text)"
     }
   }
 }

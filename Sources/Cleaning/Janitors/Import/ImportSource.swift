@@ -24,6 +24,8 @@ package struct ImportSource: ImportFeed {
     walk.sortedAfter = after
   }
 
+  package var matchedPatterns: Set<String> { walk.matchedPatterns }
+
   package mutating func next(maxFiles: Int, now: Int64) -> ImportBatch? {
     var batch = ImportBatch()
     while batch.files < maxFiles, var entry = walk.next() {

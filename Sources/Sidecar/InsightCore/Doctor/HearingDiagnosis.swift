@@ -101,8 +101,15 @@ struct HearingDiagnosis {
         "\(key) \(ago), says \(latest.kind == .folder ? Self.reporter(of: latest) : latest.source)")
     }
     if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
-    let place = isHere ? "by the HTTP API or a subscriber's keep" : "before this sidecar started, or at another sidecar"
+    let place = isHere ? "by the HTTP API or a subscriber's keep" : origin(ofReportBefore: heard)
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
+  }
+
+  /// The origin of a report that was not a use at this sidecar.
+  private func origin(ofReportBefore milliseconds: Int64) -> String {
+    if milliseconds > checkup.runningMilliseconds { return "before this sidecar started" }
+    let isAlone = checkup.members.count == 1 && checkup.attached.isEmpty
+    return isAlone ? "by an import" : "at another sidecar, or by an import"
   }
 
   private static func reporter(of hook: Checkup.Hook) -> String {

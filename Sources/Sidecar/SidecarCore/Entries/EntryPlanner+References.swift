@@ -31,12 +31,9 @@ extension EntryPlanner {
     registration.refs == nil && (isWritten || after.refs.isEmpty) && policy.refs.isAction(entry.key)
   }
 
-  /// How long a new entry counts as unused. An adopted entry that an action may need gets a whole lease: clients may
-  /// use it without asking for it, and what refers to it is read later.
+  /// How long a new entry counts as unused.
   func idleMilliseconds(of entry: EntryName, _ registration: EntryRegistration) -> Int64 {
-    guard let idle = registration.idleMilliseconds else { return 0 }
-    // A value above 0 marks the lease as that of an adopted entry.
-    return policy.refs.mayBeNeeded(entry.key) ? min(idle, 1) : idle
+    registration.idleMilliseconds.map { policy.countedIdleMilliseconds($0, ofAdopted: entry.key) } ?? 0
   }
 
   /// The references of an action have been read. Its lease stays as it is. The change fails if the action was written

@@ -49,8 +49,7 @@ package struct EvictionCandidate: Hashable, Sendable {
   package var endedAtMilliseconds: Int64?
   /// Wall time, milliseconds since 1970.
   package var decidedAtMilliseconds: Int64 = 0
-  /// The cache's log or folder has reported that the blob is deleted.
-  package var isDeletedByCache = false
+  package var cause: EvictionCause?
 
   package init(
     entry: EntryName, record: EntryRecord, recordRevision: Int64, reason: EvictionReason,

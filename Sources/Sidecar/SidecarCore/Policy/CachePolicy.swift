@@ -216,6 +216,13 @@ package struct CachePolicy: Hashable, Sendable {
       jitterMilliseconds: jitter(forChecksum: checksum, ttlMilliseconds: ttl), lateMilliseconds: lateMilliseconds)
   }
 
+  /// An adopted entry that an action may need gets a whole lease: clients may use it without asking for it, and what
+  /// refers to it is read later.
+  package func countedIdleMilliseconds(_ idle: Int64, ofAdopted key: Bytes) -> Int64 {
+    // A value above 0 marks the lease as that of an adopted entry.
+    refs.mayBeNeeded(key) ? min(idle, 1) : idle
+  }
+
   /// The lease terms of a registered entry.
   package func terms(for key: Bytes, _ record: EntryRecord) -> LeaseTerms {
     terms(for: key, ttlMilliseconds: record.hasOwnTTL ? record.ttlMilliseconds : nil)

@@ -17,7 +17,7 @@ package struct PrefixRule: Hashable, Sendable {
     self.isPinned = isPinned
   }
 
-  static func parse(_ text: String?, cache: String) throws(CachePolicyError) -> [PrefixRule] {
+  package static func parse(_ text: String?, cache: String) throws(CachePolicyError) -> [PrefixRule] {
     guard let text, !text.isEmpty else { return [] }
     var rules: [PrefixRule] = []
     for part in text.split(separator: "|", omittingEmptySubsequences: false) {
