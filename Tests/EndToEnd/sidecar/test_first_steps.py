@@ -65,7 +65,14 @@ class FirstSteps(unittest.TestCase):
         self.assertEqual(0, at_terminal(self.words(*arguments), "y")[0])
         self.wait_evicting(at_once)
         self.assertNotIn("[y/N]", at_terminal(self.words(*arguments), "n")[1], "nothing more would go")
-        wait_until(lambda: "ago, by an import" in self.command("doctor"), lambda: self.command("doctor"))
+        self.command("doctor")
+
+    def test_doctor_names_an_import_that_came_some_seconds_after_the_last_use(self):
+        self.start("blobs")
+        self.command("hit", "used")
+        wait_until(lambda: self.node.entry("blobs", "used")["idle"] > 8, "some seconds", 20)
+        arguments = self.write({"a": 0})
+        wait_until(lambda: "ago, by an import" in self.command(*arguments) + self.command("doctor"), lambda: self.command("doctor"))
 
     def test_the_dry_run_gives_what_a_size_limit_takes(self):
         self.start("blobs:ttl=7d,size=16kB")
