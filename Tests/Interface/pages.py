@@ -76,7 +76,7 @@ def _tables(said):
         "ignored-settings": _reasons(said, "Accepted without effect"),
         "refused-settings": _reasons(said, "Refused"),
         "operations": _operations(document),
-        "requests": _code(line.removeprefix("ask ") for line in said["events"]),
+        "requests": _code(line.removeprefix("ask ") for line in said["events"] if "{" in line),
         "messages": _code(said["messages"]),
         "node-metrics": _metrics(node_metrics),
         "sidecar-metrics": _metrics(sidecar_metrics)}, document

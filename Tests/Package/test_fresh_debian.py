@@ -164,7 +164,7 @@ class FreshDebian(unittest.TestCase):
         self.assertEqual(["ab/cd", "ef/gh"], self.entries())
         self.assert_eviction_deletes("ef/gh")
 
-        self.follow("docs/upgrading.md", "Let the node watch the folder")
+        self.follow("docs/reference/early-releases.md", "Let the node watch the folder")
         self.assertEqual(1, len(self.programs()))
         self.put("ab/new/file")
         for key in ("unreported", "ab/new/file"):
@@ -260,7 +260,7 @@ class FreshDebian(unittest.TestCase):
         self.assertEqual("/usr/local/bin/leasehold", self.machine.check(program).strip())
         self.assertEqual(["ab/cd"], self.entries())
 
-        self.follow("docs/upgrading.md", "From an installation by hand")
+        self.follow("docs/reference/early-releases.md", "From an installation by hand")
         self.assertNotIn("--adopt-every", str(self.programs()))
         self.assertEqual("/usr/bin/leasehold", self.machine.check(program).strip())
         self.assertEqual(["ab/cd"], self.entries())

@@ -121,10 +121,10 @@ class MinIO(unittest.TestCase):
         self.addCleanup(self.space.close)
         api, self.url = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
         self.cache_url, events = f"http://{api}/v1/caches/c", self.space / "events.sock"
-        own = {"127.0.0.1:7379": api, "/ccache/": "/c/"}
-        flags = quoted("docs/buckets.md", "^--sidecar-api", own).split()
+        own = {"127.0.0.1:7379": api}
+        flags = quoted("docs/buckets.md", "^--sidecar-api", own | {"/ccache/": "/c/"}).split()
         (variables,) = fenced("docs/buckets.md", "Hits", "ini")
-        variables = filled(variables, own | {"/var/lib/minio/audit": self.space / "queue"})
+        variables = filled(variables, own | {"/objects/": "/c/", "/var/lib/minio/audit": self.space / "queue"})
         self.node = self.space.own(Node(self.space, None, tls=False, extra=[
             "--cache", f"c:{policy}", "--sidecar-events", events, *flags]).start())
         self.environment = {

@@ -15,7 +15,6 @@ NOT_RUN = {
     "leasehold clean --end": "names a flag",
     "etcdctl member remove": "names a command",
     "etcdctl lease revoke": "names a command",
-    "etcdctl snapshot save backup.db": "is for an earlier release",
     "systemctl edit leasehold-node": "opens an editor",
     "apt-get install prometheus": "needs a network",
     "apt-get install redis-server": "needs a network",
