@@ -9,11 +9,11 @@ import socketserver
 import subprocess
 import threading
 import time
-import unittest
 
 from container_engines import Docker
 from folder_site import POLICY, Pace, Watch
 from harness import UnixHTTP, Workspace, leasehold, patient, tail, wait_until
+from steady_use import PacedCase
 
 TTL = 5
 MEGABYTE = 1 << 20
@@ -89,7 +89,7 @@ def relayed(engine, method, path):
     return answer.status, body()
 
 
-class EngineSite(unittest.TestCase):
+class EngineSite(PacedCase):
     """`engine` runs, and `server` is the latest watch."""
 
     kind = Docker
@@ -145,11 +145,12 @@ class EngineSite(unittest.TestCase):
     @contextlib.contextmanager
     def using(self, use):
         """Calls `use` again and again in the background. If the machine is too busy for that, a failure proves nothing."""
-        pace, ended, failures = Pace(TTL - 2), threading.Event(), []
+        self.pace = Pace(TTL - 2)
+        ended, failures = threading.Event(), []
 
         def work():
             while not ended.wait(0.3):
-                with pace.round():
+                with self.pace.round():
                     try:
                         use()
                     except AssertionError as failure:
@@ -158,16 +159,12 @@ class EngineSite(unittest.TestCase):
         worker = threading.Thread(target=work)
         worker.start()
         try:
-            try:
-                yield
-            finally:
-                ended.set()
-                worker.join()
-            self.assertEqual([], failures, tail(self.server.log))
-        except AssertionError:
-            if pace.stood_still:
-                self.skipTest("the machine is too busy to use an image within each TTL")
-            raise
+            yield
+        finally:
+            ended.set()
+            worker.join()
+            self.pace.look_for_stall()
+        self.assertEqual([], failures, tail(self.server.log))
 
     def outlive(self, staying, until):
         """Waits until the condition holds, and for longer than a TTL. These images must stay."""

@@ -12,6 +12,7 @@ from urllib.parse import quote
 
 from harness import STOP_SECONDS, Background, Node, SidecarPorts, Workspace, leasehold, patient, run, spawn, tail, wait_until
 from privileges import require_namespaces
+from steady_use import PacedCase
 
 TTL = 3.0
 WINDOW = 0.25
@@ -117,25 +118,31 @@ class Pace:
     """Knows whether a test has used its files often enough. If it stood still for a TTL, they may go with good reason."""
 
     def __init__(self, longest_pause, last_use=None):
-        self.longest_pause, self._last_begin, self._excused_until = longest_pause, last_use or time.monotonic(), 0
-        self.stood_still = False
+        self.longest_pause = longest_pause
+        self.stalled_at = None
+        self._last_begin = last_use or time.monotonic()
+
+    @property
+    def stood_still(self):
+        return self.stalled_at is not None
 
     @contextlib.contextmanager
     def round(self):
         """One use of everything."""
         begin = time.monotonic()
-        yield
-        self.is_excused()
+        try:
+            yield
+        finally:
+            self.look_for_stall()
         self._last_begin = begin
 
-    def is_excused(self):
+    def look_for_stall(self):
         now = time.monotonic()
         if now - self._last_begin > self.longest_pause:
-            self._excused_until, self.stood_still = now + 2 * TTL, True
-        return now < self._excused_until
+            self.stalled_at = now
 
 
-class Folder(unittest.TestCase):
+class Folder(PacedCase):
     """The folder is `root`, its cache is called `c`, and `server` has its sidecar."""
 
     ttl = TTL
@@ -353,20 +360,25 @@ class Folder(unittest.TestCase):
                 for key in used:
                     with contextlib.suppress(FileNotFoundError):
                         (use or self.read)(key)
-                    if not self.present([key]):
-                        self.assertTrue(pace.is_excused(), f"{key!r} is in use, and has gone:\n{tail(self.server.log)}")
-                        self.write([key])
+                    self.assert_kept([key])
             return until()
 
         wait_until(has_ended, what, seconds, interval=0.2, log=self.server.log)
-        self.assertTrue(self.present(used) == used or pace.is_excused(), f"of {used} only {self.present(used)} are left")
+        self.assert_kept(used)
+
+    def assert_kept(self, keys):
+        """For files that the uses in `live` must have kept."""
+        present = self.present(keys)
+        self.pace.look_for_stall()
+        if present != keys:
+            self.fail(f"{sorted(set(keys) - set(present))} are in use, and have gone:\n{tail(self.server.log)}")
 
     def rest(self, used, ttls):
         """Does not use these files for a part of a TTL. They must stay."""
         end = time.monotonic() + ttls * self.ttl
 
         def has_ended():
-            self.assertTrue(self.present(used) == used or self.pace.is_excused(), f"{used} have gone:\n{tail(self.server.log)}")
+            self.assert_kept(used)
             return time.monotonic() > end
 
         self.wait(has_ended, "the end of the rest")

@@ -2,6 +2,7 @@
 
 import functools
 import time
+import unittest
 
 from harness import wait_until
 
@@ -14,7 +15,7 @@ class Stalled(AssertionError):
 
 
 def again_after_a_stall(test):
-    """A stall proves nothing, so the test begins anew. It must set up all that it needs, and end it with `addCleanup`."""
+    """A stall proves nothing, so the test begins anew. It must end all that it has set up with `addCleanup`."""
     @functools.wraps(test)
     def repeated(self):
         for _ in range(ATTEMPTS - 1):
@@ -23,8 +24,32 @@ def again_after_a_stall(test):
             except Stalled as stall:
                 print(f"{self.id()} begins anew: {stall}", flush=True)
                 self.doCleanups()
+                self.setUp()
         return test(self)
     return repeated
+
+
+class PacedCase(unittest.TestCase):
+    """Each test begins anew if it raises `Stalled`, or fails after its `pace` has seen a stall. Only a whole run passes."""
+
+    pace = None
+
+    def run(self, result=None):
+        test = getattr(self, self._testMethodName)
+
+        @again_after_a_stall
+        def attempt(_):
+            try:
+                test()
+            except (AssertionError, FileNotFoundError) as failure:
+                if self.pace and self.pace.stood_still:
+                    raise Stalled(f"over {self.pace.longest_pause} s between two uses; {failure}") from failure
+                raise
+            finally:
+                self.pace = None
+
+        setattr(self, self._testMethodName, functools.wraps(test)(lambda: attempt(self)))
+        return super().run(result)
 
 
 def keep_using(use, stored, kept, ttl, since, log=None, describe=sorted):

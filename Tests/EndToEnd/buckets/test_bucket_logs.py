@@ -8,6 +8,7 @@ import time
 from urllib.parse import quote
 
 from harness import Etcd, Sidecar, leasehold, run, wait_until
+from steady_use import Stalled, again_after_a_stall
 from test_buckets import BucketCase
 
 TTL, LATE = 4, 5
@@ -54,6 +55,7 @@ class LogCase(BucketCase):
 class LateRecords(LogCase):
     caches = [f"c:ttl={TTL}s,late={LATE}s,window=100ms,jitter=0"]
 
+    @again_after_a_stall
     def test_what_is_used_stays_and_the_rest_goes(self):
         draw, begin = random.Random(43), time.time()
         used, unused = [f"c/used {number}+%41" for number in range(20)], [f"c/unused/{number}" for number in range(20)]
@@ -85,7 +87,9 @@ class LateRecords(LogCase):
         wait_until(
             lambda: deliver() > 2 * (TTL + LATE) and not self.stored("c") & set(unused), "the end of the unused objects", 90,
             interval=0.2, log=janitor.log)
-        self.assertEqual(self.stored("c") - beyond_margin, set(used) - beyond_margin, janitor.text())
+        if lost := beyond_margin - self.stored("c"):
+            raise Stalled(f"the records of {sorted(lost)} have come too late")
+        self.assertEqual(self.stored("c"), set(used), janitor.text())
         wait_until(
             lambda: deliver() and not any(key.startswith("unused") for key in self.node.entries("c")),
             "the end of their entries", interval=0.2, log=janitor.log)

@@ -9,6 +9,7 @@ import unittest
 
 from fleet import MEMBERS, Fleet, Repeater, Subscriber, checked
 from harness import Background, LineClient, UnixHTTP, Workspace, leasehold, parse_metrics, run, total, wait_until
+from steady_use import Stalled, again_after_a_stall
 from task_pages import quoted
 
 # The time for which a sidecar looks for another member, less the interval of the member's beats.
@@ -153,6 +154,7 @@ class Subscribers(Attached):
 class Absence(Attached):
     caches = ("c:ttl=5s",)
 
+    @again_after_a_stall
     def test_expiry_waits_for_a_killed_sidecar_until_it_is_removed_but_not_for_a_temporary_one(self):
         evictions = Subscriber(self.space, self.fleet.events("m1"), "sub store cache=c")
         self.fleet.attach("runner", "--temporary")
@@ -166,8 +168,9 @@ class Absence(Attached):
             self.fleet.kill(name)
         end = time.monotonic() + 12
         wait_until(lambda: time.monotonic() > end, "more than two TTLs")
-        if use.longest_pause < 0.5:
-            self.assertEqual([], evictions.events)
+        if evictions.events and use.longest_pause >= 0.5:
+            raise Stalled(f"{use.longest_pause:.1f} s between two hits; {evictions.events}")
+        self.assertEqual([], evictions.events)
         said = run(leasehold(), "doctor", "--api", self.fleet.url("m1"), *self.fleet.tls()).stdout
         self.assertIn("`leasehold cluster remove server` ends the wait", " ".join(said.split()))
         self.assertNotIn("runner", said)

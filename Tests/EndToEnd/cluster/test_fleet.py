@@ -11,6 +11,7 @@ import unittest
 from fleet import MEMBERS, Fleet, Namespaces, Poller, Repeater, Subscriber, checked
 from harness import Background, Workspace, leasehold, run, wait_until
 from proxies import PROXIES
+from steady_use import Stalled, again_after_a_stall
 from task_pages import quoted
 
 TTL = 8
@@ -188,6 +189,7 @@ class Installation(unittest.TestCase):
         self.add_work()
         self.fleet.start(member)
 
+    @again_after_a_stall
     def test_what_is_used_stays_what_is_unused_goes_and_every_listener_hears_everything(self):
         self.assertFalse(self.compile(0))
         used_files, results = self.files(), []
@@ -218,9 +220,12 @@ class Installation(unittest.TestCase):
                    lambda: f"the eviction of {set(self.unused_blobs) - evicted()} and {self.files() - used_files}", 10 * TTL)
         builds.finish()
         hits.finish()
-        if max(builds.longest_pause, hits.longest_pause) < TTL / 4:
-            self.assertEqual(set(self.unused_blobs), evicted())
-            self.assertEqual([True], sorted(set(results)))
+        pause = max(builds.longest_pause, hits.longest_pause)
+        has_lost = evicted() != set(self.unused_blobs) or not all(results)
+        if has_lost and pause >= TTL / 4:
+            raise Stalled(f"{pause:.1f} s between two uses, with a TTL of {TTL} s")
+        self.assertEqual(set(self.unused_blobs), evicted())
+        self.assertEqual([True], sorted(set(results)))
         for listener in self.listeners:
             self.assertEqual([], listener.of_kind("evict", "cancel"))
             outcomes = {(event["id"], event["seq"]) for event in listener.of_kind(*OUTCOMES)}

@@ -91,15 +91,13 @@ class Uses(EngineSite):
             engine.build("kit", "FROM kit-base AS a\nCOPY file /f\nFROM kit-base\nCOPY --from=a /f /g\n", buildkit=True)
 
         def has_ended():
-            with pace.round():
+            with self.pace.round():
                 use()
                 names = engine.names()
-            if pace.stood_still:
-                self.skipTest("the machine is too busy to use each image within its TTL")
             self.assertLessEqual({pulled, pushed, "tagged", "classic-base", "kit-base", "stage"}, names, tail(self.server.log))
             return time.monotonic() > end and "unused" not in names
 
-        pace = Pace(longest_pause=40)
+        self.pace = Pace(longest_pause=40)
         end = time.monotonic() + 60
         self.wait(has_ended, "the removal of `unused`", 120)
 

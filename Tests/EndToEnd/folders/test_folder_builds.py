@@ -29,6 +29,7 @@ class Building(Folder):
         super().setUp()
         self.abandoned = {}     # the time of the last use, by key
         self.backup, self.backups, self.next_backup = None, 0, 0
+        self.earliest_end = 0
         self.bound = TTL + WINDOW + WORK_SECONDS
 
     def back_up(self):
@@ -53,10 +54,18 @@ class Building(Folder):
         with self.pace.round():
             self.use()
 
+    def expect(self, holds, message):
+        """A stall may cost what is in use. The builds then make it again, and go on until it has stayed for two TTLs."""
+        if holds:
+            return
+        self.pace.look_for_stall()
+        self.assertTrue(self.pace.stood_still and time.monotonic() < self.pace.stalled_at + 2 * TTL, message)
+        self.earliest_end = time.monotonic() + 2 * TTL
+
     def build_one(self):
         self.built += 1
         keys = self.abandon(self.built)
-        self.assertTrue(keys or self.pace.is_excused(), "a build leaves files")
+        self.expect(keys, "a build leaves files")
         self.abandoned |= dict.fromkeys(keys, time.monotonic())
 
     def is_in_time(self):
@@ -74,16 +83,17 @@ class Building(Folder):
 
         def is_done():
             nonlocal next_build
+            begun = time.monotonic()
+            has_ended = self.built == self.COUNT and not self.abandoned
             self.use_once()
             if has_backups:
                 self.back_up()
             if self.is_in_time() and self.built < self.COUNT and time.monotonic() > next_build:
                 next_build = time.monotonic() + self.ABANDON_SECONDS
                 self.crash() if self.built in crashes_at else self.build_one()
-            return self.built == self.COUNT and not self.abandoned
+            return has_ended and begun > self.earliest_end
 
         wait_until(is_done, lambda: f"the end after {self.built} builds", 90, interval=0.3, log=self.server.log)
-        self.use_once()
         self.assertTrue(self.backups >= 4 or not has_backups)
 
     @only_in_soak
@@ -131,8 +141,7 @@ class Ccache(Building):
 
     def use(self):
         did = self.compile(self.used)
-        is_excused = self.is_first or self.pace.is_excused()
-        self.assertTrue(did.count("direct_cache_hit") == self.USED or is_excused, f"{did}\n{tail(self.server.log)}")
+        self.expect(did.count("direct_cache_hit") == self.USED or self.is_first, f"{did}\n{tail(self.server.log)}")
         self.is_first = False
 
     def abandon(self, number):
@@ -168,13 +177,13 @@ class TwentyFolders(Building):
             if self.rounds % 9 == 3 * self.USED.index(name):
                 (self.root / name / "app").unlink(missing_ok=True)
             done = self.make(name)
+            self.expect(done.returncode == 0, f"{name}: {done.stdout}{done.stderr}\n{tail(self.server.log)}")
             if done.returncode != 0:
-                self.assertTrue(self.pace.is_excused(), f"{name}: {done.stdout}{done.stderr}\n{tail(self.server.log)}")
                 self.made.remove(name)
 
     def abandon(self, number):
         done = self.make(f"job{number}")
-        self.assertTrue(done.returncode == 0 or self.pace.is_excused(), f"{done.stdout}{done.stderr}")
+        self.expect(done.returncode == 0, f"{done.stdout}{done.stderr}")
         return [f"job{number}"]
 
 

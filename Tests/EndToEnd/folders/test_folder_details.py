@@ -87,9 +87,7 @@ class References(Folder):
             (self.root / narinfo).write_text(f"StorePath: /nix/store/{narinfo[:32]}-x\nURL: {archive}\nReferences: \n")
         self.watch(refs="nix")
         self.outlive(used[:1], unused)
-        if self.pace.stood_still:
-            self.skipTest("the machine is too busy to read the narinfo within each TTL")
-        self.assertEqual(used, self.present(used))
+        self.assert_kept(used)
 
 
 class Words(Folder):

@@ -114,7 +114,7 @@ class Model:
         for path in self.pins:
             self.command("pin", path)
         self.use_until_the_rest_has_gone()
-        staying = self.protected + ([] if self.pace.stood_still else self.used)
+        staying = self.protected + self.used
         self.assertEqual([], self.parts_of(set(staying) - set(self.present(staying))), f"lost with seed {seed}")
         for words, keys in self.named.items():
             self.wait(lambda: not self.present(keys) or words in self.findings("folder"), f"'{words}' with seed {seed}")

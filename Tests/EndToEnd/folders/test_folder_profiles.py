@@ -35,7 +35,7 @@ class Profiles(Folder):
         self.write(crate("used")[2:])
         self.command("set", "ttl=3s", "--yes")
         self.outlive(crate("used")[2:], unused)
-        self.assertTrue(self.present(kept) == kept or self.pace.stood_still)
+        self.assert_kept(kept)
         self.wait(lambda: "i/unused" in subscriber.text(), "the event")
         self.assertEqual(1, sum("i/unused" in line and "expired" in line for line in subscriber.text().splitlines()))
 

@@ -9,7 +9,7 @@ from folder_site import DAY, Folder, as_user, needs_root
 from harness import total
 from nix_client import StorePath
 from operated_cache import bazel, nix
-from steady_use import Stalled, again_after_a_stall
+from steady_use import Stalled
 
 UPLOADS = ("--unit", "uploads")
 OTHER_USER = 12_345
@@ -30,9 +30,7 @@ class References(Folder):
         """Each of `used` is the keys of one result. Only its last is read."""
         small = [keys[-1] for keys in used]
         self.outlive(small, unused, ttls=2)
-        everything = [key for keys in used for key in keys]
-        if not self.pace.stood_still:
-            self.assertEqual(everything, self.present(everything))
+        self.assert_kept([key for keys in used for key in keys])
         self.assert_well()
 
     def assert_well(self):
@@ -87,7 +85,7 @@ class WithoutASetting(References):
         used, unused = self.put(bazel("used")), self.put(bazel("idle"))
         self.register(used + unused)
         self.outlive(used[-1:], unused, use=self.hit, ttls=2)
-        self.assertTrue(self.present(used) == used or self.pace.stood_still)
+        self.assert_kept(used)
 
     def test_a_download_of_an_archive_keeps_its_narinfo_and_the_closure(self):
         self.watch(*UPLOADS)
@@ -145,10 +143,8 @@ class KeptReferrers(References):
 
 
 class AfterAListing(References):
-    @again_after_a_stall
     def test_a_read_that_may_be_a_backups_keeps_the_archive(self):
         """Further first reads keep that question open while the leases end."""
-        self.setUp()
         self.watch(*UPLOADS, ttl="16s")
         groups = [self.put(StorePath(f"used{number}").own) for number in range(20)]
         begun = time.monotonic()
@@ -232,7 +228,7 @@ class OfAnotherUser(References):
 
         use(result)
         self.outlive([result], self.put(nix("idle") | {"ab/cd": b"x"}), use=use)
-        self.assertTrue(self.present(outputs) == outputs or self.pace.stood_still)
+        self.assert_kept(outputs)
         (self.root / result).chmod(0o644)
         self.live([result], lambda: "fault" not in self.findings("folder"), "the end of the fault")
         self.wait_gone([result, *outputs])

@@ -61,8 +61,7 @@ class HeardByTheKernel(Swept):
         self.watch()
         self.keys = self.fill()
         self.assert_keeps_nothing(sweep, self.keys)
-        if not self.pace.stood_still:
-            self.wait_for_finding("sweeps", "sweep")
+        self.wait_for_finding("sweeps", "sweep")
 
     def test_tar_keeps_nothing_under_noatime(self):
         self.assert_ignored(TAR, "noatime")
@@ -75,12 +74,11 @@ class HeardByTheKernel(Swept):
 
     def test_rsync_keeps_nothing_and_watch_doctor_and_why_say_so(self):
         self.assert_ignored('rsync -a "$0/" "$0.copy"; rm -rf "$0.copy"', "noatime")
-        if not self.pace.stood_still:
-            for text in (self.server.text(), self.findings("sweeps")):
-                self.assertIn("sweeps=use", text)
-            # A copy of the last few files counts as their use, so these have another story.
-            stories = (self.command("why", self.root / key) for key in self.keys if not self.present([key]))
-            self.assertTrue(any("sweeps=use" in story for story in stories), self.command("why", self.root / self.keys[1]))
+        for text in (self.server.text(), self.findings("sweeps")):
+            self.assertIn("sweeps=use", text)
+        # A copy of the last few files counts as their use, so these have another story.
+        stories = (self.command("why", self.root / key) for key in self.keys if not self.present([key]))
+        self.assertTrue(any("sweeps=use" in story for story in stories), self.command("why", self.root / self.keys[1]))
 
     def test_chown_keeps_nothing(self):
         self.assert_ignored(CHOWN, "noatime")

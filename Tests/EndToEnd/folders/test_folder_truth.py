@@ -135,7 +135,7 @@ class PlainJanitor(Folder):
         self.janitor()
         keys = self.register(self.write(names("a/f", 10)))
         self.outlive(keys[:5], keys[5:], ttls=1.3)
-        self.assertTrue(self.entry(keys[0]).get("gen", 0) > 1 or self.pace.stood_still, "a veto has begun a new life")
+        self.assertGreater(self.entry(keys[0]).get("gen", 0), 1, "a veto has begun a new life")
 
     @needs_root
     def test_a_file_on_another_mount_stays_and_the_janitor_says_why(self):

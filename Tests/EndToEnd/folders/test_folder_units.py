@@ -26,7 +26,7 @@ class Units(Folder):
         idle = self.write(["used/idle", "used/other/idle"])
         self.outlive(self.write(["used/deep/er/file"]), ["early", "late"])
         self.assertEqual(loose, self.present(loose))
-        self.assertTrue(self.present(idle) == idle or self.pace.stood_still)
+        self.assert_kept(idle)
         self.wait(lambda: not self.trash(), "an empty trash")
 
     def test_a_directory_goes_by_one_rename_and_comes_back_whole(self):

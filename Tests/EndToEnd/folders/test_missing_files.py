@@ -6,6 +6,7 @@ import unittest
 from harness import leasehold, total
 from nix_client import StorePath
 from operated_cache import bazel, nix
+from steady_use import Stalled
 from test_folder_references import UPLOADS, References
 
 PATIENCE_SECONDS = 60
@@ -113,7 +114,7 @@ class SlowMove(References):
             time.sleep(0.2)
             (self.root / path.nar).rename(self.space / path.nar)
             if time.monotonic() - last > 1.5:
-                self.skipTest("the machine is too busy to move the files without a pause")
+                raise Stalled("the move has had a pause")
             last = time.monotonic()
         (self.root / "nar").rmdir()
         (self.root / "nar").symlink_to(other)

@@ -62,11 +62,11 @@ class Cleaned:
         self.server.api_path = self.space / "s/leasehold/c/api.sock"
         return self.server
 
-    def work_until(self, condition, pace):
+    def work_until(self, condition):
         def has_ended():
-            with pace.round():
+            with self.pace.round():
                 work = self.tool.use("hot")
-            self.assertTrue(not work or pace.stood_still, f"the used project has needed {work}:\n{tail(self.server.log)}")
+            self.assertFalse(work, f"the used project has needed {work}:\n{tail(self.server.log)}")
             return condition()
 
         wait_until(has_ended, lambda: f"the end of {self.unused_left()} unused bytes", 6 * self.ttl, interval=1,
@@ -81,11 +81,11 @@ class Cleaned:
         self.tool.verify("hot")
 
     def test_by_ttl(self):
-        pace = Pace(self.ttl - 3)
+        self.pace = Pace(self.ttl - 3)
         self.tool.use("hot")
         self.start(ttl=f"{self.ttl}s").start()
         end = time.monotonic() + 1.5 * self.ttl
-        self.work_until(lambda: time.monotonic() > end and self.is_clean(), pace)
+        self.work_until(lambda: time.monotonic() > end and self.is_clean())
         self.assert_no_harm()
 
     def test_by_size(self):
@@ -93,11 +93,12 @@ class Cleaned:
         size = json.loads(preview.stdout)["bytes"]
         limit = size if self.tool.own_cleaner else size - self.unused_bytes * 95 // 100
         self.start(ttl="1h").start()
-        end, pace = time.monotonic() + 4, Pace(math.inf)
-        self.work_until(lambda: time.monotonic() > end, pace)
+        self.pace = Pace(math.inf)
+        end = time.monotonic() + 4
+        self.work_until(lambda: time.monotonic() > end)
         self.tool.use("hot")
         self.command("set", f"size=high={max(1, limit)};low={max(1, limit)}")
-        self.work_until(self.is_clean, pace)
+        self.work_until(self.is_clean)
         self.assert_no_harm()
 
     def is_killed_or_done(self):
