@@ -8,7 +8,10 @@ extension SubscriberState {
   /// Each poll has a connection of its own, so only one after an absence shows a return. A restart between two polls cannot be
   /// seen. Therefore the events also come back when they have been parked for as long as their tries took.
   func isReturn(by kind: AttachmentKind, at now: Int64) -> Bool {
-    if kind == .stream || lastKind == nil || lastKind == .stream || !isThere(at: now) { return true }
+    let isFirstConnection = lastKind == nil
+    let isOrFollowsStream = kind == .stream || lastKind == .stream
+    let hasBeenAway = !isThere(at: now)
+    if isFirstConnection || isOrFollowsStream || hasBeenAway { return true }
     guard let unansweredSince else { return false }
     return now - unansweredSince >= Int64(Limits.maxDeliveryTries) * lastAckWaitMilliseconds
   }
