@@ -28,19 +28,44 @@ import Testing
     try? PeerFrame(type: type, payload: payload[...])
   }
 
+  private func encode(_ frame: PeerFrame) throws -> (type: UInt8, payload: [UInt8]) {
+    let bytes = try frame.encoded().bytes
+    return (bytes[4], Array(bytes[5..<bytes.count - 4]))
+  }
+
   @Test("Random payloads of every type decode to their values")
-  func randomPayloads() {
+  func randomPayloads() throws {
     var random = RandomFrames(seed: 1)
-    var decoded = 0
+    var types: Set<UInt8> = []
+    for _ in 0..<3_000 {
+      let frame = random.frame()
+      let (type, payload) = try encode(frame)
+      #expect(decode(type, payload) == frame)
+      types.insert(type)
+    }
+    #expect(types == Set(PeerFrameType.allCases.map(\.rawValue)))
+  }
+
+  @Test("Random bytes are an error, or a frame of their type that is the same when it is sent on")
+  func randomBytes() throws {
+    var random = RandomFrames(seed: 1)
     for type in PeerFrameType.allCases {
       for _ in 0..<3_000 {
-        if decode(type.rawValue, random.bytes()) != nil { decoded += 1 }
+        let bytes = random.bytes()
+        let frame = decode(type.rawValue, bytes)
+        let token: UInt64? = bytes.count == 8 ? bytes.reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) } : nil
+        if type == .ping { #expect(frame == token.map(PeerFrame.ping)) }
+        if type == .pong { #expect(frame == token.map(PeerFrame.pong)) }
+        if type == .description { #expect(frame == PeerFrame.description(bytes)) }
+        guard let frame else { continue }
+        let sent = try encode(frame)
+        #expect(sent.type == type.rawValue)
+        #expect(decode(sent.type, sent.payload) == frame)
       }
     }
     for type in UInt8.min...UInt8.max where PeerFrameType(rawValue: type) == nil {
       #expect(decode(type, []) == nil)
     }
-    #expect(decoded > 0)
   }
 
   @Test("Truncated payloads are errors, except where the rest of the payload is the value")
