@@ -1,6 +1,7 @@
 import CFolders
 import FolderCore
 import Glibc
+import Primitives
 import SystemCalls
 
 /// A folder that is being cleaned, on one thread. It gathers the facts about an entry, and deletes by their verdict alone.
@@ -181,6 +182,15 @@ package final class CacheFolder {
   }
 
   package func claimNewFiles(of entry: FolderEntry) { links.claimNewFiles(of: entry) }
+
+  /// Call it before these entries are measured. They come in no order, and a new one may have the inode of one that has gone.
+  package func forgetClaims(endedBy changes: [Bytes: UseTracker.Change]) {
+    guard links.hasClaims else { return }
+    for (path, change) in changes {
+      let mayBeReplaced = change.contains(.written) && !change.contains(.compound)
+      if change.contains(.removed) || mayBeReplaced { links.forgetClaims(of: path.array) }
+    }
+  }
 
   /// Takes an entry that has been measured, between the scans too.
   package func note(measured entry: FolderEntry) {

@@ -23,6 +23,26 @@ package struct ReportQueue: Sendable {
 
   package mutating func noteAnswer() { sealed.removeFirst() }
 
+  /// The same request would be refused again, and hold back all others. So its halves take its place, until a single entry is
+  /// to blame. Returns the key of that entry, whose report is dropped.
+  package mutating func noteRefusal() -> Bytes? {
+    switch sealed.removeFirst() {
+    case .report(let news): requeueHalves(of: news) { .report($0) }?.key
+    case .deletedForSpace(let keys, let place, let limit):
+      requeueHalves(of: keys) { .deletedForSpace($0, place: place, limit: limit) }
+    default: nil
+    }
+  }
+
+  /// Returns the only item, if there are no halves.
+  private mutating func requeueHalves<Item>(of items: [Item], as request: ([Item]) -> JanitorRequest) -> Item? {
+    guard items.count > 1 else { return items.first }
+    let middle = items.count / 2
+    sealed.prepend(request(Array(items[middle...])))
+    sealed.prepend(request(Array(items[..<middle])))
+    return nil
+  }
+
   package mutating func noteDeletionForSpace(of key: Bytes, under limit: SpaceLimit) {
     if deletedForSpace.count < Self.maxDeletedKeys { deletedForSpace[key] = limit }
   }
@@ -30,7 +50,9 @@ package struct ReportQueue: Sendable {
   package mutating func noteArrival(of key: Bytes) { if !deletedForSpace.isEmpty { deletedForSpace[key] = nil } }
 
   /// The deletions come first, so that the cluster never counts more than the limit. `place` is that of `JanitorCensus`.
+  /// While a request lacks its answer, the news are only compacted, so that the queue stays small however long that takes.
   package mutating func seal(in place: @autoclosure () -> String) {
+    guard sealed.isEmpty else { return compact() }
     dropNewsOfDeleted()
     let deleted = exchange(&deletedForSpace, with: [:])
     for limit in SpaceLimit.allCases where !deleted.isEmpty {

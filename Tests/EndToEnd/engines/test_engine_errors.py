@@ -84,9 +84,12 @@ class UnreadLog(Relayed):
         self.assertEqual(1, self.server.text().count("log of events cannot be read"), self.server.text())
         self.assert_healthy()
 
-    def test_an_error_is_said_and_stops_no_removal(self):
+    def test_an_error_stops_no_removal_and_is_said_until_the_log_can_be_read_again(self):
         self.fails = lambda method, path: "stream=false" in path
         self.check_removals()
+        self.heal()
+        wait_until(lambda: "log of events" not in self.doctor().stdout, "the end of the note", 90, interval=3)
+        self.assert_healthy()
 
     def test_a_log_that_is_too_slow_delays_only_the_first_removal(self):
         ended, calls = threading.Event(), []
@@ -95,12 +98,12 @@ class UnreadLog(Relayed):
         def fails(method, path):
             if "stream=false" not in path:
                 return False
-            calls.append(path)
+            calls.append(time.monotonic())
             return ended.wait()
 
         self.fails = fails
         self.check_removals()
-        self.assertEqual(1, len(calls))
+        self.assertEqual(1, sum(moment < calls[0] + 55 for moment in calls), "the next try comes after a minute")
 
 
 @with_engines(ALL, in_ci=[Docker, Podman])

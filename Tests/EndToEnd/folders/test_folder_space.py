@@ -30,6 +30,27 @@ class SizeLimit(Folder):
         self.command("doctor")
         self.assertNotIn("cannot work", self.server.text())
 
+    @needs_root
+    def test_a_linked_file_counts_although_a_deleted_entry_has_had_its_inode(self):
+        """A rescan would correct the count. The many files put it off, and so does a disk on which nothing else grows."""
+        disk = self.space / "disk"
+        self.mount(at=disk)
+        self.root = self.folder(disk / "c")
+        self.write([f"{number % 50}/{number}" for number in range(5_000)], size=0)
+        keys = self.write(names("job", 20), size=MIB, root=disk)
+        self.watch("--max-size", "1GB", ttl="1h")
+        for key in keys:
+            (disk / key).touch()
+            os.link(disk / key, self.root / key)
+        self.wait_for_finding("folder", "20.0 MiB count towards")
+        for key in keys:
+            (self.root / key).unlink()
+            os.link(disk / key, self.root / f"next-{key}")
+        self.write(["last"], size=MIB // 2)
+        self.wait_for_finding("folder", ".5 MiB count towards")
+        self.assertIn("20.5 MiB count towards", self.findings("folder"))
+        self.command("doctor")
+
     def test_a_file_counts_whole_when_its_other_name_has_been_evicted(self):
         old, = self.write(["old"], size=4 * MIB, age=600)
         keys = [old, *self.link(old, ["twin"])]

@@ -154,6 +154,7 @@ final class EngineMonitor {
         if host.isCutOff { lastRescan = nil }
         if isHearing, !isWithoutStore, monotonicMilliseconds() >= rescanAt { try rescan() }
         markStuckEntries()
+        if let session { podmanLog.retryAfterFailure(with: session.client) }
         if !host.isCutOff { try sendCensus() }
       }
     }
@@ -431,6 +432,7 @@ final class EngineMonitor {
     while let request = space.reports.nextRequest {
       try askSidecar(request)
       space.reports.noteAnswer()
+      space.reports.seal(in: place)
       guard case .report(let sent) = request, let latest = sent.last(where: \.isFromKernel) else { continue }
       host.note(.uses(count: sent.count(where: \.isFromKernel), latest: latest.key))
     }

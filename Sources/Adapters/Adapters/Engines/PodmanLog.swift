@@ -16,6 +16,11 @@ struct PodmanLog {
   private(set) var failure: EngineFailure?
   private var afterFailure = Pause()
 
+  /// The next removal may be days away, and `failure` must not last until then.
+  mutating func retryAfterFailure(with client: EngineClient) {
+    if failure != nil { _ = latestEvents(of: client) }
+  }
+
   /// Empty for a while after a failure, so that a slow log does not delay each removal.
   mutating func latestEvents(of client: EngineClient) -> [EngineEvent] {
     guard client.isPodman, afterFailure.isOver else { return [] }

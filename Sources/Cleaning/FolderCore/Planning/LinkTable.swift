@@ -18,6 +18,8 @@ package struct LinkTable: Sendable {
 
   package init() {}
 
+  package var hasClaims: Bool { !claims.isEmpty }
+
   package mutating func add(_ entry: FolderEntry, after earlier: LinkTable) {
     for (inode, file) in entry.linked {
       if let known = files.updateValue(file, forKey: inode) { files[inode]?.names += known.names }

@@ -65,7 +65,7 @@ extension FolderMonitor {
       try advance(scan, forMilliseconds: scan.isUrgent ? Self.roundMilliseconds : Self.sliceMilliseconds, trash)
       // Keys that come in order are cheaper to store, and fill the pages of the store's index.
       space.reports.news.sort { $0.key < $1.key }
-      try sendReports(withLatest: true)
+      try sendAllReports()
     }
     // Nothing expires before the end of the first scan, so no blob goes before its action is read.
     if scan.isDone, !references.hasBacklog { try endScan(scan, at: now) }

@@ -55,7 +55,9 @@ extension FolderMonitor {
   func collectChanges() {
     guard let tracker = folder.tracker else { return }
     let first = space.reports.news.count
-    for (path, change) in tracker.takeChanges() {
+    let changes = tracker.takeChanges()
+    folder.forgetClaims(endedBy: changes)
+    for (path, change) in changes {
       guard let key = try? layout.key(at: path.array, in: root) else { continue }
       defer { if tracker.wasRead(path.array) { noteRead(of: key) } }
       guard !change.contains(.regrouped) else {
@@ -146,15 +148,31 @@ extension FolderMonitor {
     measure(path)
   }
 
-  /// `withLatest` adds the news that have gathered since the last such call.
-  func sendReports(withLatest: Bool) throws(IndexClient.Failure) {
+  /// Sends the requests that still lack their answers, or else the news that have gathered since.
+  func sendReports() throws(IndexClient.Failure) {
     // The walk must not wait for the registration of what it finds.
     if running?.isWalking == true, space.status.isShortWithoutOrder { return }
-    if withLatest { space.reports.seal(in: status.place) }
+    space.reports.seal(in: status.place)
     while let request = space.reports.nextRequest {
-      try index.poll(request, &sentReport)
+      do throws(IndexClient.Failure) { try index.poll(request, &sentReport) } catch {
+        guard case .refused(let reason) = error else { throw error }
+        noteRefusedReport(reason)
+        continue
+      }
       space.reports.noteAnswer()
       if case .report(let news) = request { references.note(reported: news[...]) }
     }
+  }
+
+  func sendAllReports() throws(IndexClient.Failure) {
+    if space.reports.nextRequest != nil { try sendReports() }
+    try sendReports()
+  }
+
+  private func noteRefusedReport(_ reason: String) {
+    guard let key = space.reports.noteRefusal() else { return }
+    status.sayOnce(
+      "the sidecar has refused the report about \(key): \(reason); the other reports go on. "
+        + "Check that the sidecar is not of an earlier release than this janitor", topic: "refused report")
   }
 }

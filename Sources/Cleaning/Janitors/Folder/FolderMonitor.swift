@@ -221,7 +221,7 @@ package final class FolderMonitor {
       followPolicyOfReferences()
       if isRound, !space.status.isDeciding { collectChanges() }
       // The scan gets its turn between two sets of reports, however many news come.
-      try sendReports(withLatest: space.reports.nextRequest == nil)
+      try sendReports()
       try scan(trash, at: now)
       try readReferences()
     } catch .pending {
@@ -259,7 +259,7 @@ package final class FolderMonitor {
     collectChanges()
     index.patienceMilliseconds = .max
     do {
-      try sendReports(withLatest: true)
+      try sendAllReports()
       if references.hasFreshActions { try readReferences() }
     } catch {
       status.sayOnce("the last uses were not reported: \(error)")
