@@ -70,7 +70,8 @@ struct JanitorRound: Sendable {
     status.entryBytes = store?.ledger.isComplete == true ? store?.ledger.totalBytes : nil
     status.needsWalk = upkeep.needsWalk
     let lacksOnlyOrder = situation.mayDelete && !isActive
-    status.isShortWithoutOrder = status.isDeciding && isShort && lacksOnlyOrder
+    let mayLackSpace = isShort || upkeep.isSizeOverdue
+    status.isShortWithoutOrder = status.isDeciding && mayLackSpace && lacksOnlyOrder
     status.doubtsOrderOfUse = store?.trustsOrderOfUse == false
     status.isCutOff = isCutOff
     status.slowStore = contact.slowStore
@@ -78,7 +79,8 @@ struct JanitorRound: Sendable {
     let isDeleting = hasEndedBatch || flow.hasBatch
     status.isMakingRoom = isUnlimited && isShort && isDeleting
     let isListing = upkeep.listing.isUnderWay || hasEndedListing
-    let hasDueVictims = isUnlimited && hasVictims || flow.hasBatch
+    let mayGoOn = isUnlimited || store?.hasUsedRate == false
+    let hasDueVictims = mayGoOn && hasVictims || flow.hasBatch
     let hasDeletions = isActive && (hasDueVictims || status.isMakingRoom)
     status.hasUrgentWork = store != nil && (hasDeletions || isListing)
     status.isExceeded = account.limits.isExceeded
@@ -125,6 +127,7 @@ struct JanitorRound: Sendable {
       log.note(key, bytes: bytes)
       fallthrough
     case .gone:
+      store?.hasUsedRate = true
       store?.ledger.remove(key)
       upkeep.listing.noteGone(key)
     }

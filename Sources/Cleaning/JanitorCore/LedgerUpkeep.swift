@@ -8,11 +8,16 @@ struct LedgerUpkeep: Sendable {
   private static let walkShare: Int64 = 10
   /// The uses of a folder without the kernel's reports are only in the store, so a short disk waits this long for them.
   private static let orderPatienceMilliseconds: Int64 = 3_000
+  /// A size limit waits this long for the end of a first scan that a slow store has held up.
+  private static let slowScanMilliseconds: Int64 = 3_000
 
   let hearing: OwnSpace.Hearing
   var needsWalk = false
   var listing = FileListing()
-  /// The disk was short, or the cluster away, before the first scan had ended.
+  /// Only a walk shows whether the size limit is exceeded, and the first scan is too late with that.
+  private(set) var isSizeOverdue = false
+  private var slowScanDeadline: MonotonicTime?
+  /// The disk was short, or the cluster slow or away, before the first scan had ended.
   private var goesWithoutStoredUses = false
   private var shortSince: MonotonicTime?
   private var afterWalk = Pause()
@@ -35,8 +40,9 @@ struct LedgerUpkeep: Sendable {
     -> PlaceAction?
   {
     if isCutOff { goesWithoutStoredUses = true }
-    let isShort = situation.mayDelete && situation.disk?.isShort(under: store.rules.policy) == true
-    let isShortWithoutOrder = isShort && !hasOrderOfUse(situation, isCutOff: isCutOff)
+    followScan(situation, under: store.rules.policy, at: now)
+    let mayLackSpace = isSizeOverdue || situation.disk?.isShort(under: store.rules.policy) == true
+    let isShortWithoutOrder = situation.mayDelete && mayLackSpace && !hasOrderOfUse(situation, isCutOff: isCutOff)
     switch hearing {
     case .engine: return needsWalk && situation.mayDelete ? .walk : nil
     case .kernel where isShortWithoutOrder:
@@ -52,6 +58,15 @@ struct LedgerUpkeep: Sendable {
       guard hasOrderOfUse(situation, isCutOff: isCutOff), let disk = situation.disk else { return nil }
       return listing.nextAction(&store, on: disk, isNeeded: needsWalk, at: now)
     }
+  }
+
+  private mutating func followScan(_ situation: Situation, under policy: CachePolicy, at now: MonotonicTime) {
+    let isStoreSlow = situation.unansweredMilliseconds >= StoreContact.briefMilliseconds
+    if isStoreSlow, slowScanDeadline == nil {
+      slowScanDeadline = now.advanced(byMilliseconds: Self.slowScanMilliseconds)
+    }
+    guard let slowScanDeadline else { return }
+    isSizeOverdue = policy.size != nil && !situation.knowsStoredUses && slowScanDeadline <= now
   }
 
   mutating func noteWalk(since begun: MonotonicTime, at now: MonotonicTime) {

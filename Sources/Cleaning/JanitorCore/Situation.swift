@@ -43,6 +43,8 @@ package struct Situation: Sendable {
   let mayDelete: Bool
   /// The first scan has been compared with the store.
   package var knowsStoredUses = true
+  /// For how long the scan and its reports have been waiting for the store's next answer.
+  package var unansweredMilliseconds: Int64 = 0
   package var isScanWalking = false
   /// Only a walk finds out whether they lead out of the folder.
   package var hasNewLinks = false
@@ -68,6 +70,7 @@ package struct SpaceStatus: Sendable {
   /// Nil unless the ledger is complete.
   package internal(set) var entryBytes: Int64?
   package internal(set) var needsWalk = false
+  /// A limit cannot wait for the end of the first scan.
   package internal(set) var isShortWithoutOrder = false
   package internal(set) var doubtsOrderOfUse = false
   package internal(set) var isCutOff = false

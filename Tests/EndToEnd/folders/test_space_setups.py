@@ -109,10 +109,11 @@ class SeveralProcesses(Site):
 @needs_root
 @unittest.skipUnless(Namespaces.is_possible(), "only root can make network namespaces")
 class SlowLink(Site):
-    def check_restart(self, settings):
+    def restart(self, size, settings):
+        """Returns the log of the attached sidecar."""
         self.mount("relatime,size=100M")
         network = Namespaces(self.space)
-        fleet = Fleet(self.space, ["c:ttl=7d,size=free=40MiB"], network)
+        fleet = Fleet(self.space, [f"c:ttl=7d,size={size}"], network)
         fleet.start(*MEMBERS)
         fleet.attach("far", f"--cache=c:root={self.root}{settings}")
         wait_until(lambda: "as janitor-c@" in fleet.processes["far"].text(), "the janitor")
@@ -121,9 +122,13 @@ class SlowLink(Site):
         if not network.slow_down("far", 80):
             self.skipTest("this kernel cannot limit the rate of a link")
         fleet.start("far")
+        return fleet.processes["far"].log
+
+    def check_restart(self, settings):
+        log = self.restart("free=40MiB", settings)
         for key in names("new", 10):
             self.write([key], 4 * MIB)
-            wait_until(lambda: self.free() >= 40 * MIB, "the minimum", 10, log=fleet.processes["far"].log)
+            wait_until(lambda: self.free() >= 40 * MIB, "the minimum", 10, log=log)
             time.sleep(0.5)  # the pace of the writer
 
     def test_the_minimum_holds_after_a_restart(self):
@@ -131,6 +136,12 @@ class SlowLink(Site):
 
     def test_the_same_without_the_kernel(self):
         self.check_restart(",kernel=off")
+
+    def test_the_hard_mark_of_a_size_limit_holds_before_the_first_scan_has_ended(self):
+        log = self.restart("hard=50MiB", "")
+        new = self.write(names("new", 3), 4 * MIB)
+        wait_until(lambda: self.free() >= 49 * MIB, "the hard mark", 15, log=log)
+        self.assertEqual(new, self.present(new))
 
 
 if __name__ == "__main__":

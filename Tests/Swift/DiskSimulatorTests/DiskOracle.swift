@@ -16,6 +16,9 @@ struct Deletion {
   let blob: Blob
   let cause: Cause
   let janitor: SimulatedJanitor
+
+  var name: String { "\(key) in \(janitor.store.root)" }
+  var isPrune: Bool { key.hasPrefix("build") }
 }
 
 /// Knows what is really on the disks, and checks the promises about space after each step.
@@ -41,21 +44,18 @@ final class DiskOracle {
     var deletionsBeforeScan = 0
   }
 
-  /// Why a store may lose entries in this step.
-  private struct Pressure {
-    var isShort = false
-    var isBelowHardMark = false
-    var isTooLarge = false
-    var isAboveHardMark = false
-    /// A plan of an earlier step is still being carried out.
-    var isLeftOver = false
+  private typealias Violation = (promise: Promise, text: String)
+
+  /// An entry that a slow plan has passed over. It has to go before that plan ends.
+  private struct PassedEntry {
+    let key: Bytes
+    let use: Int64
+    let model: StoreModel
+    var waitedSteps = 0
   }
 
-  /// The longest time for which a limit may be exceeded although old entries could go. A folder without the kernel's
-  /// reports needs a walk first.
-  private static let reactionMilliseconds = WalkPace.usualPause.milliseconds + 2 * DiskWorld.stepMilliseconds
-  /// Without the store, a janitor first waits for its answers, and then for the order of use.
-  private static let outageMilliseconds: Int64 = 20_000
+  /// An entry that could not go is tried again within this time.
+  private static let retryMilliseconds: Int64 = 60_000
   /// A use that the sidecar tells of counts only if it is this much later than the known one.
   private static let toleranceMilliseconds: Int64 = 1_000
 
@@ -63,17 +63,19 @@ final class DiskOracle {
   private(set) var counts = Counts()
   private unowned let world: DiskWorld
   /// All by root.
-  private var pressures: [String: Pressure] = [:]
+  private let models: [String: StoreModel]
   private var previews: [String: Set<Bytes>] = [:]
   private var stepsExceeded: [String: Int64] = [:]
   /// The part of these in which something could have gone.
   private var stepsIdle: [String: Int64] = [:]
   private var earlierHolders: [String: [[Int64]]] = [:]
-  /// By machine.
-  private var stepsSinceOutage: [String: Int64] = [:]
+  private var passedEntries: [PassedEntry] = []
   private var deleted: [(deletion: Deletion, use: Int64)] = []
 
-  init(_ world: DiskWorld) { self.world = world }
+  init(_ world: DiskWorld) {
+    self.world = world
+    models = Dictionary(uniqueKeysWithValues: world.janitors.map { ($0.store.root, StoreModel($0)) })
+  }
 
   private func expect(_ promise: Promise, _ holds: Bool, _ text: @autoclosure () -> String) {
     if !holds { violations.append((promise, text())) }
@@ -81,37 +83,13 @@ final class DiskOracle {
 
   // MARK: What is true
 
-  /// The last use that this machine can know of.
-  private func use(of key: Bytes, _ blob: Blob, _ janitor: SimulatedJanitor) -> Int64 {
-    let cache = janitor.store.cache
-    let reported = ([key] + world.cluster.referrers(of: key, in: cache)).map { one in
-      let stored = world.cluster.entries[cache]?[one]?.storedUse ?? 0
-      let isElsewhere = one == key && janitor.store.kind != .loggedFolder
-      return max(isElsewhere ? 0 : stored, janitor.machine.hits[cache]?[one] ?? 0)
-    }
-    return reported.reduce(janitor.store.kind == .loggedFolder ? blob.writtenAt : blob.usedAt, max)
-  }
-
-  private func isPinned(_ key: Bytes, _ janitor: SimulatedJanitor) -> Bool {
-    ([key] + world.cluster.referrers(of: key, in: janitor.store.cache)).contains(where: janitor.rules.isPinned)
-  }
-
-  /// The last uses of what could go. A blob that was once needed may count as used then.
-  private func deletableUses(_ janitor: SimulatedJanitor, pastLock: Bool = false) -> [Int64] {
-    let store = janitor.store
-    guard janitor.own?.waitsForReferences != true else { return [] }
-    let listingMilliseconds = Self.reactionMilliseconds + (lacksStore(janitor) ? Self.outageMilliseconds : 0)
-    return store.blobs.compactMap { key, blob in
-      let mayBeUnlisted = store.kind == .loggedFolder && world.now - blob.writtenAt < listingMilliseconds
-      guard store.lockedAt == nil || pastLock && store.isOlderThanLock(blob) else { return nil }
-      guard !store.isUndeletable(blob, at: world.now), !isPinned(key, janitor), !mayBeUnlisted else { return nil }
-      return max(use(of: key, blob, janitor), blob.usedAt, blob.neededAt)
-    }
-  }
+  private func model(of janitor: SimulatedJanitor) -> StoreModel { models[janitor.store.root]! }
+  private func models(on disk: SimulatedDisk) -> [StoreModel] { disk.stores.compactMap { models[$0.root] } }
 
   private func deletableUses(besideAndIn janitor: SimulatedJanitor, pastLock: Bool = false) -> [Int64] {
-    janitor.machine.janitors.filter { $0.store.disk === janitor.store.disk }.flatMap { one in
-      deletableUses(one, pastLock: pastLock) + one.store.prunableBuildCache(at: world.now).map(\.usedAtMilliseconds)
+    models(on: janitor.store.disk).flatMap { model -> [Int64] in
+      let ofBuildCache = model.janitor.store.prunableBuildCache(at: world.now).map(\.usedAtMilliseconds)
+      return Array(model.deletableUses(pastLock: pastLock).values) + ofBuildCache
     }
   }
 
@@ -119,26 +97,13 @@ final class DiskOracle {
 
   func beginStep() {
     previews = [:]
-    for machine in world.machines {
-      stepsSinceOutage[machine.name] = machine.lacksStore ? 0 : stepsSinceOutage[machine.name].map { $0 + 1 }
-    }
-    for janitor in world.janitors {
-      let policy = janitor.rules.policy
-      var pressure = janitor.own?.hasVictims == true ? pressures[janitor.store.root] ?? Pressure() : Pressure()
-      pressure.isLeftOver = janitor.own?.hasVictims == true
-      let bytes = max(janitor.store.bytes, janitor.own?.ledger.totalBytes ?? 0) + janitor.store.strayBytes
-      if janitor.store.disk.isShort(under: policy) { pressure.isShort = true }
-      if janitor.store.disk.isBelowHardMark(under: policy) { pressure.isBelowHardMark = true }
-      if bytes > policy.size?.highBytes ?? .max { pressure.isTooLarge = true }
-      if bytes > policy.size?.hardBytes ?? .max { pressure.isAboveHardMark = true }
-      pressures[janitor.store.root] = pressure
-    }
+    for model in models.values { model.beginStep() }
     for machine in world.machines { preview(machine) }
   }
 
   func note(_ deletion: Deletion) {
     let janitor = deletion.janitor
-    let name = "\(deletion.key) in \(janitor.store.root)"
+    let name = deletion.name
     expect(.pinsAndReferences, !janitor.rules.isPinned(deletion.key), "\(name) is pinned")
     switch deletion.cause {
     case .reference: break
@@ -148,7 +113,7 @@ final class DiskOracle {
     case .space:
       let referrers = world.cluster.referrers(of: deletion.key, in: janitor.store.cache)
       expect(.pinsAndReferences, referrers.allSatisfy { janitor.store.blobs[$0] == nil }, "\(name) is needed")
-      deleted.append((deletion, use(of: deletion.key, deletion.blob, janitor)))
+      deleted.append((deletion, model(of: janitor).use(of: deletion.key, deletion.blob)))
       counts.deletions += 1
       if !janitor.hasScanned { counts.deletionsBeforeScan += 1 }
       if janitor.machine.isCutOff { counts.deletionsWhileCutOff += 1 }
@@ -166,70 +131,116 @@ final class DiskOracle {
 
   func noteRestart(of janitor: SimulatedJanitor) {
     stepsExceeded = stepsExceeded.filter { !$0.key.hasPrefix(janitor.store.root) }
+    passedEntries.removeAll { $0.model.janitor === janitor }
   }
 
   func endStep() {
+    checkPassedEntries()
     for (deletion, use) in deleted { check(deletion, use: use) }
     for (root, expected) in previews {
       let actual = Set(deleted.filter { $0.deletion.janitor.store.root == root }.map(\.deletion.key))
       expect(.truePreview, actual == expected, "\(root): \(expected.sorted()) were named, and \(actual.sorted()) went")
       if !expected.isEmpty { counts.previews += 1 }
     }
-    deleted = []
     for janitor in world.janitors { checkLimits(of: janitor) }
+    deleted = []
   }
 
+  /// A deletion is right if a plan could have chosen it, now or at a moment whose plan may still be under way.
   private func check(_ deletion: Deletion, use: Int64) {
-    let janitor = deletion.janitor
-    let policy = janitor.rules.policy
-    let name = "\(deletion.key) in \(janitor.store.root)"
-    let pressure = pressures[janitor.store.root] ?? Pressure()
-    let isOld = world.now - use + Self.toleranceMilliseconds >= policy.size?.minAgeMilliseconds ?? 0
-    // The uses of a logged folder are lost during an outage.
-    let knowsOrder = janitor.store.kind != .loggedFolder || !lacksStore(janitor)
-    let mayGoForSize = pressure.isAboveHardMark || pressure.isTooLarge && (isOld || !knowsOrder || pressure.isLeftOver)
-    expect(.onlyWhenShort, pressure.isShort || mayGoForSize, "\(name) has gone without a need")
-    checkHardMark(deletion, pressure, mayGoForSize: mayGoForSize)
-    let isOversized = mayGoForSize && deletion.blob.bytes > policy.size?.highBytes ?? .max
-    let isPlanUnderWay = pressure.isLeftOver || janitor.own?.hasVictims == true
-    guard knowsOrder, !isOversized, !isPlanUnderWay else { return }
-    // With `emit-rate`, each store goes through its part of the plan at its own pace.
-    let isOrderOfStore = mayGoForSize || policy.emitRate != nil || lacksStore(janitor)
-    let oldest = (isOrderOfStore ? deletableUses(janitor) : deletableUses(besideAndIn: janitor)).min() ?? .max
-    let isPrunedEarly = policy.emitRate != nil && deletion.key.hasPrefix("build")
-    expect(
-      .oldestFirst, isPrunedEarly || use - Self.toleranceMilliseconds <= oldest,
-      "\(name) has gone, and something stays that is older by \(use - oldest) ms")
+    let model = model(of: deletion.janitor)
+    let store = deletion.janitor.store
+    if store.lockedAt != nil { counts.deletionsPastLock += 1 }
+    let moments = model.planMoments
+    let possible = moments.filter { objection(to: deletion, use: use, plannedAt: $0) == nil }
+    if possible.isEmpty, let now = moments.last, let violation = objection(to: deletion, use: use, plannedAt: now) {
+      return violations.append(violation)
+    }
+    let isForSize = possible.contains { mayGoForSize(deletion, use: use, plannedAt: $0) }
+    if !isForSize, isRecent(deletion, at: world.now) { checkNeedForRecentEntry(deletion) }
+    let isOversized = isForSize && deletion.blob.bytes > deletion.janitor.rules.policy.size?.highBytes ?? .max
+    let sincePlan = moments.drop { $0.time < possible[0].time }
+    guard sincePlan.allSatisfy(\.knowsOrder), !isOversized else { return }
+    if isForSize || model.isPaced {
+      // Each store goes through its part of a slow plan at its own pace.
+      checkOrderInStore(deletion, use: use, during: sincePlan)
+    } else {
+      expectNothingOlder(than: deletion, use: use, among: deletableUses(besideAndIn: deletion.janitor))
+    }
   }
 
-  private func checkHardMark(_ deletion: Deletion, _ pressure: Pressure, mayGoForSize: Bool) {
+  private func objection(to deletion: Deletion, use: Int64, plannedAt moment: StoreModel.Moment) -> Violation? {
     let store = deletion.janitor.store
-    let name = "\(deletion.key) in \(store.root)"
-    if store.lockedAt != nil {
-      counts.deletionsPastLock += 1
-      let isBeyond = pressure.isBelowHardMark || pressure.isAboveHardMark
-      expect(.hardMark, isBeyond && store.isOlderThanLock(deletion.blob), "\(name) has gone in spite of a lock")
+    let isForSize = mayGoForSize(deletion, use: use, plannedAt: moment)
+    let wasThere = deletion.isPrune || moment.blobs[deletion.key] != nil
+    guard wasThere, moment.isShort || isForSize else {
+      return (.onlyWhenShort, "\(deletion.name) has gone without a need")
     }
-    let knownUse = store.kind == .loggedFolder ? deletion.blob.writtenAt : deletion.blob.usedAt
-    let isRecent = world.now - knownUse < FreeSpaceFloor.sparedMilliseconds
-    guard isRecent, !mayGoForSize, !(pressure.isLeftOver && store.kind == .loggedFolder) else { return }
+    let mayPassLock = (moment.isBelowHardMark || moment.isAboveHardMark) && store.isOlderThanLock(deletion.blob)
+    if store.lockedAt != nil, !mayPassLock { return (.hardMark, "\(deletion.name) has gone in spite of a lock") }
+    let mayBeRecent = isForSize || moment.isBelowHardMark
+    if isRecent(deletion, at: moment.time), !mayBeRecent { return (.hardMark, "\(deletion.name) was used recently") }
+    return nil
+  }
+
+  private func mayGoForSize(_ deletion: Deletion, use: Int64, plannedAt moment: StoreModel.Moment) -> Bool {
+    let minAge = deletion.janitor.rules.policy.size?.minAgeMilliseconds ?? 0
+    let isOld = world.now - use + Self.toleranceMilliseconds >= minAge
+    let mayBeOld = isOld || !model(of: deletion.janitor).knowsOrder
+    return moment.isAboveHardMark || moment.isTooLarge && mayBeOld
+  }
+
+  private func isRecent(_ deletion: Deletion, at time: Int64) -> Bool {
+    let knownUse = deletion.janitor.store.kind == .loggedFolder ? deletion.blob.writtenAt : deletion.blob.usedAt
+    return time - knownUse < FreeSpaceFloor.sparedMilliseconds
+  }
+
+  private func checkNeedForRecentEntry(_ deletion: Deletion) {
     counts.recentDeletions += 1
-    expect(.hardMark, pressure.isBelowHardMark, "\(name) was used \(world.now - knownUse) ms ago")
+    let disk = deletion.janitor.store.disk
     let policy = deletion.janitor.rules.policy
-    let hasOtherCause = policy.freeInodes != nil || world.hasReferences || hasOtherPlans(on: store.disk)
+    let hasOtherPlans = models(on: disk).contains {
+      $0.planMoments.contains(where: \.isTooLarge) || $0.planMoments.dropLast().contains(where: \.isShort)
+    }
+    let hasOtherCause = policy.freeInodes != nil || world.hasReferences || hasOtherPlans
     guard !hasOtherCause, let floor = policy.freeSpace?.bytes(ofDisk: SimulatedDisk.totalBytes) else { return }
     let largest = deleted.map(\.deletion.blob.bytes).max() ?? 0
     expect(
-      .hardMark, store.disk.availableBytes - largest < floor * 9 / 16, "\(name) has gone, and less would have done")
+      .hardMark, disk.availableBytes - largest < floor * 9 / 16, "\(deletion.name) has gone, and less would have done")
   }
 
-  private func hasOtherPlans(on disk: SimulatedDisk) -> Bool {
-    disk.stores.compactMap { pressures[$0.root] }.contains { $0.isTooLarge || $0.isLeftOver }
+  // MARK: The order
+
+  private func expectNothingOlder(than deletion: Deletion, use: Int64, among others: [Int64]) {
+    let oldest = others.min() ?? .max
+    expect(
+      .oldestFirst, use - Self.toleranceMilliseconds <= oldest,
+      "\(deletion.name) has gone, and something stays that is older by \(use - oldest) ms")
   }
 
-  /// The store does not answer in time, or has not done so since it is back.
-  private func lacksStore(_ janitor: SimulatedJanitor) -> Bool {
-    stepsSinceOutage[janitor.machine.name, default: .max] < Self.outageMilliseconds / DiskWorld.stepMilliseconds
+  private func checkOrderInStore(_ deletion: Deletion, use: Int64, during moments: ArraySlice<StoreModel.Moment>) {
+    let model = model(of: deletion.janitor)
+    // An engine prunes its build cache at once, whatever holds the entries back.
+    if model.isPaced, deletion.isPrune { return }
+    let others = model.deletableUses().filter { entry in moments.allSatisfy { $0.deletable.contains(entry.key) } }
+    // These uses come with the store's answer about a batch, when the order within the plan is fixed.
+    let learnsUsesLate = model.isLogged || model.hasReferences
+    guard model.isPaced, learnsUsesLate else {
+      return expectNothingOlder(than: deletion, use: use, among: Array(others.values))
+    }
+    for (key, olderUse) in others where olderUse < use - Self.toleranceMilliseconds {
+      passedEntries.append(PassedEntry(key: key, use: olderUse, model: model))
+    }
+  }
+
+  private func checkPassedEntries() {
+    passedEntries.removeAll { !$0.model.knowsOrder || $0.model.deletableUses()[$0.key] != $0.use }
+    for (place, entry) in passedEntries.enumerated() {
+      passedEntries[place].waitedSteps += 1
+      expect(
+        .oldestFirst, entry.waitedSteps < entry.model.planSteps,
+        "\(entry.key) in \(entry.model.janitor.store.root) stays, and something newer has gone")
+    }
   }
 
   // MARK: Previews
@@ -237,7 +248,7 @@ final class DiskOracle {
   /// `watch` shows a preview before a trash or stray files have come, for stores whose uses it hears itself. It names no entries for
   /// inodes.
   private func preview(_ machine: SimulatedMachine) {
-    guard !lacksStore(machine.janitors[0]), !world.hasReferences else { return }
+    guard !model(of: machine.janitors[0]).lacksStore, !world.hasReferences else { return }
     for disk in machine.disks where disk.trash.isEmpty && disk.stores.allSatisfy({ $0.strayBytes == 0 }) {
       let janitors = machine.janitors.filter { $0.store.disk === disk }
       let policy = janitors[0].rules.policy
@@ -283,17 +294,17 @@ final class DiskOracle {
   private func checkLimits(of janitor: SimulatedJanitor) {
     let store = janitor.store
     let policy = janitor.rules.policy
-    let keepsOnlyHardMark = lacksStore(janitor) || policy.size?.minAgeMilliseconds != 0
+    let keepsOnlyHardMark = model(of: janitor).lacksStore || policy.size?.minAgeMilliseconds != 0
     let markBytes = (keepsOnlyHardMark ? policy.size?.hardBytes : policy.size?.highBytes) ?? .max
-    let undeletableBytes = store.blobs.values.filter { store.isUndeletable($0, at: world.now) }.reduce(0) {
-      $0 + $1.bytes
-    }
-    // If even an empty rest would not reach the limit, the limit applies to the rest alone.
-    let isSizeHopeless = undeletableBytes + store.strayBytes > policy.size?.lowBytes ?? 0
     let isOld = { [world] (use: Int64) in world.now - use > FreeSpaceFloor.sparedMilliseconds }
+    // A deletion may end the excess that the last walk has shown, while newer files make another one.
+    let hasDeleted = deleted.contains { $0.deletion.janitor === janitor }
+    if hasDeleted, model(of: janitor).leastListedBytes + store.strayBytes <= markBytes {
+      stepsExceeded["\(store.root) size"] = nil
+    }
     let ofSize = janitor.notices.filter { $0.text.contains("size limit") }
     check("size", of: janitor, isExceeded: store.bytes + store.strayBytes > markBytes, ofSize) {
-      !isSizeHopeless && store.lockedAt == nil && deletableUses(janitor).contains(where: isOld)
+      couldShrink(janitor, towards: markBytes)
     }
     for resource in DiskResource.allCases {
       let notices = janitor.notices.filter { $0.text.contains(resource == .bytes ? "minimum free" : "free inodes") }
@@ -309,6 +320,24 @@ final class DiskOracle {
     if let notice = janitor.notices.first(where: { $0.text.contains("minimum") }) { checkCause(notice, of: janitor) }
   }
 
+  private func couldShrink(_ janitor: SimulatedJanitor, towards markBytes: Int64) -> Bool {
+    guard let marks = janitor.rules.policy.size else { return false }
+    let store = janitor.store
+    let model = model(of: janitor)
+    let deletable = model.deletableUses(pastLock: store.bytes + store.strayBytes > marks.hardBytes)
+    var deletableBytes: Int64 = 0
+    var undeletableBytes = store.strayBytes
+    for (key, blob) in store.blobs {
+      if deletable[key] != nil, world.now - blob.neededAt > Self.retryMilliseconds {
+        deletableBytes += blob.bytes
+      } else if !model.isPinned(key) || store.isUndeletable(blob, at: world.now) {
+        undeletableBytes += blob.bytes
+      }
+    }
+    // If even an empty rest would not reach the limit, the limit applies to the rest alone.
+    return deletableBytes > (undeletableBytes > marks.lowBytes ? markBytes : 0)
+  }
+
   private func check(
     _ limit: String, of janitor: SimulatedJanitor, isExceeded: Bool, _ notices: [JanitorCensus.Notice],
     couldDelete: () -> Bool
@@ -318,17 +347,16 @@ final class DiskOracle {
     let time = (stepsExceeded[name, default: 0] - 1) * DiskWorld.stepMilliseconds
     counts.faults += notices.count
     // A logged folder's ledger has the sizes of the last walk. After an outage, the high mark counts again.
-    let mayLag = limit == "size" && (janitor.own?.ledger.totalBytes ?? 0 > janitor.store.bytes || lacksStore(janitor))
+    let model = model(of: janitor)
+    let mayLag = limit == "size" && (model.mostListedBytes > janitor.store.bytes || model.lacksStore)
     expect(.limitOrFault, isExceeded || mayLag || notices.isEmpty, "\(name) is kept, but doctor says \(notices)")
-    // A size limit waits for the first scan, and a listing with references for a slow store.
-    let hasLateListings = janitor.store.kind == .loggedFolder && world.hasReferences && lacksStore(janitor)
-    if limit == "size", !janitor.hasScanned || hasLateListings { stepsExceeded[name] = nil }
-    let reaction = Self.reactionMilliseconds + (lacksStore(janitor) ? Self.outageMilliseconds : 0)
+    let reaction = model.reactionMilliseconds
     if time >= LimitWatch.delayMilliseconds + reaction {
       expect(.limitOrFault, !notices.isEmpty, "\(name) is exceeded without a word")
     }
-    let isPaced = janitor.rules.policy.emitRate != nil || world.hasReferences && lacksStore(janitor)
-    stepsIdle[name] = isExceeded && !isPaced && couldDelete() ? stepsIdle[name, default: 0] + 1 : nil
+    // A slow plan may lose against a writer, but it has to go on.
+    let isCatchingUp = model.isPaced && deleted.contains { $0.deletion.janitor.store.disk === janitor.store.disk }
+    stepsIdle[name] = isExceeded && !isCatchingUp && couldDelete() ? stepsIdle[name, default: 0] + 1 : nil
     let idleTime = (stepsIdle[name, default: 0] - 1) * DiskWorld.stepMilliseconds
     expect(.limitOrFault, min(time, idleTime) < reaction, "\(name) is exceeded, although entries could go")
   }
@@ -336,7 +364,9 @@ final class DiskOracle {
   /// The first that the fault names must be what holds by far the most.
   private func checkCause(_ fault: JanitorCensus.Notice, of janitor: SimulatedJanitor) {
     let janitors = janitor.machine.janitors.filter { $0.store.disk === janitor.store.disk }
-    let areLedgersFresh = janitors.allSatisfy { $0.own?.ledger.totalBytes ?? $0.store.bytes == $0.store.bytes }
+    let areLedgersFresh = models(on: janitor.store.disk).allSatisfy {
+      $0.janitor.hasScanned && $0.leastListedBytes == $0.mostListedBytes
+    }
     guard areLedgersFresh, !world.hasReferences, janitor.rules.policy.emitRate == nil else { return }
     var holders = [(what: "other files", bytes: janitor.store.disk.otherBytes + janitor.store.disk.trashBytes)]
     holders.append(("build cache", janitors.reduce(0) { $0 + $1.store.buildCacheBytes }))

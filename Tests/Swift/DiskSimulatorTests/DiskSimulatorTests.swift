@@ -1,9 +1,12 @@
 import Foundation
+import SidecarCore
 import Testing
 
 /// `SIMULATOR_SEEDS=2000` runs that many seeds, and `SIMULATOR_SEED=…` repeats one.
 @Suite struct DiskSimulatorTests {
   private static let defaultSeeds: UInt64 = 60
+  /// In these, the entries of a locked folder must not use up the `emit-rate` while its neighbour could make room.
+  private static let seedsWithLockAndRate: [UInt64] = [115, 162]
   private static let stepsPerSeed = 400
 
   @Test("The oracle finds a planted mistake against each promise", arguments: DiskWorld.Mistake.allCases)
@@ -11,14 +14,15 @@ import Testing
     let promise: DiskOracle.Promise =
       switch mistake {
       case .forgetsTrash: .onlyWhenShort
-      case .reversesOrder: .oldestFirst
-      case .hidesFaults, .countsNoNewLinks, .obeysLockForEver, .waitsForStore: .limitOrFault
+      case .reversesOrder, .skipsOldestOfLongPlan: .oldestFirst
+      case .hidesFaults, .countsNoNewLinks, .obeysLockForEver, .waitsForStore, .overlooksSlowScan: .limitOrFault
       case .takesRecentEntries: .hardMark
       case .countsHalf: .truePreview
       case .forgetsReferrers: .pinsAndReferences
       }
     let isFound = try (1...Self.defaultSeeds).contains { seed in
       let world = try DiskWorld(seed: seed, mistake: mistake)
+      guard Self.isLikelyToShow(mistake, in: world) else { return false }
       return (0..<Self.stepsPerSeed).contains { _ in
         world.step()
         return world.oracle.violations.contains { $0.promise == promise }
@@ -27,13 +31,23 @@ import Testing
     #expect(isFound)
   }
 
+  /// The other worlds would only take time.
+  private static func isLikelyToShow(_ mistake: DiskWorld.Mistake, in world: DiskWorld) -> Bool {
+    let policy = world.janitors[0].rules.policy
+    switch mistake {
+    case .skipsOldestOfLongPlan: return policy.emitRate != nil
+    case .overlooksSlowScan: return world.machines.count > 1 && !world.hasReferences && policy.freeSpace == nil
+    default: return true
+    }
+  }
+
   @Test("Only a disk that is short loses entries, the oldest first; limits hold or are faults; previews are true")
   func machinesAndDisks() throws {
     let environment = ProcessInfo.processInfo.environment
     let only = environment["SIMULATOR_SEED"].flatMap(UInt64.init)
     let count = environment["SIMULATOR_SEEDS"].flatMap(UInt64.init) ?? Self.defaultSeeds
     var all: [DiskOracle.Counts] = []
-    for seed in only.map({ $0...$0 }) ?? 1...count {
+    for seed in only.map({ [$0] }) ?? Array(1...count) + Self.seedsWithLockAndRate {
       let world = try DiskWorld(seed: seed)
       for step in 0..<Self.stepsPerSeed {
         world.step()

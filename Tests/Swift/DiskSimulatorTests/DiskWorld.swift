@@ -9,6 +9,7 @@ final class DiskWorld {
   enum Mistake: CaseIterable {
     case forgetsTrash, reversesOrder, hidesFaults, countsHalf, forgetsReferrers
     case takesRecentEntries, countsNoNewLinks, obeysLockForEver, waitsForStore
+    case overlooksSlowScan, skipsOldestOfLongPlan
   }
 
   static let begin: Int64 = 1_000_000_000

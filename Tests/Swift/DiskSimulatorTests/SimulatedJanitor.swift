@@ -55,8 +55,8 @@ final class SimulatedJanitor {
   }
 
   var rules: CacheRules { machine.rules[store.cache]! }
-  var own: OwnSpace? { machine.loop.store(of: store.cache) }
-  var status: SpaceStatus { machine.loop.status(of: store.cache) }
+  private var own: OwnSpace? { machine.loop.store(of: store.cache) }
+  private var status: SpaceStatus { machine.loop.status(of: store.cache) }
   var notices: [JanitorCensus.Notice] { world.mistake == .hidesFaults ? [] : status.notices }
   var hasScanned: Bool { scanSteps == 0 }
 
@@ -87,8 +87,6 @@ final class SimulatedJanitor {
   /// Tells the loop what has happened since the last step, so that a neighbour's plan has it.
   func prepare() {
     if !machine.isCutOff { scanSteps = machine.isSlow ? max(0, scanSteps - 1) : 0 }
-    // The janitor hears only under pressure that a pinned entry has stopped referring to a blob.
-    for key in own?.ledger.keysKnownAsPinned ?? [] where world.hasReferences { store.blobs[key]?.neededAt = world.now }
     hasChanged = true
     _ = round(plans: false)
   }
@@ -144,7 +142,10 @@ final class SimulatedJanitor {
     case .measure:
       var situation = Situation(disk: measurement, mayDelete: true)
       situation.knowsStoredUses = hasScanned
+      situation.hearsOwnUses = hasScanned
+      situation.unansweredMilliseconds = machine.lacksStore ? Self.slowAnswerMilliseconds : 0
       situation.hasAdopted = hasScanned ? true : nil
+      if world.mistake == .overlooksSlowScan { situation.unansweredMilliseconds = 0 }
       take(.measured(situation))
     case .rescan: if hasScanned { walk() }
     case .walk: walk()
@@ -243,7 +244,8 @@ final class SimulatedJanitor {
 
   private func carryOut(_ deletions: Deletions) {
     let passesLock = deletions.isBeyondHardMark && world.mistake != .obeysLockForEver
-    for victim in deletions.victims {
+    let skipsFirst = world.mistake == .skipsOldestOfLongPlan && rules.policy.emitRate != nil && !deletions.endsPlan
+    for victim in deletions.victims.dropFirst(skipsFirst ? 1 : 0) {
       hasHadVictims = true
       victim.delete(at: world.instant.wall) { key in
         guard let blob = store.blobs[key] else { return .absent }

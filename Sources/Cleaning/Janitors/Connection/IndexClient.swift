@@ -37,6 +37,9 @@ package final class IndexClient {
   let host: (any JanitorHost)?
   /// How long the calls of `poll` may still wait, all together.
   var patienceMilliseconds: Int64 = 0
+  /// For how long `poll` has asked the store in vain.
+  private(set) var unansweredMilliseconds: Int64 = 0
+  private var unansweredSince: Int64?
   private let client: WebClient
   private let target: String
 
@@ -87,10 +90,22 @@ package final class IndexClient {
     let open = sent.take().flatMap { $0.request == request ? $0 : nil } ?? send(request)
     let begun = monotonicMilliseconds()
     defer { patienceMilliseconds -= monotonicMilliseconds() - begun }
-    do { return try answer(to: open, withinMilliseconds: patienceMilliseconds) } catch {
+    do throws(Failure) {
+      let received = try answer(to: open, withinMilliseconds: patienceMilliseconds)
+      noteWait(for: request, since: nil)
+      return received
+    } catch {
       if case .pending = error { sent = open }
+      noteWait(for: request, since: unansweredSince ?? begun)
       throw error
     }
+  }
+
+  private func noteWait(for request: JanitorRequest, since: Int64?) {
+    // The sidecar takes a census without the store.
+    if case .census = request { return }
+    unansweredSince = since
+    unansweredMilliseconds = since.map { monotonicMilliseconds() - $0 } ?? 0
   }
 
   @discardableResult

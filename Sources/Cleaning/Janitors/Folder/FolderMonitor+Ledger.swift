@@ -28,6 +28,7 @@ extension FolderMonitor {
   func situation(on disk: JanitorReport.Disk?, mayDelete: Bool) -> Situation {
     var situation = Situation(disk: disk, mayDelete: mayDelete)
     situation.knowsStoredUses = result != nil
+    situation.unansweredMilliseconds = index.unansweredMilliseconds
     situation.isScanWalking = running?.isWalking == true
     situation.hasNewLinks = hasNewLinks
     situation.hearsOwnUses = hearsAllUses

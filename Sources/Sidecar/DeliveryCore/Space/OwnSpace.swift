@@ -56,6 +56,8 @@ package struct OwnSpace: Sendable {
   private var victims: [Bytes] = []
   private var verdict: SpaceVerdict?
   private var emissions = Interval()
+  /// An entry has gone since the last batch was taken. A batch whose entries all stay does not count towards `emit-rate`.
+  package var hasUsedRate = false
   /// The plan was made beyond a hard mark, and the store still is.
   package private(set) var passesLocks = false
   /// What the keys that this store has had look like.
@@ -146,7 +148,10 @@ package struct OwnSpace: Sendable {
   package mutating func nextVictims(atMost count: Int, at now: Int64) -> [Bytes] {
     guard let rate = rules.policy.ownEmitRate.map(Int.init), hasVictims else { return victims.suffix(count).reversed() }
     let taken = min(count, rate)
-    return emissions.restart(after: Int64(1_000 * taken / rate), at: now) ? victims.suffix(taken).reversed() : []
+    if !hasUsedRate { emissions = Interval() }
+    guard emissions.restart(after: Int64(1_000 * taken / rate), at: now) else { return [] }
+    hasUsedRate = false
+    return victims.suffix(taken).reversed()
   }
 
   /// Returns those of the entries that the plan still takes.
