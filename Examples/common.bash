@@ -80,7 +80,7 @@ else
     watched_build build Config/compile --product leasehold
     leasehold=$repository/.build/release/leasehold
   else
-    tell "building leasehold without optimization: 3 to 7 minutes on two processors the first time, then seconds"
+    tell "building leasehold without optimization: 4 to 12 minutes on two processors the first time, then seconds"
     detail "That program is for trying out. Config/package makes the fast one, in 10 to 25 minutes."
     watched_build build Config/compile --quick --product leasehold
     leasehold=$repository/.build-quick/release/leasehold

@@ -1,4 +1,5 @@
 import Foundation
+import ShortForm
 import SidecarCore
 import Testing
 
@@ -9,7 +10,9 @@ import Testing
   private static let seedsWithLockAndRate: [UInt64] = [115, 162]
   private static let stepsPerSeed = 400
 
-  @Test("The oracle finds a planted mistake against each promise", arguments: DiskWorld.Mistake.allCases)
+  @Test(
+    "The oracle finds a planted mistake against each promise",
+    arguments: ShortForm.choose([.reversesOrder], otherwise: DiskWorld.Mistake.allCases))
   func planted(mistake: DiskWorld.Mistake) throws {
     let promise: DiskOracle.Promise =
       switch mistake {
@@ -45,7 +48,7 @@ import Testing
   func machinesAndDisks() throws {
     let environment = ProcessInfo.processInfo.environment
     let only = environment["SIMULATOR_SEED"].flatMap(UInt64.init)
-    let count = environment["SIMULATOR_SEEDS"].flatMap(UInt64.init) ?? Self.defaultSeeds
+    let count = environment["SIMULATOR_SEEDS"].flatMap(UInt64.init) ?? ShortForm.choose(2, otherwise: Self.defaultSeeds)
     var all: [DiskOracle.Counts] = []
     for seed in only.map({ [$0] }) ?? Array(1...count) + Self.seedsWithLockAndRate {
       let world = try DiskWorld(seed: seed)
@@ -57,7 +60,8 @@ import Testing
       }
       all.append(world.oracle.counts)
     }
-    guard only == nil else { return }
+    // A few seeds cannot cover every kind of event.
+    guard only == nil, !ShortForm.isOn else { return }
     for (what, path) in [
       ("deletions", \DiskOracle.Counts.deletions), ("of them while cut off", \.deletionsWhileCutOff),
       ("prunes", \.prunes), ("faults", \.faults), ("previews", \.previews),

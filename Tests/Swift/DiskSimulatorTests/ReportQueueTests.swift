@@ -9,7 +9,7 @@ import Testing
   private func keys(in request: JanitorRequest) -> [Bytes] {
     switch request {
     case .report(let news): news.map(\.key)
-    case .deletedForSpace(let keys, _): keys
+    case .deletedForSpace(let keys, _, _): keys
     default: []
     }
   }
@@ -18,7 +18,7 @@ import Testing
   func refusal() {
     let refused: [Bytes] = ["deleted137", "used100", "used199"]
     var queue = ReportQueue()
-    for key in keys("deleted") { queue.noteDeletionForSpace(of: key) }
+    for key in keys("deleted") { queue.noteDeletionForSpace(of: key, under: .size) }
     queue.news = keys("used").map { JanitorNews($0, .opened) }
     queue.seal(in: "/c")
     var arrived: [Bytes] = []
