@@ -43,7 +43,9 @@ struct EvictCommand: AsyncParsableCommand {
     guard !place.exact, argument.hasSuffix("*"), case .key(let key) = literal else { return literal }
     let path = EntryNames.path(of: Bytes(Invocation.typedBytes(of: key)), in: "entries")
     let exists = try await names.client.send(.GET, options.path(path)).status == 200
-    return exists ? literal : try names.target(argument, allowsStar: true)
+    guard exists else { return try names.target(argument, allowsStar: true) }
+    Console.warn("\(argument.printable) is itself a key, so only that entry is evicted, and not the prefix")
+    return literal
   }
 
   private func evict(_ key: String, _ names: EntryNames) async throws {

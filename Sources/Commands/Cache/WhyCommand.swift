@@ -24,7 +24,9 @@ struct WhyCommand: AsyncParsableCommand {
   mutating func run() async throws {
     if KeyGuess(key) != nil, try await showsGuessedEntries() { return }
     let names = try await EntryNames(&options, for: key)
-    guard key.hasSuffix("*") || key.hasSuffix("/"), case .prefix(let prefix) = try names.wideTarget(key) else {
+    guard case .prefix(let prefix) = try names.wideTarget(key) else { return try await showStories(names) }
+    guard key.hasSuffix("*") || key.hasSuffix("/") else {
+      Console.complain("To list what has gone from this folder, write '\(key.printable)/*'.")
       return try await showStories(names)
     }
     if list.before == nil, try await hasStories(names) {

@@ -67,6 +67,8 @@ struct PipelineCommand: AsyncParsableCommand {
 
     /// Nil if the sidecar does not tell, like one up to release 0.8. That must not prevent the cancel.
     private func findWaiters() async throws -> PipelineWaiters? {
+      // Without an ID, the path would be that of a pipeline called `waiting`.
+      guard !id.isEmpty else { return nil }
       let request = SidecarCalls.Request(.GET, "\(path(of: id))/waiting")
       let answer = try await options.answer(to: request, doing: "cancel \(id)")
       guard answer.status == 200 else { return nil }

@@ -123,7 +123,7 @@ final class ImportProgress {
     if due > 0 {
       text +=
         "; up to \(Figures.count(Int64(due))) have been unused for their TTL, and are evicted at once, or as soon as "
-      text += "the window and the jitter of their leases have passed too"
+      text += "the window and the jitter of their leases have passed too, unless they are pinned"
     }
     if isInterrupted { text = "interrupted: " + text + "; run it again to continue" }
     if isDryRun { Console.complain(text) } else { line(text) }

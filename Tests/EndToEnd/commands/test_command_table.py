@@ -112,6 +112,16 @@ class Table(unittest.TestCase):
         wait_until(lambda: not site.other.entry("trashed", BLOB), "the deletion")
         self.check(site, command_rows.ROWS)
 
+    def test_an_empty_name_a_key_with_a_star_and_a_folder(self):
+        site = self.site()
+        self.assertEqual(3, run(leasehold(), "pipeline", "cancel", "", environment=site.environment).returncode)
+        site.check("hit u/a u/*")
+        self.assertIn("only that entry is evicted", site.type("evict u/*")[1])
+        self.assertEqual("live", site.entry("blobs", "u/a")["state"])
+        (site.space / "trashed/ab").mkdir()
+        wait_until(lambda: site.other.entry("trashed", BLOB), "the adoption")
+        self.assertIn("write 'ab/*'", site.type("why --api $OTHER --cache trashed ab")[1])
+
     def test_ci_engine(self):
         site = self.site()
         for name, fields in (("deploy", {}), ("revert", {}), ("merge", {"pipeline": "login"})):
