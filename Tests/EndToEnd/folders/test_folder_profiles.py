@@ -44,7 +44,7 @@ class Profiles(Folder):
         self.write([".package-cache", SECRET, *crate("used"), *crate("pinned"), *crate("unused")])
         self.watch(ttl="1h", tools="off")
         self.command("pin", crate("pinned")[1])
-        self.wait(lambda: self.entry(crate("used")[2])["idle"] >= 4, "four seconds without a use")
+        self.wait(lambda: self.entry(crate("used")[2])["idle"] >= 8, "eight seconds without a use")
         self.hit(crate("used")[2])
         self.server.stop()
         # Earlier releases have not written these files.

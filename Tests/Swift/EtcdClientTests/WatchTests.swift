@@ -3,7 +3,8 @@ import Testing
 
 /// Watches on real servers.
 @Suite("EtcdClient: watches", .timeLimit(.minutes(10))) struct WatchTests {
-  @Test("Events of all kinds, from now on and from the past, until the watch is cancelled", arguments: Program.installed)
+  @Test(
+    "Events of all kinds, from now on and from the past, until the watch is cancelled", arguments: Program.installed)
   func events(_ program: Program) async throws {
     let (server, configuration) = try await soleServer(program)
     defer { server.kill() }

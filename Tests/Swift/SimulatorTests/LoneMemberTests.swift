@@ -11,7 +11,9 @@ import Testing
 struct LoneMemberTests {
   private static let hour: Int64 = 3_600_000
 
-  @Test("It keeps every guarantee through crashes, pauses and a slow disk", arguments: 1...ShortForm.choose(2, otherwise: 24) as ClosedRange<UInt64>)
+  @Test(
+    "It keeps every guarantee through crashes, pauses and a slow disk",
+    arguments: 1...ShortForm.choose(2, otherwise: 24) as ClosedRange<UInt64>)
   func faults(seed: UInt64) throws {
     let world = World(seed: seed, memberCount: 1, hasSidecars: seed % 2 == 0)
     defer { world.end() }

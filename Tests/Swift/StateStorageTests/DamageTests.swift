@@ -11,7 +11,8 @@ import Testing
 /// LMDB has no checksums of its own. Whichever bit of the file is flipped, the result is an error at the start, a stop
 /// with a clear message when the damaged data is read, or nothing: never a wrong answer.
 @Suite(.serialized) struct DamageTests {
-  private static let seedCount: UInt64 = getenv("DAMAGE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? ShortForm.choose(1, otherwise: 10)
+  private static let seedCount: UInt64 =
+    getenv("DAMAGE_SEEDS").flatMap { UInt64(String(cString: $0)) } ?? ShortForm.choose(1, otherwise: 10)
 
   /// Flips one bit after another, each in a new copy of the file. If a flip ends the process (LMDB on damaged pages, a
   /// damaged version when it is read), it ends only a child process, and the next child continues with the next flip.
