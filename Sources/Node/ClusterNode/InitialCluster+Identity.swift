@@ -57,16 +57,16 @@ extension InitialCluster {
     return Self.id(writer)
   }
 
-  /// Hashes inputs like those of etcd's `computeMemberId`, but with another hash: IDs are never compared across
+  /// Hashes the same inputs as etcd's `computeMemberId`, but with another hash: IDs are never compared across
   /// implementations.
-  /// - Parameter addedAtMilliseconds: when the member was added to a running cluster, so that it gets
+  /// - Parameter addedAtSeconds: seconds since 1970 at which the member was added to a running cluster, so that it gets
   ///   a new ID even if it reuses the URLs of a removed member. nil for an initial member.
-  package static func memberID(peerURLs: [String], token: String, addedAtMilliseconds: Int64? = nil) -> UInt64 {
+  package static func memberID(peerURLs: [String], token: String, addedAtSeconds: Int64? = nil) -> UInt64 {
     var writer = ByteWriter()
     writer.writeText("member")
     for url in peerURLs.sorted() { writer.writeText(url) }
     writer.writeText(token)
-    if let addedAtMilliseconds { writer.writeSigned(addedAtMilliseconds) }
+    if let addedAtSeconds { writer.writeSigned(addedAtSeconds) }
     return id(writer)
   }
 

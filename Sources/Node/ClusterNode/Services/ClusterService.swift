@@ -41,16 +41,31 @@ struct ClusterService<Node: NodeHandle>: Sendable {
   @Sendable
   private func add(_ request: EtcdMemberAddRequest, _ reply: UnaryReply<EtcdMemberAddResponse>) {
     guard let urls = PeerURL.list(request.peerUrls) else { return reply.fail(EtcdErrors.badMemberURLs) }
+    let nowSeconds = Int64(Date().timeIntervalSince1970)
+    context.afterRootCheck(reply.call) { _ in
+      addMember(at: urls, isLearner: request.isLearner, timeSeconds: nowSeconds, reply)
+    }
+  }
+
+  private func addMember(
+    at urls: [String], isLearner: Bool, timeSeconds: Int64, _ reply: UnaryReply<EtcdMemberAddResponse>
+  ) {
     let id = InitialCluster.memberID(
-      peerURLs: urls, token: String(context.node.header.clusterID, radix: 16),
-      addedAtMilliseconds: Int64(Date().timeIntervalSince1970 * 1_000))
-    let member = ClusterMember(id: id, peerURLs: urls, isLearner: request.isLearner)
-    change(.add(member), reply) { members in
-      var response = EtcdMemberAddResponse()
-      response.header = header
-      response.member = member.etcdMember
-      response.members = members
-      return response
+      peerURLs: urls, token: String(context.node.header.clusterID, radix: 16), addedAtSeconds: timeSeconds)
+    let member = ClusterMember(id: id, peerURLs: urls, isLearner: isLearner)
+    context.node.changeMembership(.add(member), on: reply.call.eventLoop) { outcome in
+      switch outcome {
+      case .success(let members):
+        var response = EtcdMemberAddResponse()
+        response.header = header
+        response.member = member.etcdMember
+        response.members = members.map(\.etcdMember)
+        reply.succeed(response)
+      case .failure(.refused(.memberRemoved)):
+        // The same URLs were added and removed within this second. Each removed member costs at most one more try.
+        addMember(at: urls, isLearner: isLearner, timeSeconds: timeSeconds + 1, reply)
+      case .failure(let error): reply.fail(EtcdErrors.status(for: error))
+      }
     }
   }
 

@@ -15,7 +15,7 @@ import Testing
     #expect(cluster.members.map(cluster.id(of:)) == [0x26fa_85f4_1e26_5d58, 0x9198_5cb6_8c04_7029])
     #expect(cluster.clusterID == 0xe4cc_a044_6ad3_acb8)
     let later = InitialCluster.memberID(
-      peerURLs: ["http://a:2380"], token: "etcd-cluster", addedAtMilliseconds: 1_700_000_000)
+      peerURLs: ["http://a:2380"], token: "etcd-cluster", addedAtSeconds: 1_700_000_000)
     #expect(later == 0x7286_eef2_922c_d782)
   }
 
@@ -41,7 +41,7 @@ import Testing
   @Test("A member that is added later has another ID")
   func laterMember() {
     let ids = [nil, 0, 1, 1_700_000_000, 1_700_000_001].map {
-      InitialCluster.memberID(peerURLs: ["http://a:1"], token: "t", addedAtMilliseconds: $0)
+      InitialCluster.memberID(peerURLs: ["http://a:1"], token: "t", addedAtSeconds: $0)
     }
     #expect(Set(ids).count == 5 && !ids.contains(0))
   }
