@@ -20,7 +20,8 @@ struct RuntimeCheckTests {
       let counter = RuntimeCheckTests.Counter()
       counter.add { counter.value }
     }
-    #expect(String(decoding: result?.standardErrorContent ?? [], as: UTF8.self).contains("Simultaneous accesses"))
+    let message = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+    #expect(message.contains("Simultaneous accesses"))
   }
 
   @Test("A call from the wrong event loop ends the process")
@@ -28,6 +29,7 @@ struct RuntimeCheckTests {
     let result = await #expect(processExitsWith: .failure, observing: [\.standardErrorContent]) {
       _ = MultiThreadedEventLoopGroup.singleton.next().assumeIsolatedUnsafeUnchecked()
     }
-    #expect(String(decoding: result?.standardErrorContent ?? [], as: UTF8.self).contains("Precondition failed"))
+    let message = String(decoding: result?.standardErrorContent ?? [], as: UTF8.self)
+    #expect(message.contains("Precondition failed"))
   }
 }
