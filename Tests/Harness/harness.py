@@ -169,7 +169,8 @@ def tail(path, lines=15):
 
 
 # The message, and the beginning of the backtrace.
-FAILED_CHECK = re.compile(rb"(?m)^(\S+[.]swift:\d+: (Assertion failed|Precondition failed|Fatal error)|Simultaneous accesses)(.*\n){1,40}")
+FAILED_CHECK = re.compile(
+    rb"(?m)^(\S+[.]swift:\d+: (Assertion failed|Precondition failed|Fatal error)|Simultaneous accesses)(.*\n){1,40}")
 
 
 class Workspace:
@@ -390,7 +391,8 @@ class Etcd(Server):
 
     def __init__(self, space, pki, name="default", tls=True, extra=()):
         if not shutil.which("etcd"):
-            raise unittest.SkipTest("etcd is missing: Config/install-packages unpacks it if this system can verify Debian 12's package")
+            raise unittest.SkipTest(
+                "etcd is missing: Config/install-packages unpacks it if this system can verify Debian 12's package")
         super().__init__(space, pki, name, tls)
         self.extra = list(extra)
 
