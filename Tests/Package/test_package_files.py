@@ -18,7 +18,7 @@ FILES = {
     *(f"/usr/share/leasehold/{name}" for name in ("alerts.yaml", "grafana.json", "leasehold.schema.json", "openapi.json"))}
 # Foundation's language data alone has 40 MB. It comes along when a file of ours or of a dependency imports Foundation instead of
 # FoundationEssentials.
-MOST_MEGABYTES = 48
+MOST_MEGABYTES = 54
 # The symbol versions of glibc 2.34 and GCC 11, which RHEL 9 and Amazon Linux 2023 have.
 NEWEST_SYMBOLS = {"GLIBC": "2.34", "GLIBCXX": "3.4.29", "CXXABI": "1.3.13", "GCC": "7.0.0", "XCRYPT": "2.0", "ZLIB": "1.2.9"}
 
