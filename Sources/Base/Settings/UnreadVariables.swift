@@ -41,7 +41,10 @@ package struct UnreadVariables {
     guard let port = words.firstIndex(of: "PORT") else { return variable.hasSuffix("_SERVICE_HOST") }
     let hasHost = environment[words[..<port].joined(separator: "_") + "_SERVICE_HOST"] != nil
     let isAddress = environment[variable]?.hasPrefix("tcp://") == true
-    return hasHost || isAddress || words.contains("SERVICE") || words.last != "PORT"
+    let isServicePort = words.contains("SERVICE")
+    // Such as NAME_PORT_2379_TCP_PROTO.
+    let isDetailOfPort = words.last != "PORT"
+    return hasHost || isAddress || isServicePort || isDetailOfPort
   }
 
   private func remedy(for name: String, _ file: String?) -> String {

@@ -7,7 +7,7 @@ import Wire
 
 /// The header blocks of calls, which the server reads by a short way of its own.
 @Suite struct GRPCHeaderTests {
-  /// The fields of the last request are recognized by their addresses.
+  /// The fields of the last request are recognized by their addresses, or by their text.
   @Test("Each call has its own headers, whatever the last one had")
   func repeatedHeaders() throws {
     let client = try joinedClient(testServices())
@@ -43,6 +43,16 @@ import Wire
       start + [0xc2, 0xc1, 0xc0, 0xbf],
     ]
     #expect(try Self.tokens(blocks) == ["one", "one", "one", "none", "one", "two", "two", "one"])
+  }
+
+  @Test("Headers that a client spells out each time are told apart by their text")
+  func spelledHeaders() throws {
+    let fields = [("token", "one"), ("token", "one"), ("token", "two"), ("taken", "two"), ("token", ""), ("token", "")]
+    let blocks: [[UInt8]] = fields.map { name, value in
+      let literal: [UInt8] = [0] + Self.hpack(name) + Self.hpack(value)
+      return Self.firstBlock.whole + literal
+    }
+    #expect(try Self.tokens(blocks) == ["one", "one", "two", "none", "", ""])
   }
 
   @Test("A request that is refused for the place of its timeout does not affect the next one")

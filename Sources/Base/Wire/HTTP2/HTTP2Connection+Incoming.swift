@@ -10,39 +10,14 @@ extension HTTP2Connection {
 
   func headersBegin(_ streamID: Int32, isRequest: Bool) -> Int32 {
     guard !isClosed else { return HTTP2Callbacks.failure }
-    // Trailers of a request are ignored.
-    headers.streamID = isRequest ? streamID : 0
-    if isRequest {
-      headers.timeout = nil
-      repeated.begin()
-    }
+    headerReader.begin(streamID, isRequest: isRequest)
     owed.blockBegan()
     return 0
   }
 
-  /// While the fields are those of the last request, `headers` stays as it is.
   func header(_ streamID: Int32, _ nameBuffer: OpaquePointer, _ valueBuffer: OpaquePointer) -> Int32 {
-    guard headers.streamID == streamID, !repeated.matches(nameBuffer, valueBuffer) else { return 0 }
-    let (name, value) = (RepeatedHeaders.text(nameBuffer), RepeatedHeaders.text(valueBuffer))
-    if let timeout = callTimeout(name, value) {
-      // Pseudo fields must not follow it.
-      if repeated.isBeforePseudoField { readHeadersAnew() }
-      headers.take(timeout)
-      return 0
-    }
-    if repeated.isComparing { readHeadersAnew() }
-    headers.add(name, value, limit: limits.maxHeaderBytes)
-    if headers.isRefused { repeated.forget() } else { repeated.learn(nameBuffer, valueBuffer) }
+    headerReader.add(streamID, nameBuffer, valueBuffer)
     return 0
-  }
-
-  /// Reads the fields that are the same as in the last request once more, because the others differ.
-  private func readHeadersAnew() {
-    let timeout = headers.timeout
-    headers.begin(headers.streamID)
-    repeated.diverge { name, value in headers.add(name, value, limit: limits.maxHeaderBytes) }
-    if case .some(.some(let timeout)) = timeout { headers.take(timeout) }
-    isBlockInterned = false
   }
 
   func frameReceived(_ frame: UnsafePointer<nghttp2_frame>) -> Int32 {
@@ -131,10 +106,7 @@ extension HTTP2Connection {
 
   func sendData(_ stream: HTTP2Stream, frameHeader: UnsafeRawBufferPointer, count: Int) -> Int32 {
     guard hasRoomForData else { return NGHTTP2_ERR_WOULDBLOCK.rawValue }
-    let start = outgoing.writerIndex
-    outgoing.writeBytes(frameHeader)
-    stream.takeOutput(count, into: &outgoing)
-    if stream.endsPlainly { writePlainTrailers(of: stream.id, dataFrame: start) }
+    outgoing.writeDataFrame(of: stream, header: frameHeader, count: count)
     return 0
   }
 
@@ -143,21 +115,6 @@ extension HTTP2Connection {
   /// Whether the data that a stream offers now can be followed by plain trailers: nghttp2 takes it at once, and owes the
   /// client nothing that has to come first.
   var canWritePlainTrailers: Bool { !owesTableSize && hasRoomForData }
-
-  /// Writes the trailers of nearly every call itself, which costs much less than a further frame from nghttp2. For nghttp2
-  /// the stream ends with the DATA frame, so the flag that says so is moved from there to the trailers. Their fields are
-  /// literals that leave HPACK's table alone.
-  private func writePlainTrailers(of streamID: Int32, dataFrame start: Int) {
-    let endsStream = UInt8(NGHTTP2_FLAG_END_STREAM.rawValue)
-    let flagsIndex = start + 4
-    guard let flags = outgoing.getInteger(at: flagsIndex, as: UInt8.self) else { return }
-    outgoing.setInteger(flags & ~endsStream, at: flagsIndex)
-    let block = StaticHeaders.grpcOKBlock
-    outgoing.writeInteger(UInt32(block.utf8CodeUnitCount) << 8 | NGHTTP2_HEADERS.rawValue)
-    outgoing.writeInteger(endsStream | UInt8(NGHTTP2_FLAG_END_HEADERS.rawValue))
-    outgoing.writeInteger(streamID)
-    outgoing.writeStaticString(block)
-  }
 
   func streamClosed(_ streamID: Int32) -> Int32 {
     guard let stream = stream(streamID) else { return 0 }
@@ -175,11 +132,8 @@ extension HTTP2Connection {
   }
 
   private func openStream(_ id: Int32) {
-    guard let session, headers.streamID == id else { return }
-    if repeated.isShorter { readHeadersAnew() }
-    if headers.isMalformed, !headers.isTooLarge {
-      // The fault may be the place of `grpc-timeout`, which `repeated` does not compare.
-      repeated.forget()
+    guard let session, headerReader.headers.streamID == id else { return }
+    guard let headers = headerReader.end() else {
       _ = nghttp2_submit_rst_stream(session, 0, id, UInt32(NGHTTP2_PROTOCOL_ERROR.rawValue))
       return
     }
@@ -218,12 +172,11 @@ extension HTTP2Connection {
 
   /// Clients repeat the same headers with every request, so equal blocks share their memory.
   private func internedBlock() -> HeaderBlock {
-    if !isBlockInterned, !(headers.block == lastBlock) {
-      lastBlock = headers.block
+    if let block = headerReader.takeChangedBlock(), !(block == lastBlock) {
+      lastBlock = block
       lastBlockRequiresLeader = lastBlock.has("hasleader", "true")
       knownVersionPlace = nil
     }
-    isBlockInterned = true
     return lastBlock
   }
 

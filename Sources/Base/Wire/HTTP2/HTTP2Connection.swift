@@ -36,12 +36,9 @@ final class HTTP2Connection: ChannelInboundHandler {
   var currentRead: ByteBuffer?
   var currentReadStart: UnsafeRawPointer?
   private var currentReadTime: NIODeadline?
-  var headers = IncomingHeaders()
-  var repeated = RepeatedHeaders()
+  var headerReader: HeaderReader
   var lastBlock = HeaderBlock()
   var lastBlockRequiresLeader = false
-  /// Whether `lastBlock` has been compared with `headers`.
-  var isBlockInterned = false
   /// The index under which the observer counts calls with `lastBlock`; nil until it has been asked.
   var knownVersionPlace: Int?
   var routeCache = GRPCRouteCache()
@@ -83,6 +80,7 @@ final class HTTP2Connection: ChannelInboundHandler {
     relay = services.relay
     observer = services.observer
     limits = services.limits
+    headerReader = HeaderReader(maxBytes: limits.maxHeaderBytes)
     self.peerCommonName = peerCommonName
   }
 

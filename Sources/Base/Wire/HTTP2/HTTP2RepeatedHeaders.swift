@@ -1,7 +1,8 @@
 import CNghttp2
 
 /// Recognizes a request that has the headers of the last one. HPACK refers to a repeated field by its place in a table, and
-/// nghttp2 then passes the same buffers again. The fields are compared by these addresses, without a look at their text.
+/// nghttp2 then passes the same buffers again. Such fields are compared by these addresses, without a look at their text.
+/// Some clients spell out fields like `:path` in every request, and those are compared by their text.
 ///
 /// The buffers are retained, so that no other field can get their addresses.
 struct RepeatedHeaders: ~Copyable {
@@ -27,7 +28,7 @@ struct RepeatedHeaders: ~Copyable {
   /// Whether the next field is the same as in the last block.
   mutating func matches(_ name: OpaquePointer, _ value: OpaquePointer) -> Bool {
     guard case .comparing(let count) = progress, count < fields.count else { return false }
-    guard fields[count].name == name, fields[count].value == value else { return false }
+    guard Self.isSame(fields[count].name, name), Self.isSame(fields[count].value, value) else { return false }
     progress = .comparing(count + 1)
     return true
   }
@@ -76,6 +77,10 @@ struct RepeatedHeaders: ~Copyable {
   static func text(_ buffer: OpaquePointer) -> UnsafeRawBufferPointer {
     let bytes = nghttp2_rcbuf_get_buf(buffer)
     return UnsafeRawBufferPointer(start: bytes.base, count: bytes.len)
+  }
+
+  private static func isSame(_ known: OpaquePointer, _ arrived: OpaquePointer) -> Bool {
+    known == arrived || sameBytes(text(known), text(arrived))
   }
 
   private static func release(_ fields: ArraySlice<(name: OpaquePointer, value: OpaquePointer)>) {
