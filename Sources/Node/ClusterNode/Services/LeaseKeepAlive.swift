@@ -56,7 +56,9 @@ final class LeaseRenewalBatch<Node: NodeHandle>: @unchecked Sendable {
         guard case .leasesRenewed(let ttls, _)? = results.first, ttls.count == batch.count else {
           preconditionFailure("a renewal of \(batch.count) leases came to \(results)")
         }
-        for ((id, stream), ttlMilliseconds) in zip(batch, ttls) {
+        // `zip` is not specialized in this generic class, and would take a third of a keepalive's time.
+        for (index, ttlMilliseconds) in ttls.enumerated() {
+          let (id, stream) = batch[index]
           if ttlMilliseconds > 0 { context.metrics.leasesRenewed.add() }
           stream.answer(id, ttlMilliseconds: ttlMilliseconds, header: header)
         }
