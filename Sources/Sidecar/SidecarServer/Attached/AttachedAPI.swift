@@ -185,8 +185,9 @@ package struct AttachedAPI: Sendable {
 
   /// Returns false if the member has to answer.
   private func hits(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) -> Bool {
+    let role = request.role
     let parsed = try? HitsAPI.requests(in: request) { line, number throws(HitsAPI.BatchProblem) in
-      try HitsAPI.request(in: line, number, cache, by: request.role)
+      try HitsAPI.request(in: line, number, cache, by: role)
     }
     guard let requests = parsed, !requests.isEmpty, requests.allSatisfy({ $0.request == .hit }) else { return false }
     let respond = Self.responding(responder)

@@ -55,10 +55,11 @@ struct HitsAPI: Sendable {
     let requests: [(key: Bytes, request: EntryRequest)]
     var lines: [ArraySlice<UInt8>] = []
     let share = cache.share
+    let role = request.role
     do throws(BatchProblem) {
       requests = try Self.requests(in: request) { line, number throws(BatchProblem) in
         if share != nil { lines.append(line) }
-        return try Self.request(in: line, number, cache, by: request.role)
+        return try Self.request(in: line, number, cache, by: role)
       }
     } catch {
       responder.respond(.problem(error.status, "line \(error.line): \(error.detail)", field: "body"))

@@ -15,10 +15,11 @@ struct RegistrationsAPI: Sendable {
     let requests: [(key: Bytes, request: EntryRequest)]
     var lines: [ArraySlice<UInt8>] = []
     let share = cache.share
+    let role = request.role
     do throws(HitsAPI.BatchProblem) {
       requests = try HitsAPI.requests(in: request) { line, number throws(HitsAPI.BatchProblem) in
         if share != nil { lines.append(line) }
-        let (key, attributes) = try HitsAPI.registration(in: line, number, cache, by: request.role)
+        let (key, attributes) = try HitsAPI.registration(in: line, number, cache, by: role)
         return (key, .register(attributes))
       }
       if let share {
