@@ -34,7 +34,7 @@ package struct ReportQueue: Sendable {
     }
   }
 
-  /// Returns the only item, if there are no halves.
+  /// Queues the items again as two smaller requests, and returns nil. A single item cannot be split, so it is returned.
   private mutating func requeueHalves<Item>(of items: [Item], as request: ([Item]) -> JanitorRequest) -> Item? {
     guard items.count > 1 else { return items.first }
     let middle = items.count / 2

@@ -58,9 +58,12 @@ struct GoneList: ParsableArguments {
   private static func line(of entry: JSONValue) -> String {
     let key = entry["key"]?.plainText ?? "base64:\(entry["key64"]?.plainText ?? "")"
     let remarks = ["live": "; it is back", "evicting": "; a subscriber has yet to acknowledge it"]
-    let reason = (entry["because"]?.plainText ?? "") + (remarks[entry["state"]?.plainText ?? ""] ?? "")
+    let reason = entry["because"]?.plainText ?? ""
+    let state = entry["state"]?.plainText ?? ""
+    let remark = remarks[state] ?? ""
+    let size = Figures.bytes(entry["size"]?.whole ?? 0)
     let time = entry["went"]?["time"].map(Self.time) ?? ""
-    return "\(time)  \(key) (\(Figures.bytes(entry["size"]?.whole ?? 0))): \(reason)".printable
+    return "\(time)  \(key) (\(size)): \(reason)\(remark)".printable
   }
 
   /// `2026-11-15 16:30:00 UTC`
