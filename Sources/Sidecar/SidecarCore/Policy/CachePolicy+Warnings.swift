@@ -19,6 +19,10 @@ extension CachePolicy {
   }
 
   package static func warning(about name: String, _ value: String) -> String? {
-    name == "size" ? warning(aboutSize: value) : name == "rules" ? warning(aboutRules: value) : nil
+    switch name {
+    case "size": warning(aboutSize: value)
+    case "rules": warning(aboutRules: value)
+    default: nil
+    }
   }
 }
