@@ -360,13 +360,10 @@ if let names = Context.environment["LEASEHOLD_ONLY"] {
   package.products = []
 }
 
-// Swift checks at run time that no two accesses to one variable overlap. These targets keep the state of hot paths in
-// classes, so the optimized build leaves the checks out there. Debug builds and `Config/compile --quick` have them.
-// The two libraries import none of these targets.
-let hotTargets = [
-  "CacheSidecar", "ClusterNode", "EmbeddedStore", "FolderCleaner", "FolderIO", "Janitors", "Keyspace", "SidecarServer",
-  "StateStorage",
-]
+// Swift checks at run time that no two accesses to one variable overlap. The optimized build leaves the checks out of these
+// targets, where they have a measurable cost (docs/internals/tuning.md). Debug builds and `Config/compile --quick` have
+// them. The two libraries import none of these targets.
+let hotTargets = ["ClusterNode", "EtcdCoding", "FolderCleaner", "FolderIO", "Janitors", "Keyspace"]
 for target in package.targets where hotTargets.contains(target.name) {
   target.swiftSettings = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 }
