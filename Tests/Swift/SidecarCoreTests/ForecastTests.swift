@@ -1,4 +1,5 @@
 import Primitives
+import ShortForm
 import SidecarCore
 import TestSupport
 import Testing
@@ -119,7 +120,8 @@ import Testing
 
   /// The selection is the same as that of sorting all entries, whatever their order, and needs little more memory than
   /// its result.
-  @Test("The selection by size equals that of a full sort", arguments: 0..<50) func selection(seed: Int) throws {
+  @Test("The selection by size equals that of a full sort", arguments: 0..<ShortForm.choose(5, otherwise: 50))
+  func selection(seed: Int) throws {
     var random = SeededGenerator(seed: UInt64(seed))
     let entries = (0..<5_000).map {
       entry(Bytes("k\($0)"), .random(in: 0...10_000, using: &random), size: .random(in: 1...100, using: &random))

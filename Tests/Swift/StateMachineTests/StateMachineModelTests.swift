@@ -1,5 +1,6 @@
 import Keyspace
 import Primitives
+import ShortForm
 import StateMachine
 import TestSupport
 import Testing
@@ -135,7 +136,7 @@ struct StateMachineModelTests {
 
   @Test(
     "is the same when versions leave memory, and after a restart",
-    arguments: 20..<40 as Range<UInt64>)
+    arguments: UInt64(20)..<ShortForm.choose(23, otherwise: 40))
   func writeBehind(seed: UInt64) throws {
     var workload = Workload(random: SeededGenerator(seed: seed))
     var (first, second) = (Log(), Log())

@@ -1,6 +1,7 @@
 import CacheReplays
 import InsightCore
 import Primitives
+import ShortForm
 import SidecarCore
 import Testing
 
@@ -22,7 +23,9 @@ import Testing
     return CacheTrace(builds: all, sizes: Array(repeating: 25_000, count: common + builds * fresh))
   }
 
-  @Test("The advice agrees with replays under the other settings", arguments: AdviceCheck.Scene.allCases)
+  @Test(
+    "The advice agrees with replays under the other settings",
+    arguments: ShortForm.choose([AdviceCheck.Scene.limit], otherwise: AdviceCheck.Scene.allCases))
   func otherSettings(scene: AdviceCheck.Scene) throws {
     let check = try #require(try AdviceCheck(CacheTrace(seed: 1), scene))
     // With `silence`, the holidays make the leases of longer TTLs outlast half of the sample.
