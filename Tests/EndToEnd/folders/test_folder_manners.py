@@ -106,6 +106,37 @@ class FullDisks(Folder):
 
 
 @needs_root
+class FirstLimit(Folder):
+    """The limit is set while `watch` runs."""
+
+    def test_it_spares_what_was_just_read(self):
+        self.mount()
+        self.watch(ttl="7d", window="1h")
+        hot = self.write(["hot"], size=MIB)
+        self.wait_known(hot)
+        others = self.write(names("other", 10), size=MIB)
+        self.wait_known(hot + others)
+        self.read("hot")
+        # The janitor takes the kernel's events in order.
+        self.wait_known(hot + others + self.write(["marker"]))
+        self.command("set", "size=6MiB", "--yes")
+        self.wait(lambda: len(self.present(hot + others)) <= 5, "the low mark")
+        self.assertEqual(hot, self.present(hot))
+        self.assertNotIn("fault", self.findings("hearing"))
+
+    def test_its_preview_knows_that_the_disk_has_just_filled(self):
+        self.mount("size=20m", at=self.space / "disk")
+        self.root = self.folder(self.space / "disk/c")
+        keys = self.write(names("blob", 10), size=MIB, age=3_600)
+        self.watch(ttl="7d")
+        self.wait_known(keys)
+        self.wait_for_finding("disk", "free")
+        self.write(["other"], size=9 * MIB, root=self.root.parent)
+        self.assertIn("The new limit evicts 4 entries", self.command("set", "size=free=20%", "--yes"))
+        self.wait(lambda: len(self.present(keys)) == 6, "the deletion of as many")
+
+
+@needs_root
 class Consent(Folder):
     def photos(self):
         return self.write([f"2024/img{number}.jpg" for number in range(5)], age=400 * DAY)

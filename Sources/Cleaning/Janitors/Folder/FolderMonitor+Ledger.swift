@@ -101,7 +101,9 @@ extension FolderMonitor {
     folder.note(measured: entry)
     guard feedsLedger else { return }
     guard entry.protection == nil else { return space.note(.gone, about: key) }
-    space.weigh(key, weight, firstUse: entry.lastUseByTimes, laterUse: entry.times.written)
+    // A read from just before the limit was set may be neither in the file's times nor in the store.
+    let lastUse = max(entry.lastUseByTimes, folder.tracker?.lastUse(of: entry.path) ?? .min)
+    space.weigh(key, weight, firstUse: lastUse, laterUse: entry.times.written)
   }
 
   func noteInLedger(_ news: ArraySlice<JanitorNews>) {

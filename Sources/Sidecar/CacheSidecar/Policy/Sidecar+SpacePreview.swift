@@ -1,4 +1,5 @@
 import DeliveryCore
+import HostSupport
 import InsightCore
 import Primitives
 import SidecarCore
@@ -17,7 +18,7 @@ extension Sidecar {
       selections.append((SpaceSelection(expectedBytes: bytes, marks: marks, rules: rules, usage: cache.usage), false))
     }
     for resource in DiskResource.allCases where resource.floor(of: policy) != resource.floor(of: present) {
-      guard let shortage = largestShortage(of: resource, under: policy) else { continue }
+      guard let shortage = await largestShortage(of: resource, under: policy, in: cache) else { continue }
       let selection = SpaceSelection(shortage, rules: [cache.name: rules], usages: [cache.name: cache.usage])
       selections.append((selection, resource == .inodes))
     }
@@ -39,8 +40,12 @@ extension Sidecar {
     return largest
   }
 
-  private func largestShortage(of resource: DiskResource, under policy: CachePolicy) -> DiskShortage? {
+  private func largestShortage(of resource: DiskResource, under policy: CachePolicy, in cache: SidecarCache) async
+    -> DiskShortage?
+  {
     guard let floor = resource.floor(of: policy) else { return nil }
+    // Without a limit, the janitor's last report may be several seconds old.
+    let present = resource == .bytes ? await cache.janitor?.account()?.disk : nil
     let measured = janitors.disks.withLock { $0.measurements(of: policy.name) }
     // A book of its own, in which this sidecar is the one that has to free the space.
     var book = DiskBook()
@@ -48,6 +53,7 @@ extension Sidecar {
       var report = measurement.report
       report.duty = .sidecar
       report.fits = true
+      if let present, report.disk?.id == present.id { report.disk?.freeBytes = present.freeBytes }
       book.take(report, from: subscriber, workedThrough: measurement.workedThrough, at: 0)
     }
     let shares = policy.share.map { [policy.name: $0] } ?? [:]
