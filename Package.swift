@@ -44,6 +44,9 @@ func tests(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
   return target
 }
 
+/// Without the second flag, lld drops Swift's tables of types and conformances. The build system swiftbuild does not pass it.
+let lld = ["-use-ld=lld", "-Xlinker", "-znostart-stop-gc"]
+
 /// LMDB must find the program's own `fdatasync` (`StepwiseSync`) before the C library's.
 let ownSync = ["-Xlinker", "--export-dynamic-symbol=fdatasync"]
 
@@ -382,14 +385,14 @@ for target in package.targets where ["leasehold", "leasehold-lite"].contains(tar
   ]
   let ofServers = target.name == "leasehold" ? ownSync + ownHypotenuse : []
   let flags =
-    ["-static-stdlib", "-use-ld=lld", "-Xlinker", "--no-export-dynamic"] + ownOpen + ofServers
+    ["-static-stdlib", "-Xlinker", "--no-export-dynamic"] + lld + ownOpen + ofServers
     + libraries.map { "-l\($0)" }
   target.linkerSettings = [.unsafeFlags(flags, .when(configuration: .release))]
 }
 
 // All tests are one program, so these settings apply to all. They get the linker and the allocator of the product.
 for target in package.targets where target.name == "StateStorageTests" {
-  target.linkerSettings = [.unsafeFlags(ownSync + ["-use-ld=lld"]), .linkedLibrary("mimalloc")]
+  target.linkerSettings = [.unsafeFlags(ownSync + lld), .linkedLibrary("mimalloc")]
 }
 
 // Examples/BuildEngine is a package of its own. Whoever has built everything here need not build it all again for that one:
