@@ -2,7 +2,7 @@
 name: build-cache
 services:
   leasehold:
-    image: leasehold:0.9.0
+    image: leasehold:0.10.0
     environment:
       LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=high=100GB;free=15%;free-inodes=5%,silence=1d
     read_only: true

@@ -45,6 +45,7 @@ FIFTH = Release("cd3140e3", "2026-12-30T00:43:15Z", compactRevision=33, revision
 SIXTH = Release("69082a5b", "2026-12-30T23:55:49Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 SEVENTH = Release("419b5869", "2026-12-31T19:06:48Z", compactRevision=33, revision=77, totalKey=58, totalLease=9, totalSize=90_144)
 EIGHTH = Release("f1826b13", "2027-01-01T16:29:25Z", compactRevision=33, revision=77, totalKey=58, totalLease=9, totalSize=90_144)
+NINTH = Release("c846c910", "2027-01-02T07:31:46Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 
 
 def plain(answer):

@@ -456,6 +456,26 @@ class JobsOfEighthRelease(JobsOfFourthRelease):
     release = released.EIGHTH
 
 
+class MemberOfNinthRelease(MemberOfSixthRelease):
+    release = released.NINTH
+
+
+class SnapshotOfNinthRelease(Snapshot):
+    release = released.NINTH
+
+
+class ThreeMembersOfNinthRelease(ThreeMembers):
+    release = released.NINTH
+
+
+class WatchOfNinthRelease(WatchOfFourthRelease):
+    release = released.NINTH
+
+
+class JobsOfNinthRelease(JobsOfFourthRelease):
+    release = released.NINTH
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -502,6 +522,10 @@ class GrowthOfSeventhRelease(Growth):
 
 class GrowthOfEighthRelease(Growth):
     release = released.EIGHTH
+
+
+class GrowthOfNinthRelease(Growth):
+    release = released.NINTH
 
 
 class OneAtATime:
