@@ -1,5 +1,6 @@
 """The page's view of a CI engine, in a real Chromium."""
 
+import base64
 import json
 import os
 import pwd
@@ -8,7 +9,7 @@ import unittest
 from browser import Chromium
 from harness import Background, Nginx, Node, Workspace, free_port, leasehold, run, wait_until
 from page_checks import CONTRAST, CUT_OFF, OVERFLOW, Opened, texts, turn
-from task_pages import fenced, filled
+from task_pages import blocks, filled
 
 MARKUP = "<img src=x onerror=alert(1)>"
 PHONE = {"width": 390, "height": 844, "phone": True}
@@ -46,9 +47,10 @@ class EngineView(unittest.TestCase):
         turn(page, "c/engine")
         return page
 
-    def follow_link(self, url):
+    def follow_link(self, url, **headers):
         """Taps a link in a message on another site."""
         page = self.browser.open(f"data:text/html,<a href='{url.replace('#', '%23')}'>link</a>", **PHONE)
+        page.ask("Network.setExtraHTTPHeaders", headers=headers)
         self.addCleanup(page.close)
         page.wait("document.readyState === 'complete' && document.links.length", "the message")
         page.follow("a")
@@ -118,20 +120,44 @@ class EngineView(unittest.TestCase):
         page.wait("document.title.startsWith('(2)') && document.querySelector('#waiting').innerText === '2'", "the count")
 
     def test_the_proxy_of_the_manual_passes_only_the_decisions_of_its_own_page(self):
-        (locations,) = fenced("docs/reference/access.md", "Behind a reverse proxy", "")
-        proxy = Proxy(self.space, filled(locations, {"/run/leasehold/api.sock": self.node.api_path}))
+        (add_user,), (locations,) = blocks("docs/reference/access.md", "Behind a reverse proxy")
+        passwords = {"/etc/nginx/leasehold-page.passwords": self.space / "passwords"}
+        run("bash", "-ec", filled(add_user, passwords | {"sudo ": "", "passwd -6": "passwd -6 secret"}))
+        # The site around it may let its own network in without a login.
+        site = "satisfy any; allow 127.0.0.1;\n"
+        proxy = Proxy(self.space, site + filled(locations, passwords | {"/run/leasehold/api.sock": self.node.api_path}))
         url = f"http://127.0.0.1:{proxy.port}/leasehold/"
-        page = self.follow_link(f"{url}#confirm=team/deploy")
+
+        def status(path, *flags, site="same-origin"):
+            return run("curl", "-so", "/dev/null", "-w", "%{http_code}", "-H", f"Sec-Fetch-Site: {site}", *flags, url + path).stdout
+
+        page = self.follow_link(f"{url}#confirm=team/deploy", Authorization=f"Basic {base64.b64encode(b'ada:secret').decode()}")
         self.assertIn("not open yet", page.text("#engine-fact"))
         asking = self.ask("team/deploy")
         for site, path in (("cross-site", "confirmations/team%2Fdeploy/reject"), ("same-origin", "pipelines/p/cancel"),
                            ("same-origin", "pipelines/x%2F..%2F..%2Fconfirmations%2Fp/cancel")):
-            self.assertIn("403", run("curl", "-s", "-d", "", "-H", f"Sec-Fetch-Site: {site}", f"{url}v1/{path}").stdout)
+            self.assertEqual("403", status(f"v1/{path}", "-d", "", "-u", "ada:secret", site=site))
+        self.assertEqual("403", status("v1/events?name=me&limit=1", "-u", "ada:secret"))
+        for login in ([], ["-u", "ada:wrong"]):
+            for path in ("", "v1/caches", "v1/confirmations", "v1/confirmations/team%2Fdeploy"):
+                self.assertEqual("401", status(path, *login), path)
+            for verdict in ("approve", "reject"):
+                self.assertEqual("401", status(f"v1/confirmations/team%2Fdeploy/{verdict}", "-d", '{"by":"x"}', *login))
+        self.assertEqual("open", self.node.call("GET", "/v1/confirmations/team%2Fdeploy")[1]["state"])
         page.wait("!!document.querySelector('.approve')", "the question")
         self.click(page, "#decider")
         page.type("ada")
         self.click(page, ".approve")
         self.assertEqual(0, asking.process.wait(60))
+
+    def test_a_cache_without_a_folder_has_no_disk_and_the_search_takes_a_prefix(self):
+        self.node.call("POST", "/v1/caches/c/hits", ["pr/44/x"])
+        page = self.open()
+        self.assertNotIn("Disk", page.text("nav"))
+        self.click(page, "#key")
+        page.type("pr/44")
+        page.press("Enter")
+        page.wait("document.querySelector('#why-story').innerText === 'pr/44/x'", "the keys with that prefix")
 
     def test_a_node_without_a_cache_has_the_views_that_need_none(self):
         port = free_port()

@@ -47,8 +47,10 @@ async function learnCaches() {
   select.value = route.cache;
   select.hidden = caches.length === 0 || route.confirmation !== null;
   $('search').hidden = select.hidden;
+  // Only a folder or a container engine has a disk to show.
+  const offersDisks = route.view === 'disks' || caches.some((cache) => cache.folder);
   for (const item of document.querySelectorAll('nav a')) {
-    item.hidden = !hasView(item.dataset.view);
+    item.hidden = item.dataset.view === 'disks' ? !offersDisks : !hasView(item.dataset.view);
     item.href = link(route.cache, item.dataset.view);
     if (item.dataset.view === route.view) item.setAttribute('aria-current', 'page');
     else item.removeAttribute('aria-current');

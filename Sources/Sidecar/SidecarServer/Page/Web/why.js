@@ -24,15 +24,25 @@ export async function findEntry(name) {
   return whyLink(typed, route.cache);
 }
 
+const MAX_LONGER_KEYS = 10;
+
+/** The first entries whose keys begin with a text that is not a key itself. */
+async function longerKeys(cache, entry) {
+  if (!entry.key) return [];
+  const query = `limit=${MAX_LONGER_KEYS}&prefix=${encodeURIComponent(entry.key)}`;
+  return (await api.get(cachePath(cache, `entries?${query}`))).entries;
+}
+
 export async function showWhy() {
   const { cache, entry } = route;
   const story = await api.get(cachePath(cache, `why/?key64=${key64(entry)}`));
+  const longer = story.state === 'unknown' ? await longerKeys(cache, entry) : [];
   return () => {
     const isLive = story.state === 'live';
     const since = story.memory?.since;
-    say('why-fact', STATES[story.state] ?? story.state);
+    say('why-fact', longer.length > 0 ? 'Other keys begin with this' : STATES[story.state] ?? story.state);
     $('why-key').replaceChildren(...keyNodes(entry));
-    fillList('why-story', story.text);
+    fillList('why-story', longer.length > 0 ? longer.map((one) => one.key ?? one.key64) : story.text);
     say('why-more', isLive || !since ? '' : `What ended before ${moment(timeOf(since), DATE, CLOCK)} is not remembered.`);
     $('why-pin').hidden = !isLive;
     showCommand('why-command', pinCommand(entry));
