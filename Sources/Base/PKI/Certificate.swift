@@ -96,7 +96,7 @@ package final class Certificate: @unchecked Sendable {
       guard let value = GENERAL_NAME_get0_value(leasehold_name_at(names, index), &type),
         type == GEN_DNS || type == GEN_IPADD
       else { continue }
-      let string = value.assumingMemoryBound(to: ASN1_STRING.self)
+      let string = leasehold_as_string(value)
       let bytes = Array(
         UnsafeBufferPointer(start: ASN1_STRING_get0_data(string), count: Int(ASN1_STRING_length(string))))
       if type == GEN_DNS { dns.append(String(decoding: bytes, as: UTF8.self)) } else { ip.append(Self.address(bytes)) }
@@ -114,7 +114,7 @@ package final class Certificate: @unchecked Sendable {
   package var serial: String { Self.serial(of: pointer) }
   static func serial(of pointer: OpaquePointer) -> String { hexadecimal(X509_get0_serialNumber(pointer)) }
 
-  static func hexadecimal(_ serial: UnsafePointer<ASN1_INTEGER>?) -> String {
+  static func hexadecimal(_ serial: LeaseholdASN1Value?) -> String {
     guard let number = ASN1_INTEGER_to_BN(serial, nil) else { return "" }
     defer { BN_free(number) }
     guard let text = BN_bn2hex(number) else { return "" }
@@ -136,7 +136,7 @@ package final class Certificate: @unchecked Sendable {
     return String(decoding: bio.content, as: UTF8.self)
   }
 
-  static func seconds(_ time: UnsafePointer<ASN1_TIME>?) -> Int64 {
+  static func seconds(_ time: LeaseholdASN1Value?) -> Int64 {
     var parts = tm()
     guard ASN1_TIME_to_tm(time, &parts) == 1 else { return 0 }
     return Int64(timegm(&parts))

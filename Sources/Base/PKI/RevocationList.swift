@@ -126,7 +126,7 @@ package final class RevocationList: @unchecked Sendable {
     guard let value = ASN1_INTEGER_new() else { throw libraryFailure("number a revocation list") }
     defer { ASN1_INTEGER_free(value) }
     guard ASN1_INTEGER_set_int64(value, number) == 1,
-      X509_CRL_add1_ext_i2d(pointer, NID_crl_number, value, 0, 0) == 1
+      X509_CRL_add1_ext_i2d(pointer, NID_crl_number, UnsafeMutableRawPointer(value), 0, 0) == 1
     else { throw libraryFailure("number a revocation list") }
   }
 

@@ -50,6 +50,10 @@ static inline int leasehold_add_crl_extension(X509_CRL *crl, X509 *issuer, int n
 static inline int leasehold_error_reason(unsigned long code) { return ERR_GET_REASON(code); }
 static inline int leasehold_error_library(unsigned long code) { return ERR_GET_LIB(code); }
 
+/// A string, an integer or a time. OpenSSL 4 hides their structure, so Swift has a name only for the pointer.
+typedef const ASN1_STRING *LeaseholdASN1Value;
+static inline LeaseholdASN1Value leasehold_as_string(const void *value) { return (LeaseholdASN1Value)value; }
+
 // Stacks of certificates and revocation entries.
 static inline int leasehold_names_count(const GENERAL_NAMES *names) { return sk_GENERAL_NAME_num(names); }
 static inline GENERAL_NAME *leasehold_name_at(const GENERAL_NAMES *names, int index) {
