@@ -6,6 +6,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 repository=$PWD
 example=${0##*/}
+Config/check-linux "Examples/$example"
 start=$(date +%s%N)
 
 # ---- telling ---------------------------------------------------------------------------------------------------------
