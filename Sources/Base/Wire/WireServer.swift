@@ -49,7 +49,9 @@ package final class WireServer: Sendable {
   package func listen(
     host: String, port: Int, services: WireServices, tls: TLSSettings? = nil
   ) async throws -> Listener {
-    try await listen(host: host, port: port, limits: services.limits, tls: tls) { channel, negotiated, peer in
+    try await listen(
+      host: host, port: port, limits: services.limits, tls: tls, answerWithoutTLS: services.answerWithoutTLS
+    ) { channel, negotiated, peer in
       switch negotiated {
       case "h2":
         try WirePipeline.installHTTP2(on: channel, services: services, peerCommonName: peer?.commonName)
@@ -66,7 +68,7 @@ package final class WireServer: Sendable {
   /// - Parameter initialize: `negotiated` and `peer` are the results of the TLS handshake, and nil without TLS.
   @discardableResult
   package func listen(
-    host: String, port: Int, limits: WireLimits, tls: TLSSettings?,
+    host: String, port: Int, limits: WireLimits, tls: TLSSettings?, answerWithoutTLS: String? = nil,
     initialize:
       @escaping @Sendable (_ channel: any Channel, _ negotiated: String?, _ peer: PeerIdentity?) throws -> Void
   ) async throws -> Listener {
@@ -75,6 +77,7 @@ package final class WireServer: Sendable {
     // With half-closure, NIOSSL would report a half-closed connection as truncated.
     let bootstrap = bootstrap(limits, allowsHalfClosure: tls == nil) { channel in
       guard let tls else { return try initialize(channel, nil, nil) }
+      if let answerWithoutTLS { try channel.pipeline.syncOperations.addHandler(PlainHTTPNotice(answerWithoutTLS)) }
       try TLSGate.install(
         on: channel, settings: tls, timeout: limits.handshakeTimeout, threadPool: threadPool, logger: logger,
         ready: initialize)

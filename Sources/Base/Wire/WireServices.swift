@@ -9,6 +9,8 @@ package struct WireServices: Sendable {
   package var limits: WireLimits
   /// Nil: the Host header is not checked, and browsers get no CORS headers.
   package var access: HTTPAccess?
+  /// What a listener with TLS answers to plain HTTP. Nil: it closes the connection, as etcd does.
+  package var answerWithoutTLS: String?
 
   package init(
     grpc: GRPCRegistry? = nil, relay: GRPCRelay? = nil, http: HTTPRouter = HTTPRouter(),

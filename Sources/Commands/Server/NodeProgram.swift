@@ -69,6 +69,10 @@ struct NodeProgram {
       peers = transport
       return TransportLink(transport)
     }
+    logger.info("Leasehold \(Version.own) is starting")
+    if host == nil {
+      logger.info("this node has no sidecar, and serves only etcd's API: give --cache or --sidecar-api")
+    }
     let reserving = reserve?.keep()
     let termination = if let watch { watch.termination } else { await Termination.listen() }
     node.milestones.end.whenReached { termination.request() }

@@ -55,6 +55,7 @@ struct SidecarProgram {
       await client.close()
       throw error
     }
+    logger.info("Leasehold \(Version.own) is starting")
     let reloads = await ReloadRequests.listen()
     let termination = await Termination.listen()
     process.reporter.watch(VitalPart.common(.singleton))

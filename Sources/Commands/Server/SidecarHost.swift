@@ -229,13 +229,16 @@ struct SidecarHost {
     return (settings.eventsPath.dropLast(events.count) + "/api.sock", Self.ownerSocketMode)
   }
 
-  /// The port serves the API in any case, so a failure is only logged.
-  private func listenBesidePort(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async {
-    guard let (path, mode) = secondSocket else { return }
+  /// Returns the socket's path. The port serves the API in any case, so a failure is only logged.
+  @discardableResult
+  private func listenBesidePort(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async -> String? {
+    guard let (path, mode) = secondSocket else { return nil }
     let services = WireServices(http: StatusPage.added(to: router), limits: SidecarAccess.limits)
     do { try await server.listenUnix(path: path, mode: mode, services: services) } catch {
       logger.warning("the API has no socket beside its port", metadata: ["reason": "\(error)"])
+      return nil
     }
+    return path
   }
 
   /// Lets `doctor` examine a member whose sidecar waits for a quorum, which expired certificates may prevent.
@@ -260,14 +263,19 @@ struct SidecarHost {
   func listen(_ router: HTTPRouter, on server: WireServer, _ logger: Logger) async throws {
     let api = settings.api
     let limits = SidecarAccess.limits
-    let router = ConnectionReserve(of: server, limits).guarding(PlainBodies.guarding(router))
+    var router = ConnectionReserve(of: server, limits).guarding(PlainBodies.guarding(router))
+    router.adviceForUnknownPaths = SidecarAPI.adviceForUnknownPaths
+    var addresses: Logger.Metadata = ["api": "\(api)", "events": "\(settings.eventsPath)"]
     switch api {
     case .tcp(let host, let port):
-      let services = WireServices(
+      var services = WireServices(
         http: StatusPage.added(to: access.gate.guarding(RoleGate.guarding(router))), limits: limits,
         access: access.pages(on: host))
+      services.answerWithoutTLS =
+        "this port has TLS, but the request was plain HTTP: use https:// with the certificates (--cacert, --cert and --key)"
       try await server.listen(host: host, port: port, services: services, tls: access.tls)
-      await listenBesidePort(router, on: server, logger)
+      if access.tls != nil { addresses["api"] = "https://\(api)" }
+      if let path = await listenBesidePort(router, on: server, logger) { addresses["api-socket"] = "\(path)" }
       if settings.secondAPIPath == nil, let path = secondSocket?.path {
         logger.info(
           "only root and this user may use \(path); to give it socket-mode, set the API to \(api),unix:\(path)")
@@ -282,7 +290,7 @@ struct SidecarHost {
         return logger.warning("the sidecar has no API: give --sidecar-api", metadata: ["reason": "\(error)"])
       }
     }
-    logger.info("sidecar listening", metadata: ["api": "\(api)", "events": "\(settings.eventsPath)"])
+    logger.info("sidecar listening", metadata: addresses)
   }
 }
 

@@ -3,6 +3,9 @@ import Wire
 
 /// The HTTP API of a sidecar, without its page and without checks of access.
 package enum SidecarAPI {
+  package static let adviceForUnknownPaths =
+    "a hit is POST /v1/caches/CACHE/hits with a list of keys, or /v1/caches/CACHE/hit/KEY; /openapi.json has all calls"
+
   /// - Parameters:
   ///   - links: the sidecars that have other shares of the caches' keys.
   ///   - local: the store, if it runs in this process.

@@ -18,6 +18,9 @@ package struct HTTPRouter: Sendable {
   /// Longest first, so that the first match is the longest.
   private var prefixes: [(prefix: String, methods: Methods)] = []
 
+  /// Ends the answer to an unknown path.
+  package var adviceForUnknownPaths: String?
+
   package init() {}
 
   package mutating func on(_ method: String, _ path: String, _ handler: @escaping Handler) {
@@ -58,7 +61,7 @@ package struct HTTPRouter: Sendable {
   package func dispatch(_ request: HTTPRequest, _ responder: any HTTPResponder) {
     switch match(method: request.method, path: request.path) {
     case .handler(let handler): handler(request, responder)
-    case let miss: responder.respond(Self.response(to: miss, method: request.method, path: request.path))
+    case let miss: responder.respond(response(to: miss, method: request.method, path: request.path))
     }
   }
 
@@ -74,14 +77,14 @@ package struct HTTPRouter: Sendable {
     return .wrongMethod(allow: allowed.sorted().joined(separator: ", "))
   }
 
-  static func response(to miss: Match, method: String, path: String) -> HTTPResponse {
+  func response(to miss: Match, method: String, path: String) -> HTTPResponse {
     switch miss {
     case .wrongMethod(let allow):
       var response = HTTPResponse.problem(405, "\(method) is not possible here, only \(allow)")
       response.headers.append(("allow", allow))
       return response
     case .notFound, .handler:
-      return .problem(404, "nothing is served at \(path)")
+      return .problem(404, "nothing is served at \(path)" + (adviceForUnknownPaths.map { ": \($0)" } ?? ""))
     }
   }
 }

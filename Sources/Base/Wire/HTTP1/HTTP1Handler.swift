@@ -248,7 +248,7 @@ final class HTTP1Handler: ChannelDuplexHandler, RemovableChannelHandler {
     }
     switch services.http.match(method: request.method, path: request.path) {
     case .handler(let handler): exchange.routed = handler
-    case let miss: exchange.refusal = HTTPRouter.response(to: miss, method: request.method, path: request.path)
+    case let miss: exchange.refusal = services.http.response(to: miss, method: request.method, path: request.path)
     }
   }
 

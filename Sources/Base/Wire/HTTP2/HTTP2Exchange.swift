@@ -38,7 +38,8 @@ final class HTTP2Exchange: HTTP2Stream, HTTPResponder, HTTPStream {
     }
     switch connection.services.http.match(method: request.method, path: request.path) {
     case .handler(let handler): self.handler = handler
-    case let miss: return respond(HTTPRouter.response(to: miss, method: request.method, path: request.path))
+    case let miss:
+      return respond(connection.services.http.response(to: miss, method: request.method, path: request.path))
     }
     let limit = connection.limits.maxBodyBytes
     if let length = request.header("content-length").flatMap({ Int($0) }), length > limit {

@@ -140,7 +140,8 @@ struct HearingDiagnosis {
     guard !places.isEmpty else {
       return Finding(
         .fault(.noReports), cache.name, .hearing, text,
-        remedy: "let the sidecar follow its log (--sidecar-tail, --sidecar-syslog), or report hits by the HTTP API")
+        remedy: "let the sidecar follow its log (--sidecar-tail, --sidecar-syslog), or report hits by the HTTP API, "
+          + "as `leasehold hit KEY --cache \(cache.name)` does")
     }
     return Finding(
       .fault(.noReports), cache.name, .hearing, text,

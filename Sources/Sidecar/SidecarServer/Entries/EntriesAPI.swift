@@ -110,7 +110,7 @@ struct EntriesAPI: Sendable {
       default: Self.refuseMethod(request, responder, allow: "GET, HEAD, PUT")
       }
     default:
-      responder.respond(.problem(404, "nothing is served at \(request.path)"))
+      responder.respond(.problem(404, "nothing is served at \(request.path): \(SidecarAPI.adviceForUnknownPaths)"))
     }
   }
 
