@@ -42,11 +42,13 @@ struct SetCommand: AsyncParsableCommand {
     var shortened = EntryAmount()
     var due = EntryAmount()
     var overLimit = EntryAmount()
+    var longestSeconds = 0.0
     for client in clients {
       let effect = try JSONValue.answer(try await client.succeed(.POST, try options.path("/preview"), body: body).body)
       shortened += Self.amount(effect["shortened"])
       due += Self.amount(effect["due"])
       overLimit += Self.amount(effect["over_limit"])
+      longestSeconds = max(longestSeconds, effect["longest_remaining"]?.seconds ?? 0)
     }
     for setting in settings { try await tellMatches(of: setting, in: cache) }
     if overLimit.entries > 0 { tell("The new limit evicts \(Self.words(overLimit)) at once.") }
@@ -58,8 +60,15 @@ struct SetCommand: AsyncParsableCommand {
     if shortened.entries > 0 || overLimit.entries > 0 && Console.hasPerson { try confirm() }
     var answer = ""
     for client in clients { answer = try await client.succeed(.PUT, try options.path("?apply=now"), body: body).body }
-    if options.json { return print(answer, terminator: "") }
-    print("\(try options.name()): \(settings.joined(separator: " ")) applies to all entries")
+    if options.json {
+      print(answer, terminator: "")
+    } else {
+      print("\(try options.name()): \(settings.joined(separator: " ")) applies to all entries")
+    }
+    guard longestSeconds > 0 else { return }
+    tell(
+      "Recently used entries still stay for up to \(Figures.duration(seconds: longestSeconds)). That includes the jitter, "
+        + "and the window of their last renewal, in which further hits were not stored.")
   }
 
   private static func sides(of setting: String) -> (name: String, value: String) {

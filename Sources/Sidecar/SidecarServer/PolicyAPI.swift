@@ -71,5 +71,8 @@ extension TTLChanges.Effect {
   fileprivate func encode(into writer: inout JSONWriter) {
     writer.object("shortened") { shortened.encode(into: &$0) }
     writer.object("due") { due.encode(into: &$0) }
+    if longestRemainingMilliseconds > 0 {
+      writer.member("longest_remaining", secondsOfMilliseconds: longestRemainingMilliseconds)
+    }
   }
 }

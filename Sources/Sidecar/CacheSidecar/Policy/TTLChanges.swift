@@ -13,6 +13,8 @@ package struct TTLChanges: Sendable {
     package var shortened = EntryAmount()
     /// The entries among them that are due at once, unless others refer to them.
     package var due = EntryAmount()
+    /// The most time that one of them has left. Only a preview measures it.
+    package var longestRemainingMilliseconds: Int64 = 0
   }
 
   private static let pageEntries = 500
@@ -102,6 +104,7 @@ package struct TTLChanges: Sendable {
     try await context.walk(cache, present, isPatient: true) { entry in
       guard let life = wanted.shorterLife(of: entry.record, entry.key) else { return }
       effect.add(entry.record, isDue: life.remainingMilliseconds <= 0 && !entry.isHeld && !rules.isPinned(entry.key))
+      effect.longestRemainingMilliseconds = max(effect.longestRemainingMilliseconds, life.remainingMilliseconds)
     }
     return effect
   }

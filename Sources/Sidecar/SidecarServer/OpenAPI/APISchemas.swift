@@ -112,7 +112,7 @@ enum APISchemas {
     ("FolderNotice", object("mark:s text:s remedy:s")),
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
-    ("TTLEffect", object("shortened:Amount due:Amount over_limit:Amount?")),
+    ("TTLEffect", object("shortened:Amount due:Amount longest_remaining:n? over_limit:Amount?")),
     ("ActionFacts", object("refs:bazel|nix? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s machine:s? begins:s? ends:s? reason:s?")),
     ("RevocationList", object("file:s use:s machine:s? strict:b signed:s? ends:s? entries:i? reason:s?")),
