@@ -18,12 +18,15 @@ struct Leasehold: AsyncParsableCommand {
     commandName: "leasehold",
     abstract: "Deletes what your build cache no longer uses.",
     discussion: """
-      Run it beside a cache, and report each hit. An entry without a hit for seven days becomes an event on a socket:
+      Run it beside a cache, and report each hit. An entry without a hit for seven days becomes an event on a socket. \
+      Here, keys below demo/ get seven seconds:
 
-        leasehold cluster init localhost --cache blobs
-        leasehold node --config-file cluster/m1/leasehold.yaml &
-        leasehold hit ab/cd
-        leasehold ls
+        leasehold cluster init localhost --cache 'blobs:rules=demo/;ttl=7s'
+        leasehold node --config-file cluster/m1/leasehold.yaml >node.log 2>&1 &
+        leasehold hit demo/a --cache blobs
+        curl --unix-socket cluster/m1/events.sock 's/v1/events?name=me&wait=30s'
+        curl --unix-socket cluster/m1/events.sock 's/v1/ack?name=me' -d 'ack 1'
+        leasehold forget me --cache blobs
 
       For a folder on this machine, one command is enough: leasehold watch DIR
       """,
@@ -82,7 +85,7 @@ struct Leasehold: AsyncParsableCommand {
       var words = Array(arguments.dropFirst())
       // These commands list their settings themselves.
       if words == ["help", "node"] || words == ["help", "sidecar"] { words = [words[1], "--help"] }
-      var command = try parseSuggesting(words)
+      var command = try parseSuggesting(words, hints: hints)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()
       } else {

@@ -148,6 +148,9 @@ package struct SettingsReader {
     if editDistance(shown, "sidecar.caches") <= 2 {
       return SettingsError("unknown setting '\(shown)': did you mean 'sidecar.caches'?")
     }
+    if ["config", "conf", "c"].contains(name), byName["config-file"] != nil {
+      return SettingsError("unknown setting '\(shown)': did you mean '--config-file'?")
+    }
     let nearest = definitions.map { ($0.name, editDistance($0.name, name)) }.min { $0.1 < $1.1 }
     let hint = nearest.flatMap { $0.1 <= max(2, name.count / 3) ? ": did you mean '\($0.0)'?" : nil } ?? ""
     return SettingsError("unknown setting '\(shown)'\(hint)")

@@ -3,21 +3,36 @@ import CommandSupport
 import Glibc
 
 extension ParsableCommand {
-  /// Parses the words after the program's name. A mistyped subcommand gets a suggestion.
-  package static func parseSuggesting(_ words: [String]) throws -> any ParsableCommand {
+  /// Parses the words after the program's name. An unknown command or flag gets advice.
+  package static func parseSuggesting(_ words: [String], hints: CommandHints = CommandHints()) throws
+    -> any ParsableCommand
+  {
     var parent: any ParsableCommand.Type = self
+    var commands: [String] = []
     for word in words.prefix(while: { !$0.hasPrefix("-") && $0 != "help" }) {
       let configuration = parent.configuration
       guard !configuration.subcommands.isEmpty, configuration.defaultSubcommand == nil else { break }
       if let known = configuration.subcommands.first(where: { $0.isCalled(word) }) {
         parent = known
+        commands.append(word)
         continue
       }
       let shown = configuration.subcommands.map { $0.configuration }.filter(\.shouldDisplay).compactMap(\.commandName)
-      let suggestion = nearest(to: word, among: shown).map { " Did you mean '\($0)'?" } ?? ""
-      throw CommandFailure("'\(word)' is not a command.\(suggestion) --help lists the commands.", code: .usage)
+      let advice = hints.advice(for: word, after: commands, among: shown).map { " \($0)" } ?? ""
+      throw CommandFailure("'\(word)' is not a command.\(advice) --help lists the commands.", code: .usage)
     }
-    return try parseAsRoot(words)
+    do { return try parseAsRoot(words) } catch { throw advising(error, after: commands, hints) }
+  }
+
+  /// The parser's own suggestion for an unknown flag may be far off, as `--key` is for `--api`.
+  private static func advising(_ error: any Error, after commands: [String], _ hints: CommandHints) -> any Error {
+    guard !exitCode(for: error).isSuccess else { return error }
+    // Unknown option 'FLAG'. Did you mean 'OTHER'?
+    let parts = message(for: error).split(separator: "'").map(String.init)
+    guard parts.count > 1, parts[0] == "Unknown option " else { return error }
+    let suggested = Array(parts.dropFirst(3).prefix(1))
+    let advice = hints.advice(for: parts[1], after: commands, among: suggested).map { " \($0)" } ?? ""
+    return CommandFailure("Unknown option '\(parts[1])'.\(advice) --help lists the options.", code: .usage)
   }
 
   private static func isCalled(_ word: String) -> Bool { _commandName == word || configuration.aliases.contains(word) }
@@ -30,17 +45,4 @@ extension ParsableCommand {
     for line in fullMessage(for: error).split(separator: "\n") { Console.complain(String(line).printable) }
     Glibc.exit(code.rawValue)
   }
-}
-
-private let maxTypingErrors = 2
-
-/// Nil if no name is near enough to be meant.
-private func nearest(to word: String, among names: [String]) -> String? {
-  func distance(_ name: String) -> Int {
-    // A swap of two letters is one removal and one insertion.
-    let difference = Array(name).difference(from: Array(word.lowercased()))
-    return name.hasPrefix(word) ? 0 : max(difference.insertions.count, difference.removals.count)
-  }
-  let near = names.filter { distance($0) <= min(maxTypingErrors, $0.count / 2) }
-  return near.min { distance($0) < distance($1) }
 }

@@ -9,20 +9,23 @@ extension SettingDefinition {
     OVERVIEW: Run a node that keeps a lease for each entry of your caches, and reports those that expire.
 
     EXAMPLE:
-      leasehold node --data-dir data --cache blobs:ttl=7d
+      leasehold node --cache blobs:ttl=7d >node.log 2>&1 &
+      leasehold hit ab/cd --cache blobs
+      leasehold ls --cache blobs
 
-    That node takes hits at data/api.sock, and sends evictions at data/events.sock. For TLS or several
-    members, `leasehold cluster init` writes a config file and the certificates.
+    That node keeps its data in the folder default.etcd, where it takes hits at api.sock, and sends
+    evictions at events.sock. For TLS or several members, `leasehold cluster init` writes a config file
+    and the certificates.
     """
 
   private static let introductionOfSidecar = """
     OVERVIEW: Take hits and send evictions on this machine, with the leases in a cluster elsewhere.
 
     EXAMPLE:
-      leasehold sidecar --endpoints http://127.0.0.1:2379 --data-dir data --cache blobs:ttl=7d
+      leasehold sidecar --endpoints http://127.0.0.1:2379 --cache blobs:ttl=7d
 
-    That sidecar keeps its leases in an etcd, and has its sockets in the folder data. For a cluster of
-    Leasehold, `leasehold cluster attach` writes a config file and the certificates.
+    That sidecar keeps its leases in an etcd, and has its sockets in the folder sidecar. For a cluster
+    of Leasehold, `leasehold cluster attach` writes a config file and the certificates.
     """
 
   static func helpText(of command: String, _ definitions: [SettingDefinition]) -> String {
