@@ -94,6 +94,7 @@ let package = Package(
     pure("Base/TextFormats", ["Primitives"]),
     pure("Base/SpaceRule", ["Primitives"]),
     pure("Base/References", ["Primitives", "TextFormats"]),
+    pure("Base/NodeChoice", []),
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/FreedMemory", []),
     shell("Base/CommandSupport", ["CLinux", "SystemCalls"]),
@@ -229,7 +230,8 @@ let package = Package(
         "EtcdClient", "EtcdStore",
         "FolderCleaner",
         "FolderCommands", "FolderCore",
-        "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "PKI", "PeerProtocol",
+        "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "NodeChoice", "PKI",
+        "PeerProtocol",
         "PeerTransport", "Primitives", "Raft", "References", "ServerMetrics",
         "Settings", "SidecarCore", "SidecarServer", "StateMachine", "SystemCalls", "TextFormats", "ToolProfiles",
         "Wire", arguments,
@@ -244,7 +246,8 @@ let package = Package(
     system("CMimalloc", apt: "libmimalloc-dev"),
     system("CNghttp2", pkgConfig: "libnghttp2", apt: "libnghttp2-dev"),
     system("CZlib", pkgConfig: "zlib", apt: "zlib1g-dev"),
-    system("CLibcrypt"), system("CLinux"), system("CChecksum"), system("CPrefetch"), system("CFolders"),
+    system("CLibcrypt", apt: "libcrypt-dev"),
+    system("CLinux"), system("CChecksum"), system("CPrefetch"), system("CFolders"),
 
     // Tests
     support("CacheReplays", ["InsightCore", "Primitives", "SidecarCore", "SpaceRule"]),
@@ -294,6 +297,7 @@ let package = Package(
     tests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
     computingTests("LeasesTests", ["Leases", "Primitives"]),
     tests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),
+    tests("NodeChoiceTests", ["NodeChoice"]),
     tests(
       "NodeCoreTests", ["Keyspace", "LogFormat", "NodeCore", "PeerProtocol", "Primitives", "Raft", "StateMachine"]),
     tests("PKITests", ["PKI", "TestSupport"]),

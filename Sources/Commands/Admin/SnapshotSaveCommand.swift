@@ -2,6 +2,7 @@ import ArgumentParser
 import ClusterNode
 import EtcdClient
 import LogStorage
+import NodeChoice
 import Synchronization
 
 /// `leasehold snapshot save`. The file gets its name only when it is complete, checked and durable, so a failure never
@@ -12,7 +13,8 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     discussion:
       """
       If several endpoints are given, the snapshot comes from one that accepts the connection. This also works when \
-      the cluster has no quorum. Without endpoints, the command also finds the socket of the package's service.
+      the cluster has no quorum. Without endpoints, the command finds the node in the working directory, with its \
+      certificates, or the package's service.
       """
   )
 
@@ -21,8 +23,20 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
   @OptionGroup var cluster: ClusterOptions
 
   func run() async throws {
-    if SnapshotStream.isOutput(file) { return try await stream() }
-    let client = try cluster.orLocalNode.client()
+    let search = NodeSearch.settled(cluster.completing(NodeQuestion(.backup)))
+    search.announce()
+    let store = try cluster.reaching(search.node)
+    do {
+      if SnapshotStream.isOutput(file) { try await stream(from: store) } else { try await save(from: store) }
+    } catch let failure as CommandFailure where failure.code == .unavailable {
+      let lacksTLS = search.node.place == .storePort && search.facts.storePort == .secure && !store.hasTLS
+      let advice = lacksTLS ? "that port has TLS: give --cacert, --cert and --key" : search.absence
+      throw advice.map { CommandFailure("\(failure); \($0)", code: .unavailable) } ?? failure
+    }
+  }
+
+  private func save(from store: ClusterOptions) async throws {
+    let client = try store.client()
     let (disk, part) = (POSIXDisk(), file + ".part")
     let output = try disk.open(part, create: true)
     defer { output.close() }
@@ -45,9 +59,9 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
     }
   }
 
-  private func stream() async throws {
+  private func stream(from store: ClusterOptions) async throws {
     let output = try SnapshotStream()
-    let client = try cluster.orLocalNode.client()
+    let client = try store.client()
     do {
       try await client.downloadSnapshot { try output.write($0) }
       await client.close()

@@ -14,7 +14,7 @@ struct CacheChoice {
 
   init(_ options: CacheOptions) async throws {
     self.options = options
-    watches = options.connection.isGiven ? [] : LocalWatch.all.filter(\.isRunning)
+    watches = options.connection.chosenWatches(for: options.cache)
     guard watches.isEmpty else {
       names = watches.map(\.cache)
       return

@@ -35,7 +35,7 @@ struct CacheOptions: ParsableArguments {
   }
 
   func client(limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
-    try connection.client(for: cache, limits: limits)
+    try connection.connect(for: cache, limits: limits)
   }
 
   /// One client for each `--api`.

@@ -4,6 +4,7 @@ import HostSupport
 import InsightCore
 import NIOCore
 import NIOHTTP1
+import NodeChoice
 import Primitives
 import TextFormats
 import Wire
@@ -13,6 +14,7 @@ struct DoctorCommand: AsyncParsableCommand {
     commandName: "doctor",
     abstract: "Check that Leasehold sees uses of the cache and can delete entries, and suggest fixes.",
     discussion: """
+      Without --api, it checks every node that it finds on this machine. \
       For the user's own watches, it shows their disks and what is wrong; with --cache, it shows every check. \
       The exit code is 0 if nothing is wrong, and 1 if a check has failed (marked with a cross).
       """)
@@ -29,17 +31,78 @@ struct DoctorCommand: AsyncParsableCommand {
     let facts: JSONValue
   }
 
+  private typealias Report = DoctorReport
+
   private static let connectTimeout = TimeAmount.seconds(2)
   private static let answerTimeout = TimeAmount.seconds(8)
 
   func run() async throws {
+    let search = connection.search(for: cache)
     let asksAll = !connection.isGiven && (try? CacheOptions.name(cache)) == nil
-    let watches = asksAll ? LocalWatch.all.filter { $0.isRunning || $0[.unit] != nil } : []
+    let hasWatches = asksAll && LocalWatch.all.contains { $0.isRunning || $0[.unit] != nil }
+    var reports: [Report] = []
+    var others = search.choice.others.filter { $0.place != .watch }
+    if hasWatches {
+      reports = [try await reportOnWatches()]
+      others = search.facts.nodes.filter { $0.place != .watch }
+    } else {
+      reports = [try await reportOnChoice(of: search, addsEndedWatches: asksAll)]
+    }
+    for node in others {
+      if let report = try await report(onOther: node) { reports.append(report) }
+    }
+    if json { print(Report.jsonText(reports)) } else { Report.show(reports) }
+    if !Report.isWell(reports) { throw ExitCode(CommandFailure.Code.failed.rawValue) }
+  }
+
+  private func reportOnChoice(of search: NodeSearch, addsEndedWatches: Bool) async throws -> Report {
+    let examination: Examination
+    do {
+      examination = try await examine(try connection.client(of: search, cache: cache, limits: Self.limits))
+    } catch let failure as CommandFailure where failure.code == .unavailable {
+      // One node that hangs must not hide the others.
+      guard search.choice.others.contains(where: \.isUp) else { throw failure }
+      return Self.report(on: search.node, failure)
+    }
+    let findings = examination.diagnosis.findings + (addsEndedWatches ? Self.endedWatches() : [])
+    return Report(node: search.node, findings: findings, facts: examination.facts)
+  }
+
+  /// Nil if `--cache` names a cache that the node is not known to have.
+  private func report(onOther node: LocalNode) async throws -> Report? {
+    guard cache == nil || node.isUp else { return nil }
+    guard node.state != .stopped else {
+      let shouldRun = node.place == .service && LocalNode.enabledUnit != nil
+      let finding = Finding(shouldRun ? .fault(.silentStore) : .note, nil, .store, node.condition, remedy: node.remedy)
+      return Report(node: node, findings: [finding])
+    }
+    // Certificates and tokens are for a port.
+    let options = node.place == .apiPort ? connection : try APIOptions.parse([])
+    do {
+      let examination = try await examine(try options.client(at: node.apiAddress, limits: Self.limits))
+      return Report(node: node, findings: examination.diagnosis.findings, facts: examination.facts)
+    } catch let failure as CommandFailure {
+      return failure.code == .unknown ? nil : Self.report(on: node, failure)
+    }
+  }
+
+  /// A node that this user may not ask can be well.
+  private static func report(on node: LocalNode, _ failure: CommandFailure) -> Report {
+    let finding = Finding(
+      failure.code == .unavailable ? .fault(.silentStore) : .note, nil, .store, "not checked: \(failure)",
+      remedy: node.place == .watch ? node.remedy : "`leasehold doctor --api \(node.apiAddress.shellWord)` asks it again"
+    )
+    return Report(node: node, findings: [finding])
+  }
+
+  private func reportOnWatches() async throws -> Report {
+    let watches = LocalWatch.all.filter { $0.isRunning || $0[.unit] != nil }
     let running = watches.filter(\.isRunning)
     let names = running.map(\.cache)
     var all: [Examination] = []
-    for name in names { all.append(try await examine(name)) }
-    if watches.isEmpty { all = [try await examine(cache)] }
+    for watch in running {
+      all.append(try await examine(try connection.client(at: watch.address, limits: Self.limits)))
+    }
     var findings = all.enumerated().flatMap { place, one in
       one.diagnosis.findings.map { finding in
         var named = finding
@@ -52,32 +115,30 @@ struct DoctorCommand: AsyncParsableCommand {
         .fault(.uncleanedFolder), $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched",
         remedy: "see `\($0.systemctlCommand("status") ?? "")`")
     }
-    for disk in SplitDisk.all(among: names.isEmpty ? [] : all.flatMap(\.checkup.caches)) {
+    for disk in SplitDisk.all(among: all.flatMap(\.checkup.caches)) {
       let command = (["leasehold", "watch"] + disk.roots + ["--min-free", disk.minimum]).map(\.shellWord)
       findings.append(disk.finding(remedy: "stop these watches, and run one: `\(command.joined(separator: " "))`"))
     }
-    let ended = asksAll ? LocalWatch.all.filter { $0.root != nil && $0[.unit] == nil && !names.contains($0.cache) } : []
-    findings += ended.map {
-      Finding(.note, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched", remedy: "run `\($0.command)`")
-    }
+    var report = Report(node: LocalNode(.watch, .running), findings: findings + Self.endedWatches())
+    guard !all.isEmpty else { return report }
     // With several watches, the facts are those of the working directory's, or of the first.
     let place = (try? LocalWatch.find(cache: nil)).flatMap { names.firstIndex(of: $0.cache) } ?? 0
-    if json {
-      print(Self.jsonText(findings, all.isEmpty ? .null : all[place].facts))
-    } else if names.isEmpty {
-      for line in Self.lines(findings) { print(line) }
-    } else {
-      let overview = try await overview(of: Array(zip(running, all)))
-      for line in overview.lines(beside: findings) + Self.lines(overview.troubles(among: findings)) { print(line) }
+    report.facts = all[place].facts
+    if !json { report.overview = try await overview(of: Array(zip(running, all))) }
+    return report
+  }
+
+  private static func endedWatches() -> [Finding] {
+    LocalWatch.all.filter { $0.root != nil && $0[.unit] == nil && !$0.isRunning }.map {
+      Finding(.note, $0.cache, .folder, "\($0.root ?? $0.cache) is not being watched", remedy: "run `\($0.command)`")
     }
-    if findings.contains(where: { $0.mark == .fault }) { throw ExitCode(CommandFailure.Code.failed.rawValue) }
   }
 
   private func overview(of watches: [(LocalWatch, Examination)]) async throws -> WatchOverview {
     var overview = WatchOverview()
     for (watch, examination) in watches {
       guard let cache = examination.checkup.caches.first else { continue }
-      let answer = try await connection.client(for: watch.cache).send(.GET, "/v1/caches/\(watch.cache)/disk")
+      let answer = try await connection.client(at: watch.address).send(.GET, "/v1/caches/\(watch.cache)/disk")
       // A watch of an earlier release does not know the request.
       let account = answer.status == 200 ? try JSONValue.answer(answer.body) : .null
       overview.add(cache, root: watch.root ?? watch.cache, account: account)
@@ -85,11 +146,14 @@ struct DoctorCommand: AsyncParsableCommand {
     return overview
   }
 
-  private func examine(_ watch: String?) async throws -> Examination {
+  private static var limits: WebClient.Limits {
     var limits = WebClient.Limits()
-    limits.connectTimeout = Self.connectTimeout
-    limits.answerTimeout = Self.answerTimeout
-    let client = try connection.client(for: watch, limits: limits)
+    limits.connectTimeout = connectTimeout
+    limits.answerTimeout = answerTimeout
+    return limits
+  }
+
+  private func examine(_ client: SidecarClient) async throws -> Examination {
     let begun = wallMilliseconds()
     let answer = try await client.send(.GET, "/v1/doctor")
     let ended = wallMilliseconds()
@@ -116,55 +180,5 @@ struct DoctorCommand: AsyncParsableCommand {
       diagnosis = diagnosis.only(cache)
     }
     return Examination(diagnosis: diagnosis, checkup: checkup, facts: facts)
-  }
-
-  // MARK: Printing
-
-  /// One line for each finding, followed by a line with the remedy if there is one.
-  private static func lines(_ findings: [Finding]) -> [String] {
-    var table = TextTable([.left(""), .left(""), .left(""), .left("")])
-    for finding in Finding.shortened(findings) {
-      table.add([finding.mark.sign, finding.cache ?? "", shownTopic(of: finding), finding.text.printable])
-      if let remedy = finding.remedy { table.add(["", "", "", "→ \(remedy.printable)"]) }
-    }
-    return table.lines(hasHead: false)
-  }
-
-  /// The topic for people. JSON keeps the released name.
-  private static func shownTopic(of finding: Finding) -> String {
-    switch finding.topic {
-    case .hearing: "reports"
-    case .janitor: "subscriber"
-    case .sweeps: "bulk reads"
-    case .folder where finding.text.namesEngine: "engine"
-    default: finding.topic.rawValue
-    }
-  }
-
-  private static func jsonText(_ all: [Finding], _ facts: JSONValue) -> String {
-    let findings = all.map { finding in
-      var members = [
-        JSONMember("mark", .text(finding.mark.rawValue)), JSONMember("topic", .text(finding.topic.rawValue)),
-        JSONMember("text", .text(finding.text)),
-      ]
-      if let kind = finding.kind { members.append(JSONMember("kind", .text(kind.rawValue))) }
-      if let cache = finding.cache { members.append(JSONMember("cache", .text(cache))) }
-      if let remedy = finding.remedy { members.append(JSONMember("remedy", .text(remedy))) }
-      return JSONValue.object(members)
-    }
-    return JSONValue.object([
-      JSONMember("well", .bool(!all.contains { $0.mark == .fault })), JSONMember("findings", .array(findings)),
-      JSONMember("facts", facts),
-    ]).jsonText
-  }
-}
-
-extension Finding.Mark {
-  fileprivate var sign: String {
-    switch self {
-    case .well: "✓"
-    case .note: "!"
-    case .fault: "✗"
-    }
   }
 }

@@ -10,13 +10,13 @@ struct ForgetCommand: AsyncParsableCommand {
       """)
 
   @OptionGroup var connection: APIOptions
-  @Option(help: "The name of the cache, if you watch several folders.")
+  @Option(help: "A cache of the subscriber's node, if you have several nodes or watches.")
   var cache: String?
   @Argument(help: "The subscriber's name.")
   var name: String
 
   func run() async throws {
-    _ = try await connection.client(for: cache).succeed(.DELETE, "/v1/subscribers/\(name.percentEncodedPath)")
+    _ = try await connection.connect(for: cache).succeed(.DELETE, "/v1/subscribers/\(name.percentEncodedPath)")
     print("forgotten")
   }
 }

@@ -36,10 +36,10 @@ struct OpenCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let showsAll = !connection.isGiven && (try? CacheOptions.name(cache)) == nil
-    let watches = showsAll ? LocalWatch.all.filter(\.isRunning) : []
+    let showsAll = (try? CacheOptions.name(cache)) == nil
+    let watches = showsAll ? connection.chosenWatches(for: nil) : []
     let several = watches.count > 1 ? try WatchGroup(watches, connection) : nil
-    let client = try connection.client(for: several == nil ? cache : watches[0].cache)
+    let client = try connection.connect(for: several == nil ? cache : watches[0].cache)
     _ = try await client.succeed(.GET, "/v1/caches")
     let termination = await Termination.listen()
     let token = [UInt64.random(in: 0...UInt64.max), UInt64.random(in: 0...UInt64.max)]

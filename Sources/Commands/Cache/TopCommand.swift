@@ -25,7 +25,7 @@ struct TopCommand: AsyncParsableCommand {
   }
 
   func run() async throws {
-    let client = try connection.client()
+    let client = try connection.connect()
     let isTerminal = isatty(STDOUT_FILENO) == 1
     var last: CacheSample?
     for look in 1... {

@@ -113,11 +113,14 @@ struct CcacheStorageCommand: AsyncParsableCommand {
     let name = (try? CacheOptions.name(cache)) ?? Self.defaultCache
     // Finds wrong options now. Each request has a client of its own, because the sidecar may start later, and tokens
     // may change.
-    _ = try connection.client(for: name)
+    let client = { @Sendable [connection] in
+      try connection.client(of: NodeSearch(connection.question(.cache), cache: name), cache: name)
+    }
+    _ = try connection.client(at: connection.given ?? LocalSidecar.address)
     var limits = BlobUseQueue.Limits()
     (limits.waitingUses, limits.waitingMilliseconds) = (Self.maxWaitingReports, Self.maxReportAgeMilliseconds)
     return UseReporter(
       limits: limits, logger: logger,
-      send: UseReporter.sender(cache: name) { [connection] in try connection.client(for: name) })
+      send: UseReporter.sender(cache: name, client))
   }
 }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import HostSupport
+import NodeChoice
 import PKI
 import Primitives
 import Settings
@@ -95,7 +96,10 @@ extension ClusterCommand {
     }
 
     private func replaceInPlace() async throws {
-      let options = try ClusterOptions.parse(access.user.map { ["--user=\($0)"] } ?? []).orLocalNode
+      let given = try ClusterOptions.parse(access.user.map { ["--user=\($0)"] } ?? [])
+      let search = NodeSearch.settled(given.completing(NodeQuestion(.store)))
+      search.announce()
+      let options = try given.reaching(search.node)
       try await ClusterAdministrator.with(options) { try await $0.renew(memberNamed: member) }
       Console.say("Replaced \(member). Start it with an empty data directory, and it gets the data from the others.")
     }

@@ -57,7 +57,7 @@ struct ClusterFolder {
     try? self.init(String(authority.dropLast("/authority".count)))
   }
 
-  private static func member(in folder: String, _ name: String) throws -> Member {
+  static func member(in folder: String, _ name: String) throws -> Member {
     let file = "\(folder)/\(memberFile)"
     let raw = try Configuration<NodeSettings>.read(["--config-file=\(file)"])
     if let fault = raw.faults.first { throw fault }

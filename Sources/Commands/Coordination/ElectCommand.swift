@@ -50,7 +50,7 @@ struct ElectCommand: AsyncParsableCommand {
 
   private func follow() async throws {
     let notice = OutageNotice("cannot ask who leads \(name)")
-    switch try await tenure.route.find(notice) {
+    switch try await tenure.route.open(for: .lock, notice) {
     case .sidecar(let calls): try await follow(SidecarLock(name, calls, notice))
     case .etcd(let client):
       try await client.explainingOutages(by: notice, reading: "\(name)/") {

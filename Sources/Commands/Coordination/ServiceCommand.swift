@@ -23,7 +23,7 @@ struct ServiceCommand: AsyncParsableCommand {
       until end: ContinuousClock.Instant? = nil, _ notice: OutageNotice, _ body: (StoreRoute) async throws -> Value
     ) async throws -> Value {
       let needsEtcd = prefix != ServiceKeys.standardPrefix
-      let found = try await route.find(until: end, needsEtcd: needsEtcd, notice)
+      let found = try await route.open(for: needsEtcd ? .store : .registry, until: end, notice)
       let outcome: Result<Value, any Error>
       do { outcome = .success(try await coordinating { try await body(found) }) } catch { outcome = .failure(error) }
       await found.close()

@@ -3,6 +3,7 @@ import FolderCommands
 import FoundationEssentials
 import HostSupport
 import NIOHTTP1
+import NodeChoice
 import Primitives
 import TextFormats
 
@@ -88,25 +89,35 @@ extension SidecarCalls {
     self.init(shown: client.shown) { try await client.send($0.method, $0.path, body: $0.body, headers: $0.headers) }
   }
 
-  /// The sidecar that is named, or else the `SharedSidecar`. The user's own watch serves only where no node is set up.
+  /// The sidecar of `pipeline` and `confirm`.
   static func find(
     _ options: APIOptions, until end: ContinuousClock.Instant?, _ notice: OutageNotice
   ) async throws -> SidecarCalls {
-    try await retrying(until: end, notice) { try await findOnce(options, notice) }
+    try await retrying(until: end, notice) {
+      let search = NodeSearch(options.question(.pipeline), cache: try? CacheOptions.name(nil))
+      return try await reach(search, options, notice)
+    }
   }
 
-  static func findOnce(_ options: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls {
-    if options.isGiven { return SidecarCalls(try options.client()) }
-    let shared = SharedSidecar.address(hasTLS: options.hasTLS)
-    if shared == nil, let watch = try LocalWatch.find(cache: try? CacheOptions.name(nil)) {
+  /// Throws unless a node that was not named answers, because a command stays with its node.
+  static func reach(_ search: NodeSearch, _ options: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls {
+    var client = try options.client(of: search)
+    if search.choice.isNamed { return SidecarCalls(client) }
+    if search.node.place == .watch, let watch = try LocalWatch.find(cache: try? CacheOptions.name(nil)) {
       SidecarClient.warnOnce("no node runs here, so this uses your watch of \(watch.cache), which only you can reach")
-      return SidecarCalls(try options.client(at: watch.address))
+      return SidecarCalls(client)
     }
-    let address = shared ?? LocalSidecar.address
-    let calls = SidecarCalls(try options.client(at: address))
-    _ = try await calls.once(Request(.GET, "/v1/subscribers"), notice)
-    SharedSidecar.warnOfRival(to: address)
-    return calls
+    _ = try await SidecarCalls(client).once(Request(.GET, "/v1/subscribers"), notice)
+    if search.facts.service != nil, search.node.folder != nil {
+      // Other commands may have chosen the service, or wait for it.
+      SidecarClient.warnOnce(
+        "the package's service does not answer, so this uses the node at \(client.shown): to choose, set LEASEHOLD_API")
+    } else {
+      search.announce()
+    }
+    // The advice is about the nodes that were down at the start, and would mislead in a later outage.
+    client.advice = nil
+    return SidecarCalls(client)
   }
 }
 

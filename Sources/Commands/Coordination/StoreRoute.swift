@@ -1,5 +1,6 @@
 import ArgumentParser
 import EtcdClient
+import NodeChoice
 
 /// The way by which `lock`, `elect` and `service` reach the store. Both ways use the same keys.
 enum StoreRoute: Sendable {
@@ -27,60 +28,84 @@ struct RouteOptions: ParsableArguments {
   @OptionGroup var cluster: ClusterOptions
 
   /// A command stays with its route, because another one may lead to another store.
-  /// - Parameter needsEtcd: the command has `--prefix`, which only etcd's API can serve.
-  func find(
-    until end: ContinuousClock.Instant? = nil, needsEtcd: Bool = false, _ notice: OutageNotice
+  func open(
+    for purpose: NodeQuestion.Purpose, until end: ContinuousClock.Instant? = nil, _ notice: OutageNotice
   ) async throws -> StoreRoute {
     let options = try apiOptions()
-    if api != nil { return .sidecar(SidecarCalls(try options.client())) }
     // Wrong flags are refused at once.
-    _ = try cluster.settings()
+    if api == nil { _ = try cluster.settings() }
+    var question = cluster.completing(options.question(purpose))
+    if options.given?.isEmpty == true { question.hasAPIVariable = false }
     return try await SidecarCalls.retrying(until: end, notice) {
-      if needsEtcd { return .etcd(try localStore().client()) }
-      if cluster.namesEndpoints { return try await throughClientPort(cluster, notice) }
-      if let address = options.given, !address.isEmpty { return try await follow(variable: address, options, notice) }
-      return try await guess(options, notice)
+      let search = NodeSearch(question, cache: try? CacheOptions.name(nil))
+      switch search.choice.api {
+      case .sidecar: return .sidecar(try await openSidecar(search, options, notice))
+      case .etcd: return try await openStore(search, question, options, notice)
+      }
     }
   }
 
-  private func follow(variable address: String, _ options: APIOptions, _ notice: OutageNotice) async throws
-    -> StoreRoute
+  private func openSidecar(_ search: NodeSearch, _ options: APIOptions, _ notice: OutageNotice) async throws
+    -> SidecarCalls
   {
-    if let setting = cluster.settingOnlyOfEtcd {
+    let calls: SidecarCalls
+    do { calls = try await SidecarCalls.reach(search, options, notice) } catch let failure as CommandFailure {
+      guard failure.code == .unavailable else { throw failure }
+      let store = "no etcd answers at \(ClusterOptions.standardEndpoint) (--endpoints names another)"
+      throw CommandFailure("\(store), and \(failure)", code: .unavailable)
+    }
+    if search.node.place == .variable { try await warnOfPort(beside: calls, at: options.given ?? "") }
+    return calls
+  }
+
+  private func openStore(
+    _ search: NodeSearch, _ question: NodeQuestion, _ options: APIOptions, _ notice: OutageNotice
+  ) async throws -> StoreRoute {
+    let hadOtherWay = question.purpose != .store && !search.choice.isNamed
+    if hadOtherWay, question.hasAPIVariable, let setting = cluster.settingOnlyOfEtcd {
       SidecarClient.warnOnce(
         "\(setting) is given, so this uses etcd's API of this machine, and not LEASEHOLD_API: "
           + "to choose, give --api or --endpoints")
-      return try await throughClientPort(try localStore(), notice)
     }
-    let calls = SidecarCalls(try options.client())
-    // A port that does not answer costs only the warning.
-    let hasRival = (try? LocalSidecar.isStoreListening(hasTLS: cluster.hasTLS)) ?? false
-    if hasRival, let verb = try await compareWithPort(calls).doubt {
-      SidecarClient.warnOnce(
-        "this uses LEASEHOLD_API (\(address)), which \(verb) another store than \(ClusterOptions.standardEndpoint): "
-          + "if your locks or services are at that port, give --endpoints; --api ends this warning")
+    // Without TLS, it is not known yet whether the store will be at the port or at the package's socket.
+    guard search.node.state == .running || cluster.hasTLS else {
+      let port = ClusterOptions.standardEndpoint
+      let reason =
+        search.facts.storePort == .silent
+        ? "the server at \(port) does not answer" : "no etcd answers without TLS at \(port) (--endpoints names another)"
+      throw CommandFailure(reason, code: .unavailable)
     }
-    return .sidecar(calls)
+    let isGuess = hadOtherWay && !question.hasAPIVariable
+    if isGuess, let warning = try await warningOfSidecar(on: search.facts, options) {
+      SidecarClient.warnOnce(warning)
+    } else {
+      search.announce()
+    }
+    let store = isGuess ? cluster : try cluster.reaching(search.node)
+    return question.purpose == .store ? .etcd(try store.client()) : try await throughClientPort(store, notice)
   }
 
-  private func guess(_ options: APIOptions, _ notice: OutageNotice) async throws -> StoreRoute {
-    guard try LocalSidecar.isStoreListening(hasTLS: cluster.hasTLS) else {
-      return .sidecar(try await findSidecar(options, notice))
-    }
-    if let calls = localSidecar(options), let verb = try await compareWithPort(calls).doubt {
-      SidecarClient.warnOnce(
-        "this uses the store at \(ClusterOptions.standardEndpoint), but this machine's sidecar at \(calls.shown) "
-          + "\(verb) another store: to choose, set LEASEHOLD_API or give --endpoints")
-    }
-    return try await throughClientPort(cluster, notice)
+  /// A port that does not answer costs only the warning.
+  private func warnOfPort(beside calls: SidecarCalls, at address: String) async throws {
+    let port = StatusProbe(port: LocalSidecar.storePort).port
+    let isUsable = cluster.hasTLS ? port != .closed : port == .plain
+    guard isUsable, let verb = try await compareWithPort(calls).doubt else { return }
+    SidecarClient.warnOnce(
+      "this uses LEASEHOLD_API (\(address)), which \(verb) another store than \(ClusterOptions.standardEndpoint): "
+        + "if your locks or services are at that port, give --endpoints; --api ends this warning")
   }
 
-  /// Nil if this machine has none, or if the options do not let this command ask it.
-  private func localSidecar(_ options: APIOptions) -> SidecarCalls? {
-    guard let address = SharedSidecar.address(hasTLS: false) else { return nil }
-    let isPort = address == LocalSidecar.address
-    if isPort, LocalSidecar.probe(LocalSidecar.port) == .closed { return nil }
-    return try? SidecarCalls((isPort ? options : APIOptions.parse([])).client(at: address))
+  /// Nil unless `pipeline` would use another store than the one at the port.
+  private func warningOfSidecar(on machine: MachineFacts, _ options: APIOptions) async throws -> String? {
+    let node = Choice(NodeQuestion(.pipeline), machine).node
+    let isPort = node.place == .apiPort
+    let isMissing = isPort ? node.state != .running : node.place == .watch
+    // The options may not let this command ask the sidecar.
+    guard !isMissing, let client = try? (isPort ? options : APIOptions.parse([])).client(at: node.apiAddress),
+      let verb = try await compareWithPort(SidecarCalls(client)).doubt
+    else { return nil }
+    return "this uses the store at \(ClusterOptions.standardEndpoint), but this machine's sidecar at \(client.shown) "
+      + "\(verb) another store: to choose, set LEASEHOLD_API or give --endpoints"
   }
 
   private func compareWithPort(_ calls: SidecarCalls) async throws -> StoreComparison {
@@ -88,26 +113,6 @@ struct RouteOptions: ParsableArguments {
     let comparison = await StoreComparison(calls, client)
     await client.close()
     return comparison
-  }
-
-  /// etcd's API of this machine, unless endpoints are named. Throws until it is known whether that is the usual port or the
-  /// package's socket.
-  private func localStore() throws -> ClusterOptions {
-    if cluster.namesEndpoints || cluster.hasTLS { return cluster.orLocalNode }
-    if try LocalSidecar.isStoreListening(hasTLS: false) { return cluster }
-    let local = cluster.orLocalNode
-    guard local.endpoints == [ClusterOptions.standardEndpoint] else { return local }
-    throw CommandFailure(
-      "no etcd answers without TLS at \(ClusterOptions.standardEndpoint) (--endpoints names another)",
-      code: .unavailable)
-  }
-
-  private func findSidecar(_ options: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls {
-    do { return try await SidecarCalls.findOnce(options, notice) } catch let failure as CommandFailure {
-      guard failure.code == .unavailable else { throw failure }
-      let store = "no etcd answers at \(ClusterOptions.standardEndpoint) (--endpoints names another)"
-      throw CommandFailure("\(store), and \(failure)", code: .unavailable)
-    }
   }
 
   private func throughClientPort(_ cluster: ClusterOptions, _ notice: OutageNotice) async throws -> StoreRoute {

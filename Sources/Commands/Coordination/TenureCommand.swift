@@ -54,6 +54,7 @@ struct TenureRun {
   /// - Returns: how this process has to end. Its connection to the store ends with it.
   func run(through routes: RouteOptions) async throws -> WrappedCommand.End {
     try options.check()
+    warnIfNameIsGuessedCommand()
     let stop = try StopRequest()
     let won = try await stop.interrupting {
       guard let turn else { return try await win(through: routes) }
@@ -73,9 +74,16 @@ struct TenureRun {
     return stop.end(afterCode: CommandFailure.Code.lost.rawValue)
   }
 
+  /// The other commands for a CI engine list with `ls`. Here that is a valid name.
+  private func warnIfNameIsGuessedCommand() {
+    guard command.isEmpty, ["ls", "list", "show", "status"].contains(name) else { return }
+    let action = purpose == .lock ? "takes a lock" : "joins an election"
+    Console.warn("this \(action) that is called '\(name)', and runs until Ctrl-C. \(Leasehold.listingOfLocks)")
+  }
+
   private func win(through routes: RouteOptions) async throws -> any HeldPlace {
     let notice = OutageNotice("cannot ask who holds \(name)", recovery: "the store of \(name) answers now")
-    let route = try await routes.find(notice)
+    let route = try await routes.open(for: .lock, notice)
     return try await route.win(name, value: value, options, notice) { await turn?.noteBehind(on: route) }
   }
 

@@ -7,6 +7,7 @@ import FolderIO
 import Glibc
 import HostSupport
 import Janitors
+import NodeChoice
 import Primitives
 import Synchronization
 
@@ -14,6 +15,16 @@ import Synchronization
 private let stopRequested = Atomic<Bool>(false)
 
 struct JanitorCommand: ParsableCommand {
+  /// A value of `--events`. The user may also name the default, to rule out another node.
+  struct Socket: ExpressibleByArgument {
+    static let usual = Socket(path: LocalSidecar.eventSocket, isGiven: false)
+
+    var path: String
+    var isGiven = true
+
+    var defaultValueDescription: String { path }
+  }
+
   static let configuration = CommandConfiguration(
     commandName: "janitor",
     abstract: """
@@ -42,8 +53,13 @@ struct JanitorCommand: ParsableCommand {
   var exec: String?
   @Flag(help: "With --exec: each key ends with a NUL byte instead of a line break.")
   var null = false
-  @Option(help: "The sidecar's event socket. If several nodes share the cache, give this option once for each node.")
-  var events = [LocalSidecar.eventSocket]
+  @Option(
+    name: .customLong("events"),
+    help: """
+      The sidecar's event socket. If several nodes share the cache, give this option once for each node. Without it, \
+      a node that runs in the working directory comes before the default.
+      """)
+  var sockets = [Socket.usual]
   @Option(
     help: "The subscriber's name (default: janitor-CACHE; janitor-CACHE-s3 with --s3; janitor-CACHE-exec with --exec).")
   var name: String?
@@ -85,6 +101,8 @@ struct JanitorCommand: ParsableCommand {
   @Flag(help: "Log each file.")
   var verbose = false
 
+  private var events: [String] { sockets.map(\.path) }
+
   func validate() throws {
     if exec == nil { try bucket.validate(root: root) }
     if exec != nil, root != nil || bucket.s3 != nil || dryRun || emptied || layout != "{key}" {
@@ -114,8 +132,9 @@ struct JanitorCommand: ParsableCommand {
     }
   }
 
-  func run() throws {
+  mutating func run() throws {
     Console.warnOfUnreadVariables()
+    if !sockets[0].isGiven { sockets[0].path = try findSocket() }
     let program = try program()
     try Self.check(program.cache, at: events)
     signal(SIGPIPE, SIG_IGN)
@@ -140,6 +159,13 @@ struct JanitorCommand: ParsableCommand {
       if case .notPermitted(let reason) = error { throw CommandFailure(reason, code: .notPermitted) }
       throw error
     }
+  }
+
+  private func findSocket() throws -> String {
+    let search = NodeSearch.settled(NodeQuestion(.events), cache: try CacheOptions.name(cache))
+    search.announce()
+    if search.node.state != .running, let absence = search.absence { Console.warn(absence) }
+    return search.node.eventSocket
   }
 
   private func program() throws -> JanitorProgram {
@@ -186,4 +212,8 @@ struct JanitorCommand: ParsableCommand {
       status?.connected()
     }
   }
+}
+
+extension JanitorCommand.Socket {
+  init?(argument: String) { self.init(path: argument) }
 }

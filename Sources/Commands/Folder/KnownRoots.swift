@@ -1,6 +1,7 @@
 import CommandSupport
 import FolderCommands
 import FolderCore
+import NodeChoice
 import Settings
 import SidecarCore
 import SystemCalls
@@ -17,15 +18,18 @@ enum KnownRoots {
   private static let patienceSeconds: Int64 = 3
 
   static func find(_ connection: APIOptions) async throws -> Set<Root> {
-    if connection.isGiven { return Set(try await asked(of: connection.client())) }
+    if connection.isGiven { return Set(try await asked(of: connection.connect())) }
     let watched = LocalWatch.all.compactMap { watch in watch.root.map { Root(cache: watch.cache, path: $0) } }
     var limits = WebClient.Limits()
     limits.answerTimeout = .seconds(patienceSeconds)
+    var facts = NodeSearch(connection.question(.cache)).facts
+    facts.watch = nil
+    let node = Choice(connection.question(.cache), facts).node
     // Most machines have no service, and one that is stopped still has its config file.
-    let running = try? await asked(of: connection.client(at: LocalSidecar.find(), limits: limits))
+    let running = (try? await asked(of: connection.client(at: node.apiAddress, limits: limits))) ?? []
     let ofNode = configured(NodeSettings.self, in: "/etc/leasehold/leasehold.yaml")
     let ofSidecar = configured(SidecarSettings.self, in: "/etc/leasehold/sidecar.yaml")
-    return Set(watched + (running ?? []) + ofNode + ofSidecar)
+    return Set(watched + running + ofNode + ofSidecar)
   }
 
   private static func asked(of client: SidecarClient) async throws -> [Root] {

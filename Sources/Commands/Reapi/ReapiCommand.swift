@@ -46,7 +46,7 @@ struct ReapiCommand: AsyncParsableCommand {
     let logger = log.logger
     let name = try CacheOptions.name(cache)
     let server = try upstreamAccess.server(upstream, logger: logger)
-    let client = try connection.client(for: name)
+    let client = try connection.connect(for: name)
     let send = UseReporter.sender(cache: name) { client }
     try await Self.check(send, logger)
     let reporter = CallReader(

@@ -4,6 +4,7 @@ import EtcdClient
 import FoundationEssentials
 import Glibc
 import HostSupport
+import NodeChoice
 import Settings
 
 extension ClusterAccessSettings {
@@ -89,11 +90,31 @@ struct ClusterOptions: ParsableArguments {
     [cacert, cert, Self.variables["ETCDCTL_CACERT"], Self.variables["ETCDCTL_CERT"]].contains { $0 != nil }
   }
 
-  /// These options with the node of this machine, unless they name endpoints.
-  var orLocalNode: ClusterOptions {
-    guard !namesEndpoints else { return self }
+  /// Adds what these options say about the node.
+  func completing(_ question: NodeQuestion) -> NodeQuestion {
+    var question = question
+    question.hasEndpoints = namesEndpoints
+    question.hasStoreTLS = hasTLS
+    question.hasEtcdSetting = settingOnlyOfEtcd != nil
+    return question
+  }
+
+  /// These options, with the address of etcd's API of this node. For a member, they get the certificates of its folder.
+  func reaching(_ node: LocalNode) throws -> ClusterOptions {
     var options = self
-    options.endpoints = [LocalSidecar.findStore(hasTLS: hasTLS)]
+    switch node.place {
+    case .endpoints: break
+    case .service: options.endpoints = ["unix://\(LocalSidecar.etcdSocket)"]
+    case .member(let folder):
+      let place = try ClusterFolder.member(in: folder, "").place
+      // A member's machine has only that member's folder.
+      let identity = access("cluster/client/client.key", R_OK) == 0 ? "cluster/client/client" : "\(folder)/member"
+      options.endpoints = [place.url(place.ports.client)]
+      options.cacert = "\(folder)/ca.crt"
+      options.cert = "\(identity).crt"
+      options.key = "\(identity).key"
+    default: options.endpoints = [(hasTLS ? "https://" : "") + Self.standardEndpoint]
+    }
     return options
   }
 

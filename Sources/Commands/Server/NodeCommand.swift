@@ -6,7 +6,7 @@ import Settings
 /// argument parser cannot express these, so `Settings` reads them.
 struct NodeCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
-    commandName: "node", abstract: "Run a cluster member, with the sidecar when a cache is configured.",
+    commandName: "node", abstract: "Run a cluster member, with the sidecar if it has a cache or --sidecar-api.",
     discussion: "Takes etcd's flags, ETCD_* variables and config keys; `leasehold node --help` lists them.")
 
   @Argument(parsing: .captureForPassthrough) var arguments: [String] = []

@@ -2,6 +2,7 @@ import ArgumentParser
 import CacheSidecar
 import FolderCommands
 import FoundationEssentials
+import NodeChoice
 import PKI
 import Settings
 import SidecarServer
@@ -13,8 +14,8 @@ struct APIOptions: ParsableArguments {
     help:
       """
       The sidecar's HTTP API: unix:/path, host:port or https://host:port (default: $LEASEHOLD_API, your own \
-      `leasehold watch`, \(LocalSidecar.address) or unix:\(LocalSidecar.socket)). If the option is repeated, \
-      `import` uses all the addresses, and other commands use the last one.
+      `leasehold watch`, \(LocalSidecar.address), the node in the working directory or unix:\(LocalSidecar.socket)). \
+      If the option is repeated, `import` uses all the addresses, and other commands use the last one.
       """)
   var api: [String] = []
   @Option(
@@ -40,17 +41,42 @@ struct APIOptions: ParsableArguments {
   var given: String? { api.last ?? ProcessInfo.processInfo.environment["LEASEHOLD_API"] }
   var hasTLS: Bool { cacert != nil || cert != nil }
 
+  func question(_ purpose: NodeQuestion.Purpose) -> NodeQuestion {
+    var question = NodeQuestion(purpose)
+    question.hasAPIFlag = !api.isEmpty
+    question.hasAPIVariable = api.isEmpty && isGiven
+    question.hasAPITLS = hasTLS
+    return question
+  }
+
+  /// The node of a cache's command. `cache` is the value of `--cache`.
+  func search(for cache: String?) -> NodeSearch { .settled(question(.cache), cache: try? CacheOptions.name(cache)) }
+
+  /// The user's watches that run, if the command goes to one of them.
+  func chosenWatches(for cache: String?) -> [LocalWatch] {
+    search(for: cache).node.place == .watch ? LocalWatch.all.filter(\.isRunning) : []
+  }
+
+  /// Connects a cache's command to its node.
+  func connect(for cache: String? = nil, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
+    let search = search(for: cache)
+    search.announce()
+    return try client(of: search, cache: cache, limits: limits)
+  }
+
   /// `cache` chooses among the user's watches.
-  func client(for cache: String? = nil, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
-    let name = try? CacheOptions.name(cache)
-    if let address = try given ?? LocalWatch.find(cache: name)?.address {
-      return try client(at: address, limits: limits)
+  func client(of search: NodeSearch, cache: String? = nil, limits: WebClient.Limits = WebClient.Limits()) throws
+    -> SidecarClient
+  {
+    if search.choice.isNamed, let given { return try client(at: given, limits: limits) }
+    guard search.node.place == .watch else {
+      var client = try client(at: search.node.apiAddress, limits: limits)
+      client.advice = search.advice
+      return client
     }
-    let address = LocalSidecar.find(hasTLS: hasTLS)
-    var client = try client(at: address, limits: limits)
-    let hasWatches = LocalWatch.all.contains { $0.root != nil }
-    if hasWatches || address == LocalSidecar.address { client.absence = LocalWatch.absence(ofCache: name) }
-    return client
+    let name = try? CacheOptions.name(cache)
+    if let watch = try LocalWatch.find(cache: name) { return try client(at: watch.address, limits: limits) }
+    throw CommandFailure(search.absence ?? LocalWatch.absence(ofCache: name), code: .unavailable)
   }
 
   func client(at address: String, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {

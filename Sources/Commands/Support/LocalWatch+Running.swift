@@ -21,12 +21,9 @@ extension LocalWatch {
 
   func covers(_ path: String) -> Bool { root.flatMap(resolvedPath(path).path(below:)) != nil }
 
-  /// What a user has to know who has named no server, if none answers either.
+  /// Says that the watches of this cache, or all watches, have stopped, and how to start them.
   static func absence(ofCache cache: String?) -> String {
     let stopped = all.filter { (cache == nil || $0.cache == cache) && $0.root != nil }
-    guard stopped.isEmpty else { return stopped.map(\.absence).joined(separator: "; ") }
-    return
-      "\(cache.map { "no folder called \($0)" } ?? "no folder") is being watched: start with `leasehold watch DIR`. "
-      + "For a server, give its address with --api"
+    return stopped.isEmpty ? "your watch has been removed" : stopped.map(\.absence).joined(separator: "; ")
   }
 }

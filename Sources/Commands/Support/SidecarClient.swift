@@ -33,8 +33,8 @@ struct SidecarClient: Sendable {
   private static let maxWarnings = 20
   private static let shownWarnings = Mutex<Set<String>>([])
 
-  /// Replaces the message for a refused connection, if the address was only a guess.
-  var absence: String?
+  /// What to do about a refused connection, if the user has not named the address.
+  var advice: String?
   var certificate: ClientCertificate?
   private let web: WebClient
   private let isSecure: Bool
@@ -128,7 +128,7 @@ struct SidecarClient: Sendable {
       if code == EACCES { return CommandFailure(deniedAt: path) }
       reason = FailureText.reason(code)
     }
-    if let absence { return CommandFailure(absence, code: .unavailable) }
+    if let advice { return CommandFailure("no sidecar answers: \(advice)", code: .unavailable) }
     if let fault = certificate?.fault(isRefused: reason.contains(FailureText.refusedCertificate)) {
       return CommandFailure("cannot connect to the sidecar at \(shown) (\(reason)), and \(fault)", code: .unavailable)
     }

@@ -284,7 +284,7 @@ class NoDeadEnds(Folder):
 
     def test_without_a_running_watch_each_command_says_what_to_type(self):
         for command in (["doctor"], ["ls"], ["why", "x"]):
-            self.assertRegex(self.said(*command)[1], "no folder is being watched: start with `leasehold watch DIR`")
+            self.assertRegex(self.said(*command)[1], "no folder is being watched.*`leasehold --help` shows how to start")
         self.write(["blob"])
         self.watch("--exclude", "a b", "--min-free", "1%", ttl="30d").stop()
         for command in (["doctor"], ["ls"], ["why", "blob"], ["unpin", "blob"], ["scan", self.root], ["clean", self.root]):

@@ -4,7 +4,7 @@ import Wire
 
 /// The API of a member whose sidecar has not started yet. It answers `doctor`, and tells all others to wait.
 package struct WaitingAPI: Sendable {
-  private static let reason = "this member's sidecar is starting, or waits for the cluster to have a leader"
+  package static let reason = "this member's sidecar is starting, or waits for the cluster to have a leader"
 
   private let name: String
   private let eventsPath: String

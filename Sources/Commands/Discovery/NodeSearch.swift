@@ -1,0 +1,99 @@
+import FolderCommands
+import FoundationEssentials
+import Glibc
+import HostSupport
+import NodeChoice
+import Synchronization
+
+/// Finds the node of a command: surveys the machine, lets `Choice` decide, and tells the user.
+struct NodeSearch: Sendable {
+  private static let startPatience = Duration.seconds(10)
+  /// A shell may not even have started the program of the line before, if that ends with `&`.
+  private static let absencePatience = Duration.milliseconds(500)
+  private static let pollMicroseconds: UInt32 = 50_000
+  private static let settledSearch = Mutex<NodeSearch?>(nil)
+  private static let hasAnnounced = Atomic(false)
+
+  let choice: Choice
+  /// Empty if the user has named the node.
+  let facts: MachineFacts
+  private let purpose: NodeQuestion.Purpose
+  private let cache: String?
+
+  var node: LocalNode { choice.node }
+
+  /// Looks once.
+  init(_ question: NodeQuestion, cache: String? = nil, after former: Choice? = nil) {
+    purpose = question.purpose
+    self.cache = cache
+    var facts = MachineFacts()
+    if !Choice(question, facts).isNamed { facts = MachineSurvey(for: purpose, cache: cache).facts }
+    if [.events, .backup].contains(purpose) { Self.dropFolders(notMeantByVariable: &facts) }
+    self.facts = facts
+    choice = former.map { Choice(question, facts, after: $0) } ?? Choice(question, facts)
+  }
+
+  /// Waits for a node that is starting, and blocks the thread meanwhile. Later calls get the same node, so that all requests
+  /// of a command go to one.
+  static func settled(_ question: NodeQuestion, cache: String? = nil) -> NodeSearch {
+    if let search = settledSearch.withLock({ $0 }) { return search }
+    var search = NodeSearch(question, cache: cache)
+    var end = ContinuousClock.now + absencePatience
+    let latestEnd = ContinuousClock.now + startPatience
+    while ![.running, .forbidden].contains(search.node.state) {
+      if search.node.state == .starting { end = min(.now + absencePatience, latestEnd) }
+      guard .now < end else { break }
+      usleep(pollMicroseconds)
+      search = NodeSearch(question, cache: cache, after: search.choice)
+    }
+    settledSearch.withLock { $0 = search }
+    return search
+  }
+
+  /// `janitor` and `snapshot save` cannot use the address in `LEASEHOLD_API`. But if it is set, they must not take a node in
+  /// the working directory that it does not name.
+  private static func dropFolders(notMeantByVariable facts: inout MachineFacts) {
+    guard let address = ProcessInfo.processInfo.environment["LEASEHOLD_API"], !address.isEmpty else { return }
+    let socket = resolvedPath(String(address.trimmingPrefix("unix:")))
+    facts.members.removeAll { resolvedPath($0.apiSocket) != socket }
+    facts.dataFolders.removeAll { resolvedPath($0.apiSocket) != socket }
+  }
+
+  // MARK: Messages
+
+  /// Names the choice on standard error, once, if the user may have meant another node.
+  func announce() {
+    guard !choice.rivals.isEmpty, !Self.hasAnnounced.exchange(true, ordering: .relaxed) else { return }
+    let rivals = choice.rivals.map { $0.state == .stopped ? "\($0.name) (stopped)" : $0.name }.joined(separator: " or ")
+    let flag =
+      switch purpose {
+      case .events: "--events"
+      case .backup, .store: "--endpoints"
+      case .cache, .pipeline, .registry, .lock: "--api or LEASEHOLD_API"
+      }
+    Console.complain("Note: this uses \(node.name), and not \(rivals). To choose, use \(flag).".printable)
+  }
+
+  /// Says which nodes are down, and how to start them. Nil if none is known to be.
+  var absence: String? {
+    let found = node.folder == nil ? facts.nodes : [node] + choice.others
+    let sentences = found.filter { [.stopped, .starting].contains($0.state) }.compactMap { node -> String? in
+      guard node.place == .watch, node.state == .stopped else { return "\(node.condition): \(node.remedy)" }
+      return purpose == .cache ? LocalWatch.absence(ofCache: cache) : nil
+    }
+    return sentences.isEmpty ? nil : sentences.joined(separator: "; ")
+  }
+
+  /// The advice for a command that finds no sidecar at the chosen address. Nil if the address itself says enough.
+  var advice: String? {
+    guard node.state != .running else { return nil }
+    if let absence { return absence }
+    guard node.place == .apiPort else { return nil }
+    if facts.dataFolders.count(where: \.isUp) > 1 { return "several nodes run in this folder: choose one with --api" }
+    let watched = cache.map { "no folder called \($0)" } ?? "no folder"
+    return """
+      no node was found in this folder or as a service, and \(watched) is being watched. If your node runs elsewhere, \
+      give its address with --api, such as unix:DATA-DIR/api.sock. `leasehold --help` shows how to start one
+      """
+  }
+}
