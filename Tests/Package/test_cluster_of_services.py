@@ -58,8 +58,7 @@ class ClusterOfServices(unittest.TestCase):
             self.wait_for(name, "leasehold show", "policy ttl")
 
     def test_it_is_restored_and_then_upgraded_member_by_member(self):
-        (save, _), _ = blocks("docs/operation.md", "Backup and restore")
-        (restore,), _ = blocks("docs/cluster.md", "Restore a backup")
+        (save, restore), _ = blocks("docs/operation.md", "Backup and restore")
         self.typed("m1", f"leasehold hit saved\n{save}leasehold hit lost")
         for commands in (quoted("docs/cluster.md", "systemctl stop"), restore):
             self.on_each([commands] * len(MEMBERS))

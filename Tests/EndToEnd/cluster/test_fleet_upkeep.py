@@ -258,7 +258,7 @@ class Service(FleetSite):
         for member in members:
             member.stop()
         for name in MEMBERS:
-            typed(name, "cluster.md", "leasehold snapshot restore")
+            typed(name, "operation.md", "leasehold snapshot restore")
         start()
         self.assertRegex(checked(*machines["m3"], leasehold(), "ls"), r"\bk\b")
 

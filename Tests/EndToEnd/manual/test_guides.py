@@ -55,6 +55,9 @@ class Guides(unittest.TestCase):
         cls.paste("Config/package")
         (install,), _ = blocks("docs/install.md", "Install the package")
         cls.paste(install)
+        (join,), _ = blocks("docs/install.md", "Use it without sudo")
+        cls.paste(join)
+        cls.shell = another_shell(cls.space, cls.machine, "ada")
 
     def setUp(self):
         self.blocks = []
@@ -342,15 +345,16 @@ class Guides(unittest.TestCase):
     def test_change_ttl(self):
         self.store("ccache", "object")
         self.open("expiry.md", "Change the TTL")
-        self.follow(2)
+        self.follow()
+        self.machine.check(f"sed -i 's/ttl: 7d/ttl: 3d/' {SETTINGS} && systemctl reload leasehold-node")
         self.wait_for("show --json", '"ttl":"3d"')
         self.assertIn("1 entry", self.shell.paste(self.take("bash"), until="[y/N]"))
         self.assertIn("applies to all entries", self.shell.press("y\n"))
         self.assertLess(json.loads(self.ask("show object --json"))["remaining"], 4 * 86_400)
         self.assertEqual({}, json.loads(self.ask("show --json"))["overrides"], "the file still decides")
-        self.paste("sudo " + quoted("docs/expiry.md", "set ttl="))
+        self.paste(quoted("docs/expiry.md", "set ttl="))
         self.assertEqual("100", json.loads(self.ask("show --json"))["overrides"]["emit-rate"])
-        self.assertRegex(self.paste("sudo " + quoted("docs/expiry.md", "show KEY", {"KEY": "object"})), r"(?m)^age .*\nidle ")
+        self.assertRegex(self.paste(quoted("docs/expiry.md", "show KEY", {"KEY": "object"})), r"(?m)^age .*\nidle ")
 
     def test_pins(self):
         self.open("expiry.md", "Pins")
@@ -366,7 +370,7 @@ class Guides(unittest.TestCase):
 
     def test_web_page(self):
         remote = quoted("docs/operation.md", "^ssh ").partition(" HOST ")[2]
-        for command, port in (quoted("docs/operation.md", "^sudo leasehold open"), r"\d+"), (remote, "8000"):
+        for command, port in (quoted("docs/operation.md", "^leasehold open"), r"\d+"), (remote, "8000"):
             address = re.search(rf"http://127.0.0.1:{port}/", self.shell.paste(command, until="#token="))[0]
             page = self.machine.run(f"curl -fsS {address}").stdout
             self.shell.press("\x03")
@@ -386,7 +390,7 @@ class Guides(unittest.TestCase):
         self.assertIn(names[-1], kept)
         self.assertNotIn(names[0], kept)
         self.assertGreater(len(kept), len(names) // 2)
-        self.paste("sudo " + quoted("docs/space.md", "set size=$"))
+        self.paste(quoted("docs/space.md", "set size=$"))
         size = json.loads(self.ask("show --json"))["policy"]["size"]
         self.assertEqual({"free": "5%", "free-inodes": "5%", "min-age": "0s"}, size)
 
@@ -430,7 +434,7 @@ class Guides(unittest.TestCase):
         hit = "curl -fsS -X POST https://localhost:7379/v1/caches/blobs/hit/remote"
         self.paste(f"if {hit} --cacert cluster/client/ca.crt; then false; fi; {hit} {re.search('--cacert.*client.key', said)[0]}")
         local = "curl -fsS --unix-socket /run/leasehold/api.sock -X POST http://s/v1/caches/blobs/hit/local"
-        self.paste(f"if {local}; then false; fi; sudo -u www-data {local}")
+        self.paste(f"if sudo -u nobody {local}; then false; fi; sudo -u www-data {local}")
         self.paste("sudo -u www-data curl -fsS --unix-socket /run/leasehold/events.sock 'http://s/v1/events?name=me&limit=1'")
         self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))
         self.paste(re.search("sudo install .*", self.paste("leasehold cluster renew --days 4000"))[0])

@@ -5,11 +5,12 @@ import re
 import unittest
 
 from folder_site import Folder
-from harness import leasehold, patient, wait_until
+from harness import SOAK, leasehold, patient, wait_until
 from privileges import require_namespaces
 from task_pages import blocks, quoted
 from test_folder_service import ALONE
 
+PASTES = 20 if SOAK else 1
 DAY_SECONDS = 86_400
 # What differs between two runs: IDs, times, durations and sizes.
 FIGURES = re.compile(r'(?<="epoch":")\w+|(?<=^lease )\w+|\d[\d.]*(ms|[smhd]| [KMGT]?i?B)?\b( \d+[smh]\b)?|\d+')
@@ -26,6 +27,11 @@ def until(command, shown):
             sleep 0.1
         done
     """
+
+
+def start_of_node():
+    (example, _), _ = blocks("README.md", "Hits and callbacks")
+    return "".join(example.splitlines(keepends=True)[:2])
 
 
 def shape(text):
@@ -49,26 +55,52 @@ class Outputs(Folder):
     def assert_shown(self, shown, printed):
         self.assertEqual(shape(shown), shape(printed), f"the program prints:\n{printed}")
 
-    def test_sidecar(self):
-        (start, hit), (callback,) = blocks("README.md", "Hits and callbacks")
+    def example_in_help(self, command):
+        return "".join(re.findall(r"(?m)^  ((?:leasehold|curl) .*\n)", self.typed(f"{command} --help").split("USAGE:")[0]))
+
+    def test_the_first_example_shows_an_expiry_and_leaves_no_subscriber(self):
+        (example, hit), (callback,) = blocks("README.md", "Hits and callbacks")
+        self.assertEqual(example, self.example_in_help("leasehold"))
+        self.assertLessEqual(len(example.splitlines()), 6)
+        after = "leasehold ls --subscribers --json; leasehold show ab/cd"
+        for _ in range(PASTES):
+            printed = self.typed(f"rm -rf cluster\n{STOP_JOBS}{example}echo ====\n{hit}echo ====\n{after}")
+            shown, _, left = printed.split("====\n")
+            self.assertIn(example.splitlines()[1].partition(" >")[0], shown)
+            self.assert_shown(callback, shown[shown.index("registered\n"):])
+            self.assertRegex(left, r"(?m)^ttl +7d$")
+            self.assertNotIn('"me"', left)
+
+    def test_the_example_of_the_node(self):
+        example = self.example_in_help("leasehold node")
+        for _ in range(PASTES):
+            self.assertRegex(self.typed(f"rm -rf default.etcd\n{STOP_JOBS}{example}"), r"(?m)^live .* ab/cd$")
+
+    def test_the_task_pages_work_with_that_node_as_they_are(self):
+        sections = [
+            blocks("docs/expiry.md", "Change the TTL"), blocks("docs/expiry.md", "A TTL for a prefix"),
+            blocks("docs/expiry.md", "A TTL for one upload"), blocks("docs/expiry.md", "Pins")]
+        pasted = "".join(block for commands, _ in sections for block in commands)
+        printed = self.typed(f"{STOP_JOBS}{start_of_node()}{pasted}leasehold hit pr/1; leasehold show pr/1")
+        self.assertRegex(printed, r"(?ms)It is pinned.*^ttl +2d$")
+
+    def test_etcdctl(self):
         (look,), (leases,) = blocks("docs/cluster.md", "Look at the leases with etcdctl")
         # A busy machine needs longer from one command to the next.
         look = look.replace('"5s"', '"15s"').replace("timeout 10", "timeout 30")
         keys = quoted("docs/cluster.md", "etcdctl get")
-        forget = quoted("docs/cache-server.md", "forget") + " " + quoted("docs/cache-server.md", "^--api")
-        printed = self.typed(f"trap 'kill $!; wait' EXIT\n{start}echo ====\n{hit}{look}echo ====\n{keys}\n{forget}")
-        self.assertIn(start.splitlines()[1].partition(" &>")[0], printed)
+        printed = self.typed(f"{STOP_JOBS}{start_of_node()}leasehold ls\necho ====\n{look}echo ====\n{keys}")
         _, shown, listed = printed.split("====\n")
-        self.assert_shown(callback + leases, shown)
+        self.assert_shown(leases, shown)
         self.assertIn("/leasehold/r/blobs/ef/01", listed)
 
     def test_commands_find_the_node_and_a_holiday_does_not_empty_it(self):
-        (start, _), _ = blocks("README.md", "Hits and callbacks")
+        start = start_of_node()
         self.typed("\n".join([STOP_JOBS, start, until("leasehold hit ab/cd && leasehold ls", "ab/cd")]))
         self.assertIn("A time without any use counts as at most 1d", (self.home / "node.log").read_text())
 
     def test_backup(self):
-        (start, _), _ = blocks("README.md", "Hits and callbacks")
+        start = start_of_node()
         (save, restore), _ = blocks("docs/operation.md", "Back up a node without the package")
         api = "--api unix:cluster/m1/api.sock"
         self.typed("\n".join([

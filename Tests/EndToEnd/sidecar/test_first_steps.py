@@ -108,6 +108,8 @@ class FirstSteps(unittest.TestCase):
 
     def test_a_ttl_for_one_upload(self):
         self.start("ccache")
+        (body,) = fenced("docs/expiry.md", "A TTL for one upload", "json")
+        self.assertEqual(200, self.node.call("POST", "/v1/caches/ccache/entries", json.loads(body))[0])
         (recipe,), _ = blocks("docs/expiry.md", "A TTL for one upload")
         self.assertIn("pr/41.tgz", self.paste(recipe))
         self.command("set", "ttl=30d")
