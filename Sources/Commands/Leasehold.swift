@@ -34,6 +34,8 @@ struct Leasehold: AsyncParsableCommand {
     // These are hidden.
     subcommands: [FreePortCommand.self, InterfaceCommand.self, ManualCommand.self], groupedSubcommands: groups)
 
+  private static let helpColumns = 80
+
   /// Every command states its name. Deriving one from its type costs each start four milliseconds.
   private static let groups = [
     CommandGroup(
@@ -85,6 +87,8 @@ struct Leasehold: AsyncParsableCommand {
       var words = Array(arguments.dropFirst())
       // These commands list their settings themselves.
       if words == ["help", "node"] || words == ["help", "sidecar"] { words = [words[1], "--help"] }
+      // In a narrow terminal, the parser would break the commands of the example.
+      if [[], ["--help"], ["-h"], ["help"]].contains(words) { return print(helpMessage(columns: helpColumns)) }
       var command = try parseSuggesting(words, hints: hints)
       if var asynchronous = command as? any AsyncParsableCommand {
         try await asynchronous.run()

@@ -43,11 +43,11 @@ package struct Choice: Hashable, Sendable {
     return switch purpose {
     case .cache:
       [
-        .flag, .variable, .watch, .portWithCertificates, .plainPortUnlessService, .folderWithCache, .plainPort,
-        .presentService, .folder, .openPort, .service, .absentFolder, .apiPort,
+        .flag, .variable, .watch, .portWithCertificates, .plainPortUnlessService, .startingPort, .folderWithCache,
+        .plainPort, .presentService, .folder, .openPort, .service, .absentFolder, .apiPort,
       ]
     case .events: [.folderWithCache, .presentService, .folder, .service, .absentFolder, .serviceSocket]
-    case .backup: [.endpoints, .usableStorePort, .storeOfMember, .store]
+    case .backup: [.endpoints, .storeOfMember, .store]
     case .pipeline: [.flag, .variable, .portWithCertificates, .usedClusterUnlessLeftOver] + shared
     case .registry: throughEtcd + [.portWithCertificates, .usedClusterUnlessLeftOver] + shared
     case .lock: throughEtcd + [.portWithCertificates, .usedCluster] + shared
@@ -59,15 +59,15 @@ package struct Choice: Hashable, Sendable {
   package var isNamed: Bool { Self.namedPlaces.contains(node.place) }
   private static let namedPlaces: [LocalNode.Place] = [.flag, .variable, .endpoints]
 
-  /// The other nodes that the user may have meant. A stopped node counts only in the working directory: many who have the
-  /// package or an old watch never run them.
-  package var rivals: [LocalNode] { others.filter { $0.state != .stopped || $0.folder != nil } }
+  /// The other nodes that the user may have meant. Many have the package and never run its service.
+  package var rivals: [LocalNode] { others.filter { $0.state != .stopped || $0.place != .service } }
 
   private static func others(than node: LocalNode, for question: NodeQuestion, on machine: MachineFacts) -> [LocalNode]
   {
     guard !namedPlaces.contains(node.place) else { return [] }
     let same = node.place.isPort ? owner(ofPort: node, for: question, on: machine) : nil
     return machine.nodes.filter { other in
+      if other == LocalNode(.watch, .stopped), question.purpose != .cache { return false }
       let isSameCluster = other.place.isMember && node.place.isMember
       let isPortOfNode = other.place == .apiPort && machine.apiPortOwner == node.place
       return ![node.place, same].contains(other.place) && !isSameCluster && !isPortOfNode

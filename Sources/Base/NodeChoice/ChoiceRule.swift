@@ -6,7 +6,7 @@ enum ChoiceRule {
   // 127.0.0.1:7379.
   /// A Unix socket has no TLS, so certificates mean the port.
   case portWithCertificates
-  case plainPort, plainPortUnlessService, openPort
+  case plainPort, plainPortUnlessService, startingPort, openPort
   /// Something that may be a node is here, so a lock must not go to a watch.
   case unclearPort
   /// Always applies.
@@ -57,6 +57,7 @@ enum ChoiceRule {
     case .plainPort: machine.apiPort == .plain ? machine.nodeAtAPIPort : nil
     case .plainPortUnlessService:
       machine.apiPort == .plain && machine.apiPortOwner != .service ? machine.nodeAtAPIPort : nil
+    case .startingPort: machine.isPlainPortStarting ? LocalNode(.apiPort, .starting) : nil
     case .openPort: machine.apiPort != .closed ? machine.nodeAtAPIPort : nil
     case .unclearPort: machine.apiPort != .closed || !machine.dataFolders.isEmpty ? machine.nodeAtAPIPort : nil
     case .apiPort: machine.nodeAtAPIPort
@@ -76,7 +77,7 @@ enum ChoiceRule {
     case .serviceOrMember: machine.service(or: machine.members)
 
     case .usableStorePort: machine.usableStorePort(hasTLS: question.hasStoreTLS)
-    case .storeOfMember: question.hasStoreTLS ? nil : MachineFacts.firstUp(among: machine.members)
+    case .storeOfMember: question.hasStoreTLS ? nil : machine.memberUnlessPlainStore
     case .storeInPlaceOfVariable:
       question.hasAPIVariable && question.hasEtcdSetting ? machine.store(hasTLS: question.hasStoreTLS) : nil
     case .store: machine.store(hasTLS: question.hasStoreTLS)
@@ -123,6 +124,12 @@ extension MachineFacts {
     let isDown = candidates.allSatisfy { [.stopped, .elsewhere].contains($0.state) }
     let hasOtherNode = apiPort == .plain || dataFolderWithoutService != nil
     return isDown && hasOtherNode
+  }
+
+  /// A silent port may be that of a plain store, unless a member is silent too.
+  fileprivate var memberUnlessPlainStore: LocalNode? {
+    let mayBePlain = storePort == .silent && !members.contains(where: \.isSilent)
+    return storePort == .plain || mayBePlain ? nil : Self.firstUp(among: members)
   }
 
   /// A silent port counts as starting: the command has to wait until it knows whether it can use the port.

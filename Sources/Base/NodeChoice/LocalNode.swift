@@ -17,7 +17,7 @@ package struct LocalNode: Hashable, Sendable {
     case service
     /// A member that `cluster init` has made in the working directory, such as `cluster/m1`.
     case member(folder: String)
-    /// A node or a sidecar that was started in the working directory without `--data-dir`.
+    /// A node or a sidecar with its data in the working directory.
     case dataFolder(String)
   }
 
@@ -33,7 +33,9 @@ package struct LocalNode: Hashable, Sendable {
 
   package let place: Place
   package var state: State
-  /// It has answered that it does not have the cache that the command names.
+  /// It accepts connections, but does not answer.
+  package var isSilent = false
+  /// It is known not to have the cache that the command names.
   package var lacksCache = false
   /// False for a member that has never run in its folder. That folder may be meant for another machine.
   package var hasData = true

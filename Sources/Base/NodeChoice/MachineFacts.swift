@@ -13,6 +13,8 @@ package struct MachineFacts: Hashable, Sendable {
   package var apiPort = Port.closed
   /// The node below that also answers at `apiPort` in plain HTTP.
   package var apiPortOwner: LocalNode.Place?
+  /// A node that is starting will answer at `apiPort` in plain HTTP.
+  package var isPlainPortStarting = false
   /// 127.0.0.1:2379.
   package var storePort = Port.closed
   /// Nil unless the package is installed, or one of its sockets is there.
@@ -21,7 +23,10 @@ package struct MachineFacts: Hashable, Sendable {
   package var serviceHasAPISocket = false
   package var serviceHasStoreSocket = false
   package var members: [LocalNode] = []
+  /// Nodes that were started without `--data-dir`.
   package var dataFolders: [LocalNode] = []
+  /// Further nodes that run in the working directory. Messages name them, but no rule chooses them.
+  package var otherFolders: [LocalNode] = []
   /// Only watches of the cache count, if the command names one.
   package var watch: LocalNode?
 
@@ -32,15 +37,15 @@ package struct MachineFacts: Hashable, Sendable {
     let hasNodeAtPort = apiPort == .plain && (apiPortOwner == nil || owner?.state != .running)
     let port = hasNodeAtPort ? LocalNode(.apiPort, .running) : nil
     let member = Self.firstUp(among: members) ?? members.first { $0.state != .elsewhere }
-    let all = [watch, port, member].compactMap(\.self) + dataFolders + [service].compactMap(\.self)
+    let all = [watch, port, member].compactMap(\.self) + dataFolders + otherFolders + [service].compactMap(\.self)
     return all.filter { $0.state != .elsewhere && !(hasNodeAtPort && $0.place == apiPortOwner) }
   }
 
-  private var owner: LocalNode? {
-    (members + dataFolders + [service].compactMap(\.self)).first { $0.place == apiPortOwner }
-  }
+  package var nodesWithSockets: [LocalNode] { members + dataFolders + otherFolders + [service].compactMap(\.self) }
+
+  private var owner: LocalNode? { nodesWithSockets.first { $0.place == apiPortOwner } }
 
   static func firstUp(among nodes: [LocalNode]) -> LocalNode? {
-    nodes.first { $0.state == .running } ?? nodes.first(where: \.isUp)
+    nodes.first { $0.state == .running && !$0.isSilent } ?? nodes.first(where: \.isUp)
   }
 }

@@ -90,7 +90,7 @@ struct DoctorCommand: AsyncParsableCommand {
   private static func report(on node: LocalNode, _ failure: CommandFailure) -> Report {
     let finding = Finding(
       failure.code == .unavailable ? .fault(.silentStore) : .note, nil, .store, "not checked: \(failure)",
-      remedy: node.place == .watch ? node.remedy : "`leasehold doctor --api \(node.apiAddress.shellWord)` asks it again"
+      remedy: failure.code == .notPermitted ? "run `doctor` as a user who may ask it" : "see its log, and restart it"
     )
     return Report(node: node, findings: [finding])
   }

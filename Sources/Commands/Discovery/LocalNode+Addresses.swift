@@ -17,6 +17,7 @@ extension LocalNode {
     case .apiPort: "the node at \(LocalSidecar.address)"
     case .storePort: "the store at \(LocalSidecar.storeAddress)"
     case .service: "the package's service in \(LocalSidecar.folder)"
+    case .dataFolder("."): "the node in this folder"
     case .member(let folder), .dataFolder(let folder): "the node in \(folder)"
     }
   }

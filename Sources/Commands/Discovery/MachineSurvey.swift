@@ -1,4 +1,5 @@
 import FolderCommands
+import FolderCore
 import FoundationEssentials
 import Glibc
 import HostSupport
@@ -13,7 +14,7 @@ struct MachineSurvey {
 
   private let purpose: NodeQuestion.Purpose
   private let cache: String?
-  private let startedFolders = ServerProcesses.socketFolders()
+  private let processes = ServerProcesses()
   private(set) var facts = MachineFacts()
 
   init(for purpose: NodeQuestion.Purpose, cache: String?) {
@@ -27,6 +28,8 @@ struct MachineSurvey {
     facts.service = service()
     let port = StatusProbe(port: LocalSidecar.port)
     facts.apiPort = port.port
+    facts.isPlainPortStarting = port.port == .closed && processes.hasPlainPort
+    facts.otherFolders = otherFolders()
     facts.apiPortOwner = port.port == .plain ? owner(of: port) : nil
     if ![.cache, .events, .pipeline].contains(purpose) {
       facts.storePort = StatusProbe(port: LocalSidecar.storePort).port
@@ -36,7 +39,9 @@ struct MachineSurvey {
   private func watch() -> LocalNode? {
     let watches = LocalWatch.all.filter { cache == nil || $0.cache == cache }
     if watches.contains(where: \.isRunning) { return LocalNode(.watch, .running) }
-    if watches.contains(where: ServerProcesses.hasProcess) { return LocalNode(.watch, .starting) }
+    // The name of a new watch's cache is not known yet.
+    let hasNewWatch = cache == nil && processes.hasWatch
+    if hasNewWatch || watches.contains(where: ServerProcesses.hasProcess) { return LocalNode(.watch, .starting) }
     return watches.contains { $0.root != nil } ? LocalNode(.watch, .stopped) : nil
   }
 
@@ -44,18 +49,21 @@ struct MachineSurvey {
   private func member(in folder: String) -> LocalNode? {
     let file = "\(folder)/\(ClusterFolder.memberFile)"
     guard Self.exists(file) else { return nil }
+    let text = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes)
     var member = node(.member(folder: folder), in: folder) {
-      let text = try? WholeFile.text(file, maxBytes: Limits.maxConfigFileBytes)
       guard text?.contains("\(SettingsReader.folderVariable)/api.sock") ?? true else { return .elsewhere }
       return isStarted(folder) ? .starting : .stopped
     }
+    let hasAnswered = member.state == .running && !member.isSilent
+    if !hasAnswered, let cache, let text { member.lacksCache = !text.contains(cache) }
     member.hasData = Self.exists("\(folder)/data")
     return member
   }
 
   /// Includes the folder that a starting node has yet to make.
   private func dataFolderNames() -> [String] {
-    let started = startedFolders.compactMap { $0.split(separator: "/").last.map(String.init) }.filter(isStarted)
+    let started = processes.socketFolders.compactMap { $0.split(separator: "/").last.map(String.init) }.filter(
+      isStarted)
     return Set(Self.names(in: ".") + started).filter { $0.hasSuffix(".etcd") || $0 == "sidecar" }.sorted()
   }
 
@@ -67,6 +75,15 @@ struct MachineSurvey {
     }
     let isNamesake = folder == "sidecar" && node.state == .elsewhere && !hasSidecarFiles
     return isNamesake ? nil : node
+  }
+
+  /// The working directory itself, and each `--data-dir` below it, if a node answers there.
+  private func otherFolders() -> [LocalNode] {
+    let here = resolvedPath(".")
+    let known = (facts.members + facts.dataFolders).compactMap(\.folder) + LocalWatch.all.map(\.dataDirectory)
+    let unknown = processes.socketFolders.union([here]).subtracting((known + [LocalSidecar.folder]).map(resolvedPath))
+    return unknown.sorted().compactMap { $0.path(below: here) }
+      .map { LocalNode(.dataFolder($0.isEmpty ? "." : $0), .running) }.filter { StatusProbe.accepts($0.apiSocket) }
   }
 
   private func service() -> LocalNode? {
@@ -90,16 +107,20 @@ struct MachineSurvey {
     }
     var node = LocalNode(place, .running)
     // The other commands need no cache, and repeat their own requests.
-    guard [.cache, .events].contains(purpose) else { return node }
-    // An attached sidecar passes the question on to its cluster, so a node is asked only if the answer matters.
-    if !StatusProbe.accepts(node.eventSocket), StatusProbe(socket: socket).isStarting { node.state = .starting }
-    if let cache, node.folder != nil { node.lacksCache = StatusProbe(socket: socket).lacks(cache: cache) }
+    guard [.cache, .events, .backup].contains(purpose) else { return node }
+    // The service may be an attached sidecar, which would pass the question on to its cluster.
+    if place == .service, StatusProbe.accepts(node.eventSocket) { return node }
+    let status = StatusProbe(socket: socket)
+    // etcd's API is ready before the sidecar.
+    if status.isStarting, purpose != .backup { node.state = .starting }
+    node.isSilent = status.port == .silent
+    node.lacksCache = cache.map(status.lacks) ?? false
     return node
   }
 
   /// Without proof, the port belongs to a node that runs and has no socket for its API.
   private func owner(of port: StatusProbe) -> LocalNode.Place? {
-    let nodes = facts.members + facts.dataFolders + [facts.service].compactMap(\.self)
+    let nodes = facts.nodesWithSockets
     let running = nodes.filter { StatusProbe.accepts($0.eventSocket) }
     let statuses = running.map { (place: $0.place, status: StatusProbe(socket: $0.apiSocket)) }
     if let epoch = port.epoch, let same = statuses.first(where: { $0.status.epoch == epoch }) { return same.place }
@@ -108,7 +129,7 @@ struct MachineSurvey {
     return port.epoch == nil ? running.last?.place : nil
   }
 
-  private func isStarted(_ folder: String) -> Bool { startedFolders.contains(resolvedPath(folder)) }
+  private func isStarted(_ folder: String) -> Bool { processes.socketFolders.contains(resolvedPath(folder)) }
 
   private static func names(in folder: String) -> [String] {
     ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).sorted()

@@ -8,8 +8,9 @@ import Synchronization
 /// Finds the node of a command: surveys the machine, lets `Choice` decide, and tells the user.
 struct NodeSearch: Sendable {
   private static let startPatience = Duration.seconds(10)
-  /// A shell may not even have started the program of the line before, if that ends with `&`.
-  private static let absencePatience = Duration.milliseconds(500)
+  /// A shell may not even have started the program of the line before, if that ends with `&`. And a node that opens its
+  /// sockets during a survey may look absent.
+  private static let maxLooksAtAbsentNode = 10
   private static let pollMicroseconds: UInt32 = 50_000
   private static let settledSearch = Mutex<NodeSearch?>(nil)
   private static let hasAnnounced = Atomic(false)
@@ -38,11 +39,11 @@ struct NodeSearch: Sendable {
   static func settled(_ question: NodeQuestion, cache: String? = nil) -> NodeSearch {
     if let search = settledSearch.withLock({ $0 }) { return search }
     var search = NodeSearch(question, cache: cache)
-    var end = ContinuousClock.now + absencePatience
-    let latestEnd = ContinuousClock.now + startPatience
-    while ![.running, .forbidden].contains(search.node.state) {
-      if search.node.state == .starting { end = min(.now + absencePatience, latestEnd) }
-      guard .now < end else { break }
+    let end = ContinuousClock.now + startPatience
+    var looksAtAbsentNode = 0
+    while ![.running, .forbidden].contains(search.node.state), .now < end {
+      looksAtAbsentNode = search.node.state == .starting ? 0 : looksAtAbsentNode + 1
+      guard looksAtAbsentNode < maxLooksAtAbsentNode else { break }
       usleep(pollMicroseconds)
       search = NodeSearch(question, cache: cache, after: search.choice)
     }
@@ -53,25 +54,39 @@ struct NodeSearch: Sendable {
   /// `janitor` and `snapshot save` cannot use the address in `LEASEHOLD_API`. But if it is set, they must not take a node in
   /// the working directory that it does not name.
   private static func dropFolders(notMeantByVariable facts: inout MachineFacts) {
-    guard let address = ProcessInfo.processInfo.environment["LEASEHOLD_API"], !address.isEmpty else { return }
-    let socket = resolvedPath(String(address.trimmingPrefix("unix:")))
-    facts.members.removeAll { resolvedPath($0.apiSocket) != socket }
-    facts.dataFolders.removeAll { resolvedPath($0.apiSocket) != socket }
+    guard variable != nil else { return }
+    facts.members = facts.members.filter(isMeant)
+    facts.dataFolders = facts.dataFolders.filter(isMeant)
+  }
+
+  private static var variable: String? {
+    ProcessInfo.processInfo.environment["LEASEHOLD_API"].flatMap { $0.isEmpty ? nil : $0 }
+  }
+
+  private static func isMeant(_ node: LocalNode) -> Bool {
+    variable.map { resolvedPath(String($0.trimmingPrefix("unix:"))) } == resolvedPath(node.apiSocket)
   }
 
   // MARK: Messages
 
   /// Names the choice on standard error, once, if the user may have meant another node.
   func announce() {
+    if [.events, .backup].contains(purpose), node.place == .service, let address = Self.variable, !Self.isMeant(node) {
+      SidecarClient.warnOnce(
+        "this command cannot use LEASEHOLD_API (\(address)), so it uses \(node.name): to choose, give \(flag)")
+      return
+    }
     guard !choice.rivals.isEmpty, !Self.hasAnnounced.exchange(true, ordering: .relaxed) else { return }
     let rivals = choice.rivals.map { $0.state == .stopped ? "\($0.name) (stopped)" : $0.name }.joined(separator: " or ")
-    let flag =
-      switch purpose {
-      case .events: "--events"
-      case .backup, .store: "--endpoints"
-      case .cache, .pipeline, .registry, .lock: "--api or LEASEHOLD_API"
-      }
     Console.complain("Note: this uses \(node.name), and not \(rivals). To choose, use \(flag).".printable)
+  }
+
+  private var flag: String {
+    switch purpose {
+    case .events: "--events"
+    case .backup, .store: "--endpoints"
+    case .cache, .pipeline, .registry, .lock: "--api or LEASEHOLD_API"
+    }
   }
 
   /// Says which nodes are down, and how to start them. Nil if none is known to be.
@@ -87,7 +102,10 @@ struct NodeSearch: Sendable {
   /// The advice for a command that finds no sidecar at the chosen address. Nil if the address itself says enough.
   var advice: String? {
     guard node.state != .running else { return nil }
-    if let absence { return absence }
+    let others = facts.otherFolders.map { "for \($0.name), give --api \($0.apiAddress.shellWord)" }
+    let known = [absence].compactMap(\.self) + others
+    guard known.isEmpty else { return known.joined(separator: "; ") }
+    if node.state == .starting { return "\(node.condition): \(node.remedy)" }
     guard node.place == .apiPort else { return nil }
     if facts.dataFolders.count(where: \.isUp) > 1 { return "several nodes run in this folder: choose one with --api" }
     let watched = cache.map { "no folder called \($0)" } ?? "no folder"

@@ -6,14 +6,64 @@ import Primitives
 import Settings
 
 /// Tells a node that is starting from one that has stopped. In its first moments, a node has only its process to show.
-enum ServerProcesses {
+struct ServerProcesses {
   private static let maxLockBytes = 64
 
-  /// The real paths of the folders in which the nodes and sidecars of the working directory will have their API's socket.
-  static func socketFolders() -> Set<String> {
-    let here = FileManager.default.currentDirectoryPath
-    // Following a link could hang at another process's file server, so only its text is compared.
-    return Set(ids.filter { link(at: "/proc/\($0)/cwd") == here }.compactMap(socketFolder).map(resolvedPath))
+  /// The real paths of the folders in which nodes and sidecars will have their API's socket.
+  private(set) var socketFolders: Set<String> = []
+  /// One of them will have its API at the usual port, without TLS.
+  private(set) var hasPlainPort = false
+  /// A watch will have its data where this user's commands look for it.
+  private(set) var hasWatch = false
+
+  /// Looks at the processes of the working directory.
+  init() {
+    let path = FileManager.default.currentDirectoryPath
+    // Following a link could hang at another process's file server, so its text is compared first.
+    for id in Self.ids where Self.link(at: "/proc/\(id)/cwd") == path {
+      let words = Self.words(in: "cmdline", of: id)
+      guard words.count > 1, words[0].contains("leasehold") else { continue }
+      // A container may have the same path.
+      guard Self.identity(of: "/proc/\(id)/cwd") == Self.identity(of: ".") else { continue }
+      let arguments = Array(words.dropFirst(2))
+      switch words[1] {
+      case "node": add(NodeSettings.self, arguments, of: id)
+      case "sidecar": add(SidecarSettings.self, arguments, of: id)
+      case "watch": addWatch(arguments, of: id)
+      default: break
+      }
+    }
+  }
+
+  private mutating func add<Kind: ServiceSettings>(_ kind: Kind.Type, _ arguments: [String], of id: pid_t) {
+    // The config file may be a pipe, so it is not read. With wrong settings, the process is about to end.
+    let reader = SettingsReader(Kind.definitions, reads: Kind.concerns)
+    let environment = Self.environment(of: id)
+    guard let raw = try? reader.inspect(arguments: arguments, environment: environment, readFile: { _ in "" }) else {
+      return
+    }
+    if let file = raw.places.file { return addFolder(of: file, ifCalled: ClusterFolder.memberFile) }
+    guard let sidecar = try? Kind(raw).hosted else { return }
+    switch sidecar.api {
+    case .unix(let path): addFolder(of: path, ifCalled: "api.sock")
+    case .tcp(let host, let port):
+      let isUsual = port == Int(LocalSidecar.port) && ["127.0.0.1", "localhost", "0.0.0.0"].contains(host)
+      let sharesNetwork = Self.link(at: "/proc/\(id)/ns/net") == Self.link(at: "/proc/self/ns/net")
+      if isUsual, sharesNetwork, sidecar.access.certificateFile == nil { hasPlainPort = true }
+    }
+  }
+
+  private mutating func addFolder(of path: String, ifCalled name: String) {
+    guard path.hasSuffix("/\(name)") else { return }
+    socketFolders.insert(resolvedPath(String(path.dropLast(name.count + 1))))
+  }
+
+  private mutating func addWatch(_ arguments: [String], of id: pid_t) {
+    let environment = Self.environment(of: id)
+    let hasSameHome = ["HOME", "XDG_STATE_HOME"].allSatisfy {
+      environment[$0] == ProcessInfo.processInfo.environment[$0]
+    }
+    if hasSameHome, !arguments.contains(where: { $0.hasPrefix("--data-dir") }) { hasWatch = true }
   }
 
   /// Whether the process that has last opened the watch's data still runs.
@@ -47,38 +97,13 @@ enum ServerProcesses {
     return stat(path, &status) == 0 ? [UInt(status.st_dev), UInt(status.st_ino)] : nil
   }
 
-  private static func socketFolder(of id: pid_t) -> String? {
-    let words = words(in: "cmdline", of: id)
-    guard words.count > 1, words[0].contains("leasehold") else { return nil }
-    let arguments = Array(words.dropFirst(2))
-    return switch words[1] {
-    case "node": socketFolder(NodeSettings.self, arguments, of: id)
-    case "sidecar": socketFolder(SidecarSettings.self, arguments, of: id)
-    default: nil
-    }
-  }
-
-  /// Nil for wrong settings, with which the process is about to end.
-  private static func socketFolder<Kind: ServiceSettings>(_ kind: Kind.Type, _ arguments: [String], of id: pid_t)
-    -> String?
-  {
+  private static func environment(of id: pid_t) -> [String: String] {
     var environment: [String: String] = [:]
     for variable in words(in: "environ", of: id) {
       let name = variable.prefix { $0 != "=" }
       environment[String(name)] = String(variable.dropFirst(name.count + 1))
     }
-    // The config file may be a pipe, so it is not read.
-    let reader = SettingsReader(Kind.definitions, reads: Kind.concerns)
-    guard let raw = try? reader.inspect(arguments: arguments, environment: environment, readFile: { _ in "" }) else {
-      return nil
-    }
-    if let file = raw.places.file { return folder(of: file, called: ClusterFolder.memberFile) }
-    guard case .unix(let path)? = try? Kind(raw).hosted?.api else { return nil }
-    return folder(of: path, called: "api.sock")
-  }
-
-  private static func folder(of path: String, called name: String) -> String? {
-    path.hasSuffix("/\(name)") ? String(path.dropLast(name.count + 1)) : nil
+    return environment
   }
 
   /// Empty if the process has gone, or belongs to another user.

@@ -2,6 +2,7 @@
 
 import json
 import os
+import signal
 import unittest
 from pathlib import Path
 
@@ -195,6 +196,45 @@ class Messages(Nodes):
         self.variables["LEASEHOLD_API"] = "unix:/run/leasehold/api.sock"
         self.assertEqual("", self.typed("ls").stderr + self.typed("snapshot", "save", "b.db").stderr)
         self.assertIn(b"mark-of-package", (self.space / "b.db").read_bytes())
+
+    def test_a_command_right_after_a_start_does_not_change_the_package(self):
+        self.launch("package")
+        (self.space / "files").mkdir()
+        for words in (["watch", "files", "--yes"], ["node", "--cache=c"], ["node", "--cache=c", "--sidecar-api=127.0.0.1:7379"]):
+            server = self.start(*words)
+            wait_until(lambda: b"nsenter" not in Path(f"/proc/{server.process.pid}/cmdline").read_bytes(), "the program's start")
+            self.assertRegex(self.typed("set", "ttl=20d").stderr, "and not .*the package's service")
+            self.assertIn('"ttl":"2d"', self.call("package", "/v1/caches/blobs"), words)
+            server.stop()
+        self.assertIn("your watch (stopped)", self.typed("ls").stderr)
+
+    def test_nodes_that_no_rule_chooses_are_named(self):
+        self.start_node("--data-dir=d", "--cache=c", *(f"--{kind}-client-urls=unix:///run/s" for kind in ("listen", "advertise")))
+        self.assertIn("give --api unix:d/api.sock", self.typed("ls").stderr)
+        self.launch("package")
+        self.assertIn("and not the node in d.", self.typed("ls").stderr)
+        self.variables["LEASEHOLD_API"] = "unix:d/api.sock"
+        self.assertIn("cannot use LEASEHOLD_API", self.typed("snapshot", "save", "b.db").stderr)
+
+    def test_a_node_in_a_container_with_the_same_path_is_not_found(self):
+        self.launch("package")
+        script = 'ip link set lo up; mount -t tmpfs own "$PWD"; cd "$PWD"; exec "$0" node --cache c'
+        self.await_text(self.start("-mn", "sh", "-ec", script, os.path.abspath(leasehold()), program="unshare"), READY)
+        self.assertEqual("", self.typed("ls").stderr)
+
+    def test_a_member_that_hangs_gives_way(self):
+        self.launch("package")
+        self.finish(self.start("cluster", "init", *["localhost"] * 3, "--cache=c"))
+        members = [self.start("node", f"--config-file=cluster/m{number}/leasehold.yaml") for number in (1, 2, 3)]
+        for member in members:
+            self.await_text(member, READY)
+            self.addCleanup(member.signal, signal.SIGKILL)
+        members[0].signal(signal.SIGSTOP)
+        for words in (["show"], ["snapshot", "save", "b.db"]):
+            self.assertRegex(self.finish(self.start(*words)), "uses the node in cluster/m[23]")
+        for member in members:
+            member.signal(signal.SIGSTOP)
+        self.assertIn('"ttl":"2d"', self.typed("show", "--json", "--cache=blobs").stdout)
 
     def test_doctor_checks_all_nodes(self):
         def faults():

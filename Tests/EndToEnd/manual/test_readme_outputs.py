@@ -60,7 +60,7 @@ class Outputs(Folder):
 
     def test_the_first_example_shows_an_expiry_and_leaves_no_subscriber(self):
         (example, hit), (callback,) = blocks("README.md", "Hits and callbacks")
-        self.assertEqual(example, self.example_in_help("leasehold"))
+        self.assertEqual(example, self.example_in_help("COLUMNS=50 leasehold"))
         self.assertLessEqual(len(example.splitlines()), 6)
         after = "leasehold ls --subscribers --json; leasehold show ab/cd"
         for _ in range(PASTES):

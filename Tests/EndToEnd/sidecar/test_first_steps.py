@@ -34,7 +34,7 @@ class FirstSteps(unittest.TestCase):
 
     def paste(self, block):
         block = block.replace("/run/leasehold/api.sock", str(self.node.api_path)).replace("/srv/blobs", str(self.root))
-        block = block.replace("sudo leasehold", leasehold()).replace("sudo ", "")
+        block = f'leasehold() {{ {leasehold()} "$@"; }}\n' + block.replace("sudo ", "")
         done = run("sh", "-ec", block, environment={"LEASEHOLD_API": f"unix:{self.node.api_path}"})
         self.assertEqual(0, done.returncode, done.stderr)
         return done.stdout + done.stderr
