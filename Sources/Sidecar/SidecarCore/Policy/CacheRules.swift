@@ -9,6 +9,8 @@ package struct CacheRules: Hashable, Sendable {
   /// The mod revision of `StoreLayout.rulesVersion`; 0 if nothing was ever changed. Decisions that must not overlook a
   /// pin compare it when they commit.
   package var revision: Int64 = 0
+  /// How often that key had been written then. It shows whether a change is the next one.
+  package var changeCount: Int64 = 0
 
   package init(policy: CachePolicy) { self.policy = policy }
 
@@ -59,30 +61,49 @@ package enum Pin: Hashable, Sendable, Comparable {
 
 /// The pins of one cache.
 package struct PinBook: Hashable, Sendable {
-  package private(set) var keys: Set<Bytes> = []
-  private var prefixes: Set<Bytes> = []
+  private static let groupCount: UInt = 128
+
+  /// Readers hold copies of the book, so each change copies a set. Groups by hash keep that set small.
+  private var groups: [UInt: Set<Pin>] = [:]
   /// How many prefixes there are of each length. A look-up tries each length once.
   private var prefixLengths: [Int: Int] = [:]
+  package private(set) var count = 0
 
   package init() {}
 
-  package var count: Int { keys.count + prefixes.count }
-
   package mutating func insert(_ pin: Pin) {
-    switch pin {
-    case .key(let key): keys.insert(key)
-    case .prefix(let prefix):
-      if prefixes.insert(prefix).inserted { prefixLengths[prefix.count, default: 0] += 1 }
-    }
+    guard !has(pin) else { return }
+    groups[Self.group(of: pin), default: []].insert(pin)
+    recount(pin, by: 1)
   }
 
+  package mutating func remove(_ pin: Pin) {
+    guard has(pin) else { return }
+    let group = Self.group(of: pin)
+    groups[group]?.remove(pin)
+    if groups[group]?.isEmpty == true { groups[group] = nil }
+    recount(pin, by: -1)
+  }
+
+  package func has(_ pin: Pin) -> Bool { groups[Self.group(of: pin)]?.contains(pin) == true }
+
+  /// Whether any pin covers this key.
   package func contains(_ key: Bytes) -> Bool {
-    if keys.contains(key) { return true }
-    return prefixLengths.keys.contains { $0 <= key.count && prefixes.contains(Bytes(key.array[..<$0])) }
+    if groups.isEmpty { return false }
+    return has(.key(key)) || prefixLengths.keys.contains { $0 <= key.count && has(.prefix(Bytes(key.array[..<$0]))) }
   }
 
   /// All pins in order: keys, then prefixes.
-  package var all: [Pin] { keys.sorted().map(Pin.key) + prefixes.sorted().map(Pin.prefix) }
+  package var all: [Pin] { groups.values.joined().sorted() }
+
+  private static func group(of pin: Pin) -> UInt { UInt(bitPattern: pin.hashValue) % groupCount }
+
+  private mutating func recount(_ pin: Pin, by change: Int) {
+    count += change
+    guard case .prefix(let prefix) = pin else { return }
+    let remaining = prefixLengths[prefix.count, default: 0] + change
+    prefixLengths[prefix.count] = remaining > 0 ? remaining : nil
+  }
 }
 
 /// The value of `StoreLayout.policy`: settings that override those a cache was started with.
