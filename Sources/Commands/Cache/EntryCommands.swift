@@ -18,13 +18,19 @@ struct HitCommand: AsyncParsableCommand {
   mutating func run() async throws {
     let names = try await EntryNames(&options, for: keys.first)
     if keys == ["-"] { return try await report(names) }
+    var failures = KeyFailures()
     for argument in keys {
-      for key in try await names.keys(argument) {
-        let isNew = try await names.succeed(.POST, "hit", key).status == 201
-        options.say(isNew ? "registered" : "live", key: key.text ?? "\(key)")
-        Self.warnOfPattern(in: key.array)
-      }
+      var meant: [Bytes] = []
+      try await failures.attempt { meant = try await names.keys(argument) }
+      for key in meant { try await failures.attempt { try await hit(key, names) } }
     }
+    try failures.exitIfAny()
+  }
+
+  private func hit(_ key: Bytes, _ names: EntryNames) async throws {
+    let isNew = try await names.succeed(.POST, "hit", key).status == 201
+    options.say(isNew ? "registered" : "live", key: key.text ?? "\(key)")
+    Self.warnOfPattern(in: key.array)
   }
 
   private static func warnOfPattern(in key: [UInt8]) {
@@ -52,15 +58,25 @@ struct HitCommand: AsyncParsableCommand {
       (body, count) = ([], 0)
     }
     var lines = InputLines()
+    var failures = KeyFailures()
     while let line = try lines.next() {
       let key = try names.listedKey(line)
       Self.warnOfPattern(in: key)
-      body += Self.listed(key)
-      count += 1
+      if key.contains(0) {
+        SidecarClient.warnOnce("a zero byte is part of a key, and does not end it: give one key per line, without -print0")
+      }
+      // `find ./` begins with the folder itself.
+      if key.isEmpty || key.elementsEqual("./".utf8) { continue }
+      try await failures.attempt {
+        try KeyFailures.check(KeyEncoding.withoutDot(Bytes(key)) ?? Bytes(key))
+        body += Self.listed(key)
+        count += 1
+      }
       if count == Self.keysPerRequest { try await send() }
     }
     try await send()
     finish(sums, refused)
+    try failures.exitIfAny()
     if !refused[0].keys.isEmpty { throw ExitCode(CommandFailure.Code.unknown.rawValue) }
     if !refused[1].keys.isEmpty { throw ExitCode(CommandFailure.Code.evicting.rawValue) }
     if sums["hits"] == 0 { Console.warn("the standard input had no key, so nothing was renewed") }

@@ -159,7 +159,8 @@ struct EntryNames {
 
   /// Sends a request about one entry.
   func succeed(_ method: HTTPMethod, _ resource: String, _ key: Bytes) async throws -> SidecarClient.Answer {
-    try await client.succeed(method, options.path(Self.path(of: key, in: resource)))
+    try KeyFailures.check(key)
+    return try await client.succeed(method, options.path(Self.path(of: key, in: resource)))
   }
 
   static func path(of key: Bytes, in resource: String) -> String {

@@ -24,16 +24,20 @@ struct EvictCommand: AsyncParsableCommand {
 
   mutating func run() async throws {
     let names = try await EntryNames(&options, for: keys.first)
-    for argument in keys {
-      switch try await target(of: argument, names) {
-      case .key(let key):
-        try await evict(key, names)
-      case .part(let key):
-        throw CommandFailure(
-          "\(argument) is a part of the entry \(key), which can only be deleted as a whole: name that entry",
-          code: .usage)
-      case .prefix(let prefix): try await evictAll(withPrefix: prefix, named: argument, names)
-      }
+    var failures = KeyFailures()
+    for argument in keys { try await failures.attempt { try await evict(argument: argument, names) } }
+    try failures.exitIfAny()
+  }
+
+  private func evict(argument: String, _ names: EntryNames) async throws {
+    switch try await target(of: argument, names) {
+    case .key(let key):
+      try await evict(key, names)
+    case .part(let key):
+      throw CommandFailure(
+        "\(argument) is a part of the entry \(key), which can only be deleted as a whole: name that entry",
+        code: .usage)
+    case .prefix(let prefix): try await evictAll(withPrefix: prefix, named: argument, names)
     }
   }
 

@@ -13,6 +13,11 @@ import Wire
 struct PolicyAPI: Sendable {
   let sidecar: Sidecar
 
+  /// HTTP clients turn the report of an upload to `…/entries/..` into a request for the policy.
+  private static let numberAsSize =
+    #"size: write a limit with its unit, such as {"high":"80GiB"}. To report an upload, send its key in the body of "#
+    + "POST …/entries"
+
   func put(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
     let apply = request.parameter("apply")
     guard apply == nil || apply == "now" else {
@@ -48,6 +53,10 @@ struct PolicyAPI: Sendable {
     let (settings, policy): ([String: String], CachePolicy)
     do {
       let value = try JSONValue(parsing: request.body.readableBytesView, maxBytes: Limits.maxHTTPBodyBytes)
+      switch value["size"] {
+      case .integer?, .number?: return responder.respond(.problem(400, Self.numberAsSize, field: "size"))
+      default: break
+      }
       settings = try cache.startPolicy.overrides(in: try CachePolicy.settings(of: value, cache: cache.name))
       policy = try cache.startPolicy.overlaid(by: settings)
     } catch let error as CachePolicyError {

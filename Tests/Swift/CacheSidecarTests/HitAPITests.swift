@@ -85,8 +85,8 @@ import Wire
     }
     let registrations = "\(mark){\"key\":\"./x\",\"size\":5,\"refs\":[\"./ab/cd\"]}"
     #expect(try await client.send("POST", "/v1/caches/c/entries", registrations).status == 200)
-    #expect(try await fixture.record("x")?.refs == ["ab/cd"])
-    #expect(try await client.send("PUT", "/v1/caches/c/entries/x", "\(mark){\"size\":6}").status == 200)
+    #expect(try await fixture.record("./x")?.refs == ["./ab/cd"], "a registration is literal")
+    #expect(try await client.send("PUT", "/v1/caches/c/entries/x", "\(mark){\"size\":6}").status == 201)
     #expect(try await fixture.record("x")?.sizeBytes == 6)
     #expect(try await client.send("POST", "/v1/caches/c/hits", "./").status == 400)
   }

@@ -64,6 +64,8 @@ package struct CacheRoots: Sendable {
     isShared = policy.leavesSpaceToRoots && (roots.count > 1 || mayGainRoots)
   }
 
+  package var hasRoots: Bool { !roots.isEmpty }
+
   /// Whether the deletion of a blob in one root must leave its entry alone.
   package var mayHaveCopies: Bool { roots.count > 1 }
 

@@ -46,6 +46,11 @@ package enum KeyEncoding {
     return try checked(Bytes(text.array.dropFirst().drop { $0 == UInt8(ascii: "/") }))
   }
 
+  /// `x` for `./x`; nil for a key of any other form.
+  package static func withoutDot(_ key: Bytes) -> Bytes? {
+    key.hasPrefix(currentFolder) ? try? self.key(listed: key) : nil
+  }
+
   private static let currentFolder: Bytes = "./"
 
   package static func checked(_ key: Bytes) throws(Problem) -> Bytes {

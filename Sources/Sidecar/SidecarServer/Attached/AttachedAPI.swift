@@ -185,13 +185,14 @@ package struct AttachedAPI: Sendable {
 
   /// Returns false if the member has to answer.
   private func hits(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) -> Bool {
-    let role = request.role
-    let parsed = try? HitsAPI.requests(in: request) { line, number throws(HitsAPI.BatchProblem) in
-      try HitsAPI.request(in: line, number, cache, by: role)
-    }
-    guard let requests = parsed, !requests.isEmpty, requests.allSatisfy({ $0.request == .hit }) else { return false }
+    guard var batch = try? KeyBatch(.hits, in: request, for: cache) else { return false }
+    if batch.hasDots, cache.janitor != nil { batch.removeDots() }
+    let requests = batch.requests
+    guard !batch.hasDots, !requests.isEmpty, requests.allSatisfy({ $0.request == .hit }) else { return false }
     let respond = Self.responding(responder)
-    sidecar.perform(requests, in: cache, hook: .batch) { respond(HitsAPI.response(to: requests, $0)) }
+    sidecar.perform(requests, in: cache, hook: .batch) { [batch] results in
+      respond(batch.namingRefusedLines(in: HitsAPI.response(to: requests, results)))
+    }
     return true
   }
 

@@ -175,7 +175,8 @@ struct EntriesAPI: Sendable {
   ) {
     let registration: EntryRegistration
     do throws(RegistrationProblem) {
-      registration = try EntryRegistration(body: request.body)
+      let given = try EntryRegistration(body: request.body)
+      registration = given.hasDottedRefs && sidecar.hasPathsAsKeys(cache) ? given.withoutDots : given
       try registration.check(for: cache, by: request.role)
     } catch {
       responder.respond(.problem(error.status, error.detail, field: error.field))

@@ -102,7 +102,7 @@ extension EntryRegistration {
     }
     var refs: [Bytes] = []
     for value in values {
-      guard case .text(let text) = value, let key = try? KeyEncoding.key(listed: Bytes(text)) else {
+      guard case .text(let text) = value, let key = try? KeyEncoding.checked(Bytes(text)) else {
         throw RegistrationProblem(
           field: "refs", detail: "refs: each element must be a key: a string of 1 to \(Limits.maxCacheKeyBytes) bytes")
       }

@@ -12,25 +12,17 @@ struct RegistrationsAPI: Sendable {
   let links: ShareLinks
 
   func register(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) {
-    let requests: [(key: Bytes, request: EntryRequest)]
-    var lines: [ArraySlice<UInt8>] = []
-    let share = cache.share
-    let role = request.role
-    do throws(HitsAPI.BatchProblem) {
-      requests = try HitsAPI.requests(in: request) { line, number throws(HitsAPI.BatchProblem) in
-        if share != nil { lines.append(line) }
-        let (key, attributes) = try HitsAPI.registration(in: line, number, cache, by: role)
-        return (key, .register(attributes))
-      }
-      if let share {
-        return SharesAPI(sidecar: sidecar, links: links).batch(
-          requests, lines, of: cache, share, request, responder, Self.answer)
-      }
-    } catch {
-      responder.respond(.problem(error.status, "line \(error.line): \(error.detail)", field: "body"))
-      return
+    var batch: KeyBatch
+    do { batch = try KeyBatch(.registrations, in: request, for: cache) } catch {
+      return responder.respond(error.response)
     }
-    responder.answer { [sidecar] in Self.response(to: await sidecar.performBatch(requests, in: cache)) }
+    if batch.hasDots, sidecar.hasPathsAsKeys(cache) { batch.removeDots() }
+    if let share = batch.share {
+      return SharesAPI(sidecar: sidecar, links: links).batch(batch, of: cache, share, request, responder, Self.answer)
+    }
+    responder.answer { [sidecar, batch] in
+      batch.namingRefusedLines(in: Self.response(to: await sidecar.performBatch(batch.requests, in: cache)))
+    }
   }
 
   private static let answer = DividedBatch.Answer(numbers: ["entries", "registered", "known", "evicting"]) {

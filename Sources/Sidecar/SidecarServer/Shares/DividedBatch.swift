@@ -7,7 +7,7 @@ import Wire
 
 /// The lines of one request to a divided cache, grouped by the sidecars that have their keys.
 struct DividedBatch: Sendable {
-  typealias Requests = [(key: Bytes, request: EntryRequest)]
+  typealias Requests = KeyBatch.Requests
 
   /// How a request is answered: a function of its lines and their results, and the members of the answer that are added
   /// up over all groups.
@@ -55,13 +55,13 @@ struct DividedBatch: Sendable {
 }
 
 extension SharesAPI {
-  /// Answers a request with many lines. `lines` are those of the requests.
+  /// Answers a request with many lines.
   func batch(
-    _ requests: DividedBatch.Requests, _ lines: [ArraySlice<UInt8>], of cache: SidecarCache, _ share: KeyShare,
+    _ batch: KeyBatch, of cache: SidecarCache, _ share: KeyShare,
     _ request: HTTPRequest, _ responder: any HTTPResponder, _ answer: DividedBatch.Answer
   ) {
     var divided = DividedBatch(others(for: request, besides: share))
-    for (entry, line) in zip(requests, lines) {
+    for (entry, line) in zip(batch.requests, batch.lines) {
       guard divided.add(entry, line: line, own: share) else {
         return responder.respond(Self.misdirected(entry.key, cache, share))
       }
@@ -71,14 +71,14 @@ extension SharesAPI {
       sidecar.metrics.countHit(cache: cache.name, hook: .batch, outcome: Self.outcome, UInt64(passed))
     }
     responder.answer { [divided] in
-      if divided.groups.isEmpty { return answer.response([], []) }
+      if divided.groups.isEmpty { return batch.namingRefusedLines(in: answer.response([], [])) }
       let answers = await withTaskGroup(of: HTTPResponse.self) { group in
         for (owners, part) in divided.groups {
           group.addTask { await self.take(part, owners, divided.links, of: cache, request, answer) }
         }
         return await group.reduce(into: []) { $0.append($1) }
       }
-      return answers.first { $0.status >= 400 } ?? Self.sum(answers, answer)
+      return answers.first { $0.status >= 400 } ?? batch.namingRefusedLines(in: Self.sum(answers, answer))
     }
   }
 
