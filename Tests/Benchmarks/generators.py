@@ -133,13 +133,11 @@ def h2load_paced_hits(address, paths, per_second, seconds, connections):
 
 
 def h2load_command(address, paths, connections, folder):
-    body_path, list_path = os.path.join(folder, "body"), os.path.join(folder, "urls")
+    list_path = os.path.join(folder, "urls")
     is_local = address.startswith("unix:")
-    with open(body_path, "wb") as out:
-        out.write(b"\n")
     with open(list_path, "w") as out:
         out.writelines(f"http://{'localhost' if is_local else address}{path}\n" for path in paths)
-    return ["h2load", "--h1", "-c", str(connections), "-d", body_path, "-i", list_path, *(
+    return ["h2load", "--h1", "-c", str(connections), "-H", ":method: POST", "-i", list_path, *(
         ["-B", address] if is_local else [])]
 
 
