@@ -4,7 +4,8 @@ services:
   leasehold:
     image: leasehold:0.10.0
     environment:
-      LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=high=100GB;free=15%;free-inodes=5%,silence=1d
+      # The volumes share the host's disk, where other files could take a large minimum and so empty the cache.
+      LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=high=100GB;free=25MB;free-inodes=1%,silence=1d
     read_only: true
     restart: unless-stopped
     volumes:

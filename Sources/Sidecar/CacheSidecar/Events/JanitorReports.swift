@@ -57,7 +57,11 @@ package final class JanitorReports: Sendable {
   /// or with nil as many as at its last report.
   /// Returns the bytes that the cache's policy keeps free on the janitor's disk; nil if it has no floor.
   @discardableResult
-  package func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64?) -> Int64? {
+  package func take(
+    _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, postponed: EntryAmount = EntryAmount(),
+    subscriberCount: Int = 1
+  ) -> Int64? {
+    guard let policy = context.caches[report.cache]?.policy else { return nil }
     let now = context.clock.monotonicMilliseconds()
     var settled = report
     if report.isOfServer {
@@ -66,11 +70,28 @@ package final class JanitorReports: Sendable {
     } else {
       settled.duty = duties.settle(report, from: subscriber)
     }
-    disks.withLock { [settled] in $0.take(settled, from: subscriber, workedThrough: workedThrough, at: now) }
-    if let policy = context.caches[report.cache]?.policy, report.disk?.isShort(under: policy) == true {
-      context.clock.gate?.wake()
+    let totals = context.caches.totals.withLock { $0.totals[report.cache] ?? CacheTotals() }
+    var facts = DiskBook.CacheFacts()
+    facts.live = EntryAmount(entries: totals.liveEntries, bytes: totals.liveBytes)
+    facts.postponed = postponed
+    facts.subscriberCount = subscriberCount
+    facts.isShort = report.disk?.isShort(under: policy) == true
+    disks.withLock { [settled, facts] in
+      $0.take(settled, from: subscriber, workedThrough: workedThrough, cache: facts, at: now)
     }
-    return report.disk.flatMap { context.caches[report.cache]?.policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
+    if facts.isShort { context.clock.gate?.wake() }
+    return report.disk.flatMap { policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
+  }
+
+  /// Why a server's report has no effect; nil if it has one.
+  func warning(about report: JanitorReport, in scope: SubscriberScope) -> String? {
+    guard report.isOfServer else { return nil }
+    guard context.caches[report.cache] != nil else {
+      let names = context.caches.keys.sorted().joined(separator: ", ")
+      return "the disk report is ignored: no cache is called \"\(report.cache.prefix(100))\"; configured: \(names)"
+    }
+    if scope.includes(report.cache) { return nil }
+    return "the disk report is ignored: this subscriber gets no evictions of \(report.cache); use the name that does"
   }
 
   func isJanitor(_ subscriber: String, of cache: String) -> Bool {

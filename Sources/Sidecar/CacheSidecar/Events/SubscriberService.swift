@@ -129,8 +129,16 @@ package actor SubscriberService {
         "a subscriber has given up on an event; send `kick` to deliver the event again",
         metadata: ["subscriber": "\(name)", "sequence": "\(sequence)", "why": "\(why.prefix(200))"])
     }
+    if case .report(let report, _) = op, let warning = janitors.warning(about: report, in: state.scope) {
+      failures.note("a server's disk report is ignored", metadata: ["subscriber": "\(name)", "why": "\(warning)"])
+      var statistics = state.statistics
+      statistics.warnings = [warning]
+      return answer(.ok(.statistics(statistics)))
+    }
     if case .report(let report, let wantedKeys) = op, state.scope.includes(report.cache) {
-      let floor = janitors.take(report, from: name, workedThrough: state.workedThrough)
+      let floor = janitors.take(
+        report, from: name, workedThrough: state.workedThrough, postponed: state.postponed(in: report.cache),
+        subscriberCount: committer.roster.directory.waiters(for: .max, cache: report.cache).count)
       if wantedKeys > 0 {
         Task { await sample(report.cache, wantedKeys, answer) }
         return

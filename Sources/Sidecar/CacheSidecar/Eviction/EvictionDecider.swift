@@ -198,10 +198,10 @@ final class EvictionDecider: Sendable {
   }
 
   /// Evicts these entries of one cache to reduce its size, with all entries that refer to them, except pinned ones.
-  /// An entry stays if it was used after it was chosen for its idle time. Returns the number of bytes evicted.
+  /// An entry stays if it was used after it was chosen for its idle time. Returns what was evicted.
   func shrink(
     _ victims: [(key: Bytes, idleMilliseconds: Int64)], _ cache: SidecarCache, for limit: EvictionCause?
-  ) async throws(SidecarStoreError) -> Int64 {
+  ) async throws(SidecarStoreError) -> EntryAmount {
     let (aging, now) = (try await context.aging(of: cache), context.clock.monotonicMilliseconds())
     let entries = try await context.store.readable(victims.map { cache.entry($0.key) }, datedBy: aging)
     let found = zip(victims, entries).filter { victim, stored in
@@ -210,7 +210,8 @@ final class EvictionDecider: Sendable {
       return idle >= victim.idleMilliseconds - Self.idleSpreadMilliseconds
     }
     let basis = EvictionDecision.Basis(rules: cache.rules, aging: aging)
-    return try await decide(found.map(\.1), .size, cache.name, basis, limit: limit).bytes
+    let outcome = try await decide(found.map(\.1), .size, cache.name, basis, limit: limit)
+    return EntryAmount(entries: Int64(outcome.done.count), bytes: outcome.bytes)
   }
 
   /// Groups elements by the cache of their entries. Nearly always there is only one.

@@ -8,7 +8,6 @@ import SidecarCore
 final class FreeSpaceKeeper: Sendable {
   /// The pause after each round, as a multiple of the time that it took.
   private static let walkShare: Int64 = 4
-  private static let evictionPage = 500
   /// The time to wait for a janitor before its absence is logged.
   private static let patienceMilliseconds: Int64 = 60_000
   private static let reminderMilliseconds: Int64 = 3_600_000
@@ -69,29 +68,45 @@ final class FreeSpaceKeeper: Sendable {
     let usages = caches.mapValues(\.usage)
     guard usages.values.allSatisfy(\.isMeasured) else { return false }
     var selection = SpaceSelection(shortage, rules: caches.mapValues(\.rules), usages: usages)
+    var live = EntryAmount()
     for cache in caches.values {
-      try await context.walk(cache, context.aging(of: cache)) { selection.add($0, of: cache.name) }
-    }
-    let plan = selection.plan()
-    for cache in names.compactMap({ caches[$0] }) {
-      cache.janitor?.usage.withLock { $0.kept = plan.kept[cache.name] }
-      let victims = plan.victims.filter { $0.cache == cache.name }.prefix(Int(cache.policy.ownEmitRate ?? .max))
-      let limit = EvictionCause(shortage.resource == .bytes ? .freeBytes : .freeInodes, of: cache.policy)
-      for page in Array(victims).parts(of: Self.evictionPage) {
-        _ = try await decider.shrink(page.map { ($0.key, $0.idleMilliseconds) }, cache, for: limit)
+      try await context.walk(cache, context.aging(of: cache)) { entry in
+        selection.add(entry, of: cache.name)
+        live.add(entry.record)
       }
     }
-    if !plan.victims.isEmpty {
-      let heads = context.caches.all.mapValues { _ in journal.head }
-      janitors.disks.withLock { $0.noteEvicted(for: shortage, through: heads) }
+    let plan = selection.plan()
+    for cache in caches.values { cache.janitor?.usage.withLock { $0.kept = plan.kept[cache.name] } }
+    var round = RoundLimit(Self.withinEmitRates(plan.victims, of: caches), for: shortage, live: live)
+    while let page = round.nextPage() {
+      for cache in names.compactMap({ caches[$0] }) {
+        let victims = page.filter { $0.cache == cache.name }.map { ($0.key, $0.idleMilliseconds) }
+        guard !victims.isEmpty else { continue }
+        let limit = EvictionCause(shortage.resource == .bytes ? .freeBytes : .freeInodes, of: cache.policy)
+        round.evicted += try await decider.shrink(victims, cache, for: limit)
+      }
+    }
+    let heads = context.caches.all.mapValues { _ in journal.head }
+    janitors.disks.withLock { [round] in $0.note(round, for: shortage, through: heads) }
+    if round.evicted.entries > 0 {
       logger.info(
         "entries are evicted to keep a disk's free space",
         metadata: [
-          "caches": "\(names.joined(separator: ", "))", "entries": "\(plan.victims.count)",
+          "caches": "\(names.joined(separator: ", "))", "entries": "\(round.evicted.entries)",
           "needed": "\(shortage.neededBytes.values.max() ?? 0)",
         ])
     }
     return plan.isTooLittle
+  }
+
+  private static func withinEmitRates(_ victims: [SpaceSelection.Victim], of caches: [String: SidecarCache])
+    -> [SpaceSelection.Victim]
+  {
+    var remaining = caches.mapValues { Int($0.policy.ownEmitRate ?? .max) }
+    return victims.filter { victim in
+      remaining[victim.cache, default: 0] -= 1
+      return remaining[victim.cache, default: 0] >= 0
+    }
   }
 
   private func complain(_ shortage: DiskShortage) {

@@ -137,7 +137,7 @@ final class SizeKeeper: Sendable {
         victims.removeFirst()
       }
       // The result is a sum of lengths, and the limit of a folder counts blocks.
-      let evicted = try await decider.shrink(page, cache, for: EvictionCause(.size, of: cache.policy))
+      let evicted = try await decider.shrink(page, cache, for: EvictionCause(.size, of: cache.policy)).bytes
       left &-= cache.janitor == nil ? evicted : pageBytes
     }
     return bytes

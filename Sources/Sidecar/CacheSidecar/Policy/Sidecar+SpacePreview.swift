@@ -53,6 +53,7 @@ extension Sidecar {
       var report = measurement.report
       report.duty = .sidecar
       report.fits = true
+      report.isOfServer = false
       if let present, report.disk?.id == present.id { report.disk?.freeBytes = present.freeBytes }
       book.take(report, from: subscriber, workedThrough: measurement.workedThrough, at: 0)
     }

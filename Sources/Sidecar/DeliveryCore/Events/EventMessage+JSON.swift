@@ -179,6 +179,7 @@ extension SubscriberStatistics {
     writer.member("redelivered", redelivered)
     writer.member("paused", isPaused)
     if let floorBytes { writer.member("floor", floorBytes) }
+    if !warnings.isEmpty { writer.member("warnings", texts: warnings) }
   }
 }
 

@@ -123,6 +123,8 @@ package struct SubscriberStatistics: Hashable, Sendable {
   package var redelivered: UInt64
   /// In the answer to a janitor's report: the bytes that the cache's policy keeps free on its disk.
   package var floorBytes: Int64?
+  /// In the answer to a server's report: why it is ignored.
+  package var warnings: [String] = []
 
   package init(
     name: String, isConnected: Bool, isPaused: Bool, head: UInt64, acknowledged: UInt64, unacknowledged: Int,

@@ -6,12 +6,31 @@ import SpaceRule
 ///
 /// Never evicts more than needed, however long deletions take. Files in a janitor's trash count as free. After entries
 /// have been evicted for a disk, no more are until its janitors have processed all of them and measured the disk again.
+/// `ServerDisks` has the rule for the disks of users' own servers.
 package struct DiskBook: Sendable {
+  struct Source: Hashable, Sendable {
+    let subscriber: String
+    let cache: String
+  }
+
+  /// What the sidecar knows about a cache when a server reports its disk.
+  package struct CacheFacts: Hashable, Sendable {
+    package var live = EntryAmount()
+    /// See `SubscriberState.postponed(in:)`.
+    package var postponed = EntryAmount()
+    package var subscriberCount = 1
+    /// The reported disk has less free than the policy asks for.
+    package var isShort = false
+
+    package init() {}
+  }
+
   package struct Measurement: Hashable, Sendable {
     package var report: JanitorReport
     /// The janitor has answered every eviction up to this sequence number.
     package var workedThrough: UInt64
     package var toldAtMilliseconds: Int64
+    var cache: CacheFacts
 
     /// A server that polls has no connection whose end would remove its report.
     package func isOfSilentServer(at now: Int64) -> Bool {
@@ -34,23 +53,34 @@ package struct DiskBook: Sendable {
   /// Evictions free 1/8 of the floor more than required, so that not every upload starts the next round.
   private static let slackShare: Int64 = 8
 
-  /// By subscriber name.
-  private var measurements: [String: Measurement] = [:]
+  private var measurements: [Source: Measurement] = [:]
+  private var servers = ServerDisks()
   /// By resource and disk.
   private var rounds: [DiskResource: [String: Round]] = [:]
 
   package init() {}
 
-  package mutating func take(_ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, at now: Int64) {
-    guard let workedThrough = workedThrough ?? measurements[subscriber]?.workedThrough else { return }
-    measurements[subscriber] = Measurement(report: report, workedThrough: workedThrough, toldAtMilliseconds: now)
+  package mutating func take(
+    _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, cache: CacheFacts = CacheFacts(),
+    at now: Int64
+  ) {
+    let source = Source(subscriber: subscriber, cache: report.cache)
+    guard let workedThrough = workedThrough ?? measurements[source]?.workedThrough else { return }
+    measurements[source] = Measurement(
+      report: report, workedThrough: workedThrough, toldAtMilliseconds: now, cache: cache)
   }
 
-  package mutating func forget(_ subscriber: String) { measurements[subscriber] = nil }
+  package mutating func forget(_ subscriber: String) {
+    measurements = measurements.filter { $0.key.subscriber != subscriber }
+  }
 
-  /// The janitors of one cache, by subscriber.
+  /// The janitors and servers of one cache, by subscriber.
   package func measurements(of cache: String) -> [(subscriber: String, measurement: Measurement)] {
-    measurements.filter { $0.value.report.cache == cache }.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
+    var found = measurements.filter { $0.key.cache == cache }
+    for source in servers.stalled where found[source]?.cache.isShort == true {
+      found[source]?.report.disk?.isStalled = true
+    }
+    return found.sorted { $0.key.subscriber < $1.key.subscriber }.map { ($0.key.subscriber, $0.value) }
   }
 
   /// Whether the disk of this cache has been measured recently.
@@ -68,10 +98,31 @@ package struct DiskBook: Sendable {
     _ floors: [String: FreeSpaceFloor], of resource: DiskResource = .bytes, shares: [String: KeyShare] = [:],
     at now: Int64
   ) -> [DiskShortage] {
-    let fresh = measurements.values.filter { $0.report.disk != nil && isFresh($0, now) }
+    let fresh = measurements.filter { $0.value.report.disk != nil && isFresh($0.value, now) }
+    let ofServers = servers.shortages(among: fresh.filter(\.value.report.isOfServer), of: resource, at: now) {
+      Self.need(of: $0, besidesComing: $1, floors, resource, shares)
+    }
+    return shortages(ofJanitors: fresh.values.filter { !$0.report.isOfServer }, floors, resource, shares) + ofServers
+  }
+
+  /// Postponed evictions are space to come, like a janitor's trash.
+  private static func need(
+    of server: Measurement, besidesComing postponed: EntryAmount, _ floors: [String: FreeSpaceFloor],
+    _ resource: DiskResource, _ shares: [String: KeyShare]
+  ) -> Missing? {
+    var server = server
+    server.report.disk?.trashBytes &+= postponed.bytes
+    server.report.disk?.inodes?.trash &+= postponed.entries
+    return needs(of: [server], floors, resource, shares)?[server.report.cache]
+  }
+
+  private mutating func shortages(
+    ofJanitors fresh: [Measurement], _ floors: [String: FreeSpaceFloor], _ resource: DiskResource,
+    _ shares: [String: KeyShare]
+  ) -> [DiskShortage] {
     let disks = Dictionary(grouping: fresh) { $0.report.disk?.id ?? "" }
     return disks.keys.sorted().compactMap { disk in
-      guard let measurements = disks[disk], let needed = needs(of: measurements, floors, resource, shares) else {
+      guard let measurements = disks[disk], let needed = Self.needs(of: measurements, floors, resource, shares) else {
         return nil
       }
       if needed.isEmpty {
@@ -87,16 +138,12 @@ package struct DiskBook: Sendable {
         return nil
       }
       let mostUnsized = round.map { min(2 * $0.mostUnsized, Self.manyUnsized) } ?? Self.fewUnsized
-      var shortage = DiskShortage(disk: disk, neededBytes: needed.mapValues(\.amount), mostUnsized: mostUnsized)
-      shortage.slackBytes = needed.mapValues(\.slack)
-      shortage.resource = resource
-      shortage.hardMarkBytes = needed.mapValues(\.ofHardMark)
-      return shortage
+      return DiskShortage(disk: disk, needed, of: resource, mostUnsized: mostUnsized)
     }
   }
 
   /// How much each cache on this disk has to free. Nil if the disk has not been measured.
-  private func needs(
+  private static func needs(
     of measurements: [Measurement], _ floors: [String: FreeSpaceFloor], _ resource: DiskResource,
     _ shares: [String: KeyShare]
   ) -> [String: Missing]? {
@@ -140,9 +187,20 @@ package struct DiskBook: Sendable {
     return Missing(amount: target - available, slack: max(0, target - floor), ofHardMark: ofHardMark)
   }
 
-  /// Records that entries have been evicted for this shortage, up to these sequence numbers.
-  package mutating func noteEvicted(for shortage: DiskShortage, through: [String: UInt64]) {
+  /// Records what has been evicted for this shortage, up to these sequence numbers.
+  package mutating func note(_ round: RoundLimit, for shortage: DiskShortage, through: [String: UInt64]) {
+    guard shortage.mostShare == nil else { return servers.note(round, for: shortage, through: through) }
+    guard round.hasVictims else { return }
     rounds[shortage.resource, default: [:]][shortage.disk] = Round(through: through, mostUnsized: shortage.mostUnsized)
+  }
+}
+
+extension DiskShortage {
+  init(disk: String, _ needed: [String: DiskBook.Missing], of resource: DiskResource, mostUnsized: Int) {
+    self.init(disk: disk, neededBytes: needed.mapValues(\.amount), mostUnsized: mostUnsized)
+    self.resource = resource
+    slackBytes = needed.mapValues(\.slack)
+    hardMarkBytes = needed.mapValues(\.ofHardMark)
   }
 }
 

@@ -77,6 +77,8 @@ package struct JanitorReport: Hashable, Sendable {
   package var isAboveHardMark = false
   /// It comes from a user's own program, which only measures its disk.
   package var isOfServer = false
+  /// The sum of the sizes of the evicted blobs that a server has deleted since its start, if it counts them.
+  package var deletedBytes: Int64?
 
   package init(cache: String, root: String, layout: String) {
     self.cache = cache
@@ -123,6 +125,7 @@ package struct JanitorReport: Hashable, Sendable {
     }
     self.init(cache: given.cache, root: given.root, layout: "")
     disk = measured
+    deletedBytes = given.deletedBytes
     fits = true
     isOfServer = true
   }
@@ -143,6 +146,7 @@ package struct JanitorReport: Hashable, Sendable {
     found = try number("found") ?? 0
     absent = try number("absent") ?? 0
     waiting = try number("waiting") ?? 0
+    deletedBytes = try number("deleted")
     hidden = try number("hidden") ?? 0
     undeletable = try number("undeletable") ?? 0
     if fields["can_keep_space"] == .bool(true) { duty = .janitorIfShared }

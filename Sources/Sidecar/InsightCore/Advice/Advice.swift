@@ -1,3 +1,4 @@
+import SidecarCore
 import TextFormats
 
 /// Says whether a cache's TTL and size limit fit its use, and what other settings would change.

@@ -1,4 +1,5 @@
 import Primitives
+import SidecarCore
 
 /// The sentences of an advice.
 extension Advisor {

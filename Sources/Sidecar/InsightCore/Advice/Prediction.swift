@@ -1,3 +1,4 @@
+import SidecarCore
 import SpaceRule
 
 /// Turns replays into options. Where the real misses are known, a replay only says how they would change: it knows

@@ -1,3 +1,4 @@
+import SidecarCore
 import SpaceRule
 
 /// What a cache holds during one replay. An entry is known by the place of its last use.

@@ -177,6 +177,14 @@ struct JanitorDiagnosis {
       remedy: "evictions wait for that subscriber: \(start), or remove it \(removal)")
   }
 
+  private func futileEvictions(_ disk: String) -> Finding {
+    Finding(
+      .fault(.fullCacheDisk), cache.name, .disk,
+      "\(disk); the last evictions have freed next to nothing there, so only a few more follow",
+      remedy: "servers with different blobs need a cache each; a database must count its free pages as free; remove "
+        + "snapshots or hard links that hold the blocks; `leasehold evict` removes entries whose blobs are lost")
+  }
+
   private var disks: [Finding] {
     cache.subscribers.compactMap { subscriber in
       guard let janitor = subscriber.janitor, let disk = janitor.disk, disk.totalBytes > 0 else { return nil }
@@ -193,6 +201,7 @@ struct JanitorDiagnosis {
             "no limit is kept meanwhile: check whether the disk or the container engine hangs, and restart the \(program)"
         )
       }
+      if disk.isStalled, janitor.isOfServer { return futileEvictions(text) }
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
       if disk.isStalled, free < floor?.bytes(ofDisk: disk.totalBytes) ?? 0 {
         return Finding(

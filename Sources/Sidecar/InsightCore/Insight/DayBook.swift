@@ -1,4 +1,5 @@
 import Primitives
+import SidecarCore
 
 /// The size of a cache, its evictions and its lookups, for each day of the last three months. Days are those of UTC. A
 /// day on which the sidecar did not run is absent.

@@ -23,6 +23,8 @@ package struct DiskShortage: Hashable, Sendable {
   package var hardMarkBytes: [String: Int64] = [:]
   /// How many entries without a size may be evicted before the disk is measured again.
   package var mostUnsized: Int
+  /// The part of the caches that may be evicted before that. Only a server's disk has this limit.
+  package var mostShare: Double?
 
   package init(disk: String, neededBytes: [String: Int64], mostUnsized: Int) {
     self.disk = disk

@@ -16,7 +16,7 @@ extension APISchemas {
       "Reply",
       object("op:ack|nak|wip|keep|term|kick|stat seq:i? seqs:[i? to:i? gone:b? after:s? ttl:s? why:s? disk:ServerDisk?")
     ),
-    ("ServerDisk", object("cache:s root:s? free:i total:i free_inodes:i? total_inodes:i?")),
+    ("ServerDisk", object("cache:s root:s? free:i total:i deleted:i? free_inodes:i? total_inodes:i?")),
     ("Answers", object("answers:[Answer warnings:[s?")),
     ("Answer", merging(["ok", "err"].contains)),
   ]
@@ -48,7 +48,7 @@ extension APISchemas {
     (
       "OkMessage", "ok",
       "op:ack|nak|wip|keep|term|kick|pause|resume|stat|unsub acked:i? seq:i? after:s? events:i? name:s? head:i? lag:i? "
-        + "unacked:i? parked:i? redelivered:i? paused:b? floor:i? live:[Key?"
+        + "unacked:i? parked:i? redelivered:i? paused:b? floor:i? live:[Key? warnings:[s?"
     ),
     (
       "ErrorMessage", "err",

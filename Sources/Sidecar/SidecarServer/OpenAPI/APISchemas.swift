@@ -10,7 +10,8 @@ enum APISchemas {
     + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?"
 
   private static let types: [(name: String, schema: String)] = [
-    ("Problem", object("type:s title:s status:i detail:s field:s?")),
+    ("Problem", object("type:s title:s status:i detail:s field:s? refused:[RefusedLine?")),
+    ("RefusedLine", object("line:i detail:s")),
     (
       "Entry",
       object(

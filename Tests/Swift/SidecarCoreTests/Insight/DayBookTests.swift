@@ -1,4 +1,5 @@
 import InsightCore
+import SidecarCore
 import Testing
 
 /// The history of a cache by day.

@@ -1,4 +1,3 @@
-import SidecarCore
 import TextFormats
 
 /// A number of entries and their bytes.
@@ -27,18 +26,11 @@ package struct EntryAmount: Hashable, Sendable {
     EntryAmount(entries: left.entries &- right.entries, bytes: left.bytes &- right.bytes)
   }
 
+  /// By entries or by bytes, whichever is more.
+  package func share(of whole: EntryAmount) -> Double {
+    max(0, Double(entries) / Double(max(1, whole.entries)), Double(bytes) / Double(max(1, whole.bytes)))
+  }
+
   /// Counts that follow changes can be off by a few entries. None of them is shown as less than nothing.
   package var shown: EntryAmount { EntryAmount(entries: max(0, entries), bytes: max(0, bytes)) }
-}
-
-/// Where a live entry stands in time: its deadline in milliseconds on the process's monotonic clock, and its size. The
-/// deadline is nil if another sidecar has changed the entry.
-package struct EntryFootprint: Hashable, Sendable {
-  package var deadline: Int64?
-  package var size: CompactSize
-
-  package init(deadline: Int64?, size: CompactSize) {
-    self.deadline = deadline
-    self.size = size
-  }
 }

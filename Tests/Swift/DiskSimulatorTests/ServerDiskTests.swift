@@ -1,0 +1,127 @@
+import Foundation
+import ShortForm
+import Testing
+
+/// `SIMULATOR_SEEDS=200` runs that many seeds, and `SIMULATOR_SEED=…` repeats one.
+@Suite struct ServerDiskTests {
+  private static let hour = 3_600
+
+  static var seeds: [UInt64] {
+    let variables = ProcessInfo.processInfo.environment
+    if let seed = variables["SIMULATOR_SEED"].flatMap({ UInt64($0) }) { return [seed] }
+    return Array(1...(variables["SIMULATOR_SEEDS"].flatMap { UInt64($0) } ?? ShortForm.choose(3, otherwise: 30)))
+  }
+
+  private func expectFreed(_ world: ServerWorld, sourceLocation: SourceLocation = #_sourceLocation) {
+    let most = ServerWorld.floorBytes * 9 / 8 + 2 * world.meanBlobBytes
+    #expect((ServerWorld.floorBytes...most).contains(world.freeBytes[0]), sourceLocation: sourceLocation)
+    #expect(!world.isStalled, sourceLocation: sourceLocation)
+  }
+
+  @Test("A disk that holds the blobs is freed and no more, also if servers share it", arguments: seeds, 1...3)
+  func shared(seed: UInt64, serverCount: Int) throws {
+    let world = try ServerWorld(seed: seed)
+    for _ in 0..<serverCount { world.addServer(onDisk: 0, freePercent: world.draw(0...14)) }
+    world.fill { _ in world.draw(0...serverCount - 1) }
+    world.run(seconds: 30)
+    expectFreed(world)
+  }
+
+  @Test("Postponed evictions count as space to come", arguments: seeds, [25, 900])
+  func postponed(seed: UInt64, seconds: Int) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: world.draw(5...14))
+    world.servers[0].postponesUntil = seconds
+    world.fill { _ in 0 }
+    world.run(seconds: seconds + 30)
+    expectFreed(world)
+  }
+
+  @Test("A blob that cannot be deleted does not stop the others", arguments: seeds)
+  func stuck(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: 1)
+    world.fill { _ in 0 }
+    world.stuckKey = world.live[0].key
+    world.run(seconds: 30)
+    #expect(world.freeBytes[0] + world.evicted[0].bytes >= ServerWorld.floorBytes)
+  }
+
+  @Test("A disk that shows deletions late is freed", arguments: seeds)
+  func late(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: 5)
+    world.servers[0].releaseSeconds = world.draw(3...20)
+    world.fill { _ in 0 }
+    world.run(seconds: 300)
+    #expect((ServerWorld.floorBytes...ServerWorld.floorBytes * 3 / 2).contains(world.freeBytes[0]))
+    #expect(!world.isStalled)
+  }
+
+  @Test("Deletions that free nothing take less than a tenth in an hour, and resume when they help", arguments: seeds)
+  func futile(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: world.draw(0...14))
+    world.servers[0].releaseSeconds = nil
+    world.fill { _ in 0 }
+    world.run(seconds: Self.hour) { if world.second % 60 == 0 { world.upload(to: 0) } }
+    #expect(world.evicted.count * 10 < world.blobCount)
+    #expect(world.isStalled)
+    world.servers[0].releaseSeconds = 0
+    world.run(seconds: Self.hour)
+    expectFreed(world)
+  }
+
+  enum Ownership: CaseIterable {
+    case none, newest, oldest, mixed
+  }
+
+  @Test("A full disk costs another server less than a tenth in an hour", arguments: seeds, Ownership.allCases)
+  func bystander(seed: UInt64, ofFullServer: Ownership) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: world.draw(0...5))
+    world.addServer(onDisk: 1, freePercent: 50)
+    world.fill { number in
+      switch ofFullServer {
+      case .none: 1
+      case .newest: number > world.blobCount / 2 ? 0 : 1
+      case .oldest: number < world.blobCount / 8 ? 0 : 1
+      case .mixed: world.draw(0...1)
+      }
+    }
+    let receiver = world.draw(0...1)
+    world.run(seconds: Self.hour) { if world.second < world.blobCount / 4 { world.upload(to: receiver) } }
+    #expect(world.evicted.count { $0.owner == 1 } * 10 < world.live.count + world.evicted.count)
+    #expect(world.isStalled == (world.freeBytes[0] < ServerWorld.floorBytes))
+  }
+
+  enum Company: CaseIterable {
+    case alone, withoutSizes, onSameDisk, idleServer
+  }
+
+  @Test("Uploads that take the freed space at once do not slow the evictions", arguments: seeds, Company.allCases)
+  func fastUploads(seed: UInt64, company: Company) throws {
+    let world = try ServerWorld(seed: seed)
+    world.reportsSizes = company != .withoutSizes
+    world.addServer(onDisk: 0, freePercent: 0)
+    if company == .onSameDisk { world.addServer(onDisk: 0, freePercent: 0) }
+    if company == .idleServer { world.addServer(onDisk: 1, freePercent: 96) }
+    let owners = company == .onSameDisk ? 0...1 : 0...0
+    world.fill { _ in world.draw(owners) }
+    world.run(seconds: 60) { while world.upload(to: world.draw(owners)) {} }
+    // A round frees half of the minimum, and there is one at least every other second.
+    #expect(world.evictedBytes > 20 * ServerWorld.floorBytes / 2)
+    #expect(!world.isStalled)
+  }
+
+  @Test("A server that counts its deletions is freed while another program fills its disk", arguments: seeds)
+  func otherWriter(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: 14)
+    world.servers[0].countsDeletions = true
+    world.fill { _ in 0 }
+    world.run(seconds: 12) { world.freeBytes[0] -= min(world.freeBytes[0], Int64(world.draw(0...40)) * 1_000_000) }
+    world.run(seconds: 60)
+    expectFreed(world)
+  }
+}
