@@ -125,19 +125,16 @@ class Pins(Site):
         wait_until(lambda: len(self.live()) <= 100, "the expiry of the entries without a pin")
         self.assertEqual({f"release/{number}" for number in range(0, 200, 2)}, self.live())
 
-    def check_cost(self, count):
-        start = self.cpu_seconds()
-        self.pin("c", range(count // 10))
-        tenth = self.cpu_seconds() - start
-        self.pin("c", range(count // 10, count))
-        whole = self.cpu_seconds() - start
-        print(f"CPU of the node: {tenth:.2f} s for {count // 10} pins, {whole:.2f} s for {count}")
-        self.assertEqual(count, len(self.pinned()))
-        return whole / tenth
-
     @only_in_soak
     def test_ten_times_the_pins_cost_at_most_twenty_times_the_cpu(self):
-        self.assertLessEqual(self.check_cost(10_000), 20)
+        start = self.cpu_seconds()
+        self.pin("c", range(1_000))
+        tenth = self.cpu_seconds() - start
+        self.pin("c", range(1_000, 10_000))
+        whole = self.cpu_seconds() - start
+        print(f"CPU of the node: {tenth:.2f} s for 1,000 pins, {whole:.2f} s for 10,000")
+        self.assertEqual(10_000, len(self.pinned()))
+        self.assertLessEqual(whole, 20 * tenth)
         self.pin("c", [10_000], status=409)
 
 

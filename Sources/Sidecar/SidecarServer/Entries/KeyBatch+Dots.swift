@@ -35,7 +35,7 @@ extension KeyBatch {
     for key in dottedKeys {
       if known.contains(key.literal) {
         requests[key.place].key = key.literal
-        if key.isListed, known.contains(key.short) { doubtful.append((key.short, .renew)) }
+        if key.isListed, known.contains(key.short) { doubtful.append((key.short, .hit)) }
       } else if known.contains(key.short), requests[key.place].request == .hit {
         requests[key.place].key = key.short
       }
