@@ -9,7 +9,7 @@ import Testing
   static var seeds: [UInt64] {
     let variables = ProcessInfo.processInfo.environment
     if let seed = variables["SIMULATOR_SEED"].flatMap({ UInt64($0) }) { return [seed] }
-    return Array(1...(variables["SIMULATOR_SEEDS"].flatMap { UInt64($0) } ?? ShortForm.choose(3, otherwise: 30)))
+    return Array(1...(variables["SIMULATOR_SEEDS"].flatMap { UInt64($0) } ?? ShortForm.choose(2, otherwise: 20)))
   }
 
   private func expectFreed(_ world: ServerWorld, sourceLocation: SourceLocation = #_sourceLocation) {

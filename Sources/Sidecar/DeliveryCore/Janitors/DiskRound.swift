@@ -53,15 +53,15 @@ struct DiskRound: Sendable {
     return min(1, max(0, part))
   }
 
-  /// Nil if the server does not count its deletions, or has been restarted.
+  /// Nil if the server does not count its deletions, has been restarted, or if the disk shows nothing of them.
   private func deletedPart(at after: Reading) -> Double? {
     guard let earlier = before.deletedBytes, let later = after.deletedBytes, later >= earlier else { return nil }
     let deleted = later - earlier
     guard bytes > 0 else { return deleted > 0 ? 1 : nil }
     // Snapshots or hard links may hold the blocks. A clear loss of space means that another program writes.
     let regained = after.freeBytes - before.freeBytes + Double(uploads(until: after).bytes)
-    let showsNothing = after.freeBytes > 0 && abs(regained) < deleted * Self.trifleShare
-    if showsNothing, resource == .bytes { return 0 }
+    let showsNothing = abs(regained) < deleted * Self.trifleShare
+    if showsNothing, resource == .bytes { return nil }
     return deleted / bytes / Self.sufficientShare(at: after)
   }
 
@@ -70,19 +70,22 @@ struct DiskRound: Sendable {
     let rise = after.freeBytes - before.freeBytes
     let isFull = after.freeBytes < max(after.totalBytes * Self.fullShare, bytes / entries)
     func part(of amount: Double, rise: Double, uploaded: Int64) -> Double {
-      Self.part(of: amount, rise: rise, uploaded: Double(uploaded), at: after, mayBeRefilled: isFull && isFirst)
+      Self.part(of: amount, rise: rise, uploaded: Double(uploaded), at: after, isFull: isFull, isFirst: isFirst)
     }
     let bySpace =
       bytes > 0
       ? part(of: bytes, rise: rise, uploaded: uploads.bytes)
       : part(of: entries, rise: rise > 0 ? entries : 0, uploaded: uploads.entries)
     // A server may subtract the uploads that wait, and then reports 0 until they fit.
-    let needsInodes = resource == .inodes || before.freeBytes == 0 || bytes / entries < Self.smallBlobBytes
+    let isCutOff = before.freeBytes == 0 || after.freeBytes == 0
+    let needsInodes = resource == .inodes || isCutOff || bytes / entries < Self.smallBlobBytes
     guard needsInodes, let earlier = before.freeInodes, let later = after.freeInodes else { return bySpace }
     return max(bySpace, part(of: entries, rise: later - earlier, uploaded: uploads.entries))
   }
 
-  private static func part(of amount: Double, rise: Double, uploaded: Double, at after: Reading, mayBeRefilled: Bool)
+  private static func part(
+    of amount: Double, rise: Double, uploaded: Double, at after: Reading, isFull: Bool, isFirst: Bool
+  )
     -> Double
   {
     let visible = rise / sufficientShare(at: after)
@@ -90,10 +93,11 @@ struct DiskRound: Sendable {
       // On a disk that gets nothing back, the free space falls by all that is uploaded.
       return (rise > 0 ? visible + max(0, uploaded) : min(uploaded, (uploaded + rise) / compressedShare)) / amount
     }
-    // The uploads count for this disk only if they explain what it shows.
-    let addsUp = abs(rise + uploaded - amount) <= 2 * amount * trifleShare
-    let hasMoved = abs(rise) >= amount * trifleShare
-    return addsUp && (hasMoved || mayBeRefilled) ? 1 : visible / amount
+    // The uploads count for this disk only if they explain what it shows. Given time, another server's would do so too.
+    let addsUp = abs(rise + uploaded - amount) <= amount * trifleShare
+    let hasFallen = rise <= -amount * trifleShare
+    let mayBeRefilled = isFirst && (isFull || rise >= amount * trifleShare)
+    return addsUp && (hasFallen || mayBeRefilled) ? 1 : visible / amount
   }
 
   /// Beside a bystander, whatever is missing may have been that server's blobs.

@@ -18,27 +18,30 @@ struct EvictionPace: Sendable {
     case waitingForAnswers(Trial)
     /// The round has not helped so far. `futilePart` leaves out the evictions that are postponed.
     case doubted(Trial, sinceMilliseconds: Int64, futilePart: Double)
-    case helped(nextShare: Double, atMilliseconds: Int64)
+    case helped(nextShare: Double, fromMilliseconds: Int64)
   }
 
   private static let firstShare = 1.0 / 32
   private static let probeShare = 1.0 / 256
-  private static let futileShare = 1.0 / 16
+  private static let futileShare = 1.0 / 20
   private static let futileSharePerHour = 1.0 / 40
   /// A round that helps gives this part of its size back to the budget, if the caches have a bystander. Otherwise all.
   private static let refundShare = 1.0 / 16
   private static let hourMilliseconds: Int64 = 3_600_000
   /// The pauses after rounds that have not helped. The last one repeats.
   private static let pausesMilliseconds: [Int64] = [2_000, 8_000, 30_000, 120_000, 600_000]
-  /// How long a round says something about the disk. Some file systems show freed blocks only after 20 seconds.
+  /// How long a round says something about the disk.
   private static let memoryMilliseconds: Int64 = 60_000
+  /// Some file systems show freed blocks only after 20 seconds.
+  private static let slowestDiskMilliseconds: Int64 = 25_000
   private static let stalledMilliseconds: Int64 = 10_000
 
   private var phase = Phase.fresh
   /// The futile evictions that the budget has not made up for yet, without those of the current round.
   private var spentShare = 0.0
   private var failureCount = 0
-  private var futileSinceMilliseconds: Int64?
+  /// The first of the rounds that have not helped since the last one that has.
+  private var firstFutile: (trial: Trial, sinceMilliseconds: Int64)?
   private var lastRoundMilliseconds: Int64?
 
   /// Takes a reading from after the server's answers to the last round.
@@ -58,20 +61,32 @@ struct EvictionPace: Sendable {
     guard helpful >= 1 else {
       let futile = max(0, 1 - helpful - trial.round.postponedPart(at: reading))
       phase = .doubted(trial, sinceMilliseconds: since, futilePart: futile)
-      if futile > 0 { futileSinceMilliseconds = futileSinceMilliseconds ?? now }
+      if futile > 0, firstFutile == nil { firstFutile = (trial, now) }
       return
     }
-    var next = isLate ? Self.probeShare : 2 * trial.share
-    // A round is small if little was missing. That is no reason to slow down.
-    if spentShare == 0, !isLate { next = max(next, Self.firstShare) }
-    if reading.hasBystander {
-      // The next entries in the order of use may all be the bystander's.
-      next = min(next, Self.firstShare + trial.round.uploads(until: reading).share(of: trial.size))
+    var provenShare = trial.share
+    var settledAt = now
+    if let first = firstFutile, case let delay = now - first.sinceMilliseconds, delay <= Self.slowestDiskMilliseconds,
+      first.trial.round.helpfulPart(at: reading, isFirst: false) >= 1
+    {
+      // The disk is only slow. So the last probe is still to show, and must not be taken for the next round.
+      provenShare = max(provenShare, first.trial.share)
+      settledAt = max(now, since + delay)
     }
-    spentShare = max(0, spentShare - trial.share * (reading.hasBystander ? Self.refundShare : 1))
+    spentShare = max(0, spentShare - provenShare * (reading.hasBystander ? Self.refundShare : 1))
     failureCount = 0
-    futileSinceMilliseconds = nil
-    phase = .helped(nextShare: next, atMilliseconds: now)
+    firstFutile = nil
+    let next = isLate ? Self.probeShare : share(after: provenShare, of: trial, at: reading)
+    phase = .helped(nextShare: next, fromMilliseconds: settledAt)
+  }
+
+  private func share(after provenShare: Double, of trial: Trial, at reading: DiskRound.Reading) -> Double {
+    // A round is small if little was missing. That is no reason to slow down.
+    let doubled = max(2 * provenShare, spentShare == 0 ? Self.firstShare : 0)
+    guard reading.hasBystander else { return doubled }
+    // The next entries in the order of use may all be the bystander's.
+    let affordable = min(Self.firstShare, max(Self.probeShare, Self.futileShare - spentShare))
+    return min(doubled, affordable + trial.round.uploads(until: reading).share(of: trial.size))
   }
 
   /// The size of the next round; nil if there must be none yet. A round has at least one entry.
@@ -79,7 +94,9 @@ struct EvictionPace: Sendable {
     switch phase {
     case .fresh: return Self.firstShare
     case .waitingForAnswers: return nil
-    case .helped(let next, let time): return now - time > Self.memoryMilliseconds ? min(next, Self.firstShare) : next
+    case .helped(let next, let time):
+      guard now >= time else { return nil }
+      return now - time > Self.memoryMilliseconds ? min(next, Self.firstShare) : next
     case .doubted(let trial, let since, let futilePart):
       let pause = Self.pausesMilliseconds[min(failureCount, Self.pausesMilliseconds.count - 1)]
       let probe = max(Self.probeShare, EntryAmount(entries: 1).share(of: trial.size))
@@ -104,7 +121,7 @@ struct EvictionPace: Sendable {
   }
 
   func isStalled(at now: Int64) -> Bool {
-    futileSinceMilliseconds.map { now - $0 >= Self.stalledMilliseconds } ?? false
+    firstFutile.map { now - $0.sinceMilliseconds >= Self.stalledMilliseconds } ?? false
   }
 
   private func spentShare(at now: Int64) -> Double {

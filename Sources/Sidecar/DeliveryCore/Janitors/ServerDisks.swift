@@ -89,7 +89,7 @@ struct ServerDisks: Sendable {
     if disk.caches.isDisjoint(with: history.through.keys) { history.pace = EvictionPace() }
     let short = disks.filter { $0.measurements.contains { $0.cache.isShort && needed[$0.report.cache] != nil } }
     // Disks of one size may be one disk, whose shortage must not be served twice.
-    let twins = short.filter { Self.haveSameSize($0.measurements[0], disk.measurements[0]) }
+    let twins = disks.filter { Self.haveSameSize($0.measurements[0], disk.measurements[0]) }
     guard twins.allSatisfy({ hasAnswered(disk, roundOf: $0) }),
       let reading = Self.reading(of: disk, caches: Set(needed.keys), among: disks),
       let share = history.pace.allowedShare(at: reading.atMilliseconds)
