@@ -81,7 +81,7 @@ class Listeners(unittest.TestCase):
         self.assertIn("cahce is unknown", self.subscribe({"op": "sub", "name": "b", "cahce": "c"})[1]["warnings"][0])
         poll = checked("curl", "-si", "--unix-socket", self.node.events_path, "http://s/v1/events?name=c&limit=1&cahce=c")
         self.assertIn("leasehold-warning: the option cahce is unknown", poll)
-        for line, said in (("sub d kinds=cancel", "none of evict, pipeline-cancel"), ("sub d cache=c kinds=service", "leave out"),
+        for line, said in (("sub d kinds=cancel", "none of evict, pipeline-cancel"),
                            ("sub d expire=soon", "not a valid duration"), ("sub right kinds=service", "forget it first")):
             with contextlib.closing(LineClient(self.node.events_path)) as lines:
                 lines.send(line)

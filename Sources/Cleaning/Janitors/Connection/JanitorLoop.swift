@@ -66,14 +66,16 @@ package struct JanitorLoop<Store: JanitorStore> {
     switch message {
     case .ok("stat", let floorBytes): return takeAnswerToReport(floorBytes: floorBytes, &reply, at: now)
     case .live(let keys): return store.look(for: keys, &reply, at: now)
+    case .confirmed(let sequence): return store.noteConfirmed(sequence)
     case .ok, .heartbeat: return
     case .hello(let hello): begin(epoch: hello.epoch, &reply)
     case .evict(let events):
       reply.acknowledge(events.filter { $0.entry.cache != options.cache }.map(\.sequence))
       store.evict(events.filter { $0.entry.cache == options.cache }, &reply, at: now)
-    case .cancel(let sequence, let of, let entry, _) where entry.cache == options.cache:
-      store.cancel(CancelledEviction(sequence: sequence, evictionSequence: of, entry: entry), &reply, at: now)
-    case .cancel(let sequence, _, _, _): reply.acknowledge([sequence])
+    case .cancel(let sequence, let of, let entry, _, let stillDeletes) where entry.cache == options.cache:
+      let cancel = CancelledEviction(sequence: sequence, evictionSequence: of, entry: entry, stillDeletes: stillDeletes)
+      store.cancel(cancel, &reply, at: now)
+    case .cancel(let sequence, _, _, _, _): reply.acknowledge([sequence])
     case .other(_, let sequence): if let sequence { reply.acknowledge([sequence]) }
     case .gap(let first): log("the journal starts at \(first): older evictions are no longer delivered")
     case .failure(let code, let text, let sequences): takeFailure(code, text, sequences, &reply)
@@ -94,9 +96,13 @@ package struct JanitorLoop<Store: JanitorStore> {
 
   /// A stale acknowledgement belongs to an entry that lives again, and its cancel follows. A stale veto has come too
   /// late. In both cases, nothing else can be done about the event.
-  private func takeFailure(_ code: String, _ text: String, _ sequences: [UInt64], _ reply: inout JanitorReply) {
+  private mutating func takeFailure(_ code: String, _ text: String, _ sequences: [UInt64], _ reply: inout JanitorReply)
+  {
     let isStale = code == EventErrorCode.stale.rawValue
-    if isStale { reply.acknowledge(sequences) }
+    if isStale {
+      for sequence in sequences { store.noteStale(sequence) }
+      reply.acknowledge(sequences)
+    }
     guard !isStale || options.isVerbose else { return }
     let numbers = sequences.map(String.init).joined(separator: ", ")
     log("\(code): \(text)" + (sequences.isEmpty ? "" : " (\(numbers))"))

@@ -27,6 +27,10 @@ package protocol JanitorStore {
   /// Deletes each blob that may go, and vetoes the other evictions. The answers may also follow in `work`.
   mutating func evict(_ events: [EvictEvent], _ reply: inout JanitorReply, at now: Int64)
   mutating func cancel(_ cancel: CancelledEviction, _ reply: inout JanitorReply, at now: Int64)
+  /// Takes the sidecar's answer to `wip`: the blob is still to be deleted.
+  mutating func noteConfirmed(_ sequence: UInt64)
+  /// The event no longer waits for an answer. Its cancel may come much later.
+  mutating func noteStale(_ sequence: UInt64)
   /// Goes on with the events that have no answer yet. It is called several times a second while the janitor is subscribed.
   mutating func work(_ reply: inout JanitorReply, at now: Int64)
   var unanswered: [UInt64] { get }
@@ -61,6 +65,8 @@ package protocol JanitorStore {
 extension JanitorStore {
   package mutating func keepHouse() {}
   package mutating func endSubscription() {}
+  package mutating func noteConfirmed(_ sequence: UInt64) {}
+  package mutating func noteStale(_ sequence: UInt64) {}
   package func proofNeed(at now: Int64) -> ProofNeed { .none }
   package mutating func look(for keys: [Bytes], _ reply: inout JanitorReply, at now: Int64) {}
   package mutating func makeReport(_ reply: inout JanitorReply, at now: Int64) -> JanitorReport? { nil }
@@ -88,6 +94,8 @@ package struct CancelledEviction {
   package let sequence: UInt64
   package let evictionSequence: UInt64
   package let entry: EntryName
+  /// See `DeletionOrder`.
+  package let stillDeletes: Bool
 }
 
 package struct JanitorTotals: Hashable, Sendable {

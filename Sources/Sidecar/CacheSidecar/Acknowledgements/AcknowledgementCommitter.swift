@@ -19,6 +19,7 @@ package final class AcknowledgementCommitter: Sendable {
     case settle(name: String, CursorAdvance, Completion<[EventMessage.StaleEvent]>)
     /// Creates a subscriber's record if there is none.
     case create(name: String, SubscriberRecord, Completion<Void>)
+    case narrow(name: String, SubscriberScope, Completion<Void>)
     case forget(name: String, Completion<Void>)
     /// Assigns the subscriber to this sidecar. Returns its record and whether another sidecar had it; nil if it has
     /// been forgotten.
@@ -152,6 +153,7 @@ package final class AcknowledgementCommitter: Sendable {
       switch request {
       case .settle(let name, let settlement, _): together.add(settlement, by: name)
       case .create(let name, let record, _): together.create(name, record)
+      case .narrow(let name, let scope, _): together.narrow(name, to: scope)
       case .forget(let name, _): together.forget(name)
       case .claim: preconditionFailure("a claim goes by itself")
       }
@@ -260,7 +262,8 @@ package final class AcknowledgementCommitter: Sendable {
     for (request, stale) in zip(batch, stale) {
       switch request {
       case .settle(_, _, let completion): await completion(.success(stale))
-      case .create(_, _, let completion), .forget(_, let completion): await completion(.success(()))
+      case .create(_, _, let completion), .narrow(_, _, let completion), .forget(_, let completion):
+        await completion(.success(()))
       case .claim: preconditionFailure("a claim goes by itself")
       }
     }
@@ -270,7 +273,8 @@ package final class AcknowledgementCommitter: Sendable {
     for request in batch {
       switch request {
       case .settle(_, _, let completion): await completion(.failure(error))
-      case .create(_, _, let completion), .forget(_, let completion): await completion(.failure(error))
+      case .create(_, _, let completion), .narrow(_, _, let completion), .forget(_, let completion):
+        await completion(.failure(error))
       case .claim(_, let completion): await completion(.failure(error))
       }
     }

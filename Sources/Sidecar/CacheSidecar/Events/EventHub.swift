@@ -150,19 +150,14 @@ package final class EventHub: Sendable {
   /// Returns the subscriber that this subscription names. A new name gets a record, which is committed before this
   /// returns. From then on evictions wait for it.
   package func service(for subscription: Subscription) async throws(OpFailure) -> SubscriberService {
-    let name = roster.cursorName(subscription.name, in: subscription.cache, at: subscription.attachedSidecar)
+    let name = cursorName(of: subscription)
     guard Subscription.isValidName(name) else {
       throw OpFailure(
         .nosub, "\(name) is not a valid subscriber name: a node's name has only letters, digits and . _ - : @")
     }
     let known = directory.records[name]
     if let record = known {
-      // A cursor counts the events outside its scope as passed, so another scope would never receive them.
-      guard record.scope == subscription.scope else {
-        if let role = subscription.role { try await checkHolder(of: name, against: role) }
-        throw OpFailure(
-          .nosub, "\(name) is subscribed to \(record.scope.text): forget it first (unsub forget), or take another name")
-      }
+      if subscription.narrows(record.scope) { try await narrow(name, for: subscription) }
     } else {
       guard directory.records.count < Self.maxSubscribers else {
         throw OpFailure(.nosub, "there are \(Self.maxSubscribers) subscribers already")
@@ -175,6 +170,14 @@ package final class EventHub: Sendable {
         owner: committer.owner)
       try await commit { .create(name: name, record, $0) }
     }
+    // Another subscription may have created the name at the same moment. A cursor counts the events outside its scope as
+    // passed, so another scope would never receive them.
+    if let scope = directory.records[name]?.scope, scope != subscription.scope {
+      if let role = subscription.role { try await checkHolder(of: name, against: role) }
+      throw OpFailure(
+        .nosub,
+        "\(name) is subscribed to \(scope.text): forget it first (leasehold forget \(name)), or take another name")
+    }
     try await hold(name, for: subscription.role)
     let service = try await claim(name)
     try await asking { () async throws(SidecarStoreError) in try await service.recallUnanswered() }
@@ -185,6 +188,27 @@ package final class EventHub: Sendable {
       try await self.expiringNames.note(name, expiresAfter: subscription.expireMilliseconds, isNew: known == nil)
     }
     return service
+  }
+
+  /// A name that is narrowed keeps its one cursor, even if the cache has one for each node.
+  private func cursorName(of subscription: Subscription) -> String {
+    if subscription.chosenKinds != nil, let scope = directory.records[subscription.name]?.scope {
+      if scope == subscription.scope || subscription.narrows(scope) { return subscription.name }
+    }
+    return roster.cursorName(subscription.name, in: subscription.cache, at: subscription.attachedSidecar)
+  }
+
+  /// From now on, only the evictions that the subscription asks for wait for this name. It keeps its position.
+  private func narrow(_ name: String, for subscription: Subscription) async throws(OpFailure) {
+    try await hold(name, for: subscription.role)
+    if case .cache(let cache) = subscription.scope, context.caches[cache] == nil {
+      throw OpFailure(.nosub, "no cache is called \(cache.prefix(40)), so \(name) stays subscribed to all caches")
+    }
+    try await commit { .narrow(name: name, subscription.scope, $0) }
+    await dropService(name)
+    roster.changes.ring()
+    logger.info(
+      "a subscriber to all caches is now limited to \(subscription.scope.text)", metadata: ["subscriber": "\(name)"])
   }
 
   /// The same subscription with a warning if this sidecar does not have its cache. Another sidecar may have it.

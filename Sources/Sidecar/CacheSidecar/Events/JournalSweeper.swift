@@ -7,7 +7,8 @@ import SidecarCore
 /// and after a subscriber was forgotten or a name was removed from a policy.
 ///
 /// Trimming stops at an eviction that is due and still waits for a subscriber, for example because a `from now`
-/// subscriber has skipped it. The next subscriber that starts with the oldest event must find it.
+/// subscriber has skipped it. The next subscriber that starts with the oldest event must find it. It also stops at a
+/// cancelled eviction until the cancel is acknowledged, because `ack … gone` and `DeletionOrder` need the eviction.
 struct JournalSweeper {
   private static let pageItems = 500
 
@@ -16,6 +17,10 @@ struct JournalSweeper {
   private var position: UInt64 = 0
   /// By cache, the items from `position` on that were answered and have been looked at.
   private var examined: [String: SequenceSet] = [:]
+  /// All subscribers have acknowledged the cancels of the evictions up to this number.
+  private var cancelsAnsweredThrough: UInt64 = 0
+  /// The floor and the head at an earlier sweep. An eviction up to that floor has no cancel beyond that head.
+  private var earlier: (floor: UInt64, head: UInt64)?
 
   init(_ committer: AcknowledgementCommitter) { self.committer = committer }
 
@@ -31,6 +36,7 @@ struct JournalSweeper {
     let isForNobody = directory.records.isEmpty && directory.policyNames.values.allSatisfy(\.isEmpty)
     guard let floor = directory.minimumFloor ?? (isForNobody ? journal.head : nil) else { return }
     position = max(position, journal.first)
+    if position <= floor { try await noteAnsweredCancels(floor: floor) }
     let removed = committer.removed
     while position <= floor {
       // Nearly always, this process has removed them itself.
@@ -49,13 +55,32 @@ struct JournalSweeper {
       let evictions = page.lazy.filter { !removed.contains($0.sequence) }.compactMap { sequence, item in
         item.eviction(sequence: sequence)
       }
-      if let owed = try await settle(Array(evictions)) {
-        position = owed
+      let owed = try await settle(Array(evictions))
+      let cancelled = try await firstWithOpenCancel(Array(evictions))
+      if let kept = [owed, cancelled].compactMap(\.self).min() {
+        position = kept
         break
       }
       position = last + 1
     }
     if position > journal.first { try await journal.trim(below: position) }
+  }
+
+  private mutating func noteAnsweredCancels(floor: UInt64) async throws(SidecarStoreError) {
+    try await journal.catchUp()
+    let head = journal.head
+    if floor >= head { cancelsAnsweredThrough = floor }
+    guard floor >= earlier?.head ?? 0 else { return }
+    cancelsAnsweredThrough = max(cancelsAnsweredThrough, earlier?.floor ?? 0)
+    earlier = (floor, head)
+  }
+
+  /// The first of these evictions whose cancel a subscriber may still have to answer.
+  private func firstWithOpenCancel(_ evictions: [CursorAdvance.Eviction]) async throws(SidecarStoreError) -> UInt64? {
+    let recent = evictions.filter { $0.sequence > cancelsAnsweredThrough }
+    if recent.isEmpty { return nil }
+    let entries = try await committer.context.store.entriesWithoutMarkers(recent.map(\.entry))
+    return zip(recent, entries).first { $1.record?.generation ?? 0 > $0.generation }?.0.sequence
   }
 
   /// Removes acknowledged evictions in the rest of the journal. Otherwise they would stay for as long as a listener, a

@@ -22,6 +22,7 @@ package actor SubscriberService {
   private let headAtStart: UInt64
   private var sinks: [UInt64: any EventSink] = [:]
   private var answers: [UInt64: Answer] = [:]
+  private var confirmations = PendingConfirmations()
   private var nextRequest: UInt64 = 1
   /// Events that an action has caused. They are processed before any others.
   private var pending: [SubscriberEvent] = []
@@ -154,7 +155,35 @@ package actor SubscriberService {
     let request = nextRequest
     nextRequest += 1
     answers[request] = answer
+    if case .working(let sequence) = op, !state.isSettled(sequence) {
+      if confirmations.add(request, for: sequence) { Task { await confirm() } }
+    }
+    for (request, message) in confirmations.take(overtakenBy: op) { answers.removeValue(forKey: request)?(message) }
     process(.op(op, request: request))
+  }
+
+  /// Answers each `wip` from the store. Those that come during one read share the next.
+  private func confirm() async {
+    while let questions = confirmations.nextRound() {
+      var verdicts: [UInt64: EventMessage] = [:]
+      let sequences = questions.map(\.sequence)
+      do throws(SidecarStoreError) {
+        // Another sidecar may just have delivered the event.
+        if sequences.max() ?? 0 > journal.head { try await journal.catchUp() }
+        for (sequence, found) in try await journal.deletionOrders(among: sequences, in: state.scope) {
+          verdicts[sequence] = found.order.confirmation(of: sequence, for: found.stored)
+        }
+      } catch {
+        failures.note("evictions cannot be confirmed", metadata: ["subscriber": "\(name)", "error": "\(error)"])
+        for sequence in sequences {
+          verdicts[sequence] = .refused(.unavailable, "the store does not answer; try again")
+        }
+      }
+      for (request, sequence) in questions {
+        guard let provisional = confirmations.take(request) else { continue }
+        answers.removeValue(forKey: request)?(verdicts[sequence] ?? provisional)
+      }
+    }
   }
 
   /// Called when the subscriber has connected to another sidecar, or has been forgotten there.
@@ -248,7 +277,8 @@ package actor SubscriberService {
       guard let sink = sinks[connection] else { return }
       deliver(events, batch: batch, to: sink)
       touched.insert(connection)
-    case .answer(let request, let message): answers.removeValue(forKey: request)?(message)
+    case .answer(let request, let message):
+      if !confirmations.holdBack(message, to: request) { answers.removeValue(forKey: request)?(message) }
     case .read(let from, let limit, let scope): Task { await read(from: from, limit: limit, scope) }
     case .verify(let evictions): Task { await verify(evictions) }
     case .settle(let settlement): settle(settlement)
@@ -286,6 +316,7 @@ package actor SubscriberService {
         JournalReading(sequence: $0.sequence, item: $0.item, isDue: false)
       }
       try await check(&readings, scope)
+      try await journal.markDeletingCancels(in: &readings, scope)
       process(.read(readings))
     } catch {
       failures.note("the journal cannot be read", metadata: ["subscriber": "\(name)", "error": "\(error)"])

@@ -14,6 +14,7 @@ package struct Acknowledgement: Hashable, Sendable {
   package var sizeBytes: Int64 = 0
   /// See `CursorAdvance.Eviction`.
   package var recordRevision: Int64 = 0
+  package var registeredAtMilliseconds: Int64?
 
   package init(sequence: UInt64, entry: EntryName, generation: UInt64, isLast: Bool, blobIsGone: Bool = false) {
     self.sequence = sequence
@@ -29,6 +30,7 @@ package struct Acknowledgement: Hashable, Sendable {
       blobIsGone: blobIsGone)
     sizeBytes = eviction.sizeBytes
     recordRevision = eviction.recordRevision
+    registeredAtMilliseconds = eviction.registeredAtMilliseconds
   }
 
   /// The deletion that this requires if the record is unchanged since it was seen; nil if it has to be read first.
@@ -57,7 +59,7 @@ extension AcknowledgementRule {
     self.init(
       of: stored, sequence: acknowledgement.sequence, generation: acknowledgement.generation,
       isLast: acknowledgement.isLast, blobIsGone: acknowledgement.blobIsGone, layout: layout,
-      rosterRevision: rosterRevision)
+      rosterRevision: rosterRevision, registeredAtMilliseconds: acknowledgement.registeredAtMilliseconds)
   }
 }
 
@@ -113,6 +115,16 @@ package struct AcknowledgementBatch: Sendable {
     touched.insert(name)
     if var record = directory.records[name] {
       record.owner = owner
+      directory.put(record, for: name)
+    }
+    counts.append(0)
+  }
+
+  /// Limits a subscriber to all caches to this scope. Any other subscriber stays as it is.
+  package mutating func narrow(_ name: String, to scope: SubscriberScope) {
+    touched.insert(name)
+    if var record = directory.records[name], record.scope == .allCaches {
+      record.scope = scope
       directory.put(record, for: name)
     }
     counts.append(0)
@@ -203,6 +215,7 @@ package struct AcknowledgementBatch: Sendable {
         for range in record.cursor.above.ranges { record.parked.remove(range) }
       }
       if wanted.owner != before.records[name]?.owner { record.owner = wanted.owner }
+      if record.scope == before.records[name]?.scope { record.scope = wanted.scope }
       again.touched.insert(name)
       again.directory.put(record, for: name)
     }
@@ -252,7 +265,9 @@ extension SubscriberRecord {
 
 extension JournalItem {
   package func eviction(sequence: UInt64) -> CursorAdvance.Eviction? {
-    guard case .evict(let entry, let generation, _, let size, _, _, _) = self else { return nil }
-    return CursorAdvance.Eviction(sequence: sequence, entry: entry, generation: generation, sizeBytes: size)
+    guard case .evict(let entry, let generation, _, let size, _, let registered, _) = self else { return nil }
+    var eviction = CursorAdvance.Eviction(sequence: sequence, entry: entry, generation: generation, sizeBytes: size)
+    eviction.registeredAtMilliseconds = registered
+    return eviction
   }
 }

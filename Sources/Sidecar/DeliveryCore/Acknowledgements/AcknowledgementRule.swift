@@ -32,10 +32,10 @@ package struct AcknowledgementRule: Hashable, Sendable {
   /// `rosterRevision` is the revision of the subscriber roster by which `isLast` was decided; nil if no subscriber can
   /// be added. `isLast`: every subscriber has acknowledged the eviction now. `blobIsGone`: the consumer has deleted the
   /// blob although the entry may be live again. The entry is then deleted, too, because the cache no longer has its
-  /// blob.
+  /// blob. But it stays if it has been uploaded since the eviction, which had the time `registeredAtMilliseconds`.
   package init(
     of stored: StoredEntry, sequence: UInt64, generation: UInt64, isLast: Bool, blobIsGone: Bool, layout: StoreLayout,
-    rosterRevision: Int64? = nil
+    rosterRevision: Int64? = nil, registeredAtMilliseconds: Int64? = nil
   ) {
     // If the record is gone, or belongs to a later entry with the same key, every subscriber has acknowledged this
     // eviction. That includes the caller, earlier in the same batch or in a transaction whose answer was lost.
@@ -47,7 +47,8 @@ package struct AcknowledgementRule: Hashable, Sendable {
     let guarding = [Comparison.isAt(recordKey, revision: stored.recordRevision)]
     guard case .evicting(sequence, _) = record.state, record.generation == generation else {
       verdict = .stale(livingGeneration: record.generation)
-      guard blobIsGone, record.state == .live else { return }
+      let isNewerUpload = registeredAtMilliseconds.map(record.isNewerUpload(thanRegisteredAt:)) ?? false
+      guard blobIsGone, record.state == .live, !isNewerUpload else { return }
       change = EntryChange(
         entry: stored.entry, before: record, after: nil, comparisons: stored.isUnchanged(layout),
         operations: stored.deleting(layout), revokes: stored.leftLeases)

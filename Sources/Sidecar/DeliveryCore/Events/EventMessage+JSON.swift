@@ -40,13 +40,17 @@ extension EventMessage {
       writer.member("t", "evict")
       event.encodeFields(into: &writer)
     case .evictBatch: preconditionFailure("a batch is encoded by encodeBatch")
-    case .cancel(let sequence, let of, let entry, let generation):
+    case .cancel(let sequence, let of, let entry, let generation, let requestedAt):
       writer.member("t", "cancel")
       writer.member("seq", sequence)
       writer.member("of", of)
       writer.member("cache", entry.cache)
       writer.key(entry.key)
       writer.member("gen", generation)
+      if let requestedAt {
+        writer.member("why", EvictionReason.deleted.text)
+        writer.member("used", timestamp: requestedAt)
+      }
     case .notice(let sequence, let notice, let stamp):
       notice.encodeFields(sequence, into: &writer)
       stamp?.encodeFields(into: &writer)

@@ -7,7 +7,8 @@ package enum EventMessage: Hashable, Sendable {
   case evict(EvictEvent)
   /// Sent only to subscribers that asked for batches.
   case evictBatch([EvictEvent])
-  case cancel(sequence: UInt64, of: UInt64, EntryName, generation: UInt64)
+  /// With `requestedAtMilliseconds`, the blob is to be deleted all the same: see `DeletionOrder`.
+  case cancel(sequence: UInt64, of: UInt64, EntryName, generation: UInt64, requestedAtMilliseconds: Int64? = nil)
   case notice(sequence: UInt64, EngineNotice, NoticeStamp? = nil)
   case heartbeat(head: UInt64, acknowledged: UInt64)
   /// The cursor was older than the journal, which starts at `first`. List the pending evictions, then continue from
@@ -15,6 +16,14 @@ package enum EventMessage: Hashable, Sendable {
   case gap(first: UInt64)
   case ok(Accepted)
   case failure(Refused)
+
+  /// Refuses an op on an event that no longer waits for an answer.
+  static func stale(_ sequence: UInt64, livingGeneration: UInt64?) -> EventMessage {
+    let text =
+      livingGeneration.map { "the entry lives again as generation \($0)" }
+      ?? "\(sequence) is not an event that is waiting for an answer"
+    return .failure(Refused(.stale, text, stale: [StaleEvent(sequence: sequence, livingGeneration: livingGeneration)]))
+  }
 
   package struct Hello: Hashable, Sendable {
     package var version = 1

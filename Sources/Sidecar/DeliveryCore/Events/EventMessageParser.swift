@@ -7,11 +7,14 @@ import TextFormats
 package enum ReceivedMessage: Hashable, Sendable {
   case hello(EventMessage.Hello)
   case evict([EvictEvent])
-  case cancel(sequence: UInt64, of: UInt64, EntryName, generation: UInt64)
+  /// `stillDeletes`: see `DeletionOrder`.
+  case cancel(sequence: UInt64, of: UInt64, EntryName, generation: UInt64, stillDeletes: Bool = false)
   case heartbeat(head: UInt64, acknowledged: UInt64)
   case gap(first: UInt64)
   /// `floorBytes`: see `SubscriberStatistics`.
   case ok(op: String, floorBytes: Int64? = nil)
+  /// The positive answer to `wip`.
+  case confirmed(sequence: UInt64)
   /// Keys of live entries, for a janitor that asked for some.
   case live([Bytes])
   case failure(code: String, message: String, sequences: [UInt64])
@@ -44,12 +47,16 @@ package enum ReceivedMessage: Hashable, Sendable {
     case "cancel":
       self = .cancel(
         sequence: try value.sequence("seq"), of: try value.sequence("of"), try value.entry(),
-        generation: try value.sequence("gen"))
+        generation: try value.sequence("gen"), stillDeletes: value["why"] == .text(EvictionReason.deleted.text))
     case "hb": self = .heartbeat(head: try value.sequence("head"), acknowledged: try value.sequence("acked"))
     case "gap": self = .gap(first: try value.sequence("first"))
     case "ok":
       guard case .text(let op)? = value["op"] else {
         self = .ok(op: "")
+        return
+      }
+      if op == "wip" {
+        self = .confirmed(sequence: try value.sequence("seq"))
         return
       }
       if case .array(let items)? = value["live"] {

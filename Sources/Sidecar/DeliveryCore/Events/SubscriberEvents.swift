@@ -64,6 +64,8 @@ package struct JournalReading: Hashable, Sendable {
   package var isDue: Bool
   /// See `CursorAdvance.Eviction`.
   package var recordRevision: Int64
+  /// See `EventMessage.cancel`.
+  package var requestedAtMilliseconds: Int64?
 
   package init(sequence: UInt64, item: JournalItem, isDue: Bool, recordRevision: Int64 = 0) {
     self.sequence = sequence
@@ -83,6 +85,8 @@ package struct CursorAdvance: Hashable, Sendable {
     /// The revision at which the entry's record was last seen EVICTING under this number, without references to clear.
     /// While the record is still at this revision, it can be deleted without being read again. 0: it has to be read.
     package var recordRevision: Int64
+    /// Tells the evicted upload from a newer one.
+    package var registeredAtMilliseconds: Int64?
 
     package init(
       sequence: UInt64, entry: EntryName, generation: UInt64, sizeBytes: Int64 = 0, recordRevision: Int64 = 0

@@ -8,7 +8,8 @@ package enum SubscriberOp: Hashable, Sendable {
   /// Refuses the event for now. It is delivered again after `afterMilliseconds` (nil: after a delay that grows with
   /// each delivery).
   case nak(UInt64, afterMilliseconds: Int64?)
-  /// The consumer is still working on the event. The time for the acknowledgement starts again.
+  /// The consumer is still working on the event. The time for the acknowledgement starts again, and the answer
+  /// says whether the blob is still to be deleted.
   case working(UInt64)
   /// Vetoes the eviction. The entry stays live, with this TTL (nil: its own).
   case keep(UInt64, ttlMilliseconds: Int64?)
@@ -25,6 +26,13 @@ package enum SubscriberOp: Hashable, Sendable {
 
   package var setsTTL: Bool {
     if case .keep(_, ttlMilliseconds: .some) = self { true } else { false }
+  }
+
+  /// Whether this op ends the event.
+  package func settles(_ sequence: UInt64) -> Bool {
+    if case .acknowledge(.only(let sequences), _) = self { return sequences.contains(sequence) }
+    if case .acknowledge(.through(let last), _) = self { return sequence <= last }
+    return sequence == lastSettled
   }
 
   /// The last event that this op settles.
@@ -82,13 +90,19 @@ package struct Subscription: Hashable, Sendable {
   package init(name: String) { self.name = name }
 
   package var kinds: Set<EventKind> {
-    guard cache == nil else { return [.evict] }
-    return (chosenKinds ?? EventKind.usual).union(wantsServices ? [.service] : [])
+    let usual = cache == nil ? EventKind.usual : [.evict]
+    return (chosenKinds ?? usual).union(wantsServices ? [.service] : [])
   }
 
   package var scope: SubscriberScope {
-    if let cache { return .cache(cache) }
-    return kinds.contains(.evict) ? .allCaches : .noCache
+    guard kinds.contains(.evict) else { return .noCache }
+    return cache.map(SubscriberScope.cache) ?? .allCaches
+  }
+
+  /// Whether a name that is stored with this scope gets the subscription's scope instead. That needs `kinds`, so that a
+  /// janitor cannot take the other caches from a subscriber whose name it has been given by mistake.
+  package func narrows(_ stored: SubscriberScope) -> Bool {
+    stored == .allCaches && scope != .allCaches && chosenKinds != nil
   }
 
   /// Letters, digits and `. _ - : @`, at most `Limits.maxSubscriberNameBytes`. The name becomes part of a store key and

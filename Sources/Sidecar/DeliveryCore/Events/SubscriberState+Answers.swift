@@ -157,17 +157,12 @@ extension SubscriberState {
   // MARK: nak, wip, keep, term, kick, unsub
 
   private func notWaiting(_ sequence: UInt64) -> EventMessage {
-    if case .cancelled(let generation)? = phase(of: sequence) {
-      return .failure(
-        EventMessage.Refused(
-          .stale, "the entry lives again as generation \(generation)",
-          stale: [EventMessage.StaleEvent(sequence: sequence, livingGeneration: generation)]))
-    }
-    return .failure(
-      EventMessage.Refused(
-        .stale, "\(sequence) is not an event that is waiting for an answer",
-        stale: [EventMessage.StaleEvent(sequence: sequence, livingGeneration: nil)]))
+    if case .cancelled(let generation)? = phase(of: sequence) { return .stale(sequence, livingGeneration: generation) }
+    return .stale(sequence, livingGeneration: nil)
   }
+
+  /// Whether the subscriber has acknowledged or vetoed this event, or need not answer it.
+  package func isSettled(_ sequence: UInt64) -> Bool { cursor.contains(sequence) || phase(of: sequence) == .settling }
 
   private func isWaiting(_ sequence: UInt64) -> Bool {
     switch phase(of: sequence) {

@@ -94,11 +94,14 @@ extension SubscriberState {
       if !isKnown {
         if isOwed(reading) {
           guard tracked.count < inflight, fresh.count < mostNew else { break }
-          tracked.insert(Tracked(item: reading.item, recordRevision: reading.recordRevision), at: reading.sequence)
+          let event = Tracked(
+            item: reading.item, recordRevision: reading.recordRevision,
+            requestedAtMilliseconds: reading.requestedAtMilliseconds)
+          tracked.insert(event, at: reading.sequence)
           trackedSequences.insert(reading.sequence)
           ready.insert(reading.sequence)
           fresh.append(reading.sequence)
-          noteCancel(reading.item)
+          noteCancel(reading.item, at: now)
         } else {
           pass(reading.sequence...reading.sequence, at: now)
         }
@@ -118,11 +121,20 @@ extension SubscriberState {
     }
   }
 
-  /// A delivered eviction that was cancelled is not delivered again.
-  private mutating func noteCancel(_ item: JournalItem) {
+  /// A delivered eviction that was cancelled is not delivered again, and does not stay parked.
+  private mutating func noteCancel(_ item: JournalItem, at now: Int64) {
     guard case .cancel(_, let of, let generation) = item else { return }
+    if parked.contains(of) {
+      parked.remove(of)
+      parkings[of] = nil
+      unanswered?.sequences.remove(of)
+      isParkedUnpersisted = true
+      pass(of...of, at: now)
+    }
     switch phase(of: of) {
     case .delivered, .backingOff: setPhase(.cancelled(generation: generation), of: of)
+    // Its check before the next delivery would come too late if it has used up its tries.
+    case .ready where tracked[of]?.isExhausted == true: setPhase(.cancelled(generation: generation), of: of)
     case nil, .ready, .verifying, .cancelled, .settling: break
     }
   }
@@ -179,7 +191,9 @@ extension SubscriberState {
         actions.append(
           .send(
             connection: attachment.connection,
-            .cancel(sequence: sequence, of: of, entry, generation: generation)))
+            .cancel(
+              sequence: sequence, of: of, entry, generation: generation,
+              requestedAtMilliseconds: event.requestedAtMilliseconds)))
       case .notice(let notice, let stamp):
         flush()
         actions.append(.send(connection: attachment.connection, .notice(sequence: sequence, notice, stamp)))

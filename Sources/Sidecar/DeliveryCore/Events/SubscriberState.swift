@@ -50,6 +50,8 @@ package struct SubscriberState: Sendable {
     var item: JournalItem
     /// See `CursorAdvance.Eviction`.
     var recordRevision: Int64
+    /// See `EventMessage.cancel`.
+    var requestedAtMilliseconds: Int64?
     var deliveries = 0
     var phase = Phase.ready
     var response = Response.awaited

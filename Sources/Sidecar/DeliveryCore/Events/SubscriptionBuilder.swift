@@ -71,12 +71,6 @@ package struct SubscriptionBuilder {
     guard Subscription.isValidName(subscription.name) else {
       throw OpFailure(code, "name: 1 to \(Limits.maxSubscriberNameBytes) letters, digits and . _ - : @")
     }
-    guard !subscription.wantsServices || subscription.cache == nil else {
-      throw OpFailure(code, "services: only subscribers to all caches can receive them")
-    }
-    guard subscription.cache == nil || subscription.chosenKinds ?? [.evict] == [.evict] else {
-      throw OpFailure(code, "kinds: a subscriber to one cache gets only its evictions; leave out cache or kinds")
-    }
     var result = subscription
     result.batch = max(result.batch, 1)
     return result

@@ -9,6 +9,8 @@ package struct CommandQueue: Sendable {
   package struct Job: Hashable, Sendable {
     package var sequence: UInt64
     package var key: Bytes
+    /// The eviction, if the event `sequence` is its cancel. See `DeletionOrder`.
+    var cancelledSequence: UInt64?
     package var failures = 0
     var notBeforeMilliseconds = Int64.min
     var isCancelled = false
@@ -28,10 +30,10 @@ package struct CommandQueue: Sendable {
   package var isEmpty: Bool { running.isEmpty && waiting.isEmpty }
   package var sequences: [UInt64] { (running + waiting).map(\.sequence) }
 
-  package mutating func add(_ sequence: UInt64, _ key: Bytes) {
+  package mutating func add(_ sequence: UInt64, _ key: Bytes, cancelling cancelledSequence: UInt64? = nil) {
     guard !running.contains(where: { $0.sequence == sequence }), !waiting.contains(where: { $0.sequence == sequence })
     else { return }
-    waiting.append(Job(sequence: sequence, key: key))
+    waiting.append(Job(sequence: sequence, key: key, cancelledSequence: cancelledSequence))
   }
 
   /// No further command gets this eviction.
@@ -39,6 +41,9 @@ package struct CommandQueue: Sendable {
     waiting.removeAll { $0.sequence == sequence }
     if let place = running.firstIndex(where: { $0.sequence == sequence }) { running[place].isCancelled = true }
   }
+
+  /// Takes the cancelled jobs out of a batch whose command has not started yet.
+  package mutating func dropCancelled() { running.removeAll(where: \.isCancelled) }
 
   /// Called when a connection begins: the sidecar sends again what is still due.
   package mutating func dropWaiting() { waiting = [] }
@@ -55,12 +60,12 @@ package struct CommandQueue: Sendable {
     return running.map(\.key)
   }
 
-  /// Ends the running batch, and returns the evictions that are done.
+  /// Ends the running batch, and returns the events that are done.
   package mutating func end(hasSucceeded: Bool, at now: Int64) -> [UInt64] {
     defer { running = [] }
     if hasSucceeded {
       failures = 0
-      return running.map(\.sequence)
+      return running.compactMap(\.cancelledSequence) + running.map(\.sequence)
     }
     // A key that has failed alone says nothing new about the store.
     if running.count > 1 || running.first?.failures == 0 { failures += 1 }

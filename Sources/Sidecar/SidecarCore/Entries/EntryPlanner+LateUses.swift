@@ -16,6 +16,9 @@ extension EntryPlanner {
       && idle < policy.terms(for: stored.entry.key, record).grantedMilliseconds
     var after = record
     after.sizeBytes = use.sizeBytes ?? record.sizeBytes
+    if use.lateUse == .write {
+      after.registeredAtMilliseconds = record.registeredAt(afterUploadAt: now.wallMilliseconds - idle)
+    }
     guard case .evicting(let sequence, let reason) = record.state else {
       guard isNews else { return planSize(use, stored, record) }
       return marking(
@@ -26,7 +29,7 @@ extension EntryPlanner {
     guard isNews, reason == .expired || reason == .size, record.canBeRevived else { return .answer(.evicting) }
     var candidate = revival(
       of: stored, record, sequence: sequence, with: EntryRegistration(sizeBytes: use.sizeBytes), lease: newLease,
-      registeredAtMilliseconds: record.registeredAtMilliseconds, isWritten: use.lateUse == .write)
+      registeredAtMilliseconds: after.registeredAtMilliseconds, isWritten: use.lateUse == .write)
     var terms = candidate.terms
     terms.idleMilliseconds = idle
     candidate.after = used(candidate.after, terms, idle: idle)

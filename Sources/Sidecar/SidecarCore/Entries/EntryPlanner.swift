@@ -217,7 +217,7 @@ package struct EntryPlanner: Sendable {
       return .revive(
         revival(
           of: stored, record, sequence: sequence, with: registration, lease: newLease,
-          registeredAtMilliseconds: now.wallMilliseconds, isWritten: true))
+          registeredAtMilliseconds: record.registeredAt(afterUploadAt: now.wallMilliseconds), isWritten: true))
     }
   }
 
@@ -278,12 +278,13 @@ package struct EntryPlanner: Sendable {
   private func planKnown(
     _ registration: EntryRegistration, _ stored: StoredEntry, _ record: EntryRecord, newLease: LeaseID, isWritten: Bool
   ) -> EntryPlan {
-    let after = Self.updated(record, by: registration)
+    var after = Self.updated(record, by: registration)
+    let outcome: EntryOutcome = isWritten && after != record ? .updated : .renewed
+    if isWritten { after.registeredAtMilliseconds = record.registeredAt(afterUploadAt: now.wallMilliseconds) }
     let isUnread = mustRead(stored.entry, after, registration, isWritten: isWritten)
     if after == record, !isUnread { return renewal(of: stored, record, newLease: newLease) }
     return marking(
-      stored, becomes: after, lease: newLease, writesRecord: after != record, isUnread: isUnread,
-      outcome: isWritten && after != record ? .updated : .renewed)
+      stored, becomes: after, lease: newLease, writesRecord: after != record, isUnread: isUnread, outcome: outcome)
   }
 
   /// Renews a lease that is still running as the policy grants it. Otherwise a new lease replaces it, in the same

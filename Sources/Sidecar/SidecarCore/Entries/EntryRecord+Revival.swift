@@ -6,6 +6,17 @@ extension EntryRecord {
     return reason != .cascade && !acknowledged
   }
 
+  /// Whether an upload has replaced the blob since an eviction that has this time of registration.
+  package func isNewerUpload(thanRegisteredAt milliseconds: Int64) -> Bool { registeredAtMilliseconds != milliseconds }
+
+  /// The time of registration after an upload. It changes only if an eviction of this entry may still be answered, and
+  /// then even within one millisecond.
+  func registeredAt(afterUploadAt milliseconds: Int64) -> Int64 {
+    let wasNeverEvicted = state == .live && generation == 1
+    if wasNeverEvicted { return registeredAtMilliseconds }
+    return milliseconds == registeredAtMilliseconds ? milliseconds + 1 : milliseconds
+  }
+
   /// The record of the next generation, after a cancelled eviction.
   var revived: EntryRecord {
     var after = self

@@ -23,8 +23,8 @@ package struct EntryRecord: Hashable, Sendable {
   package var sizeBytes: Int64
   package var refs: [Bytes]
   package var labels: [String: String]
-  /// Wall time at which this generation was registered, in milliseconds since 1970. Used for display and for the
-  /// janitor's "newer file" rule, never for deadlines.
+  /// Wall time at which this generation was registered, in milliseconds since 1970. Used for display and to tell
+  /// a newer upload from an evicted one, never for deadlines.
   package var registeredAtMilliseconds: Int64
   /// The TTL for which the entry's lease was granted, without window and jitter.
   package var ttlMilliseconds: Int64

@@ -83,8 +83,23 @@ final class EventLineHandler: ChannelInboundHandler {
   }
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
-    if case ChannelEvent.inputClosed = event { receiver?.inputEnded() }
+    if case ChannelEvent.inputClosed = event {
+      takeUnfinishedLine()
+      receiver?.inputEnded()
+    }
     context.fireUserInboundEventTriggered(event)
+  }
+
+  /// The last request needs no line end. But `ack 12` may be all that has arrived of `ack 123`.
+  private func takeUnfinishedLine() {
+    guard let line = buffer.readBytes(length: buffer.readableBytes), !line.isEmpty else { return }
+    let settlesEvents = (try? SubscriberOp(parsingLine: line))?.lastSettled != nil
+    if settlesEvents, line.last != UInt8(ascii: "}") {
+      receiver?.fail(OpFailure(.unknownOp, "the last line may be cut off, and is ignored: send it with a line end"))
+      return
+    }
+    waitingLines += 1
+    receiver?.take(line)
   }
 
   func channelInactive(context: ChannelHandlerContext) {

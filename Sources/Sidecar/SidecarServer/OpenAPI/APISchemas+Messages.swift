@@ -38,7 +38,7 @@ extension APISchemas {
     ("HelloMessage", "hello", "v:i node:s epoch:s first:i head:i acked:i caps:[s warnings:[s?"),
     ("EvictMessage", "evict", eviction),
     ("EvictBatchMessage", "evict", "items:[EvictItem"),
-    ("CancelMessage", "cancel", "seq:i of:i cache:s key:s? key64:s? gen:i"),
+    ("CancelMessage", "cancel", "seq:i of:i cache:s key:s? key64:s? gen:i why:\(reasons)? used:s?"),
     ("PipelineCancelMessage", "pipeline-cancel", "seq:i id:s by:s note:s time:s?"),
     ("ConfirmTimeoutMessage", "confirm-timeout", "seq:i id:s after:s \(outcome)"),
     ("ConfirmResolvedMessage", "confirm-resolved", "seq:i id:s decision:approved|rejected by:s note:s \(outcome)"),

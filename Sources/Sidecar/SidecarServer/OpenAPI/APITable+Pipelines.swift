@@ -160,7 +160,7 @@ extension APITable {
       "GET", "/v1/events", "The event stream. It does not end unless `limit` or `wait` makes it a poll.",
       query: [
         ("name", "Name of the subscriber. The sidecar stores the position in the event stream under this name."),
-        ("cache", "Only this cache's events."),
+        ("cache", "Only this cache's evictions, and no other events unless `kinds` names them."),
         ("inflight", "Maximum number of unacknowledged events."), ("batch", "Maximum number of events per line."),
         ("ackwait", "Time after which an unanswered event is sent again."),
         ("from", "Where a new subscriber starts in the event stream: `oldest` or `now`."),

@@ -43,6 +43,19 @@ import Testing
     #expect(bench.take() == evicts(2...2, try: 2))
   }
 
+  @Test("A cancelled eviction does not stay parked")
+  func cancelledWhileParked() throws {
+    var bench = SubscriberBench()
+    bench.evict(2)
+    bench.connect()
+    try bench.say("term 1")
+    try bench.say("term 2")
+    bench.cancel(1)
+    try bench.say("ack 3")
+    #expect(Array(bench.state.parked.sequences) == [2])
+    #expect(bench.state.cursor.floor == 1)
+  }
+
   @Test("Unacknowledged events are delivered again at once after a reconnect")
   func reconnect() throws {
     var bench = SubscriberBench()

@@ -41,7 +41,7 @@ final class SimulatedConnection: EventSink, @unchecked Sendable {
     for line in bytes.split(separator: UInt8(ascii: "\n")) where !sidecar.isStopped {
       switch Result(catching: { try ReceivedMessage(parsingLine: line) }) {
       case .success(.evict(let events)): deliver(events)
-      case .success(.cancel(let sequence, let of, let entry, let generation)):
+      case .success(.cancel(let sequence, let of, let entry, let generation, _)):
         tell(.cancel(sequence: sequence, of: of, entry, generation: generation))
       case .success(.gap(let first)): tell(.gap(first: first))
       case .success: break

@@ -1,0 +1,49 @@
+import Primitives
+import SidecarCore
+
+/// An event that tells a subscriber to delete a blob. The entry's present record says whether that still holds.
+///
+/// Each eviction is such an event. So is the cancel of an eviction on request: somebody has evicted a bad blob, and the
+/// hit that has cancelled the eviction does not make the blob any better.
+package struct DeletionOrder: Hashable, Sendable {
+  private enum Kind: Hashable, Sendable {
+    case eviction(sequence: UInt64)
+    case cancelledRequest(registeredAtMilliseconds: Int64, requestedAtMilliseconds: Int64)
+  }
+
+  package let entry: EntryName
+  private let kind: Kind
+
+  package init(evicting entry: EntryName, as sequence: UInt64) {
+    self.entry = entry
+    kind = .eviction(sequence: sequence)
+  }
+
+  /// The order in the cancel of this eviction; nil if the cancel rescues the blob.
+  package init?(cancelOf eviction: JournalItem) {
+    guard case .evict(let entry, _, .deleted, _, _, let registered, let requested) = eviction else { return nil }
+    let isDeletedByCache = requested < 0
+    if isDeletedByCache { return nil }
+    self.entry = entry
+    kind = .cancelledRequest(registeredAtMilliseconds: registered, requestedAtMilliseconds: requested)
+  }
+
+  /// For a cancel: the wall time of the request to evict.
+  package var requestedAtMilliseconds: Int64? {
+    if case .cancelledRequest(_, let requested) = kind { requested } else { nil }
+  }
+
+  package func holds(for stored: StoredEntry) -> Bool {
+    switch kind {
+    case .eviction(let sequence): stored.isEvicting(as: sequence)
+    // Without a record, another subscriber has deleted its copy of the blob.
+    case .cancelledRequest(let registered, _): stored.record?.isNewerUpload(thanRegisteredAt: registered) != true
+    }
+  }
+
+  /// The answer to `wip` for the event `sequence`.
+  package func confirmation(of sequence: UInt64, for stored: StoredEntry) -> EventMessage {
+    if holds(for: stored) { return .ok(.one(op: "wip", sequence: sequence)) }
+    return .stale(sequence, livingGeneration: stored.record?.state == .live ? stored.record?.generation : nil)
+  }
+}
