@@ -1,6 +1,7 @@
 """Whether tests may make namespaces and mounts. Being root does not tell: in an ordinary container, root may do neither."""
 
 import functools
+import os
 import subprocess
 import unittest
 
@@ -19,3 +20,11 @@ def require_namespaces():
 
 
 needs_namespaces = unittest.skipUnless(has_namespaces(), REASON)
+# Root would read every folder.
+WITHOUT_PRIVILEGES = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
+
+
+def on_own_disk(folder, megabytes):
+    """A command that execs a program for which the folder is a small disk."""
+    folder.mkdir(mode=0o700, exist_ok=True)
+    return ["unshare", "--mount", "sh", "-c", f'mount -t tmpfs -o size={megabytes}M,mode=700 none {folder} && exec "$@"', "sh"]

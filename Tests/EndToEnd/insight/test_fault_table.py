@@ -17,20 +17,13 @@ from fleet import MEMBERS, Subscriber, checked
 from fleet_site import FleetSite
 from harness import REPOSITORY, Etcd, Node, Sidecar, Workspace, free_port, leasehold, run, wait_until
 from preloads import days_ahead, faketime_library
-from privileges import needs_namespaces
+from privileges import WITHOUT_PRIVILEGES, needs_namespaces, on_own_disk
+from subscriber_kinds import Guide
 from task_pages import blocks, filled
 
 DAY = 86_400
 # A janitor expects the report of a new file for this long.
 REPORT_SECONDS = 5.1
-# Root would read every folder.
-WITHOUT_PRIVILEGES = ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] if os.geteuid() == 0 else []
-
-
-def on_own_disk(folder, megabytes):
-    """A command that execs a program for which the folder is a small disk."""
-    folder.mkdir(mode=0o700, exist_ok=True)
-    return ["unshare", "--mount", "sh", "-c", f'mount -t tmpfs -o size={megabytes}M,mode=700 none {folder} && exec "$@"', "sh"]
 
 
 def free_bytes(folder):
@@ -271,8 +264,8 @@ class Servers(Site):
         self.command(leasehold(), "set", "size=free=1MiB", "--cache", "c")
         yield
         (report,), _ = blocks("docs/cache-server.md", "Report your disk")
-        own = {"sudo ": "", "/run/leasehold/api.sock": self.server.api_path, "blobs": "c", " . ": " /dev/shm "}
-        self.background("reports", ["bash", "-ec", f"while sleep 1; do {filled(report, own)} done"])
+        own = filled(report, {"blobs": "c", " . ": " /dev/shm "})
+        self.background("reports", Guide.pasted(f"cd {self.space}; while sleep 1; do {own} done", self.server))
 
 
 class Hanging(Site):

@@ -323,7 +323,7 @@ class Guides(unittest.TestCase):
         self.assertNotRegex(self.shell.paste(self.take("bash")), "Error|curl:")
         self.assertEqual({"ab/cd"}, self.keys("blobs"))
         self.follow()
-        self.look(r"(?s)\(0,\).*mine acknowledged")
+        self.look(r"(?sm)^0\s.*mine acknowledged")
         second.press("\x03")
         self.wait_for("doctor", "leasehold forget mine")
         self.follow()

@@ -27,8 +27,11 @@ class Shipped:
         self.port = free_port()
         self.node = self.space.own(Node(self.space, None, tls=False, caches=["blobs:ttl=1h,window=100ms,jitter=0"]).start())
 
-    def start(self, cache="blobs"):
+    def spawn(self, cache):
         self.subscriber = self.space.own(Background(self.space, "subscriber", [sys.executable, "-u", *self.command(cache)]))
+
+    def start(self):
+        self.spawn("blobs")
         self.wait(lambda: self.position().get("connected"), "the subscription")
 
     def wait(self, condition, what):
@@ -78,7 +81,7 @@ class Shipped:
             gateway.ask("/v3/lease/revoke", {"ID": str(record["lease"])})
 
     def test_a_mistyped_cache_is_named(self):
-        self.start("blbos")
+        self.spawn("blbos")
         self.wait(lambda: re.search("blbos.*blobs", self.subscriber.text()), "the warning")
 
 
@@ -126,11 +129,11 @@ class RedisWithoutReports(unittest.TestCase):
             self.space, "redis", ["redis-server", "--port", self.port, "--bind", "127.0.0.1", "--save", "", *redis_flags]))
         wait_until(lambda: listens(self.port), "the start of Redis")
 
-    def start(self):
+    def start(self, *flags):
         self.consumer = self.space.own(Background(self.space, "consumer", [
             "env", f"XDG_STATE_HOME={self.space}/state",
             sys.executable, REPOSITORY / "Examples/redis-consumer", "--events", self.node.events_path, "--api", self.node.api_path,
-            "--cache", "ccache", "--prefix", "ccache:", "--redis", f"127.0.0.1:{self.port}"]))
+            "--cache", "ccache", "--prefix", "ccache:", "--redis", f"127.0.0.1:{self.port}", *flags]))
 
     def redis(self, *arguments):
         return run("redis-cli", "-p", self.port, *arguments).stdout.split()
@@ -173,17 +176,24 @@ class RedisWithoutReports(unittest.TestCase):
         self.assertGreater(len(stored), 400)
         self.assertEqual(0, self.doctor().returncode, self.doctor().stdout)
 
-    def test_the_name_belongs_to_the_store_and_a_store_with_blobs_keeps_the_former_one(self):
+    def test_the_name_belongs_to_the_store_and_the_former_one_is_taken_only_if_it_waits_for_this_cache(self):
         def names():
             return sorted(one["name"] for one in self.node.call("GET", "/v1/subscribers")[1]["subscribers"] if one["connected"])
 
-        for blobs, pattern in (([], "redis-[0-9a-f]{8}"), (["ccache:k"], "redis")):
+        own = "redis-[0-9a-f]{8}"
+        for blobs, former_cache, pattern in (
+                ([], "ccache", own), (["ccache:k"], None, own), (["ccache:k"], "other", own), (["ccache:k"], "ccache", "redis")):
             self.begin("ttl=1h")
+            if former_cache:
+                with contextlib.closing(self.node.subscribe("redis", cache=former_cache)) as former:
+                    former.expect("hello")
+                wait_until(lambda: not names(), "the end of the former subscription")
             for name in blobs:
                 self.redis("SET", name, "x")
             self.start()
             (first,) = wait_until(names, "the subscription")
             self.assertRegex(first, f"^{pattern}$")
+            wait_until(lambda blobs=blobs: len(self.node.entries("ccache")) == len(blobs), "the adoption")
             self.consumer.stop()
             wait_until(lambda: not names(), "the end of the subscription")
             self.start()
@@ -209,11 +219,30 @@ class RedisWithoutReports(unittest.TestCase):
                 self.assertEqual({name: True}, subscribers())
             wait_until(lambda: self.doctor().returncode == 0, lambda: self.doctor().stdout)
 
-    def test_it_says_so_if_redis_cannot_tell_idle_times(self):
-        self.begin("ttl=1h", "--maxmemory-policy", "allkeys-lfu")
-        self.redis("SET", "ccache:k", "x")
+    def test_it_objects_to_each_policy_without_lasting_idle_times(self):
+        for policy, said in (("allkeys-lfu", "cannot tell idle times"), ("noeviction", "forgets the idle times"),
+                             ("volatile-lru", r"\A\Z")):
+            self.begin("ttl=1h", "--maxmemory-policy", policy)
+            self.redis("SET", "ccache:k", "x")
+            self.start()
+            wait_until(lambda: self.node.entries("ccache"), "the adoption", log=self.consumer.log)
+            self.assertRegex(self.consumer.text(), said)
+
+    def test_a_url_gives_the_password_and_the_database_and_each_database_has_its_own_name(self):
+        self.begin("ttl=1h", "--requirepass", "se@cret")
+        for database in range(4):
+            self.redis("-a", "se@cret", "-n", database, "SET", f"ccache:k{database}", "x")
         self.start()
-        wait_until(lambda: "cannot tell idle times" in self.consumer.text(), "the warning", log=self.consumer.log)
+        wait_until(lambda: "needs a password" in self.consumer.text(), "the advice", log=self.consumer.log)
+        for database, login in enumerate((":se%40cret", "default:se%40cret", "se%40cret"), 1):
+            self.start("--redis", f"redis://{login}@127.0.0.1:{self.port}/{database}")
+        wait_until(lambda: set(self.node.entries("ccache")) == {"k1", "k2", "k3"}, "the adoptions", log=self.consumer.log)
+        wait_until(lambda: len(self.node.call("GET", "/v1/subscribers")[1]["subscribers"]) == 3, "three names")
+        self.node.call("DELETE", "/v1/caches/ccache/entries/k2")
+        wait_until(lambda: self.redis("-a", "se@cret", "-n", 2, "EXISTS", "ccache:k2") == ["0"], "the deletion")
+        self.start("--redis", f"rediss://:se%40cret@127.0.0.1:{self.port}")
+        self.assertEqual(2, self.consumer.process.wait(20))
+        self.assertNotIn("cret", self.consumer.text())
 
 
 class OfTheCacheServer(Shipped, unittest.TestCase):

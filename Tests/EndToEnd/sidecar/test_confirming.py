@@ -86,6 +86,17 @@ class Confirming(unittest.TestCase):
         self.assertEqual({"replaced"}, set(self.node.entries("c")))
         wait_until(lambda: first() == 7, "the trimming of the rest")
 
+    def test_why_tells_of_a_request_to_evict_that_a_hit_has_cancelled(self):
+        def story():
+            return run(leasehold(), "why", "bad", "--cache", "c", "--api", f"unix:{self.node.api_path}").stdout
+
+        self.subscribe("me cache=c")
+        self.evict("bad")
+        self.hit("bad")
+        wait_until(lambda: "cancelled that eviction" in story(), story)
+        self.say("ack 1 2 gone")
+        self.assertRegex(story(), "Evicted .* cancelled that eviction.\nIt is no longer in the cache.\n")
+
     def test_a_cancelled_eviction_does_not_stay_parked(self):
         lines = self.subscribe("me cache=c")
         self.evict("k")
