@@ -63,6 +63,16 @@ class Confirming(unittest.TestCase):
             self.assertEqual("stale", self.say(f"ack {seq} gone")["code"])
         self.assertEqual({"1", "2", "3"}, set(self.node.entries("c")))
 
+    def test_only_the_first_upload_after_a_cancelled_eviction_costs_a_write(self):
+        self.evict("k")
+        self.hit("k")
+        self.upload("k")
+        revision = self.node.status()["header"]["revision"]
+        for _ in range(30):
+            self.upload("k")
+        # The sidecar also writes keys of its own.
+        self.assertLess(self.node.status()["header"]["revision"], revision + 8)
+
     def test_a_cancel_still_asks_for_the_deletion_after_the_journal_was_trimmed(self):
         self.subscribe("me cache=c").close()
         self.evict("first", "bad", "replaced", "last")

@@ -170,8 +170,8 @@ package final class EventHub: Sendable {
         owner: committer.owner)
       try await commit { .create(name: name, record, $0) }
     }
-    // Another subscription may have created the name at the same moment. A cursor counts the events outside its scope as
-    // passed, so another scope would never receive them.
+    // Another subscription may have created the name at the same moment. A cursor counts the events outside its scope
+    // as passed, so another scope would never receive them.
     if let scope = directory.records[name]?.scope, scope != subscription.scope {
       if let role = subscription.role { try await checkHolder(of: name, against: role) }
       throw OpFailure(

@@ -36,7 +36,6 @@ struct JournalSweeper {
     let isForNobody = directory.records.isEmpty && directory.policyNames.values.allSatisfy(\.isEmpty)
     guard let floor = directory.minimumFloor ?? (isForNobody ? journal.head : nil) else { return }
     position = max(position, journal.first)
-    if position <= floor { try await noteAnsweredCancels(floor: floor) }
     let removed = committer.removed
     while position <= floor {
       // Nearly always, this process has removed them itself.
@@ -56,7 +55,7 @@ struct JournalSweeper {
         item.eviction(sequence: sequence)
       }
       let owed = try await settle(Array(evictions))
-      let cancelled = try await firstWithOpenCancel(Array(evictions))
+      let cancelled = try await firstWithOpenCancel(Array(evictions), floor: floor)
       if let kept = [owed, cancelled].compactMap(\.self).min() {
         position = kept
         break
@@ -76,7 +75,11 @@ struct JournalSweeper {
   }
 
   /// The first of these evictions whose cancel a subscriber may still have to answer.
-  private func firstWithOpenCancel(_ evictions: [CursorAdvance.Eviction]) async throws(SidecarStoreError) -> UInt64? {
+  private mutating func firstWithOpenCancel(
+    _ evictions: [CursorAdvance.Eviction], floor: UInt64
+  ) async throws(SidecarStoreError) -> UInt64? {
+    guard let last = evictions.last, last.sequence > cancelsAnsweredThrough else { return nil }
+    try await noteAnsweredCancels(floor: floor)
     let recent = evictions.filter { $0.sequence > cancelsAnsweredThrough }
     if recent.isEmpty { return nil }
     let entries = try await committer.context.store.entriesWithoutMarkers(recent.map(\.entry))

@@ -13,8 +13,8 @@ extension JournalWriter {
     var cancels: [UInt64: UInt64] = [:]
     for (sequence, item) in try await items(numbered: sequences) {
       switch item {
-      case .evict(let entry, _, _, _, _, _, _) where scope.includes(entry.cache):
-        orders.append((sequence, DeletionOrder(evicting: entry, as: sequence)))
+      case .evict(let entry, let generation, _, _, _, _, _) where scope.includes(entry.cache):
+        orders.append((sequence, DeletionOrder(evicting: entry, generation: generation, as: sequence)))
       case .cancel(let entry, let eviction, _) where scope.includes(entry.cache): cancels[sequence] = eviction
       case .evict, .cancel, .notice: break
       }
@@ -41,7 +41,7 @@ extension JournalWriter {
     }
   }
 
-  /// Those of these items that the journal still has. Numbers that are close to each other share one read.
+  /// Reads these items, as far as the journal has them. Numbers that are close to each other share one read.
   private func items(numbered sequences: [UInt64]) async throws(SidecarStoreError) -> [(UInt64, JournalItem)] {
     let wanted = Set(sequences)
     var rest = wanted.sorted()[...]

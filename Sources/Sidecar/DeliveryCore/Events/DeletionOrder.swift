@@ -12,19 +12,24 @@ package struct DeletionOrder: Hashable, Sendable {
   }
 
   package let entry: EntryName
+  private let generation: UInt64
   private let kind: Kind
 
-  package init(evicting entry: EntryName, as sequence: UInt64) {
+  package init(evicting entry: EntryName, generation: UInt64, as sequence: UInt64) {
     self.entry = entry
+    self.generation = generation
     kind = .eviction(sequence: sequence)
   }
 
   /// The order in the cancel of this eviction; nil if the cancel rescues the blob.
   package init?(cancelOf eviction: JournalItem) {
-    guard case .evict(let entry, _, .deleted, _, _, let registered, let requested) = eviction else { return nil }
+    guard case .evict(let entry, let generation, .deleted, _, _, let registered, let requested) = eviction else {
+      return nil
+    }
     let isDeletedByCache = requested < 0
     if isDeletedByCache { return nil }
     self.entry = entry
+    self.generation = generation
     kind = .cancelledRequest(registeredAtMilliseconds: registered, requestedAtMilliseconds: requested)
   }
 
@@ -44,6 +49,7 @@ package struct DeletionOrder: Hashable, Sendable {
   /// The answer to `wip` for the event `sequence`.
   package func confirmation(of sequence: UInt64, for stored: StoredEntry) -> EventMessage {
     if holds(for: stored) { return .ok(.one(op: "wip", sequence: sequence)) }
-    return .stale(sequence, livingGeneration: stored.record?.state == .live ? stored.record?.generation : nil)
+    let present = stored.record?.generation ?? 0
+    return .stale(sequence, livingGeneration: present > generation ? present : nil)
   }
 }

@@ -65,6 +65,8 @@ package struct EntryStory: Sendable {
   package var missingMilliseconds: Int64 = 0
   /// See `EarlyEnds`.
   package var reasonOfCascade: String?
+  /// The last eviction, if a caller had asked for it and a use has cancelled it.
+  private var cancelledRequest: End?
   private let present: Present?
   /// The chronicle has whole seconds.
   private static let precisionMilliseconds: Int64 = 2_000
@@ -84,6 +86,7 @@ package struct EntryStory: Sendable {
     switch record.event {
     case .registered(let reporter, let size, _, _):
       if end != nil { cameBackAt = at }
+      cancelledRequest = nil
       registered = Report(at: at, by: reporter)
       used = registered
       sizeBytes = size.bytes
@@ -96,6 +99,7 @@ package struct EntryStory: Sendable {
       sizeBytes = size.bytes
       note(usedAt: at - Int64(clamping: idle) &* 1_000)
     case .revived(let generation):
+      cancelledRequest = if case .caller? = end?.cause { end } else { nil }
       end = nil
       self.generation = generation
     case .acknowledged: break
@@ -170,8 +174,14 @@ extension EntryStory {
       for (subscriber, at) in acknowledgements { lines.append("\(subscriber) acknowledged this by \(Self.time(at)).") }
       if state == .evicting { lines.append("Some subscribers have not acknowledged it yet.") }
     }
+    if let cancelledRequest, end == nil {
+      lines.append("\(line(of: cancelledRequest)) A later use cancelled that eviction.")
+    }
     if state == .live, let present { lines.append(Self.line(of: present, at: now)) }
-    if state == .gone, end == nil { lines.append("It is no longer in the cache; how it was removed is not known.") }
+    if state == .gone, end == nil {
+      lines.append(
+        "It is no longer in the cache" + (cancelledRequest == nil ? "; how it was removed is not known." : "."))
+    }
     if !referrers.isEmpty {
       let names = referrers.prefix(5).map(\.description).joined(separator: ", ")
       lines.append("Referred to by \(names)\(referrers.count > 5 ? " and \(referrers.count - 5) more" : "").")

@@ -280,7 +280,11 @@ package struct EntryPlanner: Sendable {
   ) -> EntryPlan {
     var after = Self.updated(record, by: registration)
     let outcome: EntryOutcome = isWritten && after != record ? .updated : .renewed
-    if isWritten { after.registeredAtMilliseconds = record.registeredAt(afterUploadAt: now.wallMilliseconds) }
+    // Some servers report each read as an upload, so only the first one after a cancelled eviction costs a write.
+    let followsUpload = record.isLastUseRegistration && stored.marker?.isPlain == true
+    if isWritten, !followsUpload {
+      after.registeredAtMilliseconds = record.registeredAt(afterUploadAt: now.wallMilliseconds)
+    }
     let isUnread = mustRead(stored.entry, after, registration, isWritten: isWritten)
     if after == record, !isUnread { return renewal(of: stored, record, newLease: newLease) }
     return marking(

@@ -17,6 +17,11 @@ extension EntryRecord {
     return milliseconds == registeredAtMilliseconds ? milliseconds + 1 : milliseconds
   }
 
+  /// Whether the last use in this record is the upload that has set its time of registration.
+  var isLastUseRegistration: Bool {
+    lastUse.map { (0...1).contains(registeredAtMilliseconds &- $0.at.wallMilliseconds) } ?? false
+  }
+
   /// The record of the next generation, after a cancelled eviction.
   var revived: EntryRecord {
     var after = self
