@@ -7,6 +7,7 @@ import contextlib
 import http.client
 import json
 import os
+import re
 import shutil
 import signal
 import sqlite3
@@ -18,7 +19,7 @@ from pathlib import Path
 from harness import REPOSITORY, Background, free_port, leasehold, listens, run, wait_until
 from preloads import compiled
 from privileges import WITHOUT_PRIVILEGES, on_own_disk
-from task_pages import fenced, filled
+from task_pages import fenced
 
 SOURCE = Path(os.environ.get("SUBSCRIBERS_FROM", REPOSITORY))
 OLD_SECONDS = 86_400
@@ -122,8 +123,9 @@ class Guide(Kind):
     @classmethod
     def pasted(cls, commands, node):
         """Runs commands of the page after its function `sql`, for blobs.db in the working directory."""
-        function = fenced(cls.PAGE, "Report uploads and hits", "bash")[0].splitlines()[0]
-        return ["bash", "-ec", filled(f"{function}\n{commands}", {"sudo ": "", "/run/leasehold/api.sock": node.api_path})]
+        function = re.search(r"(?m)^sql\(\).*", cls.PAGE.read_text())[0]
+        script = re.sub(r"(?<=--unix-socket )\S+", str(node.api_path), f"{function}\n{commands}")
+        return ["bash", "-ec", script.replace("sudo ", "")]
 
     @contextlib.contextmanager
     def database(self):
@@ -171,9 +173,11 @@ class RedisConsumer(Kind):
 
     def write(self, keys, size):
         self.for_each(keys, f"redis.call('SET', key, string.rep('x', {size}))")
+        # Otherwise the memory that a value takes depends on earlier commands.
+        self.age(keys, 0)
 
-    def age(self, keys):
-        self.for_each(keys, f"redis.call('RESTORE', key, 0, redis.call('DUMP', key), 'REPLACE', 'IDLETIME', {OLD_SECONDS})")
+    def age(self, keys, seconds=OLD_SECONDS):
+        self.for_each(keys, f"redis.call('RESTORE', key, 0, redis.call('DUMP', key), 'REPLACE', 'IDLETIME', {seconds})")
 
     def read(self, keys):
         self.for_each(keys, "redis.call('GET', key)")

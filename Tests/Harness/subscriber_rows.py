@@ -9,8 +9,8 @@ from privileges import needs_namespaces
 from subscriber_kinds import DISK_BYTES, OLD_SECONDS
 
 POLICY = "ttl=7d,window=100ms,jitter=0"
-# More than a subscriber's default of unanswered events.
-BACKLOG = 270
+# The long form has more than a subscriber's default of unanswered events.
+BACKLOG = 270 if SOAK else 30
 FAILING_SECONDS = 25 if SOAK else 8
 AWKWARD_KEYS = ["..", ".", "./dot", "dot", "a/../..", "/root", "a b", "ü", "a%2Fb", "a/b", "?size=1#", "{uuid}", '"', "-rf", "*",
                 "$(false);'", "first\nsecond", "null"]
@@ -71,7 +71,8 @@ class Oracle:
         gateway = GatewayClient(self.node)
         before = self.node.entries(cache)
         for key in keys:
-            (record,) = gateway.ask("/v3/kv/range", {"key": base64.b64encode(f"/leasehold/r/{cache}/{key}".encode()).decode()})["kvs"]
+            place = base64.b64encode(f"/leasehold/r/{cache}/{key}".encode()).decode()
+            (record,) = gateway.ask("/v3/kv/range", {"key": place})["kvs"]
             gateway.ask("/v3/lease/revoke", {"ID": record["lease"]})
 
         def are_evicted():
