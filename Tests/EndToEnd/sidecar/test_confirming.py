@@ -42,6 +42,7 @@ class Confirming(unittest.TestCase):
         self.hit("used")
         for _ in range(2):
             self.assertEqual(["stale", None, "stale"], [self.say(f"wip {seq}").get("code") for seq in (1, 2, 99)])
+            self.assertEqual("err", self.say(f"wip {2**64 - 1}")["t"])
             self.node.kill()
             self.node.start()
 

@@ -43,7 +43,8 @@ extension JournalWriter {
 
   /// Reads these items, as far as the journal has them. Numbers that are close to each other share one read.
   private func items(numbered sequences: [UInt64]) async throws(SidecarStoreError) -> [(UInt64, JournalItem)] {
-    let wanted = Set(sequences)
+    let head = head
+    let wanted = Set(sequences.filter { $0 <= head })
     var rest = wanted.sorted()[...]
     var found: [(UInt64, JournalItem)] = []
     while let start = rest.first {

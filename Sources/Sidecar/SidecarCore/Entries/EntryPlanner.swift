@@ -281,7 +281,8 @@ package struct EntryPlanner: Sendable {
     var after = Self.updated(record, by: registration)
     let outcome: EntryOutcome = isWritten && after != record ? .updated : .renewed
     // Some servers report each read as an upload, so only the first one after a cancelled eviction costs a write.
-    let followsUpload = record.isLastUseRegistration && stored.marker?.isPlain == true
+    let followsUpload =
+      record.isLastUseRegistration(nowMilliseconds: now.wallMilliseconds) && stored.marker?.isPlain == true
     if isWritten, !followsUpload {
       after.registeredAtMilliseconds = record.registeredAt(afterUploadAt: now.wallMilliseconds)
     }

@@ -17,9 +17,10 @@ extension EntryRecord {
     return milliseconds == registeredAtMilliseconds ? milliseconds + 1 : milliseconds
   }
 
-  /// Whether the last use in this record is the upload that has set its time of registration.
-  var isLastUseRegistration: Bool {
-    lastUse.map { (0...1).contains(registeredAtMilliseconds &- $0.at.wallMilliseconds) } ?? false
+  /// Whether the last use in this record is the upload that has set its time of registration. A record without a last
+  /// use may have been used until `nowMilliseconds`.
+  func isLastUseRegistration(nowMilliseconds: Int64) -> Bool {
+    (0...1).contains(registeredAtMilliseconds &- (lastUse?.at.wallMilliseconds ?? nowMilliseconds))
   }
 
   /// The record of the next generation, after a cancelled eviction.
