@@ -156,7 +156,7 @@ class Rows(Oracle):
         self.keep_checking(lambda: self.assertEqual(set(keys), set(self.node.entries("blobs", "evicting"))), 1)
         self.server.read(keys[:2])
         # A deletion that was confirmed before the hits has to fail too.
-        self.keep_checking(lambda: self.assertLessEqual(set(keys), set(self.server.stored())), 1)
+        self.wait(lambda: self.server.position()["unacked"] == 2, "the answers to the cancels")
         self.server.refuse_deletions(False)
         self.expect(keys[:2])
 
