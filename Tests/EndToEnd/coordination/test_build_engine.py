@@ -285,6 +285,27 @@ class RareTroubles(unittest.TestCase):
         wait_until(lambda: self.engine.effect("next"), "the next task", 60)
 
 
+class BesideACache(unittest.TestCase):
+    def test_it_neither_acknowledges_nor_delays_an_eviction_although_its_name_was_stored_for_all_events(self):
+        space = Workspace()
+        self.addCleanup(space.close)
+        engine = Engine(space, EmbeddedStore, ttl=30)
+        sidecar = engine.sidecar
+        former = sidecar.subscribe("build-engine")
+        former.expect("hello")
+        former.stop()
+        engine.start("scheduler-0").start("master-0")
+        self.assertEqual(200, sidecar.call("POST", "/v1/caches/objects/entries", [{"key": "k"}])[0])
+        self.assertEqual(202, sidecar.call("DELETE", "/v1/caches/objects/entries/k")[0])
+        engine.submit("later", "sleep 600", "after")
+        engine.cancel("after")
+        wait_until(lambda: engine.effect("later") == "cancelled", "the task's end", 60)
+        self.assertEqual(["k"], list(sidecar.entries("objects", "evicting")))
+        server = space.own(sidecar.subscribe("server", cache="objects"))
+        server.send({"op": "ack", "seq": server.expect("evict", key="k")["seq"]})
+        wait_until(lambda: not sidecar.entries("objects"), "the end of the entry", 60)
+
+
 class Story(unittest.TestCase):
     def test_it_is_told_to_its_end(self):
         self.tell(BUILD_ENGINE=engine())

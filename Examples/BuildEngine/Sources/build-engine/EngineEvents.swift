@@ -14,6 +14,8 @@ struct EngineEvents: Sendable {
   /// Tells the masters.
   let cancel: @Sendable (String) async throws -> Void
 
+  /// An acknowledged eviction counts as a deleted blob, so the engine must get none.
+  private static let kinds = "pipeline-cancel,confirm-timeout,confirm-resolved"
   private static let pause = Duration.milliseconds(500)
 
   private struct Event: Decodable {
@@ -43,7 +45,7 @@ struct EngineEvents: Sendable {
   private func connection() async throws {
     let channel = try await Lines.connect(socketPath: socketPath)
     try await channel.executeThenClose { lines, answers in
-      try await answers.write(ByteBuffer(string: "sub build-engine inflight=64\n"))
+      try await answers.write(ByteBuffer(string: "sub build-engine kinds=\(Self.kinds) inflight=64\n"))
       for try await line in lines where line.readableBytes > 0 {
         let event: Event = try Lines.decode(line)
         guard event.t != "err" else { throw Problem(String(buffer: line)) }
@@ -58,7 +60,7 @@ struct EngineEvents: Sendable {
   }
 
   private func carryOut(_ event: Event) async throws {
-    guard let id = event.id else { return }  // evictions are for the janitor
+    guard let id = event.id else { return }
     switch event.t {
     case "pipeline-cancel":
       try await cancellations.add(id)
