@@ -26,6 +26,20 @@ class Listeners(unittest.TestCase):
     def cancel(self, name):
         self.node.call("POST", f"/v1/pipelines/{name}/cancel", {"by": "test"})
 
+    def test_an_eviction_before_a_cancelled_pipeline_waits_for_the_first_subscriber(self):
+        runner, _ = self.subscribe("sub runner kinds=evict")
+        for key in ("rescued", "unused"):
+            self.node.call("POST", "/v1/caches/c/hits", [key])
+            self.node.call("DELETE", f"/v1/caches/c/entries/{key}")
+        self.node.call("POST", "/v1/caches/c/entries", [{"key": "rescued"}])
+        self.cancel("build")
+        runner.send("unsub forget")
+        wait_until(lambda: self.node.call("GET", "/v1/status")[1]["journal"]["first"] > 1, "the trimming of the journal")
+        store, hello = self.subscribe("sub store")
+        self.assertEqual(2, hello["first"])
+        store.expect("evict", key="unused")
+        store.expect("pipeline-cancel")
+
     def test_evictions_neither_wait_for_a_listener_nor_take_its_acknowledgement_for_a_deletion(self):
         store, _ = self.subscribe("sub store cache=c")
         runner, _ = self.subscribe("sub runner kinds=pipeline-cancel")

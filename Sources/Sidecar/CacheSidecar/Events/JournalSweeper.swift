@@ -47,16 +47,13 @@ struct JournalSweeper {
       let page = try await journal.items(from: position, limit: wanted)
       guard let last = page.last?.sequence else { break }
       // No entry records these notices, so they are kept for the first subscriber.
-      if isForNobody, let notice = page.first(where: { $0.item.isForWhoComesFirst }) {
-        position = notice.sequence
-        break
-      }
+      let notice = isForNobody ? page.first { $0.item.isForWhoComesFirst }?.sequence : nil
       let evictions = page.lazy.filter { !removed.contains($0.sequence) }.compactMap { sequence, item in
         item.eviction(sequence: sequence)
       }
       let owed = try await settle(Array(evictions))
       let cancelled = try await firstWithOpenCancel(Array(evictions), floor: floor)
-      if let kept = [owed, cancelled].compactMap(\.self).min() {
+      if let kept = [notice, owed, cancelled].compactMap(\.self).min() {
         position = kept
         break
       }
