@@ -77,6 +77,7 @@ let package = Package(
     .executable(name: "leasehold-lite", targets: ["leasehold-lite"]),
     .library(name: "EtcdClient", targets: ["EtcdClient"]),
     .library(name: "Coordination", targets: ["Coordination"]),
+    .library(name: "LeaseholdClient", targets: ["LeaseholdClient"]),
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
@@ -129,13 +130,17 @@ let package = Package(
       ]),
     shell("Node/Gateway", ["EtcdAPI", "Primitives", "TextFormats", "Wire", nioCore, nioPosix, protobuf]),
 
-    // etcd's API, and the two libraries
+    // etcd's API, and the libraries
     shell("Client/EtcdAPI", [nioCore, protobuf], exclude: ["Protos"]),
     shell("Client/EtcdCoding", ["Keyspace", "Primitives", nioCore]),
     shell(
       "Client/EtcdClient", ["EtcdAPI", "Primitives", "Wire", collections, logging, nioCore, nioPosix, protobuf]),
     pure("Client/CoordinationCore", ["Primitives"]),
     shell("Client/Coordination", ["CoordinationCore", "EtcdClient", "Primitives", lifecycle, logging]),
+    pure("Client/LeaseholdClientCore", ["Primitives", "TextFormats", collections]),
+    shell(
+      "Client/LeaseholdClient",
+      ["LeaseholdClientCore", "Primitives", "TextFormats", "Wire", lifecycle, logging, nioCore]),
 
     // The sidecar. Only its two drivers know the node or the client
     pure("Sidecar/AccessLogs", ["Primitives", "TextFormats"]),
@@ -295,6 +300,9 @@ let package = Package(
     tests("FolderCoreTests", ["FolderCore", "Primitives", "SpaceRule"]),
     tests("FolderIOTests", ["FolderCore", "FolderIO", "Primitives", "SystemCalls", "TestSupport", "ToolProfiles"]),
     tests("KeyspaceTests", ["Keyspace", "Primitives", "TestSupport"]),
+    tests("LeaseholdClientCoreTests", ["LeaseholdClientCore", "Primitives", "TextFormats"]),
+    tests(
+      "LeaseholdClientTests", ["LeaseholdClient", "TestSupport", "TextFormats", "Wire", lifecycle, logging, nioCore]),
     computingTests("LeasesTests", ["Leases", "Primitives"]),
     tests("LogStorageTests", ["LogFormat", "LogStorage", "Primitives", "TestSupport"]),
     tests("NodeChoiceTests", ["NodeChoice"]),
@@ -369,7 +377,7 @@ if let names = Context.environment["LEASEHOLD_ONLY"] {
 
 // Swift checks at run time that no two accesses to one variable overlap. The optimized build leaves the checks out of these
 // targets, where they have a measurable cost (docs/internals/tuning.md). Debug builds and `Config/compile --quick` have
-// them. The two libraries import none of these targets.
+// them. The libraries import none of these targets.
 let hotTargets = ["ClusterNode", "EtcdCoding", "FolderCleaner", "FolderIO", "Janitors", "Keyspace"]
 for target in package.targets where hotTargets.contains(target.name) {
   target.swiftSettings = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
@@ -399,8 +407,8 @@ for target in package.targets where target.name == "StateStorageTests" {
   target.linkerSettings = [.unsafeFlags(ownSync + lld), .linkedLibrary("mimalloc")]
 }
 
-// Examples/BuildEngine is a package of its own. Whoever has built everything here need not build it all again for that one:
-// `LEASEHOLD_EXAMPLES=1 swift build` makes its program too.
+// Examples/BuildEngine and Examples/SwiftCache are packages of their own. With `LEASEHOLD_EXAMPLES=1` their programs are
+// products here, so that the libraries need not be built again for each.
 if Context.environment["LEASEHOLD_EXAMPLES"] != nil {
   let sources = "Examples/BuildEngine/Sources"
   package.dependencies.append(.package(url: "https://github.com/swiftlang/swift-subprocess", from: "1.0.2"))
@@ -413,7 +421,7 @@ if Context.environment["LEASEHOLD_EXAMPLES"] != nil {
     .executableTarget(
       name: "build-engine",
       dependencies: [
-        "RedisTasks", "Coordination", "EtcdClient", arguments, logging, nioCore, nioPosix, lifecycle,
+        "RedisTasks", "Coordination", "EtcdClient", "LeaseholdClient", arguments, logging, nioCore, nioPosix, lifecycle,
         .product(name: "Subprocess", package: "swift-subprocess"),
       ], path: "\(sources)/build-engine", swiftSettings: unoptimized()),
   ]

@@ -10,7 +10,8 @@ from pathlib import Path
 from harness import REPOSITORY, leasehold
 
 # Each library with the modules that declare its interface.
-LIBRARIES = {"EtcdClient": ["EtcdClient"], "Coordination": ["Coordination", "CoordinationCore"]}
+LIBRARIES = {
+    "EtcdClient": ["EtcdClient"], "Coordination": ["Coordination", "CoordinationCore"], "LeaseholdClient": ["LeaseholdClient"]}
 
 
 def build_folder():
@@ -26,6 +27,8 @@ def lists():
     """{name of a library: {declaration: [promises]}}"""
     if not are_built():
         raise AssertionError(f"{build_folder()} holds no Modules: name a program in its build folder with LEASEHOLD")
+    if not (build_folder() / "Modules/LeaseholdClient.swiftmodule").exists():
+        raise AssertionError(f"{build_folder()} lacks a library that the program does not use: Config/compile --target LeaseholdClient")
     return {library: declarations(library) for library in LIBRARIES}
 
 

@@ -31,7 +31,7 @@ def lines(items):
 
 def broken(promised, present):
     """A line for each item of the current lists that was removed or whose promises have changed."""
-    return [line for name in present for line in broken_in(name, promised[name], present[name])]
+    return [line for name in present for line in broken_in(name, promised.get(name, {}), present[name])]
 
 
 def broken_in(name, promised, present):

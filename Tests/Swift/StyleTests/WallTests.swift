@@ -50,6 +50,12 @@ struct WallTests {
     }
   }
 
+  @Test("The library for cache servers needs neither the sidecar's code nor etcd's messages")
+  func clientLibrary() {
+    #expect(
+      Self.reached(from: "LeaseholdClient") == ["LeaseholdClientCore", "PKI", "Primitives", "TextFormats", "Wire"])
+  }
+
   @Test("Janitors and adapters know the sidecar's protocols, and not the sidecar")
   func tools() {
     for target in ["Cleaning", "Adapters"].flatMap(Self.targets) {

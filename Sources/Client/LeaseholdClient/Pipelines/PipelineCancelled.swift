@@ -1,0 +1,14 @@
+/// The error with which ``PipelineClient/run(_:operation:)`` ends when its pipeline is cancelled.
+public struct PipelineCancelled: Error, Hashable, Sendable, CustomStringConvertible {
+  /// The ID of the pipeline.
+  public let pipeline: String
+  /// The name that came with the cancel, which nobody has verified. It may be empty.
+  public let by: String
+  /// The note that came with the cancel. It may be empty.
+  public let note: String
+
+  /// One line for people.
+  public var description: String {
+    "pipeline \(pipeline) is cancelled" + (by.isEmpty ? "" : " by \(by)") + (note.isEmpty ? "" : ": \(note)")
+  }
+}
