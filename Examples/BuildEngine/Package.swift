@@ -21,6 +21,7 @@ let package = Package(
         "RedisTasks",
         .product(name: "Coordination", package: "leasehold"),
         .product(name: "EtcdClient", package: "leasehold"),
+        .product(name: "LeaseholdClient", package: "leasehold"),
         .product(name: "ArgumentParser", package: "swift-argument-parser"),
         .product(name: "Logging", package: "swift-log"),
         .product(name: "NIOCore", package: "swift-nio"),

@@ -77,7 +77,7 @@ class Engine:
         self.timeline.touch()
         self.common = [
             "--redis", f"127.0.0.1:{self.redis.port}", "--timeline", self.timeline, "--cacert", pki.authority, "--cert",
-            pki.certificate("operator"), "--key", pki.key("operator")]
+            pki.certificate("operator"), "--key", pki.key("operator"), "--api", self.sidecar.api_path]
         self.schedulers, self.masters, self.walls = {}, {}, {}
         self.pushed = 0
         self.starts = 0
@@ -89,11 +89,10 @@ class Engine:
             if name not in self.walls:
                 self.walls[name] = [self.space.own(Wall(member.port)) for member in self.store.members]
             endpoints = [f"https://127.0.0.1:{wall.port}" for wall in self.walls[name]]
-            own = ["--ttl", str(self.ttl), "--events", self.sidecar.events_path]
         else:
-            endpoints, own = self.store.endpoints(), ["--ttl", str(self.ttl)]
+            endpoints = self.store.endpoints()
         process = Background(self.space, f"{name}-{self.starts}", [
-            engine(), kind, "--name", name, "--endpoints", ",".join(endpoints), *self.common, *own])
+            engine(), kind, "--name", name, "--endpoints", ",".join(endpoints), *self.common, "--ttl", str(self.ttl)])
         self.space.own(process)
         (self.schedulers if kind == "scheduler" else self.masters)[name] = process
         return self
@@ -129,11 +128,9 @@ class Engine:
         return self.redis.call("HGET", "engine:effects", name)
 
     def cancel(self, pipeline):
-        """Returns after the leader has notified all masters."""
         status, answer = self.sidecar.call("POST", f"/v1/pipelines/{pipeline}/cancel", {"by": "ada"})
         if status >= 300:
             raise AssertionError(answer)
-        wait_until(lambda: self.told(f"pipeline {pipeline} is cancelled"), "the cancellation", 60)
 
 
 class Rounds(unittest.TestCase):
@@ -263,7 +260,8 @@ class RareTroubles(unittest.TestCase):
     def test_a_task_that_reaches_its_master_behind_the_cancellation(self):
         self.engine.cancel("outrun")
         task = json.loads(self.engine.task("late", "echo > $0", "outrun"))
-        self.assertEqual(self.ask_master(operation="run", attempt=1, task=task)["outcome"], "cancelled")
+        self.assertEqual(self.ask_master(operation="run", attempt=1, task=task)["outcome"], "done")
+        self.assertEqual(self.engine.effect("late"), "cancelled")
         self.assertFalse((self.space / "out-late").exists())
 
     def test_a_parked_task_has_all_its_attempts_again(self):
@@ -283,6 +281,22 @@ class RareTroubles(unittest.TestCase):
         wait_until(lambda: redis.call("KEYS", "engine:processing:*") == [], "empty hands", 60)
         self.engine.submit("next", "echo > $0")
         wait_until(lambda: self.engine.effect("next"), "the next task", 60)
+
+
+class Approvals(unittest.TestCase):
+    def test_the_next_leader_learns_of_a_decision_that_came_between_two_leaders(self):
+        space = Workspace()
+        self.addCleanup(space.close)
+        engine = Engine(space, EmbeddedStore).start("scheduler-0").start("master-0")
+        for name in ("approve", "reject"):
+            engine.redis.call("HSET", "engine:awaiting", name, engine.task(name, "echo > $0"))
+        wait_until(lambda: len(engine.sidecar.call("GET", "/v1/confirmations")[1]["confirmations"]) == 2, "the questions", 60)
+        engine.schedulers["scheduler-0"].stop()
+        for name in ("approve", "reject"):
+            self.assertEqual(200, engine.sidecar.call("POST", f"/v1/confirmations/{name}/{name}", {})[0])
+        engine.start("scheduler-1")
+        wait_until(lambda: engine.effect("approve") and engine.told("reject is rejected"), "both outcomes", 60)
+        self.assertIsNone(engine.effect("reject"))
 
 
 class BesideACache(unittest.TestCase):

@@ -1,5 +1,6 @@
 import ArgumentParser
 import EtcdClient
+import LeaseholdClient
 import Logging
 import NIOPosix
 
@@ -22,6 +23,7 @@ struct CommonOptions: ParsableArguments {
   @Option(help: "CA bundle of the cluster (PEM).") var cacert: String?
   @Option(help: "Certificate to show (PEM).") var cert: String?
   @Option(help: "Its key (PEM).") var key: String?
+  @Option(help: "The socket of the sidecar's API.") var api: String
   @Option(help: "Redis, as HOST:PORT.") var redis: String
   @Option(help: "The file that all processes tell in what they do.") var timeline: String
 
@@ -30,6 +32,8 @@ struct CommonOptions: ParsableArguments {
     configuration.tls = EtcdClientConfiguration.TLS(authoritiesFile: cacert, certificateFile: cert, keyFile: key)
     return try EtcdClient(configuration, eventLoopGroup: MultiThreadedEventLoopGroup.singleton, logger: logger)
   }
+
+  var pipelines: PipelineClient { PipelineClient(at: .socket(api), logger: logger) }
 
   var logger: Logger {
     var logger = Logger(label: name)

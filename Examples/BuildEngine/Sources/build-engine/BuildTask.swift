@@ -7,6 +7,8 @@ struct BuildTask: Codable, Sendable {
   /// Program and arguments; `{out}` stands for a file that becomes `output` when the command has succeeded.
   var command: [String]
   var output: String
+  /// The time for a person's decision, if the task waits for one.
+  var confirmSeconds: Int?
 
   init(_ bytes: [UInt8]) throws {
     self = try JSONDecoder().decode(BuildTask.self, from: Data(bytes))
@@ -25,15 +27,12 @@ struct MasterRequest: Codable, Sendable {
     case withdraw
     /// Answer when nothing of a lower token's is worked on, and will not be.
     case fence
-    /// Stop what belongs to a pipeline.
-    case cancel
   }
 
   var operation: Operation
   var token: Int64
   var task: BuildTask?
   var attempt: Int?
-  var pipeline: String?
 }
 
 /// Its answer, a line of JSON.

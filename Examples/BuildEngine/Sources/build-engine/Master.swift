@@ -6,7 +6,6 @@ actor Master {
   private struct Work {
     var attempt: Int
     var token: Int64
-    var pipeline: String
     var task: Task<MasterAnswer, Never>
   }
 
@@ -48,9 +47,6 @@ actor Master {
       accept(request.token)
       await stop { $1.token < request.token }
       return .released
-    case .cancel:
-      await stop { $1.pipeline == request.pipeline }
-      return .released
     }
   }
 
@@ -64,7 +60,7 @@ actor Master {
     guard running.count < slots, running[task.id] == nil else { return .refused("busy") }
     timeline.tell("works on \(task.id), attempt \(attempt), token \(token)")
     let work = Task { [runner] in await runner.run(task, token: token) }
-    running[task.id] = Work(attempt: attempt, token: token, pipeline: task.pipeline, task: work)
+    running[task.id] = Work(attempt: attempt, token: token, task: work)
     let answer = await work.value
     running[task.id] = nil
     timeline.tell("\(answer.outcome.rawValue) \(task.id)\(answer.reason.map { ": \($0)" } ?? "")")

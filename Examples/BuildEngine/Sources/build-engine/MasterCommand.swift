@@ -19,7 +19,7 @@ struct MasterCommand: AsyncParsableCommand {
     let client = try common.client(common.logger)
     let runner = TaskRunner(
       name: common.name, effects: FencedEffects(BuildEngine.name, address: common.redis),
-      cancellations: Cancellations(address: common.redis))
+      pipelines: common.pipelines, timeline: timeline)
     let master = Master(common.name, slots: slots, runner: runner, timeline: timeline)
     let listener = try await Lines.listen(host: "127.0.0.1")
     let address = "127.0.0.1:\(listener.channel.localAddress!.port!)"

@@ -1,12 +1,8 @@
 import Coordination
 import NIOCore
-import RedisTasks
 
 /// How the leading scheduler talks to masters.
 struct MasterTransport: TaskTransport {
-  let cancellations: Cancellations
-  let effects: FencedEffects
-
   func perform(_ dispatched: DispatchedTask, at worker: ServiceInstance) async throws -> TaskOutcome {
     let task: BuildTask
     do { task = try BuildTask(dispatched.payload) } catch { return .failed("it cannot be read: \(error)") }
@@ -16,16 +12,7 @@ struct MasterTransport: TaskTransport {
     switch answer.outcome {
     case .done: return .done
     case .refused: return .refused
-    case .cancelled where try await cancellations.contains(task.pipeline): return try await cancelled(task, dispatched)
     case .failed, .cancelled, .released: return .failed(answer.reason ?? answer.outcome.rawValue)
-    }
-  }
-
-  /// A cancelled task is done with: that is its effect.
-  private func cancelled(_ task: BuildTask, _ dispatched: DispatchedTask) async throws -> TaskOutcome {
-    switch try await effects.apply("cancelled", of: task.id, fencingToken: dispatched.fencingToken) {
-    case .applied, .alreadyApplied: .done
-    case .fenced: .refused
     }
   }
 
@@ -38,10 +25,6 @@ struct MasterTransport: TaskTransport {
 
   func fence(below fencingToken: Int64, at worker: ServiceInstance) async throws {
     try await released(worker, MasterRequest(operation: .fence, token: fencingToken))
-  }
-
-  func cancel(_ pipeline: String, token: Int64, at worker: ServiceInstance) async throws {
-    try await released(worker, MasterRequest(operation: .cancel, token: token, pipeline: pipeline))
   }
 
   private func released(_ worker: ServiceInstance, _ request: MasterRequest) async throws {
@@ -58,19 +41,5 @@ struct MasterTransport: TaskTransport {
       for try await line in answers { return try Lines.decode(line) }
       throw Problem("\(worker.id) has hung up")
     }
-  }
-}
-
-/// Pipelines that were cancelled, in Redis.
-struct Cancellations: Sendable {
-  private let key = "\(BuildEngine.name):cancelled"
-  private let connection: RedisConnection
-
-  init(address: String) { connection = RedisConnection(address) }
-
-  func add(_ pipeline: String) async throws { try await connection.send("SADD", key, pipeline) }
-
-  func contains(_ pipeline: String) async throws -> Bool {
-    try await connection.send("SISMEMBER", key, pipeline).integer == 1
   }
 }

@@ -11,7 +11,6 @@ struct SchedulerCommand: AsyncParsableCommand {
 
   @OptionGroup var common: CommonOptions
   @Option(help: "Seconds after which another takes over from a leader that died.") var ttl = 60
-  @Option(help: "The sidecar's event socket.") var events: String
 
   func run() async throws {
     let timeline = try Timeline(common.name, path: common.timeline)
@@ -20,10 +19,11 @@ struct SchedulerCommand: AsyncParsableCommand {
     let election = Election(
       BuildEngine.election, client: client, options: TenureOptions(ttl: .seconds(ttl)), logger: logger)
     let masters = ServiceDirectory(service: BuildEngine.service, client: client, logger: logger)
-    let leadership = Leadership(common, events: events, masters: masters, timeline: timeline, logger: logger)
+    let leadership = Leadership(common, masters: masters, timeline: timeline, logger: logger)
     let elected = ElectedService(election, value: common.name, logger: logger) { try await leadership.lead($0) }
+    let former = FormerSubscriber(socketPath: common.api, logger: logger)
     let group = ServiceGroup(
-      services: [masters, Following(election: election, name: common.name, timeline: timeline), elected],
+      services: [former, masters, Following(election: election, name: common.name, timeline: timeline), elected],
       gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
     try await group.run()
     await client.close()
@@ -49,28 +49,20 @@ private struct Following: Service {
 private final class Leadership: Sendable {
   private static let claimInterval = Duration.milliseconds(100)
 
-  private let masters: ServiceDirectory
-  private let transport: MasterTransport
   private let dispatcher: TaskDispatcher
   private let effects: FencedEffects
-  private let cancellations: Cancellations
   private let timeline: Timeline
   private let logger: Logger
-  private let eventsPath: String
-  private let redis: String
+  private let common: CommonOptions
 
-  init(_ common: CommonOptions, events: String, masters: ServiceDirectory, timeline: Timeline, logger: Logger) {
-    self.masters = masters
+  init(_ common: CommonOptions, masters: ServiceDirectory, timeline: Timeline, logger: Logger) {
     self.timeline = timeline
     self.logger = logger
-    eventsPath = events
-    redis = common.redis
+    self.common = common
     effects = FencedEffects(BuildEngine.name, address: common.redis)
-    cancellations = Cancellations(address: common.redis)
-    transport = MasterTransport(cancellations: cancellations, effects: effects)
     dispatcher = TaskDispatcher(
       queue: RedisTaskQueue(BuildEngine.name, address: common.redis) { BuildTask.id(in: $0) },
-      balancer: Balancer(masters, strategy: .leastOutstanding), transport: transport, logger: logger)
+      balancer: Balancer(masters, strategy: .leastOutstanding), transport: MasterTransport(), logger: logger)
   }
 
   /// Until the tenure is lost, which cancels it.
@@ -80,24 +72,13 @@ private final class Leadership: Sendable {
     do {
       try await withThrowingTaskGroup(of: Void.self) { group in
         group.addTask { try await self.dispatcher.run(fencingToken: tenure.fencingToken) }
-        group.addTask { try await self.events(tenure).follow() }
+        group.addTask { try await Approvals(self.common, timeline: self.timeline).run() }
         group.addTask { try await self.claim(tenure) }
         defer { group.cancelAll() }
         try await group.next()
       }
     } catch CoordinationError.superseded(let later) {
       logger.warning("superseded", metadata: ["token": "\(later)"])
-    }
-  }
-
-  private func events(_ tenure: Tenure) -> EngineEvents {
-    EngineEvents(
-      socketPath: eventsPath, redis: RedisConnection(redis), cancellations: cancellations, timeline: timeline,
-      logger: logger
-    ) { [masters, transport] pipeline in
-      for master in masters.instances {
-        try await transport.cancel(pipeline, token: tenure.fencingToken, at: master)
-      }
     }
   }
 
