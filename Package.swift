@@ -425,4 +425,17 @@ if Context.environment["LEASEHOLD_EXAMPLES"] != nil {
         .product(name: "Subprocess", package: "swift-subprocess"),
       ], path: "\(sources)/build-engine", swiftSettings: unoptimized()),
   ]
+
+  package.dependencies.append(
+    .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []))
+  let ofServer: [Target.Dependency] = [
+    "LeaseholdClient", arguments, nioPosix, .product(name: "_NIOFileSystem", package: "swift-nio"),
+    .product(name: "Hummingbird", package: "hummingbird"),
+  ]
+  package.targets += [
+    .executableTarget(name: "swift-cache", dependencies: ofServer, path: "Examples/SwiftCache/Sources/swift-cache"),
+    // For Tests/Benchmarks/run --only library
+    .executableTarget(name: "bare-cache", dependencies: ofServer + [lifecycle], path: "Tests/Benchmarks/BareCache"),
+    .executableTarget(name: "hit-flood", dependencies: ["LeaseholdClient"], path: "Tests/Benchmarks/HitFlood"),
+  ]
 }

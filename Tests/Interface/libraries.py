@@ -28,7 +28,7 @@ def lists():
     if not are_built():
         raise AssertionError(f"{build_folder()} holds no Modules: name a program in its build folder with LEASEHOLD")
     if not (build_folder() / "Modules/LeaseholdClient.swiftmodule").exists():
-        raise AssertionError(f"{build_folder()} lacks a library that the program does not use: Config/compile --target LeaseholdClient")
+        raise AssertionError(f"{build_folder()} lacks a library: run Config/compile --target LeaseholdClient")
     return {library: declarations(library) for library in LIBRARIES}
 
 
