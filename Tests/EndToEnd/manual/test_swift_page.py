@@ -1,5 +1,6 @@
 """The Swift code of the manual is the code that the tests compile and run."""
 
+import textwrap
 import unittest
 
 from harness import REPOSITORY
@@ -17,6 +18,11 @@ class SwiftPage(unittest.TestCase):
             *fenced("docs/swift-server.md", "Use the members of a cluster", "swift"),
             *fenced("docs/swift-server.md", "Cancels and confirmations", "swift")]
         self.assertIn("\n".join(blocks), compiled)
+
+    def test_the_swift_tests_have_the_block_of_the_readme(self):
+        compiled = (REPOSITORY / "Tests/Swift/LeaseholdClientTests/ReadmeExample.swift").read_text()
+        (block,) = fenced("README.md", "Hits and callbacks", "swift")
+        self.assertIn(textwrap.indent(block, "  "), compiled)
 
     def test_the_example_is_short_enough_to_copy(self):
         self.assertLessEqual(sum(len(path.read_text().splitlines()) for path in EXAMPLE.iterdir()), 150)
