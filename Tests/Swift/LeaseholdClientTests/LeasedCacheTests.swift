@@ -135,6 +135,9 @@ private struct Hindered: BlobStore {
       try await running(cache()) {
         let line = try await log.onlyError()
         #expect(line.contains("another server has the subscriber's name server-blobs"))
+        try await until {
+          try await node.list("/v1/findings", "findings").contains { $0["kind"] == .text("shared-name") }
+        }
       }
     }
   }

@@ -112,6 +112,11 @@ package final class EventHub: Sendable {
   /// The subscribers with `expire=`. It takes a few seconds until those of other sidecars are known.
   package var expiringSubscribers: Set<String> { expiringNames.names }
 
+  /// Another connection has taken this name from a program that was waiting for events.
+  package func noteDisplaced(_ name: String) {
+    turns.withLock { $0.noteDisplaced(name, at: context.clock.monotonicMilliseconds()) }
+  }
+
   /// See `Checkup.sharedNames`.
   package var sharedNames: [String: String] {
     turns.withLock { $0.shared(at: context.clock.monotonicMilliseconds()) }.mapValues { $0.joined(separator: ", ") }
@@ -334,7 +339,7 @@ package final class EventHub: Sendable {
       await service.learn(record)
     } else {
       if await service.isAttached {
-        turns.withLock { $0.noteDisplacedFromElsewhere(name, at: context.clock.monotonicMilliseconds()) }
+        noteDisplaced(name)
       }
       await dropService(name)
     }

@@ -26,8 +26,8 @@ package struct NameTurns: Sendable {
     uses[name] = use
   }
 
-  /// A connection to another sidecar has ended the one that was here.
-  package mutating func noteDisplacedFromElsewhere(_ name: String, at now: Int64) {
+  /// A newer connection has ended a poll, or one to another sidecar has ended the stream that was here.
+  package mutating func noteDisplaced(_ name: String, at now: Int64) {
     if let machine = uses[name]?.machine { note(name, from: machine, displaces: true, at: now) }
   }
 

@@ -31,6 +31,8 @@ final class EventPoll {
 
   /// It takes a moment to read the journal and to check which evictions are due, even if the caller does not want to wait.
   private static let shortestWait = TimeAmount.milliseconds(250)
+  /// An older poll may be one that its client has given up behind a proxy, so its end does not show a second program.
+  private static let shortestClientPatience = TimeAmount.seconds(2)
 
   private let hub: EventHub
   private let connection: UInt64
@@ -92,6 +94,8 @@ final class EventPoll {
   }
 
   private func finish(_ outcome: PollSink.Outcome, _ service: SubscriberService) {
+    let isYoung = attached.map { eventLoop.now - $0.at < Self.shortestClientPatience } ?? false
+    if case .closed = outcome, isYoung, !isAbandoned { hub.noteDisplaced(service.name) }
     timer?.cancel()
     attached = nil
     hub.leaderWatch.forget(connection)
