@@ -11,7 +11,8 @@ import LeaseholdClient
       exit(64)
     }
     let cache = LeasedCache("blobs", at: .socket(CommandLine.arguments[1]), store: HitFlood())
-    let service = Task { try await cache.run() }
+    // The loop never leaves the main actor, so a task of that actor would not start.
+    let service = Task.detached { try await cache.run() }
     for step in 0..<steps {
       for number in 0..<count / steps { cache.hit("cas/e3b0c44298fc1c149afbf4c8996fb924/\(step)/\(number)") }
       var usage = rusage()
