@@ -80,6 +80,15 @@ class Reports(unittest.TestCase):
         self.assertLessEqual(server.free, 17)
         self.assertEqual([], self.faults())
 
+    def test_postponed_evictions_on_a_full_disk_are_a_fault(self):
+        self.start("c")
+        server = Server(self.node, "a", free=0)
+        server.store(88)
+        server.is_postponing = True
+        self.serve([server], lambda: "still waiting" in str(self.faults()), "the fault")
+        server.is_postponing = False
+        self.serve([server], lambda: server.free >= 15 and not self.faults(), "the end of the fault")
+
     def test_a_full_disk_does_not_empty_another_server(self):
         self.start("c")
         full, other = Server(self.node, "a", free=5), Server(self.node, "b", free=20)

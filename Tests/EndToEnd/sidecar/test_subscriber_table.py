@@ -4,7 +4,8 @@ import time
 import unittest
 
 from harness import Background, run
-from subscriber_kinds import ExecJanitor, FileServer, Guide, RedisConsumer
+from privileges import needs_namespaces
+from subscriber_kinds import DISK_BYTES, OLD_SECONDS, ExecJanitor, FileServer, Guide, RedisConsumer
 from subscriber_rows import Rows, names
 from task_pages import fenced, filled
 
@@ -53,6 +54,17 @@ class OfTheGuide(Rows, unittest.TestCase):
 
 class OfTheCacheServer(Rows, unittest.TestCase):
     kind = FileServer
+
+    @needs_namespaces
+    def test_the_entries_of_a_lost_volume_do_not_keep_the_disk_full(self):
+        self.begin(has_small_disk=True)
+        self.server.report("entries", [{"key": key, "size": 80_000, "idle": 2 * OLD_SECONDS // 3} for key in names("lost", 60)])
+        keys = self.seed(names("k", 90), size=80_000)
+        self.server.leave_free(0.05)
+        self.command("set", "size=free=15%", "--yes")
+        self.wait(lambda: self.server.free_bytes() >= 0.15 * DISK_BYTES, "enough free space")
+        self.assertGreater(len(self.expect_agreement()), len(keys) - 25)
+        self.expect_health()
 
     def test_a_name_that_was_stored_for_all_caches_keeps_its_position(self):
         self.begin()

@@ -72,6 +72,20 @@ import Testing
     expectFreed(world)
   }
 
+  @Test("Entries whose blobs were lost with a volume do not keep the new volume full", arguments: seeds)
+  func lostVolume(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: world.draw(70...100))
+    world.servers[0].countsDeletions = true
+    let nobody = 1
+    world.fill { _ in nobody }
+    while world.upload(to: 0) {}
+    world.run(seconds: 60)
+    #expect(world.freeBytes[0] >= ServerWorld.floorBytes / 2)
+    #expect(world.freeBytes[0] < ServerWorld.floorBytes)
+    #expect(!world.isStalled)
+  }
+
   enum Ownership: CaseIterable {
     case none, newest, oldest, mixed
   }

@@ -17,6 +17,11 @@ struct DiskRound: Sendable {
     var postponedEntries: Int64
     /// The caches have a subscriber that is not short of space, and that may own the evicted blobs.
     var hasBystander: Bool
+    /// The caches have no other subscriber at all.
+    var isAlone: Bool
+
+    /// The entries need more space than is in use on the disk, as after the loss of a volume.
+    var hasLostBlobs: Bool { Double(live.bytes) > totalBytes - freeBytes }
   }
 
   /// A blob may take only this part of its size on a disk that compresses.
@@ -45,6 +50,13 @@ struct DiskRound: Sendable {
 
   func postponedPart(at after: Reading) -> Double {
     max(0, Double(after.postponedEntries - before.postponedEntries) / entries)
+  }
+
+  /// Whether the only server has answered all evictions, and says that it had next to nothing to delete.
+  func hasFoundNoBlobs(at after: Reading) -> Bool {
+    guard after.isAlone, postponedPart(at: after) == 0 else { return false }
+    guard let earlier = before.deletedBytes, let later = after.deletedBytes, later >= earlier else { return false }
+    return later - earlier < bytes * Self.compressedShare
   }
 
   /// From 0, if the round was futile, to 1. `isFirst`: this is the first reading since the server has answered.

@@ -43,6 +43,8 @@ struct EvictionPace: Sendable {
   /// The first of the rounds that have not helped since the last one that has.
   private var firstFutile: (trial: Trial, sinceMilliseconds: Int64)?
   private var lastRoundMilliseconds: Int64?
+  /// The last round has removed entries whose blobs were lost. That costs nothing, and clears the way to the blobs that exist.
+  private var isClearingLostBlobs = false
 
   /// Takes a reading from after the server's answers to the last round.
   mutating func judge(by reading: DiskRound.Reading) {
@@ -57,7 +59,9 @@ struct EvictionPace: Sendable {
     let now = reading.atMilliseconds
     let isLate = now - since > Self.memoryMilliseconds
     if isLate, reading.hasBystander, futilePart > 0 { return }
-    let helpful = trial.round.helpfulPart(at: reading, isFirst: now == since)
+    let expectsLostBlobs = isClearingLostBlobs || trial.round.before.hasLostBlobs
+    isClearingLostBlobs = expectsLostBlobs && trial.round.hasFoundNoBlobs(at: reading)
+    let helpful = isClearingLostBlobs ? 1 : trial.round.helpfulPart(at: reading, isFirst: now == since)
     guard helpful >= 1 else {
       let futile = max(0, 1 - helpful - trial.round.postponedPart(at: reading))
       phase = .doubted(trial, sinceMilliseconds: since, futilePart: futile)

@@ -144,6 +144,7 @@ struct ServerDisks: Sendable {
       freeInodes: mean { $0.disk?.inodes?.free }, deletedBytes: mayBeShared ? nil : sum { $0.deletedBytes },
       live: own.reduce(into: EntryAmount()) { $0 += $1.cache.live },
       postponedEntries: own.reduce(0) { $0 + $1.cache.postponed.entries },
-      hasBystander: own.reduce(0) { $0 + max(1, $1.cache.subscriberCount) } > own.count + shortOthers.count)
+      hasBystander: own.reduce(0) { $0 + max(1, $1.cache.subscriberCount) } > own.count + shortOthers.count,
+      isAlone: own.allSatisfy { $0.cache.subscriberCount <= 1 })
   }
 }

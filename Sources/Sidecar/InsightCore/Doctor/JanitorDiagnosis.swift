@@ -15,6 +15,8 @@ struct JanitorDiagnosis {
 
   /// An idle janitor reports three times as often.
   private static let stuckMilliseconds: Int64 = 60_000
+  /// How long an eviction may wait while a server's disk is below its hard mark.
+  private static let urgentMilliseconds: Int64 = 10_000
 
   var findings: [Finding] {
     if cache.folders.contains(where: \.isDryRun) { return [dryRun] }
@@ -207,6 +209,13 @@ struct JanitorDiagnosis {
         return Finding(
           .fault(.fullCacheDisk), cache.name, .disk, "\(text); the last deletions have freed next to nothing",
           remedy: "snapshots, hard links, reflinks or open files hold the blocks: remove them. Old entries still go")
+      }
+      let isBelowHardMark = free < floor?.hardMark(ofDisk: disk.totalBytes) ?? 0
+      let hasLateEvictions = cache.owedMilliseconds ?? 0 > Self.urgentMilliseconds
+      if janitor.isOfServer, isBelowHardMark, hasLateEvictions {
+        return Finding(
+          .fault(.fullCacheDisk), cache.name, .disk, "\(text); the evictions that should free it are still waiting",
+          remedy: "see the server's log. A database may need some free space even to delete")
       }
       if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
         text += ", less than size=free=\(floor.shortText)"
