@@ -87,11 +87,8 @@ class Builds(Site):
         sizes = self.files("st_size")
         self.assertEqual(set(kept), set(sizes))
         self.wait(lambda: {key: entry["size"] for key, entry in survivor.entries("blobs").items()} == sizes, "the entries")
-        # A member counts the changes of the others only at its start, and every hour.
-        if not victim.is_alive:
-            victim.start()
-        self.wait(lambda: victim.totals("blobs") == {"live": len(sizes), "evicting": 0}, "totals that equal the disk")
-        self.assertEqual(sum(sizes.values()), victim.call("GET", "/v1/caches/blobs")[1]["bytes"]["live"])
+        self.wait(lambda: survivor.totals("blobs") == {"live": len(sizes), "evicting": 0}, "totals that equal the disk")
+        self.wait(lambda: survivor.call("GET", "/v1/caches/blobs")[1]["bytes"]["live"] == sum(sizes.values()), "equal bytes")
         self.assertNotIn(" error ", self.server.text())
 
 

@@ -18,6 +18,8 @@ package final class InsightKeeper: Sendable {
   /// The pause between two counts is this many times as long as a count.
   private static let countShare: Int64 = 500
   private static let minCountPause: Int64 = 10_000
+  /// A slower count has mostly waited, as for a new leader. That wait must not delay the next count.
+  private static let leastCountedPerMillisecond: Int64 = 10
   /// At least this many entries are counted in a millisecond. The last count may have found far fewer than there are now.
   private static let countedPerMillisecond: Int64 = 1_000
   private static let minuteMilliseconds: Int64 = 60_000
@@ -117,7 +119,9 @@ package final class InsightKeeper: Sendable {
   func wantsCount(after passed: Int64) -> Bool {
     let state = state.withLock { $0 }
     let entries = context.caches.totals.withLock { $0.totals.values.reduce(0) { $0 + $1.liveEntries } }
-    let expected = max(state.countTook, entries / Self.countedPerMillisecond)
+    let evicting = context.caches.totals.withLock { $0.totals.values.reduce(0) { $0 + $1.evictingEntries } }
+    let work = min(state.countTook, (entries + evicting) / Self.leastCountedPerMillisecond)
+    let expected = max(work, entries / Self.countedPerMillisecond)
     guard passed >= max(Self.minCountPause, expected * Self.countShare) else { return false }
     if hasCompany { return true }
     return context.caches.values.contains { $0.insight.update { $0.wantsCount(at: $1) } }
