@@ -285,9 +285,10 @@ class Messages(Nodes):
 class Guesses(Nodes):
     def test_each_obvious_word_names_the_right_command(self):
         guesses = {
-            "status": "doctor", "version": "--version", "serve": "node", "server": "node", "run": "node", "list": "ls", "get": "show",
-            "renew k": "hit", "delete k": "evict", "cancel p": "pipeline cancel", "approve c": "confirm approve", "init": "cluster init",
-            "backup": "snapshot save", "--config f": "node --config-file", "ls --config=f": "node --config-file", "STATUS": "doctor"}
+            "status": "doctor", "STATUS": "doctor", "version": "--version", "serve": "node", "server": "node", "run": "node",
+            "list": "ls", "get": "show", "renew k": "hit", "delete k": "evict", "cancel p": "pipeline cancel",
+            "approve c": "confirm approve", "init": "cluster init", "backup": "snapshot save",
+            "--config f": "node --config-file", "ls --config=f": "node --config-file"}
         for guess, command in guesses.items():
             done = self.typed(*guess.split())
             self.assertEqual(64, done.returncode)

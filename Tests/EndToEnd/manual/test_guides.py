@@ -173,8 +173,8 @@ class Guides(unittest.TestCase):
     def test_ci_engine(self):
         """The same commands beside the package, beside a node without a cache, and on attached machines with their roles."""
         self.machine.install("redis-server")
-        self.machine.check("systemctl start redis-server; usermod -aG leasehold ada")
-        self.addCleanup(self.machine.check, "systemctl stop redis-server; gpasswd -d ada leasehold")
+        self.machine.check("systemctl start redis-server")
+        self.addCleanup(self.machine.check, "systemctl stop redis-server")
         shell = another_shell(self.space, self.machine, "ada")
         shell.paste("cd $(mktemp -d)")
         self.use_ci_engine(shell)
