@@ -26,7 +26,7 @@ class Pods(unittest.TestCase):
         self.addCleanup(self.space.close)
         self.ca = self.space / "ca"
         (commands,), _ = blocks(PAGE, section)
-        issuing = "\n".join(line for line in commands.splitlines() if line.startswith("leasehold pki"))
+        issuing = "\n".join(line for line in commands.splitlines() if "leasehold pki" in line)
         check("bash", "-ec", f'leasehold() {{ "{leasehold()}" "$@"; }}; ca={self.ca}\n{issuing}')
         files = {
             secret: {key: (self.ca / path).read_text()
