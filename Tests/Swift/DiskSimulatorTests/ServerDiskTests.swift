@@ -23,7 +23,8 @@ import Testing
     let world = try ServerWorld(seed: seed)
     for _ in 0..<serverCount { world.addServer(onDisk: 0, freePercent: world.draw(0...14)) }
     world.fill { _ in world.draw(0...serverCount - 1) }
-    world.run(seconds: 30)
+    // The servers take turns, and each begins with small rounds.
+    world.run(seconds: 20 + 10 * serverCount)
     expectFreed(world)
   }
 
@@ -106,6 +107,8 @@ import Testing
     let receiver = world.draw(0...1)
     world.run(seconds: Self.hour) { if world.second < world.blobCount / 4 { world.upload(to: receiver) } }
     #expect(world.evicted.count { $0.owner == 1 } * 10 < world.live.count + world.evicted.count)
+    // A probe that has just helped ends the fault until the next ones have failed.
+    for _ in 0..<120 where !world.isStalled { world.run(seconds: 1) }
     #expect(world.isStalled == (world.freeBytes[0] < ServerWorld.floorBytes))
   }
 

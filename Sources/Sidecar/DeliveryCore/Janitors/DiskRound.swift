@@ -84,10 +84,12 @@ struct DiskRound: Sendable {
     func part(of amount: Double, rise: Double, uploaded: Int64) -> Double {
       Self.part(of: amount, rise: rise, uploaded: Double(uploaded), at: after, isFull: isFull, isFirst: isFirst)
     }
+    // Without sizes, a few uploads less may fill the same space.
+    let refill = after.hasBystander ? entries : entries * (1 - Self.trifleShare)
     let bySpace =
       bytes > 0
       ? part(of: bytes, rise: rise, uploaded: uploads.bytes)
-      : part(of: entries, rise: rise > 0 ? entries : 0, uploaded: uploads.entries)
+      : part(of: refill, rise: rise > 0 ? entries : 0, uploaded: uploads.entries)
     // A server may subtract the uploads that wait, and then reports 0 until they fit.
     let isCutOff = before.freeBytes == 0 || after.freeBytes == 0
     let needsInodes = resource == .inodes || isCutOff || bytes / entries < Self.smallBlobBytes
@@ -109,7 +111,8 @@ struct DiskRound: Sendable {
     let addsUp = abs(rise + uploaded - amount) <= amount * trifleShare
     let hasFallen = rise <= -amount * trifleShare
     let mayBeRefilled = isFirst && (isFull || rise >= amount * trifleShare)
-    return addsUp && (hasFallen || mayBeRefilled) ? 1 : visible / amount
+    let showsUploads = hasFallen || mayBeRefilled
+    return addsUp && showsUploads ? 1 : visible / amount
   }
 
   /// Beside a bystander, whatever is missing may have been that server's blobs.
