@@ -98,7 +98,7 @@ let package = Package(
     pure("Base/NodeChoice", []),
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/FreedMemory", []),
-    shell("Base/CommandSupport", ["CLinux", "SystemCalls"]),
+    shell("Base/CommandSupport", ["CLinux", "Primitives", "SystemCalls"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
     shell(
       "Base/Wire", ["CNghttp2", "CZlib", "PKI", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),

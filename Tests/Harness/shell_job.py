@@ -42,13 +42,17 @@ class ShellJob:
     def signal_group(self, number):
         os.killpg(int(self.read("job.pid")), number)
 
-    def signal_all(self, number):
-        """Signals one process after the other, as systemd stops a unit."""
+    def processes(self):
+        """The job and its descendants, each parent before its children."""
         pairs = [line.split() for line in run("ps", "-eo", "pid=,ppid=").stdout.splitlines()]
         found = [int(self.read("job.pid"))]
         for process in found:
             found += [int(child) for child, parent in pairs if int(parent) == process]
-        for process in found:
+        return found
+
+    def signal_all(self, number):
+        """Signals one process after the other, as systemd stops a unit."""
+        for process in self.processes():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(process, number)
 

@@ -52,6 +52,9 @@ package struct ChildProcess {
     return all
   }
 
+  /// Whether a signal has ended the process with this wait status.
+  package static func wasKilled(status: Int32) -> Bool { status & 0x7f != 0 }
+
   /// Converts a wait status to a shell's exit code: the process's own, or 128 plus the signal.
   package static func exitCode(ofStatus status: Int32) -> Int32 {
     let signal = status & 0x7f

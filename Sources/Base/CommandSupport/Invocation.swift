@@ -46,6 +46,13 @@ package enum Invocation {
     return texts.map { text in (0...).lazy.map { UInt8(truncatingIfNeeded: text[$0]) }.prefix { $0 != 0 }.map(\.self) }
   }
 
+  /// Erases all but the first arguments, both for this process and for `ps` and `pkill -f`.
+  package static func eraseArguments(keeping count: Int) {
+    guard let first = leasehold_arguments() else { return }
+    let texts = (0...).lazy.map { first[$0] }.prefix { $0 != nil }.compactMap(\.self)
+    for text in texts.dropFirst(count) { memset(text, 0, strlen(text)) }
+  }
+
   /// The bytes of a path that was derived from an argument. Each name that is not UTF-8 is as the user has typed it.
   package static func typedBytes(of path: String) -> [UInt8] {
     guard path.unicodeScalars.contains("\u{fffd}") else { return Array(path.utf8) }

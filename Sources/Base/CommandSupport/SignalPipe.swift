@@ -5,9 +5,17 @@ import Synchronization
 private let arrivals = Atomic<Int32>(-1)
 /// The signals that have come, as bits.
 private let receivedSignals = Atomic<UInt64>(0)
+private let serviceManagerID = Atomic<pid_t>(-1)
+/// A byte in the pipe has the signal's number in so many bits, and the sender above them.
+private let numberBits: UInt8 = 5
 
 /// Receives the signals that are meant for a wrapped command, and SIGCHLD. A process can have only one.
 package struct SignalPipe: Sendable {
+  package struct Arrival: Sendable {
+    package let number: Int32
+    package let sender: SignalSender
+  }
+
   package static let stopping = [SIGHUP, SIGINT, SIGQUIT, SIGTERM]
   /// An ignored signal is passed on too, because the command may have asked for it since.
   package static let relayed = stopping + [SIGUSR1, SIGUSR2, SIGALRM, SIGPIPE, SIGCONT, SIGWINCH]
@@ -22,27 +30,48 @@ package struct SignalPipe: Sendable {
     // A handler must not be the first to touch a global variable.
     receivedSignals.store(0, ordering: .relaxed)
     arrivals.store(ends.write, ordering: .relaxed)
-    for number in Self.relayed + [SIGCHLD] {
-      signal(number) { number in
-        let savedError = errno
-        receivedSignals.bitwiseOr(1 << number, ordering: .relaxed)
-        var byte = UInt8(truncatingIfNeeded: number)
-        _ = write(arrivals.load(ordering: .relaxed), &byte, 1)
-        errno = savedError
-      }
+    serviceManagerID.store(SignalSender.serviceManagerID, ordering: .relaxed)
+    var action = sigaction()
+    action.sa_flags = SA_SIGINFO | SA_RESTART
+    action.__sigaction_handler.sa_sigaction = { number, details, _ in
+      if let details { report(number, details.pointee) }
     }
+    for number in Self.relayed + [SIGCHLD] { sigaction(number, &action, nil) }
   }
 
-  /// The signals that have asked this process to stop. One that the caller has set to be ignored interrupts nothing.
+  /// The signals that have asked this process to stop.
   package static var interruptions: [Int32] {
     let received = receivedSignals.load(ordering: .relaxed)
-    return stopping.filter { received & 1 << $0 != 0 && !Invocation.ignores($0) }
+    return stopping.filter { received & 1 << $0 != 0 && asksToStop($0) }
+  }
+
+  /// A signal that the caller has set to be ignored interrupts nothing.
+  static func asksToStop(_ number: Int32) -> Bool { stopping.contains(number) && !Invocation.ignores(number) }
+
+  /// Counts a signal as received.
+  /// - Returns: whether it has come before.
+  @discardableResult static func note(_ number: Int32) -> Bool {
+    let bit: UInt64 = 1 << number
+    return receivedSignals.bitwiseOr(bit, ordering: .relaxed).oldValue & bit != 0
   }
 
   /// The signals since the last call. A negative time waits for the next one.
-  package func take(waitingMilliseconds time: Int32 = 0) -> [Int32] {
-    readNumbers(from: descriptor, waitingMilliseconds: time)
+  package func take(waitingMilliseconds time: Int32 = 0) -> [Arrival] {
+    readNumbers(from: descriptor, waitingMilliseconds: time).map { byte in
+      Arrival(number: byte % (1 << numberBits), sender: SignalSender(rawValue: UInt8(byte) >> numberBits) ?? .unknown)
+    }
   }
+}
+
+/// The signal handler.
+private func report(_ number: Int32, _ details: siginfo_t) {
+  let sender = SignalSender(details, serviceManagerID: serviceManagerID.load(ordering: .relaxed))
+  let hasComeBefore = SignalPipe.note(number)
+  if case .outerGuardInDoubt = sender, hasComeBefore { return }
+  let savedError = errno
+  var byte = UInt8(truncatingIfNeeded: number) | sender.rawValue << numberBits
+  _ = write(arrivals.load(ordering: .relaxed), &byte, 1)
+  errno = savedError
 }
 
 /// Each byte in the pipe is one number. Returns none after the time, or at the pipe's end.

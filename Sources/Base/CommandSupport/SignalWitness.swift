@@ -2,12 +2,11 @@ import CLinux
 import Glibc
 
 /// A child process that only reports the signals that reach it. A signal does not say who else has got it.
-package struct SignalWitness {
-  package let id: pid_t
-  /// Becomes readable at a report.
-  package let descriptor: Int32
+struct SignalWitness {
+  private let id: pid_t
+  private let descriptor: Int32
 
-  package init() throws(CommandFailure) {
+  init() throws(CommandFailure) {
     let reports = try ChildProcess.pipe()
     defer { close(reports.write) }
     descriptor = reports.read
@@ -16,11 +15,11 @@ package struct SignalWitness {
   }
 
   /// The signals since the last call.
-  package func take(waitingMilliseconds time: Int32 = 0) -> [Int32] {
+  func take(waitingMilliseconds time: Int32 = 0) -> [Int32] {
     readNumbers(from: descriptor, waitingMilliseconds: time)
   }
 
-  package func end() {
+  func end() {
     kill(id, SIGKILL)
     while waitpid(id, nil, 0) < 0, errno == EINTR {}
   }

@@ -1,11 +1,13 @@
 import CLinux
 import Glibc
+import Primitives
 
 /// A command that runs as under `env`, while this process stays to do something after it. The command gets the same bytes, the same
-/// ignored and blocked signals, and each signal once. A process can have only one.
+/// ignored and blocked signals, and each signal. A process can have only one.
 ///
 /// A signal to the process group reaches the command by itself, and one to this process alone has to be passed on. A signal does not
-/// say which it was. So a second child, the witness, stays in the group and reports the signals that reach it too.
+/// say which it was. So a second child, the witness, stays in the group and reports the signals that reach it too. The
+/// sender may have picked only these two processes, so a request to stop is passed on all the same if the command goes on.
 package struct WrappedCommand {
   package enum End: Equatable, Sendable {
     case code(Int32)
@@ -27,6 +29,8 @@ package struct WrappedCommand {
   private let signals: SignalPipe
   /// What the witness has reported, and this process has not got yet.
   private var witnessed: [Int32] = []
+  /// The requests to stop that the command may have missed, and when it gets them.
+  private var doubts: [Int32: ContinuousClock.Instant] = [:]
 
   /// Whether a signal has asked for a stop. A command may then end early with code 0.
   package static var wasInterrupted: Bool { !SignalPipe.interruptions.isEmpty }
@@ -66,8 +70,9 @@ package struct WrappedCommand {
         throw CommandFailure("cannot get the command's exit status: \(String(cString: strerror(errno)))")
       }
       meanwhile()
-      let numbers = signals.take(waitingMilliseconds: Self.pollMilliseconds)
-      for number in numbers where number != SIGCHLD && !hasReachedCommand(number) { kill(id, number) }
+      let arrivals = signals.take(waitingMilliseconds: Self.pollMilliseconds)
+      for arrival in arrivals where arrival.number != SIGCHLD { passOn(arrival) }
+      settleDoubts()
     }
     let signal = status & 0x7f
     return signal == 0 ? .code(ChildProcess.exitCode(ofStatus: status)) : .signal(signal)
@@ -90,12 +95,35 @@ package struct WrappedCommand {
     }
   }
 
-  private mutating func hasReachedCommand(_ number: Int32) -> Bool {
-    while !witnessed.contains(number) {
-      let reported = witness.take(waitingMilliseconds: Self.witnessMilliseconds)
-      if reported.isEmpty { break }
-      witnessed += reported
+  private mutating func passOn(_ arrival: SignalPipe.Arrival) {
+    let seemsDelivered = hasReachedCommand(arrival.number)
+    if !seemsDelivered { kill(id, arrival.number) }
+    if !seemsDelivered || arrival.sender != .unknown { doubts[arrival.number] = nil }
+  }
+
+  private mutating func settleDoubts() {
+    hearWitness(waitingMilliseconds: 0)
+    for (number, time) in doubts where time <= .now {
+      doubts[number] = nil
+      witnessed.removeAll { $0 == number }
+      // If only the witness has got the signal, the job counts as interrupted too.
+      SignalPipe.note(number)
+      SignalSender.sendAsGuard(number, to: id, isInDoubt: true)
     }
+  }
+
+  /// - Returns: whether the witness has reported a signal.
+  @discardableResult private mutating func hearWitness(waitingMilliseconds time: Int32) -> Bool {
+    let reported = witness.take(waitingMilliseconds: time)
+    witnessed += reported
+    for number in reported where SignalPipe.asksToStop(number) && doubts[number] == nil {
+      doubts[number] = .now + .milliseconds(SignalDoubt.patienceMilliseconds)
+    }
+    return !reported.isEmpty
+  }
+
+  private mutating func hasReachedCommand(_ number: Int32) -> Bool {
+    while !witnessed.contains(number), hearWitness(waitingMilliseconds: Self.witnessMilliseconds) {}
     guard let index = witnessed.firstIndex(of: number) else { return false }
     witnessed.remove(at: index)
     return getpgid(id) == getpgrp()

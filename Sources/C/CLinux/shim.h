@@ -63,7 +63,10 @@ static inline long leasehold_peer_user(int socket) {
   return result == 0 ? (long)credentials[1] : -1;
 }
 
-// Swift has no fork, because its runtime cannot be used in the child.
+// Swift has no fork, because its runtime cannot be used in the child if the parent has several threads.
+
+/// Only for a process with one thread.
+static inline int leasehold_fork(void) { return fork(); }
 
 /// Starts a program as `env` does, with these signals ignored and blocked. It is killed when the calling thread ends. If it cannot
 /// be executed, the child writes errno as one byte to `failures`. The child's ID, or -1 and errno.

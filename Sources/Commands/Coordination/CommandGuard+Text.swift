@@ -6,6 +6,7 @@ extension CommandGuard.Notice {
   var text: String {
     switch self {
     case .overdue: "stopping the command, because its lease was not renewed in time"
+    case .guardKilled: "stopping all processes of the command, because its guard was killed"
     case .wrapperEnded: "stopping the command, because the leasehold process that started it has died"
     case .waiting(let left, let milliseconds):
       "the command has ended; waiting up to \(Self.rounded(milliseconds)) for what it has left: \(Self.names(left))"

@@ -4,7 +4,8 @@ import Glibc
 import Primitives
 
 /// The process between a wrapper, such as `leasehold lock`, and its command. It carries out the actions of a
-/// `CommandGuard`, so the command ends in time even if the wrapper is suspended or killed.
+/// `CommandGuard`, so the command ends in time even if the wrapper is suspended or killed. Its parent is the
+/// `GuardWitness`.
 ///
 /// It has one thread. So when it learns that a signal to the group has ended the command, its own handler has run.
 struct GuardProcess {
@@ -13,16 +14,22 @@ struct GuardProcess {
   static let word = "guard"
   private static let maxOrderBytes = 4_096
 
-  private let signals: SignalPipe
+  private let commandWords = Invocation.wrappedWords
   private let timer: Int32
   private var core: CommandGuard
   /// Nil when the wrapper has ended.
   private var orders: Int32?
   private var partialOrder: [UInt8] = []
-  private var witness: SignalWitness?
+  private var witness: GuardWitness
   private var command: pid_t?
+  /// Children that /proc may hide, with their names.
+  private var knownChildren: [pid_t: String] = [:]
   /// Messages wait until standard error takes them, because a full pipe must not hold up a deadline.
   private var messages: [String] = []
+
+  static var systemFailure: CommandFailure {
+    CommandFailure("cannot guard a command: \(String(cString: strerror(errno)))")
+  }
 
   /// Returns only if this process is not a guard. Call it before the first thread starts.
   static func runIfNamed() {
@@ -48,17 +55,14 @@ struct GuardProcess {
     core = CommandGuard(purpose, ignoring: Set(SignalPipe.stopping.filter(Invocation.ignores).map(Signal.init)))
     leasehold_signal_at_parent_death(0)
     leasehold_name_thread(Descendants.guardName)
-    leasehold_adopt_orphans()
+    // If `pkill -f NAME` matched the guard, it would look like a signal to all processes.
+    Invocation.eraseArguments(keeping: 2)
     // Job control suspends the command, but not its deadlines.
     for number in [SIGTSTP, SIGTTIN, SIGTTOU] { signal(number, SIG_IGN) }
-    signals = try SignalPipe()
-    var none = sigset_t()
-    pthread_sigmask(SIG_SETMASK, &none, nil)
-    let witness = try SignalWitness()
-    setpgid(witness.id, witness.id)
-    self.witness = witness
+    witness = try GuardWitness()
     timer = timerfd_create(CLOCK_BOOTTIME, Int32(TFD_CLOEXEC | TFD_NONBLOCK))
-    guard timer >= 0 else { throw CommandFailure("cannot guard a command: \(String(cString: strerror(errno)))") }
+    guard timer >= 0 else { throw Self.systemFailure }
+    if let code = witness.codeOfKilledGuard { handle(.takeover(witness.handover.pointee, code: code)) }
   }
 
   private mutating func turn() {
@@ -77,7 +81,7 @@ struct GuardProcess {
   private func wait() {
     var setting = itimerspec(it_interval: timespec(), it_value: BootClock.timerValue(of: core.nextDeadline))
     timerfd_settime(timer, Int32(TFD_TIMER_ABSTIME), &setting, nil)
-    let sources = [orders, timer, signals.descriptor, witness?.descriptor].compactMap(\.self)
+    let sources = [orders, timer, witness.signals.descriptor, witness.reports].compactMap(\.self)
     var waits = sources.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
     if !messages.isEmpty { waits.append(Self.roomForMessages) }
     poll(&waits, nfds_t(waits.count), -1)
@@ -87,11 +91,18 @@ struct GuardProcess {
 
   private mutating func readEvents() {
     readOrders()
-    while case let numbers = signals.take(), !numbers.isEmpty {
-      for number in numbers where StopRequest.isForCommand(number) { handle(.signal(Signal(number), .group)) }
+    while case let arrivals = witness.signals.take(), !arrivals.isEmpty {
+      for arrival in arrivals where StopRequest.isForCommand(arrival.number) { note(arrival) }
       reap()
     }
-    for number in witness?.take() ?? [] { handle(.signal(Signal(number), .everyone)) }
+    for number in witness.take() { handle(.signal(Signal(number), .everyone)) }
+  }
+
+  private mutating func note(_ arrival: SignalPipe.Arrival) {
+    let signal = Signal(arrival.number)
+    handle(.signal(signal, .group, isProven: arrival.sender == .terminal))
+    // The guard is never the main process of a unit.
+    if arrival.sender == .serviceManager { handle(.signal(signal, .everyone, isProven: true)) }
   }
 
   private mutating func readOrders() {
@@ -113,10 +124,11 @@ struct GuardProcess {
   @discardableResult private mutating func reap() -> Bool {
     while true {
       var status: Int32 = 0
-      switch waitpid(-1, &status, WNOHANG) {
+      let id = waitpid(-1, &status, WNOHANG)
+      knownChildren[id] = nil
+      switch id {
       case -1: return false
       case 0: return true
-      case witness?.id: witness = nil
       case command: handle(.commandEnded(code: ChildProcess.exitCode(ofStatus: status)))
       default: handle(.orphanEnded)
       }
@@ -124,11 +136,13 @@ struct GuardProcess {
   }
 
   private mutating func findDescendants() -> Descendants {
-    guard let command else { return Descendants([]) }
-    let found = ProcessTree.descendants(withCommand: command).filter { $0.id != witness?.id }
-    guard found.isEmpty else { return Descendants(found) }
-    witness.take()?.end()
-    return Descendants([], hasUnseen: reap())
+    guard reap() else { return Descendants([]) }
+    var found = ProcessTree.descendants(withCommand: command, known: knownChildren)
+    if found.isEmpty, reap() {
+      for id in HiddenChildren.find() where knownChildren[id] == nil { knownChildren[id] = "hidden by /proc" }
+      found = ProcessTree.descendants(withCommand: command, known: knownChildren)
+    }
+    return Descendants(found, hasUnseen: found.isEmpty && reap())
   }
 
   // MARK: Actions
@@ -139,20 +153,22 @@ struct GuardProcess {
     for action in actions {
       switch action {
       case .start: start()
-      case .send(let signal, let process): Self.send(signal, to: process)
+      case .send(let signal, let process, let isInDoubt): Self.send(signal, to: process, isInDoubt: isInDoubt)
       case .say(let notice): messages.append(notice.text)
       case .exit(let code):
-        witness?.end()
         printMessages()
         exit(code)
       }
     }
+    witness.handover.pointee = core.handover(at: time)
   }
 
   private mutating func start() {
     do {
-      let id = try WrappedCommand.start(Invocation.wrappedWords)
+      let id = try WrappedCommand.start(commandWords)
       command = id
+      knownChildren[id] = String(
+        decoding: commandWords[0].split(separator: UInt8(ascii: "/")).last ?? [], as: UTF8.self)
       handle(.commandStarted(id: id))
     } catch {
       messages.append(error.reason)
@@ -161,14 +177,12 @@ struct GuardProcess {
   }
 
   /// sudo takes no signal from its own process group, to which the guard belongs. So a shell in another group sends it.
-  private static func send(_ signal: Signal, to process: Descendants.Process) {
+  static func send(_ signal: Signal, to process: Descendants.Process, isInDoubt: Bool) {
+    let mayBeSudo = process.isSudo || process.isHidden
     let words = ["sh", "-c", "kill -\(signal.number) \(process.id) 2>/dev/null"]
-    guard process.isSudo, signal != .kill,
+    guard mayBeSudo, signal != .kill,
       let sender = try? ChildProcess("sh", words, environment: ChildProcess.environment, group: 0)
-    else {
-      kill(process.id, signal.number)
-      return
-    }
+    else { return SignalSender.sendAsGuard(signal.number, to: process.id, isInDoubt: isInDoubt) }
     while waitpid(sender.id, nil, 0) < 0, errno == EINTR {}
   }
 

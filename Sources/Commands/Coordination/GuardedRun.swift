@@ -1,12 +1,16 @@
+import CLinux
 import Coordination
 import CoordinationCore
 import FoundationEssentials
 import Glibc
 import LogStorage
+import Primitives
 
 /// The command after `--`, which runs under a `GuardProcess`, seen from the wrapper that has started it.
 final class GuardedRun: Sendable {
+  /// The process that becomes the `GuardWitness`, and exits with the guard.
   private let guardID: pid_t
+  private let startTime = BootClock.now
   private let orders: Int32
 
   /// Starts the guard, and passes signals on to it. The command itself starts with the order `free` or `until`.
@@ -26,6 +30,7 @@ final class GuardedRun: Sendable {
     // watchdog is meant for any process.
     if ProcessInfo.processInfo.environment["WATCHDOG_PID"] == String(getpid()) { words.append("WATCHDOG_PID") }
     let arguments = (words + ["--"]).map { Array($0.utf8) } + Invocation.wrappedWords
+    leasehold_adopt_orphans()
     do { guardID = try WrappedCommand.start(arguments) } catch {
       throw CommandFailure("cannot start the command's guard: \(error.reason)")
     }
@@ -46,15 +51,41 @@ final class GuardedRun: Sendable {
     var thread: DedicatedThread?
     defer { thread?.join() }
     return await withCheckedContinuation { continuation in
-      thread = DedicatedThread(name: "guard") { [guardID] in
+      thread = DedicatedThread(name: "guard") { [self] in
         var status: Int32 = 0
         while waitpid(guardID, &status, 0) < 0, errno == EINTR {}
-        if status == SIGKILL {
-          Console.complain("leasehold: the command was killed with its guard, process \(guardID)")
-        }
+        if ChildProcess.wasKilled(status: status) { endWithoutWitness() }
         continuation.resume(returning: ChildProcess.exitCode(ofStatus: status))
       }
     }
+  }
+
+  /// The guard stops the command if it is alive. Otherwise, this process has inherited the rest, and kills it.
+  private func endWithoutWitness() {
+    send(.stop(graceMilliseconds: CommandGuard.graceMilliseconds))
+    // A pipe reports an error when its last reader has ended.
+    var pipeEnd = pollfd(fd: orders, events: 0, revents: 0)
+    while poll(&pipeEnd, 1, CommandGuard.graceMilliseconds) < 0, errno == EINTR {}
+    var rounds = KillRounds()
+    while case let left = orphans(), !left.isEmpty {
+      var actions: [CommandGuard.Action] = []
+      let now = BootClock.now
+      let next = rounds.enforce(now, on: Descendants(left), at: now, &actions)
+      for case .send(let signal, let process, _) in actions { GuardProcess.send(signal, to: process, isInDoubt: false) }
+      for case .say(let notice) in actions { Console.complain("leasehold: \(notice.text)".printable) }
+      poll(nil, 0, Int32(next.milliseconds - now.milliseconds))
+    }
+    Console.complain("leasehold: the command was killed with its guard, process \(guardID)")
+  }
+
+  /// After `exec leasehold …`, this process also has the older children of a script. Those are not the command's.
+  private func orphans() -> [Descendants.Process] {
+    let all = ProcessTree.descendants(withCommand: nil)
+    var older: Set<Int32> = []
+    for process in all where process.startedBy <= startTime || older.contains(process.parent) {
+      older.insert(process.id)
+    }
+    return all.filter { !older.contains($0.id) }
   }
 }
 

@@ -1,4 +1,5 @@
 import CoordinationCore
+import FoundationEssentials
 import Glibc
 
 /// Reads the tree of processes from /proc.
@@ -7,7 +8,7 @@ enum ProcessTree {
   private struct Status {
     /// Positions after the name.
     enum Field: Int {
-      case state, parent, group, session
+      case state, parent
       case threads = 17
       case startTicks = 19
     }
@@ -45,31 +46,51 @@ enum ProcessTree {
   }
 
   /// The living descendants of this process, each parent before its children.
-  static func descendants(withCommand command: pid_t) -> [Descendants.Process] {
+  /// - Parameter known: children that have not been reaped, with their names. They count even if /proc hides them.
+  static func descendants(withCommand command: pid_t?, known: [pid_t: String] = [:]) -> [Descendants.Process] {
     var children = childrenByParent()
+    let listed = Set(children[getpid(), default: []].map(\.id))
+    let hidden = known.filter { !listed.contains($0.key) }
     var found: [Status] = []
-    var next = [getpid()]
+    var next = [getpid()] + hidden.keys
     while let id = next.popLast() {
       let own = children.removeValue(forKey: id) ?? []
       found += own
       next += own.map(\.id)
     }
+    let processes = hidden.map { hiddenProcess($0.key, name: $0.value) } + found.filter(\.isAlive).map(process)
     // The command itself may have begun a session.
-    let sessions = [getsid(0), command].map { Int64($0) }
-    return found.filter(\.isAlive).map { status in
-      var process = Descendants.Process(id: status.id, parent: pid_t(status.number(.parent)), name: status.name)
-      process.startedBy = BootClock.time(ofTicks: status.number(.startTicks) + 1)
-      process.isInGroup = status.number(.group) == getpgrp()
-      process.isInSession = sessions.contains(status.number(.session))
-      process.isSuspended = status.text(.state) == "T"
-      process.isForeign = kill(status.id, 0) != 0 && errno == EPERM
+    let sessions = [getsid(0), command]
+    return processes.map { process in
+      var process = process
+      process.isInGroup = getpgid(process.id) == getpgrp()
+      process.isInSession = sessions.contains(getsid(process.id))
+      process.isForeign = kill(process.id, 0) != 0 && errno == EPERM
       return process
     }
   }
 
+  private static func process(_ status: Status) -> Descendants.Process {
+    var process = Descendants.Process(id: status.id, parent: pid_t(status.number(.parent)), name: status.name)
+    process.startedBy = BootClock.time(ofTicks: status.number(.startTicks) + 1)
+    process.isSuspended = status.text(.state) == "T"
+    return process
+  }
+
+  private static func hiddenProcess(_ id: pid_t, name: String) -> Descendants.Process {
+    var process = Descendants.Process(id: id, parent: getpid(), name: name)
+    process.isHidden = true
+    return process
+  }
+
+  /// In the /proc of another process namespace, the IDs mean other processes.
+  private static var isOwnNamespace: Bool {
+    (try? FileManager.default.destinationOfSymbolicLink(atPath: "/proc/self")) == String(getpid())
+  }
+
   private static func childrenByParent() -> [pid_t: [Status]] {
     var children: [pid_t: [Status]] = [:]
-    guard let folder = opendir("/proc") else { return [:] }
+    guard isOwnNamespace, let folder = opendir("/proc") else { return [:] }
     defer { closedir(folder) }
     while let entry = readdir(folder) {
       let name = withUnsafePointer(to: &entry.pointee.d_name) {

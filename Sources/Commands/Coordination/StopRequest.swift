@@ -24,7 +24,8 @@ final class StopRequest: Sendable {
       var none = sigset_t()
       pthread_sigmask(SIG_SETMASK, &none, nil)
       while true {
-        for number in signals.take(waitingMilliseconds: -1) where Self.isForCommand(number) { self.receive(number) }
+        let numbers = signals.take(waitingMilliseconds: -1).map(\.number)
+        for number in numbers where Self.isForCommand(number) { self.receive(number) }
       }
     }
   }

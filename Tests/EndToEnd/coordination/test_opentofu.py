@@ -1,5 +1,6 @@
 """OpenTofu inside a script saves its state and releases its state lock after a cancel, after Ctrl-C and after a lost lock."""
 
+import signal
 import threading
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -74,6 +75,9 @@ class OpenTofu(unittest.TestCase):
 
     def test_ctrl_c(self):
         self.check(self.pipeline + self.lock, ShellJob.interrupt, "SIGINT")
+
+    def test_sigterm_to_the_group(self):
+        self.check(self.pipeline + self.lock, lambda job: job.signal_group(signal.SIGTERM), "143")
 
     def test_a_lock_that_cannot_be_renewed(self):
         self.check(self.lock, lambda _: self.node.kill(), "75")

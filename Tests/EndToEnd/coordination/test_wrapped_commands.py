@@ -115,9 +115,9 @@ class WithNode(unittest.TestCase):
     def start(self, name, words, script, has_terminal=False):
         return self.space.own(ShellJob(self.space / name, [*words, "sh", "-c", script], has_terminal))
 
-    def assert_steady(self, observe, expected):
+    def assert_steady(self, observe, expected, quiet_seconds=QUIET_SECONDS):
         wait_until(lambda: observe() == expected, lambda: f"{expected}, instead of {observe()},")
-        end = time.monotonic() + QUIET_SECONDS
+        end = time.monotonic() + quiet_seconds
         wait_until(lambda: observe() != expected or time.monotonic() > end, "the end of the quiet time")
         self.assertEqual(expected, observe())
 

@@ -42,7 +42,7 @@ struct CommandGuardTests {
       var world = GuardWorld.running(.lock)
       world.fork()
       for _ in 1...presses {
-        world.handle(.signal(.interrupt, .group))
+        world.handle(.signal(.interrupt, .group, isProven: true))
         world.end(command, code: 130)
         world.handle(.order(.signal(.interrupt)))
         world.pass(milliseconds: 1_000)
@@ -184,14 +184,14 @@ private struct GuardTrial {
     world.handle(isDead ? .wrapperEnded : .order(.stop(graceMilliseconds: Int32(grace))))
   }
 
-  /// One signal from outside. Its sightings come in any order, and processes end in between.
+  /// One signal from a known sender. Its sightings come in any order, and processes end in between.
   private mutating func request() throws {
     try pass(0)
     guard world.exitCode == nil else { return }
     let signal = [Signal.interrupt, .quit, .terminate][Int(draw(0...2))]
     let reach = [SignalReach.wrapper, .group, .everyone][Int(draw(0...2))]
     var sightings = [CommandGuard.Event](repeating: .order(.signal(signal)), count: Int(draw(1...2)))
-    sightings += [SignalReach.group, .everyone].filter { $0 <= reach }.map { .signal(signal, $0) }
+    sightings += [SignalReach.group, .everyone].filter { $0 <= reach }.map { .signal(signal, $0, isProven: true) }
     firstRequest = firstRequest ?? world.now
     for sighting in sightings.shuffled(using: &random) {
       world.handle(sighting)

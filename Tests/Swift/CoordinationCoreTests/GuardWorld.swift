@@ -53,6 +53,22 @@ struct GuardWorld {
     if wasChild { handle(id == Self.command ? .commandEnded(code: code) : .orphanEnded) }
   }
 
+  /// A signal from an unknown sender, which the wrapper, the guard or the witness sees.
+  mutating func send(_ signal: Signal, seenBy sightings: [SignalReach]) {
+    for reach in sightings { handle(reach == .wrapper ? .order(.signal(signal)) : .signal(signal, reach)) }
+  }
+
+  /// The command dies with the guard, and the witness takes over.
+  mutating func killGuard() {
+    let handover = core.handover(at: now)
+    processes.removeAll { $0.id == Self.command }
+    for index in processes.indices where processes[index].parent == Self.command {
+      processes[index].parent = Self.guardID
+    }
+    core = CommandGuard(.lock, ignoring: [])
+    handle(.takeover(handover, code: Signal.kill.exitCode))
+  }
+
   mutating func pass(milliseconds: Int64) {
     let end = now.advanced(byMilliseconds: milliseconds)
     while exitCode == nil, core.nextDeadline <= end {
@@ -68,10 +84,10 @@ struct GuardWorld {
     for action in actions {
       switch action {
       case .start: handle(.commandStarted(id: fork("sh", from: Self.guardID)))
-      case .send(.kill, let process):
+      case .send(.kill, let process, _):
         firstKill = firstKill ?? now
         end(process.id, code: Signal.kill.exitCode)
-      case .send(let signal, let process): deliveries.append(Delivery(signal: signal, id: process.id))
+      case .send(let signal, let process, _): deliveries.append(Delivery(signal: signal, id: process.id))
       case .say(let notice): notices.append(notice)
       case .exit(let code): exitCode = code
       }

@@ -17,24 +17,29 @@ package struct CommandGuard: Sendable {
 
   package enum Event: Sendable {
     case order(GuardOrder)
-    case signal(Signal, SignalReach)
+    /// The reach is proven if the sender is known to signal all of these processes.
+    case signal(Signal, SignalReach, isProven: Bool = false)
     case commandStarted(id: Int32)
     /// The code is a shell's. A command that cannot be started ends too.
     case commandEnded(code: Int32)
     case orphanEnded
     case wrapperEnded
+    /// The first event of a guard that takes the place of a killed one. It exits with this code.
+    case takeover(Handover, code: Int32)
     case deadline(Descendants)
   }
 
   package enum Action: Hashable, Sendable {
     case start
-    case send(Signal, to: Descendants.Process)
+    /// In doubt, the process may have got the signal from its sender already.
+    case send(Signal, to: Descendants.Process, isInDoubt: Bool = false)
     case say(Notice)
     case exit(code: Int32)
   }
 
   package enum Notice: Hashable, Sendable {
     case overdue
+    case guardKilled
     case wrapperEnded
     case waiting(for: [Descendants.Process], milliseconds: Int64)
     case leaving([Descendants.Process])
@@ -42,11 +47,25 @@ package struct CommandGuard: Sendable {
     case outOfReach([Descendants.Process])
   }
 
-  private enum Command {
+  /// What another process needs to finish the guard's work. Each field is one word, so a kill leaves none half written.
+  package struct Handover: Sendable {
+    var killAt = never
+    /// When all processes were asked to stop.
+    var askedAt = never
+
+    package init() {}
+  }
+
+  enum Command {
     case forbidden
     case allowed
     case running(id: Int32)
     case ended(code: Int32, at: MonotonicTime)
+
+    var hasEnded: Bool {
+      guard case .ended = self else { return false }
+      return true
+    }
   }
 
   private enum State {
@@ -79,6 +98,11 @@ package struct CommandGuard: Sendable {
   private var state = State.undisturbed
   private var lease = (stopAt: never, killAt: never)
   private var arrivals = SignalArrivals()
+  /// The latest request to stop, and earlier ones that are still in doubt.
+  private var deliveries: [StopDelivery] = []
+  /// When the command gets a SIGHUP that it may have missed.
+  private var hangupAt = never
+  private var codeAfterStop = stoppedCode
   private var rounds = KillRounds()
   private var lookAt = never
   private var namingAt = never
@@ -89,13 +113,33 @@ package struct CommandGuard: Sendable {
   }
 
   /// When the event `deadline` is due.
-  package var nextDeadline: MonotonicTime { min(lookAt, lease.stopAt, arrivals.nextDeadline ?? Self.never) }
+  package var nextDeadline: MonotonicTime {
+    let signalTimes = [arrivals.nextDeadline, hangupAt] + deliveries.map(\.nextDeadline)
+    return signalTimes.compactMap(\.self).reduce(min(lookAt, lease.stopAt), min)
+  }
+
+  package func handover(at now: MonotonicTime) -> Handover {
+    var handover = Handover()
+    switch state {
+    case .undisturbed, .hungUp, .over: break
+    case .ordered(let killAt): handover.killAt = killAt
+    case .asked(let time, let killAt):
+      handover.killAt = killAt
+      handover.askedAt = time
+    case .stopping(let killAt), .killing(let killAt, _):
+      handover.killAt = killAt
+      handover.askedAt = now
+    }
+    handover.killAt = min(handover.killAt, lease.killAt)
+    if deliveries.contains(where: { $0.nextDeadline != nil }) { handover.askedAt = Self.never }
+    return handover
+  }
 
   package mutating func handle(_ event: Event, at now: MonotonicTime, _ output: inout [Action]) {
     if case .over = state { return }
     switch event {
     case .order(let order): obey(order, at: now, &output)
-    case .signal(let signal, let reach): note(signal, reach, at: now, &output)
+    case .signal(let signal, let reach, let isProven): note(signal, reach, isProven: isProven, at: now, &output)
     case .commandStarted(let id): command = .running(id: id)
     case .commandEnded(let code):
       // An orphan may have got the command's ID.
@@ -108,6 +152,7 @@ package struct CommandGuard: Sendable {
     case .wrapperEnded:
       output.append(.say(.wrapperEnded))
       stop(killAt: Self.graceEnd(after: now), at: now)
+    case .takeover(let handover, let code): takeOver(handover, code: code, at: now, &output)
     case .deadline(let descendants): decide(descendants, at: now, &output)
     }
   }
@@ -121,7 +166,7 @@ package struct CommandGuard: Sendable {
       if followsLease { lease = (min(stopAt, killAt), killAt) }
       allowStart(at: now)
     case .stop(let grace): stop(killAt: now.advanced(byMilliseconds: Int64(grace)), at: now)
-    case .signal(let signal): note(signal, .wrapper, at: now, &output)
+    case .signal(let signal): note(signal, .wrapper, isProven: true, at: now, &output)
     }
   }
 
@@ -138,12 +183,23 @@ package struct CommandGuard: Sendable {
     lookAt = now
   }
 
-  private mutating func note(_ signal: Signal, _ reach: SignalReach, at now: MonotonicTime, _ output: inout [Action]) {
+  private mutating func note(
+    _ signal: Signal, _ reach: SignalReach, isProven: Bool, at now: MonotonicTime, _ output: inout [Action]
+  ) {
     switch command {
-    case .running, .ended: arrivals.note(signal, reach: reach, at: now)
+    case .running, .ended: arrivals.note(signal, reach: reach, isProven: isProven, at: now)
     case .forbidden, .allowed:
       if stoppingSignals.contains(signal) { exit(signal.exitCode, &output) }
     }
+  }
+
+  private mutating func takeOver(_ handover: Handover, code: Int32, at now: MonotonicTime, _ output: inout [Action]) {
+    output.append(.say(.guardKilled))
+    handle(.commandEnded(code: code), at: now, &output)
+    codeAfterStop = code
+    lease.killAt = handover.killAt
+    if handover.askedAt != Self.never { state = .asked(at: handover.askedAt, killAt: handover.killAt) }
+    stop(killAt: Self.graceEnd(after: now), at: now)
   }
 
   private mutating func stop(killAt wanted: MonotonicTime, at now: MonotonicTime) {
@@ -181,9 +237,10 @@ package struct CommandGuard: Sendable {
     }
     if case .ordered(let killAt) = state {
       state = .stopping(killAt: killAt)
-      request(.terminate, of: descendants.recipients, among: descendants, &output)
+      deliver(SignalArrivals.Arrival(signal: .terminate, time: now), to: descendants, &output)
     }
     for arrival in arrivals.takeComplete(at: now) { passOn(arrival, to: descendants, at: now, &output) }
+    settleDoubts(about: descendants, at: now, &output)
     if case .ended(let code, let time) = command {
       noteEnd(code: code, endedAt: time, descendants, at: now, &output)
       awaitLeftovers(code: code, endedAt: time, descendants, at: now, &output)
@@ -196,9 +253,13 @@ package struct CommandGuard: Sendable {
   ) {
     let canStop = stoppingSignals.contains(arrival.signal)
     if canStop, arrival.signal != .hangup { return ask(by: arrival, descendants, at: now, &output) }
-    if case .running(let id) = command {
-      let missed = descendants.all.filter { $0.id == id && arrival.hasMissed($0) }
-      output += missed.map { .send(arrival.signal, to: $0) }
+    guard canStop || arrival.sightings.contains(.wrapper) else { return }
+    if let process = runningCommand(among: descendants) {
+      if arrival.hasMissed(process) {
+        output.append(.send(arrival.signal, to: process))
+      } else if canStop, arrival.isInDoubt {
+        hangupAt = min(hangupAt, arrival.time.advanced(byMilliseconds: SignalDoubt.patienceMilliseconds))
+      }
     }
     guard canStop else { return }
     switch state {
@@ -221,15 +282,28 @@ package struct CommandGuard: Sendable {
       // An outer guard may be stopping for the same cancel or outage.
       if arrival.signal == .terminate { return }
     }
-    request(arrival.signal, of: descendants.recipients.filter(arrival.hasMissed), among: descendants, &output)
+    deliver(arrival, to: descendants, &output)
   }
 
-  private func request(
-    _ signal: Signal, of recipients: [Descendants.Process], among descendants: Descendants, _ output: inout [Action]
+  private mutating func deliver(
+    _ arrival: SignalArrivals.Arrival, to descendants: Descendants, _ output: inout [Action]
   ) {
-    output += recipients.map { .send(signal, to: $0) }
-    // A process that Ctrl-Z has suspended handles the request only after SIGCONT.
-    output += descendants.all.filter(\.isSuspended).map { .send(.resume, to: $0) }
+    deliveries.removeAll { $0.nextDeadline == nil || !arrival.isInDoubt }
+    deliveries.append(StopDelivery(arrival, to: descendants, &output))
+  }
+
+  private mutating func settleDoubts(about descendants: Descendants, at now: MonotonicTime, _ output: inout [Action]) {
+    for index in deliveries.indices { deliveries[index].proceed(with: descendants, command: command, at: now, &output) }
+    guard now >= hangupAt else { return }
+    hangupAt = Self.never
+    guard let process = runningCommand(among: descendants) else { return }
+    output.append(.send(.hangup, to: process, isInDoubt: true))
+    if case .hungUp = state { state = .hungUp(SignalArrivals.Arrival(signal: .hangup, time: now)) }
+  }
+
+  private func runningCommand(among descendants: Descendants) -> Descendants.Process? {
+    guard case .running(let id) = command else { return nil }
+    return descendants.all.first { $0.id == id }
   }
 
   // MARK: The end
@@ -262,7 +336,7 @@ package struct CommandGuard: Sendable {
       output.append(.say(.leaving(left)))
       exit(code, &output)
     case .asked where isAlone: exit(code, &output)
-    case .stopping where isAlone: exit(Self.stoppedCode, &output)
+    case .stopping where isAlone: exit(codeAfterStop, &output)
     case .asked(_, let killAt), .stopping(let killAt): wait(for: descendants.all, until: killAt, at: now, &output)
     case .killing(_, let ownCode) where descendants.all.isEmpty: exit(ownCode ?? code, &output)
     case .ordered, .killing, .over: break
@@ -286,7 +360,7 @@ package struct CommandGuard: Sendable {
     case .asked(_, let killAt), .stopping(let killAt):
       lookAt = min(lookAt, rounds.enforce(killAt, on: descendants, at: now, &output))
       guard now >= killAt else { return }
-      state = .killing(since: killAt, code: followsLease ? nil : Self.stoppedCode)
+      state = .killing(since: killAt, code: followsLease ? nil : codeAfterStop)
       lease.stopAt = Self.never
       if !descendants.all.isEmpty { output.append(.say(.killing(descendants.all))) }
     }

@@ -15,6 +15,8 @@ package struct Descendants: Sendable {
     package var isSuspended = false
     /// It runs as another user, and accepts no signal from the guard.
     package var isForeign = false
+    /// /proc does not list it, so its age and its children are unknown.
+    package var isHidden = false
 
     package init(id: Int32, parent: Int32, name: String) {
       self.id = id
@@ -30,7 +32,7 @@ package struct Descendants: Sendable {
 
   /// Each parent comes before its children.
   package var all: [Process]
-  /// The guard has a child although `all` is empty: it was forked during the search, or /proc hides it.
+  /// The guard has a child although `all` is empty: it was forked during the search.
   package var hasUnseen: Bool
 
   package init(_ all: [Process], hasUnseen: Bool = false) {

@@ -2,7 +2,7 @@ import Primitives
 
 /// Kills all processes at a deadline. The guard may not signal a command that runs through sudo as another user, but it
 /// may signal sudo, which kills its command two seconds after SIGALRM.
-struct KillRounds: Sendable {
+package struct KillRounds: Sendable {
   private enum Sudo {
     case notNeeded
     case killing(until: MonotonicTime)
@@ -17,8 +17,10 @@ struct KillRounds: Sendable {
 
   private var sudo = Sudo.notNeeded
 
+  package init() {}
+
   /// - Returns: when to call again.
-  mutating func enforce(
+  package mutating func enforce(
     _ deadline: MonotonicTime, on descendants: Descendants, at now: MonotonicTime, _ output: inout [CommandGuard.Action]
   ) -> MonotonicTime {
     let sudoTime = deadline.advanced(byMilliseconds: -Self.sudoMilliseconds)
@@ -36,7 +38,8 @@ struct KillRounds: Sendable {
   private mutating func involveSudo(
     _ descendants: Descendants, at now: MonotonicTime, _ output: inout [CommandGuard.Action]
   ) {
-    let foreign = descendants.all.filter(\.isForeign)
+    // A hidden sudo stands for its command, which is hidden too.
+    let foreign = descendants.all.filter { $0.isForeign || ($0.isHidden && $0.isSudo) }
     switch sudo {
     case _ where foreign.isEmpty: sudo = .notNeeded
     case .notNeeded:

@@ -14,7 +14,20 @@ struct SignalArrivals: Sendable {
   struct Arrival: Sendable {
     let signal: Signal
     let time: MonotonicTime
-    var reach: SignalReach
+    var sightings: Set<SignalReach> = [.wrapper]
+    /// What the signal's sender proves.
+    var provenReach = SignalReach.wrapper
+
+    /// How far the signal seems to have gone. The sender may also have picked only the processes that have seen it.
+    private var reach: SignalReach {
+      guard sightings.isSuperset(of: [.wrapper, .group]) else { return provenReach }
+      return sightings.contains(.everyone) ? .everyone : .group
+    }
+
+    var isInDoubt: Bool { reach > provenReach }
+
+    /// A program without a terminal passes Ctrl-C on in this way.
+    var isLikeCtrlC: Bool { signal == .interrupt && reach == .group }
 
     /// A process that has started after a signal to the group may be the clean-up for that very signal.
     func hasMissed(_ process: Descendants.Process) -> Bool {
@@ -26,49 +39,33 @@ struct SignalArrivals: Sendable {
     }
   }
 
-  private enum Stage {
-    /// The wrapper has not reported the signal. If it never does, the signal was not meant for the command.
-    case witnessed(until: MonotonicTime)
-    case reported(until: MonotonicTime)
-
-    var end: MonotonicTime {
-      switch self {
-      case .witnessed(let end), .reported(let end): end
-      }
-    }
-  }
-
   /// systemd and `timeout` signal the wrapper first, and the other processes after it.
-  private static let gatheringMilliseconds: Int64 = 200
-  private static let reportPatienceMilliseconds: Int64 = 5_000
+  static let gatheringMilliseconds: Int64 = 200
+  /// The wrapper's report takes longer, and never comes if the sender has left the wrapper out.
+  private static let reportPatienceMilliseconds: Int64 = 2_000
 
-  private var open: [(arrival: Arrival, stage: Stage)] = []
+  private var open: [(arrival: Arrival, end: MonotonicTime)] = []
 
-  var nextDeadline: MonotonicTime? { open.map(\.stage.end).min() }
+  var nextDeadline: MonotonicTime? { open.map(\.end).min() }
 
   func hasAny(of signals: Set<Signal>) -> Bool { open.contains { signals.contains($0.arrival.signal) } }
 
-  mutating func note(_ signal: Signal, reach: SignalReach, at now: MonotonicTime) {
-    let witnessed = Stage.witnessed(until: now.advanced(byMilliseconds: Self.reportPatienceMilliseconds))
-    let reported = Stage.reported(until: now.advanced(byMilliseconds: Self.gatheringMilliseconds))
-    guard let index = open.firstIndex(where: { $0.arrival.signal == signal }) else {
-      return open.append((Arrival(signal: signal, time: now, reach: reach), reach == .wrapper ? reported : witnessed))
+  mutating func note(_ signal: Signal, reach: SignalReach, isProven: Bool, at now: MonotonicTime) {
+    let index = open.firstIndex { $0.arrival.signal == signal } ?? open.endIndex
+    if index == open.endIndex {
+      let arrival = Arrival(signal: signal, time: now, sightings: [])
+      open.append((arrival, now.advanced(byMilliseconds: Self.reportPatienceMilliseconds)))
     }
-    open[index].arrival.reach = max(open[index].arrival.reach, reach)
-    switch (open[index].stage, reach) {
+    if isProven { open[index].arrival.provenReach = max(open[index].arrival.provenReach, reach) }
     // A sender that repeats its signal must not put it off for ever.
-    case (.reported, .wrapper): break
-    case (.witnessed, .wrapper), (.reported, _): open[index].stage = reported
-    case (.witnessed, _): open[index].stage = witnessed
-    }
+    let isNew = open[index].arrival.sightings.insert(reach).inserted
+    let isReported = open[index].arrival.sightings.contains(.wrapper)
+    if isNew, isReported { open[index].end = now.advanced(byMilliseconds: Self.gatheringMilliseconds) }
   }
 
-  /// Removes the arrivals whose time is over, and returns those that the wrapper has reported.
+  /// Removes and returns the arrivals whose time is over.
   mutating func takeComplete(at now: MonotonicTime) -> [Arrival] {
-    defer { open.removeAll { $0.stage.end <= now } }
-    return open.compactMap { arrival, stage in
-      guard case .reported(let end) = stage, end <= now else { return nil }
-      return arrival
-    }
+    defer { open.removeAll { $0.end <= now } }
+    return open.filter { $0.end <= now }.map(\.arrival)
   }
 }

@@ -1,0 +1,89 @@
+import Primitives
+
+/// Brings one request to stop to all processes of a command.
+///
+/// Those that have missed the signal get it at once. Those that only seem to have got it are given time to end first,
+/// because many tools take a second signal as the order to abort their clean-up.
+struct StopDelivery: Sendable {
+  private enum Doubt {
+    case settled
+    case open
+    /// These have most likely got the signal, for example because the command has ended at that time.
+    case slight(Set<Int32>)
+    /// The command has got the signal from the guard. These are younger than the request, and may be its clean-up.
+    case repeated(Set<Int32>)
+  }
+
+  private static let longPatienceMilliseconds: Int64 = 60_000
+
+  private let arrival: SignalArrivals.Arrival
+  private var told: Set<Int32> = []
+  private var doubt = Doubt.settled
+
+  init(_ arrival: SignalArrivals.Arrival, to descendants: Descendants, _ output: inout [CommandGuard.Action]) {
+    self.arrival = arrival
+    let recipients = descendants.recipients
+    tell(recipients.filter(arrival.hasMissed), &output)
+    if arrival.isInDoubt, told.count < recipients.count { doubt = .open }
+    // A process that Ctrl-Z has suspended handles the request only after SIGCONT.
+    output += descendants.all.filter(\.isSuspended).map { .send(.resume, to: $0) }
+  }
+
+  /// Nil if no process is in doubt.
+  var nextDeadline: MonotonicTime? {
+    switch doubt {
+    case .settled: nil
+    case .open: arrival.time.advanced(byMilliseconds: SignalDoubt.patienceMilliseconds)
+    case .slight, .repeated: arrival.time.advanced(byMilliseconds: Self.longPatienceMilliseconds)
+    }
+  }
+
+  mutating func proceed(
+    with descendants: Descendants, command: CommandGuard.Command, at now: MonotonicTime,
+    _ output: inout [CommandGuard.Action]
+  ) {
+    let isDue = nextDeadline.map { now >= $0 } ?? false
+    switch doubt {
+    case .open where isDue: endPatience(with: untold(of: descendants), command: command, &output)
+    case .slight(let ids) where isDue, .repeated(let ids) where isDue || command.hasEnded:
+      tellAgain(untold(of: descendants).filter { ids.contains($0.id) || $0.isHidden }, &output)
+      doubt = .settled
+    case .settled, .open, .slight, .repeated: break
+    }
+    // The guard learns of a hidden process only when its parent has ended.
+    let hasGivenUpGuess = arrival.isInDoubt && nextDeadline == nil
+    let hidden = untold(of: descendants).filter(\.isHidden)
+    tell(hidden.filter { hasGivenUpGuess || arrival.hasMissed($0) }, &output)
+  }
+
+  private mutating func endPatience(
+    with processes: [Descendants.Process], command: CommandGuard.Command, _ output: inout [CommandGuard.Action]
+  ) {
+    let ids = Set(processes.map(\.id))
+    let earliestEffect = arrival.time.advanced(byMilliseconds: -SignalArrivals.gatheringMilliseconds)
+    switch command {
+    case _ where arrival.isLikeCtrlC: doubt = .slight(ids)
+    case .ended(_, let time) where time >= earliestEffect: doubt = .slight(ids)
+    case .running(let id):
+      tellAgain(processes.filter { $0.id == id || $0.startedBy <= arrival.time }, &output)
+      doubt = .repeated(ids)
+    case .ended, .forbidden, .allowed:
+      tellAgain(processes, &output)
+      doubt = .settled
+    }
+  }
+
+  private func untold(of descendants: Descendants) -> [Descendants.Process] {
+    descendants.recipients.filter { !told.contains($0.id) }
+  }
+
+  private mutating func tell(_ processes: [Descendants.Process], _ output: inout [CommandGuard.Action]) {
+    told.formUnion(processes.map(\.id))
+    output += processes.map { .send(arrival.signal, to: $0) }
+  }
+
+  private mutating func tellAgain(_ processes: [Descendants.Process], _ output: inout [CommandGuard.Action]) {
+    told.formUnion(processes.map(\.id))
+    output += processes.map { .send(arrival.signal, to: $0, isInDoubt: true) }
+  }
+}
