@@ -5,7 +5,7 @@ import itertools
 import time
 import unittest
 
-from harness import PKI, Workspace, total, wait_until
+from harness import PKI, Workspace, leasehold, run, total, wait_until
 from stores import SingleEtcd, SingleLeasehold
 from test_sidecar_stores import CACHE, TTL, WINDOW, Consumer, Users
 
@@ -83,6 +83,17 @@ class Rights:
         lines.expect("confirm-timeout", id="deploy")
         self.assertEqual(call("GET", "/v1/cluster")[0], 200)
         self.refuses_nothing()
+
+    def test_a_lock_needs_its_name_and_the_list_of_locks_all_keys(self):
+        grant = ["--user", ROOT, "role", "grant-permission", "cache"]
+        lock = [leasehold(), "lock", "deploy", f"--api=unix:{self.sidecar.api_path}", "--", "true"]
+        self.assertIn("permission denied", str(self.sidecar.call("POST", "/v1/locks/deploy", {"ttl": "10s"})))
+        self.store.etcdctl(*grant, "readwrite", "deploy/", "--prefix")
+        done = run(*lock)
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertIn("permission denied", str(self.sidecar.call("GET", "/v1/locks")))
+        self.store.etcdctl(*grant, "read", "", "--prefix")
+        self.assertEqual(200, self.sidecar.call("GET", "/v1/locks")[0])
 
     def refuses_nothing(self):
         self.assertNotIn("permission denied", self.sidecar.log.read_text())
