@@ -1,4 +1,5 @@
-# Runs all tests, and publishes a release and an image for a tag. actionlint accepts this file, but it has never run on GitHub.
+# Runs all tests. For a tag, it also runs the soak, and then publishes a release and an image.
+# actionlint accepts this file, but it has never run on GitHub.
 name: CI
 
 on:
@@ -23,7 +24,12 @@ jobs:
       - uses: actions/checkout@v4
       # The checkout belongs to another user than the container's.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - run: Tests/run --all
+      # Some tests take their programs from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          generate-run-shell: false
+      - run: .ci/run
       - if: github.ref_type == 'tag'
         run: Config/release "$GITHUB_REF_NAME" release
       - if: github.ref_type == 'tag'
@@ -32,9 +38,29 @@ jobs:
           name: release
           path: release
 
+  # The long runs, the upgrades from earlier releases, the installation of the package, and the sanitizers.
+  soak:
+    if: github.ref_type == 'tag'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    container:
+      image: swift:6.3-bookworm
+      options: --privileged --init --shm-size 2g --volume /tmp
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The upgrades build earlier releases from their commits.
+          fetch-depth: 0
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+          generate-run-shell: false
+      - run: Tests/run --soak
+
   publish:
     if: github.ref_type == 'tag'
-    needs: test
+    needs: [test, soak]
     runs-on: ubuntu-24.04
     permissions:
       contents: write

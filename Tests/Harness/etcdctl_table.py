@@ -2,14 +2,17 @@
 its own servers; `Step` explains `$NAME`. Answers that differ for a reason are marked with a deviation."""
 
 import os
+import random
 from dataclasses import dataclass
 
 import etcd_client
 from etcdctl_session import Deviation, Do, Step, Until, While
+from table_seed import table_seed
 
 # Members report this about each other until they have been connected for a while.
 UNHEALTHY = "unhealthy cluster"
 FORMATS = ("simple", "json", "table", "fields", "protobuf")
+SAMPLED_FORMATS = (*FORMATS[:2], random.Random(table_seed()).choice(FORMATS[2:]))
 SAVED = Deviation(
     "each server's file has a hash, a size and some entries of its own", control=r"\b3\b", product=r"\b3\b")
 RESTORED = Deviation(
@@ -40,7 +43,7 @@ class Script:
 def formats(line, **options):
     """The same command in the output formats. All formats are tested only in long runs, because etcdctl itself formats the same
     answer."""
-    return [Step(f"{line} -w {name}", **options) for name in (FORMATS if "SOAK" in os.environ else FORMATS[:2])]
+    return [Step(f"{line} -w {name}", **options) for name in (FORMATS if "SOAK" in os.environ else SAMPLED_FORMATS)]
 
 
 def all_of(*groups):
