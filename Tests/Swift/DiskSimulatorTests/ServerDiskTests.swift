@@ -5,6 +5,8 @@ import Testing
 /// `SIMULATOR_SEEDS=200` runs that many seeds, and `SIMULATOR_SEED=…` repeats one.
 @Suite struct ServerDiskTests {
   private static let hour = 3_600
+  /// In these, a bystander's uploads match the size of several rounds.
+  private static let misleadingSeeds: [UInt64] = [162, 278]
 
   static var seeds: [UInt64] {
     let variables = ProcessInfo.processInfo.environment
@@ -91,7 +93,9 @@ import Testing
     case none, newest, oldest, mixed
   }
 
-  @Test("A full disk costs another server less than a tenth in an hour", arguments: seeds, Ownership.allCases)
+  @Test(
+    "A full disk costs another server less than a tenth in an hour", arguments: Set(seeds + misleadingSeeds),
+    Ownership.allCases)
   func bystander(seed: UInt64, ofFullServer: Ownership) throws {
     let world = try ServerWorld(seed: seed)
     world.addServer(onDisk: 0, freePercent: world.draw(0...5))

@@ -65,6 +65,9 @@ struct DiskRound: Sendable {
     return min(1, max(0, part))
   }
 
+  /// The part of a helpful round that only uploads explain, although a bystander may have received them.
+  func guessedPart(at after: Reading) -> Double { 1 - helpfulPart(at: after, isFirst: false) }
+
   /// Nil if the server does not count its deletions, has been restarted, or if the disk shows nothing of them.
   private func deletedPart(at after: Reading) -> Double? {
     guard let earlier = before.deletedBytes, let later = after.deletedBytes, later >= earlier else { return nil }

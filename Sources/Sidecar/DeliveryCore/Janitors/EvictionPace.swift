@@ -27,6 +27,8 @@ struct EvictionPace: Sendable {
   private static let futileSharePerHour = 1.0 / 40
   /// A round that helps gives this part of its size back to the budget, if the caches have a bystander. Otherwise all.
   private static let refundShare = 1.0 / 16
+  /// A bystander's uploads may match the size of a round by chance, but not of so many in a row.
+  private static let convincingGuesses = 6
   private static let hourMilliseconds: Int64 = 3_600_000
   /// The pauses after rounds that have not helped. The last one repeats.
   private static let pausesMilliseconds: [Int64] = [2_000, 8_000, 30_000, 120_000, 600_000]
@@ -39,6 +41,8 @@ struct EvictionPace: Sendable {
   private var phase = Phase.fresh
   /// The futile evictions that the budget has not made up for yet, without those of the current round.
   private var spentShare = 0.0
+  /// The rounds in a row that have only seemed to help. The budget pays for them until they are convincing.
+  private var guesses = (count: 0, share: 0.0)
   private var failureCount = 0
   /// The first of the rounds that have not helped since the last one that has.
   private var firstFutile: (trial: Trial, sinceMilliseconds: Int64)?
@@ -65,6 +69,7 @@ struct EvictionPace: Sendable {
     guard helpful >= 1 else {
       let futile = max(0, 1 - helpful - trial.round.postponedPart(at: reading))
       phase = .doubted(trial, sinceMilliseconds: since, futilePart: futile)
+      guesses = (0, 0)
       if futile > 0, firstFutile == nil { firstFutile = (trial, now) }
       return
     }
@@ -78,10 +83,21 @@ struct EvictionPace: Sendable {
       settledAt = max(now, since + delay)
     }
     spentShare = max(0, spentShare - provenShare * (reading.hasBystander ? Self.refundShare : 1))
+    if reading.hasBystander { pay(forGuess: trial.share * trial.round.guessedPart(at: reading)) }
     failureCount = 0
     firstFutile = nil
     let next = isLate ? Self.probeShare : share(after: provenShare, of: trial, at: reading)
     phase = .helped(nextShare: next, fromMilliseconds: settledAt)
+  }
+
+  private mutating func pay(forGuess share: Double) {
+    guard share > 0 else { return }
+    spentShare += share
+    guesses.count += 1
+    guesses.share += share
+    guard guesses.count >= Self.convincingGuesses else { return }
+    spentShare = max(0, spentShare - guesses.share)
+    guesses.share = 0
   }
 
   private func share(after provenShare: Double, of trial: Trial, at reading: DiskRound.Reading) -> Double {
