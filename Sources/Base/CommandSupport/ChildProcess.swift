@@ -52,6 +52,12 @@ package struct ChildProcess {
     return all
   }
 
+  /// Whether this is a child that has not been reaped. It needs no /proc, and a signal handler may call it.
+  package static func isChild(_ id: pid_t) -> Bool {
+    var details = siginfo_t()
+    return id > 0 && waitid(P_PID, id_t(id), &details, WEXITED | WNOHANG | WNOWAIT) == 0
+  }
+
   /// Whether a signal has ended the process with this wait status.
   package static func wasKilled(status: Int32) -> Bool { status & 0x7f != 0 }
 

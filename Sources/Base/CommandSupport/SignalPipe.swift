@@ -65,13 +65,13 @@ package struct SignalPipe: Sendable {
 
 /// The signal handler.
 private func report(_ number: Int32, _ details: siginfo_t) {
+  let savedError = errno
+  defer { errno = savedError }
   let sender = SignalSender(details, serviceManagerID: serviceManagerID.load(ordering: .relaxed))
   let hasComeBefore = SignalPipe.note(number)
   if case .outerGuardInDoubt = sender, hasComeBefore { return }
-  let savedError = errno
   var byte = UInt8(truncatingIfNeeded: number) | sender.rawValue << numberBits
   _ = write(arrivals.load(ordering: .relaxed), &byte, 1)
-  errno = savedError
 }
 
 /// Each byte in the pipe is one number. Returns none after the time, or at the pipe's end.

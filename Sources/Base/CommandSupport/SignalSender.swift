@@ -1,10 +1,12 @@
 import Glibc
 
-/// Who has sent a signal, as far as that tells which other processes have got it.
+/// The sender of a signal, as far as it tells which other processes have got it.
 package enum SignalSender: UInt8, Sendable {
   case unknown
   /// It signals a whole process group.
   case terminal
+  /// A child of this process, such as a script that ends its own helpers with `kill 0`.
+  case command
   /// systemd signals either the main process of a unit, or all of them.
   case serviceManager
   /// The guard of a command signals each process that needs it.
@@ -27,6 +29,7 @@ package enum SignalSender: UInt8, Sendable {
     switch Int(details.si_code) {
     case SI_KERNEL: self = .terminal
     case SI_USER where details._sifields._kill.si_pid == serviceManagerID: self = .serviceManager
+    case SI_USER where ChildProcess.isChild(details._sifields._kill.si_pid): self = .command
     case SI_QUEUE where value == Self.outerGuard.mark: self = .outerGuard
     case SI_QUEUE where value == Self.outerGuardInDoubt.mark: self = .outerGuardInDoubt
     default: self = .unknown

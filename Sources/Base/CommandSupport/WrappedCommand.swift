@@ -29,8 +29,9 @@ package struct WrappedCommand {
   private let signals: SignalPipe
   /// What the witness has reported, and this process has not got yet.
   private var witnessed: [Int32] = []
-  /// The requests to stop that the command may have missed, and when it gets them.
+  /// The requests to stop that the command may have missed, and when they came.
   private var doubts: [Int32: ContinuousClock.Instant] = [:]
+  private var lastResume: ContinuousClock.Instant?
 
   /// Whether a signal has asked for a stop. A command may then end early with code 0.
   package static var wasInterrupted: Bool { !SignalPipe.interruptions.isEmpty }
@@ -103,7 +104,7 @@ package struct WrappedCommand {
 
   private mutating func settleDoubts() {
     hearWitness(waitingMilliseconds: 0)
-    for (number, time) in doubts where time <= .now {
+    for (number, time) in doubts where hasWaitedEnough(after: number, at: time) {
       doubts[number] = nil
       witnessed.removeAll { $0 == number }
       // If only the witness has got the signal, the job counts as interrupted too.
@@ -112,13 +113,20 @@ package struct WrappedCommand {
     }
   }
 
+  private func hasWaitedEnough(after number: Int32, at time: ContinuousClock.Instant) -> Bool {
+    let isFollowedByResume = lastResume.map { $0 >= time } ?? false
+    let doubt: SignalDoubt = number == SIGINT || isFollowedByResume ? .slight : .moderate
+    return time.duration(to: .now) >= .milliseconds(doubt.patienceMilliseconds)
+  }
+
   /// - Returns: whether the witness has reported a signal.
   @discardableResult private mutating func hearWitness(waitingMilliseconds time: Int32) -> Bool {
     let reported = witness.take(waitingMilliseconds: time)
     witnessed += reported
     for number in reported where SignalPipe.asksToStop(number) && doubts[number] == nil {
-      doubts[number] = .now + .milliseconds(SignalDoubt.patienceMilliseconds)
+      doubts[number] = .now
     }
+    if reported.contains(SIGCONT) { lastResume = .now }
     return !reported.isEmpty
   }
 

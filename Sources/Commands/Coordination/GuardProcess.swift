@@ -100,7 +100,7 @@ struct GuardProcess {
 
   private mutating func note(_ arrival: SignalPipe.Arrival) {
     let signal = Signal(arrival.number)
-    handle(.signal(signal, .group, isProven: arrival.sender == .terminal))
+    handle(.signal(signal, .group, isProven: [.terminal, .command].contains(arrival.sender)))
     // The guard is never the main process of a unit.
     if arrival.sender == .serviceManager { handle(.signal(signal, .everyone, isProven: true)) }
   }

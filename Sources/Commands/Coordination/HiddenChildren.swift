@@ -13,10 +13,9 @@ enum HiddenChildren {
     var found: [pid_t] = []
     var lastOffset = maxProcessIDs
     var offset: pid_t = 1
-    var details = siginfo_t()
     while offset < lastOffset {
       let id = (ownID + offset) % maxProcessIDs
-      if waitid(P_PID, id_t(id), &details, WEXITED | WNOHANG | WNOWAIT) == 0 {
+      if ChildProcess.isChild(id) {
         found.append(id)
         lastOffset = min(lastOffset, offset + furtherIDs)
       }

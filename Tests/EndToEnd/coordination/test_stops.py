@@ -19,7 +19,7 @@ from shell_job import TOOL
 from table_seed import table_seed
 from test_coordination_commands import is_running
 from test_sudo import ENTER
-from test_wrapped_commands import COMMANDS, SCRIPT, WithNode
+from test_wrapped_commands import COMMANDS, SCRIPT, TIMEOUT, WithNode
 
 # Each one is the parent of the next.
 OURS = ("wrapper", "witness", "guard")
@@ -28,7 +28,7 @@ GROUP = ("group",)
 # `timeout` moves the tool `b` to a process group of its own.
 SHAPES = {"script": f"timeout 1h {TOOL} b & {SCRIPT}", "program": f"timeout 1h {TOOL} b & exec {TOOL} a"}
 # Longer than the guard waits before it repeats a signal.
-DOUBT_SECONDS = 3
+DOUBT_SECONDS = 9
 
 Kill = namedtuple("Kill", "shape asked milliseconds killed")
 KILLS = [Kill(*cell) for cell in itertools.product(SHAPES, [*SUBSETS, GROUP], (0, 50, 500), [*SUBSETS[:-1], GROUP])]
@@ -65,7 +65,7 @@ class Stopping(WithNode):
     def assert_all_stop(self, jobs, tools="ab"):
         for job in jobs:
             for tool in tools:
-                self.assertIn("SIGTERM", job.await_file(f"{tool}.signals", 10), job.folder.name)
+                self.assertIn("SIGTERM", job.await_file(f"{tool}.signals", 12), job.folder.name)
             job.finish_tools()
         for job in jobs:
             job.await_file("status")
@@ -153,6 +153,16 @@ class Once(Stopping):
         for job in jobs:
             job.signal_group(signal.SIGTERM)
         self.assert_once(jobs, "SIGTERM")
+
+    def test_a_timeout_around_it(self):
+        jobs = self.jobs(f"exec {TOOL} a", caller=TIMEOUT)
+        for job in jobs:
+            job.signal(signal.SIGALRM)
+        self.assert_once(jobs, "SIGTERM")
+
+    def test_a_script_that_ends_its_own_helpers_goes_on(self):
+        script = f"trap '' TERM; kill 0; trap - TERM; exec {TOOL} a"
+        self.assert_once(self.jobs(script, [self.clean()]), "")
 
     def test_sigterm_from_the_manager_of_a_unit(self):
         jobs = self.jobs(f"exec {TOOL} a", caller=["env", "INVOCATION_ID=1", f"MANAGERPID={os.getpid()}"])

@@ -18,7 +18,7 @@ struct StopDeliveryTests {
       world.fork()
       world.fork { $0.isInGroup = false }
       world.send(signal, seenBy: sightings)
-      for milliseconds: Int64 in [signal == .interrupt ? 60_000 : 2_000, 100_000] {
+      for milliseconds: Int64 in [signal == .interrupt ? 60_000 : 8_000, 100_000] {
         world.pass(milliseconds: milliseconds)
         #expect(world.processes.map { world.signals(of: $0.id) } == [[signal], [signal], [signal]])
       }
@@ -30,7 +30,7 @@ struct StopDeliveryTests {
     var world = GuardWorld.running(.server)
     let tool = world.fork()
     world.send(.hangup, seenBy: sightings)
-    world.pass(milliseconds: 2_000)
+    world.pass(milliseconds: 8_000)
     #expect(world.deliveries.map(\.id) == [command])
     world.end(command, code: Signal.hangup.exitCode)
     world.pass(milliseconds: 1)
@@ -40,11 +40,28 @@ struct StopDeliveryTests {
   @Test("A sender that repeats its signal does not put it off", arguments: subsets)
   func repeatingSender(sightings: [SignalReach]) {
     var world = GuardWorld.running(.server)
-    for _ in 1...21 {
+    for _ in 1...81 {
       world.send(.terminate, seenBy: sightings)
       world.pass(milliseconds: 100)
     }
     #expect(world.signals(of: command).contains(.terminate))
+  }
+
+  @Test("The more a signal looks like one to the group, the longer the command may clean up")
+  func patience() {
+    let rows: [(signals: [Signal], sightings: [SignalReach], milliseconds: Int64)] = [
+      ([.terminate], [.wrapper, .everyone], 200), ([.terminate], [.wrapper, .group, .everyone], 2_000),
+      ([.terminate], [.wrapper, .group], 8_000), ([.interrupt], [.wrapper, .group], 60_000),
+      ([.terminate, .resume], [.wrapper, .group], 60_000),
+    ]
+    for row in rows {
+      var world = GuardWorld.running(.lock)
+      for signal in row.signals { world.send(signal, seenBy: row.sightings) }
+      world.pass(milliseconds: row.milliseconds - 1)
+      #expect(world.deliveries.isEmpty)
+      world.pass(milliseconds: 1)
+      #expect(world.signals(of: command) == [row.signals[0]])
+    }
   }
 
   @Test("The tool of a script that has died of the signal has a minute for its clean-up")
@@ -65,7 +82,7 @@ struct StopDeliveryTests {
     world.send(.terminate, seenBy: [.wrapper, .group])
     world.pass(milliseconds: 10)
     let younger = world.fork()
-    world.pass(milliseconds: 5_000)
+    world.pass(milliseconds: 20_000)
     #expect(world.deliveries.map(\.id) == [command])
     world.end(command, code: 143)
     world.pass(milliseconds: 1)

@@ -258,7 +258,7 @@ package struct CommandGuard: Sendable {
       if arrival.hasMissed(process) {
         output.append(.send(arrival.signal, to: process))
       } else if canStop, arrival.isInDoubt {
-        hangupAt = min(hangupAt, arrival.time.advanced(byMilliseconds: SignalDoubt.patienceMilliseconds))
+        hangupAt = min(hangupAt, arrival.endOfPatience)
       }
     }
     guard canStop else { return }

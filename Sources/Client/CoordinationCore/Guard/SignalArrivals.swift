@@ -15,19 +15,25 @@ struct SignalArrivals: Sendable {
     let signal: Signal
     let time: MonotonicTime
     var sightings: Set<SignalReach> = [.wrapper]
-    /// What the signal's sender proves.
+    /// What the signal's sender proves, if the sightings agree.
     var provenReach = SignalReach.wrapper
+    var isFollowedByResume = false
 
     /// How far the signal seems to have gone. The sender may also have picked only the processes that have seen it.
     private var reach: SignalReach {
-      guard sightings.isSuperset(of: [.wrapper, .group]) else { return provenReach }
+      guard sightings.isSuperset(of: [.wrapper, .group]) else { return .wrapper }
       return sightings.contains(.everyone) ? .everyone : .group
     }
 
     var isInDoubt: Bool { reach > provenReach }
 
-    /// A program without a terminal passes Ctrl-C on in this way.
-    var isLikeCtrlC: Bool { signal == .interrupt && reach == .group }
+    /// When a command that only seems to have got the signal gets it from the guard.
+    var endOfPatience: MonotonicTime { time.advanced(byMilliseconds: doubt.patienceMilliseconds) }
+
+    private var doubt: SignalDoubt {
+      guard reach == .group else { return .strong }
+      return signal == .interrupt || isFollowedByResume ? .slight : .moderate
+    }
 
     /// A process that has started after a signal to the group may be the clean-up for that very signal.
     func hasMissed(_ process: Descendants.Process) -> Bool {
@@ -65,6 +71,10 @@ struct SignalArrivals: Sendable {
 
   /// Removes and returns the arrivals whose time is over.
   mutating func takeComplete(at now: MonotonicTime) -> [Arrival] {
+    // Signals that are pending together are handled in any order.
+    if hasAny(of: [.resume]) {
+      for index in open.indices { open[index].arrival.isFollowedByResume = true }
+    }
     defer { open.removeAll { $0.end <= now } }
     return open.filter { $0.end <= now }.map(\.arrival)
   }

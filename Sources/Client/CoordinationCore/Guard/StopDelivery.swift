@@ -2,19 +2,17 @@ import Primitives
 
 /// Brings one request to stop to all processes of a command.
 ///
-/// Those that have missed the signal get it at once. Those that only seem to have got it are given time to end first,
+/// Processes that have missed the signal get it at once. Those that only seem to have got it have time to end first,
 /// because many tools take a second signal as the order to abort their clean-up.
 struct StopDelivery: Sendable {
   private enum Doubt {
     case settled
     case open
-    /// These have most likely got the signal, for example because the command has ended at that time.
+    /// The command has ended by itself, so these have most likely got the signal too.
     case slight(Set<Int32>)
     /// The command has got the signal from the guard. These are younger than the request, and may be its clean-up.
     case repeated(Set<Int32>)
   }
-
-  private static let longPatienceMilliseconds: Int64 = 60_000
 
   private let arrival: SignalArrivals.Arrival
   private var told: Set<Int32> = []
@@ -33,8 +31,8 @@ struct StopDelivery: Sendable {
   var nextDeadline: MonotonicTime? {
     switch doubt {
     case .settled: nil
-    case .open: arrival.time.advanced(byMilliseconds: SignalDoubt.patienceMilliseconds)
-    case .slight, .repeated: arrival.time.advanced(byMilliseconds: Self.longPatienceMilliseconds)
+    case .open: arrival.endOfPatience
+    case .slight, .repeated: arrival.time.advanced(byMilliseconds: SignalDoubt.slight.patienceMilliseconds)
     }
   }
 
@@ -62,7 +60,6 @@ struct StopDelivery: Sendable {
     let ids = Set(processes.map(\.id))
     let earliestEffect = arrival.time.advanced(byMilliseconds: -SignalArrivals.gatheringMilliseconds)
     switch command {
-    case _ where arrival.isLikeCtrlC: doubt = .slight(ids)
     case .ended(_, let time) where time >= earliestEffect: doubt = .slight(ids)
     case .running(let id):
       tellAgain(processes.filter { $0.id == id || $0.startedBy <= arrival.time }, &output)
