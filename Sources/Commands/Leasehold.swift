@@ -3,6 +3,7 @@ import ArgumentParser
 import FolderCommands
 import FoundationEssentials
 import Glibc
+import PKI
 
 /// Runs the command that the arguments of the process name.
 @MainActor package func runCommandLine() async {
@@ -74,6 +75,7 @@ struct Leasehold: AsyncParsableCommand {
 
   static func main() async {
     muteSystemLog()
+    Libcrypto.keepStateAtExit()
     await withTaskExecutorPreference(CommandThread.shared) { await runNamedCommand() }
   }
 
