@@ -39,6 +39,10 @@ class Units(unittest.TestCase):
             groups = re.findall(r"^SupplementaryGroups=(.*)$", path.read_text(), re.MULTILINE)
             self.assertEqual(["leasehold"] if self.command(path)[1] == "janitor" else ["adm"], groups, path.name)
 
+    def test_no_unit_hides_the_users_who_call(self):
+        for path in UNITS:
+            self.assertNotRegex(path.read_text(), r"(?m)^PrivateUsers=", path.name)
+
     def test_systemd_accepts_them_and_finds_them_hardened(self):
         units = []
         for path in UNITS:

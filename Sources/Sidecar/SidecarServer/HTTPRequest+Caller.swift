@@ -2,11 +2,12 @@ import Wire
 
 extension HTTPRequest {
   /// The sender of the request, as far as TLS or the kernel vouches for it: `certificate ada`, `user ada`, or through an
-  /// attached sidecar `user ada via certificate builder`. Nil for a token, and for TCP without a certificate.
+  /// attached sidecar `user ada via certificate builder`. Nil for a token, for TCP without a certificate, and for a user
+  /// outside of this process's user namespace.
   package var caller: String? {
     switch source {
     case .relay(let caller): caller
-    case .socket(let user): "user \(UserNames.name(of: user))"
+    case .socket(let user): UserNames.name(of: user).map { "user \($0)" }
     case .unknown: peerCommonName.map(Self.caller(withCertificate:))
     }
   }
