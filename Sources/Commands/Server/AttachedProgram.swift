@@ -68,11 +68,12 @@ final class AttachedProgram: Sendable {
       }, eventLoop: eventLoop)
     server = WireServer(group: eventLoop, logger: logger)
     var api = AttachedAPI(sidecar, link: link, webhook: LogWebhook(sidecar))
-    api.completeCheckup = { [reporter, shortQueue = host.shortQueue] theirs in
+    api.completeCheckup = { [reporter, shortQueue = host.shortQueue, visitors = host.access.visitors] theirs in
       var checkup = theirs
       checkup.pass(to: name)
       checkup.events = FileAccess.absolute(settings.sidecar.eventsPath)
       checkup.certificates += await certificates.read()
+      checkup.refusedClients += visitors.refusedClients
       checkup.shortQueue = shortQueue
       checkup.isInImage = ContainerImage.isPresent
       checkup.refusedReload = reporter.refusedReload

@@ -11,6 +11,7 @@ import Wire
 
 /// TLS, tokens and limits of the sidecar's API, loaded from the settings before anything listens.
 struct SidecarAccess {
+  let visitors = ClientPortVisitors()
   private let material: TLSMaterial?
   private let tokens: BearerTokens?
   private let browsers: NodeSettings.Browsers
@@ -34,12 +35,13 @@ struct SidecarAccess {
         authorities: settings.trustedCAFile, revocations: settings.revocationListFile,
         check: settings.revocationCheck),
       choices: choices, logger: logger
-    ) { trust in
+    ) { [visitors] trust in
       guard let trust else { return .ignored }
       let judge: TrustCheck = { question in
+        let verdict = ClientTLS.judge(question, trust.current, settings.allowedHostnames)
+        if question.occasion == .handshake, let leaf = question.chain.first { visitors.note(verdict, on: leaf) }
         // A request has a name if its certificate is verified, so a certificate without one gets the empty name.
-        ClientTLS.judge(question, trust.current, settings.allowedHostnames)
-          .map { PeerIdentity(commonName: $0.commonName ?? "") }
+        return verdict.map { PeerIdentity(commonName: $0.commonName ?? "") }
       }
       // If there are tokens, a client may use one instead of a certificate.
       return tokens == nil ? .required(judge) : .optional(judge)

@@ -153,9 +153,9 @@ struct SidecarHost {
       if hasStoreInMemory { checkup.memoryLimitBytes = { MemoryLimit.bytes } }
       checkup.nameOfOwner = { beats.name(ofOwner: $0) }
       checkup.revocationFiles = { await certificates.readRevocations() }
-      if let attachments {
-        checkup.attachments = attachments.attachments
-        checkup.refusedClients = attachments.member.refusedClients
+      if let attachments { checkup.attachments = attachments.attachments }
+      checkup.refusedClients = { [atClientPort = attachments?.member.refusedClients] in
+        Set(access.visitors.refusedClients + (atClientPort?() ?? [])).sorted { $0.name < $1.name }
       }
       if let questions {
         checkup.name = name

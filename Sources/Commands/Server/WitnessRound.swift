@@ -21,8 +21,6 @@ final class WitnessRound: Sendable {
   /// How long a member that ends waits until the others have heard why.
   private static let farewellPatience = Duration.seconds(3)
 
-  private static let surveyTimeout = Duration.seconds(3)
-
   private struct Witness {
     var member: ClusterMember
     var hasAnswered = false
@@ -124,51 +122,8 @@ final class WitnessRound: Sendable {
     }
   }
 
-  private func surveyed(_ url: String) async -> Result<Testimony, CommandFailure> {
-    if let result = await within(Self.surveyTimeout, { await self.testimony(at: url, hasLostData: false) }) {
-      return result
-    }
-    let delay = (try? PeerURL(url)).flatMap { HostLookup.delay(of: $0.host) }
-    return .failure(CommandFailure(delay ?? "\(url) does not answer"))
-  }
-
-  /// Asks all members how far they are, for `doctor`. Otherwise only the leader would know.
   func survey() async -> [Checkup.Member] {
-    let (members, status) = (node.members, node.status)
-    var applied = [status.memberID: status.appliedIndex]
-    var problems: [NodeID: String] = [:]
-    await withTaskGroup(of: (NodeID, Result<Testimony, CommandFailure>).self) { group in
-      for member in members where member.id != status.memberID {
-        for url in member.peerURLs { group.addTask { (member.id, await self.surveyed(url)) } }
-      }
-      for await (id, result) in group {
-        switch result {
-        case .failure(let failure): problems[id] = failure.description
-        case .success(let testimony):
-          // Early releases do not say how far they are.
-          if testimony.log?.witness ?? id == id { applied[id] = testimony.log?.appliedIndex ?? status.appliedIndex }
-        }
-      }
-    }
-    let linked = Set(peers?.status.filter(\.isUrgentConnected).map(\.id) ?? [])
-    // This member's index is from before all answers, so a slow answer makes no other member seem behind.
-    let lag = { (id: NodeID, index: LogIndex) in
-      id == status.memberID
-        ? Int64(applied.values.max() ?? 0) - Int64(self.node.status.appliedIndex)
-        : Int64(status.appliedIndex) - Int64(index)
-    }
-    return members.map { member in
-      let alarms = status.alarms.filter { alarm in
-        (members.first { $0.id == alarm.memberID }?.id ?? status.memberID) == member.id
-      }
-      var surveyed = Checkup.Member(
-        name: member.name.isEmpty ? hexadecimal(member.id) : member.name, isLearner: member.isLearner,
-        lag: applied[member.id].map { max(0, lag(member.id, $0)) },
-        alarms: alarms.map { $0.kind == .noSpace ? "NOSPACE" : "CORRUPT" })
-      surveyed.isLinked = linked.contains(member.id)
-      if surveyed.lag == nil { surveyed.problem = problems[member.id] }
-      return surveyed
-    }
+    await MemberSurvey(node: node, peers: peers) { await self.testimony(at: $0, hasLostData: false) }.members()
   }
 
   // MARK: Messages

@@ -111,8 +111,19 @@ struct CertificateFiles: Sendable {
     validities.sort { $0.notAfter < $1.notAfter }
     guard let decisive = file.isBundle ? validities.last : validities.first else { return [refused] }
     var loaded = Checkup.Certificate(file: file.path, use: file.use)
-    loaded.beginsMilliseconds = decisive.notBefore * 1_000
+    loaded.beginsMilliseconds = beginning(of: validities, isBundle: file.isBundle, usually: decisive.notBefore) * 1_000
     loaded.endsMilliseconds = decisive.notAfter * 1_000
     return refused.problem == nil ? [loaded] : [loaded, refused]
+  }
+
+  /// A chain can be used when all of its certificates have begun. A bundle needs one valid authority, and may contain
+  /// the next one ahead of its time.
+  private static func beginning(of validities: [(notBefore: Int64, notAfter: Int64)], isBundle: Bool, usually: Int64)
+    -> Int64
+  {
+    let now = currentUnixSeconds()
+    let beginnings = validities.filter { $0.notAfter > now }.map(\.notBefore)
+    if isBundle { return usually > now ? beginnings.min() ?? usually : usually }
+    return beginnings.filter { $0 > now }.max() ?? usually
   }
 }

@@ -3,7 +3,8 @@ import InsightCore
 import PKI
 import Synchronization
 
-/// Remembers the certificates that clients have shown at a member's client port, for `doctor` and the metrics.
+/// Remembers the certificates that clients have shown at a member's client port or at the port of a sidecar's API, for
+/// `doctor` and the metrics.
 final class ClientPortVisitors: Sendable {
   private struct State {
     var trust: LiveTrust?
@@ -28,6 +29,7 @@ final class ClientPortVisitors: Sendable {
     case .failure(let error):
       if case .expired? = error as? TrustError { noteRefused(der, .expired) }
       if case .revoked? = error as? TrustError { noteRefused(der, .revoked) }
+      if case .notYetValid(_, let until)? = error as? TrustError { noteRefused(der, .early, until: until) }
     }
   }
 
@@ -39,12 +41,13 @@ final class ClientPortVisitors: Sendable {
     }
   }
 
-  private func noteRefused(_ der: [UInt8], _ reason: Checkup.RefusedClient.Reason) {
+  /// `until` may be the beginning of an authority in the certificate's chain.
+  private func noteRefused(_ der: [UInt8], _ reason: Checkup.RefusedClient.Reason, until: Int64? = nil) {
     guard let certificate = try? Certificate(der: der), let commonName = certificate.commonName else { return }
     // If it is the authority that has expired, the member's own files show that.
-    guard reason == .revoked || certificate.notAfter <= currentUnixSeconds() else { return }
+    guard reason != .expired || certificate.notAfter <= currentUnixSeconds() else { return }
     var client = Checkup.RefusedClient(name: CertificateRole.holder(in: commonName), reason: reason)
-    client.beginsMilliseconds = certificate.notBefore * 1_000
+    client.beginsMilliseconds = (until ?? certificate.notBefore) * 1_000
     client.endsMilliseconds = certificate.notAfter * 1_000
     let now = monotonicMilliseconds()
     state.withLock { [client] state in
@@ -65,6 +68,7 @@ final class ClientPortVisitors: Sendable {
 
   var refusedClients: [Checkup.RefusedClient] {
     let oldest = monotonicMilliseconds() - Self.refusalMemoryMilliseconds
-    return state.withLock { $0.refused.values.filter { $0.atMilliseconds > oldest }.map(\.client) }
+    let recent = state.withLock { $0.refused.values.filter { $0.atMilliseconds > oldest }.map(\.client) }
+    return recent.filter { $0.reason != .early || $0.beginsMilliseconds > wallMilliseconds() }
   }
 }

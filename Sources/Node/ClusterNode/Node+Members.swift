@@ -16,6 +16,14 @@ extension Node {
   /// Passes on another member's answer to the question of this start; nil if it could not be reached.
   package func note(_ testimony: Testimony?, from witness: UInt64) { inbox.post(.testified(testimony, by: witness)) }
 
+  /// What this member tells others about its log. The raft thread does not answer while it hangs, nor after `stop`:
+  /// then this returns nil when its task is cancelled.
+  package func ownTestimony() async -> Testimony? {
+    let (answers, answer) = AsyncStream<Testimony>.makeStream()
+    inbox.post(.testify(about: identity.memberID) { answer.yield($0) })
+    return await answers.first { _ in true }
+  }
+
   package func changeMembership(
     _ change: MemberChange, on eventLoop: any EventLoop,
     completion: @escaping @Sendable (Result<[ClusterMember], MembershipError>) -> Void

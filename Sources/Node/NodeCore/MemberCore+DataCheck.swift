@@ -37,9 +37,10 @@ extension MemberCore {
 
   /// This member's answer to another one that starts.
   package func testimony(about member: NodeID, _ machine: borrowing StateMachine) -> Testimony {
-    let log = Testimony.Log(
+    var log = Testimony.Log(
       witness: memberID, term: raft.term, leads: isLeader && takesPart, last: raft.lastEntry,
       appliedIndex: machine.appliedIndex, acknowledged: raft.acknowledged(by: member) ?? EntryID(index: 0, term: 0))
+    log.durableIndex = raft.durableIndex
     return Testimony(cluster: machine.cluster, log: log)
   }
 

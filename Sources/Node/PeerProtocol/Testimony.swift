@@ -5,7 +5,7 @@ import StateMachine
 // The content of a description frame:
 //
 //   cluster, as in a state · optionally: witness u64 · term varint · leads u8 · last entry ·
-//   applied index varint · acknowledged entry
+//   applied index varint · acknowledged entry · optionally: durable index varint
 //   entry    index varint · term varint
 //
 // The optional part follows only if the hello names its sender. Releases up to 5c15c3d8 never send it.
@@ -20,6 +20,8 @@ package struct Testimony: Hashable, Sendable {
     package var appliedIndex: LogIndex
     /// The newest committed entry that the asking member has acknowledged to the witness; index 0 if there is none.
     package var acknowledged: EntryID
+    /// The last entry that the witness's disk has. Releases up to 0.9 do not send it.
+    package var durableIndex: LogIndex?
 
     package init(
       witness: NodeID, term: Term, leads: Bool, last: EntryID, appliedIndex: LogIndex, acknowledged: EntryID
@@ -53,6 +55,7 @@ package struct Testimony: Hashable, Sendable {
     for number in [log.last.index, log.last.term, log.appliedIndex, log.acknowledged.index, log.acknowledged.term] {
       writer.writeVarint(number)
     }
+    if let index = log.durableIndex { writer.writeVarint(index) }
     return writer.bytes
   }
 
@@ -66,5 +69,6 @@ package struct Testimony: Hashable, Sendable {
       last: EntryID(index: try reader.readVarint(), term: try reader.readVarint()),
       appliedIndex: try reader.readVarint(),
       acknowledged: EntryID(index: try reader.readVarint(), term: try reader.readVarint()))
+    if !reader.isAtEnd { log?.durableIndex = try reader.readVarint() }
   }
 }

@@ -68,6 +68,54 @@ import TextFormats
     #expect(texts([0, nil, 0, 0, 0]) == ["m1 is down; 1 more may fail"])
   }
 
+  @Test("Only members that can write are counted")
+  func writers() {
+    func verdicts(_ outcomes: [TestWrite.Outcome], learner: Int? = nil) -> [String] {
+      let members = outcomes.enumerated().map { place, outcome in
+        var member = Checkup.Member(name: "m\(place)", isLearner: place == learner, lag: 0)
+        member.testWrite = outcome
+        return member
+      }
+      return troubles { $0.members = members }.map { "\($0.mark):\($0.text.split(separator: ";").last ?? "")" }
+    }
+    #expect(verdicts([.applied, .stored, .applied]).isEmpty)
+    #expect(verdicts([.applied, .hangs, .applied, .applied, .applied]) == ["fault: 1 more may fail"])
+    #expect(verdicts([.applied, .hangs, .applied, .applied], learner: 1) == ["note: 1 more may fail"])
+    #expect(verdicts([.applied, .unconfirmed, .applied]) == ["note: one more loss stops the cluster"])
+    #expect(verdicts([.stored, .unconfirmed, .unconfirmed]) == ["fault: too few members are left for a quorum"])
+  }
+
+  @Test("A disk hangs only if entries wait for it, and it stores none of them")
+  func testWrite() {
+    func outcome(last: UInt64, durable: UInt64?, applied: UInt64, committed: UInt64, from arrival: Int64 = 10)
+      -> TestWrite.Outcome?
+    {
+      var test = TestWrite(from: .init(last: 5, durable: durable.map { _ in 5 }, applied: 5), at: 0)
+      for now in [arrival, 4_000] { test.note(.init(last: last, durable: durable, applied: applied), at: now) }
+      return test.outcome(committed: committed, takesProposals: true)
+    }
+    #expect(outcome(last: 9_000, durable: 6, applied: 6, committed: 9_000) == .applied)
+    #expect(outcome(last: 6, durable: 6, applied: 5, committed: 5) == .stored)
+    #expect(outcome(last: 6, durable: 5, applied: 5, committed: 5) == .hangs)
+    #expect(outcome(last: 6, durable: 5, applied: 5, committed: 6, from: 3_900) == .unconfirmed)
+    #expect(outcome(last: 5, durable: 5, applied: 5, committed: 6) == .unconfirmed)
+    #expect(outcome(last: 6, durable: nil, applied: 5, committed: 6) == .hangs)
+    #expect(outcome(last: 6, durable: nil, applied: 5, committed: 5) == .unconfirmed)
+  }
+
+  @Test("A subscriber that has caught up is not called slow, and hides no late eviction", arguments: [false, true])
+  func caughtUp(isConnected: Bool) {
+    var diligent = Checkup.Subscriber(name: "diligent", isConnected: isConnected)
+    diligent.backlog = .caughtUp
+    let found = troubles {
+      $0.caches[0].subscribers.append(diligent)
+      $0.caches[0].owed = 1
+      $0.caches[0].owedMilliseconds = 8 * Self.day
+    }
+    #expect(found.compactMap(\.kind) == [.lateEviction])
+    #expect(found.contains { $0.text.hasPrefix("diligent") } != isConnected)
+  }
+
   @Test("A cache with reports and a janitor has no findings")
   func well() {
     let diagnosis = Diagnosis(checkup())
@@ -180,7 +228,7 @@ import TextFormats
     "A certificate is reported when it expires within 30 days, and a short-lived one when its renewal is overdue",
     arguments: [
       (365, 31, nil), (365, 29, .fault), (365, -1, .fault), (60, 25, .note), (60, 14, .fault), (1, 1, nil),
-      (30, 3, nil), (30, 1, .fault),
+      (30, 3, nil), (30, 1, .fault), (365, 366, .fault),
     ] as [(Int64, Int64, Finding.Mark?)])
   func certificates(_ days: Int64, _ left: Int64, _ mark: Finding.Mark?) {
     var certificate = Checkup.Certificate(file: "node.crt", use: "the client port's")

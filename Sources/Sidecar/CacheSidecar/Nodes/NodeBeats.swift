@@ -134,9 +134,10 @@ package final class NodeBeats: Sendable {
   private func write(_ lease: LeaseID, _ interval: Int64) async throws {
     var record = record
     record.metadata[NodeRecord.intervalName] = String(interval)
-    if let first = await certificates().filter({ $0.problem == nil }).min(by: {
-      $0.endsMilliseconds < $1.endsMilliseconds
-    }) {
+    let loaded = await certificates().filter { $0.problem == nil }
+    // With a certificate that is not valid yet, this is the only way to tell the others.
+    let early = loaded.first { $0.beginsMilliseconds > clock.wallMilliseconds() }
+    if let first = early ?? loaded.min(by: { $0.endsMilliseconds < $1.endsMilliseconds }) {
       record.metadata[Self.certificateName] = "\(first.beginsMilliseconds) \(first.endsMilliseconds) \(first.file)"
     }
     let put = PutRequest(prefix + Bytes(name), record.bytes, lease: lease)
@@ -263,7 +264,7 @@ package final class NodeBeats: Sendable {
       guard let parts = record.metadata[Self.certificateName]?.split(separator: " ", maxSplits: 2), parts.count == 3,
         let begins = Int64(parts[0]), let ends = Int64(parts[1]), min(begins, ends) >= 0
       else { return nil }
-      var certificate = Checkup.Certificate(file: String(parts[2]), use: "the first of its certificates to expire")
+      var certificate = Checkup.Certificate(file: String(parts[2]), use: "as its heartbeat reports")
       certificate.machine = name
       (certificate.beginsMilliseconds, certificate.endsMilliseconds) = (begins, ends)
       return certificate

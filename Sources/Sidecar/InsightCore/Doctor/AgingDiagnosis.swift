@@ -26,11 +26,12 @@ struct AgingDiagnosis {
   // MARK: Age
 
   private var outcome: Finding? {
-    let connected = cache.subscribers.filter(\.isConnected)
+    let awaited = cache.subscribers.filter { $0.isConnected || $0.backlog != .caughtUp }
+    let connected = awaited.filter(\.isConnected)
     let areJanitors = connected.allSatisfy { $0.janitor?.isOfServer == false }
     let least = areJanitors ? Self.minOwedMilliseconds.janitor : Self.minOwedMilliseconds.other
     if let waited = cache.owedMilliseconds, waited > max(cache.ttlMilliseconds, least), !connected.isEmpty,
-      connected.count == cache.subscribers.count
+      connected.count == awaited.count
     {
       return Finding(
         .fault(.lateEviction), cache.name, .aging,

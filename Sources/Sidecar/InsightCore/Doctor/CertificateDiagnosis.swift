@@ -2,7 +2,8 @@ import Primitives
 import SidecarCore
 import TextFormats
 
-/// Finds certificates and revocation lists that expire soon, lists that are out of date, and clients that are refused.
+/// Finds certificates and revocation lists that are not valid yet or expire soon, lists that are out of date, and
+/// clients that are refused.
 enum CertificateDiagnosis {
   private static let soonMilliseconds: Int64 = 30 * 86_400_000
   /// Programs renew a certificate with a third of its lifetime left, and one of up to a month with a tenth.
@@ -23,7 +24,7 @@ enum CertificateDiagnosis {
     var troubles = joined(certificates).compactMap { trouble(with: $0, at: now, isInImage: isInImage) }
     troubles += checkup.revocationFiles.compactMap { trouble(with: $0, at: now, isInImage: isInImage) }
     troubles += outdated(checkup.revocationFiles, ownName: checkup.name)
-    troubles += checkup.refusedClients.sorted { $0.name < $1.name }.map { refusal($0, isInImage: isInImage) }
+    troubles += checkup.refusedClients.sorted { $0.name < $1.name }.map { refusal($0, at: now, isInImage: isInImage) }
     if !troubles.isEmpty { return troubles }
     guard let first = certificates.min(by: { $0.endsMilliseconds < $1.endsMilliseconds }) else { return [] }
     let name = first.file + place(first.machine)
@@ -56,7 +57,7 @@ enum CertificateDiagnosis {
   private static func trouble(with certificate: Checkup.Certificate, at now: Int64, isInImage: Bool) -> Finding? {
     let name = "\(certificate.file)\(place(certificate.machine)) (\(certificate.use))"
     if let problem = certificate.problem { return unreadable(name, problem, isInImage: isInImage) }
-    return end(
+    return validity(
       of: name, from: certificate.beginsMilliseconds, until: certificate.endsMilliseconds, at: now,
       remedy: "replace the file; the new one is loaded without a restart (\(renewal(isInImage: isInImage)))")
   }
@@ -65,7 +66,7 @@ enum CertificateDiagnosis {
     let name = "\(list.file)\(place(list.machine)) (revocation list for \(list.use))"
     if let problem = list.problem { return unreadable(name, problem, isInImage: isInImage) }
     guard list.isStrict, let last = list.endsMilliseconds else { return nil }
-    return end(
+    return validity(
       of: name, from: list.signedMilliseconds, until: last, at: now,
       remedy: """
         with an expired list, all certificates are refused: sign it again with `leasehold pki revoke --dir FOLDER`, \
@@ -83,9 +84,20 @@ enum CertificateDiagnosis {
         """)
   }
 
-  private static func end(of name: String, from first: Int64, until last: Int64, at now: Int64, remedy: String)
+  private static func early(_ name: String, until first: Int64, at now: Int64) -> Finding {
+    Finding(
+      .fault(.unusableCertificate), .certificate,
+      "\(name) is not valid yet: it begins at \(TimestampText.text(milliseconds: first))",
+      remedy: """
+        the sidecar's clock says \(TimestampText.text(milliseconds: now)). If that is wrong, correct it with NTP; \
+        otherwise replace the file with one from a machine whose clock is right
+        """)
+  }
+
+  private static func validity(of name: String, from first: Int64, until last: Int64, at now: Int64, remedy: String)
     -> Finding?
   {
+    guard first <= now else { return early(name, until: first, at: now) }
     let left = last - now
     guard left > 0 else {
       return Finding(.fault(.expiringCertificate), .certificate, "\(name) has expired", remedy: remedy)
@@ -114,7 +126,7 @@ enum CertificateDiagnosis {
     }
   }
 
-  private static func refusal(_ client: Checkup.RefusedClient, isInImage: Bool) -> Finding {
+  private static func refusal(_ client: Checkup.RefusedClient, at now: Int64, isInImage: Bool) -> Finding {
     let renewal = Self.renewal(isInImage: isInImage)
     let issuing = isInImage ? "pki issue" : "cluster attach \(client.name)"
     return switch client.reason {
@@ -123,6 +135,7 @@ enum CertificateDiagnosis {
         .fault(.expiringCertificate), .certificate,
         "\(client.name) is refused: its certificate expired on \(day(client.endsMilliseconds))",
         remedy: "copy a new certificate to that machine (\(renewal)), or stop the program that uses the old one")
+    case .early: early("\(client.name) is refused, because its certificate", until: client.beginsMilliseconds, at: now)
     case .revoked:
       Finding(
         .note, .certificate, "\(client.name) is refused: its certificate has been revoked",

@@ -34,6 +34,7 @@ extension Checkup {
       member.state = one["sidecar"].map(MemberState.init(json:))
       member.isLinked = one["linked"] == .bool(true)
       member.problem = one.text("reason")
+      member.testWrite = one.text("test_write").flatMap(TestWrite.Outcome.init(rawValue:))
       return member
     }
     decodeFleet(value)
@@ -130,6 +131,8 @@ extension Checkup.Subscriber {
     isRequired = value["required"] == .bool(true)
     toldMilliseconds = value.milliseconds("told")
     parked = Int(value.whole("parked"))
+    if value["caught_up"] == .bool(true) { backlog = .caughtUp }
+    if let waited = value.milliseconds("owed_for") { backlog = .oldest(waitedMilliseconds: waited) }
     guard let report = value["janitor"] else { return }
     do throws(OpFailure) { janitor = try JanitorReport(fields: report) } catch {
       throw Checkup.Problem(description: "the report of the janitor \(name) cannot be read: \(error.message)")

@@ -36,6 +36,7 @@ extension Checkup {
           writer.member("learner", member.isLearner)
           if let lag = member.lag { writer.member("lag", lag) }
           writer.member("linked", member.isLinked)
+          if let outcome = member.testWrite { writer.member("test_write", outcome.rawValue) }
           if let problem = member.problem { writer.member("reason", problem) }
           writer.member("alarms", texts: member.alarms)
           if let state = member.state { writer.object("sidecar") { state.encode(into: &$0) } }
@@ -149,6 +150,11 @@ extension Checkup.Subscriber {
     if expires { writer.member("expires", true) }
     if isRequired { writer.member("required", true) }
     writer.member("parked", parked)
+    switch backlog {
+    case .unknown: break
+    case .caughtUp: writer.member("caught_up", true)
+    case .oldest(let waited): writer.member("owed_for", secondsOfMilliseconds: waited)
+    }
     if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }
     if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }
   }

@@ -44,7 +44,11 @@ extension Checkup {
 
   /// A client that a member has just refused, although its certificate is from a trusted authority.
   package struct RefusedClient: Hashable, Sendable {
-    package enum Reason: String, Hashable, Sendable { case expired, revoked }
+    package enum Reason: String, Hashable, Sendable {
+      case expired, revoked
+      /// The certificate is not valid yet.
+      case early
+    }
 
     /// The name in the certificate, without its role.
     package var name: String

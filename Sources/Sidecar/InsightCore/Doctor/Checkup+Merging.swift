@@ -116,6 +116,7 @@ extension Checkup.Cache {
       else { continue }
       subscriber.isElsewhere = true
       subscriber.sidecar = member
+      subscriber.backlog = subscribers[place].backlog
       subscribers[place] = subscriber
     }
     for folder in other.folders {

@@ -41,6 +41,13 @@ package struct Checkup: Hashable, Sendable {
 
   /// A consumer of evictions: a janitor, or a program of the user's own.
   package struct Subscriber: Hashable, Sendable {
+    /// The evictions of the cache that wait for this subscriber, and not only for others.
+    package enum Backlog: Hashable, Sendable {
+      case unknown
+      case caughtUp
+      case oldest(waitedMilliseconds: Int64)
+    }
+
     package var name: String
     package var isConnected: Bool
     /// Its last connection was to another sidecar. Unless `isConnected`, that one has not said whether it still has it.
@@ -52,6 +59,7 @@ package struct Checkup: Hashable, Sendable {
     /// The cache's setting `subscribers` names it, so it cannot be forgotten.
     package var isRequired = false
     package var parked = 0
+    package var backlog = Backlog.unknown
     package var janitor: JanitorReport?
     /// The time since that report.
     package var toldMilliseconds: Int64?
@@ -117,6 +125,15 @@ package struct Checkup: Hashable, Sendable {
       folders.contains(where: \.adopts) || CacheTotals.hasSizes(unsized: unsizedEntries, of: liveEntries)
     }
 
+    /// How long the oldest eviction has waited for this subscriber. If that is unknown, the cache's oldest counts.
+    func waitedMilliseconds(for subscriber: Subscriber) -> Int64 {
+      switch subscriber.backlog {
+      case .unknown: owedMilliseconds ?? 0
+      case .caughtUp: 0
+      case .oldest(let waited): waited
+      }
+    }
+
     package init(name: String, ttlMilliseconds: Int64) {
       self.name = name
       self.ttlMilliseconds = ttlMilliseconds
@@ -171,8 +188,11 @@ package struct Checkup: Hashable, Sendable {
     package var isLinked = false
     /// Why it could not be asked.
     package var problem: String?
+    /// Nil if it could not be tested.
+    package var testWrite: TestWrite.Outcome?
 
     var isDown: Bool { lag == nil && !isLinked }
+    var hasFailedTestWrite: Bool { testWrite == .hangs || testWrite == .unconfirmed }
 
     package init(name: String, isLearner: Bool = false, lag: Int64?, alarms: [String] = []) {
       (self.name, self.isLearner, self.lag, self.alarms) = (name, isLearner, lag, alarms)

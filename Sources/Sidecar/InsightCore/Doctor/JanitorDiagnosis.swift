@@ -115,6 +115,20 @@ struct JanitorDiagnosis {
     return "\(Figures.count(cache.owed)) evictions wait" + (time.map { ", the oldest for \($0)" } ?? "")
   }
 
+  /// The same, without the evictions that wait only for others.
+  private func owed(by subscriber: Checkup.Subscriber) -> String {
+    switch subscriber.backlog {
+    case .caughtUp: cache.owed > 0 ? "nothing waits for it" : "nothing waits"
+    case .oldest(let waited) where waited != cache.owedMilliseconds:
+      "the oldest eviction that waits for it is \(Figures.duration(seconds: Double(waited) / 1_000)) old"
+    case .oldest, .unknown: owed
+    }
+  }
+
+  private func isSlow(_ subscriber: Checkup.Subscriber) -> Bool {
+    cache.waitedMilliseconds(for: subscriber) > Self.slowMilliseconds
+  }
+
   private var command: String {
     "leasehold janitor --cache \(cache.name) --root FOLDER --events \(checkup.events)"
   }
@@ -131,7 +145,7 @@ struct JanitorDiagnosis {
       let place = janitor.root.hasPrefix("s3://") ? "--s3" : "--root"
       return Finding(
         .fault(.noFiles), cache.name, .janitor,
-        "\(subscriber.name) finds no file of the cache in \(janitor.root) (layout \(janitor.layout)); \(owed)",
+        "\(subscriber.name) finds no file of the cache in \(janitor.root) (layout \(janitor.layout)); \(owed(by: subscriber))",
         remedy:
           """
           start it with the \(place) and --layout that point to the files, or with --emptied if they are gone on \
@@ -139,13 +153,13 @@ struct JanitorDiagnosis {
           """
       )
     }
-    var text = "\(subscriber.name) is connected; \(owed)"
+    var text = "\(subscriber.name) is connected; \(owed(by: subscriber))"
     if let janitor = subscriber.janitor, janitor.found + janitor.absent > 0 {
       text +=
         "; \(Figures.count(janitor.found, janitor.root.namesEngine ? "item" : "file")) found, \(Figures.count(janitor.absent)) absent"
     }
     if subscriber.parked > 0 { return parked(subscriber, text) }
-    if cache.owed > 0, let waiting = cache.owedMilliseconds, waiting > Self.slowMilliseconds {
+    if isSlow(subscriber) {
       return Finding(
         .note, cache.name, .janitor, text, remedy: "see that subscriber's output to find out what delays it")
     }
@@ -157,26 +171,43 @@ struct JanitorDiagnosis {
     let socket = checkup.events.split(separator: "'", omittingEmptySubsequences: false).joined(separator: #"'\''"#)
     let kick = "curl --unix-socket '\(socket)' -d kick 'http://s/v1/ack?name=\(subscriber.name)'"
     let events = Figures.count(Int64(subscriber.parked), "event")
+    let holdsEvictions = cache.owed > 0 && subscriber.backlog != .caughtUp
     return Finding(
-      cache.owed > 0 ? .fault(.parkedEvictions) : .note, cache.name, .janitor,
+      holdsEvictions ? .fault(.parkedEvictions) : .note, cache.name, .janitor,
       "\(text); it has refused or not answered \(events), which the sidecar has parked",
       remedy: "restart it if it hangs, or see its output for the reason; `\(kick)` delivers them again")
   }
 
   private func absent(_ subscriber: Checkup.Subscriber) -> Finding {
     if subscriber.isElsewhere {
-      let text = "\(subscriber.name) has connected to \(subscriber.sidecar ?? "another sidecar"); \(owed)"
-      let isSlow = cache.owed > 0 && cache.owedMilliseconds ?? 0 > Self.slowMilliseconds
-      if subscriber.sidecar != nil, !isSlow { return Finding(.well, cache.name, .janitor, text) }
+      let text =
+        "\(subscriber.name) has connected to \(subscriber.sidecar ?? "another sidecar"); \(owed(by: subscriber))"
+      if subscriber.sidecar != nil, !isSlow(subscriber) { return Finding(.well, cache.name, .janitor, text) }
       return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
     let start =
       sidecar(ofJanitor: subscriber).map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
     let removal =
       subscriber.isRequired ? "from the cache's setting `subscribers`" : "with `leasehold forget \(subscriber.name)`"
+    let text = "\(subscriber.name) is not connected; \(owed(by: subscriber))"
+    guard subscriber.backlog == .caughtUp else {
+      return Finding(
+        .fault(.absentSubscriber), cache.name, .janitor, text,
+        remedy: "evictions wait for that subscriber: \(start), or remove it \(removal)")
+    }
+    guard isNeededForDisk(subscriber) else {
+      return Finding(.note, cache.name, .janitor, text, remedy: "later evictions will wait until it connects again")
+    }
     return Finding(
-      .fault(.absentSubscriber), cache.name, .janitor, "\(subscriber.name) is not connected; \(owed)",
-      remedy: "evictions wait for that subscriber: \(start), or remove it \(removal)")
+      .fault(.absentSubscriber), cache.name, .janitor, text,
+      remedy: "the cache's disk is not measured meanwhile: \(start); only if it is gone for good, remove it \(removal)")
+  }
+
+  /// A janitor also has work between evictions, and minimum free space is kept only while some subscriber reports a disk.
+  private func isNeededForDisk(_ subscriber: Checkup.Subscriber) -> Bool {
+    let isJanitor = subscriber.name.hasPrefix(CacheRoots.prefixOfJanitors) || subscriber.janitor?.isOfServer == false
+    let isMeasured = cache.subscribers.contains { $0.isConnected && $0.janitor?.disk != nil }
+    return isJanitor || (cache.freeSpace != nil && !isMeasured)
   }
 
   private func futileEvictions(_ disk: String) -> Finding {
@@ -211,7 +242,7 @@ struct JanitorDiagnosis {
           remedy: "snapshots, hard links, reflinks or open files hold the blocks: remove them. Old entries still go")
       }
       let isBelowHardMark = free < floor?.hardMark(ofDisk: disk.totalBytes) ?? 0
-      let hasLateEvictions = cache.owedMilliseconds ?? 0 > Self.urgentMilliseconds
+      let hasLateEvictions = cache.waitedMilliseconds(for: subscriber) > Self.urgentMilliseconds
       if janitor.isOfServer, isBelowHardMark, hasLateEvictions {
         return Finding(
           .fault(.fullCacheDisk), cache.name, .disk, "\(text); the evictions that should free it are still waiting",

@@ -77,7 +77,7 @@ package struct CheckupAPI: Sendable {
     return checkup.caches.flatMap(\.disagreementFindings)
   }
 
-  /// `surveys`: also look at the ages of all entries, and ask the other members.
+  /// `surveys`: also look at the ages of all entries and at each subscriber's backlog, and ask the other members.
   package func checkup(surveys: Bool = true) async -> Checkup {
     let clock = sidecar.context.clock
     let askedAt = clock.monotonicMilliseconds()
@@ -96,7 +96,7 @@ package struct CheckupAPI: Sendable {
     for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {
       caches.append(look(at: cache, subscribers))
     }
-    if store.problem == nil { await addTimes(of: &caches) }
+    if store.problem == nil { await addTimes(of: &caches, bySubscriber: surveys) }
     if store.problem == nil, surveys { await addSurveys(of: &caches) }
     let running = clock.monotonicMilliseconds() - begunAtMilliseconds
     let (members, theirs) = await others
@@ -253,18 +253,42 @@ package struct CheckupAPI: Sendable {
 
   // MARK: Pending evictions
 
-  private func addTimes(of caches: inout [Checkup.Cache]) async {
-    let owing = caches.filter { $0.owed > 0 }.map(\.name)
-    guard !owing.isEmpty else { return }
-    let times = await within(storePatience) { [oldest] () async -> [String: Int64] in
-      var times: [String: Int64] = [:]
-      // The store answered a moment ago. If it has failed since, the next checkup reports it.
-      for name in owing { times[name] = try? await oldest.decidedAt(in: name) }
-      return times
+  /// If the store fails or is too slow meanwhile, the times stay unknown. The next checkup reports such a store.
+  private func addTimes(of caches: inout [Checkup.Cache], bySubscriber: Bool) async {
+    let deadline = ContinuousClock.now + storePatience
+    var patience: Duration { max(deadline - .now, Self.leastPatience) }
+    for (index, cache) in caches.enumerated() {
+      // The count may lack what another sidecar has just evicted.
+      let hasAbsentSubscriber = bySubscriber && !cache.subscribers.allSatisfy(\.isConnected)
+      guard cache.owed > 0 || hasAbsentSubscriber else { continue }
+      let search = await within(patience) { () async -> Result<OldestEvictions.Pending?, any Error> in
+        do { return .success(try await oldest.first(in: cache.name)) } catch { return .failure(error) }
+      }
+      guard case .success(let first)? = search else { continue }
+      let now = sidecar.context.clock.wallMilliseconds()
+      if cache.owed > 0 { caches[index].owedMilliseconds = first.map { max(0, now - $0.decidedAtMilliseconds) } }
+      guard bySubscriber else { continue }
+      let subscribers = await within(patience) { try? await withBacklogs(cache, from: first, at: now) }
+      if case let subscribers?? = subscribers { caches[index].subscribers = subscribers }
     }
-    let now = sidecar.context.clock.wallMilliseconds()
-    for index in caches.indices {
-      caches[index].owedMilliseconds = times?[caches[index].name].map { max(0, now - $0) }
+  }
+
+  /// `first` is the cache's oldest pending eviction.
+  private func withBacklogs(_ cache: Checkup.Cache, from first: OldestEvictions.Pending?, at now: Int64)
+    async throws(SidecarStoreError) -> [Checkup.Subscriber]
+  {
+    let records = sidecar.hub.directory.records
+    var subscribers = cache.subscribers
+    for index in subscribers.indices {
+      // A name from the policy may never have subscribed.
+      guard let record = records[subscribers[index].name] else { continue }
+      if let first, let own = try await oldest.first(in: cache.name, for: record, from: first) {
+        subscribers[index].backlog = .oldest(waitedMilliseconds: max(0, now - own.decidedAtMilliseconds))
+      } else if first != nil || cache.owed == 0 {
+        // Otherwise the evictions that wait are not in the journal, and may be its own.
+        subscribers[index].backlog = .caughtUp
+      }
     }
+    return subscribers
   }
 }

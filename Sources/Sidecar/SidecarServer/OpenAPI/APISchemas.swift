@@ -92,7 +92,9 @@ enum APISchemas {
     ("Hook", object("kind:log|socket|folder source:s machine:s? prefix:s lines:Lines heard:n? fault:Fault?")),
     (
       "Consumer",
-      object("name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? parked:i told:n? janitor:JanitorReport?")
+      object(
+        "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? caught_up:b? owed_for:n? parked:i told:n? janitor:JanitorReport?"
+      )
     ),
     ("JanitorReport", object(janitorReport)),
     (
@@ -117,7 +119,7 @@ enum APISchemas {
     ("ActionFacts", object("refs:bazel|nix? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s machine:s? begins:s? ends:s? reason:s?")),
     ("RevocationList", object("file:s use:s machine:s? strict:b signed:s? ends:s? entries:i? reason:s?")),
-    ("RefusedClient", object("name:s reason:expired|revoked begins:s ends:s")),
+    ("RefusedClient", object("name:s reason:expired|revoked|early begins:s ends:s")),
     (
       "Attached",
       object(
@@ -132,7 +134,12 @@ enum APISchemas {
     ),
     ("DataDisk", object("folder:s free:i total:i")),
     ("ListenerFacts", object("count:i connected_here:i far_behind:i slowest:s?")),
-    ("MemberFacts", object("name:s learner:b lag:i? linked:b? reason:s? alarms:[s sidecar:MemberState?")),
+    (
+      "MemberFacts",
+      object(
+        "name:s learner:b lag:i? linked:b? test_write:applied|stored|hangs|unconfirmed? reason:s? alarms:[s sidecar:MemberState?"
+      )
+    ),
     (
       "StoreFacts",
       object(
