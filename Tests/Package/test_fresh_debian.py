@@ -1,11 +1,13 @@
 """The package on a fresh Debian 12 with a real systemd and without Swift: installation, reload, upgrade, removal."""
 
+import json
 import re
 import unittest
 
 from booted_machine import Machine
 from debian_package import built, fresh_debian, output, released
-from harness import REPOSITORY, Workspace, wait_until
+from failing_device import FailingDevice
+from harness import REPOSITORY, Workspace, run, wait_until
 from privileges import needs_namespaces
 from task_pages import blocks, quoted
 
@@ -14,6 +16,8 @@ URL = "http://127.0.0.1:8080/cache"
 FILES = "/var/cache/leasehold/ccache"
 APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --no-install-recommends --option Dpkg::Options::=--force-confold"
 INSTALL_SECONDS = 120
+SITE = "/etc/nginx/sites-available/leasehold"
+SETTINGS = "/etc/leasehold/leasehold.yaml"
 # This release has no package: one copies its units and settings.
 RELEASE = "a8973e8"
 PACKAGED_RELEASE = "5c15c3d8"
@@ -106,6 +110,85 @@ class FreshDebian(unittest.TestCase):
         self.wait_for_entry("short/lived")
         wait_until(lambda: self.files() == ["ab/cd"], lambda: f"the deletion of the expired file ({self.files()})")
         self.assertEqual("", self.machine.check("systemctl --failed --quiet"))
+
+    def test_the_service_sees_a_disk_that_is_mounted_after_its_start(self):
+        self.install("/packages/leasehold_new.deb")
+        self.machine.check(f"mount -t tmpfs late-disk {FILES}")
+        self.assertIn("late-disk", self.machine.check("cat /proc/$(pidof leasehold)/mounts"))
+
+    def caller_of_approval(self, user, name):
+        self.machine.check(f"systemd-run leasehold confirm ask {name} {API}")
+        wait_until(lambda: name in self.machine.run(f"leasehold confirm ls {API}").stdout, "the question")
+        self.machine.check(f"runuser -u {user} -- leasehold confirm approve {name} --by somebody")
+        records = map(json.loads, self.machine.check(f"leasehold confirm ls --all --json {API}").splitlines())
+        return next(one for one in records if one["id"] == name).get("caller")
+
+    def assert_callers_are_named(self, unit):
+        for user in ("ada", "bob"):
+            self.machine.check(f"useradd --groups leasehold {user}")
+            self.assertEqual(f"user {user}", self.caller_of_approval(user, f"for-{user}"))
+        self.put("of/ada")
+        self.wait_for_entry("of/ada")
+        self.machine.check("runuser -u ada -- leasehold evict of/ada")
+        wait_until(lambda: "user ada deleted it" in self.machine.run("leasehold why of/ada").stdout, "the deleter's name")
+
+        self.machine.check(f"""
+            set -e
+            mkdir /etc/systemd/system/{unit}.service.d
+            printf '[Service]\\nPrivateUsers=yes\\n' >/etc/systemd/system/{unit}.service.d/own.conf
+            systemctl daemon-reload
+            systemctl restart {unit}
+        """)
+        self.assertIsNone(self.caller_of_approval("ada", "hidden"))
+        self.assertEqual("user root", self.caller_of_approval("root", "mapped"))
+
+    def test_two_users_approve_and_each_record_names_the_right_one(self):
+        self.install_cache()
+        self.assert_callers_are_named("leasehold-node")
+
+    def assert_is_on_disk(self, device):
+        """Compares the files with those in a copy of the device, which lacks the kernel's cache as after a power cut."""
+        image = self.space / "image"
+        output("cp", "--sparse=always", self.space / "store", image)
+        self.assertIn(run("e2fsck", "-y", "-E", "journal_only", image).returncode, (0, 1))
+        files = {str(path.relative_to(device.folder)): path.read_text() for path in device.folder.glob("*/*")}
+        self.assertIn("sidecar:", files["settings/leasehold.yaml"])
+        self.assertIn("location", files["sites/leasehold"])
+        self.assertEqual(files, {name: output("debugfs", "-R", f"cat {name}", image) for name in files})
+
+    def test_settings_and_certificates_are_on_the_disk_when_their_command_ends(self):
+        device = FailingDevice(self.space)
+        options = [f"--bind-ro={self.packages}:/packages"]
+        for name, place in (("settings", "/etc/leasehold"), ("sites", "/etc/nginx/sites-available")):
+            (device.folder / name).mkdir()
+            options.append(f"--bind={device.folder / name}:{place}")
+        space = Workspace()
+        self.addCleanup(space.close)
+        self.machine = Machine(space, self.root, options)
+        self.install("/packages/leasehold_new.deb")
+        self.assert_is_on_disk(device)
+        for command in ("init cache --service", "renew"):
+            self.paste(re.search("sudo install .*", self.machine.check(f"leasehold cluster {command}"))[0])
+            self.assert_is_on_disk(device)
+
+    def reinstall(self):
+        return self.machine.check("dpkg --install /packages/leasehold_new.deb 2>&1", INSTALL_SECONDS)
+
+    def test_installing_again_refills_empty_settings_unless_they_may_have_been_the_users_own(self):
+        self.install_cache()
+        files = f"/etc/leasehold/* {SITE}"
+        shipped = self.machine.check(f"tail -n +1 {files}")
+        for emptied in (SETTINGS, files):
+            self.machine.check(f"systemctl stop leasehold-node && truncate -s 0 {emptied}")
+            self.assertIn(f"{SETTINGS} was empty", self.reinstall())
+            self.assertEqual(shipped, self.machine.check(f"tail -n +1 {files}"))
+            self.put("ab/cd")
+            self.wait_for_entry("ab/cd")
+
+        for emptied in (f"/etc/leasehold/janitor.env {SITE}", SETTINGS, f"/etc/leasehold/member.crt {files}"):
+            self.machine.check(f"truncate -s 0 {emptied}")
+            self.assertIn(" is empty. ", self.reinstall())
+            self.assertEqual("", self.machine.check(f"cat {emptied}"))
 
     def test_uploads_while_the_node_is_stopped_are_adopted_and_a_hit_restores_a_file_of_nginx(self):
         self.install_cache()
@@ -222,6 +305,7 @@ class FreshDebian(unittest.TestCase):
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
         self.assert_eviction_deletes("ab/cd")
+        self.assert_callers_are_named("leasehold-sidecar")
 
     def test_an_installation_by_hand_goes_on_and_moves_to_the_package(self):
         self.install("nginx", "adduser", "libnghttp2-14", "liblmdb0", "libmimalloc2.0", "libssl3", "libyaml-0-2")

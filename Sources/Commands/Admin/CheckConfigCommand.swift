@@ -66,6 +66,7 @@ struct CheckConfigCommand: ParsableCommand {
     do throws(SettingsError) {
       let raw = try Configuration<Settings>.read(arguments)
       for warning in raw.warnings + warningsAboutCaches(in: raw) { print("!  \(warning)") }
+      if let fault = raw.emptyFile { throw fault }
       faults = Configuration<Settings>.faults(in: raw)
       if faults.isEmpty, let node = try Settings(raw) as? NodeSettings {
         faults = refusalsByPeers(of: node).map { SettingsError(raw.places.located($0)) }

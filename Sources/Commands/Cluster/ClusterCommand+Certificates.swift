@@ -95,7 +95,7 @@ extension ClusterCommand {
       let roots = try cache.compactMap { try CacheSetup(flag: $0).folder?.root }
       return ServiceRoots(roots).commands + [
         "\(ClusterFolder.installation(of: own)) && sudo systemctl disable --now leasehold-node "
-          + "&& sudo systemctl enable --now leasehold-sidecar",
+          + "&& sudo systemctl enable --now leasehold-sidecar && sudo sync -f /etc/systemd",
         "# That stops this machine's own node, whose entries then no longer expire. Replaced files stay as NAME.~NUMBER~.",
       ]
     }

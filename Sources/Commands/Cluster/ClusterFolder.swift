@@ -97,9 +97,12 @@ struct ClusterFolder {
 
   func authority() throws -> CertificateAuthority { try CertificateAuthority.load(directory: "\(path)/authority") }
 
+  /// Without this command, a power cut in the next half minute leaves new files empty.
+  private static let syncOfSettings = "sudo sync -f /etc/leasehold"
+
   /// The command that gives a machine's folder to the package's service.
   static func installation(of folder: String) -> String {
-    "sudo install --backup=numbered -o leasehold -m 600 -t /etc/leasehold \(folder.shellWord)/*"
+    "sudo install --backup=numbered -o leasehold -m 600 -t /etc/leasehold \(folder.shellWord)/* && \(syncOfSettings)"
   }
 
   /// The same for the renewed files alone. The service's config file may be newer than the one in the folder.
@@ -107,7 +110,7 @@ struct ClusterFolder {
     let folder = "\(path)/\(name)"
     let endings = ["crt", "key"] + (realPath("\(folder)/ca.crl") == nil ? [] : ["crl"])
     let files = endings.map { "\(folder.shellWord)/*.\($0)" }.joined(separator: " ")
-    return "sudo install -o leasehold -m 600 -t /etc/leasehold \(files)"
+    return "sudo install -o leasehold -m 600 -t /etc/leasehold \(files) && \(Self.syncOfSettings)"
   }
 
   func isForService(_ name: String) throws -> Bool {

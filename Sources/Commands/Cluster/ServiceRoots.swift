@@ -20,7 +20,7 @@ struct ServiceRoots {
     return [
       "# The user leasehold must be allowed to read and write \(roots.joined(separator: " and ")).",
       "sudo mkdir -p \(Self.dropInFolder) && printf '%s\\n' \(words) | sudo tee \(Self.dropInFolder)/roots.conf "
-        + "&& sudo systemctl daemon-reload",
+        + "&& sudo sync -f \(Self.dropInFolder) && sudo systemctl daemon-reload",
     ]
   }
 

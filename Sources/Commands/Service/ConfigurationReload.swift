@@ -45,7 +45,7 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
       logger.error("a log file cannot be opened again", metadata: ["reason": "\(fault)"])
     }
     let configuration: Configuration<Settings>
-    switch Self.read(inForce.arguments) {
+    switch read() {
     case .failure(let refusal):
       for fault in refusal.faults {
         logger.error("the new configuration is not used, nothing has changed: \(fault)")
@@ -75,9 +75,9 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
 
   private struct Refusal: Error { var faults: [SettingsError] }
 
-  private static func read(_ arguments: [String]) -> Result<Configuration<Settings>, Refusal> {
+  private func read() -> Result<Configuration<Settings>, Refusal> {
     do throws(SettingsError) {
-      let raw = try Configuration<Settings>.read(arguments)
+      let raw = try inForce.read()
       let faults = Configuration<Settings>.faults(in: raw)
       return faults.isEmpty ? .success(try Configuration(raw)) : .failure(Refusal(faults: faults))
     } catch {

@@ -29,6 +29,7 @@ struct ServiceProcess<Settings: ServiceSettings>: Sendable {
   ) async throws {
     let log = try ServiceLog(configuration.settings.logLevel, configuration.settings.logging, isForPeople: isForPeople)
     for warning in configuration.raw.warnings { log.logger.warning("\(warning)") }
+    if let fault = configuration.raw.emptyFile { log.logger.warning("\(fault)") }
     if arguments != nil, let reason = ContainerImage.announce(configuration.settings.hosted) {
       log.logger.warning("the image's health check cannot find this process: \(reason)")
     }

@@ -32,6 +32,16 @@ final class SettingsInForce<Settings: ServiceSettings>: Sendable {
     set { state.withLock { $0 = State(values: newValue) } }
   }
 
+  /// Reads the settings again.
+  func read() throws(SettingsError) -> RawSettings { try read(replacing: values) }
+
+  /// A file that has lost its content must not remove all caches.
+  private func read(replacing values: [String: [String]]) throws(SettingsError) -> RawSettings {
+    let raw = try Configuration<Settings>.read(arguments)
+    if let fault = raw.emptyFile, !values.isEmpty { throw fault }
+    return raw
+  }
+
   /// Nil if the file says what is in force. `hasRefused`: `doctor` reports a wrong file already.
   func difference(hasRefused: Bool) -> Checkup.ConfigDifference? {
     guard let file else { return nil }
@@ -57,7 +67,7 @@ final class SettingsInForce<Settings: ServiceSettings>: Sendable {
     return state.withLock { state in
       if let compared = state.compared, compared.stamp == stamp { return compared.outcome }
       let outcome = Result { [values = state.values] () throws(SettingsError) in
-        let raw = try Configuration<Settings>.read(arguments)
+        let raw = try read(replacing: values)
         if let fault = raw.faults.first { throw fault }
         return SettingsChange(from: values, to: raw.values, Settings.definitions)
       }

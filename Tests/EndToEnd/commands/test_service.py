@@ -15,6 +15,7 @@ from cluster import Cluster
 from harness import (
     PKI, Background, Etcd, Node, Sidecar, UnixHTTP, Workspace, free_port, leasehold, run, spawn, tail, wait_until)
 from preloads import compiled
+from privileges import needs_namespaces
 from systemd_socket import SystemdSocket
 
 # Seconds after which systemd would restart a silent service. The longer time has room for a machine that stands still.
@@ -301,6 +302,8 @@ class Reload(unittest.TestCase):
             self.assertIn(f"nothing has changed: {self.file}:{place}: ", said)
         self.assertIn("the last reload was refused: ", ready["STATUS"])
         self.assertEqual(self.policy("a")["ttl"], "1h")
+        self.file.write_text("")
+        self.assertIn(f"nothing has changed: {self.file}: the file is empty", self.reload()[0])
         self.file.unlink()
         self.assertIn("cannot read the config file", self.reload()[0])
         self.settings["sidecar"]["caches"]["b"]["ttl"] = "1h"
@@ -405,6 +408,25 @@ client-transport-security:
         flags = ["sidecar", "--endpoints", "http://127.0.0.1:1", "--cache", "c:ttl=1d"]
         self.assertEqual(self.check("", *flags), (0, ["✓  well"]))
         self.assertEqual(self.check("", "node", "--election-timeout=5")[0], 1)
+
+    def test_a_file_without_settings_is_not_well(self):
+        file = self.space / "empty.yaml"
+        for text in ("", " \n\n", "# name: a\n", "---\n", "{}", "\ufeff", "sidecar: {}\n", "\0" * 500):
+            file.write_text(text)
+            for words in ([], ["node", "--config-file"], ["sidecar", "--config-file"]):
+                done = run(leasehold(), "check-config", *words, file)
+                self.assertEqual(1, done.returncode, (text, words))
+                self.assertIn("cannot read" if "\0" in text else f"✗  {file}: the file is empty", done.stdout)
+        self.assertEqual(0, run(leasehold(), "check-config", "node").returncode)
+
+    @needs_namespaces
+    def test_a_node_starts_with_an_empty_file_and_warns(self):
+        (self.space / "empty.yaml").write_text("")
+        node = self.space.own(Background(self.space, "node", [
+            "unshare", "--net", "sh", "-ec", 'ip link set lo up; cd "$1"; exec "$0" node --config-file empty.yaml',
+            os.path.abspath(leasehold()), self.space.path]))
+        wait_until(lambda: "ready to serve" in node.text(), "the start", log=node.log)
+        self.assertIn("empty.yaml: the file is empty", node.text())
 
     def test_wrong_usage(self):
         self.assertEqual(self.check("", "one", "two")[0], 64)
