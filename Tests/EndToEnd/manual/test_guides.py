@@ -325,7 +325,7 @@ class Guides(unittest.TestCase):
         self.follow()
         self.look(r"(?sm)^0\s.*mine acknowledged")
         second.press("\x03")
-        self.wait_for("doctor", "leasehold forget mine")
+        self.wait_for("doctor", "mine is not connected; nothing waits")
         self.follow()
         self.assertNotIn("mine", self.ask("ls --subscribers"))
 
