@@ -41,7 +41,6 @@ struct MemberSurvey: Sendable {
     let before = node.status
     let tookProposals = takesProposals
     let replies = await replies(of: members)
-    let hasTakenProposals = tookProposals && takesProposals
     let committed = replies.values.compactMap { $0.test?.latest.applied }.max() ?? 0
     let linked = Set(peers?.status.filter(\.isUrgentConnected).map(\.id) ?? [])
     return members.map { member in
@@ -56,7 +55,7 @@ struct MemberSurvey: Sendable {
       case .tested(let test):
         // This member's index is from before all answers, so a slow answer makes no other member seem behind.
         surveyed.lag = max(0, Int64(before.appliedIndex) - Int64(test.latest.applied))
-        surveyed.testWrite = test.outcome(committed: committed, takesProposals: hasTakenProposals)
+        surveyed.testWrite = test.outcome(committed: committed, takesProposals: tookProposals)
       case .withoutPosition: surveyed.lag = 0
       case .failure(let problem):
         surveyed.problem = problem

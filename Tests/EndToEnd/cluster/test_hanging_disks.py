@@ -68,6 +68,19 @@ class HangingDisks(Site):
                 self.expect_finding(MEMBERS, "fault", f"^{', '.join(sorted([leader, second]))} cannot write[^;]*; too few members")
         self.expect_health(MEMBERS)
 
+    @only_in_soak
+    def test_no_member_is_a_spare_while_hanging_disks_prevent_an_election(self):
+        self.begin()
+        leader, *others = self.by_role()
+        with self.frozen(others[0]), self.frozen(others[1]):
+            self.fleet.kill(leader)
+            self.fleet.spawn(leader)
+            self.expect_finding(others, "fault", "the store does not answer")
+            wait_until(lambda: "is down" not in self.command(others[0], "doctor").stdout, "the former leader's return", 60)
+            for member in others:
+                self.assertNotIn("may fail", self.command(member, "doctor").stdout)
+        self.expect_health(MEMBERS)
+
     def test_a_single_node(self):
         node = Node(self.space, None, tls=False, caches=["c:ttl=1h"])
         disk = HangingDisk(self.space / "disk.img", node.data)
@@ -109,7 +122,10 @@ class BesideTheRelease(Site):
                 self.expect_hang(name, ["m1"])
             self.expect_health(MEMBERS)
         with self.frozen("m2"), self.frozen("m3"):
-            self.expect_finding(["m1"], "fault", "m2.*m3.*too few members")
+            # If an election begins, it cannot end, because votes need the disk too.
+            done = self.command("m1", "doctor")
+            self.assertNotIn("may fail", done.stdout)
+            self.assertEqual(1, done.returncode, done.stdout)
         self.expect_health(MEMBERS)
 
 

@@ -53,12 +53,19 @@ enum ClusterDiagnosis {
     let losses = [loss(down: down), loss(hung: hung), loss(unconfirmed: unconfirmed)].compactMap(\.self)
     let spare = spareCount(members, hasQuorum: hasQuorum)
     let more = losses.isEmpty ? "" : " more"
+    // Without a leader there is no test write, and hanging disks may be the reason.
+    let isUntested = !hasQuorum && !members.contains { $0.testWrite == .applied }
     let outlook =
-      spare < 0
-      ? "too few members are left for a quorum"
-      : spare == 0 ? "one\(more) loss stops the cluster" : "\(spare)\(more) may fail"
+      switch spare {
+      case ..<0: "too few members are left for a quorum"
+      case _ where isUntested: "it is unknown which members can write"
+      case 0: "one\(more) loss stops the cluster"
+      default: "\(spare)\(more) may fail"
+      }
     guard !losses.isEmpty else {
-      return Finding(spare > 0 ? .well : .note, .cluster, "all \(members.count) members answer; \(outlook)")
+      return Finding(
+        spare > 0 && !isUntested ? .well : .note, .cluster, "all \(members.count) members answer; \(outlook)",
+        remedy: isUntested ? "if the store stays silent, check the members' logs and disks" : nil)
     }
     let hasLostVoter = !(down + hung).allSatisfy(\.isLearner)
     return Finding(
