@@ -105,6 +105,19 @@ package struct SpaceLedger: Sendable {
     change(key) { $0.usedMilliseconds = max($0.usedMilliseconds, milliseconds) }
   }
 
+  /// The clock was set back by `step`, and has shown no earlier time than `start` since. The uses that now lie in the future
+  /// move back with it. The earlier ones move only as far as the order requires, because the clock may have been right for them.
+  package mutating func setBack(by step: Int64, start: Int64, now: Int64) {
+    let uses = slots.map { records[slot: $0].usedMilliseconds }
+    guard let firstAhead = uses.lazy.filter({ $0 > now }).min() else { return }
+    let lastEarlier = uses.lazy.filter { $0 < start }.max()
+    let overlap = lastEarlier.map { max(0, $0 - (firstAhead - step) + 1) } ?? 0
+    for (slot, use) in uses.enumerated() {
+      if use > now { records[slot: slot].usedMilliseconds = min(use - step, start) }
+      if use < start { records[slot: slot].usedMilliseconds = use - overlap }
+    }
+  }
+
   private mutating func change(_ key: Bytes, _ body: (inout Record) -> Void) {
     if let slot = records.slot(of: key) { body(&records[slot: slot]) }
   }

@@ -6,6 +6,7 @@ extension FileTimes {
     times.changed = max(changed, other.changed)
     times.unpacked = max(unpacked, other.unpacked)
     times.hidesReads = hidesReads || other.hidesReads
+    times.pastUse = pastUse(with: other)
     return times
   }
 
@@ -15,6 +16,7 @@ extension FileTimes {
     times.modified += 1
     times.accessed += 1
     times.changed += 1
+    times.pastUse? += 1
     if unpacked != 0 { times.unpacked += 1 }
     return times
   }

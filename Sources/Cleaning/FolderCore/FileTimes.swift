@@ -1,3 +1,5 @@
+import SpaceRule
+
 /// The times of a file, or the latest ones in a directory, in milliseconds since 1970.
 package struct FileTimes: Hashable, Sendable {
   /// The times that a backup or a scanner changes, too.
@@ -35,6 +37,8 @@ package struct FileTimes: Hashable, Sendable {
   package var unpacked: Int64 = 0
   /// Reading this file leaves no trace, whatever the mount's options say.
   package var hidesReads = false
+  /// Nil unless one of the times lies in the future. It then stands for them in the order of use, but never for an expiry.
+  package var pastUse: Int64?
 
   package init(modified: Int64, accessed: Int64, changed: Int64, isReadSinceChange: Bool = false) {
     self.modified = modified
@@ -57,8 +61,22 @@ package struct FileTimes: Hashable, Sendable {
     return max(written, accessed + (recording == .daily && isReadSinceChange ? Self.dayMilliseconds : 0))
   }
 
+  /// Sets `pastUse` to the latest time that the clock has reached.
+  package mutating func noteFutureTimes(at now: Int64) {
+    guard FutureTime.isAhead(max(accessed, changed), of: now) else { return }
+    let past = [accessed, written, changed].filter { !FutureTime.isAhead($0, of: now) }
+    pastUse = past.max() ?? FutureTime.rank(of: max(accessed, written))
+  }
+
+  /// The `pastUse` of both together. A time in the future must not hide a real use of the other file.
+  func pastUse(with other: FileTimes) -> Int64? {
+    guard pastUse != nil || other.pastUse != nil else { return nil }
+    return [self, other].map { $0.pastUse ?? max($0.accessed, $0.written, $0.unpacked) }.max()
+  }
+
   /// Counts the last use of another file as a read of this one, if that use is later.
   package mutating func takeLaterUse(of other: FileTimes, _ recording: Recording) {
+    pastUse = pastUse(with: other)
     guard let own = lastUse(recording), let others = other.lastUse(recording), others > own else { return }
     accessed = max(other.accessed, other.written)
     isReadSinceChange = other.isReadSinceChange

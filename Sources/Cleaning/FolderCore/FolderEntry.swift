@@ -141,8 +141,11 @@ package struct FolderEntry: Sendable {
     return isPackage || unit.isUsedByLinks ? times.changed : times.unpacked
   }
 
-  /// The latest use that its times show.
-  package var lastUseByTimes: Int64 { max(times.accessed, times.written, arrival) }
+  /// The latest use that its times show, for the order of use.
+  package var lastUseByTimes: Int64 { times.pastUse ?? max(times.accessed, times.written, arrival) }
+
+  /// The same without the times that a backup may have set.
+  package var lastWrite: Int64 { min(times.written, times.pastUse ?? .max) }
 
   /// Adds another part of the same unit.
   package mutating func merge(_ other: FolderEntry) {
@@ -169,6 +172,7 @@ package struct FolderEntry: Sendable {
     for touch in FileTimes.Touch.allCases where part.times[touch] > times[touch] {
       own.touched[touch] = part.path(touchedBy: touch)
     }
+    times.pastUse = times.pastUse(with: part.times)
     if part.times.accessed > times.accessed { times.isReadSinceChange = part.times.isReadSinceChange }
     times.modified = max(times.modified, part.times.written)
     times.accessed = max(times.accessed, part.times.accessed)

@@ -25,10 +25,15 @@ package struct JobEntries: Sendable {
 
   package mutating func noteUse(of path: FolderPath, at now: Int64) { if !items.isEmpty { items[path]?.lastUse = now } }
 
+  /// After the clock was set back, a hold begins again.
+  package mutating func limitUses(to now: Int64) {
+    for (path, item) in items where item.lastUse > now { items[path]?.lastUse = now }
+  }
+
   package mutating func remove(_ path: FolderPath) { if !items.isEmpty { items[path] = nil } }
 
   /// A backup may have set the other times of a known entry.
   package func lastUse(of entry: FolderEntry) -> Int64 {
-    items[entry.path].map { max($0.lastUse, entry.times.written) } ?? entry.lastUseByTimes
+    items[entry.path].map { max($0.lastUse, entry.lastWrite) } ?? entry.lastUseByTimes
   }
 }

@@ -367,7 +367,9 @@ package final class CacheFolder {
       return .absent(isBlocked: false)
     }
     facts = self.facts(about: entry, facts.request, checksProcesses: true)
-    if entry.membership == nil, entry.protection == nil, entry.times.written > facts.nowMilliseconds {
+    let isPlainFile = entry.membership == nil && entry.protection == nil
+    let goesByPastUse = facts.request.cause == .space && entry.times.pastUse != nil
+    if isPlainFile, !goesByPastUse, entry.times.written > facts.nowMilliseconds {
       // The clock was set back. The file counts as written now, and gets the current time if that is permitted.
       let place = try root.place(entry.path)
       if trash != nil {

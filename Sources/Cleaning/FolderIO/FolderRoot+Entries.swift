@@ -28,6 +28,7 @@ extension FolderRoot {
     let isTag = path.last == UInt8(ascii: "G") && path.lastName.elementsEqual(FolderRules.cacheTag.utf8)
     if !status.isFile || isTag {
       entry.times = FileTimes(modified: entry.times.written, accessed: 0, changed: entry.times.written)
+      noteFutureTimes(in: &entry.times)
     }
     if !status.isFolder { entry.sizeBytes = Int64(status.st_size) }
     if status.isFile, status.st_nlink > 1 {

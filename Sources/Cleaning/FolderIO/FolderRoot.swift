@@ -176,7 +176,13 @@ package final class FolderRoot: Sendable {
       times.accessed = read.before.accessed
       times.isReadSinceChange = read.before.isReadSinceChange
     }
+    noteFutureTimes(in: &times)
     return times
+  }
+
+  /// A file server dates its files by its own clock, so nothing is known about those.
+  func noteFutureTimes(in times: inout FileTimes) {
+    if mount.isLocal { times.noteFutureTimes(at: wallMilliseconds()) }
   }
 
   /// How many files have got a new access time by `didRead`. The next run takes that for a use.

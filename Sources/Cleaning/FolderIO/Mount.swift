@@ -37,6 +37,7 @@ package struct Mount: Sendable {
   let device: UInt64
   /// Nil on any other file system.
   let overlay: Overlay?
+  package let isLocal: Bool
   private let magic: UInt32
 
   init(of folder: Int32, at path: String, device shown: UInt64) {
@@ -48,6 +49,7 @@ package struct Mount: Sendable {
     type = words.drop { $0 != "-" }.dropFirst().first?.uppercased() ?? "an unknown file system"
     point = words.count > 4 ? words[4].replacing("\\040", with: " ") : nil
     magic = leasehold_file_system(folder)
+    isLocal = Self.local.contains(magic)
     overlay = magic == Self.overlayMagic ? Overlay(mountInfo: words, root: resolvedPath(path)) : nil
     let project = leasehold_project(folder)
     pool = String(device, radix: 16) + (project == 0 ? "" : "-\(project)")
@@ -70,8 +72,6 @@ package struct Mount: Sendable {
   package func place(of thing: String) -> String {
     "\(thing) on \(machineName())" + (point.map { " (the disk at \($0))" } ?? "")
   }
-
-  package var isLocal: Bool { Self.local.contains(magic) }
 
   /// How long the blocks of a deleted file may take to show as free.
   package var releaseMilliseconds: Int64 {

@@ -30,6 +30,10 @@ package struct SpaceLoop: Sendable {
   package mutating func step(_ event: SpaceEvent, of cache: String, at now: Instant, into actions: inout [SpaceAction])
   {
     planner.noteEvent(of: cache, at: now.steady)
+    // A plan also covers the stores of janitors that sleep.
+    for index in Array(janitors.indices) {
+      janitors.values[index].store?.followClock(to: now.wall.milliseconds, shift: now.shiftMilliseconds)
+    }
     if case .viewsRead(let views) = event, plan(by: cache, views, at: now, into: &actions) {
       janitors[cache]?.notePlan()
     } else {

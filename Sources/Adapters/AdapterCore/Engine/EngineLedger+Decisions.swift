@@ -122,12 +122,14 @@ extension EngineLedger {
     return .base(of: name(of: dependent), cause)
   }
 
-  /// By key: when each image, or one that is built on it, was last used, tagged or made.
-  package func lastKnownUses(ofImages ids: Set<String>) -> [Bytes: Int64] {
+  /// By key: when each image, or one that is built on it, was last used, tagged or made. A date in the future says
+  /// nothing.
+  package func lastKnownUses(ofImages ids: Set<String>, at now: Int64) -> [Bytes: Int64] {
     var uses: [Bytes: Int64] = [:]
     for id in ids {
       guard let image = family.images[id] else { continue }
-      let time = usedAt[.image(id: id)] ?? min(image.createdSeconds, .max / 2_000) * 1_000
+      let created = min(image.createdSeconds, .max / 2_000) * 1_000
+      let time = usedAt[.image(id: id)] ?? (created > now ? 0 : created)
       for key in family.bases(of: id).union([id]).compactMap({ keys[.image(id: $0)] }) {
         uses[Bytes(key)] = max(uses[Bytes(key)] ?? 0, time)
       }

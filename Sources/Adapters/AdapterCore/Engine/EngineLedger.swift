@@ -210,6 +210,13 @@ package struct EngineLedger: Sendable {
     }
   }
 
+  /// The clock was set back. The uses that now lie in the future come just before this moment, in their order.
+  package mutating func setBack(to now: Int64) {
+    let later = Set(usedAt.values.filter { $0 > now }).sorted(by: >)
+    let corrected = Dictionary(uniqueKeysWithValues: later.enumerated().map { ($1, now - Int64($0) - 1) })
+    usedAt = usedAt.mapValues { corrected[$0] ?? $0 }
+  }
+
   /// The engine has forgotten events up to this time, so everything may have been used then.
   package mutating func noteLoss(until time: Int64, at now: Int64) {
     for (key, entry) in entries {

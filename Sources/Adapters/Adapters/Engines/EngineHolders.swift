@@ -104,7 +104,7 @@ final class EngineHolders {
   private func addEntries(to account: inout DiskAccount) {
     let now = wallMilliseconds()
     let obstacles = monitor.obstacles(isForSpace: true)
-    let imageUses = ledger.lastKnownUses(ofImages: Set(ledger.family.images.keys))
+    let imageUses = ledger.lastKnownUses(ofImages: Set(ledger.family.images.keys), at: wallMilliseconds())
     var candidates: [DiskAccount.Next] = []
     for (key, entry) in ledger.entries {
       if let reason = obstacles[entry.thing]?.text ?? monitor.refusals[entry.thing] {

@@ -57,7 +57,7 @@ extension EngineJanitor {
   /// An image whose use is unknown counts as used when it was tagged or made, and such a volume when it was first seen.
   private mutating func weighAll() {
     let ledger = monitor.ledger
-    let imageUses = ledger.lastKnownUses(ofImages: Set(ledger.family.images.keys))
+    let imageUses = ledger.lastKnownUses(ofImages: Set(ledger.family.images.keys), at: wallMilliseconds())
     monitor.space.take(.walkBegan)
     for (key, entry) in ledger.entries {
       let use = imageUses[Bytes(key)] ?? ledger.usedAt[entry.thing]

@@ -8,6 +8,7 @@ import JanitorCore
 import Janitors
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// Keeps the sidecar's entries like the engine's images. It works on the janitor's thread, so each decision knows the latest uses.
 /// While it has no connection, the sidecar counts a gap.
@@ -81,6 +82,7 @@ final class EngineMonitor {
   private var hasMarkedAll = false
   /// Wall times.
   private var heardUntil: Int64?
+  private var tickedAt = wallMilliseconds()
   private var marksDueAt: Int64 = 0
   private var afterFailure = Pause()
   private var afterLists = Pause()
@@ -146,7 +148,17 @@ final class EngineMonitor {
     return max(1, min(lists, min(rescanAt, census) - now, marksDueAt - wallMilliseconds()))
   }
 
+  /// After the clock was set back, the engine would send no event from before the beginning of the stream.
+  private func followClock() {
+    let now = wallMilliseconds()
+    guard FutureTime.isAhead(exchange(&tickedAt, with: now), of: now) else { return }
+    disconnect()
+    ledger.setBack(to: now)
+    marksDueAt = 0
+  }
+
   func tick() {
+    followClock()
     if afterFailure.isOver {
       attempt { () throws(Failure) in
         if session == nil { try connect() }
@@ -269,7 +281,7 @@ final class EngineMonitor {
   /// By key: the last uses by which a preview orders the entries for space, as wall times.
   func usesForSpace() throws(Failure) -> [Bytes: Int64] {
     let stored = try storedEntries().map { ($0.key, $0.usedUntilMilliseconds - policy.windowMilliseconds) }
-    return ledger.lastKnownUses(ofImages: adoptedImages).merging(stored) { known, _ in known }
+    return ledger.lastKnownUses(ofImages: adoptedImages, at: wallMilliseconds()).merging(stored) { known, _ in known }
   }
 
   // MARK: Events and lists
@@ -278,7 +290,9 @@ final class EngineMonitor {
   func catchUp(isUrgent: Bool) throws(Failure) {
     guard let source = session?.events else { throw .engine(.ended) }
     let now = wallMilliseconds()
-    let events = try ask { _ in try source.take() }
+    var events = try ask { _ in try source.take() }
+    // The events from before the clock was set back would count as new uses at each start.
+    if session?.replay != nil { events.removeAll { FutureTime.isAhead($0.atMilliseconds, of: now) } }
     session?.replay?.take(events, at: now)
     waitingEvents += events.filter { $0.subject != .other && !failedRemovals.isEcho($0) }
     let endedReplay = session?.replay.flatMap { $0.isOver(at: now) ? $0 : nil }
@@ -313,7 +327,9 @@ final class EngineMonitor {
   /// Whether an event that `catchUp` has not taken yet is a use of one of these. It reads no lists.
   func hasNewUse(of things: [EngineLedger.Thing]) -> Bool {
     guard let session else { return false }
-    let logged = podmanLog.latestEvents(of: session.client)
+    let logged = podmanLog.latestEvents(of: session.client).filter {
+      !FutureTime.isAhead($0.atMilliseconds, of: wallMilliseconds())
+    }
     let events = (logged + session.events.waiting).filter { !failedRemovals.isEcho($0) }
     return !ledger.things(newlyUsedIn: events).isDisjoint(with: things)
   }
@@ -343,7 +359,7 @@ final class EngineMonitor {
     let now = wallMilliseconds()
     ledger.mountMemoryMilliseconds = policy.ttlMilliseconds
     ledger.take(exchange(&waitingEvents, with: []), images: images, containers: containers, volumes: volumes, at: now)
-    ledger.note(reading?.tagged ?? [:], at: now)
+    ledger.note(reading?.tagged.filter { !FutureTime.isAhead($0.value, of: now) } ?? [:], at: now)
     marksDueAt = 0
     afterLists = Pause(afterWorkSince: begun, share: Self.restShare, atLeastMilliseconds: Self.roundMilliseconds)
   }

@@ -1,3 +1,5 @@
+import SpaceRule
+
 /// Why an entry is asked about, and what the index of uses knows of it.
 package struct DeletionRequest: Sendable {
   package enum Cause: Hashable, Sendable {
@@ -126,7 +128,9 @@ package struct EntryFacts: Sendable {
 
   private func isNew(_ time: Int64, since lastUse: Int64) -> Bool {
     let isAfterLastUse = time - Self.toleranceMilliseconds > lastUse
-    let isBelievable = time <= nowMilliseconds + Self.maxAheadMilliseconds
-    return isAfterLastUse && isBelievable
+    guard isAfterLastUse else { return false }
+    let concernsOrderOfUse = request.cause == .space || request.cause == nil
+    if concernsOrderOfUse, entry.times.pastUse != nil { return !FutureTime.isAhead(time, of: nowMilliseconds) }
+    return time <= nowMilliseconds + Self.maxAheadMilliseconds
   }
 }

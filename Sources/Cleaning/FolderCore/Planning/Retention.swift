@@ -131,6 +131,7 @@ package struct Retention: Sendable {
 
   /// `relatime` records no further read for a day after the one that it has recorded.
   func mayHideRecentRead(of entry: FolderEntry) -> Bool {
+    guard entry.times.pastUse == nil else { return false }
     let isWithinDay = entry.times.accessed > sparedAfterMilliseconds - FileTimes.dayMilliseconds
     return recording == .daily && entry.times.isReadSinceChange && isWithinDay
   }

@@ -47,7 +47,7 @@ extension FolderMonitor {
       // A limit must not wait for the next scan to learn what a new action names.
       if actions.isAction(key), space.isUnknown(key) { references.note(walked: key, isNew: true) }
       space.reports.noteArrival(of: key)
-      let writtenAt = WallTime(milliseconds: entry.times.written)
+      let writtenAt = WallTime(milliseconds: entry.lastWrite)
       let usedAt = WallTime(milliseconds: entry.lastUseByTimes)
       files.append(ListedFile(key, folder.weight(of: entry), writtenAt: writtenAt, usedAt: usedAt))
     }
@@ -102,8 +102,9 @@ extension FolderMonitor {
     guard feedsLedger else { return }
     guard entry.protection == nil else { return space.note(.gone, about: key) }
     // A read from just before the limit was set may be neither in the file's times nor in the store.
-    let lastUse = max(entry.lastUseByTimes, folder.tracker?.lastUse(of: entry.path) ?? .min)
-    space.weigh(key, weight, firstUse: lastUse, laterUse: entry.times.written)
+    let reported = folder.tracker?.lastUse(of: entry.path).map { min($0, wallMilliseconds()) }
+    let lastUse = max(entry.lastUseByTimes, reported ?? .min)
+    space.weigh(key, weight, firstUse: lastUse, laterUse: entry.lastWrite)
   }
 
   func noteInLedger(_ news: ArraySlice<JanitorNews>) {

@@ -46,6 +46,7 @@ extension FolderMonitor {
   func renewEntriesOfJobs() {
     guard !folder.jobEntries.items.isEmpty, afterJobLook.isOver, let tracker = folder.tracker else { return }
     let begun = Instant.now
+    folder.jobEntries.limitUses(to: begun.wall.milliseconds)
     for path in folder.entriesOfRunningJobs(at: begun.wall.milliseconds).keys { tracker.noteUse(of: path) }
     afterJobLook = Pause(
       afterWorkSince: begun.steady, share: Self.jobRestShare, atLeastMilliseconds: Self.jobPauseMilliseconds)

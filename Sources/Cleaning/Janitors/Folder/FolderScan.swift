@@ -318,13 +318,12 @@ final class FolderScan {
       if !monitor.hearsKernel, isUsedSinceLastScan { monitor.actions.noteKept(key) }
     }
     guard adopts, let known, known.isLive else { return }
-    if isNewToLedger, folder.root.mount.recording == .never, let key {
+    if isNewToLedger, !timesShowOrder(of: entry), let key {
       let use = lastUse(of: entry, known, rules.policy)
       monitor.space.note(.used(WallTime(milliseconds: use)), about: key)
     }
     if isNewToLedger, !facts.sweptTimes.isEmpty, let key {
-      let recorded = known.lastUseMilliseconds(windowMilliseconds: rules.policy.windowMilliseconds)
-      let use = max(entry.times.modified, recorded)
+      let use = max(entry.lastWrite, recordedUse(known, rules.policy) ?? .min)
       monitor.space.note(.lastUsed(WallTime(milliseconds: use)), about: key)
     }
     if monitor.isSuspect(facts.verdict) { result.touched += 1 }
@@ -413,8 +412,18 @@ final class FolderScan {
 
   /// The times of a file are more exact than the sidecar's record, if they show reads.
   private func lastUse(of entry: FolderEntry, _ known: Reconciliation.Known, _ policy: CachePolicy) -> Int64 {
-    guard folder.root.mount.recording == .never else { return min(known.usedUntilMilliseconds, entry.lastUseByTimes) }
-    return known.lastUseMilliseconds(windowMilliseconds: policy.windowMilliseconds)
+    if timesShowOrder(of: entry) { return min(known.usedUntilMilliseconds, entry.lastUseByTimes) }
+    return recordedUse(known, policy) ?? entry.lastUseByTimes
+  }
+
+  private func timesShowOrder(of entry: FolderEntry) -> Bool {
+    folder.root.mount.recording != .never && entry.times.pastUse == nil
+  }
+
+  /// Nil if it lies in the future.
+  private func recordedUse(_ known: Reconciliation.Known, _ policy: CachePolicy) -> Int64? {
+    let use = known.lastUseMilliseconds(windowMilliseconds: policy.windowMilliseconds)
+    return FutureTime.isAhead(use, of: wallMilliseconds()) ? nil : use
   }
 
   /// What is left of a lease that begins, or has begun, with the last use that the entry's times show.
@@ -431,7 +440,8 @@ final class FolderScan {
     guard let downSince, !facts.ignoresTimes, facts.entry.times.isReadSinceChange,
       let latest = facts.entry.times.lastUse(folder.root.mount.recording), latest > downSince
     else { return nil }
-    guard facts.sweptTimes.contains(.access) else { return max(1, facts.nowMilliseconds - latest) }
+    let isAccessTimeWrong = facts.sweptTimes.contains(.access) || facts.entry.times.pastUse != nil
+    guard isAccessTimeWrong else { return max(1, facts.nowMilliseconds - latest) }
     hasHiddenReads = true
     return nil
   }

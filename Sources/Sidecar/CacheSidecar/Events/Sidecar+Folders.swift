@@ -81,7 +81,10 @@ extension Sidecar {
         entry.key, isLive: true, sizeBytes: entry.record.sizeBytes,
         usedUntilMilliseconds: max(used, entry.record.registeredAtMilliseconds),
         isDue: isOld && !rules.isPinned(entry.key))
-      if used > 0 { told.idleAtAdoptionSeconds = UInt32(clamping: (told.usedUntilMilliseconds - used) / 1_000) }
+      if let use = entry.record.lastUse, used > 0 {
+        let lead = told.usedUntilMilliseconds - use.windowMilliseconds - aging.wallMilliseconds(of: use)
+        told.idleAtAdoptionSeconds = UInt32(clamping: lead / 1_000)
+      }
       answer.entries.append(told)
     }
     answer.entries += evicting

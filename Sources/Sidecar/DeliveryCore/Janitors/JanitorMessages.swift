@@ -181,8 +181,8 @@ package struct JanitorAnswer: Hashable, Sendable {
     package var sizeBytes: Int64
     /// The wall time up to which the sidecar has accounted for uses; 0 if it was not asked for.
     package var usedUntilMilliseconds: Int64
-    /// By how much an adopted entry's last use and its window lie before that time. It is not encoded, so only a janitor
-    /// in the sidecar's process gets it.
+    /// By how much the last use and its window lie before that time, after an adoption or a clock that was set back. It is
+    /// not encoded, so only a janitor in the sidecar's process gets it.
     package var idleAtAdoptionSeconds: UInt32 = 0
     /// It is being evicted, or has been unused for its TTL.
     package var isDue: Bool

@@ -31,6 +31,9 @@ package struct OwnSpace: Sendable {
     didSet { if rules != oldValue { ledger.forgetPins() } }
   }
   package var ledger = SpaceLedger()
+  /// The time of the last step of any janitor in this process.
+  private var nowMilliseconds = Int64.max / 2
+  private var clockShiftMilliseconds: Int64?
   /// As of its janitor's last round.
   package var disk: JanitorReport.Disk? {
     didSet { if !isBeyondHardMark { passesLocks = false } }
@@ -111,6 +114,17 @@ package struct OwnSpace: Sendable {
     ledger.weigh(key, weight, firstUse: firstUse, laterUse: laterUse)
   }
 
+  /// Keeps the order of use when the wall clock is set back. `shift` is its lead over the monotonic clock.
+  package mutating func followClock(to now: Int64, shift: Int64) {
+    if let former = clockShiftMilliseconds, FutureTime.isAhead(former, of: shift) {
+      let step = former - shift
+      ledger.setBack(by: step, start: nowMilliseconds - step, now: now)
+      dropPlan()
+    }
+    nowMilliseconds = now
+    clockShiftMilliseconds = shift
+  }
+
   // MARK: What the sidecar knows
 
   package mutating func take(_ standings: Standings) {
@@ -130,7 +144,8 @@ package struct OwnSpace: Sendable {
     }
     var use = entry.laterUse
     // An entry counts as used when it is registered, although nothing may have used it.
-    let isRealUse = entry.storedUse > entry.registeredAt + 2 * Self.toleranceMilliseconds
+    let isAfterRegistration = entry.storedUse > entry.registeredAt + 2 * Self.toleranceMilliseconds
+    let isRealUse = isAfterRegistration || FutureTime.isAhead(entry.registeredAt, of: nowMilliseconds)
     switch hearing {
     case .sidecar: return ledger.noteUse(of: entry.key, at: max(use, entry.storedUse))
     case .kernel: if isRealUse, takesStoredUses { use = max(use, entry.storedUse) }
@@ -138,7 +153,8 @@ package struct OwnSpace: Sendable {
     }
     // The sidecar hears the janitor's own reports a moment later.
     let isNews = use > 0 && use - Self.toleranceMilliseconds > ledger.lastUse(of: entry.key) ?? .max
-    if isNews { ledger.noteUse(of: entry.key, at: use) }
+    // The cluster's clock may be ahead of this machine's.
+    if isNews, !FutureTime.isAhead(use, of: nowMilliseconds) { ledger.noteUse(of: entry.key, at: use) }
   }
 
   // MARK: The plan

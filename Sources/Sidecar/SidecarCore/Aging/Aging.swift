@@ -1,4 +1,5 @@
 import Primitives
+import SpaceRule
 
 /// The rule by which the entries of one cache age, applied at one moment.
 ///
@@ -110,7 +111,15 @@ package struct Aging: Sendable {
 
   /// The real time since the last use of a dated record.
   package func idleMilliseconds(of record: EntryRecord) -> Int64 {
-    max(0, now.wallMilliseconds - (record.lastUse ?? LastUse(at: now, windowMilliseconds: 0)).at.wallMilliseconds)
+    record.lastUse.map { max(0, now.wallMilliseconds - wallMilliseconds(of: $0)) } ?? 0
+  }
+
+  /// The time of a use by the present wall clock. If that clock was set back since, it shows less idle time than the store's
+  /// clock, which then dates the use. A shared lease knows its use only to within the window.
+  package func wallMilliseconds(of use: LastUse) -> Int64 {
+    let leastIdle = max(0, now.storeMilliseconds - use.at.storeMilliseconds - use.windowMilliseconds)
+    let wasSetBack = FutureTime.isAhead(use.at.wallMilliseconds, of: now.wallMilliseconds - leastIdle)
+    return wasSetBack ? wall(at: use.at.storeMilliseconds) : use.at.wallMilliseconds
   }
 
   /// For how long reports were missing between two times of the wall clock.

@@ -1,8 +1,15 @@
 import Primitives
+import SpaceRule
 
 extension EntryPlanner {
   /// Two reports of one use differ by the time that they were under way.
   private static let sameUseMilliseconds: Int64 = 500
+
+  /// A time in the future would hide all uses until then, so the store's clock dates such a use.
+  private func wallMilliseconds(of use: LastUse) -> Int64 {
+    guard FutureTime.isAhead(use.at.wallMilliseconds, of: now.wallMilliseconds) else { return use.at.wallMilliseconds }
+    return now.wallMilliseconds - (now.storeMilliseconds - use.at.storeMilliseconds)
+  }
 
   /// Handles a use that is reported with its own time. Reports may come twice and in any order: only one that is later than
   /// the last use has an effect. The record must be dated.
@@ -10,7 +17,7 @@ extension EntryPlanner {
     _ use: EntryRegistration, _ stored: StoredEntry, _ record: EntryRecord, newLease: LeaseID
   ) -> EntryPlan {
     let idle = max(1, use.idleMilliseconds ?? 0)
-    let covered = record.lastUse.map { $0.at.wallMilliseconds + $0.windowMilliseconds + Self.sameUseMilliseconds }
+    let covered = record.lastUse.map { wallMilliseconds(of: $0) + $0.windowMilliseconds + Self.sameUseMilliseconds }
     let isNews =
       now.wallMilliseconds - idle > covered ?? .min
       && idle < policy.terms(for: stored.entry.key, record).grantedMilliseconds
