@@ -37,8 +37,12 @@ def put(root, files):
     return list(files)
 
 
+def size_limit(site):
+    return f"high={site.max_bytes}" if site.max_bytes else f"free={MIN_FREE}"
+
+
 class Running:
-    """A process that stays. `api` is its socket, and `log` its output."""
+    """A process that stays. `api` is its socket, and `log` its output. Unlike `start`, `spawn` waits for no janitor."""
 
     def faults(self):
         done = run(leasehold(), "doctor", "--json", "--api", f"unix:{self.api}")
@@ -56,32 +60,38 @@ class Running:
 
 class Watched(Running):
     def __init__(self, site, ttl):
-        data = site.disk / "data"
-        flags = ["--ttl", f"{ttl}s", "--grace", "0s", "--unit", "uploads", "--min-free", MIN_FREE, "--data-dir", data, "--yes"]
+        data = site.data
+        flags = ["--ttl", f"{ttl}s", "--grace", "0s", "--unit", "uploads", "--data-dir", data, "--yes"]
+        flags += ["--max-size", str(site.max_bytes)] if site.max_bytes else ["--min-free", MIN_FREE]
         flags += [word for setting in POLICY for word in ("--set", setting)]
         environment = os.environ | {"XDG_STATE_HOME": str(site.space / "state")}
-        watch = site.space.own(Watch(site.space / "watch.log", [site.root, *flags], data, environment, prefix=[]))
+        watch = site.space.own(Watch(site.space / "watch.log", [site.root, *flags], data, environment, prefix=site.prefix))
+        self.spawn = watch.spawn
         self.start, self.stop, self.api, self.log = watch.start, watch.stop, watch.api_path, watch.log
 
 
 class Rooted(Running):
     def __init__(self, site, ttl):
-        cache = f"c:ttl={ttl}s,{','.join(POLICY)},size=free={MIN_FREE},root={site.root},unit=uploads,grace=0s"
+        cache = f"c:ttl={ttl}s,{','.join(POLICY)},size={size_limit(site)},root={site.root},unit=uploads,grace=0s"
         node = site.space.own(Node(site.space, None, tls=False, caches=[cache]))
-        node.data = site.disk / "data"
+        node.data, node.prefix, self.spawn = site.data, site.prefix, node.spawn
         self.start, self.stop, self.api, self.log = node.start, node.kill, node.api_path, node.log
 
 
 class Attached(Running):
     def __init__(self, site, ttl):
-        self.fleet = Fleet(site.space, [f"c:ttl={ttl}s,{','.join(POLICY)},size=free={MIN_FREE}"])
+        self.fleet = Fleet(site.space, [f"c:ttl={ttl}s,{','.join(POLICY)},size={size_limit(site)}"])
+        self.fleet.network.prefixes["a"] = site.prefix
         self.fleet.start(*MEMBERS)
         self.fleet.cluster("attach", "a", f"--cache=c:root={site.root},unit=uploads,grace=0s")
         self.api = self.fleet.folder / "m1/api.sock"
 
-    def start(self):
+    def spawn(self):
         self.fleet.start("a")
         self.log = self.fleet.processes["a"].log
+
+    def start(self):
+        self.spawn()
         wait_until(lambda: "as janitor-c@" in self.log.read_text(), "the janitor", log=self.log)
 
     def stop(self):
@@ -115,6 +125,8 @@ class OperatedCache(unittest.TestCase):
     the keys that a client needs, with the one that it asks for as the last."""
 
     ttl = 8
+    # A size limit in place of the minimum free space, and a command that execs the keeper.
+    max_bytes, prefix = None, ()
 
     def begin(self, keeper, disk="disk"):
         require_namespaces()
@@ -124,6 +136,7 @@ class OperatedCache(unittest.TestCase):
         self.addCleanup(run, "umount", "--lazy", self.disk)
         self.root, self.old, self.groups = self.disk / "c", self.disk / "old", []
         self.root.mkdir()
+        self.data = self.disk / "data"
         self.keeper = keeper(self, self.ttl)
         self.keeper.start()
 

@@ -3,9 +3,11 @@
 import contextlib
 import glob
 import re
+import struct
+import time
 from pathlib import Path
 
-from harness import run
+from harness import run, wait_until
 
 FAULTS = Path(__file__).resolve().parent / "faults"
 
@@ -38,6 +40,35 @@ def days_ahead(space, days):
         # Otherwise each wait with a monotonic deadline would end at once.
         "DONT_FAKE_MONOTONIC": 1, "FAKETIME_FORCE_MONOTONIC_FIX": 0}
     return ["env", *(f"{name}={value}" for name, value in (variables | KEEPS_MEMORY).items())]
+
+
+class WrongClock:
+    """The programs that run behind `prefix` have a wall clock that is wrong for one while, which also dates the files."""
+
+    def __init__(self, space):
+        self._file = space / "wrong-clock"
+        self._file.write_bytes(bytes(24))
+        self.prefix = ["env", f"LD_PRELOAD={compiled(space, 'wrong_clock')}", f"WRONG_CLOCK={self._file}"]
+
+    def step(self, seconds):
+        self._write(2, seconds)
+        self._write(0, self._next_tick())
+        self._write(1, 2**63 - 1)
+
+    def correct(self):
+        self._write(1, self._next_tick())
+
+    @staticmethod
+    def _next_tick():
+        """A time between the earlier and the later files. The kernel dates them by CLOCK_REALTIME_COARSE, which lags."""
+        now, coarse_clock = time.time_ns(), 5
+        wait_until(lambda: time.clock_gettime_ns(coarse_clock) > now, "the next tick")
+        return now
+
+    def _write(self, field, number):
+        with open(self._file, "r+b") as file:
+            file.seek(8 * field)
+            file.write(struct.pack("q", number))
 
 
 def sweep_faketime():

@@ -26,6 +26,8 @@ package final class CacheFolder {
   package private(set) var links = LinkTable()
   package private(set) var kept = KeptPaths()
   package var jobEntries = JobEntries()
+  /// Nil where no entries depend on the folder, as under `clean`.
+  package var home: HomeDisk?
   /// Whether anything but the files' times reports use. If not, no read is taken for a backup.
   package var isReported = true
   /// Whether the size limit counts lengths, as it did in an earlier release. Blocks could evict most of such a cache at once.
@@ -58,13 +60,21 @@ package final class CacheFolder {
     let opened = try Self.open(settings, judgementFile)
     var settings = settings
     settings.judgement = opened.judgement
-    settings.mayHaveLostAndFound = !settings.takesEveryName || leasehold_is_mount(opened.root.descriptor, ".") != 0
+    settings.mayHaveLostAndFound = Self.mayHaveLostAndFound(opened.root, settings)
     rules = FolderRules(settings)
     root = opened.root
     finder = EntryFinder(root, rules)
     self.judgementFile = judgementFile
     objection = { [first = root.pathWithoutLinks] in Self.objection(to: $0, inPlaceOf: first) }
   }
+
+  /// Among uploads, that name is a client's, except at the top of a disk.
+  private static func mayHaveLostAndFound(_ root: FolderRoot, _ settings: FolderSettings) -> Bool {
+    !settings.takesEveryName || leasehold_is_mount(root.descriptor, ".") != 0
+  }
+
+  /// Whether the root is a bare mount point.
+  package var lacksDisk: Bool { home?.isMissing == true }
 
   /// A user who may write beside the root must not be able to send the janitor into another folder.
   private static func objection(to root: FolderRoot, inPlaceOf first: String?) -> FolderError? {
@@ -87,6 +97,7 @@ package final class CacheFolder {
   func adopt(_ judgement: FolderJudgement?, isStored: Bool) {
     var settings = rules.settings
     settings.judgement = judgement
+    settings.mayHaveLostAndFound = Self.mayHaveLostAndFound(root, settings)
     rules = FolderRules(settings)
     finder = EntryFinder(root, rules)
     tracker?.rules = rules
@@ -95,7 +106,8 @@ package final class CacheFolder {
 
   /// Writes a judgement that is new. Returns why that has failed, or nil.
   package func storeJudgement() -> String? {
-    guard !isJudgementStored, let judgement = rules.settings.judgement else { return nil }
+    // The judgement of a missing disk is needed again.
+    guard !isJudgementStored, !lacksDisk, let judgement = rules.settings.judgement else { return nil }
     let failure = judgementFile?.store(judgement)
     isJudgementStored = failure == nil
     return failure
@@ -146,6 +158,8 @@ package final class CacheFolder {
       if let error = objection(replacement.root) { throw error }
       let former = rules.settings.judgement
       root = replacement.root
+      home?.follow(root)
+      failures = [:]
       tracker = nil
       links = LinkTable()
       jobEntries = JobEntries()

@@ -19,6 +19,9 @@ package struct ReleaseMark {
 
   package static func nameOfCopy(for cache: String) -> String { "profiles-\(cache)" }
 
+  /// The wall time at which the copy was written; nil without one.
+  package var copiedAtMilliseconds: Int64? { (try? stat(copyPath, in: AT_FDCWD))?.times.modified }
+
   /// Release 0.3 left only a trash, and 0.4 an empty copy. `hasEarlierData`: this start has not made the store.
   package func read(hasEarlierData: Bool) -> Release {
     if let copy = try? WholeFile.text(copyPath, maxBytes: Self.maxCopyBytes) {

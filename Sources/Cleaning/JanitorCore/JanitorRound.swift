@@ -108,6 +108,9 @@ struct JanitorRound: Sendable {
     case .walkBegan: store?.ledger.beginWalk()
     case .walkEnded: endWalk()
     case .ledgerIsStale: upkeep.restart(needsWalk: store != nil)
+    case .folderReplaced:
+      store = nil
+      upkeep.restart(needsWalk: false)
     case .lockReleased:
       // The entries that the lock has kept are older than those that the plan has chosen in their place.
       store?.ledger.forgetRefusals()

@@ -12,6 +12,8 @@ package struct ReportQueue: Sendable {
   private static let maxDeletedKeys = 100_000
 
   package var news: [JanitorNews] = []
+  /// The hashes of the keys whose files are on a missing disk. The deletion of another copy must not end their entries.
+  package var awaitedKeys: Set<Int> = []
   private var deletedForSpace: [Bytes: SpaceLimit] = [:]
   private var sealed: Deque<JanitorRequest> = []
   private var compactedCount = 0
@@ -54,6 +56,7 @@ package struct ReportQueue: Sendable {
   package mutating func seal(in place: @autoclosure () -> String) {
     guard sealed.isEmpty else { return compact() }
     dropNewsOfDeleted()
+    dropDeletionsOfAwaited()
     let deleted = exchange(&deletedForSpace, with: [:])
     for limit in SpaceLimit.allCases where !deleted.isEmpty {
       for part in deleted.compactMap({ $0.value == limit ? $0.key : nil }).sorted().parts(of: Self.keysPerRequest) {
@@ -71,6 +74,12 @@ package struct ReportQueue: Sendable {
     news = news.reversed().filter { seen.insert(JanitorNews($0.key, $0.kind)).inserted }.reversed()
     dropNewsOfDeleted()
     compactedCount = news.count
+  }
+
+  private mutating func dropDeletionsOfAwaited() {
+    guard !awaitedKeys.isEmpty else { return }
+    deletedForSpace = deletedForSpace.filter { !awaitedKeys.contains($0.key.hashValue) }
+    news.removeAll { [awaitedKeys] in $0.kind == .removed && awaitedKeys.contains($0.key.hashValue) }
   }
 
   private mutating func dropNewsOfDeleted() {

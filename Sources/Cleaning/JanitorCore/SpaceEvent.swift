@@ -21,6 +21,8 @@ package enum SpaceEvent: Sendable {
   case walkEnded
   /// Changes may have gone unreported.
   case ledgerIsStale
+  /// Another directory has taken the path, so no plan may count the files of the former one.
+  case folderReplaced
   case lockReleased
   /// What the place holds beside its entries.
   case accounted([SpaceHolder])

@@ -32,6 +32,8 @@ final class HostedJanitors: Sendable {
   private let dataDirectory: String
   /// See `ReleaseMark.read`.
   private let hasEarlierData: Bool
+  /// By cache: see `MountFile.firstStartMilliseconds`.
+  private let firstStarts: [String: Int64]
   private let watch: WatchSession?
   private let disks: LocalDisks
   private let jobs: RunningJobs
@@ -49,6 +51,10 @@ final class HostedJanitors: Sendable {
     self.dataDirectory = dataDirectory
     disks = watch?.localDisks ?? LocalDisks()
     jobs = watch?.jobs ?? RunningJobs()
+    firstStarts = plan.stores.reduce(into: [:]) { starts, one in
+      let mark = ReleaseMark(root: one.value.source, cache: one.key, dataDirectory: dataDirectory)
+      starts[one.key] = mark.copiedAtMilliseconds
+    }
     for (cache, store) in plan.stores { listen(cache, store) }
   }
 
@@ -99,7 +105,10 @@ final class HostedJanitors: Sendable {
 
   /// What a janitor keeps in the data directory.
   static func fileNames(of cache: String) -> [String] {
-    [lengthLimitName(of: cache), ReleaseMark.nameOfCopy(for: cache), JudgementFile.name(of: cache)]
+    [
+      lengthLimitName(of: cache), ReleaseMark.nameOfCopy(for: cache), JudgementFile.name(of: cache),
+      MountFile.name(of: cache),
+    ]
   }
 
   private static func lengthLimitName(of cache: String) -> String { "length-limit-\(cache)" }
@@ -154,6 +163,8 @@ final class HostedJanitors: Sendable {
     if case .folder(let settings) = store {
       program.folder = withRelease(settings, of: cache)
       program.judgementFile = JudgementFile(cache: cache, dataDirectory: dataDirectory)
+      program.mountFile = MountFile(cache: cache, dataDirectory: dataDirectory)
+      program.mountFile?.firstStartMilliseconds = firstStarts[cache]
       program.remedyStep = { Self.step(of: $0, in: cache) }
       if let watch { program.remedyStep = watch.console.remedyStep }
     }

@@ -146,14 +146,18 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       if Self.isEngine(root) { return try watchedEngine(root, watch) }
       // A known folder that is missing for now must not stop the others.
       let isKnown = watch.root == root || folder.divertedWatch != nil
-      if roots.count == 1 || !isKnown { try Self.checkPresence(of: root) }
+      let awaitsDisk = !install && watch.mountFile.isDiskMissing(of: root)
+      let mayBeMissing = isKnown && (roots.count > 1 || awaitsDisk)
+      if !mayBeMissing { try Self.checkPresence(of: root) }
       if let outer = roots.first(where: {
         $0 != root && (root.path(below: $0) ?? watch.dataDirectory.path(below: $0)) != nil
       }) {
         throw CommandFailure("\(root) or its data directory is inside \(outer): name only one of them", code: .usage)
       }
       let (setup, given) = try setup(of: watch, root: root)
-      return try WatchedFolder(folder, watch, setup, given: given)
+      let mayPause = isKnown && !install && watch[.agreed] != nil
+      let ofKnown: WatchedFolder.Strictness = roots.count > 1 ? .dataDirectory : .content
+      return try WatchedFolder(folder, watch, setup, given: given, strictness: mayPause ? ofKnown : .all)
     }
     try ProcessLimits.require(openFiles: Self.openFiles.base + all.count * Self.openFiles.perFolder, raises: true)
     try ProcessLimits.require(addressSpaceMiB: Self.addressSpaceMiB.base + all.count * Self.addressSpaceMiB.perFolder)
@@ -219,7 +223,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     try Self.checkPresence(of: root)
     let (setup, given) = try Self.parse([root] + flags).setup(of: watch, root: root)
     let folder = try WatchedFolder(named, watch, setup, given: given)
-    if folder.objection != nil {
+    if folder.objection != nil || watch.mountFile.isDiskMissing(of: root) {
       try folder.consent.ask(about: folder, agreesAtOnce: yes)
     } else if try !folder.consent.askAboutPrograms(in: folder, agreesAtOnce: yes) {
       return Console.say("You have agreed to \(root) already.")

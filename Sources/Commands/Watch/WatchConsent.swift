@@ -84,6 +84,10 @@ struct WatchConsent: Sendable {
       try watch.write(.root, place)
     }
     try watch.write(.fileSystem, cleaner.folder.root.mount.identity)
+    // The watch no longer waits for the former disk.
+    if watch.mountFile.isDiskMissing(of: folder.root), let failure = WholeFile.remove(watch.mountFile.path) {
+      throw CommandFailure(failure)
+    }
     // With a trash, the watch does not take this for a first start, and does not ask again.
     try Trash(in: cleaner.folder.root).makeFolder()
   }

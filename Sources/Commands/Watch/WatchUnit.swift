@@ -107,10 +107,8 @@ enum WatchUnit {
   /// A `--data-dir` may hold other files too, and stays then.
   private static func removeData(of watch: LocalWatch) throws {
     let name = watch.cache
-    let own = [
-      "member", "api.sock", "events.sock", "etcd.sock", "length-limit-\(name)", "profiles-\(name)",
-      "chronicle-\(name).ring", "insight-\(name).state", JudgementFile.name(of: name),
-    ]
+    let ofNode = ["member", "api.sock", "events.sock", "etcd.sock", "chronicle-\(name).ring", "insight-\(name).state"]
+    let own = ofNode + HostedJanitors.fileNames(of: name)
     let paths = own.map { "\(watch.dataDirectory)/\($0)" } + StartReserve(dataDirectory: watch.dataDirectory).paths
     for path in paths + LocalWatch.File.allCases.reversed().map(watch.path) {
       for file in [path, path + ".new"] where realPath(file) != nil { try FileManager.default.removeItem(atPath: file) }

@@ -17,6 +17,16 @@ struct WatchedFolder {
   /// If the watch starts later after a boot, programs may have used the folder meanwhile.
   private static let maxBootMilliseconds: Int64 = 120_000
 
+  /// Which faults of the folder end the command. After any other, its janitor pauses and says why.
+  enum Strictness {
+    /// A first start, or `--install`, which waits for every folder.
+    case all
+    /// The only folder, which has been watched before. Its disk may be read-only for now.
+    case content
+    /// One of several folders, which has been watched before. It must not stop the others.
+    case dataDirectory
+  }
+
   let root: String
   let watch: LocalWatch
   let setup: CacheSetup
@@ -26,16 +36,21 @@ struct WatchedFolder {
   /// Neither a watch nor a janitor has ever had this folder.
   let isNew: Bool
   private let named: NamedFolder
+  private let strictness: Strictness
   private let given: [CachePolicy.Setting]
 
   /// Changes nothing. `given` are the settings that the user has typed.
-  init(_ named: NamedFolder, _ watch: LocalWatch, _ setup: CacheSetup, given: [CachePolicy.Setting]) throws {
+  init(
+    _ named: NamedFolder, _ watch: LocalWatch, _ setup: CacheSetup, given: [CachePolicy.Setting],
+    strictness: Strictness = .all
+  ) throws {
     let root = named.root
     // A diverted watch pauses, wherever the link leads, and the other folders go on.
-    if let folder = setup.folder, named.divertedWatch == nil { try Self.check(folder, of: watch) }
+    if let folder = setup.folder, named.divertedWatch == nil { try Self.check(folder, of: watch, strictness) }
     self.named = named
     (self.root, self.watch, self.setup, flags) = (root, watch, setup, WatchFlags(watch, given))
     self.given = given
+    self.strictness = strictness
     let isInUsualPlace = LocalWatch.usualPlace.map { "\($0)/\(watch.cache)" } == watch.dataDirectory
     consent = WatchConsent(watch: watch, dataFlag: isInUsualPlace ? "" : " --data-dir \(watch.dataDirectory.shellWord)")
     hasData = DataDirectory.isEstablished(at: watch.dataDirectory)
@@ -44,11 +59,26 @@ struct WatchedFolder {
 
   /// The same with another data directory.
   func moved(to dataDirectory: String) throws -> WatchedFolder {
-    try WatchedFolder(named, LocalWatch(cache: watch.cache, dataDirectory: dataDirectory), setup, given: given)
+    try WatchedFolder(
+      named, LocalWatch(cache: watch.cache, dataDirectory: dataDirectory), setup, given: given, strictness: strictness)
   }
 
   /// Refuses a folder that must not be cleaned.
-  static func check(_ settings: FolderSettings, of watch: LocalWatch) throws {
+  static func check(_ settings: FolderSettings, of watch: LocalWatch, _ strictness: Strictness = .all) throws {
+    if strictness != .dataDirectory { try checkContent(settings, of: watch) }
+    // Only now, because another data directory would not help a folder that is not a cache.
+    if let reason = RootGuard.refusal(of: settings.root, dataDirectory: watch.dataDirectory) {
+      throw CommandFailure("\(settings.root): \(reason)")
+    }
+    guard strictness == .all, !settings.isDryRun else { return }
+    if faccessat(AT_FDCWD, settings.root, W_OK, AT_EACCESS) != 0, errno != ENOENT {
+      let reason = describe(errno)
+      let remedy = DiskRemedy.text(for: reason) ?? "run this as its owner"
+      throw CommandFailure("\(settings.root) cannot be written (\(reason)): \(remedy)", code: .notPermitted)
+    }
+  }
+
+  private static func checkContent(_ settings: FolderSettings, of watch: LocalWatch) throws {
     var isJudged = false
     // The watch itself reports a folder that is missing.
     if let root = try? FolderRoot(path: settings.root) {
@@ -59,14 +89,6 @@ struct WatchedFolder {
     if let reason = RootGuard.refusal(of: settings, isJudged: isJudged) {
       let remedy = RootGuard.remedy(forKept: settings).map { "; \($0)" } ?? ""
       throw CommandFailure("\(settings.root): \(reason)\(remedy)")
-    }
-    // Only now, because another data directory would not help a folder that is not a cache.
-    if let reason = RootGuard.refusal(of: settings.root, dataDirectory: watch.dataDirectory) {
-      throw CommandFailure("\(settings.root): \(reason)")
-    }
-    if !settings.isDryRun, faccessat(AT_FDCWD, settings.root, W_OK, AT_EACCESS) != 0, errno != ENOENT {
-      throw CommandFailure(
-        "\(settings.root) cannot be written (\(describe(errno))): run this as its owner", code: .notPermitted)
     }
   }
 
@@ -163,5 +185,6 @@ struct WatchedFolder {
 }
 
 extension LocalWatch {
+  var mountFile: MountFile { MountFile(cache: cache, dataDirectory: dataDirectory) }
   var judgementFile: JudgementFile { JudgementFile(cache: cache, dataDirectory: dataDirectory) }
 }

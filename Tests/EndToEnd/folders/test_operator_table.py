@@ -1,6 +1,7 @@
 """Whatever an operator does to a cache of Bazel and Nix, what is used stays whole, what is idle goes, and `doctor` is right.
 
-Without `--soak`, it runs a sample of the table, which TABLE_SEED draws. `--soak` also has real Nix and Bazel."""
+Without `--soak`, it runs a sample of the table, which `table_seed` draws. `--soak` also has real Nix and Bazel.
+The states of a boot are in test_boot_table."""
 
 import contextlib
 import os
@@ -14,9 +15,10 @@ from folder_site import needs_root
 from harness import Nginx
 from operated_cache import Attached, Cleaned, OperatedCache, Rooted, Watched, bazel, nix, put
 from steady_use import Stalled, again_after_a_stall
+from table_seed import table_seed
 
 SOAK = "SOAK" in os.environ
-SEED = int(os.environ.get("TABLE_SEED", 1))
+SEED = table_seed()
 KEEPERS = [Watched, Rooted, Attached, Cleaned]
 COPIES_IN = ["rsync_in", "cp_in", "tar_in"]
 READS = ["rsync_out", "cp_out", "tar_out", "du", "ls", "checksum"]

@@ -58,6 +58,19 @@ struct EngineLedgerTests {
     return ledger.decide(event, obstacles: obstacles, due: due, ttlMilliseconds: hour, at: now)
   }
 
+  @Test("After the clock was set back, a use is reported and ranks after the earlier ones")
+  func setBack() {
+    var ledger = Self.ledger()
+    let base = EngineLedger.Thing.image(id: Self.id("a"))
+    let other = EngineLedger.Thing.image(id: Self.id("c"))
+    ledger.note([base: Self.start + Self.hour, other: Self.start + 2 * Self.hour], at: Self.start + 2 * Self.hour)
+    _ = ledger.takeNews()
+    ledger.setBack(to: Self.start)
+    ledger.note([base: Self.start], at: Self.start)
+    #expect(Self.keys(ledger.takeNews(), .opened) == ["base:1"])
+    #expect(ledger.usedAt == [base: Self.start, other: Self.start - 1])
+  }
+
   @Test("An image is one entry with what it adds to its base, and a volume is one only on request")
   func entries() {
     #expect(Self.ledger().entries.mapValues(\.sizeBytes) == ["base:1": 100, "app:1": 30, "other:latest": 10])

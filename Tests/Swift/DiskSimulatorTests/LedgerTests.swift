@@ -19,6 +19,17 @@ import Testing
     #expect((0..<table.count).map(table.key).sorted() == model.keys.sorted())
   }
 
+  @Test(
+    "A clock that is set back leaves the order of use as it is",
+    arguments: [([100, 900, 1_100, 1_900, 995], [-701, 99, 100, 900, 995]), ([100, 1_900], [100, 900])]
+      as [([Int64], [Int64])])
+  func setBack(before: [Int64], after: [Int64]) {
+    var ledger = SpaceLedger()
+    for use in before { ledger.weigh(Bytes("\(use)"), SpaceLedger.Weight(bytes: 1), firstUse: use, laterUse: 0) }
+    ledger.setBack(by: 1_000, start: 990, now: 1_000)
+    #expect(ledger.keys.compactMap { ledger.lastUse(of: $0) } == after)
+  }
+
   @Test("A refusal and a hold keep one entry for a while, and leave its rank alone")
   func refusal() {
     var ledger = SpaceLedger()

@@ -34,6 +34,15 @@ import Testing
     #expect(try aging(gaps: earlier, at: 7 * Self.day + Self.hour).nextLease(of: used(at: 0), "k") == nil)
   }
 
+  @Test(
+    "The store's clock dates a use from a wall clock that was ahead, also once that time has come",
+    arguments: [1, 5] as [Int64])
+  func setBack(days: Int64) throws {
+    var record = used(at: 0)
+    record.lastUse = LastUse(at: StoreMoment(store: 0, wall: Self.date + 3 * Self.day), windowMilliseconds: Self.hour)
+    #expect(try aging(at: days * Self.day).idleMilliseconds(of: record) == days * Self.day)
+  }
+
   @Test("A gap stops the clock, and gives back its own length")
   func weekend() throws {
     let aging = try aging(gaps: [Span(from: 5 * Self.day, until: 6 * Self.day)], at: 7 * Self.day + Self.hour)

@@ -87,11 +87,12 @@ package enum KeepReason: Hashable, Sendable {
         "it has hard links outside of the folder, or among the files that are kept", .note,
         "a deletion frees no space until those links are removed"
       )
-    case .undeletable(let why): ("it cannot be deleted: \(why)", .fault, "let this user delete it, or exclude it")
+    case .undeletable(let why):
+      ("it cannot be deleted: \(why)", .fault, DiskRemedy.text(for: why) ?? "let this user delete it, or exclude it")
     case .undeletableDebris(let why):
       (
         "it is an empty folder or a dangling link that cannot be deleted: \(why)", .note,
-        "change its folder's rights, or exclude it"
+        DiskRemedy.text(for: why) ?? "change its folder's rights, or exclude it"
       )
     case .protected(let protection): Self.explanation(of: protection)
     }
@@ -155,7 +156,8 @@ package enum KeepReason: Hashable, Sendable {
       )
     case .longPath: ("its path is too long for a key", .fault, "shorten the path, or exclude it")
     case .tooDeep: ("it lies more than \(FolderRules.maxDepth) folders deep", .fault, "move it up, or exclude it")
-    case .unreadable(let why): ("it cannot be read: \(why)", .fault, "give this user access, or exclude it")
+    case .unreadable(let why):
+      ("it cannot be read: \(why)", .fault, DiskRemedy.text(for: why) ?? "give this user access, or exclude it")
     }
   }
 }

@@ -36,6 +36,7 @@ package struct JanitorProgram: Sendable {
   package var takesLeftovers = true
   /// Nil for a separate janitor, which has no data directory, and judges its folder at each start.
   package var judgementFile: JudgementFile?
+  package var mountFile: MountFile?
   package var remedyStep: Remedy.Step = { remedy in
     guard remedy.folder.isEmpty, let unit = remedy.unit else {
       return "make \(remedy.folder.pathText) a cache of its own"
@@ -73,6 +74,8 @@ package struct JanitorProgram: Sendable {
   package func run(_ control: Control) throws(JanitorError) -> JanitorTotals {
     try JanitorUser.assume(ownerOf: folder.root)
     let folder = try openFolder()
+    folder.home = HomeDisk(of: folder.root, file: nil)
+    if emptiedAtMilliseconds != nil { folder.home?.accept() }
     folder.judge()
     var janitor = try Janitor(self, folder, report: control.report)
     try janitor.beginDeleting()

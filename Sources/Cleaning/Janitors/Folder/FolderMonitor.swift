@@ -10,7 +10,7 @@ import Synchronization
 
 /// Keeps the sidecar's entries like the folder: it passes on what the kernel reports, and runs the scans. It works on the
 /// janitor's thread, between evictions, so each decision knows the latest uses. This file has its rounds; the uses, the
-/// ledger, the scans, the references and the debris have a file each.
+/// ledger, the scans, the references, the debris and a missing disk have a file each.
 package final class FolderMonitor {
   /// What the sidecar was last told about the kernel's reports.
   private enum Hearing: Equatable {
@@ -81,6 +81,8 @@ package final class FolderMonitor {
   /// The last tick was a whole round.
   private var isUpToDate = false
   private var hearing = Hearing.notBegun
+  /// Unlike `hearing`, it is not about a missing disk.
+  private(set) var hearsAllUses = false
   var trackingError: SystemError?
   private var fillRate = FillRate()
 
@@ -120,8 +122,6 @@ package final class FolderMonitor {
 
   /// Nil until a sidecar in another process has answered.
   var policy: CachePolicy? { host?.link.rules().policy ?? index.policy }
-
-  var hearsAllUses: Bool { hearing == .complete }
 
   var ttlMilliseconds: Int64 { index.policy?.ttlMilliseconds ?? CachePolicy.defaultTTLMilliseconds }
   var lacksWatches: Bool { trackingError != nil || folder.tracker?.unwatchedCount ?? 0 > 0 }
@@ -164,7 +164,9 @@ package final class FolderMonitor {
     if references.hasWork || !hearsKernel && !actions.missing.byAction.isEmpty { return nil }
     let pass = folder.tracker?.filter.nextPassAt.map { $0 - wallMilliseconds() }
     let nextWorkAt = min(nextScanAt, actions.missing.nextLookAt ?? .max)
-    return min(nextWorkAt - monotonicMilliseconds(), pass ?? .max, Self.longestSleepMilliseconds)
+    // The kernel reports no mount.
+    let longest = folder.lacksDisk ? Self.retryMilliseconds : Self.longestSleepMilliseconds
+    return min(nextWorkAt - monotonicMilliseconds(), pass ?? .max, longest)
   }
 
   /// Takes the kernel's events and the sidecar's questions. Returns whether a whole round is due; nil if nothing is.
@@ -181,6 +183,7 @@ package final class FolderMonitor {
     }
     guard followRoot() else { return nil }
     host?.link.answerQuestionsAboutDisk { folder.account(of: $0, status.holders, trashBytes: trashBytes) }
+    if isRound { followDisk() }
     if isRound { renewEntriesOfJobs() }
     if isRound, status.agreeCommand != nil { followAgreement() }
     return isRound
@@ -281,21 +284,32 @@ package final class FolderMonitor {
   private func followRoot() -> Bool {
     do { try folder.reopenIfReplaced() } catch {
       restartScan()
-      tell(.folder(reason: error.description, remedy: error.remedy ?? "create the folder again, or mount its disk"))
+      let remedy = error.remedy ?? DiskRemedy.text(for: error.reason) ?? "create the folder again, or mount its disk"
+      tell(.folder(reason: error.description, remedy: remedy))
       return false
     }
     guard root !== folder.root else { return true }
     let isOtherDisk = root.mount.identity != folder.root.mount.identity && !RootGuard.hasBeenKept(root.path)
     if result != nil { age = isOtherDisk && !hasOwner ? .new : .byArrival }
+    if folder.home?.hasArrived == true, RootGuard.hasBeenKept(root.path) { age = .new }
+    if folder.lacksDisk {
+      unmeasured = [:]
+      if let diskFault { tell(diskFault) }
+    } else {
+      space.reports.awaitedKeys = []
+    }
+    debris = []
     root = folder.root
     followPolicyOfReferences()
     lastScan = nil
     restartScan()
-    space.take(.ledgerIsStale)
+    space.take(.folderReplaced)
     return true
   }
 
-  func tell(_ fault: HearingFault?) {
+  func tell(_ trackingFault: HearingFault?) {
+    hearsAllUses = trackingFault == nil
+    let fault = trackingFault ?? diskFault
     let new = fault.map(Hearing.faulty) ?? .complete
     if hearing != new { host?.note(.state(fault)) }
     hearing = new

@@ -53,6 +53,8 @@ final class FolderScan {
   private static let reportMilliseconds: Int64 = 5_000
 
   private(set) var result = Result()
+  /// The hashes of the keys that lack a file while the disk is missing.
+  private(set) var awaitedKeys: Set<Int> = []
   /// An urgent scan runs at full speed, any other takes a tenth of the time.
   let isUrgent: Bool
   /// On the monotonic clock.
@@ -115,6 +117,7 @@ final class FolderScan {
   /// Whether no use in the downtime can have gone unnoticed.
   var hasCaughtUp: Bool {
     guard monitor.result == nil, monitor.host?.downSince != nil, folder.root.mount.isLocal else { return false }
+    guard !folder.lacksDisk else { return false }
     return downSince == nil
       || folder.root.mount.recording != .never && !folder.rules.settings.ignoresTimes && !hasHiddenReads
   }
@@ -250,6 +253,10 @@ final class FolderScan {
         monitor.space.reports.news.append(JanitorNews(Bytes(unit), .loggedRead, idleMilliseconds: idle))
       }
       if adopts { monitor.space.reports.news.append(JanitorNews(key, .absent)) }
+      return
+    }
+    guard !folder.lacksDisk else {
+      awaitedKeys.insert(key.hashValue)
       return
     }
     if adopts, monitor.actions.mayBeNeeded(key) { return absentBlobs.append(key) }

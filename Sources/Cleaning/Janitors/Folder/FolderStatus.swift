@@ -118,6 +118,10 @@ struct FolderStatus {
       census.notices = tools + (kept?.folders ?? []) + keptPaths + directoriesOfOtherUsers
       census.notices += cautions + limits + space.notices + absentFolders
       census.notices += setUp?.notices ?? []
+      // A janitor in the sidecar's process reports that as a fault of its hook.
+      if link == nil, let fault = folder.home?.fault(in: census.root) {
+        census.notices.append(Notice("fault", fault.description, remedy: fault.remedy ?? ""))
+      }
       census.notices += references.notices(about: census.root, rightsRemedy: rightsRemedy)
     }
     sayFaults(census.notices)

@@ -202,6 +202,7 @@ package struct Janitor: JanitorStore {
       noteFound(key, &reply, now)
       return forget(event, &reply)
     }
+    if folder.lacksDisk, folder.finder.entry(path) == nil, awaitsDisk(event, &reply, now) { return }
     defer { if monitor.actions.isAction(key), !folder.root.lacks(path) { monitor.actions.noteKept(key) } }
     let request = DeletionRequest(
       event.cause, lastUseMilliseconds: max(event.registeredAtMilliseconds, event.lastUseMilliseconds),
@@ -262,6 +263,22 @@ package struct Janitor: JanitorStore {
     forget(event, &reply)
   }
 
+  /// Takes the eviction of an entry whose file may be on the missing disk. Returns false if it counts as deleted.
+  private mutating func awaitsDisk(_ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) -> Bool {
+    let key = event.entry.key
+    let isAwaited = monitor.space.reports.awaitedKeys.contains(key.hashValue)
+    switch event.cause {
+    case .expired,
+      .space where isAwaited:
+      totals.newer += 1
+      say("left alone, its disk is not mounted: \(key)")
+      reply.say("keep", event.sequence)
+    case .request where isAwaited || event.reason != .cascade: busy[event.sequence] = (event, now, nil)
+    case .space, .request, .reportedGone: return false
+    }
+    return true
+  }
+
   /// In a wrong root too, the ledger lacks the key and the file is absent. But nothing has been deleted there.
   private func hasDeletedForSpace(_ key: Bytes, at path: FolderPath) -> Bool {
     let isRightRoot = options.folder.adopts || totals.moved + totals.freed > 0
@@ -291,6 +308,7 @@ package struct Janitor: JanitorStore {
     // The sidecar hears of a new shortage at once.
     if exchange(&wasShort, with: isShort) != isShort { reply.wantsReport = isShort }
     guard !busy.isEmpty, !options.isDryRun, looks.restart(after: Self.lookAgainMilliseconds, at: now) else { return }
+    guard followRoot() == nil else { return }
     monitor.catchUp()
     for (_, waiting) in busy.sorted(by: { $0.key < $1.key }) {
       if now - waiting.since < Self.lockWaitMilliseconds, waiting.locked.map(folder.isLocked) == true { continue }
@@ -400,7 +418,7 @@ package struct Janitor: JanitorStore {
     switch restoration {
     case .restored: break
     case .notInTrash:
-      if folder.finder.entry(path) == nil {
+      if folder.finder.entry(path) == nil, !folder.lacksDisk {
         guard evidence.fits(at: now) else {
           open[sequence] = .cancel(of: of, entry)
           return

@@ -33,14 +33,16 @@ extension JanitorProgram {
         let folder: CacheFolder
         do throws(FolderError) {
           folder = try CacheFolder(self.folder, judgementFile: judgementFile)
-          if !isDryRun, let closure = folder.root.closure { throw closure }
+          folder.home = HomeDisk(of: folder.root, file: mountFile)
+          if !isDryRun, let closure = folder.root.closure { throw folder.home?.fault(in: closure.path) ?? closure }
         } catch {
-          remedy = error.remedy ?? (error.reason == describe(EACCES) ? rightsRemedy(for: self.folder.root) : remedy)
+          remedy = error.remedy ?? self.remedy(forUnopenedRoot: error) ?? remedy
           throw .directory(error.path, error.reason)
         }
         guard let objection = owner?.objection(to: folder.root) else { return try keep(folder, host, owner, control) }
         host.note(.state(.folder(reason: objection.description, remedy: objection.remedy ?? "")))
       } catch {
+        if case .directory(_, let reason) = error { remedy = DiskRemedy.text(for: reason) ?? remedy }
         if case .subscription = error {
           remedy = host.remedyForSecondJanitor(of: "root")
         }
@@ -51,6 +53,11 @@ extension JanitorProgram {
         host.link.wakeup.wait(atMostMilliseconds: end - monotonicMilliseconds())
       }
     }
+  }
+
+  private func remedy(forUnopenedRoot error: FolderError) -> String? {
+    if mountFile?.isDiskMissing(of: folder.root) == true { return "mount its disk" }
+    return error.reason == describe(EACCES) ? rightsRemedy(for: folder.root) : nil
   }
 
   private func keep(_ folder: CacheFolder, _ host: any JanitorHost, _ owner: (any Owner)?, _ control: Control)
@@ -69,6 +76,7 @@ extension JanitorProgram {
     let monitor = janitor.monitor
     // Without an owner, nobody can agree to the first deletions, so the files that are there then count as new.
     if isFirst { monitor.age = owner == nil && !isDryRun ? .new : .byUse }
+    if !isFirst, folder.home?.hasArrived == true { monitor.age = .new }
     monitor.hasOwner = owner != nil
     if !isFirst, besidePrograms != nil { monitor.status.agreeCommand = owner?.agreeCommand }
     if owner == nil { monitor.status.isOfServer = true }

@@ -40,6 +40,12 @@ package final class JanitorReports: Sendable {
     let now = context.clock.monotonicMilliseconds()
     censuses.withLock { all in
       all[cache] = all[cache]?.filter { now - $0.value.atMilliseconds < DiskBook.freshMilliseconds }
+      // A folder gets another place when a disk is mounted there.
+      if !census.process.isEmpty {
+        all[cache] = all[cache]?.filter {
+          $0.value.census.process != census.process || $0.value.census.root != census.root
+        }
+      }
       all[cache, default: [:]][census.place.isEmpty ? census.root : census.place] = (census, now)
     }
   }

@@ -1,0 +1,84 @@
+import FolderCore
+import SystemCalls
+
+/// Knows whether a janitor's folder is on the disk that has the cache's files, or is only its bare mount point.
+package struct HomeDisk {
+  /// Nil for a separate janitor, which remembers the disk only while it runs.
+  private let file: MountFile?
+  private var home: MountPlace?
+  private var present: MountPlace?
+  private var isStored: Bool
+  private var wait: MountWait?
+  /// The folder that was opened last has come with a mount. Nobody could use its files while it was away.
+  package private(set) var hasArrived = false
+
+  /// Changes nothing.
+  package init(of root: FolderRoot, file: MountFile?) {
+    self.file = file
+    home = file?.place
+    isStored = home != nil
+    let hasRecord = isStored
+    follow(root)
+    guard !hasRecord, let present else { return }
+    if let listed = present.onMissingDisk(of: Mount.table("/etc/fstab") ?? []) {
+      beginWait(for: listed, isGuess: false)
+    } else if let unknown = present.onUnknownDisk, file?.wasCovered(root) == true {
+      beginWait(for: unknown, isGuess: true)
+    }
+  }
+
+  package var isMissing: Bool { wait != nil }
+
+  /// Nil unless the disk is known to be missing.
+  package func fault(in root: String) -> FolderError? {
+    guard wait?.isGuess == false else { return nil }
+    let farewell = file.map { "run `rm \($0.path.shellWord)`" } ?? "restart the janitor with --emptied"
+    return FolderError(
+      path: root, reason: "its disk is not mounted, so the entries on that disk keep their leases",
+      remedy: "mount the disk; if it is gone for good, \(farewell)")
+  }
+
+  /// Takes the directory that is at the root's path now.
+  mutating func follow(_ root: FolderRoot) {
+    present = root.mountPlace(of: resolvedPath(root.path))
+    hasArrived = false
+    guard let present, let home else { return accept() }
+    if present.isBare(insteadOf: home) {
+      if wait == nil { beginWait(for: home, isGuess: false) }
+    } else {
+      hasArrived = isMissing || present.point != home.point
+      accept()
+    }
+  }
+
+  private mutating func beginWait(for place: MountPlace, isGuess: Bool) {
+    home = place
+    wait = MountWait(isGuess: isGuess, at: monotonicMilliseconds())
+  }
+
+  /// The cache is where the folder is now.
+  package mutating func accept() {
+    wait = nil
+    guard let present, present != home else { return }
+    home = present
+    isStored = false
+  }
+
+  /// Takes the numbers of live entries without and with a file. That may end the wait.
+  package mutating func noteScan(absentCount: Int, foundCount: Int, ttlMilliseconds: Int64) {
+    let goesOn = wait?.goesOn(
+      absentCount: absentCount, foundCount: foundCount, ttlMilliseconds: ttlMilliseconds, at: monotonicMilliseconds())
+    if goesOn == true { wait?.isGuess = false } else { accept() }
+  }
+
+  /// Whether the operator has removed the file to end the wait.
+  package var isGivenUp: Bool { isMissing && isStored && file?.isAbsent == true }
+
+  /// Writes a place that is new. Returns why that has failed, or nil.
+  package mutating func store() -> String? {
+    guard !isStored, wait?.isGuess != true, let home, let file else { return nil }
+    let failure = file.store(home)
+    isStored = failure == nil
+    return failure
+  }
+}
