@@ -44,8 +44,8 @@ def size_limit(site):
 class Running:
     """A process that stays. `api` is its socket, and `log` its output. Unlike `start`, `spawn` waits for no janitor."""
 
-    def faults(self):
-        done = run(leasehold(), "doctor", "--json", "--api", f"unix:{self.api}")
+    def faults(self, prefix=()):
+        done = run(*prefix, leasehold(), "doctor", "--json", "--api", f"unix:{self.api}")
         return [one for one in json.loads(done.stdout)["findings"] if one["mark"] == "fault"] if done.stdout else [done.stderr]
 
     def set_ttl(self, seconds):

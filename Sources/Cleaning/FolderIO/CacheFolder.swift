@@ -156,6 +156,8 @@ package final class CacheFolder {
     if !root.isCurrent {
       let replacement = try Self.open(rules.settings, judgementFile)
       if let error = objection(replacement.root) { throw error }
+      let isReadOnly = replacement.root.refusal(toClean: [])?.code == EROFS
+      if isReadOnly, !rules.settings.isDryRun, let closure = replacement.root.closure { throw closure }
       let former = rules.settings.judgement
       root = replacement.root
       home?.follow(root)

@@ -10,8 +10,14 @@ package struct MountFile: Sendable {
   package let path: String
   /// The wall time of the folder's first start; nil if this is that start. For data of releases that wrote no such file.
   package var firstStartMilliseconds: Int64?
+  /// For such data of a `watch`: the `Mount.identity` of its last run.
+  package var formerFileSystem: String?
+  private let dataDirectory: String
 
-  package init(cache: String, dataDirectory: String) { path = "\(dataDirectory)/\(Self.name(of: cache))" }
+  package init(cache: String, dataDirectory: String) {
+    self.dataDirectory = dataDirectory
+    path = "\(dataDirectory)/\(Self.name(of: cache))"
+  }
 
   package static func name(of cache: String) -> String { "mount-\(cache)" }
 
@@ -40,8 +46,17 @@ package struct MountFile: Sendable {
     return false
   }
 
+  /// Whether the data of an earlier release suggests that a disk has covered this folder.
+  func wasCovered(_ root: FolderRoot) -> Bool { hasLeftItsDisk(root) || isUntouched(root) }
+
+  /// The disks of the system and of the data directory cannot be the cache's new one.
+  private func hasLeftItsDisk(_ root: FolderRoot) -> Bool {
+    guard let formerFileSystem, formerFileSystem != root.mount.identity else { return false }
+    return ["/", dataDirectory].contains { (try? FolderRoot(path: $0))?.mount.identity == root.mount.identity }
+  }
+
   /// Whether the folder is older than the first start, and yet no janitor has worked in it and nobody has emptied it since.
-  func wasCovered(_ root: FolderRoot) -> Bool {
+  private func isUntouched(_ root: FolderRoot) -> Bool {
     guard let firstStart = firstStartMilliseconds, !RootGuard.hasBeenKept(root.path) else { return false }
     let birth = Int64(leasehold_birth(root.path))
     guard birth > 0, birth <= firstStart, let times = try? root.status([]).times else { return false }

@@ -164,7 +164,9 @@ final class HostedJanitors: Sendable {
       program.folder = withRelease(settings, of: cache)
       program.judgementFile = JudgementFile(cache: cache, dataDirectory: dataDirectory)
       program.mountFile = MountFile(cache: cache, dataDirectory: dataDirectory)
-      program.mountFile?.firstStartMilliseconds = firstStarts[cache]
+      // A dry run leaves no trace in its folder.
+      if !settings.isDryRun { program.mountFile?.firstStartMilliseconds = firstStarts[cache] }
+      program.mountFile?.formerFileSystem = watch?.console.watch[.fileSystem]
       program.remedyStep = { Self.step(of: $0, in: cache) }
       if let watch { program.remedyStep = watch.console.remedyStep }
     }

@@ -241,7 +241,13 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     for folder in all where !dryRun {
       guard let objection = folder.objection else { continue }
       // `--yes` may stand in a unit since before the disk was changed, so that watch pauses.
-      if !yes { try folder.consent.ask(about: folder, agreesAtOnce: false) }
+      let pausesAlone = all.count > 1 && !install && !Console.hasPerson
+      do {
+        if !yes { try folder.consent.ask(about: folder, agreesAtOnce: false) }
+      } catch {
+        guard pausesAlone else { throw error }
+        Console.complain("Warning: \(folder.root.printable) pauses: \(error)")
+      }
       if yes, install { throw CommandFailure("\(objection); \(objection.remedy ?? "")") }
     }
     let patterns = PatternCheck(rules, folderCount: all.count)

@@ -14,6 +14,7 @@ from engine_site import MEGABYTE, EngineSite, environment
 from engine_variants import ALL, with_engines
 from fleet import MEMBERS, Fleet
 from harness import Background, leasehold, only_in_soak, tail, wait_until
+from preloads import WrongClock
 
 
 @with_engines(ALL, in_ci=[Docker])
@@ -51,6 +52,22 @@ class FreeSpace(EngineSite):
             self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the hard mark")
             self.wait(lambda: name not in self.present(), f"the removal of {name}")
             self.assertEqual(set(order[count:]), self.present(), tail(self.server.log))
+
+    def test_an_image_from_before_the_clock_was_set_back_goes_first(self):
+        clock = WrongClock(self.space)
+        watch = self.watcher("--yes", "--min-free=48MiB", ttl="7d", hold="0s")
+        watch.prefix = [*watch.prefix, *clock.prefix]
+        watch.start()
+        clock.step(3 * 3_600)
+        self.engine.make("wrong", kilobytes=10 << 10)
+        self.wait(lambda: any("wrong" in key for key in self.keys()), "its entry")
+        clock.correct()
+        self.wait(lambda: all(one["idle"] >= 2 for one in watch.entries(self.cache).values()), "a later time")
+        self.engine.make("new", kilobytes=10 << 10)
+        self.wait(lambda: any("new" in key for key in self.keys()), "its entry")
+        self.fill(free_megabytes=20)
+        self.wait(lambda: len(self.engine.names()) < 2, "a removal")
+        self.assertEqual({"new"}, self.engine.names(), tail(watch.log))
 
     def test_the_first_start_asks_once_and_takes_unused_images_before_a_newer_workspace(self):
         engine = self.engine

@@ -13,7 +13,7 @@ import time
 import unittest
 
 from fleet import checked
-from folder_site import DAY, NOBODY, ORDINARY, Folder, Watch, names, needs_root
+from folder_site import DAY, NOBODY, ORDINARY, TRASH, Folder, Watch, names, needs_root
 from harness import UnixHTTP, leasehold, run
 from operated_cache import Attached, OperatedCache, Rooted, Watched, bazel, nix, put
 from preloads import WrongClock
@@ -24,8 +24,8 @@ FILE_BYTES = 100 << 10
 DISKS = [
     "late", "late_above_the_folder", "late_above_a_new_folder", "late_bind_mount", "late_under_systemd", "late_below_the_folder",
     "late_after_an_upgrade", "absent", "absent_for_good", "unmounted", "new", "tmpfs", "emptied", "moved", "read_only",
-    "renumbered"]
-CLOCKS = ["set_back", "set_back_by_hours", "set_back_at_a_boot", "set_forward"]
+    "late_and_read_only", "renumbered"]
+CLOCKS = ["set_back", "set_back_by_hours", "set_back_at_a_boot", "set_forward", "behind_and_corrected"]
 TABLE = [(keeper, state) for keeper in (Watched, Rooted, Attached) for state in DISKS + CLOCKS]
 ALWAYS = [(Rooted, "absent"), (Watched, "set_back")]
 SAMPLE = ALWAYS + random.Random(table_seed()).sample([cell for cell in TABLE if cell not in ALWAYS], 4)
@@ -42,6 +42,8 @@ class Booted(OperatedCache):
         self.root = self.disk
         self.disk.mkdir(parents=True)
         getattr(self, state)()
+        if state in CLOCKS:
+            self.check_expiry()
         self.wait_for_health()
 
     def first_start(self):
@@ -182,6 +184,9 @@ class Disk(Booted):
         self.shut_down()
         for record in list(self.space.path.rglob("mount-c")):
             record.unlink()
+        if self.kind is Watched:
+            # Its data names the file system, so the trash of an earlier late boot does not mislead it.
+            (self.root / TRASH).mkdir()
         self.boot_without_disk()
         self.upload(["meanwhile"])
         self.keeper.stop()
@@ -258,6 +263,18 @@ class Disk(Booted):
         self.keeper.stop()
         checked("mount", "-o", "remount,bind,ro", self.disk)
         self.keeper.spawn()
+        self.check_pause()
+
+    def late_and_read_only(self):
+        self.fill()
+        self.shut_down()
+        self.boot_without_disk()
+        self.mount("--mkdir", *self.source, at=self.space / "aside")
+        checked("mount", "-o", "remount,bind,ro", self.space / "aside")
+        self.mount("--bind", self.space / "aside")
+        self.check_pause()
+
+    def check_pause(self):
         self.wait_for_fault("Read-only.*for writing")
         checked("mount", "-o", "remount,bind,rw", self.disk)
         self.check_kept()
@@ -304,7 +321,6 @@ class Clock(Booted):
         self.keeper.stop()
         self.keeper.start()
         self.press("newer/")
-        self.check_expiry()
         self.assertTrue(self.present(self.idle), "more has gone than the limit needs")
 
     def set_back(self, seconds=16 * DAY):
@@ -326,6 +342,15 @@ class Clock(Booted):
     def set_forward(self):
         self.fill(16 * DAY)
         self.assertEqual(self.idle, self.present(self.idle))
+        self.check_order()
+        # `doctor` compares its own clock with that of the node which it asks.
+        faults = self.keeper.faults(self.prefix if self.kind is Attached else ())
+        self.assertIn("wrong-clock", [one["kind"] for one in faults])
+        self.clock.correct()
+
+    def behind_and_corrected(self):
+        self.fill(-16 * DAY)
+        self.clock.correct()
         self.check_order()
 
 
@@ -382,7 +407,7 @@ class OtherKeepers(Folder):
         self.register(self.write(["bare"]) + keys[:1], ttl="1s")
         self.wait_for_finding("folder", "fault", "not mounted")
         self.wait_gone(["bare"])
-        self.wait(lambda: self.entry(keys[0])["generation"] > 2, "two vetoes")
+        self.wait(lambda: self.entry(keys[0])["gen"] > 2, "two vetoes")
         self.wait_known(keys)
         self.mount("bind", source=[self.space / "disk"])
         self.wait_gone(keys[:1])
