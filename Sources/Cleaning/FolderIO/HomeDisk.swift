@@ -17,7 +17,7 @@ package struct HomeDisk {
     self.file = file
     home = file?.place
     isStored = home != nil
-    let hasRecord = isStored
+    let hasRecord = isStored || file?.isEmpty == true
     follow(root)
     guard !hasRecord, let present else { return }
     if let listed = present.onMissingDisk(of: Mount.table("/etc/fstab") ?? []) {
@@ -32,7 +32,7 @@ package struct HomeDisk {
   /// Nil unless the disk is known to be missing.
   package func fault(in root: String) -> FolderError? {
     guard wait?.isGuess == false else { return nil }
-    let farewell = file.map { "run `rm \($0.path.shellWord)`" } ?? "restart the janitor with --emptied"
+    let farewell = file.map { "run `truncate -s 0 \($0.path.shellWord)`" } ?? "restart the janitor with --emptied"
     return FolderError(
       path: root, reason: "its disk is not mounted, so the entries on that disk keep their leases",
       remedy: "mount the disk; if it is gone for good, \(farewell)")
@@ -71,8 +71,8 @@ package struct HomeDisk {
     if goesOn == true { wait?.isGuess = false } else { accept() }
   }
 
-  /// Whether the operator has removed the file to end the wait.
-  package var isGivenUp: Bool { isMissing && isStored && file?.isAbsent == true }
+  /// Whether the operator has emptied the file to end the wait.
+  package var isGivenUp: Bool { isMissing && file?.isEmpty == true }
 
   /// Writes a place that is new. Returns why that has failed, or nil.
   package mutating func store() -> String? {

@@ -28,7 +28,8 @@ package struct MountFile: Sendable {
     }
   }
 
-  var isAbsent: Bool { access(path, F_OK) != 0 && errno == ENOENT }
+  /// An empty file is the operator's word that no disk is to be waited for.
+  var isEmpty: Bool { (try? stat(path, in: AT_FDCWD))?.st_size == 0 }
 
   /// Returns why it could not be written, or nil.
   func store(_ place: MountPlace) -> String? { WholeFile.replace(path, with: Array(place.text.utf8)) }

@@ -85,7 +85,7 @@ struct WatchConsent: Sendable {
     }
     try watch.write(.fileSystem, cleaner.folder.root.mount.identity)
     // The watch no longer waits for the former disk.
-    if watch.mountFile.isDiskMissing(of: folder.root), let failure = WholeFile.remove(watch.mountFile.path) {
+    if watch.mountFile.isDiskMissing(of: folder.root), let failure = WholeFile.replace(watch.mountFile.path, with: []) {
       throw CommandFailure(failure)
     }
     // With a trash, the watch does not take this for a first start, and does not ask again.

@@ -9,7 +9,6 @@ import json
 import os
 import random
 import re
-import time
 import unittest
 
 from fleet import checked
@@ -218,7 +217,7 @@ class Disk(Booted):
     def absent_for_good(self):
         self.fill()
         self.shut_down()
-        checked("sh", "-c", re.search("`(rm .*?)`", self.boot_without_disk()["remedy"])[1])
+        checked("sh", "-c", re.search("`(.*?)`", self.boot_without_disk()["remedy"])[1])
         self.check_forgotten()
 
     def unmounted(self):
@@ -378,6 +377,16 @@ class OtherKeepers(Folder):
         self.as_root("mount", "-o", "remount,bind,rw", frozen)
         self.wait_gone([frozen / "idle"])
         self.command("doctor")
+
+    def test_a_folder_that_needs_an_agreement_stops_no_other_when_nobody_answers(self):
+        other = self.folder(self.space / "other")
+        watch = self.watch(other)
+        watch.wait_for(lambda: watch.text().count("watching /") == 2, "both folders").stop()
+        self.mount(at=other)
+        self.write(["photo.jpg"], root=other, age=400 * DAY)
+        self.server = self.watcher(other).start()
+        self.wait_gone(self.write(["idle"]))
+        self.stay([other / "photo.jpg"], ttls=0.5)
 
     def test_an_ordinary_user_is_not_blamed_for_lost_and_found_or_the_mount_point(self):
         disk = self.disk("ext4", at=self.space / "disk")
