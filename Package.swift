@@ -204,7 +204,8 @@ let package = Package(
         "SystemCalls", "TextFormats",
         "ToolProfiles", arguments,
       ]),
-    pure("Cleaning/JanitorCore", ["DeliveryCore", "Primitives", "SidecarCore", "SpaceRule", collections]),
+    pure(
+      "Cleaning/JanitorCore", ["DeliveryCore", "Primitives", "References", "SidecarCore", "SpaceRule", collections]),
     shell(
       "Cleaning/Janitors",
       [

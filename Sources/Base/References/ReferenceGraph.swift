@@ -4,9 +4,9 @@ import Primitives
 /// referrer goes before the files that it names.
 package struct ReferenceGraph: Sendable {
   /// Stands for a key. Clients choose the keys, so the hash has the secret seed of this process. No order depends on it.
-  private typealias Name = Int
+  typealias Name = Int
 
-  private struct Referrer {
+  struct Referrer {
     let key: Bytes
     let names: [Name]
     let archive: Bytes?
@@ -14,8 +14,8 @@ package struct ReferenceGraph: Sendable {
 
   /// The actions that may name any file of their scope, each with the reason why it cannot be read.
   package private(set) var unreadable: [ReferenceScope: [Bytes: String]] = [:]
-  private var referrers: [Name: Referrer] = [:]
-  private var namedBy: [Name: [Name]] = [:]
+  private(set) var referrers: [Name: Referrer] = [:]
+  private(set) var namedBy: [Name: [Name]] = [:]
 
   package init() {}
 

@@ -21,6 +21,8 @@ package struct SpaceLedger: Sendable {
   /// The keys that a plan must leave alone. Reading a key is what takes time in a plan, so a test is nil if no key meets it.
   package struct Exemptions {
     package var isPinned: ((Bytes) -> Bool)?
+    /// The rank of an entry that has to wait for others. It is never before the entry's own last use.
+    package var laterRank: ((Bytes, _ usedMilliseconds: Int64) -> UseOrder.Rank?)?
 
     package init() {}
   }
@@ -151,10 +153,22 @@ package struct SpaceLedger: Sendable {
   /// Nil for an entry that is not known.
   package func lastUse(of key: Bytes) -> Int64? { records.slot(of: key).map { records[slot: $0].usedMilliseconds } }
 
+  package func forEachUse(_ body: (Bytes, _ usedMilliseconds: Int64, _ isKnownAsPinned: Bool) -> Void) {
+    for slot in slots {
+      let record = records[slot: slot]
+      body(records.key(at: slot), record.usedMilliseconds, record.isKnownAsPinned)
+    }
+  }
+
   // MARK: Space
 
   /// Completes a store that has its limits. It gets no more candidates than would meet all of them alone.
   package func fill(_ store: inout SpacePlan.Store, now: Int64, sparing exempt: Exemptions) {
+    guard exempt.laterRank == nil else {
+      // The records do not show which entries are the oldest then.
+      for index in slots { store.add(candidate(records.key(at: index), at: index, exempt), now: now) }
+      return
+    }
     var ages = AgeHistogram()
     for index in slots {
       let record = records[slot: index]
@@ -193,9 +207,11 @@ package struct SpaceLedger: Sendable {
   }
 
   private func candidate(_ key: Bytes, at index: Int, _ exempt: Exemptions) -> SpaceCandidate {
-    let record = records[slot: index]
-    return Self.candidate(
-      record, name: key.array.withUnsafeBytes(UseOrder.Rank.name), isPinned: exempt.isPinned?(key) == true)
+    var record = records[slot: index]
+    let laterRank = exempt.laterRank?(key, record.usedMilliseconds)
+    if let laterRank { record.usedMilliseconds = laterRank.usedMilliseconds }
+    let name = laterRank?.name ?? key.array.withUnsafeBytes(UseOrder.Rank.name)
+    return Self.candidate(record, name: name, isPinned: exempt.isPinned?(key) == true)
   }
 
   private static func candidate(_ record: Record, name: UInt64, isPinned: Bool) -> SpaceCandidate {

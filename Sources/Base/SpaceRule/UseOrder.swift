@@ -5,7 +5,7 @@ package struct UseOrder: Sendable {
   package struct Rank: Comparable, Sendable {
     package let usedMilliseconds: Int64
     /// Decides between entries of the same time.
-    fileprivate let name: UInt64
+    let name: UInt64
     fileprivate var shuffledName: UInt64 { name.byteSwapped }
 
     package init(usedMilliseconds: Int64, name: UInt64) {

@@ -9,6 +9,8 @@ struct DiskPlanner: Sendable {
   private static let planShare: Int64 = 4
   /// The pause after a plan that has found nothing to delete.
   private static let fruitlessPauseMilliseconds: Int64 = 1_000
+  /// A ranking that takes longer has also read the references, which the next one need not do.
+  private static let maxCountedRankingMilliseconds: Int64 = 2_000
 
   var space = MachineSpace()
   /// By disk.
@@ -17,6 +19,8 @@ struct DiskPlanner: Sendable {
   private var lastPlans: [String: (disk: String, begunAt: MonotonicTime, leastPauseMilliseconds: Int64)] = [:]
   /// The disks whose last plan has found nothing, but had to spare the entries of the last minutes.
   private var sparedDisks: Set<String> = []
+  /// By disk: since when its next plan has been waiting for ranks.
+  private var rankingSince: [String: MonotonicTime] = [:]
   private var firstShortageAt: MonotonicTime?
 
   /// Returns whether it has made a plan. `disk` is a fresh measurement by the janitor of `planner`.
@@ -33,9 +37,15 @@ struct DiskPlanner: Sendable {
     // The disk may be full before the pause is over.
     if isBelowHardMark, sparedDisks.remove(disk.id) != nil { pauses[disk.id] = nil }
     guard pauses[disk.id]?.isOver(at: now.steady) != false else { return false }
-    guard space.needsPlan(for: disk, at: now.wall.milliseconds) else { return false }
+    guard space.needsPlan(for: disk, at: now.wall.milliseconds) else {
+      rankingSince[disk.id] = nil
+      for cache in Array(space.stores.keys) { space.stores[cache]?.ranking = .outdated }
+      return false
+    }
     if awaitsJanitors, waitsForStart(on: disk, at: now.steady) { return false }
     guard takeBuildCaches(views, on: disk, at: now, into: &actions) else { return false }
+    if waitsForRanks(on: disk, at: now.steady, into: &actions) { return false }
+    let rankingBegunAt = rankingSince.removeValue(forKey: disk.id) ?? now.steady
     space.plan(for: disk, at: now.wall.milliseconds)
     let countBefore = actions.count
     for cache in space.caches(on: disk) {
@@ -47,7 +57,10 @@ struct DiskPlanner: Sendable {
     }
     let isFruitless = actions.count == countBefore
     if isFruitless, !isBelowHardMark { sparedDisks.insert(disk.id) } else { sparedDisks.remove(disk.id) }
-    lastPlans[planner] = (disk.id, now.steady, isFruitless ? Self.fruitlessPauseMilliseconds : 0)
+    // A limit that cannot be kept must not have the janitor rank all the time.
+    let earliest = now.steady.advanced(byMilliseconds: -Self.maxCountedRankingMilliseconds)
+    let begunAt = isFruitless ? max(rankingBegunAt, earliest) : now.steady
+    lastPlans[planner] = (disk.id, begunAt, isFruitless ? Self.fruitlessPauseMilliseconds : 0)
     return true
   }
 
@@ -63,6 +76,22 @@ struct DiskPlanner: Sendable {
     let since = firstShortageAt ?? now
     firstShortageAt = since
     return now < since.advanced(byMilliseconds: Self.startMilliseconds)
+  }
+
+  private mutating func waitsForRanks(
+    on disk: JanitorReport.Disk, at now: MonotonicTime, into actions: inout [SpaceAction]
+  )
+    -> Bool
+  {
+    let caches = space.cachesWithoutRanks(on: disk)
+    guard !caches.isEmpty else { return false }
+    for cache in caches {
+      space.stores[cache]?.ranking = .wanted
+      actions.append(.wake(cache: cache))
+    }
+    let since = rankingSince[disk.id] ?? now
+    rankingSince[disk.id] = since
+    return now < since.advanced(byMilliseconds: MachineSpace.patienceMilliseconds)
   }
 
   /// Returns false while an engine still has to list its build cache, or to prune it.

@@ -73,9 +73,10 @@ struct FileListing: Sendable {
       if isRegistered, isYounger { youngestRegistered = file }
       // A backup may have set the other times, so they count only if the sidecar cannot tell.
       let use = (isRegistered ? file.writtenAt : file.usedAt).milliseconds
-      store.weigh(file.key, file.weight, firstUse: use, laterUse: use)
+      let firstUse = standing.isUnusedSinceAdoption ? file.usedAt.milliseconds : use
+      store.weigh(file.key, file.weight, firstUse: firstUse, laterUse: use)
     }
-    store.take(standings)
+    store.take(standings, endsPins: !store.ranksReferences)
     guard page.isLast else { return false }
     self.pageBegunAt = nil
     pace.noteWalk(ofMilliseconds: workMilliseconds, at: now.milliseconds)

@@ -69,6 +69,7 @@ struct JanitorRound: Sendable {
     status.isDeciding = store != nil
     status.entryBytes = store?.ledger.isComplete == true ? store?.ledger.totalBytes : nil
     status.needsWalk = upkeep.needsWalk
+    if case .wanted? = store?.ranking { status.wantsRanks = isActive }
     let lacksOnlyOrder = situation.mayDelete && !isActive
     let mayLackSpace = isShort || upkeep.isSizeOverdue
     status.isShortWithoutOrder = status.isDeciding && mayLackSpace && lacksOnlyOrder
@@ -82,7 +83,7 @@ struct JanitorRound: Sendable {
     let mayGoOn = isUnlimited || store?.hasUsedRate == false
     let hasDueVictims = mayGoOn && hasVictims || flow.hasBatch
     let hasDeletions = isActive && (hasDueVictims || status.isMakingRoom)
-    status.hasUrgentWork = store != nil && (hasDeletions || isListing)
+    status.hasUrgentWork = store != nil && (hasDeletions || isListing || status.wantsRanks)
     status.isExceeded = account.limits.isExceeded
     status.needsAttention = status.isExceeded || !log.isEmpty || contact.awaitedNumber != nil
     status.isAboveHardMark = account.limits.isAboveHardMark
@@ -104,6 +105,7 @@ struct JanitorRound: Sendable {
     case .storeWasSlow: contact.noteSlowness(at: now.steady)
     case .listed(let files, let isLast):
       upkeep.listing.note(files, isLast: isLast, at: now.steady)
+      if store?.ledger.isComplete == false { noteRoles(of: files) }
       actions.append(contact.ask(about: files.map(\.key), for: .listedFiles, at: now.steady))
     case .walkBegan: store?.ledger.beginWalk()
     case .walkEnded: endWalk()
@@ -115,6 +117,7 @@ struct JanitorRound: Sendable {
       // The entries that the lock has kept are older than those that the plan has chosen in their place.
       store?.ledger.forgetRefusals()
       store?.dropPlan()
+    case .ranked(let ranks): store?.ranking = .fresh(ranks)
     case .accounted(let others): if let view { account.take(others, in: setup.root, store, view) }
     }
   }
@@ -221,6 +224,13 @@ struct JanitorRound: Sendable {
     store.takesStoredUses = lacksEarlierUses || !view.mayHaveOtherRoots
     if !store.mayDelete { store.dropPlan() }
     contact.isBeyondHardMark = store.isBeyondHardMark
+    contact.ranksReferences = store.ranksReferences
+  }
+
+  /// The first question about a folder already depends on them.
+  private mutating func noteRoles(of files: [ListedFile]) {
+    for file in files { store?.noteRole(of: file.key) }
+    contact.ranksReferences = store?.ranksReferences == true
   }
 
   private mutating func serve(mayRest: Bool, at now: MonotonicTime) {

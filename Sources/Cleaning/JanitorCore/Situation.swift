@@ -70,6 +70,8 @@ package struct SpaceStatus: Sendable {
   /// Nil unless the ledger is complete.
   package internal(set) var entryBytes: Int64?
   package internal(set) var needsWalk = false
+  /// A plan waits for the ranks of the files of Bazel and Nix.
+  package internal(set) var wantsRanks = false
   /// A limit cannot wait for the end of the first scan.
   package internal(set) var isShortWithoutOrder = false
   package internal(set) var doubtsOrderOfUse = false

@@ -1,5 +1,6 @@
 import DeliveryCore
 import Primitives
+import References
 import SidecarCore
 import SpaceRule
 
@@ -24,6 +25,8 @@ package enum SpaceEvent: Sendable {
   /// Another directory has taken the path, so no plan may count the files of the former one.
   case folderReplaced
   case lockReleased
+  /// See `SpaceStatus.wantsRanks`.
+  case ranked(ReferenceRanks)
   /// What the place holds beside its entries.
   case accounted([SpaceHolder])
 }
@@ -77,6 +80,8 @@ package struct Question: Sendable {
   package let keys: [Bytes]
   /// False if the answer only fills the ledger.
   package let decidesDeletions: Bool
+  /// False if the janitor's own ranks pass uses and pins on. Naming the referrers of a whole cache takes very long.
+  package let needsReferrers: Bool
 }
 
 package struct Deletions: Sendable {

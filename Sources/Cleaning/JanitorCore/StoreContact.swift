@@ -32,6 +32,8 @@ package struct StoreContact: Sendable {
   var expectsReferences = false
   /// The disk cannot wait for a first answer, which might tell of references.
   var isBeyondHardMark = false
+  /// See `OwnSpace.ranksReferences`.
+  var ranksReferences = false
   private var open: [Purpose: Open] = [:]
   private var lastNumber = 0
 
@@ -45,7 +47,10 @@ package struct StoreContact: Sendable {
 
   mutating func ask(about keys: [Bytes], for purpose: Purpose, at now: MonotonicTime) -> SpaceAction {
     lastNumber += 1
-    let question = Question(number: lastNumber, keys: keys, decidesDeletions: purpose == .victims || purpose == .pins)
+    let needsReferrers = purpose == .victims || purpose == .news || !ranksReferences
+    let decidesDeletions = purpose == .victims || purpose == .pins && needsReferrers
+    let question = Question(
+      number: lastNumber, keys: keys, decidesDeletions: decidesDeletions, needsReferrers: needsReferrers)
     open[purpose] = Open(question: question, askedAt: now)
     return isPatient(purpose) || slowStore.isOver(at: now) ? .ask(question) : .recall(question)
   }

@@ -103,7 +103,9 @@ struct AttachedHosting: HostingSidecar {
       try await sidecar.take(news, of: cache)
       return JanitorAnswer(cache.policy, isReported: true)
     }
-    if case .standings(let keys) = request { return await api.standings(of: keys, in: cache) }
+    if case .standings(let keys, let withReferrers) = request {
+      return await api.standings(of: keys, in: cache, withReferrers: withReferrers)
+    }
     let response = await api.answer(to: post(JanitorRequest.path, "cache", cache.name, request.encoded()))
     if response.status == 400, case .deletedForSpace(let keys, _, _) = request {
       // A member of release 0.5 knows only that the files are gone.

@@ -18,7 +18,7 @@ import Testing
     .report(JanitorNews.Kind.allCases.map { JanitorNews("k", $0, sizeBytes: 7, idleMilliseconds: 9) }),
     .deletedForSpace(["a", [0xfe]], place: "/srv/c on a", limit: nil),
     .deletedForSpace(["a"], place: "/srv/c on a", limit: .freeInodes), .standings(["a", [0xfe]]), .standings([]),
-    .unreadActions(["a", [0xfe]]),
+    .unreadActions(["a", [0xfe]]), .standings(["a"], withReferrers: false), .storedReferences(["a", [0xfe]]),
     .references([
       .part(ActionPart(key: "t", sizeBytes: 7, refs: ["f"])), .action("a", refs: ["t", [0xfe]], isUse: true),
       .plain("p"), .useless("u", reason: "its output is gone"),
@@ -48,6 +48,9 @@ import Testing
     for request in Self.requests { #expect(try JanitorRequest(decoding: request.encoded()) == request) }
     #expect(try JanitorAnswer(decoding: answer().encoded()) == answer())
     #expect(try JanitorAnswer(decoding: answerWithStandings().encoded()) == answerWithStandings())
+    var withReferences = try answer()
+    withReferences.references = [ActionPart(key: "a", refs: ["b", [0xff]]), ActionPart(key: "c", refs: [])]
+    #expect(try JanitorAnswer(decoding: withReferences.encoded()) == withReferences)
     #expect(throws: DecodingFailure.unknownVersion(2)) { try JanitorRequest(decoding: [2, 0, 0]) }
     for keys in [[Bytes()], [Bytes](repeating: "k", count: JanitorRequest.maxKeys + 1)] {
       #expect(throws: DecodingFailure.self) { try JanitorRequest(decoding: JanitorRequest.living(keys).encoded()) }

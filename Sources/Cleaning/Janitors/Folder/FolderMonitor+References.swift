@@ -99,14 +99,27 @@ extension FolderMonitor {
     if !(hasAnswered && wasTold), !actions.isComplete { readAllActions() }
     actions.readChanged()
     let rules = host?.link.rules()
+    let uploads = uploadsOutsideLedger(above: standings.entries)
     for (place, entry) in standings.entries.enumerated() {
       let all = actions.graph.orderOfDeletion(entry.referrers + [entry.key])
       let download = all.compactMap(actions.graph.archive).compactMap(space.lastUse).max()
       standings.entries[place].referrers = all.filter { $0 != entry.key }
-      standings.entries[place].laterUse = max(entry.laterUse, download ?? 0)
+      let upload = all.compactMap { uploads[$0] }.max()
+      standings.entries[place].laterUse = max(entry.laterUse, download ?? 0, upload ?? 0)
       let hasPin = rules.map { all.contains(where: $0.isPinned) } == true
       if hasPin || hasUnregisteredAction(among: all) { standings.entries[place].isPinned = true }
     }
+  }
+
+  /// When those referrers were written that have arrived after the ledger was filled. The store does not count their
+  /// registration as a use.
+  private func uploadsOutsideLedger(above entries: [Standings.Entry]) -> [Bytes: Int64] {
+    var uploads: [Bytes: Int64] = [:]
+    for key in actions.graph.orderOfDeletion(entries.flatMap { $0.referrers + [$0.key] }) where space.isUnknown(key) {
+      guard let path = actions.files.path(key), let status = try? root.status(path) else { continue }
+      uploads[key] = root.entry(path, status).times.written
+    }
+    return uploads
   }
 
   /// A janitor that adopts nothing never deletes a file without an entry.
@@ -115,7 +128,7 @@ extension FolderMonitor {
     return keys.contains { actions.graph.has($0) && space.isUnknown($0) && actions.files.presence(of: $0) == .present }
   }
 
-  private func readAllActions() {
+  func readAllActions() {
     actions.isComplete = true
     guard !layout.needsFileHeads else { return }
     for entry in FolderWalk(root, folder.rules) {

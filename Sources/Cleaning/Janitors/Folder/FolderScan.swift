@@ -412,7 +412,7 @@ final class FolderScan {
     let candidate = SpaceCandidate(
       rank, UseOrder.Gain(folderBytes: bytes, diskBytes: bytes), isPinned: rules.isPinned(key),
       isUndeletable: folder.isKeptForJobs(entry, at: retention.nowMilliseconds) || folder.isStuck(entry))
-    guard forecast?.keep(candidate, now: retention.nowMilliseconds) == false else { return }
+    guard forecast?.keep(candidate, as: key, at: entry.path, now: retention.nowMilliseconds) == false else { return }
     let due = Retention.Due(reason: .oversized, request: facts.request)
     forecast?.expire(DueEntry(entry, due), bytes: bytes, retention, in: &result.report)
   }
@@ -457,7 +457,7 @@ final class FolderScan {
     // A scan may take long, and the sidecar counts the idle time back from the report.
     var idle = retention.idleMilliseconds(of: entry, at: wallMilliseconds())
     // Clients use such a file without reading it, so its times do not show its age.
-    if monitor.actions.mayBeNeeded(key) { idle = min(idle, 1) }
+    if monitor.actions.mayBeNeeded(key) { idle = Standings.idleOfAdoptedBlobMilliseconds }
     let news = JanitorNews(key, .found, sizeBytes: entry.sizeBytes, idleMilliseconds: idle)
     if adopts, entry.membership == nil {
       monitor.space.reports.news.append(news)

@@ -14,6 +14,12 @@ extension Janitor {
 
   /// Call it before the cluster hears of new entries. The cluster then never counts more than the limit.
   mutating func keepSpace() {
+    runRoundForSpace()
+    // The store may be on a full disk, so no report must come between the wish for a plan and the plan.
+    if monitor.space.status.wantsRanks { runRoundForSpace() }
+  }
+
+  private mutating func runRoundForSpace() {
     monitor.space.beginRound()
     while let action = monitor.space.nextAction() {
       switch action {
@@ -31,6 +37,7 @@ extension Janitor {
   private mutating func prepareForPlan() {
     monitor.followUnitOfSize()
     monitor.collectChanges()
+    if monitor.space.status.wantsRanks { monitor.space.take(.ranked(monitor.ranks(of: monitor.space.forEachUse))) }
     guard mayDelete else { return }
     floorBytes = disk.flatMap { monitor.policy?.freeSpace?.bytes(ofDisk: $0.totalBytes) } ?? 0
     if syncs.restart(after: DiskSyncs.pauseMilliseconds, at: monotonicMilliseconds()) {
@@ -42,12 +49,16 @@ extension Janitor {
 
   private mutating func carryOut(_ deletions: Deletions) {
     let victims = deletions.skipsTrash ? unlinkPlainFiles(among: deletions.victims) : deletions.victims
-    for victim in victims {
+    // Many victims may have the same referrers.
+    var goneReferrers: Set<Bytes> = []
+    for var victim in victims {
       if noticesReleasedLock() { return }
+      victim.referrers.removeAll(where: goneReferrers.contains)
       victim.delete(at: .now) {
         delete($0, isBeyondHardMark: deletions.isBeyondHardMark)
       } note: { key, news in
         monitor.space.note(news, about: key)
+        if case .gone = news { goneReferrers.insert(key) }
         // The store ends the referrers together with the victim, but it may not know yet what an action names.
         let isNewsToStore = key == victim.key || monitor.actions.isAction(key)
         if case .deletedForSpace = news, isNewsToStore {

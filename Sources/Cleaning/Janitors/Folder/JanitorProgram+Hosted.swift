@@ -103,7 +103,8 @@ extension JanitorProgram {
       guard try tick(until: { monitor.result != nil }), var result = monitor.result else { return }
       let policy = host.link.rules().policy
       var outcome: SpaceForecast.Outcome?
-      if let forecast = monitor.result?.forecast.take(), let joint = owner?.jointPreview {
+      if var forecast = monitor.result?.forecast.take(), let joint = owner?.jointPreview {
+        forecast.rankReferences(by: monitor)
         joint.add(forecast.space, of: policy, on: folder.disk)
         func hasOutcome() -> Bool {
           outcome = joint.outcome(for: cache)

@@ -27,6 +27,10 @@ final class KnownActions {
   var isComplete = false
   /// The scopes in which a link has stood in the place of a folder.
   var linkedScopes: Set<ReferenceScope> = []
+  /// The hashes of the actions that the graph has from the store. Nobody has looked for their files.
+  private var onlyStored: Set<Int> = []
+  /// The hashes of the actions of which the last ranking has found no references.
+  var withoutReferences: Set<Int> = []
   /// For each action of which not all is known: a tree that is still to be read, or a file behind a link.
   private var uncertain: [Bytes: Bytes] = [:]
   /// A server may keep Bazel's outputs in another place than its results. In these scopes it does not.
@@ -70,7 +74,7 @@ final class KnownActions {
 
   /// `mayHaveLostFiles`: something has left the folder, and no scan has found out what.
   func noteClientsRead(of action: Bytes, mayHaveLostFiles: Bool) {
-    let isKnown = graph.has(action) && uncertain[action] == nil && !mayHaveLostFiles
+    let isKnown = hasRead(action) && uncertain[action] == nil && !mayHaveLostFiles
     if !isKnown { changed.insert(action) }
     guard changed.contains(action) || missing.byAction[action] != nil else { return }
     missing.noteRead(of: action, at: monotonicMilliseconds())
@@ -80,6 +84,7 @@ final class KnownActions {
   func forget(_ key: Bytes) {
     guard !graph.isEmpty || !changed.isEmpty, isAction(key) else { return }
     graph.remove(key)
+    onlyStored.remove(key.hashValue)
     missing.note(key, lacks: nil)
     uncertain[key] = nil
     changed.remove(key)
@@ -87,12 +92,22 @@ final class KnownActions {
 
   // MARK: Reading
 
+  private func hasRead(_ action: Bytes) -> Bool { graph.has(action) && !onlyStored.contains(action.hashValue) }
+
+  /// Takes what the store knows of an action, so that its file need not be read.
+  func take(stored action: ActionPart) {
+    let archive = action.refs.first { ReferenceRole($0) == .blob(.nix) }
+    graph.add(action.key, naming: action.refs, archive: archive)
+    onlyStored.insert(action.key.hashValue)
+  }
+
   @discardableResult
   func read(_ action: Bytes) -> ActionReading {
     let (reading, unreadTree) = files.read(action)
     // A set keeps the memory of its largest size.
     if changed.remove(action) != nil, changed.isEmpty { changed = [] }
     graph.take(reading, of: action)
+    onlyStored.remove(action.hashValue)
     var absent: Bytes?
     var unknown: Bytes?
     if case .found(_, _, let blobs) = reading {
@@ -125,14 +140,14 @@ final class KnownActions {
 
   func readChanged(atMost count: Int = .max) {
     for action in Array(changed.prefix(count)) {
-      let wereTreesKnown = graph.has(action) && uncertain[action] == nil
+      let wereTreesKnown = hasRead(action) && uncertain[action] == nil
       guard case .found(_, let parts, _) = read(action), !parts.isEmpty, !wereTreesKnown else { continue }
       withNewTrees.insert(action)
     }
   }
 
   /// Takes any file that stays. If it is an action, the graph has to have it.
-  func noteKept(_ key: Bytes) { if isAction(key), !graph.has(key) { changed.insert(key) } }
+  func noteKept(_ key: Bytes) { if isAction(key), !hasRead(key) { changed.insert(key) } }
 
   private func presence(ofBlob key: Bytes) -> ActionFiles.Presence {
     let presence = files.presence(of: key)

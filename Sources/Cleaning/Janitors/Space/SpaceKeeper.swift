@@ -66,7 +66,7 @@ package final class SpaceKeeper {
     while let action = actions.popFirst() {
       switch action {
       case .place(let action): return action
-      case .ask(let question): asked[question.number] = (question, index.send(.standings(question.keys)))
+      case .ask(let question): send(question, withReferrers: question.needsReferrers)
       case .recall(let question): recall(question)
       case .rest(let number): takeAnswer(to: number, withinMilliseconds: Self.restMilliseconds)
       case .log(let line): report(line)
@@ -93,6 +93,10 @@ package final class SpaceKeeper {
 
   // MARK: The store
 
+  private func send(_ question: Question, withReferrers: Bool) {
+    asked[question.number] = (question, index.send(.standings(question.keys, withReferrers: withReferrers)))
+  }
+
   private func takeAnswer(to number: Int, withinMilliseconds time: Int64) {
     guard let (question, request) = asked[number] else { return }
     do {
@@ -103,6 +107,7 @@ package final class SpaceKeeper {
       if case .pending = error { return }
       // The janitor's connection reports a sidecar that is away.
       if case .away = error { return recall(question) }
+      if case .standings(_, withReferrers: false) = request.request { return send(question, withReferrers: true) }
       asked[number] = nil
       take(.refused(number))
     }
@@ -148,6 +153,11 @@ package final class SpaceKeeper {
   package func noteOwnDeletion(of key: Bytes, bytes: Int64, under limit: SpaceLimit) {
     note(.deletedForSpace(bytes: bytes), about: key)
     reports.noteDeletionForSpace(of: key, under: limit)
+  }
+
+  /// See `SpaceLedger.forEachUse`. The other janitors can go on meanwhile.
+  func forEachUse(_ body: (Bytes, _ usedMilliseconds: Int64, _ isKnownAsPinned: Bool) -> Void) {
+    disks.state.withLock { $0.loop.store(of: cache)?.ledger }?.forEachUse(body)
   }
 
   /// Nil if no ledger has this key.

@@ -15,6 +15,30 @@ extension ActionReader {
     return unread.map(\.stored.entry.key)
   }
 
+  /// What these actions name, also through their trees and carriers. It leaves out those that are unread.
+  func storedReferences(of keys: [Bytes], in cache: SidecarCache) async throws(SidecarStoreError) -> [ActionPart] {
+    func mayBePart(_ key: Bytes) -> Bool { ReferenceRole(key) == .blob(.bazel) || CarriedReferences.isCarrier(key) }
+    var refs: [Bytes: [Bytes]] = [:]
+    var seen = Set(keys)
+    var open = keys
+    while !open.isEmpty {
+      let page = Array(open.suffix(JanitorRequest.maxKeys))
+      open.removeLast(page.count)
+      for one in try await liveEntries(page, in: cache) where !one.record.refs.isEmpty && one.unreadRevision == 0 {
+        refs[one.stored.entry.key] = one.record.refs
+        open += one.record.refs.filter { mayBePart($0) && seen.insert($0).inserted }
+      }
+    }
+    return keys.compactMap { key in
+      guard var unvisited = refs[key] else { return nil }
+      var named: Set<Bytes> = []
+      while let next = unvisited.popLast() {
+        if next != key, named.insert(next).inserted, mayBePart(next) { unvisited += refs[next] ?? [] }
+      }
+      return ActionPart(key: key, refs: Array(named))
+    }
+  }
+
   /// `spared` are the keys that a pin protects.
   func take(_ news: [ReferenceNews], sparing spared: Set<Bytes>, in cache: SidecarCache) async throws(SidecarStoreError)
   {
@@ -36,6 +60,12 @@ extension ActionReader {
         try await evict(key, in: cache, reason)
         context.metrics.countAction(cache.name, "evicted")
       }
+    }
+    if used.isEmpty {
+      // A registration would count as a use of a tree that a scan has merely found.
+      let known = Set(try await liveEntries(parts.map(\.key), in: cache).map(\.stored.entry.key))
+      for part in parts where known.contains(part.key) { refsByAction[part.key] = part.refs }
+      parts.removeAll { known.contains($0.key) }
     }
     guard await register(parts, in: cache) else { throw .refused("the store has not taken the trees of an action") }
     for _ in 0..<Self.maxRounds {

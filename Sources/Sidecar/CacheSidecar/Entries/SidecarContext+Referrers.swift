@@ -1,5 +1,6 @@
 import DeliveryCore
 import Primitives
+import References
 import SidecarCore
 
 extension SidecarContext {
@@ -23,7 +24,11 @@ extension SidecarContext {
           guard let record = stored.record, record.state == .live else { continue }
           let key = stored.entry.key
           let idle = cache.idleMilliseconds(of: record, key, aging, at: clock.monotonicMilliseconds())
-          graph.add(key, refs: record.refs, usedAt: aging.now.wallMilliseconds - idle)
+          let use = aging.now.wallMilliseconds - idle
+          // The registration of a file of Bazel or Nix may be its adoption. Its janitor knows when it was written.
+          let isOfFolder = ReferenceRole(key) != nil || CarriedReferences.isCarrier(key)
+          let isUse = !isOfFolder || Standings.isRealUse(use, registeredAt: record.registeredAtMilliseconds)
+          graph.add(key, refs: record.refs, usedAt: isUse ? use : 0)
           if seen.insert(key).inserted { open.append(key) }
         }
       }

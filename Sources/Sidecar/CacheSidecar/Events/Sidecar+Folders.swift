@@ -39,7 +39,9 @@ extension Sidecar {
       let cause = EvictionCause(limit, of: cache.policy)
       janitors.noteDeletions(of: keys, in: place, for: cause, cache: cache.name)
       if right != .nothing { try await evict(deletedForSpace: keys, from: cache, for: cause) }
-    case .standings(let keys): answer.standings = await standings(of: keys, in: cache)
+    case .standings(let keys, let withReferrers):
+      answer.standings = await standings(of: keys, in: cache, withReferrers: withReferrers)
+    case .storedReferences(let keys): answer.references = try await actions.storedReferences(of: keys, in: cache)
     case .unreadActions(let keys):
       let unread = try await actions.unread(among: keys, in: cache)
       answer.entries = unread.map { JanitorAnswer.Entry($0, isLive: true, sizeBytes: 0) }

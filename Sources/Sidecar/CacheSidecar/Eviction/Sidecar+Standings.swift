@@ -14,19 +14,23 @@ extension Sidecar {
     return hub.leaderWatch.isLost || janitors.roots(of: cache).isShared
   }
 
-  func standings(of keys: [Bytes], in cache: SidecarCache) async -> Standings {
+  func standings(of keys: [Bytes], in cache: SidecarCache, withReferrers: Bool) async -> Standings {
     var stored: Standings?
     if !hub.leaderWatch.isLost {
       // A failure has no other remedy than the answer from memory.
       stored =
-        await within(SidecarCache.standingsPatience) { try? await self.storedStandings(of: keys, in: cache) } ?? nil
+        await within(SidecarCache.standingsPatience) {
+          try? await self.storedStandings(of: keys, in: cache, withReferrers)
+        } ?? nil
     }
     var standings = cache.completed(stored ?? Standings(.memory, keys: keys))
     standings.isLeftToJanitor = leavesSpaceToJanitors(of: cache)
     return standings
   }
 
-  private func storedStandings(of keys: [Bytes], in cache: SidecarCache) async throws(SidecarStoreError) -> Standings {
+  private func storedStandings(of keys: [Bytes], in cache: SidecarCache, _ withReferrers: Bool)
+    async throws(SidecarStoreError) -> Standings
+  {
     var standings = Standings(.store, keys: keys)
     standings.hasReferences = try await context.store.hasReferences(in: cache.name)
     standings.hearsAllUses = try await hearing.state(of: cache) != .deaf
@@ -39,7 +43,7 @@ extension Sidecar {
       standings.entries[place].registeredAt = max(1, record.registeredAtMilliseconds)
       standings.entries[place].storedUse = aging.now.wallMilliseconds - aging.idleMilliseconds(of: record)
     }
-    if standings.hasReferences { try await addReferrers(to: &standings.entries, in: cache, aging) }
+    if withReferrers, standings.hasReferences { try await addReferrers(to: &standings.entries, in: cache, aging) }
     return standings
   }
 

@@ -1,4 +1,5 @@
 import Primitives
+import References
 import SidecarCore
 import SpaceRule
 import TextFormats
@@ -66,11 +67,13 @@ package enum JanitorRequest: Hashable, Sendable {
   /// The janitor has deleted the blobs of these entries for space by itself. See `JanitorCensus.place`.
   /// Janitors up to release 0.8 name no limit.
   case deletedForSpace([Bytes], place: String, limit: SpaceLimit?)
-  /// Asks for `Standings`.
-  case standings([Bytes])
+  /// Asks for `Standings`. A sidecar of release 0.9 or earlier answers only `withReferrers`.
+  case standings([Bytes], withReferrers: Bool = true)
   /// Asks which of these keys have live entries whose references are not known.
   case unreadActions([Bytes])
   case references([ReferenceNews])
+  /// Asks what these actions name. A sidecar of release 0.9 or earlier refuses it.
+  case storedReferences([Bytes])
 
   package static let path = "/v1/folder"
   /// The most keys in a request or an answer.
@@ -80,7 +83,7 @@ package enum JanitorRequest: Hashable, Sendable {
   /// A sidecar of release 0.7 or earlier refuses these requests.
   package var isAboutReferences: Bool {
     switch self {
-    case .unreadActions, .references: true
+    case .unreadActions, .references, .storedReferences: true
     default: false
     }
   }
@@ -114,8 +117,11 @@ package enum JanitorRequest: Hashable, Sendable {
     case .entriesWithKeys(let keys):
       writer.writeByte(5)
       for key in keys { writer.writeBytes(key) }
-    case .standings(let keys):
-      writer.writeByte(7)
+    case .standings(let keys, let withReferrers):
+      writer.writeByte(withReferrers ? 7 : 10)
+      for key in keys { writer.writeBytes(key) }
+    case .storedReferences(let keys):
+      writer.writeByte(11)
       for key in keys { writer.writeBytes(key) }
     case .unreadActions(let keys):
       writer.writeByte(8)
@@ -136,22 +142,24 @@ package enum JanitorRequest: Hashable, Sendable {
     try reader.readVersion()
     switch try reader.readByte() {
     case 0: self = .entries(after: try reader.readBytes())
-    case 1: self = .living(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
+    case 1: self = .living(try reader.readKeys())
     case 2: self = .report(try reader.readAll(Self.news))
     case 3:
       let json = try? JSONValue(parsing: reader.readRest(), maxBytes: Limits.maxEventLineBytes)
       guard let census = json.flatMap(JanitorCensus.init) else { throw .malformed(offset: 2, "not a valid census") }
       self = .census(census)
     case 4: self = .log(try LogRound(from: &reader))
-    case 5: self = .entriesWithKeys(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
+    case 5: self = .entriesWithKeys(try reader.readKeys())
     case 6:
       let place = try reader.readText()
-      let keys = try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() }
+      let keys = try reader.readKeys()
       let limit = SpaceLimit.allCases.first { place.hasSuffix(Self.suffix(naming: $0)) }
       self = .deletedForSpace(keys, place: String(place.dropLast(Self.suffix(naming: limit).count)), limit: limit)
-    case 7: self = .standings(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
-    case 8: self = .unreadActions(try reader.readAll { reader throws(DecodingFailure) in try reader.readKey() })
+    case 7: self = .standings(try reader.readKeys())
+    case 8: self = .unreadActions(try reader.readKeys())
     case 9: self = .references(try reader.readAll(ReferenceNews.init))
+    case 10: self = .standings(try reader.readKeys(), withReferrers: false)
+    case 11: self = .storedReferences(try reader.readKeys())
     default: throw .malformed(offset: 1, "an unknown kind of request")
     }
     try reader.finish()
@@ -202,13 +210,21 @@ package struct JanitorAnswer: Hashable, Sendable {
   /// Only the answer to that question has them, and then a version of its own.
   package var standings: Standings?
   private static let versionWithStandings: UInt8 = 2
+  /// The same for `storedReferences`: each action whose references are known, with all that it names through its parts.
+  package var references: [ActionPart]?
+  private static let versionWithReferences: UInt8 = 3
 
   package init(_ policy: CachePolicy, isReported: Bool) { (self.policy, self.isReported) = (policy, isReported) }
 
   package func encoded() -> [UInt8] {
     var writer = ByteWriter(reserving: 256 + entries.count * 64)
-    writer.writeByte(standings == nil ? JanitorRequest.version : Self.versionWithStandings)
-    standings?.encode(into: &writer)
+    if let references {
+      writer.writeByte(Self.versionWithReferences)
+      Self.encode(references, into: &writer)
+    } else {
+      writer.writeByte(standings == nil ? JanitorRequest.version : Self.versionWithStandings)
+      standings?.encode(into: &writer)
+    }
     writer.writeText(policy.name)
     writer.writeCount(policy.given.count)
     for (name, value) in policy.given.sorted(by: { $0.key < $1.key }) {
@@ -227,12 +243,34 @@ package struct JanitorAnswer: Hashable, Sendable {
     return writer.bytes
   }
 
+  private static func encode(_ references: [ActionPart], into writer: inout ByteWriter) {
+    writer.writeCount(references.count)
+    for action in references {
+      writer.writeBytes(action.key)
+      writer.writeCount(action.refs.count)
+      for key in action.refs { writer.writeBytes(key) }
+    }
+  }
+
+  private static func references(from reader: inout ByteReader) throws(DecodingFailure) -> [ActionPart] {
+    var references: [ActionPart] = []
+    for _ in 0..<(try reader.readCount()) {
+      var action = ActionPart(key: try reader.readKey(), refs: [])
+      for _ in 0..<(try reader.readCount()) { action.refs.append(try reader.readKey()) }
+      references.append(action)
+    }
+    return references
+  }
+
   /// Leaves out the settings that only a later version knows.
   package init(decoding bytes: [UInt8]) throws(DecodingFailure) {
     var reader = ByteReader(bytes)
     if bytes.first == Self.versionWithStandings {
       _ = try reader.readByte()
       standings = try Standings(from: &reader)
+    } else if bytes.first == Self.versionWithReferences {
+      _ = try reader.readByte()
+      references = try Self.references(from: &reader)
     } else {
       try reader.readVersion()
     }
@@ -264,6 +302,10 @@ extension ByteReader {
     let key = try readBytes()
     guard (1...Limits.maxCacheKeyBytes).contains(key.count) else { throw .malformed(offset: offset, "not a valid key") }
     return key
+  }
+
+  fileprivate mutating func readKeys() throws(DecodingFailure) -> [Bytes] {
+    try readAll { reader throws(DecodingFailure) in try reader.readKey() }
   }
 
   /// Reads elements up to the end.

@@ -33,9 +33,18 @@ package struct MachineSpace: Sendable {
     return abs(now - since) >= Self.patienceMilliseconds
   }
 
-  /// Gives each store on this disk its victims.
+  /// The caches on this disk that are over a limit, and whose janitors have to rank their references before a plan.
+  package func cachesWithoutRanks(on disk: JanitorReport.Disk) -> [String] {
+    limits(on: disk).filter(lacksRanks).map(\.cache)
+  }
+
+  private func lacksRanks(_ one: (cache: String, store: SpacePlan.Store)) -> Bool {
+    stores[one.cache].map { $0.lacksRanks && $0.exceeds(one.store) } == true
+  }
+
+  /// Gives each store on this disk its victims, unless it lacks its ranks.
   package mutating func plan(for disk: JanitorReport.Disk, at now: Int64) {
-    var planned = limits(on: disk)
+    var planned = limits(on: disk).filter { !lacksRanks($0) }
     for place in planned.indices {
       let cache = planned[place].cache
       stores[cache]?.endWaits(under: planned[place].store, at: now)

@@ -18,12 +18,19 @@ package struct OwnSpace: Sendable {
   package struct Victim: Sendable {
     package let key: Bytes
     /// See `Standings.Entry.referrers`.
-    package let referrers: [Bytes]
+    package var referrers: [Bytes]
     package let limit: SpaceLimit
   }
 
-  /// The store and the sidecar know the time of a use to about a second.
-  private static let toleranceMilliseconds: Int64 = 1_000
+  /// A plan needs the ranks of the files of Bazel and Nix, which only the store's own janitor can work out.
+  package enum Ranking: Sendable {
+    case outdated
+    case wanted
+    case fresh(ReferenceRanks)
+  }
+
+  /// The sidecar names all referrers of each victim. In a chain of store paths, that grows with the square of a batch.
+  private static let maxBatchOfNix = 256
   /// In a larger plan, speed matters more than which of its entries goes first.
   private static let bulkCount = 4_096
 
@@ -58,6 +65,10 @@ package struct OwnSpace: Sendable {
   /// What the last plan has chosen, and the janitor has not taken yet. The next is the last.
   private var victims: [Bytes] = []
   private var verdict: SpaceVerdict?
+  /// For the next plan.
+  package var ranking = Ranking.outdated
+  /// Those of the last plan.
+  private var ranks: ReferenceRanks?
   private var emissions = Interval()
   /// An entry has gone since the last batch was taken. A batch whose entries all stay does not count towards `emit-rate`.
   package var hasUsedRate = false
@@ -96,7 +107,8 @@ package struct OwnSpace: Sendable {
 
   /// ccache's `layout=bazel` has the keys of results, but no outputs.
   private var readsReferences: Bool {
-    ActionKind.allCases.contains { kind in
+    if roles.isEmpty { return false }
+    return ActionKind.allCases.contains { kind in
       let hasBlobs = kind == .nix || roles.contains(.blob(kind))
       return rules.policy.reads(kind) && roles.contains(.action(kind)) && hasBlobs
     }
@@ -105,12 +117,25 @@ package struct OwnSpace: Sendable {
   private var exemptions: SpaceLedger.Exemptions {
     var exemptions = SpaceLedger.Exemptions()
     if rules.hasPins { exemptions.isPinned = { [rules] in rules.isPinned($0) } }
+    guard let ranks else { return exemptions }
+    if ranks.hasPins { exemptions.isPinned = { [rules] in ranks.isPinned($0) || rules.isPinned($0) } }
+    exemptions.laterRank = { key, use in
+      ranks.rank(of: key, usedAt: use).map { UseOrder.Rank(usedMilliseconds: $0.usedMilliseconds, name: $0.name) }
+    }
     return exemptions
   }
 
+  /// Whether its plans go by `ReferenceRanks`. A first listing may meet the archives before any narinfo.
+  package var ranksReferences: Bool {
+    if case .engine = hearing { return false }
+    return readsReferences || roles.contains(.blob(.nix)) && rules.policy.reads(.nix)
+  }
+
+  var lacksRanks: Bool { if case .fresh = ranking { false } else { ranksReferences } }
+
   /// See `SpaceLedger.weigh`.
   package mutating func weigh(_ key: Bytes, _ weight: SpaceLedger.Weight, firstUse: Int64, laterUse: Int64) {
-    if let role = ReferenceRole(key) { roles.insert(role) }
+    noteRole(of: key)
     ledger.weigh(key, weight, firstUse: firstUse, laterUse: laterUse)
   }
 
@@ -125,43 +150,65 @@ package struct OwnSpace: Sendable {
     clockShiftMilliseconds = shift
   }
 
+  package mutating func noteRole(of key: Bytes) { if let role = ReferenceRole(key) { roles.insert(role) } }
+
   // MARK: What the sidecar knows
 
-  package mutating func take(_ standings: Standings) {
+  /// Without `endsPins`, the answer may lack the pins of referrers.
+  package mutating func take(_ standings: Standings, endsPins: Bool = true) {
     let hadTrust = trustsOrderOfUse
     let hadReferences = knowledge.hasReferences
     knowledge = standings
     knowledge.entries = []
     if standings.source != .store { knowledge.hasReferences = hadReferences }
-    for entry in standings.entries { take(entry, isFromStore: standings.source == .store) }
+    for entry in standings.entries { take(entry, endsPin: endsPins && standings.source == .store) }
     if hadTrust && !trustsOrderOfUse || waitsForReferences { dropPlan() }
   }
 
-  private mutating func take(_ entry: Standings.Entry, isFromStore: Bool) {
-    if isFromStore || entry.isPinned { ledger.note(entry.key, isPinned: entry.isPinned) }
-    if let ofReferrers = entry.referrers.compactMap(ledger.lastUse).max() {
-      ledger.noteUse(of: entry.key, at: ofReferrers)
-    }
+  private mutating func take(_ entry: Standings.Entry, endsPin: Bool) {
+    if endsPin || entry.isPinned { ledger.note(entry.key, isPinned: entry.isPinned) }
+    takeUseOfReferrers(of: entry)
     var use = entry.laterUse
-    // An entry counts as used when it is registered, although nothing may have used it.
-    let isAfterRegistration = entry.storedUse > entry.registeredAt + 2 * Self.toleranceMilliseconds
+    let isAfterRegistration = Standings.isRealUse(entry.storedUse, registeredAt: entry.registeredAt)
     let isRealUse = isAfterRegistration || FutureTime.isAhead(entry.registeredAt, of: nowMilliseconds)
     switch hearing {
-    case .sidecar: return ledger.noteUse(of: entry.key, at: max(use, entry.storedUse))
+    case .sidecar:
+      if !entry.isUnusedSinceAdoption { use = max(use, entry.storedUse) }
+      return ledger.noteUse(of: entry.key, at: use)
     case .kernel: if isRealUse, takesStoredUses { use = max(use, entry.storedUse) }
     case .engine(let since): if isRealUse, entry.storedUse < since { use = max(use, entry.storedUse) }
     }
     // The sidecar hears the janitor's own reports a moment later.
-    let isNews = use > 0 && use - Self.toleranceMilliseconds > ledger.lastUse(of: entry.key) ?? .max
+    let isNews = use > 0 && use - Standings.toleranceMilliseconds > ledger.lastUse(of: entry.key) ?? .max
     // The cluster's clock may be ahead of this machine's.
     if isNews, !FutureTime.isAhead(use, of: nowMilliseconds) { ledger.noteUse(of: entry.key, at: use) }
+  }
+
+  private mutating func takeUseOfReferrers(of entry: Standings.Entry) {
+    guard let use = entry.referrers.compactMap(ledger.lastUse).max() else { return }
+    ledger.noteUse(of: entry.key, at: use)
+  }
+
+  /// The files that the plan takes together also stay together, if one of them turns out to have been used.
+  private mutating func shareLaterUses(among entries: [Standings.Entry], _ ranks: ReferenceRanks) {
+    var laterUses: [ReferenceRanks.Rank: Int64] = [:]
+    for entry in entries {
+      guard let rank = ranks.rank(of: entry.key), let use = ledger.lastUse(of: entry.key) else { continue }
+      if use > laterUses[rank] ?? rank.usedMilliseconds { laterUses[rank] = use }
+    }
+    guard !laterUses.isEmpty else { return }
+    for entry in entries {
+      if let rank = ranks.rank(of: entry.key), let use = laterUses[rank] { ledger.noteUse(of: entry.key, at: use) }
+    }
+    for entry in entries { takeUseOfReferrers(of: entry) }
   }
 
   // MARK: The plan
 
   /// The next of the plan's entries. Ask the sidecar about them, and pass the answer to `confirm`.
   /// `now` is on a monotonic clock.
-  package mutating func nextVictims(atMost count: Int, at now: Int64) -> [Bytes] {
+  package mutating func nextVictims(atMost batchCount: Int, at now: Int64) -> [Bytes] {
+    let count = roles.contains(.action(.nix)) ? min(batchCount, Self.maxBatchOfNix) : batchCount
     guard let rate = rules.policy.ownEmitRate.map(Int.init), hasVictims else { return victims.suffix(count).reversed() }
     let taken = min(count, rate)
     if !hasUsedRate { emissions = Interval() }
@@ -176,6 +223,7 @@ package struct OwnSpace: Sendable {
     // The plan may be another one than at the time of the question.
     for entry in standings.entries where victims.last == entry.key { victims.removeLast() }
     guard let verdict else { return [] }
+    if let ranks { shareLaterUses(among: standings.entries, ranks) }
     return standings.entries.compactMap { entry in
       let limit = ledger.limit(taking: entry.key, by: verdict, sparing: exemptions)
       return limit.map { Victim(key: entry.key, referrers: entry.referrers, limit: $0) }
@@ -185,6 +233,7 @@ package struct OwnSpace: Sendable {
   package mutating func dropPlan() {
     victims = []
     verdict = nil
+    ranks = nil
   }
 
   /// The store without its entries. `neighbours` are all stores on this disk, whose trash counts as free.
@@ -222,7 +271,9 @@ package struct OwnSpace: Sendable {
     ledger.pass(to: now)
   }
 
-  func fill(_ store: inout SpacePlan.Store, now: Int64) {
+  mutating func fill(_ store: inout SpacePlan.Store, now: Int64) {
+    ranks = if case .fresh(let fresh) = ranking { fresh } else { nil }
+    ranking = .outdated
     ledger.fill(&store, now: now, sparing: exemptions)
     guard store.missing.diskBytes > 0 || store.missing.inodes > 0 else { return }
     for record in buildCache { store.candidates.add(record.rank(), UseOrder.Gain(diskBytes: record.bytes, inodes: 1)) }
@@ -231,7 +282,7 @@ package struct OwnSpace: Sendable {
   mutating func adopt(_ decision: SpacePlan.Decision, for store: SpacePlan.Store, now: Int64) {
     let new = SpaceVerdict(decision, for: store, now: now)
     verdict = new
-    let maxSortedCount = rules.policy.emitRate == nil ? Self.bulkCount : .max
+    let maxSortedCount = rules.policy.emitRate == nil && ranks == nil ? Self.bulkCount : .max
     victims = ledger.victims(of: new, sparing: exemptions, maxSortedCount: maxSortedCount).reversed()
     kept = decision.kept
     let isShort = store.missing.diskBytes > 0 || store.missing.inodes > 0

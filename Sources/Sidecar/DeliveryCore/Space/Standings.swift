@@ -1,4 +1,5 @@
 import Primitives
+import References
 
 /// What the sidecar knows about entries that a janitor is about to delete for space.
 package struct Standings: Hashable, Sendable {
@@ -25,6 +26,21 @@ package struct Standings: Hashable, Sendable {
     package var referrers: [Bytes] = []
 
     package init(_ key: Bytes) { self.key = key }
+
+    /// Whether `storedUse` is only the time at which a scan has found the file.
+    package var isUnusedSinceAdoption: Bool {
+      registeredAt - storedUse == Standings.idleOfAdoptedBlobMilliseconds && ReferenceRole(key)?.mayBeNeeded == true
+    }
+  }
+
+  /// A file that an action may name is adopted with this idle time, whatever its age, and so gets its full TTL.
+  package static let idleOfAdoptedBlobMilliseconds: Int64 = 1
+  /// The store and the sidecar know the time of a use to about a second.
+  static let toleranceMilliseconds: Int64 = 1_000
+
+  /// An entry counts as used when it is registered, although nothing may have used it.
+  package static func isRealUse(_ use: Int64, registeredAt: Int64) -> Bool {
+    use > registeredAt + 2 * toleranceMilliseconds
   }
 
   package var source: Source

@@ -108,13 +108,14 @@ package struct AttachedAPI: Sendable {
   // MARK: Janitors
 
   /// Adds the hits that the member does not know. If the member does not answer, the janitor gets those alone.
-  package func standings(of keys: [Bytes], in cache: SidecarCache) async -> JanitorAnswer {
+  package func standings(of keys: [Bytes], in cache: SidecarCache, withReferrers: Bool = true) async -> JanitorAnswer {
     var standings = Standings(.memory, keys: keys)
     if !sidecar.isCutOff {
       let query = "cache=\(PercentEncoding.encoded(cache.name.utf8))"
-      let body = ByteBuffer(bytes: JanitorRequest.standings(keys).encoded())
+      let body = ByteBuffer(bytes: JanitorRequest.standings(keys, withReferrers: withReferrers).encoded())
       let request = HTTPRequest(method: "POST", path: JanitorRequest.path, query: query, body: body)
       let response = await within(SidecarCache.standingsPatience) { await self.answer(to: request) }
+      if response?.status == 400, !withReferrers { return await self.standings(of: keys, in: cache) }
       if response?.status == 400 { standings.source = .earlierMember }
       if let response, response.status == 200 {
         standings = (try? JanitorAnswer(decoding: Array(response.body.readableBytesView)))?.standings ?? standings
@@ -138,10 +139,11 @@ package struct AttachedAPI: Sendable {
 
   private func handleJanitor(_ request: HTTPRequest, _ responder: any HTTPResponder) {
     guard let cache = request.parameter("cache").flatMap({ sidecar.caches[$0] }),
-      case .standings(let keys)? = try? JanitorRequest(decoding: Array(request.body.readableBytesView))
+      case .standings(let keys, let withReferrers)? = try? JanitorRequest(
+        decoding: Array(request.body.readableBytesView))
     else { return relay(request, responder) }
     responder.answer {
-      let body = ByteBuffer(bytes: await standings(of: keys, in: cache).encoded())
+      let body = ByteBuffer(bytes: await standings(of: keys, in: cache, withReferrers: withReferrers).encoded())
       return HTTPResponse(status: 200, contentType: "application/octet-stream", body: body)
     }
   }
