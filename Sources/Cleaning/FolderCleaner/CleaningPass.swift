@@ -83,6 +83,7 @@ struct CleaningPass: Sendable {
     var findings = worker.findings
     findings.space.remainingBytes = findings.report.remainingBytes
     findings.space.freed = findings.report.gain
+    references.noteDeleted(findings.deletedKeys)
     return findings
   }
 }

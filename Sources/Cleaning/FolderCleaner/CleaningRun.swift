@@ -144,6 +144,23 @@ package final class CleaningRun {
 
   /// Only a limit of space needs a walk before the first deletion.
   private func planSpace() {
+    let overLimit = planEachDisk()
+    let haveWaited = overLimit.map { $0.references.endWaiting() }
+    if haveWaited.contains(true) {
+      for cleaner in cleaners { cleaner.forgetRefusals() }
+      _ = planEachDisk()
+    }
+    // An output can go only with its results.
+    for outputs in cleaners {
+      guard let results = outputs.cleanerOfResults else { continue }
+      let cutoff = [outputs, results].compactMap(\.retention.spaceCutoff).max()
+      for cleaner in [outputs, results] { cleaner.retention.spaceCutoff = cutoff }
+    }
+  }
+
+  /// Returns the folders that exceed a limit.
+  private func planEachDisk() -> [FolderCleaner] {
+    var overLimit: [FolderCleaner] = []
     shortfalls = []
     for sharingDisk in Dictionary(grouping: cleaners, by: \.folder.root.mount.pool).values {
       let first = sharingDisk[0]
@@ -155,7 +172,9 @@ package final class CleaningRun {
         cleaner.retention.sparesHiddenReads = limits.sparesHiddenReads && isShort
         cleaner.retention.needsInodes = missing.inodes > 0
         cleaner.retention.isBelowHardMark = ofHardMark.diskBytes > 0 || ofHardMark.inodes > 0
+        cleaner.renewSharedRanks()
         var store = isNeeded ? cleaner.rank() : SpacePlan.Store()
+        if isShort || store.remainingBytes > limits.maxBytes ?? .max { overLimit.append(cleaner) }
         store.sizeLimit = cleaner.retention.sizeLimit
         store.missing = goal(for: missing)
         store.slack.diskBytes = extraBytes(beyond: missing)
@@ -166,5 +185,6 @@ package final class CleaningRun {
       for (cleaner, decision) in zip(sharingDisk, plan.decisions) { cleaner.retention.spaceCutoff = decision.cutoff }
       shortfalls += Shortfall.all(of: plan, root: first.folder.root.path)
     }
+    return overLimit
   }
 }

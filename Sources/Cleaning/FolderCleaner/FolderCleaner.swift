@@ -20,6 +20,8 @@ package final class FolderCleaner {
   package private(set) var judgement: FolderJudgement?
   /// Without it, a narinfo that is compressed with gzip cannot be read.
   package var unzip: ActionWalk.Unzip?
+  package var tracedReads = TracedReads.always
+  var part = CachePart.whole
   package internal(set) var retention: Retention
   /// The entries that a pass has found to be kept by something. A plan for space counts on others in their place.
   private(set) var refusedKeys: Set<UInt64> = []
@@ -27,9 +29,7 @@ package final class FolderCleaner {
   private var hasDeleted = false
   private var previewedKeys: Set<UInt64> = []
   /// All passes share it, so that each file is read once.
-  private(set) lazy var references = FolderReferences(in: folder.root, .keys, unzip: unzip) { [retention] in
-    retention.due($0)?.reason == .expired
-  }
+  private(set) lazy var references = makeReferences()
 
   package init(_ settings: FolderSettings, progress: CleaningProgress) throws(FolderError) {
     var settings = settings
@@ -72,6 +72,9 @@ package final class FolderCleaner {
     refusedKeys.formUnion(findings.refusedKeys)
     hasDeleted = true
   }
+
+  /// The references have been read since the last pass, so what that pass had to keep may go.
+  func forgetRefusals() { refusedKeys = [] }
 
   /// Orders the entries that may go for space.
   func rank() -> SpacePlan.Store {

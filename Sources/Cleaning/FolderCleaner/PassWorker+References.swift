@@ -16,7 +16,7 @@ extension PassWorker {
   }
 
   func reasonOfReferrers(toKeep entry: FolderEntry, _ due: Retention.Due) -> KeepReason? {
-    guard entry.mayBeNamed else { return nil }
+    guard entry.hasReferences else { return nil }
     let isBeyondLimit = retention.sizeLimit.map { findings.report.remainingBytes > $0.highBytes } == true
     let needsSpace = due.request.cause == .space || isBeyondLimit || retention.isBelowHardMark
     return pass.references.reasonToKeep(entry, needsSpace: needsSpace, isGone: isDeleted)
@@ -64,9 +64,4 @@ extension PassWorker {
 
   /// In a preview, the file is still there.
   private func isDeleted(_ path: FolderPath) -> Bool { findings.deletedKeys.contains(pathHash(path)) }
-}
-
-extension FolderEntry {
-  /// Nothing names a result of Bazel.
-  var mayBeNamed: Bool { hasReferences && ReferenceRole(Bytes(path)) != .action(.bazel) }
 }

@@ -71,7 +71,7 @@ final class PassWorker {
       }
       return
     }
-    if entry.mayBeNamed { return findings.named.append(DueEntry(entry, due)) }
+    if entry.hasReferences, pass.references.mayBeNamed(entry) { return findings.named.append(DueEntry(entry, due)) }
     if entry.dependsOnOthers { return findings.postponed.append(DueEntry(entry, due)) }
     guard delete(entry, due, from: walk) else { return }
     findings.report.delete(entry, because: due.reason, gain: entry.ownGain, retention)

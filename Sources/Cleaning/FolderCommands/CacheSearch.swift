@@ -111,6 +111,7 @@ struct CacheSearch {
     settings.cleansRunners = true
     settings.excluded += inner.map { "/" + $0 }
     let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
+    cleaner.tracedReads = .preview
     let limits = CleaningRun.Limits(ttlMilliseconds: measuresUse ? Limits.defaultTTLMilliseconds : nil)
     ProgressLine.show { CleaningRun([cleaner], limits).preview() }
     if measuresUse, origin != .other { complain(about: cleaner) }

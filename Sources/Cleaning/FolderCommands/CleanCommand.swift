@@ -120,7 +120,8 @@ package struct CleanCommand: ParsableCommand {
     let cleaners = try all ? cleanersOfKnownCaches() : cleaners(of: present)
     if cleaners.isEmpty { return Console.complain("No cache of a known tool was found.") }
     for root in missing { Console.complain("Error: \(root.printable) cannot be found; the other folders are cleaned") }
-    try CleanDialogue(options: self, run: CleaningRun(cleaners, limits)).run()
+    try CleanDialogue(options: self, run: CleaningRun(FolderCleaner.joined(cleaners, typedPaths: folders), limits))
+      .run()
     if !missing.isEmpty { throw ExitCode.failure }
   }
 
@@ -212,6 +213,7 @@ package struct CleanCommand: ParsableCommand {
     settings.isDryRun = dryRun
     settings.seesOnlyOpens = isJob
     let cleaner = try FolderCleaner(settings, progress: cleaningProgress)
+    if !isJob, !settings.ignoresTimes { cleaner.tracedReads = dryRun ? .preview : .whenDue }
     cleaner.detail = list ? .everything : json ? .decisions : .totals
     return cleaner
   }

@@ -24,7 +24,7 @@ struct CleanDialogue {
     var resultForm = options.form
     if options.dryRun || !options.yes {
       ProgressLine.show { cleaning.preview(awaitsApproval: !options.dryRun) }
-      if options.dryRun { return show(options.form == .faults ? .summary : options.form, isDone: false) }
+      if options.dryRun { return try finishDryRun() }
       guard cleaners.contains(where: \.report.deletesAnything) else { return try finish(resultForm) }
       try ask()
       if resultForm == .summary { resultForm = .headline }
@@ -85,12 +85,21 @@ struct CleanDialogue {
         Console.complain("Warning: \(warning.printable)")
       }
     }
-    for warning in cleaners.compactMap(\.folder.warningOfOwnReads) { Console.complain("Warning: \(warning.printable)") }
     // Under cron, a busy cache would send this with every run.
     if form != .faults { warnOfUncertainOrder() }
     for warning in options.rules.folder.warningsOfIdlePatterns(after: cleaners) { Console.complain(warning.printable) }
     guard !isDone else { return }
+    for warning in cleaners.compactMap(\.complaintOfOwnReads) { Console.complain("Warning: \(warning.printable)") }
     for shortfall in cleaning.shortfalls { Console.complain("Warning: \(shortfall.sentence.printable)") }
+  }
+
+  private func finishDryRun() throws(CommandFailure) {
+    show(options.form == .faults ? .summary : options.form, isDone: false)
+    for cleaner in cleaners where cleaner.report.kept.groups.contains(where: { $0.reason == .referrersNotRead }) {
+      throw CommandFailure(
+        "the preview of \(cleaner.folder.root.path) lacks the files of Bazel and Nix: run it as their owner, or as root"
+      )
+    }
   }
 
   private func finish(_ form: ReportPrinter.Form) throws {
@@ -102,6 +111,7 @@ struct CleanDialogue {
     if let message = cleaners.lazy.compactMap(limitNotReached).first {
       throw CommandFailure(message, code: .limitNotReached)
     }
+    if let message = cleaners.lazy.compactMap(\.complaintOfOwnReads).first { throw CommandFailure(message) }
     if cleaners.contains(where: \.report.kept.hasFault) { throw ExitCode.failure }
   }
 

@@ -50,7 +50,8 @@ struct CleanJob {
 
   func deleteUnused(_ outcomes: [Outcome]) {
     CleaningSignals.handle()
-    for outcome in outcomes {
+    let ordered = FolderCleaner.joined(outcomes.map(\.cleaner), typedPaths: options.folders)
+    for outcome in ordered.flatMap({ cleaner in outcomes.filter { $0.cleaner === cleaner } }) {
       let cleaner = outcome.cleaner
       let plan = cleaner.plan(after: outcome.record, ttlMilliseconds: outcome.ttlMilliseconds)
       for cache in plan.ignoredCaches.map(cleaner.folder.root.shown).sorted() {

@@ -20,6 +20,8 @@ package struct ActionFiles: Sendable {
   package let path: @Sendable (Bytes) -> FolderPath?
   /// Set where the files' times decide alone, so that no client's read could repair a mistake.
   var goesByTimes = false
+  /// The folders in the root that were opened by themselves, by their names.
+  var subfolders: [FolderPath: FolderRoot] = [:]
   private let unzip: ActionWalk.Unzip
 
   package init(_ root: FolderRoot, unzip: @escaping ActionWalk.Unzip, path: @escaping @Sendable (Bytes) -> FolderPath?)
@@ -43,11 +45,11 @@ package struct ActionFiles: Sendable {
   package func presence(of key: Bytes) -> Presence { path(key).map(presence(at:)) ?? .unknown }
 
   package func presence(at path: FolderPath) -> Presence {
-    do { _ = try root.status(path) } catch { return error.code == ENOENT ? .absent : .unknown }
+    do { _ = try status(path) } catch { return error.code == ENOENT ? .absent : .unknown }
     return .present
   }
 
-  package func isLink(_ path: FolderPath) -> Bool { (try? root.status(path).st_mode).map { $0 & S_IFMT } == S_IFLNK }
+  package func isLink(_ path: FolderPath) -> Bool { (try? status(path).st_mode).map { $0 & S_IFMT } == S_IFLNK }
 
   /// Why nothing is known of the results of Bazel in this scope; nil unless they lie behind a link.
   package func linkedResults(in scope: ReferenceScope) -> String? {
@@ -57,22 +59,48 @@ package struct ActionFiles: Sendable {
 
   /// Visits the actions in one folder, whatever the rules say of them.
   package func forEachAction(in folder: FolderPath, _ body: (Bytes, stat) -> Void) throws(SystemError) {
-    let listing = try root.list(folder)
+    try forEachFile(in: folder, where: { if case .action? = ReferenceRole($0) { true } else { false } }, body)
+  }
+
+  func forEachFile(in folder: FolderPath, where isWanted: (Bytes) -> Bool, _ body: (Bytes, stat) -> Void)
+    throws(SystemError)
+  {
+    let place = locate(folder)
+    let listing = try place.root.list(place.path)
     while let name = try listing.next() {
       let key = Bytes(folder.appending(name: name.nameBytes))
-      guard case .action? = ReferenceRole(key) else { continue }
+      guard isWanted(key) else { continue }
       do { body(key, try stat(name, in: listing.descriptor)) } catch { if !error.isAbsence { throw error } }
     }
   }
 
+  func status(_ path: FolderPath) throws(SystemError) -> stat {
+    let place = locate(path)
+    return try place.root.status(place.path)
+  }
+
+  func entry(_ path: FolderPath, _ status: stat) -> FolderEntry { locate(path).root.entry(path, status) }
+
+  func wouldTraceRead(of path: FolderPath, _ status: stat) -> Bool {
+    let place = locate(path)
+    return place.root.wouldTraceRead(of: place.path, status)
+  }
+
+  private func locate(_ path: FolderPath) -> (root: FolderRoot, path: FolderPath) {
+    for (name, folder) in subfolders where path.isAtOrBelow(name) {
+      return (folder, FolderPath(path.dropFirst(name.count + 1)))
+    }
+    return (root, path)
+  }
+
   private func content(of key: Bytes) -> Result<[UInt8], ContentFailure> {
-    guard let path = path(key) else { return .failure(.absent) }
+    guard let (root, path) = path(key).map(locate) else { return .failure(.absent) }
     do {
       let status = try root.status(path)
       guard status.isFile else { return .failure(.absent) }
       guard status.st_size <= ActionWalk.maxMessageBytes else { return .failure(.tooLong) }
       defer { if goesByTimes { root.didRead(path, before: status) } }
-      if try isLargeLookalike(key, at: path, sizeBytes: status.st_size) { return .failure(.tooLong) }
+      if try isLargeLookalike(key, at: path, in: root, sizeBytes: status.st_size) { return .failure(.tooLong) }
       return .success(try root.head(of: path, maxBytes: status.st_size))
     } catch {
       return .failure(error.isAbsence ? .absent : .unusable("\(root.shown(path)) cannot be read: \(error)"))
@@ -80,7 +108,9 @@ package struct ActionFiles: Sendable {
   }
 
   /// ccache can store its objects under the keys of Bazel's results. Reading all of those would take long.
-  private func isLargeLookalike(_ key: Bytes, at path: FolderPath, sizeBytes: Int) throws(SystemError) -> Bool {
+  private func isLargeLookalike(_ key: Bytes, at path: FolderPath, in root: FolderRoot, sizeBytes: Int)
+    throws(SystemError) -> Bool
+  {
     guard sizeBytes > Self.smallFileBytes, ReferenceRole(key) == .action(.bazel) else { return false }
     return try root.head(of: path, maxBytes: 1).first.map(BazelReferences.mayBeResult) == false
   }

@@ -21,15 +21,6 @@ extension CacheFolder {
       + "copied may look unused; `leasehold watch` and `leasehold clean DIR -- COMMAND` see such uses."
   }
 
-  /// Nil unless the reading of references has left traces that the next run will take for uses.
-  package var warningOfOwnReads: String? {
-    guard root.ownReadCount > 0, !rules.settings.ignoresTimes else { return nil }
-    return """
-      reading the results of Bazel or the narinfo files in \(root.path) has set the access time of \(root.ownReadCount) \
-      of them, because they belong to another user. The next run takes that for a use: run it as that user, or as root.
-      """
-  }
-
   /// The same as `mountWarning` after a pass, which may also have found that no read is recorded at all.
   package func timeWarnings(after report: CleaningReport) -> [String] {
     if let mountWarning { return [mountWarning] }

@@ -16,27 +16,61 @@ package final class FolderReferences: Sendable {
     case keys
   }
 
-  private let files: ActionFiles
-  private let reach: Reach
-  private let isExpired: @Sendable (FolderEntry) -> Bool
-  private let surveys = Mutex<[ReferenceScope: ScopeSurvey]>([:])
+  /// What the folders of one cache have in common.
+  private final class Shared: Sendable {
+    let files: ActionFiles
+    let reach: Reach
+    let expiry: Retention?
+    let tracedReads: TracedReads
+    let surveys = Mutex<[ReferenceScope: ScopeSurvey]>([:])
+    /// By subfolder: the hashes of the paths that its last pass has deleted, or would delete.
+    let deleted = Mutex<[FolderPath: Set<UInt64>]>([:])
 
-  /// A result of Bazel that `isExpired` is read only if it stays all the same.
-  package init(
-    in root: FolderRoot, _ reach: Reach, unzip: ActionWalk.Unzip? = nil,
-    isExpired: @escaping @Sendable (FolderEntry) -> Bool = { _ in false }
+    init(_ files: ActionFiles, _ reach: Reach, expiry: Retention?, _ tracedReads: TracedReads) {
+      self.files = files
+      self.reach = reach
+      self.expiry = expiry
+      self.tracedReads = tracedReads
+    }
+
+    /// A result of Bazel that has expired is read only if it stays all the same.
+    func survey(of scope: ReferenceScope, canWait: Bool) -> ScopeSurvey {
+      var survey = ScopeSurvey(of: scope, in: files)
+      survey.update(tracedReads, awaiting: canWait ? expiry : nil) {
+        scope.kind == .bazel && expiry?.isExpired($0) == true
+      }
+      return survey
+    }
+  }
+
+  private let shared: Shared
+  /// The folder in the cache to which the paths of entries are relative. Empty for the top.
+  private let subfolder: FolderPath
+
+  private var files: ActionFiles { shared.files }
+
+  /// If only some folders of the root are cleaned, they are the `subfolders`, and each gets its `view`.
+  package convenience init(
+    in root: FolderRoot, subfolders: [FolderPath: FolderRoot] = [:], _ reach: Reach, unzip: ActionWalk.Unzip? = nil,
+    expiry: Retention? = nil, tracedReads: TracedReads = .always
   ) {
     var files = ActionFiles(root, unzip: unzip ?? { _ in nil }) { $0.array.contains(0) ? nil : $0.array }
     files.goesByTimes = true
-    self.files = files
-    self.reach = reach
-    self.isExpired = isExpired
+    files.subfolders = subfolders
+    self.init(Shared(files, reach, expiry: expiry, tracedReads), subfolder: [])
   }
+
+  private init(_ shared: Shared, subfolder: FolderPath) {
+    self.shared = shared
+    self.subfolder = subfolder
+  }
+
+  package func view(from subfolder: FolderPath) -> FolderReferences { FolderReferences(shared, subfolder: subfolder) }
 
   /// Gives a file the uses of all that need it.
   package func complete(_ entry: inout FolderEntry, _ membership: Membership?) {
     guard let scope = scope(of: entry.path, membership) else { return }
-    let key = Bytes(entry.path)
+    let key = key(of: entry.path)
     let own = entry.times
     let found = ask(scope) { $0.hasActions ? (times: $0.times(of: key, own: own), doubt: $0.doubt(about: key)) : nil }
     guard let found else { return }
@@ -46,17 +80,60 @@ package final class FolderReferences: Sendable {
     entry.protection = .irreplaceable(KeepReason.mayBeNamed(doubt).explanation.text)
   }
 
+  /// Nothing names a result of Bazel.
+  package func mayBeNamed(_ entry: FolderEntry) -> Bool {
+    entry.hasReferences && ReferenceRole(key(of: entry.path)) != .action(.bazel)
+  }
+
   /// Reads the actions that have arrived, have changed, or have outlived their expiry.
   package func update(isGone: (FolderPath) -> Bool) {
-    surveys.withLock { surveys in
-      for scope in Array(surveys.keys) { surveys[scope]?.update { isGone($0.path) } }
+    shared.surveys.withLock { surveys in
+      for scope in Array(surveys.keys) where surveys[scope]?.objection == nil {
+        surveys[scope]?.update(shared.tracedReads, awaiting: nil) { isDeleted($0.path, isGone) }
+      }
     }
+  }
+
+  /// Tells the other folders of the cache what a pass has deleted here.
+  package func noteDeleted(_ pathHashes: Set<UInt64>) {
+    if !subfolder.isEmpty { shared.deleted.withLock { $0[subfolder] = pathHashes } }
+  }
+
+  // MARK: Another user's files
+
+  /// A limit cannot wait for an expiry. Returns whether any reading has waited.
+  package func endWaiting() -> Bool {
+    shared.surveys.withLock { surveys in
+      let waiting = surveys.filter { $0.value.objection == .referrersReadLater }.keys
+      for scope in waiting { surveys[scope] = shared.survey(of: scope, canWait: false) }
+      return !waiting.isEmpty
+    }
+  }
+
+  /// How many of the actions here look used because they were read.
+  package var tracedCount: Int {
+    let traced = shared.surveys.withLock { $0.values.flatMap(\.traced) }
+    return traced.count { path(of: $0.array) != nil && files.presence(of: $0) != .absent }
+  }
+
+  // MARK: Questions
+
+  package func forgetRanks() {
+    shared.surveys.withLock { surveys in
+      for scope in Array(surveys.keys) { surveys[scope]?.forgetRanks() }
+    }
+  }
+
+  /// See `ScopeSurvey.rank`.
+  package func rank(of entry: FolderEntry, by use: (FolderEntry) -> Int64) -> ReferenceRanks.Rank? {
+    guard let scope = scope(of: entry.path, entry.membership) else { return nil }
+    return ask(scope) { $0.rank(of: key(of: entry.path), usedAt: entry.lastUseByTimes, by: use) }
   }
 
   /// Why this action has to go for lack of a file; nil if it need not.
   package func reasonToEnd(_ entry: FolderEntry) -> String? {
     guard let scope = scope(of: entry.path, entry.membership) else { return nil }
-    guard let file = ask(scope, { $0.ended[Bytes(entry.path)] }), files.presence(of: file) == .absent else {
+    guard let file = ask(scope, { $0.ended[key(of: entry.path)] }), files.presence(of: file) == .absent else {
       return nil
     }
     return MissingFiles.reason(file)
@@ -66,26 +143,44 @@ package final class FolderReferences: Sendable {
   /// which any client could otherwise end with one upload.
   package func reasonToKeep(_ entry: FolderEntry, needsSpace: Bool, isGone: (FolderPath) -> Bool) -> KeepReason? {
     guard let scope = scope(of: entry.path, entry.membership) else { return nil }
-    let key = Bytes(entry.path)
+    let key = key(of: entry.path)
     return ask(scope) { survey in
-      let keeper = survey.graph.keeper(of: key) { !isGone($0.array) && files.presence(of: $0) != .absent }
-      if keeper != nil { return .namedByKeptFile }
-      return needsSpace ? nil : survey.doubt(about: key).map(KeepReason.mayBeNamed)
+      if let objection = survey.objection { return objection }
+      guard mayBeNamed(entry) else { return nil }
+      let keeper = survey.graph.keeper(of: key) { !isDeleted($0.array, isGone) && files.presence(of: $0) != .absent }
+      guard let keeper else { return needsSpace ? nil : survey.doubt(about: key).map(KeepReason.mayBeNamed) }
+      let isCleaned = subfolder.isEmpty || files.subfolders.keys.contains(where: keeper.array.isAtOrBelow)
+      return isCleaned ? .namedByKeptFile : .namedFromOutside(files.root.path)
     }
   }
 
-  /// The files that need this entry, in the order of their deletion.
+  /// The files here that need this entry, in the order of their deletion.
   package func referrers(of entry: FolderEntry) -> [FolderPath] {
     guard let scope = scope(of: entry.path, entry.membership) else { return [] }
-    return ask(scope) { $0.graph.allReferrers(of: Bytes(entry.path)).map(\.array) }
+    return ask(scope) { $0.graph.allReferrers(of: key(of: entry.path)).compactMap { path(of: $0.array) } }
+  }
+
+  // MARK: Paths
+
+  private func key(of path: FolderPath) -> Bytes { Bytes(subfolder.isEmpty ? path : subfolder.appending(name: path)) }
+
+  /// Nil for a file in another folder of the cache.
+  private func path(of key: FolderPath) -> FolderPath? {
+    if subfolder.isEmpty { return key }
+    return key.isAtOrBelow(subfolder) ? FolderPath(key.dropFirst(subfolder.count + 1)) : nil
+  }
+
+  private func isDeleted(_ key: FolderPath, _ isGoneHere: (FolderPath) -> Bool) -> Bool {
+    if let path = path(of: key) { return isGoneHere(path) }
+    return shared.deleted.withLock { $0[key.parentPath]?.contains(pathHash(FolderPath(key.lastName))) == true }
   }
 
   private func scope(of path: FolderPath, _ membership: Membership?) -> ReferenceScope? {
     guard let membership else {
-      guard reach == .keys, path.withUnsafeBytes(Self.mayHaveScope) else { return nil }
-      return ReferenceScope(Bytes(path))
+      guard shared.reach == .keys, !subfolder.isEmpty || path.withUnsafeBytes(Self.mayHaveScope) else { return nil }
+      return ReferenceScope(key(of: path))
     }
-    return membership.nixCache.map { ReferenceScope(.nix, prefix: Bytes($0.path.appending(name: []))) }
+    return membership.nixCache.map { ReferenceScope(.nix, prefix: key(of: $0.path.appending(name: []))) }
   }
 
   /// A quick test that nearly all other paths fail, since a walk asks for each file. It looks only at the last two letters of
@@ -107,13 +202,9 @@ package final class FolderReferences: Sendable {
     return false
   }
 
-  private func ask<Answer: Sendable>(_ scope: ReferenceScope, _ question: (ScopeSurvey) -> Answer) -> Answer {
-    surveys.withLock { surveys in
-      if let known = surveys[scope] { return question(known) }
-      var survey = ScopeSurvey(of: scope, in: files)
-      survey.update { scope.kind == .bazel && isExpired($0) }
-      surveys[scope] = survey
-      return question(survey)
+  private func ask<Answer: Sendable>(_ scope: ReferenceScope, _ question: (inout ScopeSurvey) -> Answer) -> Answer {
+    shared.surveys.withLock { surveys in
+      question(&surveys[scope, default: shared.survey(of: scope, canWait: true)])
     }
   }
 }

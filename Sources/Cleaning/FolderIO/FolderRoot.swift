@@ -185,8 +185,17 @@ package final class FolderRoot: Sendable {
     if mount.isLocal { times.noteFutureTimes(at: wallMilliseconds()) }
   }
 
-  /// How many files have got a new access time by `didRead`. The next run takes that for a use.
-  package var ownReadCount: Int { own.withLock { $0.reads.count } }
+  /// Whether this process would give the file a new access time by reading it.
+  func wouldTraceRead(of path: FolderPath, _ status: stat) -> Bool {
+    guard !status.canBeReadWithoutTrace, status.isFile, mount.recording != .never else { return false }
+    let hasReadOfToday =
+      status.times.isReadSinceChange && wallMilliseconds() - status.times.accessed < FileTimes.dayMilliseconds
+    let isReadOnly = (space?.f_flag ?? 0) & UInt(ST_RDONLY) != 0
+    if mount.recording == .daily && hasReadOfToday || isReadOnly { return false }
+    // A capability may stand in for the owner's rights.
+    do { close(try open(path, flags: keepsAccessTime)) } catch { return error.code == EPERM }
+    return false
+  }
 
   /// Call it after a file was read for its references.
   func didRead(_ path: FolderPath, before: stat) {

@@ -52,6 +52,8 @@ package struct Retention: Sendable {
   package var isBelowHardMark = false
   /// Whether a read that `relatime` may have hidden counts as one of the last minutes: see `rank`.
   package var sparesHiddenReads = false
+  /// The rank that a file of Bazel or Nix shares with others; nil if it has its own.
+  package var sharedRank: (@Sendable (FolderEntry) -> UseOrder.Rank?)?
   package var job: JobPlan?
   /// The hashes of the keys that the user has agreed to. Nil if nobody was asked.
   package var approvedKeys: Set<UInt64>?
@@ -76,6 +78,14 @@ package struct Retention: Sendable {
   package func due(incomplete entry: FolderEntry, because text: String) -> Due? {
     guard isApproved(entry) else { return nil }
     return Due(reason: .incomplete(text), request: DeletionRequest(.request, lastUseMilliseconds: nowMilliseconds))
+  }
+
+  package func isExpired(_ entry: FolderEntry) -> Bool { hasExpired(lastUse(of: entry)) }
+
+  /// Whether an entry that was read before this one's last use has expired too. `relatime` adds a day to a read.
+  package func isOverdue(_ entry: FolderEntry) -> Bool {
+    let margin = recording == .daily ? min(FileTimes.dayMilliseconds, ttlMilliseconds ?? 0) : 0
+    return hasExpired(lastUse(of: entry).map { $0 + margin })
   }
 
   private func isApproved(_ entry: FolderEntry) -> Bool { approvedKeys?.contains(pathHash(entry.path)) ?? true }
@@ -114,7 +124,9 @@ package struct Retention: Sendable {
   /// The entry's place in the order of use. Entries that a running build may need rank a day later than their times say. So
   /// they keep their order among each other, and the plan takes all of them for recent.
   package func rank(of entry: FolderEntry) -> UseOrder.Rank {
-    UseOrder.Rank(entry, lastUseMilliseconds: entry.lastUseByTimes + (isSpared(entry) ? FileTimes.dayMilliseconds : 0))
+    if entry.hasReferences, let shared = sharedRank?(entry) { return shared }
+    return UseOrder.Rank(
+      entry, lastUseMilliseconds: entry.lastUseByTimes + (isSpared(entry) ? FileTimes.dayMilliseconds : 0))
   }
 
   /// The latest use with which the entry is still within the cutoff.

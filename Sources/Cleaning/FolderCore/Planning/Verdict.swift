@@ -34,6 +34,10 @@ package enum KeepReason: Hashable, Sendable {
   case mounted, inJob, withinHold
   case signOfNixCache
   case namedByKeptFile
+  /// With the top folder of the cache, of which only the outputs or archives are being cleaned.
+  indirect case namedFromOutside(String)
+  /// See `TracedReads`.
+  case referrersReadLater, referrersNotRead
   /// With the reason why a result of Bazel or a narinfo cannot be read.
   indirect case mayBeNamed(String)
   /// It is a directory of which this user could delete only a part.
@@ -54,6 +58,21 @@ package enum KeepReason: Hashable, Sendable {
     case .pinned: ("it is pinned", nil, "")
     case .signOfNixCache: ("Nix recognises its cache by this file, and rarely asks for it", nil, "")
     case .namedByKeptFile: ("a result of Bazel or a narinfo that stays names it", nil, "")
+    case .namedFromOutside(let cache):
+      (
+        "a result of Bazel or a narinfo outside of this folder names it, and would have to go first", .fault,
+        "clean the whole cache, \(cache)"
+      )
+    case .referrersReadLater:
+      (
+        "another user's results or narinfo files may name it, and they are read only after one of them has expired",
+        .note, "a later run decides; as that user or as root, every run does"
+      )
+    case .referrersNotRead:
+      (
+        "the results or narinfo files belong to another user, so reading them would make them look used", .fault,
+        "run it as that user, or as root"
+      )
     case .mayBeNamed(let why): ("\(why), and may need it", .note, "make that readable, or delete it")
     case .notDue: ("it has not expired yet", nil, "")
     case .justUnpacked:
