@@ -62,7 +62,9 @@ package struct ActionFiles: Sendable {
     try forEachFile(in: folder, where: { if case .action? = ReferenceRole($0) { true } else { false } }, body)
   }
 
-  func forEachFile(in folder: FolderPath, where isWanted: (Bytes) -> Bool, _ body: (Bytes, stat) -> Void)
+  func forEachFile(
+    in folder: FolderPath, where isWanted: (Bytes) -> Bool = { _ in true }, _ body: (Bytes, stat) -> Void
+  )
     throws(SystemError)
   {
     let place = locate(folder)

@@ -64,7 +64,7 @@ struct ScopeSurvey: Sendable {
       var found = ReferenceRanks.Files()
       for folder in [scope.actionFolder, scope.blobFolder] {
         // The walk reports a folder that cannot be listed.
-        try? files.forEachFile(in: folder.array, where: { _ in true }) { key, status in
+        try? files.forEachFile(in: folder.array) { key, status in
           found.add(key, usedAt: use(files.entry(key.array, status)))
         }
       }

@@ -65,9 +65,9 @@ package struct OwnSpace: Sendable {
   /// What the last plan has chosen, and the janitor has not taken yet. The next is the last.
   private var victims: [Bytes] = []
   private var verdict: SpaceVerdict?
-  /// For the next plan.
+  /// The state of the ranks for the next plan.
   package var ranking = Ranking.outdated
-  /// Those of the last plan.
+  /// The ranks of the last plan.
   private var ranks: ReferenceRanks?
   private var emissions = Interval()
   /// An entry has gone since the last batch was taken. A batch whose entries all stay does not count towards `emit-rate`.
