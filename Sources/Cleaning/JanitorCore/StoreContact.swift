@@ -21,7 +21,7 @@ package struct StoreContact: Sendable {
   package static let briefMilliseconds: Int64 = 1_000
   private static let slowMilliseconds: Int64 = 5_000
   /// The store may know references that no file shows, so a cache that has some gives it more time.
-  private static let longMilliseconds: Int64 = 10_000
+  package static let longMilliseconds: Int64 = 10_000
 
   private(set) var slowStore = Pause()
   /// Whether the last answer has come from the store.

@@ -17,7 +17,9 @@ from nix_client import StorePath
 from test_folder_references import OTHER_USER, UPLOADS, References
 
 OLD, NEW, BLOB_BYTES = 200, 30, 98_400
-LIMIT, LIMIT_BYTES = "24MB", 24_000_000
+LIMIT = "24MB"
+# The mark at which the deletions end, and the few uploads that may follow them.
+SETTLED_BYTES = 22_100_000
 # So many stay below the limit.
 FITTING = 220
 TTL = "365d"
@@ -101,7 +103,7 @@ class Limited(References):
             self.assertEqual(needed, self.present(needed))
         return offered
 
-    def wait_for_limit(self, limit=LIMIT_BYTES):
+    def wait_for_limit(self, limit=SETTLED_BYTES):
         sizes = []
 
         def has_settled():

@@ -30,11 +30,12 @@ extension FolderMonitor {
   /// The store is asked first, because a read sets the access time of another user's file.
   private func learnReferences(of keys: [Bytes]) {
     var asksStore = !space.status.isCutOff && space.status.slowStore.isOver
+    let patience = isShort ? StoreContact.briefMilliseconds : StoreContact.longMilliseconds
     for part in keys.parts(of: Self.actionsPerQuestion) {
       if asksStore {
         // The files have the same answer, whatever keeps the store from giving it.
         let question = index.send(.storedReferences(Array(part)))
-        let stored = try? index.answer(to: question, withinMilliseconds: StoreContact.briefMilliseconds).references
+        let stored = try? index.answer(to: question, withinMilliseconds: patience).references
         asksStore = stored != nil
         for action in stored ?? [] { actions.take(stored: action) }
       }
