@@ -27,7 +27,9 @@ extension SidecarContext {
           let use = aging.now.wallMilliseconds - idle
           // The registration of a file of Bazel or Nix may be its adoption. Its janitor knows when it was written.
           let isOfFolder = ReferenceRole(key) != nil || CarriedReferences.isCarrier(key)
-          let isUse = !isOfFolder || Standings.isRealUse(use, registeredAt: record.registeredAtMilliseconds)
+          let isUse =
+            !isOfFolder
+            || Standings.isRealUse(use, registeredAt: record.registeredAtMilliseconds, now: aging.now.wallMilliseconds)
           graph.add(key, refs: record.refs, usedAt: isUse ? use : 0)
           if seen.insert(key).inserted { open.append(key) }
         }

@@ -169,8 +169,7 @@ package struct OwnSpace: Sendable {
     if endsPin || entry.isPinned { ledger.note(entry.key, isPinned: entry.isPinned) }
     takeUseOfReferrers(of: entry)
     var use = entry.laterUse
-    let isAfterRegistration = Standings.isRealUse(entry.storedUse, registeredAt: entry.registeredAt)
-    let isRealUse = isAfterRegistration || FutureTime.isAhead(entry.registeredAt, of: nowMilliseconds)
+    let isRealUse = Standings.isRealUse(entry.storedUse, registeredAt: entry.registeredAt, now: nowMilliseconds)
     switch hearing {
     case .sidecar:
       if !entry.isUnusedSinceAdoption { use = max(use, entry.storedUse) }

@@ -1,5 +1,6 @@
 import Primitives
 import References
+import SpaceRule
 
 /// What the sidecar knows about entries that a janitor is about to delete for space.
 package struct Standings: Hashable, Sendable {
@@ -39,8 +40,9 @@ package struct Standings: Hashable, Sendable {
   static let toleranceMilliseconds: Int64 = 1_000
 
   /// An entry counts as used when it is registered, although nothing may have used it.
-  package static func isRealUse(_ use: Int64, registeredAt: Int64) -> Bool {
-    use > registeredAt + 2 * toleranceMilliseconds
+  /// A registration in the future says nothing.
+  package static func isRealUse(_ use: Int64, registeredAt: Int64, now: Int64) -> Bool {
+    use > registeredAt + 2 * toleranceMilliseconds || FutureTime.isAhead(registeredAt, of: now)
   }
 
   package var source: Source
