@@ -12,8 +12,11 @@ package struct ReportQueue: Sendable {
   private static let maxDeletedKeys = 100_000
 
   package var news: [JanitorNews] = []
-  /// The hashes of the keys whose files are on a missing disk. The deletion of another copy must not end their entries.
-  package var awaitedKeys: Set<Int> = []
+  /// The folder is a bare mount point. The missing disk may have a copy of any file that is deleted there, and the end of
+  /// its entry would also end all results and narinfo files that name it. The scan after the wait finds what is gone.
+  package var dropsDeletions = false {
+    didSet { if oldValue, !dropsDeletions { dropDeletions() } }
+  }
   private var deletedForSpace: [Bytes: SpaceLimit] = [:]
   private var sealed: Deque<JanitorRequest> = []
   private var compactedCount = 0
@@ -56,7 +59,7 @@ package struct ReportQueue: Sendable {
   package mutating func seal(in place: @autoclosure () -> String) {
     guard sealed.isEmpty else { return compact() }
     dropNewsOfDeleted()
-    dropDeletionsOfAwaited()
+    if dropsDeletions { dropDeletions() }
     let deleted = exchange(&deletedForSpace, with: [:])
     for limit in SpaceLimit.allCases where !deleted.isEmpty {
       for part in deleted.compactMap({ $0.value == limit ? $0.key : nil }).sorted().parts(of: Self.keysPerRequest) {
@@ -76,10 +79,9 @@ package struct ReportQueue: Sendable {
     compactedCount = news.count
   }
 
-  private mutating func dropDeletionsOfAwaited() {
-    guard !awaitedKeys.isEmpty else { return }
-    deletedForSpace = deletedForSpace.filter { !awaitedKeys.contains($0.key.hashValue) }
-    news.removeAll { [awaitedKeys] in $0.kind == .removed && awaitedKeys.contains($0.key.hashValue) }
+  private mutating func dropDeletions() {
+    deletedForSpace = [:]
+    news.removeAll { $0.kind == .removed }
   }
 
   private mutating func dropNewsOfDeleted() {

@@ -23,10 +23,10 @@ FILE_BYTES = 100 << 10
 DISKS = [
     "late", "late_above_the_folder", "late_above_a_new_folder", "late_bind_mount", "late_under_systemd", "late_below_the_folder",
     "late_after_an_upgrade", "absent", "absent_for_good", "unmounted", "new", "tmpfs", "emptied", "moved", "read_only",
-    "late_and_read_only", "renumbered"]
+    "late_and_read_only", "renumbered", "absent_with_copies_for_the_limit", "absent_with_copies_for_rm"]
 CLOCKS = ["set_back", "set_back_by_hours", "set_back_at_a_boot", "set_forward", "behind_and_corrected"]
 TABLE = [(keeper, state) for keeper in (Watched, Rooted, Attached) for state in DISKS + CLOCKS]
-ALWAYS = [(Rooted, "absent"), (Watched, "set_back")]
+ALWAYS = [(Rooted, "absent"), (Rooted, "absent_with_copies_for_the_limit"), (Watched, "set_back")]
 SAMPLE = ALWAYS + random.Random(table_seed()).sample([cell for cell in TABLE if cell not in ALWAYS], 4)
 
 
@@ -213,6 +213,30 @@ class Disk(Booted):
             self.files.remove(key)
             del self.before[key]
         self.check_kept()
+
+    def boot_with_copies(self):
+        """Clients have uploaded again what a result and a narinfo on the disk name."""
+        self.fill()
+        self.shut_down()
+        self.boot_without_disk()
+        self.keeper.stop()
+        copies = put(self.root, dict(file for group in (bazel("one"), nix("one")) for file in list(group.items())[:-1]))
+        self.boot_without_disk()
+        self.upload(["first"])
+        return copies
+
+    def absent_with_copies_for_the_limit(self):
+        copies = self.boot_with_copies()
+        self.upload(names("bare/", 24))
+        self.wait_gone(copies)
+        self.upload(["last"], size=1)
+        self.arrive()
+
+    def absent_with_copies_for_rm(self):
+        for key in self.boot_with_copies():
+            (self.root / key).unlink()
+        self.let_it_work()
+        self.arrive()
 
     def absent_for_good(self):
         self.fill()

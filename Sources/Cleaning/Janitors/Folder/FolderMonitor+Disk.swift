@@ -19,17 +19,21 @@ extension FolderMonitor {
     }
   }
 
-  /// Takes the hashes of the keys whose files a scan of the bare mount point has not found.
-  func noteScan(awaiting keys: Set<Int>, foundCount: Int) {
+  /// Takes the numbers of entries without and with a file on the bare mount point.
+  func noteScan(awaitedCount: Int, foundCount: Int) {
     guard folder.lacksDisk else { return }
-    // A client may have written such a file again, and the disk still has its copy.
-    space.reports.awaitedKeys.formUnion(keys)
-    folder.home?.noteScan(absentCount: keys.count, foundCount: foundCount, ttlMilliseconds: ttlMilliseconds)
+    folder.home?.noteScan(absentCount: awaitedCount, foundCount: foundCount, ttlMilliseconds: ttlMilliseconds)
     if !folder.lacksDisk { endWaitForDisk() }
   }
 
+  /// Nothing that happens on a bare mount point ends an entry. Call it whenever the wait may have begun or ended.
+  func holdEntriesWithoutDisk() {
+    space.reports.dropsDeletions = folder.lacksDisk
+    references.lacksDisk = folder.lacksDisk
+  }
+
   private func endWaitForDisk() {
-    space.reports.awaitedKeys = []
+    holdEntriesWithoutDisk()
     restartScan()
   }
 

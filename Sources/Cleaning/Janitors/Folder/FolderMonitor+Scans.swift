@@ -90,7 +90,7 @@ extension FolderMonitor {
       return
     }
     if scan.hasCaughtUp { host?.note(.caughtUp) }
-    noteScan(awaiting: scan.awaitedKeys, foundCount: Int(scan.result.known))
+    noteScan(awaitedCount: scan.awaitedCount, foundCount: Int(scan.result.known))
     result = scan.result
     age = .byArrival
     status.note(scan.result)

@@ -108,6 +108,7 @@ package final class FolderMonitor {
     references = RootReferences(index, root, layout, evicts: program.folder.adopts)
     folder.isReadForReferences = { [references] in references.known.mayBeRead(Bytes($0)) }
     space.completeStandings = { [unowned self] in addReferrers(to: &$0) }
+    holdEntriesWithoutDisk()
     guard let link = host?.link else { return }
     folder.hasPin = { [unowned folder] entry in
       let rules = link.rules()
@@ -288,6 +289,7 @@ package final class FolderMonitor {
       tell(.folder(reason: error.description, remedy: remedy))
       return false
     }
+    holdEntriesWithoutDisk()
     guard root !== folder.root else { return true }
     let isOtherDisk = root.mount.identity != folder.root.mount.identity && !RootGuard.hasBeenKept(root.path)
     if result != nil { age = isOtherDisk && !hasOwner ? .new : .byArrival }
@@ -295,8 +297,6 @@ package final class FolderMonitor {
     if folder.lacksDisk {
       unmeasured = [:]
       if let diskFault { tell(diskFault) }
-    } else {
-      space.reports.awaitedKeys = []
     }
     debris = []
     root = folder.root

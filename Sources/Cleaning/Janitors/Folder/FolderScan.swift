@@ -53,8 +53,8 @@ final class FolderScan {
   private static let reportMilliseconds: Int64 = 5_000
 
   private(set) var result = Result()
-  /// The hashes of the keys that lack a file while the disk is missing.
-  private(set) var awaitedKeys: Set<Int> = []
+  /// The entries that lack a file while the disk is missing.
+  private(set) var awaitedCount = 0
   /// An urgent scan runs at full speed, any other takes a tenth of the time.
   let isUrgent: Bool
   /// On the monotonic clock.
@@ -256,7 +256,7 @@ final class FolderScan {
       return
     }
     guard !folder.lacksDisk else {
-      awaitedKeys.insert(key.hashValue)
+      awaitedCount += 1
       return
     }
     if adopts, monitor.actions.mayBeNeeded(key) { return absentBlobs.append(key) }

@@ -266,15 +266,13 @@ package struct Janitor: JanitorStore {
   /// Takes the eviction of an entry whose file may be on the missing disk. Returns false if it counts as deleted.
   private mutating func awaitsDisk(_ event: EvictEvent, _ reply: inout JanitorReply, _ now: Int64) -> Bool {
     let key = event.entry.key
-    let isAwaited = monitor.space.reports.awaitedKeys.contains(key.hashValue)
     switch event.cause {
-    case .expired,
-      .space where isAwaited:
+    case .expired, .space:
       totals.newer += 1
       say("left alone, its disk is not mounted: \(key)")
       reply.say("keep", event.sequence)
-    case .request where isAwaited || event.reason != .cascade: busy[event.sequence] = (event, now, nil)
-    case .space, .request, .reportedGone: return false
+    case .request: busy[event.sequence] = (event, now, nil)
+    case .reportedGone: return false
     }
     return true
   }

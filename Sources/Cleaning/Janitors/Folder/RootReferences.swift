@@ -35,6 +35,8 @@ final class RootReferences {
   private let layout: JanitorLayout
   /// Whether an action without its blobs is evicted. A janitor that adopts nothing also ends no entry by itself.
   let evicts: Bool
+  /// The folder is a bare mount point, so an action and its files may be whole on the missing disk.
+  var lacksDisk = false
   private var written: Set<Bytes> = []
   private var found: [Bytes] = []
   /// Registered actions that may never have been read.
@@ -186,13 +188,14 @@ final class RootReferences {
 
   private func news(about key: Bytes, _ cause: Cause) -> [ReferenceNews] {
     guard known.isAction(key) else { return [] }
+    let mayEnd = evicts && !lacksDisk
     switch known.read(key) {
     case .found(let refs, let parts, _):
-      if evicts, let file = known.missing.file(ending: key, at: monotonicMilliseconds()) {
+      if mayEnd, let file = known.missing.file(ending: key, at: monotonicMilliseconds()) {
         return [.useless(key, reason: MissingFiles.reason(file))]
       }
       return parts.map(ReferenceNews.part) + [.action(key, refs: refs, isUse: cause == .written)]
-    case .useless(let reason): return evicts ? [.useless(key, reason: reason)] : []
+    case .useless(let reason): return mayEnd ? [.useless(key, reason: reason)] : []
     case .notAnAction: return isOnlyReader && known.files.presence(of: key) == .present ? [.plain(key)] : []
     case .failed: return []
     }
