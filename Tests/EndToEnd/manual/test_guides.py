@@ -315,6 +315,10 @@ class Guides(unittest.TestCase):
         wait_until(lambda: self.machine.check(f"ls {data}/builds/ccache").split() == ["used"], "the deletion")
 
     def test_own_server(self):
+        """The folder still has the socket of a trial's node that was killed."""
+        bind = "import socket; socket.socket(socket.AF_UNIX).bind('cluster/m1/api.sock')"
+        self.paste(f'rm -rf cluster; mkdir -p cluster/m1; python3 -c "{bind}"')
+        self.addCleanup(self.paste, "rm -r cluster")
         self.open("cache-server.md", "Add a cache", "Delete what is evicted", "Report uploads and hits", "See an eviction")
         self.follow()
         self.write("/srv/leasehold/subscriber.py", self.take("python"))
