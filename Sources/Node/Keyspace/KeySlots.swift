@@ -78,7 +78,9 @@ struct KeySlots<Item>: ~Copyable {
   @inline(__always)
   func item(at index: Int) -> UnsafeMutablePointer<Item> {
     assert((0..<count).contains(index))
-    return withUnsafeMutablePointer(to: &(entries + index).pointee.item) { $0 }
+    // Readers call this too, and `&` would be a write access beside other threads. The item is the entry's last field.
+    let offset = MemoryLayout<Entry>.size - MemoryLayout<Item>.size
+    return (UnsafeMutableRawPointer(entries + index) + offset).assumingMemoryBound(to: Item.self)
   }
 }
 

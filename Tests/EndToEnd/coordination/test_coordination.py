@@ -264,7 +264,7 @@ class OneMember(Services):
         held = set()
         for _ in leases:
             done = wait_until(lambda: [call for call in calls if call.done() and call not in held], "the next holder")
-            self.assertEqual(len(done), 1)
+            self.assertEqual(len(done), 1, [call.code() for call in done])
             held.add(done[0])
             self.one.unlock(done[0].result().key)
         self.assertEqual(self.one.keys(b"l/"), [])
