@@ -83,7 +83,9 @@ struct JanitorRound: Sendable {
     let mayGoOn = isUnlimited || store?.hasUsedRate == false
     let hasDueVictims = mayGoOn && hasVictims || flow.hasBatch
     let hasDeletions = isActive && (hasDueVictims || status.isMakingRoom)
-    status.hasUrgentWork = store != nil && (hasDeletions || isListing || status.wantsRanks)
+    let hasLedger = store != nil
+    let isPreparingPlan = isListing || status.wantsRanks
+    status.hasUrgentWork = hasLedger && (hasDeletions || isPreparingPlan)
     status.isExceeded = account.limits.isExceeded
     status.needsAttention = status.isExceeded || !log.isEmpty || contact.awaitedNumber != nil
     status.isAboveHardMark = account.limits.isAboveHardMark
