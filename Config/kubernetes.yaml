@@ -115,7 +115,7 @@ spec:
             - {name: data, mountPath: /data}
       containers:
         - name: leasehold
-          image: leasehold:0.10.0
+          image: leasehold:0.11.0
           imagePullPolicy: IfNotPresent
           command: [leasehold, node, --config-file, /etc/leasehold/config/node.yaml]
           ports:

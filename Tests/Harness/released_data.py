@@ -46,6 +46,7 @@ SIXTH = Release("69082a5b", "2026-12-30T23:55:49Z", compactRevision=33, revision
 SEVENTH = Release("419b5869", "2026-12-31T19:06:48Z", compactRevision=33, revision=77, totalKey=58, totalLease=9, totalSize=90_144)
 EIGHTH = Release("f1826b13", "2027-01-01T16:29:25Z", compactRevision=33, revision=77, totalKey=58, totalLease=9, totalSize=90_144)
 NINTH = Release("c846c910", "2027-01-02T07:31:46Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
+TENTH = Release("0cf47428", "2027-01-02T18:15:33Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 
 
 def plain(answer):

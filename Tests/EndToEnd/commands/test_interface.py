@@ -15,7 +15,8 @@ from present import Present
 class Interface(unittest.TestCase):
     def setUp(self):
         self.releases = {folder.name: promises.read(folder) for folder in promises.releases()}
-        released = {"a8973e8", "5c15c3d8", "2b5e4284", "9ed465c2", "cd3140e3", "69082a5b", "419b5869", "f1826b13", "c846c910"}
+        released = {
+            "a8973e8", "5c15c3d8", "2b5e4284", "9ed465c2", "cd3140e3", "69082a5b", "419b5869", "f1826b13", "c846c910", "0cf47428"}
         self.assertLessEqual(released, set(self.releases))
 
     def check(self, release, present):

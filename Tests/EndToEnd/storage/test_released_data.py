@@ -476,6 +476,26 @@ class JobsOfNinthRelease(JobsOfFourthRelease):
     release = released.NINTH
 
 
+class MemberOfTenthRelease(MemberOfSixthRelease):
+    release = released.TENTH
+
+
+class SnapshotOfTenthRelease(Snapshot):
+    release = released.TENTH
+
+
+class ThreeMembersOfTenthRelease(ThreeMembers):
+    release = released.TENTH
+
+
+class WatchOfTenthRelease(WatchOfFourthRelease):
+    release = released.TENTH
+
+
+class JobsOfTenthRelease(JobsOfFourthRelease):
+    release = released.TENTH
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -526,6 +546,10 @@ class GrowthOfEighthRelease(Growth):
 
 class GrowthOfNinthRelease(Growth):
     release = released.NINTH
+
+
+class GrowthOfTenthRelease(Growth):
+    release = released.TENTH
 
 
 class OneAtATime:
