@@ -14,10 +14,12 @@ struct MachineSurvey {
 
   private let purpose: NodeQuestion.Purpose
   private let cache: String?
-  private let processes = ServerProcesses()
+  /// Nil if no node is to be inferred from a process.
+  private let processes: ServerProcesses?
   private(set) var facts = MachineFacts()
 
-  init(for purpose: NodeQuestion.Purpose, cache: String?) {
+  init(for purpose: NodeQuestion.Purpose, cache: String?, infersNodes: Bool = true) {
+    processes = infersNodes ? ServerProcesses() : nil
     self.purpose = purpose
     self.cache = cache
     facts.watch = watch()
@@ -28,7 +30,7 @@ struct MachineSurvey {
     facts.service = service()
     let port = StatusProbe(port: LocalSidecar.port)
     facts.apiPort = port.port
-    facts.isPlainPortStarting = port.port == .closed && processes.hasPlainPort
+    facts.isPlainPortStarting = port.port == .closed && processes?.hasPlainPort == true
     facts.otherFolders = otherFolders()
     facts.apiPortOwner = port.port == .plain ? owner(of: port) : nil
     if ![.cache, .events, .pipeline].contains(purpose) {
@@ -40,8 +42,9 @@ struct MachineSurvey {
     let watches = LocalWatch.all.filter { cache == nil || $0.cache == cache }
     if watches.contains(where: \.isRunning) { return LocalNode(.watch, .running) }
     // The name of a new watch's cache is not known yet.
-    let hasNewWatch = cache == nil && processes.hasWatch
-    if hasNewWatch || watches.contains(where: ServerProcesses.hasProcess) { return LocalNode(.watch, .starting) }
+    let hasNewWatch = cache == nil && processes?.hasWatch == true
+    let hasKnownWatch = processes != nil && watches.contains(where: ServerProcesses.hasProcess)
+    if hasNewWatch || hasKnownWatch { return LocalNode(.watch, .starting) }
     return watches.contains { $0.root != nil } ? LocalNode(.watch, .stopped) : nil
   }
 
@@ -62,8 +65,7 @@ struct MachineSurvey {
 
   /// Includes the folder that a starting node has yet to make.
   private func dataFolderNames() -> [String] {
-    let started = processes.socketFolders.compactMap { $0.split(separator: "/").last.map(String.init) }.filter(
-      isStarted)
+    let started = socketFolders.compactMap { $0.split(separator: "/").last.map(String.init) }.filter(isStarted)
     return Set(Self.names(in: ".") + started).filter { $0.hasSuffix(".etcd") || $0 == "sidecar" }.sorted()
   }
 
@@ -81,7 +83,7 @@ struct MachineSurvey {
   private func otherFolders() -> [LocalNode] {
     let here = resolvedPath(".")
     let known = (facts.members + facts.dataFolders).compactMap(\.folder) + LocalWatch.all.map(\.dataDirectory)
-    let unknown = processes.socketFolders.union([here]).subtracting((known + [LocalSidecar.folder]).map(resolvedPath))
+    let unknown = socketFolders.union([here]).subtracting((known + [LocalSidecar.folder]).map(resolvedPath))
     return unknown.sorted().compactMap { $0.path(below: here) }
       .map { LocalNode(.dataFolder($0.isEmpty ? "." : $0), .running) }.filter { StatusProbe.accepts($0.apiSocket) }
   }
@@ -129,7 +131,9 @@ struct MachineSurvey {
     return port.epoch == nil ? running.last?.place : nil
   }
 
-  private func isStarted(_ folder: String) -> Bool { processes.socketFolders.contains(resolvedPath(folder)) }
+  private var socketFolders: Set<String> { processes?.socketFolders ?? [] }
+
+  private func isStarted(_ folder: String) -> Bool { socketFolders.contains(resolvedPath(folder)) }
 
   private static func names(in folder: String) -> [String] {
     ((try? FileManager.default.contentsOfDirectory(atPath: folder)) ?? []).sorted()

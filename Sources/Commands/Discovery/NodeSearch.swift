@@ -24,11 +24,13 @@ struct NodeSearch: Sendable {
   var node: LocalNode { choice.node }
 
   /// Looks once.
-  init(_ question: NodeQuestion, cache: String? = nil, after former: Choice? = nil) {
+  init(_ question: NodeQuestion, cache: String? = nil, after former: Choice? = nil, infersNodes: Bool = true) {
     purpose = question.purpose
     self.cache = cache
     var facts = MachineFacts()
-    if !Choice(question, facts).isNamed { facts = MachineSurvey(for: purpose, cache: cache).facts }
+    if !Choice(question, facts).isNamed {
+      facts = MachineSurvey(for: purpose, cache: cache, infersNodes: infersNodes).facts
+    }
     if [.events, .backup].contains(purpose) { Self.dropFolders(notMeantByVariable: &facts) }
     self.facts = facts
     choice = former.map { Choice(question, facts, after: $0) } ?? Choice(question, facts)
@@ -46,6 +48,11 @@ struct NodeSearch: Sendable {
       guard looksAtAbsentNode < maxLooksAtAbsentNode else { break }
       usleep(pollMicroseconds)
       search = NodeSearch(question, cache: cache, after: search.choice)
+    }
+    // A process that has still opened no socket must not hide a node that answers.
+    if search.node.state == .starting {
+      let certain = NodeSearch(question, cache: cache, infersNodes: false)
+      if certain.node.state == .running { search = certain }
     }
     settledSearch.withLock { $0 = search }
     return search

@@ -43,6 +43,8 @@ struct ServerProcesses {
       return
     }
     if let file = raw.places.file { return addFolder(of: file, ifCalled: ClusterFolder.memberFile) }
+    // The image's defaults make it the service, with other paths than its arguments suggest.
+    if ContainerImage.isPresent(in: environment), raw.values["data-dir"] == nil { return }
     guard let sidecar = try? Kind(raw).hosted else { return }
     switch sidecar.api {
     case .unix(let path): addFolder(of: path, ifCalled: "api.sock")

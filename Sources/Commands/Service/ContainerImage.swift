@@ -26,7 +26,9 @@ enum ContainerImage {
   static let nodeDefaults = member.merging(sockets) { $1 }.merging(clientURLs) { $1 }
   static let sidecarDefaults = sockets.merging(["data-dir": "\(dataFolder)/sidecar"]) { $1 }
 
-  static var isPresent: Bool { ProcessInfo.processInfo.environment["LEASEHOLD_IMAGE"]?.isEmpty == false }
+  static var isPresent: Bool { isPresent(in: ProcessInfo.processInfo.environment) }
+
+  static func isPresent(in environment: [String: String]) -> Bool { environment["LEASEHOLD_IMAGE"]?.isEmpty == false }
 
   /// The arguments with which a service runs, if it is started with `given`.
   static func arguments<Settings: ServiceSettings>(_ given: [String], of type: Settings.Type) throws(SettingsError)

@@ -208,6 +208,25 @@ class Messages(Nodes):
             server.stop()
         self.assertIn("your watch (stopped)", self.typed("ls").stderr)
 
+    def test_commands_in_the_image_reach_its_node(self):
+        self.shell("mount -t tmpfs own /var/lib; mkdir -p /var/lib/leasehold /run/leasehold")
+        self.variables["LEASEHOLD_IMAGE"] = "1"
+        self.start_node("--cache=blobs")
+        self.start("janitor", "--cache=blobs", "--exec=cat")
+        for words in (["hit", "a"], ["ls"], ["ls", "--subscribers"], ["pin", "a"], ["lock", "l", "--", "true"]):
+            done = self.typed(*words)
+            self.assertEqual((0, ""), (done.returncode, done.stderr), words)
+        wait_until(lambda: self.typed("doctor").returncode == 0, lambda: self.typed("doctor").stdout)
+        self.assertNotIn("default.etcd", self.typed("doctor").stdout)
+
+    def test_a_process_that_opens_no_socket_hides_no_node_for_good(self):
+        self.launch("package")
+        self.launch("folder")
+        self.shell("rm cluster/m1/*.sock")
+        done = self.typed("show", "--json")
+        self.assertIn('"ttl":"2d"', done.stdout, done.stderr)
+        self.assertIn("this uses the package's service", done.stderr)
+
     def test_nodes_that_no_rule_chooses_are_named(self):
         self.start_node("--data-dir=d", "--cache=c", *(f"--{kind}-client-urls=unix:///run/s" for kind in ("listen", "advertise")))
         self.assertIn("give --api unix:d/api.sock", self.typed("ls").stderr)
