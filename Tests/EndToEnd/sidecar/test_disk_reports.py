@@ -19,6 +19,8 @@ class Server:
         self.free = free
         self.blobs = {"c": set()}
         self.is_postponing = False
+        self.counts_deletions = False
+        self.deleted = 0
         self.poll()
 
     def store(self, count, cache="c", idle=86_400):
@@ -31,7 +33,10 @@ class Server:
         return self.node.call("POST", f"/v1/ack?name={self.name}", request)[1]
 
     def report(self, cache):
-        return self.ask(op="stat", disk={"cache": cache, "free": self.free * BLOB_BYTES, "total": DISK_BLOBS * BLOB_BYTES})
+        disk = {"cache": cache, "free": self.free * BLOB_BYTES, "total": DISK_BLOBS * BLOB_BYTES}
+        if self.counts_deletions:
+            disk["deleted"] = self.deleted * BLOB_BYTES
+        return self.ask(op="stat", disk=disk)
 
     def poll(self):
         done = run("curl", "-fsS", "--unix-socket", self.node.api_path, f"http://s/v1/events?name={self.name}&limit=100&wait=200ms")
@@ -45,6 +50,7 @@ class Server:
             if event["key"] in self.blobs[event["cache"]]:
                 self.blobs[event["cache"]].remove(event["key"])
                 self.free += 1
+                self.deleted += 1
             self.ask(op="ack", seq=event["seq"])
         for cache in self.blobs:
             self.report(cache)
@@ -97,6 +103,44 @@ class Reports(unittest.TestCase):
         self.assertIn(len(other.blobs["c"]), range(73, 80))
         full.free = 50
         self.serve([full, other], lambda: not self.faults(), "the end of the fault")
+
+    def test_a_rescued_blob_does_not_stop_a_small_cache(self):
+        self.start("c")
+        servers = [Server(self.node, "a", free=10), Server(self.node, "b", free=50)]
+        server = servers[0]
+        server.counts_deletions = True
+        server.store(12)
+        server.report("c")
+        (victim,) = wait_until(server.poll, "the first eviction")
+        self.node.call("POST", "/v1/caches/c/hits", [victim["key"]])
+        server.ask(op="ack", seqs=[victim["seq"], victim["seq"] + 1])
+        self.serve(servers, lambda: server.free >= 15, "the minimum")
+        self.assertIn(victim["key"], server.blobs["c"])
+        self.assertEqual([], self.faults())
+
+    def test_a_server_that_counts_no_deletions_gets_past_its_lost_blobs(self):
+        self.start("c")
+        server = Server(self.node, "a", free=0)
+        self.node.call("POST", "/v1/caches/c/entries", [
+            {"key": f"lost{number}", "size": BLOB_BYTES, "idle": 2 * 86_400} for number in range(25)])
+        server.store(60)
+        self.serve([server], lambda: server.free >= 15, "the minimum")
+        self.assertLessEqual(server.free, 17)
+        self.assertEqual([], self.faults())
+
+    def test_a_second_server_still_counts_while_it_is_away(self):
+        self.start("c")
+        second = self.space.own(self.node.subscribe("second", cache="c"))
+        second.expect("hello")
+        server = Server(self.node, "a", free=0)
+        server.counts_deletions = True
+        wait_until(lambda: '"former"' not in json.dumps(self.node.call("GET", "/v1/doctor")[1]), "the sign of life")
+        self.node.kill()
+        self.node.start()
+        server.store(80)
+        server.blobs["c"].clear()
+        self.serve([server], lambda: "need a cache each" in str(self.faults()), "the fault")
+        self.assertGreater(self.node.totals("c")["live"], 72)
 
     def test_the_caches_of_one_disk_have_one_order(self):
         self.start("c", "d")

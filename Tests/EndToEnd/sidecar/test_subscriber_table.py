@@ -1,12 +1,13 @@
 """One table for every subscriber that Leasehold ships or prints. The rows are in Tests/Harness/subscriber_rows.py."""
 
+import os
 import time
 import unittest
 
-from harness import Background, run
+from harness import Background, free_port, listens, run
 from privileges import needs_namespaces
 from subscriber_kinds import DISK_BYTES, OLD_SECONDS, ExecJanitor, FileServer, Guide, RedisConsumer
-from subscriber_rows import Rows, names
+from subscriber_rows import POLICY, Rows, names
 from task_pages import fenced, filled
 
 
@@ -66,6 +67,52 @@ class OfTheCacheServer(Rows, unittest.TestCase):
         self.assertGreater(len(self.expect_agreement()), len(keys) - 25)
         self.expect_health()
 
+    def fill_beside_other_files(self):
+        self.begin(f"{POLICY},size=free=15%", has_small_disk=True)
+        self.server.leave_free(0.6)
+        return self.put(names("old", 50))
+
+    def put(self, keys):
+        for key in keys:
+            self.assertEqual(201, self.server.request("PUT", key, bytes(80_000)), key)
+        self.wait(lambda: keys[-1] in self.node.entries("blobs"), "the reports")
+        return keys
+
+    def check_uploads(self):
+        keys = self.put(names("new", 90))
+        self.assertLessEqual(set(keys[-40:]), set(self.server.stored()))
+
+    @needs_namespaces
+    def test_no_upload_fails_after_blobs_were_removed_by_hand(self):
+        for key in self.fill_beside_other_files()[:13]:
+            self.server.file(key).unlink()
+        self.check_uploads()
+        self.expect_health()
+
+    @needs_namespaces
+    def test_no_upload_fails_after_the_volume_was_replaced(self):
+        self.fill_beside_other_files()
+        self.server.kill()
+        self.node.kill()
+        self.node.start()
+        self.server = self.add_server("new", has_small_disk=True)
+        self.server.leave_free(0.6)
+        self.wait(lambda: "`leasehold forget mine`" in self.ask("doctor").stdout, lambda: self.ask("doctor").stdout)
+        self.check_uploads()
+        self.assertEqual(0, self.ask("forget", "mine").returncode)
+        self.expect_health()
+
+    @needs_namespaces
+    def test_it_serves_the_blobs_of_another_owner(self):
+        self.begin()
+        self.server.kill()
+        self.seed(["k"])
+        os.chown(self.server.file("k"), 12_345, -1)
+        self.server.prefix = ["setpriv", "--bounding-set=-fowner"]
+        self.server.start()
+        self.assertEqual(200, self.server.request("GET", "k"))
+        self.expect(["k"])
+
     def test_a_name_that_was_stored_for_all_caches_keeps_its_position(self):
         self.begin()
         keys = self.seed(["idle"])
@@ -98,6 +145,34 @@ class OfTheCacheServer(Rows, unittest.TestCase):
 
 class OfRedis(Rows, unittest.TestCase):
     kind = RedisConsumer
+
+    def test_it_follows_a_failover(self):
+        self.begin()
+        former = self.server
+        primary = RedisConsumer(self.space, self.node, "blobs", "promoted")
+        former.kill()
+        port = free_port()
+        settings = self.space / "haproxy.cfg"
+        # Like a host name, the proxy leads only new connections to the new primary: the first server that is up gets them.
+        settings.write_text(f"""listen redis
+            bind 127.0.0.1:{port}
+            option tcp-check
+            tcp-check send ROLE\\r\\n
+            tcp-check expect string master
+            server former 127.0.0.1:{former.port} check inter 500 fall 1
+            server promoted 127.0.0.1:{primary.port} backup
+            timeout check 60s
+            timeout connect 60s\n""")
+        self.space.own(Background(self.space, "address", ["haproxy", "-db", "-f", settings]))
+        self.wait(lambda: listens(port), "the address")
+        former.port = port
+        self.wait(lambda: not former.position()["connected"], "the end of the connection")
+        former.start()
+        self.seed(["idle", "used"], server=primary)
+        former.redis("REPLICAOF", "127.0.0.1", free_port())
+        self.expire(["idle"])
+        self.wait(lambda: set(primary.stored()) == {"used"}, "the deletion")
+        self.expect_health()
 
 
 class OfTheExecJanitor(Rows, unittest.TestCase):

@@ -5,6 +5,8 @@ import Testing
 /// `SIMULATOR_SEEDS=200` runs that many seeds, and `SIMULATOR_SEED=…` repeats one.
 @Suite struct ServerDiskTests {
   private static let hour = 3_600
+  /// The shipped server lets an upload wait so long for room.
+  private static let uploadPatienceSeconds = 20
   /// In these, a bystander's uploads match the size of several rounds.
   private static let misleadingSeeds: [UInt64] = [162, 278]
 
@@ -61,13 +63,21 @@ import Testing
     #expect(!world.isStalled)
   }
 
-  @Test("Deletions that free nothing take less than a tenth in an hour, and resume when they help", arguments: seeds)
-  func futile(seed: UInt64) throws {
+  @Test(
+    "Deletions that free nothing take less than a tenth in an hour, and resume when they help", arguments: seeds,
+    [false, true])
+  func futile(seed: UInt64, isAlone: Bool) throws {
     let world = try ServerWorld(seed: seed)
-    world.addServer(onDisk: 0, freePercent: world.draw(0...14))
+    // The bound gives way for a sole server below its hard mark.
+    let leastPercent = isAlone ? 9 : 0
+    world.addServer(onDisk: 0, freePercent: world.draw(leastPercent...14))
+    if !isAlone { world.addServer(onDisk: 1, freePercent: 50) }
     world.servers[0].releaseSeconds = nil
     world.fill { _ in 0 }
-    world.run(seconds: Self.hour) { if world.second % 60 == 0 { world.upload(to: 0) } }
+    world.run(seconds: Self.hour) {
+      let hasRoom = world.freeBytes[0] >= ServerWorld.diskBytes / 100 * Int64(leastPercent)
+      if world.second % 60 == 0, hasRoom { world.upload(to: 0) }
+    }
     #expect(world.evicted.count * 10 < world.blobCount)
     #expect(world.isStalled)
     world.servers[0].releaseSeconds = 0
@@ -80,13 +90,64 @@ import Testing
     let world = try ServerWorld(seed: seed)
     world.addServer(onDisk: 0, freePercent: world.draw(70...100))
     world.servers[0].countsDeletions = true
-    let nobody = 1
-    world.fill { _ in nobody }
+    world.fill { _ in ServerWorld.nobody }
     while world.upload(to: 0) {}
     world.run(seconds: 60)
     #expect(world.freeBytes[0] >= ServerWorld.floorBytes / 2)
     #expect(world.freeBytes[0] < ServerWorld.floorBytes)
     #expect(!world.isStalled)
+  }
+
+  @Test("A sole server below its hard mark never waits for more than 30 seconds", arguments: seeds)
+  func urgent(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: world.draw(0...7))
+    world.servers[0].releaseSeconds = nil
+    world.fill { _ in 0 }
+    world.run(seconds: 300)
+    #expect(zip([0] + world.roundSeconds, world.roundSeconds).allSatisfy { $1 - $0 <= 30 })
+    #expect(world.live.isEmpty)
+    #expect(world.isStalled)
+  }
+
+  /// Half of the servers are those of release 0.9. 100 % is a replaced volume.
+  @Test("Lost blobs cost no upload, and few other blobs", arguments: seeds, [3, 25, 100])
+  func lostBlobs(seed: UInt64, percent: Int) throws {
+    for blobCounts in [10...10, 11...400] {
+      let world = try ServerWorld(seed: seed, blobCounts: blobCounts)
+      world.addServer(onDisk: 0, freePercent: world.draw(15...30))
+      world.fill { _ in 0 }
+      world.loseBlobs(percent: percent)
+      let uploadsPerSecond = world.draw(1...10)
+      var lastUploadSecond = 0
+      var longestWaitSeconds = 0
+      var mostFreeBytes: Int64 = 0
+      while world.evictedBytes < ServerWorld.diskBytes, longestWaitSeconds < Self.uploadPatienceSeconds {
+        world.run(seconds: 1) {
+          if !world.evicted.isEmpty { mostFreeBytes = max(mostFreeBytes, world.freeBytes[0]) }
+          let storedCount = (0..<uploadsPerSecond).count { _ in world.upload(to: 0) }
+          world.servers[0].awaitedBytes = storedCount < uploadsPerSecond ? world.meanBlobBytes : 0
+          if storedCount > 0 { lastUploadSecond = world.second }
+          longestWaitSeconds = max(longestWaitSeconds, world.second - lastUploadSecond)
+        }
+      }
+      #expect(longestWaitSeconds < Self.uploadPatienceSeconds)
+      #expect(mostFreeBytes <= ServerWorld.floorBytes * 9 / 8 + 3 * world.meanBlobBytes)
+      #expect(!world.isStalled)
+    }
+  }
+
+  @Test("A rescued blob costs nothing, also in a cache of ten", arguments: seeds, [false, true])
+  func rescues(seed: UInt64, isAlone: Bool) throws {
+    for blobCounts in [10...10, 11...400] {
+      let world = try ServerWorld(seed: seed, blobCounts: blobCounts)
+      world.addServer(onDisk: 0, freePercent: world.draw(0...14))
+      if !isAlone { world.addServer(onDisk: 1, freePercent: 50) }
+      world.fill { _ in 0 }
+      world.rescueCount = world.draw(1...3)
+      world.run(seconds: 60)
+      expectFreed(world)
+    }
   }
 
   enum Ownership: CaseIterable {
@@ -126,7 +187,11 @@ import Testing
     world.reportsSizes = company != .withoutSizes
     world.addServer(onDisk: 0, freePercent: 0)
     if company == .onSameDisk { world.addServer(onDisk: 0, freePercent: 0) }
-    if company == .idleServer { world.addServer(onDisk: 1, freePercent: 96) }
+    if company == .idleServer {
+      world.addServer(onDisk: 1, freePercent: 96)
+      // Nothing else says which of the two has got the uploads.
+      world.servers[0].countsDeletions = true
+    }
     let owners = company == .onSameDisk ? 0...1 : 0...0
     world.fill { _ in world.draw(owners) }
     world.run(seconds: 60) { while world.upload(to: world.draw(owners)) {} }

@@ -13,6 +13,8 @@ final class ServerWorld {
     var postponesUntil = 0
     /// The time until its disk shows a deletion; nil for never.
     var releaseSeconds: Int? = 0
+    /// An upload that waits for room. The shipped server subtracts it from the free space.
+    var awaitedBytes: Int64 = 0
     fileprivate var deletedBytes: Int64 = 0
     fileprivate var owed: [Blob] = []
   }
@@ -20,12 +22,14 @@ final class ServerWorld {
   struct Blob {
     let key: Bytes
     let bytes: Int64
-    let owner: Int
-    let usedSecond: Int
+    var owner: Int
+    var usedSecond: Int
   }
 
   static let diskBytes: Int64 = 1_000_000_000
   static let floorBytes = diskBytes / 100 * 15
+  /// The owner of a lost blob.
+  static let nobody = -1
 
   var random: SeededGenerator
   var servers: [Server] = []
@@ -33,18 +37,23 @@ final class ServerWorld {
   var reportsSizes = true
   /// The servers refuse to delete this blob for ever.
   var stuckKey: Bytes?
+  /// So many of the next victims get a hit before their deletion.
+  var rescueCount = 0
   let blobCount: Int
   private(set) var live: [Blob] = []
   private(set) var evicted: [Blob] = []
   private(set) var second = 0
   private var releases: [Int: [(disk: Int, bytes: Int64)]] = [:]
   private var liveAmount = EntryAmount()
+  private var rescued = EntryAmount()
+  private var sequence: UInt64 = 0
+  private(set) var roundSeconds: [Int] = []
   private var book = DiskBook()
   private let rules: CacheRules
 
-  init(seed: UInt64) throws {
+  init(seed: UInt64, blobCounts: ClosedRange<Int> = 60...400) throws {
     var random = SeededGenerator(seed: seed)
-    blobCount = Int.random(in: 60...400, using: &random)
+    blobCount = Int.random(in: blobCounts, using: &random)
     self.random = random
     rules = CacheRules(policy: try CachePolicy(flag: "c:size=free=15%"))
   }
@@ -67,6 +76,14 @@ final class ServerWorld {
   /// Adds the blobs of yesterday, which have the size of half a disk.
   func fill(owner: (Int) -> Int) {
     for number in 0..<blobCount { register(bytes: drawSize(), owner: owner(number), usedSecond: number - 86_400) }
+  }
+
+  /// Removes the first server's oldest blobs, and leaves their entries.
+  func loseBlobs(percent: Int) {
+    for place in 0..<max(1, live.count * percent / 100) {
+      live[place].owner = Self.nobody
+      freeBytes[0] += live[place].bytes
+    }
   }
 
   /// Returns false if the blob does not fit.
@@ -117,16 +134,18 @@ final class ServerWorld {
     var report = JanitorReport(cache: "c", root: "", layout: "")
     report.isOfServer = true
     report.fits = true
-    report.disk = .init(id: "", freeBytes: freeBytes[server.disk], totalBytes: Self.diskBytes, trashBytes: 0)
+    let free = max(0, freeBytes[server.disk] - server.awaitedBytes)
+    report.disk = .init(id: "", freeBytes: free, totalBytes: Self.diskBytes, trashBytes: 0)
     report.deletedBytes = server.countsDeletions ? server.deletedBytes : nil
     var facts = DiskBook.CacheFacts()
     facts.live = liveAmount
-    facts.subscriberCount = servers.count
+    facts.rescued = rescued
+    facts.otherServerCount = servers.count - 1
     facts.isShort = report.disk?.isShort(under: rules.policy) == true
     for blob in server.owed { facts.postponed += amount(of: blob) }
     // A new connection must not renew the budget.
     if second % 100 == 0 { book.forget("s\(place)") }
-    book.take(report, from: "s\(place)", workedThrough: UInt64(evicted.count), cache: facts, at: Int64(second) * 1_000)
+    book.take(report, from: "s\(place)", workedThrough: sequence, cache: facts, at: Int64(second) * 1_000)
   }
 
   private func evict(for shortage: DiskShortage) {
@@ -139,14 +158,29 @@ final class ServerWorld {
     var round = RoundLimit(selection.plan().victims, for: shortage, live: liveAmount)
     while let page = round.nextPage() {
       let keys = Set(page.map(\.key))
-      for blob in live where keys.contains(blob.key) {
-        evicted.append(blob)
-        round.evicted += amount(of: blob)
-        for place in servers.indices { servers[place].owed.append(blob) }
-      }
+      let victims = live.filter { keys.contains($0.key) }
       live.removeAll { keys.contains($0.key) }
+      for blob in victims {
+        sequence += 1
+        round.evicted += amount(of: blob)
+        if rescueCount > 0 { rescue(blob) } else { deliver(blob) }
+      }
     }
-    liveAmount = liveAmount - round.evicted
-    book.note(round, for: shortage, through: ["c": UInt64(evicted.count)])
+    if round.evicted.entries > 0 { roundSeconds.append(second) }
+    book.note(round, for: shortage, through: ["c": sequence])
+  }
+
+  private func rescue(_ victim: Blob) {
+    var blob = victim
+    blob.usedSecond = second
+    live.append(blob)
+    rescued += amount(of: blob)
+    rescueCount -= 1
+  }
+
+  private func deliver(_ blob: Blob) {
+    evicted.append(blob)
+    liveAmount = liveAmount - amount(of: blob)
+    for place in servers.indices { servers[place].owed.append(blob) }
   }
 }

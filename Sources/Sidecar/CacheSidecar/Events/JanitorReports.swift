@@ -65,7 +65,7 @@ package final class JanitorReports: Sendable {
   @discardableResult
   package func take(
     _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, postponed: EntryAmount = EntryAmount(),
-    subscriberCount: Int = 1
+    otherServerCount: Int = 0
   ) -> Int64? {
     guard let policy = context.caches[report.cache]?.policy else { return nil }
     let now = context.clock.monotonicMilliseconds()
@@ -80,7 +80,8 @@ package final class JanitorReports: Sendable {
     var facts = DiskBook.CacheFacts()
     facts.live = EntryAmount(entries: totals.liveEntries, bytes: totals.liveBytes)
     facts.postponed = postponed
-    facts.subscriberCount = subscriberCount
+    facts.rescued = context.caches.totals.withLock { $0.rescued[report.cache] ?? EntryAmount() }
+    facts.otherServerCount = otherServerCount
     facts.isShort = report.disk?.isShort(under: policy) == true
     disks.withLock { [settled, facts] in
       $0.take(settled, from: subscriber, workedThrough: workedThrough, cache: facts, at: now)

@@ -139,7 +139,7 @@ package actor SubscriberService {
     if case .report(let report, let wantedKeys) = op, state.scope.includes(report.cache) {
       let floor = janitors.take(
         report, from: name, workedThrough: state.workedThrough, postponed: state.postponed(in: report.cache),
-        subscriberCount: committer.roster.directory.waiters(for: .max, cache: report.cache).count)
+        otherServerCount: committer.roster.directory.otherServers(beside: name, of: report.cache).count)
       if wantedKeys > 0 {
         Task { await sample(report.cache, wantedKeys, answer) }
         return

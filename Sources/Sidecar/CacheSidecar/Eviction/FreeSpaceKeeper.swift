@@ -35,7 +35,8 @@ final class FreeSpaceKeeper: Sendable {
   func run() async throws {
     var unmeasuredSince: [String: Int64] = [:]
     while true {
-      try await context.clock.pause(beforeLimitsOf: context.caches.values)
+      let isHurried = janitors.disks.withLock { $0.isPassingLostBlobs }
+      try await context.clock.pause(beforeLimitsOf: context.caches.values, isHurried: isHurried)
       let floors = context.caches.all.compactMapValues { $0.policy.freeSpace ?? $0.policy.freeInodes }
       if floors.isEmpty { continue }
       remind(floors, &unmeasuredSince)

@@ -4,8 +4,8 @@ import Synchronization
 
 extension SidecarClock {
   /// Waits until the limits of these caches have to be checked again.
-  func pause(beforeLimitsOf caches: some Sequence<SidecarCache>) async throws {
-    let isHurried = caches.contains { $0.janitor?.isHurried.load(ordering: .relaxed) == true }
+  func pause(beforeLimitsOf caches: some Sequence<SidecarCache>, isHurried: Bool = false) async throws {
+    let isHurried = isHurried || caches.contains { $0.janitor?.isHurried.load(ordering: .relaxed) == true }
     if isHurried { try await pause(FillRate.hurriedMilliseconds) } else { try await pauseUntilTick() }
   }
 }

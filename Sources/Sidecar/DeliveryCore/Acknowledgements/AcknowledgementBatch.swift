@@ -158,7 +158,7 @@ package struct AcknowledgementBatch: Sendable {
     for name in touched.sorted() {
       let record = directory.records[name]
       let changesUnanswered = record != nil && unanswered[name] != nil
-      guard record != before.records[name] || changesUnanswered else { continue }
+      guard record != before.records[name] || changesUnanswered || before.needsSignOfLife(name) else { continue }
       let key = layout.subscriber(name)
       guard let record else {
         let keys = [key, layout.nameHolder(name), layout.unansweredEvents(name)]

@@ -18,7 +18,10 @@ package struct DiskBook: Sendable {
     package var live = EntryAmount()
     /// See `SubscriberState.postponed(in:)`.
     package var postponed = EntryAmount()
-    package var subscriberCount = 1
+    /// See `TotalsBook.rescued`.
+    package var rescued = EntryAmount()
+    /// See `SubscriberDirectory.otherServers`.
+    package var otherServerCount = 0
     /// The reported disk has less free than the policy asks for.
     package var isShort = false
 
@@ -59,6 +62,9 @@ package struct DiskBook: Sendable {
   private var rounds: [DiskResource: [String: Round]] = [:]
 
   package init() {}
+
+  /// See `ServerDisks.isPassingLostBlobs`.
+  package var isPassingLostBlobs: Bool { servers.isPassingLostBlobs }
 
   package mutating func take(
     _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, cache: CacheFacts = CacheFacts(),
@@ -166,7 +172,8 @@ package struct DiskBook: Sendable {
       let amount = ownPart(of: missing.amount)
       needed[report.cache] = Missing(
         amount: amount, slack: amount - ownPart(of: missing.amount - missing.slack),
-        ofHardMark: missing.ofHardMark > 0 ? ownPart(of: missing.ofHardMark) : 0)
+        ofHardMark: missing.ofHardMark > 0 ? ownPart(of: missing.ofHardMark) : 0,
+        freePartOfHardMark: missing.freePartOfHardMark)
     }
     return needed
   }
@@ -176,6 +183,15 @@ package struct DiskBook: Sendable {
     package var amount: Int64 = 0
     package var slack: Int64 = 0
     package var ofHardMark: Int64 = 0
+    /// From 0 on a full disk, to 1 at the hard mark and above it.
+    var freePartOfHardMark = 1.0
+
+    func raised(to least: Int64) -> Missing {
+      var raised = self
+      raised.amount = max(amount, least)
+      if ofHardMark > 0 { raised.ofHardMark = max(ofHardMark, least) }
+      return raised
+    }
   }
 
   /// Nothing is missing if the minimum is kept.
@@ -183,8 +199,11 @@ package struct DiskBook: Sendable {
     guard let minimum, case let floor = minimum.bytes(ofDisk: total), available < floor else { return Missing() }
     let target = min(floor + floor / slackShare, total)
     let hardMark = minimum.hardMark(ofDisk: total)
-    let ofHardMark = available < hardMark ? hardMark + hardMark / slackShare - available : 0
-    return Missing(amount: target - available, slack: max(0, target - floor), ofHardMark: ofHardMark)
+    var missing = Missing(amount: target - available, slack: max(0, target - floor))
+    guard available < hardMark else { return missing }
+    missing.ofHardMark = hardMark + hardMark / slackShare - available
+    missing.freePartOfHardMark = Double(max(0, available)) / Double(max(1, hardMark))
+    return missing
   }
 
   /// Records what has been evicted for this shortage, up to these sequence numbers.

@@ -1,125 +1,108 @@
 import SidecarCore
 
-/// One round of evictions for a server's disk, and how much of it that disk has got back.
-///
-/// Uploads may take the freed space before the server measures it. They show as growth of the cache, but the sidecar does
-/// not know which server has received them.
+/// One round of evictions for a server's disk, and what it has done for that disk.
 struct DiskRound: Sendable {
+  /// The other subscribers of a disk's caches.
+  enum Company: Sendable {
+    case none
+    /// All are short of space too, so no blob that is deleted for this disk is wasted on them.
+    case short
+    /// One is not short of space, and may own the evicted blobs.
+    case bystander
+  }
+
   /// A disk and its caches at one moment.
   struct Reading: Sendable {
     var atMilliseconds: Int64
     var freeBytes: Double
-    var totalBytes: Double
     var freeInodes: Double?
     /// See `JanitorReport.deletedBytes`.
     var deletedBytes: Double?
     var live: EntryAmount
     var postponedEntries: Int64
-    /// The caches have a subscriber that is not short of space, and that may own the evicted blobs.
-    var hasBystander: Bool
-    /// The caches have no other subscriber at all.
-    var isAlone: Bool
+    /// See `DiskBook.CacheFacts.rescued`.
+    var rescued: EntryAmount
+    var company: Company
+  }
 
-    /// The entries need more space than is in use on the disk, as after the loss of a volume.
-    var hasLostBlobs: Bool { Double(live.bytes) > totalBytes - freeBytes }
+  enum Outcome: Sendable {
+    case helped
+    /// Uses have cancelled all of its evictions.
+    case rescued
+    /// The only server had none of the blobs.
+    case lost
+    /// `futilePart` of it has freed nothing. That leaves out the evictions that are postponed or cancelled.
+    case unhelpful(futilePart: Double)
   }
 
   /// A blob may take only this part of its size on a disk that compresses.
   private static let compressedShare = 0.25
   /// A part of a round that may be lost in the noise of a measurement.
-  private static let trifleShare = 0.125
-  /// Below this size, a file's blocks say little about its length.
-  private static let smallBlobBytes = 16_384.0
-  /// With less than this part of a disk free, uploads may be waiting for room.
-  private static let fullShare = 0.01
+  private static let noiseShare = 0.125
 
   let before: Reading
   /// Never without entries.
   let evicted: EntryAmount
-  let resource: DiskResource
 
-  private var bytes: Double { Double(evicted.bytes) }
-  private var entries: Double { Double(evicted.entries) }
+  /// `after` is from after the server's answers.
+  func outcome(at after: Reading) -> Outcome {
+    let due = due(at: after)
+    guard due.entries > 0 else { return .rescued }
+    let postponedPart = max(0, Double(after.postponedEntries - before.postponedEntries) / Double(due.entries))
+    let deleted = deletedBytes(until: after)
+    let isAccountComplete = after.company == .none && postponedPart == 0
+    if isAccountComplete, deleted == 0 { return .lost }
+    var freedPart = measuredPart(of: due, at: after)
+    var deletedPart = 1 - postponedPart
+    if let deleted {
+      let reportedPart = due.bytes > 0 ? deleted / Double(due.bytes) : min(1, deleted)
+      if !holdsBlocks(of: deleted, at: after) { freedPart = reportedPart }
+      if isAccountComplete { deletedPart = min(1, reportedPart) }
+    }
+    let wantedPart = isAccountComplete ? deletedPart : 1
+    if freedPart >= wantedPart * (1 - Self.noiseShare) { return .helped }
+    return .unhelpful(futilePart: max(0, deletedPart - freedPart) * due.share(of: evicted))
+  }
 
-  /// What the caches have gained since the round began. That includes the evictions that a use has cancelled.
+  /// What the caches have gained since the round began.
   func uploads(until after: Reading) -> EntryAmount {
     var growth = after.live - before.live
-    growth += evicted
-    return growth
+    growth += due(at: after)
+    return growth.shown
   }
 
-  func postponedPart(at after: Reading) -> Double {
-    max(0, Double(after.postponedEntries - before.postponedEntries) / entries)
-  }
+  /// The evictions that no use has cancelled.
+  private func due(at after: Reading) -> EntryAmount { (evicted - (after.rescued - before.rescued)).shown }
 
-  /// Whether the only server has answered all evictions, and says that it had next to nothing to delete.
-  func hasFoundNoBlobs(at after: Reading) -> Bool {
-    guard after.isAlone, postponedPart(at: after) == 0 else { return false }
-    guard let earlier = before.deletedBytes, let later = after.deletedBytes, later >= earlier else { return false }
-    return later - earlier < bytes * Self.compressedShare
-  }
-
-  /// From 0, if the round was futile, to 1. `isFirst`: this is the first reading since the server has answered.
-  func helpfulPart(at after: Reading, isFirst: Bool) -> Double {
-    let part = deletedPart(at: after) ?? measuredPart(at: after, isFirst: isFirst)
-    return min(1, max(0, part))
-  }
-
-  /// The part of a helpful round that only uploads explain, although a bystander may have received them.
-  func guessedPart(at after: Reading) -> Double { 1 - helpfulPart(at: after, isFirst: false) }
-
-  /// Nil if the server does not count its deletions, has been restarted, or if the disk shows nothing of them.
-  private func deletedPart(at after: Reading) -> Double? {
+  /// Nil if the server does not count its deletions, or has been restarted.
+  private func deletedBytes(until after: Reading) -> Double? {
     guard let earlier = before.deletedBytes, let later = after.deletedBytes, later >= earlier else { return nil }
-    let deleted = later - earlier
-    guard bytes > 0 else { return deleted > 0 ? 1 : nil }
-    // Snapshots or hard links may hold the blocks. A clear loss of space means that another program writes.
+    return later - earlier
+  }
+
+  /// Whether nothing but uploads has changed the free space, as under a snapshot, or on a disk that frees blocks late.
+  private func holdsBlocks(of deletedBytes: Double, at after: Reading) -> Bool {
     let regained = after.freeBytes - before.freeBytes + Double(uploads(until: after).bytes)
-    let showsNothing = abs(regained) < deleted * Self.trifleShare
-    if showsNothing, resource == .bytes { return nil }
-    return deleted / bytes / Self.sufficientShare(at: after)
+    return abs(regained) < deletedBytes * Self.noiseShare
   }
 
-  private func measuredPart(at after: Reading, isFirst: Bool) -> Double {
-    let uploads = uploads(until: after)
-    let rise = after.freeBytes - before.freeBytes
-    let isFull = after.freeBytes < max(after.totalBytes * Self.fullShare, bytes / entries)
-    func part(of amount: Double, rise: Double, uploaded: Int64) -> Double {
-      Self.part(of: amount, rise: rise, uploaded: Double(uploaded), at: after, isFull: isFull, isFirst: isFirst)
+  /// The part that shows as free bytes or inodes. Uploads that took them again count, unless a bystander may have got those.
+  private func measuredPart(of due: EntryAmount, at after: Reading) -> Double {
+    var rise = after.freeBytes - before.freeBytes
+    var uploads = EntryAmount()
+    if after.company != .bystander {
+      rise = max(rise, rise / Self.compressedShare)
+      uploads = self.uploads(until: after)
     }
-    // Without sizes, a few uploads less may fill the same space.
-    let refill = after.hasBystander ? entries : entries * (1 - Self.trifleShare)
-    let bySpace =
-      bytes > 0
-      ? part(of: bytes, rise: rise, uploaded: uploads.bytes)
-      : part(of: refill, rise: rise > 0 ? entries : 0, uploaded: uploads.entries)
-    // A server may subtract the uploads that wait, and then reports 0 until they fit.
-    let isCutOff = before.freeBytes == 0 || after.freeBytes == 0
-    let needsInodes = resource == .inodes || isCutOff || bytes / entries < Self.smallBlobBytes
-    guard needsInodes, let earlier = before.freeInodes, let later = after.freeInodes else { return bySpace }
-    return max(bySpace, part(of: entries, rise: later - earlier, uploaded: uploads.entries))
-  }
-
-  private static func part(
-    of amount: Double, rise: Double, uploaded: Double, at after: Reading, isFull: Bool, isFirst: Bool
-  )
-    -> Double
-  {
-    let visible = rise / sufficientShare(at: after)
-    guard after.hasBystander else {
-      // On a disk that gets nothing back, the free space falls by all that is uploaded.
-      return (rise > 0 ? visible + max(0, uploaded) : min(uploaded, (uploaded + rise) / compressedShare)) / amount
+    var parts = [0.0]
+    if due.bytes > 0 {
+      parts.append((rise + Double(uploads.bytes)) / Double(due.bytes))
+    } else {
+      parts.append(rise > 0 ? 1 : Double(uploads.entries) / Double(due.entries))
     }
-    // The uploads count for this disk only if they explain what it shows. Given time, another server's would do so too.
-    let addsUp = abs(rise + uploaded - amount) <= amount * trifleShare
-    let hasFallen = rise <= -amount * trifleShare
-    let mayBeRefilled = isFirst && (isFull || rise >= amount * trifleShare)
-    let showsUploads = hasFallen || mayBeRefilled
-    return addsUp && showsUploads ? 1 : visible / amount
-  }
-
-  /// Beside a bystander, whatever is missing may have been that server's blobs.
-  private static func sufficientShare(at reading: Reading) -> Double {
-    reading.hasBystander ? 1 - trifleShare : compressedShare
+    if let earlier = before.freeInodes, let later = after.freeInodes {
+      parts.append((later - earlier + Double(uploads.entries)) / Double(due.entries))
+    }
+    return parts.reduce(0, max)
   }
 }

@@ -1,153 +1,142 @@
 import SidecarCore
 
 /// How much may be evicted for one server's disk, and when. Amounts are shares of the caches on that disk.
-///
-/// Rounds begin small, and double while they help. After one that does not, only probes follow, with growing pauses and
-/// within a budget: `futileShare`, and `futileSharePerHour` from then on. Together, these are less than a tenth.
+/// docs/reference/space-rules.md has the rule.
 struct EvictionPace: Sendable {
+  /// Which way to err.
+  enum Pressure: Equatable, Sendable {
+    case usual
+    /// The only server is below its hard mark, with this part of the mark free. A failed upload is worse than a rebuild.
+    case urgent(freePart: Double)
+  }
+
   private struct Trial {
     let round: DiskRound
     let size: EntryAmount
-    /// What the budget pays if the whole round is futile.
-    let stake: Double
+    let isUrgent: Bool
+    /// The pause that follows if the round does not help.
+    let pauseMilliseconds: Int64
     var share: Double { round.evicted.share(of: size) }
   }
 
   private enum Phase {
-    case fresh
+    case ready(share: Double, sinceMilliseconds: Int64)
     case waitingForAnswers(Trial)
-    /// The round has not helped so far. `futilePart` leaves out the evictions that are postponed.
-    case doubted(Trial, sinceMilliseconds: Int64, futilePart: Double)
-    case helped(nextShare: Double, fromMilliseconds: Int64)
+    /// The round has not helped so far.
+    case paused(Trial, Waste)
+  }
+
+  /// Evictions that have freed nothing.
+  private struct Waste {
+    let share: Double
+    let atMilliseconds: Int64
   }
 
   private static let firstShare = 1.0 / 32
   private static let probeShare = 1.0 / 256
-  private static let futileShare = 1.0 / 20
-  private static let futileSharePerHour = 1.0 / 40
-  /// A round that helps gives this part of its size back to the budget, if the caches have a bystander. Otherwise all.
-  private static let refundShare = 1.0 / 16
-  /// A bystander's uploads may match the size of a round by chance, but not of so many in a row.
-  private static let convincingGuesses = 6
+  /// Less than a tenth, because the size of the next victim is not known.
+  private static let wasteSharePerHour = 1.0 / 14
   private static let hourMilliseconds: Int64 = 3_600_000
-  /// The pauses after rounds that have not helped. The last one repeats.
-  private static let pausesMilliseconds: [Int64] = [2_000, 8_000, 30_000, 120_000, 600_000]
+  private static let pausesMilliseconds: ClosedRange<Int64> = 2_000...600_000
+  /// Leaves time for a report and a round within 30 seconds.
+  private static let urgentPauseMilliseconds: Int64 = 25_000
   /// How long a round says something about the disk.
   private static let memoryMilliseconds: Int64 = 60_000
-  /// Some file systems show freed blocks only after 20 seconds.
-  private static let slowestDiskMilliseconds: Int64 = 25_000
   private static let stalledMilliseconds: Int64 = 10_000
 
-  private var phase = Phase.fresh
-  /// The futile evictions that the budget has not made up for yet, without those of the current round.
-  private var spentShare = 0.0
-  /// The rounds in a row that have only seemed to help. The budget pays for them until they are convincing.
-  private var guesses = (count: 0, share: 0.0)
-  private var failureCount = 0
-  /// The first of the rounds that have not helped since the last one that has.
-  private var firstFutile: (trial: Trial, sinceMilliseconds: Int64)?
-  private var lastRoundMilliseconds: Int64?
-  /// The last round has removed entries whose blobs were lost. That costs nothing, and clears the way to the blobs that exist.
-  private var isClearingLostBlobs = false
+  private var phase = Phase.ready(share: firstShare, sinceMilliseconds: 0)
+  /// Without that of the last round.
+  private var wastes: [Waste] = []
+  /// Since when the disk has been short, with rounds that free nothing.
+  private var futileSinceMilliseconds: Int64?
+  /// The entries without blobs that the last rounds have met in a row.
+  private(set) var lost = EntryAmount()
 
   /// Takes a reading from after the server's answers to the last round.
-  mutating func judge(by reading: DiskRound.Reading) {
-    switch phase {
-    case .fresh, .helped: break
-    case .waitingForAnswers(let trial): judge(trial, by: reading, since: reading.atMilliseconds, futilePart: 1)
-    case .doubted(let trial, let since, let futilePart): judge(trial, by: reading, since: since, futilePart: futilePart)
-    }
-  }
-
-  private mutating func judge(_ trial: Trial, by reading: DiskRound.Reading, since: Int64, futilePart: Double) {
+  mutating func judge(by reading: DiskRound.Reading, isShort: Bool) {
     let now = reading.atMilliseconds
-    let isLate = now - since > Self.memoryMilliseconds
-    if isLate, reading.hasBystander, futilePart > 0 { return }
-    let expectsLostBlobs = isClearingLostBlobs || trial.round.before.hasLostBlobs
-    isClearingLostBlobs = expectsLostBlobs && trial.round.hasFoundNoBlobs(at: reading)
-    let helpful = isClearingLostBlobs ? 1 : trial.round.helpfulPart(at: reading, isFirst: now == since)
-    guard helpful >= 1 else {
-      let futile = max(0, 1 - helpful - trial.round.postponedPart(at: reading))
-      phase = .doubted(trial, sinceMilliseconds: since, futilePart: futile)
-      guesses = (0, 0)
-      if futile > 0, firstFutile == nil { firstFutile = (trial, now) }
+    switch phase {
+    case .ready: break
+    case .waitingForAnswers(let trial): judge(trial, by: reading, answeredAt: now)
+    case .paused(let trial, let waste):
+      // In time, the server's other deletions would make up for any round that has taken a bystander's blobs.
+      let isFinal = waste.share > 0 && now - waste.atMilliseconds > Self.memoryMilliseconds
+      if !isFinal || reading.company != .bystander { judge(trial, by: reading, answeredAt: waste.atMilliseconds) }
+    }
+    if !isShort { lost = EntryAmount() }
+    if isShort, case .paused(_, let waste) = phase, waste.share > 0 {
+      futileSinceMilliseconds = futileSinceMilliseconds ?? now
+    } else {
+      futileSinceMilliseconds = nil
+    }
+  }
+
+  private mutating func judge(_ trial: Trial, by reading: DiskRound.Reading, answeredAt: Int64) {
+    let now = reading.atMilliseconds
+    var next = now == answeredAt ? 2 * trial.share : 0
+    switch trial.round.outcome(at: reading) {
+    case .unhelpful(let futilePart):
+      lost = EntryAmount()
+      phase = .paused(trial, Waste(share: trial.share * futilePart, atMilliseconds: answeredAt))
       return
+    case .rescued: next = trial.share
+    case .lost: lost += trial.round.evicted
+    case .helped:
+      lost = EntryAmount()
+      if reading.company != .bystander { wastes = [] }
     }
-    var provenShare = trial.share
-    var settledAt = now
-    if let first = firstFutile, case let delay = now - first.sinceMilliseconds, delay <= Self.slowestDiskMilliseconds,
-      first.trial.round.helpfulPart(at: reading, isFirst: false) >= 1
-    {
-      // The disk is only slow. So the last probe is still to show, and must not be taken for the next round.
-      provenShare = max(provenShare, first.trial.share)
-      settledAt = max(now, since + delay)
+    next = max(next, Self.firstShare)
+    if reading.company == .bystander {
+      // The next entries in the order of use may all be the bystander's.
+      let affordable = min(Self.firstShare, max(0, budget(at: now)))
+      next = min(next, affordable + trial.round.uploads(until: reading).share(of: trial.size))
     }
-    spentShare = max(0, spentShare - provenShare * (reading.hasBystander ? Self.refundShare : 1))
-    if reading.hasBystander { pay(forGuess: trial.share * trial.round.guessedPart(at: reading)) }
-    failureCount = 0
-    firstFutile = nil
-    let next = isLate ? Self.probeShare : share(after: provenShare, of: trial, at: reading)
-    phase = .helped(nextShare: next, fromMilliseconds: settledAt)
-  }
-
-  private mutating func pay(forGuess share: Double) {
-    guard share > 0 else { return }
-    spentShare += share
-    guesses.count += 1
-    guesses.share += share
-    guard guesses.count >= Self.convincingGuesses else { return }
-    spentShare = max(0, spentShare - guesses.share)
-    guesses.share = 0
-  }
-
-  private func share(after provenShare: Double, of trial: Trial, at reading: DiskRound.Reading) -> Double {
-    // A round is small if little was missing. That is no reason to slow down.
-    let doubled = max(2 * provenShare, spentShare == 0 ? Self.firstShare : 0)
-    guard reading.hasBystander else { return doubled }
-    // The next entries in the order of use may all be the bystander's.
-    let affordable = min(Self.firstShare, max(Self.probeShare, Self.futileShare - spentShare))
-    return min(doubled, affordable + trial.round.uploads(until: reading).share(of: trial.size))
+    phase = .ready(share: next, sinceMilliseconds: now)
   }
 
   /// The size of the next round; nil if there must be none yet. A round has at least one entry.
-  func allowedShare(at now: Int64) -> Double? {
-    switch phase {
-    case .fresh: return Self.firstShare
-    case .waitingForAnswers: return nil
-    case .helped(let next, let time):
-      guard now >= time else { return nil }
-      return now - time > Self.memoryMilliseconds ? min(next, Self.firstShare) : next
-    case .doubted(let trial, let since, let futilePart):
-      let pause = Self.pausesMilliseconds[min(failureCount, Self.pausesMilliseconds.count - 1)]
+  func allowedShare(at reading: DiskRound.Reading, under pressure: Pressure) -> Double? {
+    let now = reading.atMilliseconds
+    switch (phase, pressure) {
+    case (.waitingForAnswers, _): return nil
+    case (.ready(let share, let since), _):
+      return now - since > Self.memoryMilliseconds ? min(share, Self.firstShare) : share
+    case (.paused(let trial, let waste), .usual):
       let probe = max(Self.probeShare, EntryAmount(entries: 1).share(of: trial.size))
-      let isInBudget = futilePart == 0 || spentShare(at: now) + probe <= Self.futileShare
-      return now - since >= (isInBudget ? pause : Self.hourMilliseconds) ? Self.probeShare : nil
+      let isAffordable = budget(at: now) >= min(probe, Self.wasteSharePerHour)
+      return isAffordable && now - waste.atMilliseconds >= trial.pauseMilliseconds ? Self.probeShare : nil
+    case (.paused(let trial, let waste), .urgent(let freePart)):
+      guard trial.isUrgent else { return Self.firstShare }
+      // Without `deleted`, the blobs may be lost, and then only further rounds can free the disk.
+      let patience = reading.deletedBytes == nil ? freePart : 1
+      let pause = min(trial.pauseMilliseconds, Int64(Double(Self.urgentPauseMilliseconds) * patience))
+      return now - waste.atMilliseconds >= pause ? max(2 * trial.share, Self.firstShare) : nil
     }
   }
 
   /// `size` is what the shares refer to.
-  mutating func begin(_ round: DiskRound, size: EntryAmount) {
-    let now = round.before.atMilliseconds
-    var stake = round.evicted.share(of: size)
-    spentShare = min(spentShare(at: now), 2 * Self.futileShare)
-    switch phase {
-    case .doubted: failureCount += 1
-    // Another program's write can hide a large round. Probes must follow soon, or the disk would fill.
-    case .helped where !round.before.hasBystander: stake = min(stake, Self.firstShare)
-    case .fresh, .helped, .waitingForAnswers: break
+  mutating func begin(_ round: DiskRound, size: EntryAmount, under pressure: Pressure) {
+    let isUrgent = pressure != .usual
+    var pause = Self.pausesMilliseconds.lowerBound
+    if case .paused(let last, _) = phase, last.isUrgent == isUrgent {
+      pause = min(4 * last.pauseMilliseconds, Self.pausesMilliseconds.upperBound)
     }
-    lastRoundMilliseconds = now
-    phase = .waitingForAnswers(Trial(round: round, size: size, stake: stake))
+    wastes = wastes(inHourBefore: round.before.atMilliseconds)
+    phase = .waitingForAnswers(Trial(round: round, size: size, isUrgent: isUrgent, pauseMilliseconds: pause))
   }
 
   func isStalled(at now: Int64) -> Bool {
-    firstFutile.map { now - $0.sinceMilliseconds >= Self.stalledMilliseconds } ?? false
+    futileSinceMilliseconds.map { now - $0 >= Self.stalledMilliseconds } ?? false
   }
 
-  private func spentShare(at now: Int64) -> Double {
-    var spent = spentShare
-    if case .doubted(let trial, _, let futilePart) = phase { spent += trial.stake * futilePart }
-    let hours = Double(now - (lastRoundMilliseconds ?? now)) / Double(Self.hourMilliseconds)
-    return max(0, spent - hours * Self.futileSharePerHour)
+  private func wastes(inHourBefore now: Int64) -> [Waste] {
+    var all = wastes
+    if case .paused(_, let waste) = phase { all.append(waste) }
+    return all.filter { now - $0.atMilliseconds < Self.hourMilliseconds }
+  }
+
+  /// What may still be wasted.
+  private func budget(at now: Int64) -> Double {
+    wastes(inHourBefore: now).reduce(Self.wasteSharePerHour) { $0 - $1.share }
   }
 }

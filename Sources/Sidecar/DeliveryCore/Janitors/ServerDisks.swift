@@ -20,16 +20,21 @@ struct ServerDisks: Sendable {
     var lastRoundMilliseconds = Int64.min
     var mostUnsized = DiskBook.fewUnsized
     /// The reading on which the last shortage rests, and the number of short disks that share its budget.
-    var basis: (reading: DiskRound.Reading, diskCount: Int)?
+    var basis: (reading: DiskRound.Reading, pressure: EvictionPace.Pressure, diskCount: Int)?
   }
 
   /// Some file systems change their total size a little with each write.
   private static let sameSizeDivisor: Int64 = 100
   private static let historyMilliseconds: Int64 = 86_400_000
+  /// A lost volume may be far larger than what the disk needs. So an urgent round takes at least this part of the lost entries
+  /// before it.
+  private static let lostDivisor: Int64 = 8
 
   /// By disk. It outlasts a connection, or a server could renew its budget by connecting again.
   private var histories: [String: History] = [:]
   private(set) var stalled: Set<DiskBook.Source> = []
+  /// A server's last round has met only lost blobs, so the next one should follow its answers at once.
+  private(set) var isPassingLostBlobs = false
 
   /// At most one disk for each cache, because its evictions may help the others too. The disks take turns.
   mutating func shortages(
@@ -40,6 +45,7 @@ struct ServerDisks: Sendable {
     let disks = Self.disks(in: measurements)
     stalled = []
     for disk in disks { judge(disk, among: disks) }
+    isPassingLostBlobs = disks.contains { histories[$0.id]?.pace.lost.entries ?? 0 > 0 }
     var shortages: [DiskShortage] = []
     var served: Set<String> = []
     func turn(_ disk: Disk) -> (Int64, String) { (histories[disk.id]?.lastRoundMilliseconds ?? .min, disk.id) }
@@ -56,11 +62,11 @@ struct ServerDisks: Sendable {
   }
 
   mutating func note(_ round: RoundLimit, for shortage: DiskShortage, through: [String: UInt64]) {
-    guard var history = histories[shortage.disk], let (reading, diskCount) = history.basis else { return }
+    guard var history = histories[shortage.disk], let (reading, pressure, diskCount) = history.basis else { return }
     history.lastRoundMilliseconds = reading.atMilliseconds
     if round.evicted.entries > 0 {
       let size = EntryAmount(entries: round.live.entries / Int64(diskCount), bytes: round.live.bytes / Int64(diskCount))
-      history.pace.begin(DiskRound(before: reading, evicted: round.evicted, resource: shortage.resource), size: size)
+      history.pace.begin(DiskRound(before: reading, evicted: round.evicted), size: size, under: pressure)
       history.through = through.filter { shortage.neededBytes[$0.key] != nil }
       history.mostUnsized = min(max(2 * Int(round.evicted.entries), DiskBook.fewUnsized), DiskBook.manyUnsized)
     }
@@ -69,11 +75,12 @@ struct ServerDisks: Sendable {
 
   private mutating func judge(_ disk: Disk, among disks: [Disk]) {
     guard var history = histories[disk.id] else { return }
-    if !disk.measurements.contains(where: \.cache.isShort) { history.mostUnsized = DiskBook.fewUnsized }
+    let isShort = disk.measurements.contains(where: \.cache.isShort)
+    if !isShort { history.mostUnsized = DiskBook.fewUnsized }
     if var reading = Self.reading(of: disk, caches: Set(history.through.keys), among: disks) {
       // The round itself may have ended the others' shortage.
-      reading.hasBystander = history.basis?.reading.hasBystander ?? reading.hasBystander
-      if hasAnswered(disk, roundOf: disk) { history.pace.judge(by: reading) }
+      if reading.company == .bystander, history.basis?.reading.company == .short { reading.company = .short }
+      if hasAnswered(disk, roundOf: disk) { history.pace.judge(by: reading, isShort: isShort) }
       if history.pace.isStalled(at: reading.atMilliseconds) {
         stalled.formUnion(disk.caches.map { DiskBook.Source(subscriber: disk.subscriber, cache: $0) })
       }
@@ -91,13 +98,19 @@ struct ServerDisks: Sendable {
     // Disks of one size may be one disk, whose shortage must not be served twice.
     let twins = disks.filter { Self.haveSameSize($0.measurements[0], disk.measurements[0]) }
     guard twins.allSatisfy({ hasAnswered(disk, roundOf: $0) }),
-      let reading = Self.reading(of: disk, caches: Set(needed.keys), among: disks),
-      let share = history.pace.allowedShare(at: reading.atMilliseconds)
+      let reading = Self.reading(of: disk, caches: Set(needed.keys), among: disks)
     else { return nil }
+    let freePart = needed.values.reduce(1) { min($0, $1.freePartOfHardMark) }
+    let pressure: EvictionPace.Pressure =
+      reading.company == .none && freePart < 1 ? .urgent(freePart: freePart) : .usual
+    guard let share = history.pace.allowedShare(at: reading, under: pressure) else { return nil }
     let diskCount = max(1, short.count)
-    history.basis = (reading, diskCount)
+    history.basis = (reading, pressure, diskCount)
     histories[disk.id] = history
-    var shortage = DiskShortage(disk: disk.id, needed, of: resource, mostUnsized: history.mostUnsized)
+    let lost = resource == .bytes ? history.pace.lost.bytes : history.pace.lost.entries
+    let least = pressure == .usual ? 0 : lost / Self.lostDivisor
+    var shortage = DiskShortage(
+      disk: disk.id, needed.mapValues { $0.raised(to: least) }, of: resource, mostUnsized: history.mostUnsized)
     shortage.mostShare = share / Double(diskCount)
     return shortage
   }
@@ -139,12 +152,14 @@ struct ServerDisks: Sendable {
     let shortOthers = others.filter { $0.cache.isShort && caches.contains($0.report.cache) }
     // On a disk that servers share, the deletions of each help all.
     let mayBeShared = shortOthers.contains { haveSameSize($0, own[0]) }
+    let otherCount = own.reduce(0) { $0 + $1.cache.otherServerCount }
+    var company = DiskRound.Company.none
+    if otherCount > 0 { company = otherCount > shortOthers.count ? .bystander : .short }
     return DiskRound.Reading(
-      atMilliseconds: time, freeBytes: mean { $0.disk?.freeBytes } ?? 0, totalBytes: mean { $0.disk?.totalBytes } ?? 0,
-      freeInodes: mean { $0.disk?.inodes?.free }, deletedBytes: mayBeShared ? nil : sum { $0.deletedBytes },
+      atMilliseconds: time, freeBytes: mean { $0.disk?.freeBytes } ?? 0, freeInodes: mean { $0.disk?.inodes?.free },
+      deletedBytes: mayBeShared && company != .none ? nil : sum { $0.deletedBytes },
       live: own.reduce(into: EntryAmount()) { $0 += $1.cache.live },
       postponedEntries: own.reduce(0) { $0 + $1.cache.postponed.entries },
-      hasBystander: own.reduce(0) { $0 + max(1, $1.cache.subscriberCount) } > own.count + shortOthers.count,
-      isAlone: own.allSatisfy { $0.cache.subscriberCount <= 1 })
+      rescued: own.reduce(into: EntryAmount()) { $0 += $1.cache.rescued }, company: company)
   }
 }

@@ -129,6 +129,7 @@ extension Checkup.Subscriber {
     sidecar = value.text("sidecar")
     expires = value["expires"] == .bool(true)
     isRequired = value["required"] == .bool(true)
+    isFormer = value["former"] == .bool(true)
     toldMilliseconds = value.milliseconds("told")
     parked = Int(value.whole("parked"))
     if value["caught_up"] == .bool(true) { backlog = .caughtUp }

@@ -149,6 +149,7 @@ extension Checkup.Subscriber {
     if let sidecar { writer.member("sidecar", sidecar) }
     if expires { writer.member("expires", true) }
     if isRequired { writer.member("required", true) }
+    if isFormer { writer.member("former", true) }
     writer.member("parked", parked)
     switch backlog {
     case .unknown: break

@@ -58,6 +58,8 @@ package struct Checkup: Hashable, Sendable {
     package var expires = false
     /// The cache's setting `subscribers` names it, so it cannot be forgotten.
     package var isRequired = false
+    /// See `SubscriberDirectory.formerServers`.
+    package var isFormer = false
     package var parked = 0
     package var backlog = Backlog.unknown
     package var janitor: JanitorReport?

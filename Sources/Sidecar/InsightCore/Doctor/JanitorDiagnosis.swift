@@ -196,7 +196,9 @@ struct JanitorDiagnosis {
         remedy: "evictions wait for that subscriber: \(start), or remove it \(removal)")
     }
     guard isNeededForDisk(subscriber) else {
-      return Finding(.note, cache.name, .janitor, text, remedy: "later evictions will wait until it connects again")
+      var remedy = "later evictions will wait until it connects again"
+      if subscriber.isFormer { remedy += "; if the newer subscriber has replaced it, remove it \(removal)" }
+      return Finding(.note, cache.name, .janitor, text, remedy: remedy)
     }
     return Finding(
       .fault(.absentSubscriber), cache.name, .janitor, text,
@@ -213,9 +215,10 @@ struct JanitorDiagnosis {
   private func futileEvictions(_ disk: String) -> Finding {
     Finding(
       .fault(.fullCacheDisk), cache.name, .disk,
-      "\(disk); the last evictions have freed next to nothing there, so only a few more follow",
+      "\(disk); the last evictions have freed next to nothing there",
       remedy: "servers with different blobs need a cache each; a database must count its free pages as free; remove "
-        + "snapshots or hard links that hold the blocks; `leasehold evict` removes entries whose blobs are lost")
+        + "snapshots or hard links that hold the blocks; if blobs were lost or other programs write there, "
+        + "let the server report `deleted`")
   }
 
   private var disks: [Finding] {

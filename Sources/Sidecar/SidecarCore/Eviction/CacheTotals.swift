@@ -51,6 +51,8 @@ package struct CacheTotals: Hashable, Sendable {
 /// while a new count runs, may arrive long after they were committed, and several counts may run at a time.
 package struct TotalsBook: Sendable {
   package private(set) var totals: [String: CacheTotals] = [:]
+  /// The evictions for space that this sidecar has cancelled since its start, by cache.
+  package private(set) var rescued: [String: EntryAmount] = [:]
   /// Revision of the count in `totals`; nil before the first count, while `totals` holds only changes since the start.
   private var countedRevision: Int64?
   private var countsUnderWay = 0
@@ -84,6 +86,9 @@ package struct TotalsBook: Sendable {
     var change = CacheTotals()
     if let before { change.add(before, -1) }
     if let after { change.add(after) }
+    if let before, case .evicting(_, .size) = before.state, after?.state == .live {
+      rescued[cache, default: EntryAmount()].add(before)
+    }
     note(cache: cache, change, revision: revision)
   }
 

@@ -217,6 +217,7 @@ package struct CheckupAPI: Sendable {
     let directory = sidecar.hub.directory
     let reports = sidecar.janitors.disks.withLock { $0.measurements(of: cache.name) }
     let expiring = sidecar.hub.expiringSubscribers
+    let former = directory.formerServers(of: cache.name)
     return directory.waiters(for: .max, cache: cache.name).sorted().map { name in
       let known = statistics.first { $0.name == name }
       var subscriber = Checkup.Subscriber(name: name, isConnected: known?.isConnected ?? false)
@@ -225,6 +226,7 @@ package struct CheckupAPI: Sendable {
       if subscriber.isElsewhere { subscriber.sidecar = directory.records[name].flatMap { nameOfOwner($0.owner) } }
       subscriber.expires = expiring.contains(name)
       subscriber.isRequired = cache.policy.subscribers.contains(name)
+      subscriber.isFormer = former.contains(name)
       subscriber.parked = known?.parked ?? 0
       var last = reports.first { $0.subscriber == name }?.measurement
       if last?.report.isOfServer == true, !subscriber.isConnected { last = nil }

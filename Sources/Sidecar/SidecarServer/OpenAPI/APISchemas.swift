@@ -93,7 +93,7 @@ enum APISchemas {
     (
       "Consumer",
       object(
-        "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? caught_up:b? owed_for:n? parked:i told:n? janitor:JanitorReport?"
+        "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? former:b? caught_up:b? owed_for:n? parked:i told:n? janitor:JanitorReport?"
       )
     ),
     ("JanitorReport", object(janitorReport)),
