@@ -12,7 +12,7 @@ POLICY = "ttl=7d,window=100ms,jitter=0"
 # The long form has more than a subscriber's default of unanswered events.
 BACKLOG = 270 if SOAK else 30
 FAILING_SECONDS = 25 if SOAK else 8
-AWKWARD_KEYS = ["..", ".", "./dot", "dot", "a/../..", "/root", "a b", "ü", "a%2Fb", "a/b", "?size=1#", "{uuid}", '"', "-rf", "*",
+AWKWARD_KEYS = ["..", ".", "./dot", "a/../..", "dot", "/root", "a b", "ü", "a%2Fb", "a/b", "?size=1#", "{uuid}", '"', "-rf", "*",
                 "$(false);'", "first\nsecond", "null"]
 
 

@@ -49,12 +49,34 @@ class Keys(Site):
         keys = ["./dot", "plain", "./both", "both"]
         self.send("c/entries", keys)
         for body, renewed in ((["./dot"], {"./dot"}), ("./dot", {"./dot"}), (["./plain"], {"plain"}), ("./plain", {"plain"}),
-                              (["./both"], {"./both"}), ("./both", {"./both", "both"}), ("both", {"both"})):
+                              *((body, {"./both", "both"}) for body in (["./both"], "./both", "both"))):
             self.assertEqual(0, self.command("evict", *keys).returncode)
             self.assertEqual(1, self.send("c/hits", body)[1]["renewed"], body)
             self.assertEqual(renewed, self.live(), body)
         self.send("c/hits", './listed\n{"key":"./named"}')
-        self.assertEqual({"both", "listed", "./named"}, self.live())
+        self.assertEqual({"both", "./both", "listed", "./named"}, self.live())
+
+    def test_a_hit_or_a_pin_on_either_form_keeps_both(self):
+        used = ["plain", "dotted", "named", "pinned", "dot-pinned", "rel/1"]
+        self.send("c/entries", [{"key": dot + key, "idle": 1_800} for key in [*used, "idle"] for dot in ("", "./")])
+        self.node.kill()
+        self.node.start()
+        self.assertEqual(204, self.node.call("POST", "/v1/caches/c/hit/plain")[0])
+        self.send("c/hits", ["./dotted"])
+        self.send("c/entries", [{"key": "result", "refs": ["./named"]}])
+        wait_until(lambda: self.node.entry("c", "named")["idle"] < 600, "the renewal through the reference")
+        for pin in ("pinned", "./dot-pinned", "rel/*"):
+            self.assertEqual(0, self.command("pin", pin).returncode)
+        self.assertEqual(0, self.command("set", "ttl=15m", "--now", "--yes").returncode)
+        wanted = {"result", *used, *(f"./{key}" for key in used)}
+        wait_until(lambda: not {"idle", "./idle"} & self.live(), "the end of the idle entries")
+        self.assertEqual(wanted, self.live())
+
+    def test_a_pin_on_hidden_files_covers_no_other_key(self):
+        self.send("c/entries", [".hidden", "x"])
+        for pin in (".*", "./other"):
+            self.assertEqual(0, self.command("pin", pin).returncode)
+        self.assertEqual([True, False], [bool(self.node.entry("c", key).get("pinned")) for key in (".hidden", "x")])
 
     def test_a_folder_has_one_key_for_a_file(self):
         (self.space / "root/x").write_text("x")

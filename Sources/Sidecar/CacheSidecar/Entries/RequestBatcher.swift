@@ -104,7 +104,12 @@ package final class RequestBatcher: Sendable {
         return batch
       }
       if batch.isEmpty { return }
-      await process(batch)
+      do {
+        await process(try await twins(of: batch))
+        await process(batch)
+      } catch {
+        for work in batch { finish(work, .failure(error)) }
+      }
     }
   }
 

@@ -17,6 +17,9 @@ package final class SidecarCache: Sendable {
   /// Rung when an action waits to be read.
   let unreadActions = Bell()
   package let earlyEnds = Mutex(EarlyEnds())
+  /// Whether a key that begins with `./` has been seen, and when to search the store for one next.
+  let hasDottedKeys = Atomic(false)
+  let nextDotSearchMilliseconds = Atomic(Int64.min)
   private let configuredPolicy: Mutex<CachePolicy>
   private let janitorLink = Mutex<JanitorLink?>(nil)
   private let heard = Mutex(HeardTime())
@@ -256,6 +259,11 @@ package final class SidecarCache: Sendable {
 
   /// The last hit that this sidecar has coalesced lately, on the monotonic clock.
   func lastHit(of key: Bytes) -> Int64? {
+    guard hasDottedKeys.load(ordering: .relaxed), let twin = KeyEncoding.twin(of: key) else { return ownHit(of: key) }
+    return [key, twin].compactMap(ownHit).max()
+  }
+
+  private func ownHit(of key: Bytes) -> Int64? {
     let mark = KeyMark(key)
     return shard(mark).state.withLock { $0.coalescer.lastHit(mark) }
   }

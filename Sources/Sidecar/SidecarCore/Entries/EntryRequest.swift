@@ -23,6 +23,16 @@ package enum EntryRequest: Hashable, Sendable {
     }
   }
 
+  /// What this request does to the entry under the key's `KeyEncoding.twin`, if there is one. Nil unless it is a use.
+  package var forTwin: EntryRequest? {
+    switch self {
+    case .hit, .read: .hit
+    case .touch, .renew: self
+    case .register(let registration): registration.idleMilliseconds == nil || registration.lateUse != nil ? .renew : nil
+    case .evict: nil
+    }
+  }
+
   /// How long ago the use was that a late report tells of; nil for any other request.
   package var latenessMilliseconds: Int64? {
     if case .register(let registration) = self, registration.lateUse != nil {

@@ -51,7 +51,12 @@ package enum KeyEncoding {
     key.hasPrefix(currentFolder) ? try? self.key(listed: key) : nil
   }
 
-  private static let currentFolder: Bytes = "./"
+  /// `x` for `./x`, and `./x` for `x`. A server may mean one blob by both.
+  package static func twin(of key: Bytes) -> Bytes? {
+    key.hasPrefix(currentFolder) ? withoutDot(key) : currentFolder + key
+  }
+
+  package static let currentFolder: Bytes = "./"
 
   package static func checked(_ key: Bytes) throws(Problem) -> Bytes {
     guard !key.isEmpty else { throw .empty }

@@ -36,9 +36,16 @@ package struct CacheRules: Hashable, Sendable {
 
   package var hasPins: Bool { pins.count > 0 || policy.rules.contains(where: \.isPinned) }
 
-  /// Pinned entries do not age.
+  /// Pinned entries do not age. A pin on `x` or `./x` covers both.
   package func isPinned(_ key: Bytes) -> Bool {
-    pins.contains(key) || policy.pins(key)
+    pins.contains(key) || policy.pins(key) || hasRule(pinningTwinOf: key)
+  }
+
+  private func hasRule(pinningTwinOf key: Bytes) -> Bool {
+    guard policy.rules.contains(where: \.isPinned) else { return false }
+    if let short = KeyEncoding.withoutDot(key) { return policy.pins(short) }
+    let dot = KeyEncoding.currentFolder
+    return policy.rules.first { $0.prefix.hasPrefix(dot) && (dot + key).hasPrefix($0.prefix) }?.isPinned == true
   }
 }
 
@@ -68,6 +75,8 @@ package struct PinBook: Hashable, Sendable {
   /// How many prefixes there are of each length. A look-up tries each length once.
   private var prefixLengths: [Int: Int] = [:]
   package private(set) var count = 0
+  /// The pins that begin with `./`.
+  private var dottedCount = 0
 
   package init() {}
 
@@ -87,10 +96,22 @@ package struct PinBook: Hashable, Sendable {
 
   package func has(_ pin: Pin) -> Bool { groups[Self.group(of: pin)]?.contains(pin) == true }
 
-  /// Whether any pin covers this key.
+  /// Whether any pin covers this key, or its `KeyEncoding.twin`.
   package func contains(_ key: Bytes) -> Bool {
     if groups.isEmpty { return false }
-    return has(.key(key)) || prefixLengths.keys.contains { $0 <= key.count && has(.prefix(Bytes(key.array[..<$0]))) }
+    if covers(key) { return true }
+    if let short = KeyEncoding.withoutDot(key) { return covers(short) }
+    // A pin on the prefix `.` is meant for hidden files, and must not cover every key.
+    let dot = KeyEncoding.currentFolder
+    return dottedCount > 0 && covers(dot + key, leastPrefixBytes: dot.count)
+  }
+
+  private func covers(_ key: Bytes, leastPrefixBytes: Int = 0) -> Bool {
+    if has(.key(key)) { return true }
+    return prefixLengths.keys.contains { length in
+      let fits = length >= leastPrefixBytes && length <= key.count
+      return fits && has(.prefix(Bytes(key.array[..<length])))
+    }
   }
 
   /// All pins in order: keys, then prefixes.
@@ -100,6 +121,7 @@ package struct PinBook: Hashable, Sendable {
 
   private mutating func recount(_ pin: Pin, by change: Int) {
     count += change
+    if pin.bytes.hasPrefix(KeyEncoding.currentFolder) { dottedCount += change }
     guard case .prefix(let prefix) = pin else { return }
     let remaining = prefixLengths[prefix.count, default: 0] + change
     prefixLengths[prefix.count] = remaining > 0 ? remaining : nil

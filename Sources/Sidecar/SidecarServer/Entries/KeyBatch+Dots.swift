@@ -9,8 +9,6 @@ extension KeyBatch {
     let place: Int
     let literal: Bytes
     let short: Bytes
-    /// It came as a line of its own, and not in JSON.
-    let isListed: Bool
   }
 
   var hasDots: Bool { !dottedKeys.isEmpty || hasDottedRefs }
@@ -26,22 +24,17 @@ extension KeyBatch {
     }
   }
 
-  /// Directs each hit to the form of its key that is registered, and to the literal one if both are. A plain line may
-  /// then mean either, so this renews the short one as well.
+  /// Directs each hit to the form of its key that is registered, and to the literal one if both are.
   func requestsForKnownKeys(in cache: SidecarCache, of sidecar: Sidecar) async throws(SidecarStoreError) -> Requests {
     let known = try await sidecar.registered(among: dottedKeys.flatMap { [$0.literal, $0.short] }, in: cache)
     var requests = requests
-    var doubtful: Requests = []
     for key in dottedKeys {
       if known.contains(key.literal) {
         requests[key.place].key = key.literal
-        if key.isListed, known.contains(key.short) { doubtful.append((key.short, .hit)) }
       } else if known.contains(key.short), requests[key.place].request == .hit {
         requests[key.place].key = key.short
       }
     }
-    guard !doubtful.isEmpty else { return requests }
-    for result in await sidecar.perform(doubtful, in: cache, hook: .batch) { _ = try result.get() }
     return requests
   }
 }

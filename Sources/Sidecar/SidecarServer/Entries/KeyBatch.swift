@@ -136,7 +136,7 @@ struct KeyBatch: Sendable {
       let key = try KeyEncoding.key(listed: literal)
       guard KeyEncoding.isUTF8(key) else { throw .notUTF8 }
       if key.count < line.count {
-        dottedKeys.append(DottedKey(place: requests.count, literal: literal, short: key, isListed: true))
+        dottedKeys.append(DottedKey(place: requests.count, literal: literal, short: key))
       }
       requests.append((key, .hit))
     } catch {
@@ -161,7 +161,7 @@ struct KeyBatch: Sendable {
       throw Problem(status: error.status, line: number, detail: error.detail, voidsBatch: error.status == 403)
     }
     if let short = KeyEncoding.withoutDot(key), value["key"] != nil {
-      dottedKeys.append(DottedKey(place: requests.count, literal: key, short: short, isListed: false))
+      dottedKeys.append(DottedKey(place: requests.count, literal: key, short: short))
     }
     if attributes.hasDottedRefs { hasDottedRefs = true }
     // A hit's attributes are accepted only if the policy lets it register an entry.
