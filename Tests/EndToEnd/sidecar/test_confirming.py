@@ -120,23 +120,52 @@ class Confirming(unittest.TestCase):
         self.assertNotIn("kick", run(leasehold(), "doctor", "--api", f"unix:{self.node.api_path}").stdout)
 
     def test_a_name_for_all_caches_is_narrowed_only_by_kinds_and_keeps_its_position(self):
-        for name in ("me", "engine"):
-            self.subscribe(name).close()
+        self.subscribe("me").close()
         self.evict("other")
         self.evict("own", cache="d")
         self.node.call("POST", "/v1/pipelines/build/cancel", {"by": "test"})
         self.subscribe("me cache=c", "err")
         self.subscribe("me cache=typo kinds=evict", "err")
-        for options, keys in (("me cache=d kinds=evict,pipeline-cancel", ["own"]), ("engine kinds=pipeline-cancel", [])):
-            self.subscribe(options).close()
-            lines = self.subscribe(options)
-            lines.send(f"ack to {lines.expect('pipeline-cancel')['seq']}")
-            lines.expect("ok")
-            self.assertEqual(keys, [event["key"] for event in lines.events()])
+        options = "me cache=d kinds=evict,pipeline-cancel"
+        self.subscribe(options).close()
+        lines = self.subscribe(options)
+        lines.send(f"ack to {lines.expect('pipeline-cancel')['seq']}")
+        lines.expect("ok")
+        self.assertEqual(["own"], [event["key"] for event in lines.events()])
         wait_until(lambda: not self.node.entries("d"), "the end of the eviction")
         self.hit("other")
         self.assertEqual({"other"}, set(self.node.entries("c", "live")))
         self.subscribe("me", "err")
+
+    def test_a_poll_as_a_listener_costs_a_server_neither_its_name_nor_its_evictions(self):
+        self.subscribe("me").close()
+        self.evict("k")
+        self.assertEqual(409, self.node.call("GET", "/v1/events?name=me&kinds=pipeline-cancel&limit=1&wait=0s")[0])
+        self.subscribe("me").expect("evict", key="k")
+
+    def test_keep_and_a_later_pin_veto_a_request_to_evict(self):
+        def pin(key):
+            self.assertEqual(0, run(leasehold(), "pin", key, "--cache=c", f"--api=unix:{self.node.api_path}").returncode)
+
+        self.subscribe("later cache=c").close()
+        lines = self.subscribe("me cache=c")
+        vetoed = ["kept", "pinned", "hit-and-pinned", "rel/plain", "rel/hit"]
+        pin("pinned-before")
+        self.evict(*vetoed, "pinned-before")
+        self.assertEqual("ok", self.say(f"keep {lines.expect('evict', key='kept')['seq']}")["t"])
+        for key in ("hit-and-pinned", "rel/hit", "pinned-before"):
+            self.hit(key)
+        for key in ("pinned", "hit-and-pinned", "rel/*"):
+            pin(key)
+        self.node.kill()
+        self.node.start()
+        lines = self.subscribe("later cache=c")
+        cancels = [lines.expect("cancel") for _ in range(len(vetoed) + 1)]
+        self.assertEqual(["pinned-before"], [event["key"] for event in cancels if "why" in event])
+        self.assertLessEqual(set(vetoed), set(self.node.entries("c", "live")))
+        # A deletion that was under way still takes its entry along.
+        self.say("ack 2 gone")
+        self.assertNotIn("pinned", self.node.entries("c"))
 
     def test_of_two_first_subscriptions_of_one_name_to_different_caches_one_is_refused(self):
         for number in range(10):

@@ -1,3 +1,4 @@
+import DeliveryCore
 import InsightCore
 import Keyspace
 import Logging
@@ -34,26 +35,72 @@ package struct TTLChanges: Sendable {
   func takeBack(in cache: SidecarCache) async throws(SidecarStoreError) {
     let (key, ttls) = (context.layout.checkedTTLs(of: cache.name), Bytes(cache.policy.ttlsText))
     if try await context.store.get([key])[0]?.value == ttls { return }
-    let count = try await takeBackPending(in: cache) { _ in true }
+    var count = 0
+    try await forEachPageOfEvictions(in: cache) { names async throws(SidecarStoreError) in
+      count += try await takeBack(names, in: cache)
+    }
     _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, ttls))])])
     guard count > 0 else { return }
     logger.info(
       "a longer TTL or a pin has cancelled evictions", metadata: ["cache": "\(cache.name)", "entries": "\(count)"])
   }
 
-  /// Cancels the evictions for age or size of the entries that this pin covers. The cache must have the pin.
+  /// Cancels the evictions of the entries that this pin covers, except cascades. The cache must have the pin.
   package func takeBack(coveredBy pin: Pin, in cache: SidecarCache) async throws(SidecarStoreError) {
+    func rescue(_ names: [EntryName]) async throws(SidecarStoreError) {
+      if names.isEmpty { return }
+      try await vetoRequests(toEvict: names, in: cache)
+      _ = try await takeBack(names, in: cache)
+    }
     switch pin {
-    case .key(let key): _ = try await takeBack([cache.entry(key)], in: cache)
-    case .prefix(let prefix): _ = try await takeBackPending(in: cache) { $0.hasPrefix(prefix) }
+    case .key(let key): try await rescue([key, KeyEncoding.twin(of: key)].compactMap { $0.map(cache.entry) })
+    case .prefix:
+      var pins = PinBook()
+      pins.insert(pin)
+      try await forEachPageOfEvictions(in: cache) { names async throws(SidecarStoreError) in
+        try await rescue(names.filter { pins.contains($0.key) })
+      }
     }
   }
 
-  private func takeBackPending(in cache: SidecarCache, where isConcerned: (Bytes) -> Bool)
-    async throws(SidecarStoreError) -> Int
-  {
+  /// A pin comes after these requests, so it has the last word.
+  private func vetoRequests(toEvict names: [EntryName], in cache: SidecarCache) async throws(SidecarStoreError) {
+    var open = Set(names).sorted { $0.key < $1.key }
+    for _ in 0..<Self.maxRounds where !open.isEmpty {
+      let entries = try await context.store.readable(open)
+      let planner = try await context.planner(of: cache)
+      var revivals: [RevivalCandidate] = []
+      for stored in entries {
+        guard let sequence = try await openRequest(toEvict: stored) else { continue }
+        let plan = planner.planKeep(
+          stored, sequence: sequence, ttlMilliseconds: nil, newLease: context.leaseNumbers.next())
+        if case .revive(let candidate) = plan { revivals.append(candidate) }
+      }
+      open = zip(revivals, try await journal.revive(revivals)).filter { $1 == nil }.map(\.0.entry)
+      let vetoes = entries.compactMap(planner.planVeto)
+      if vetoes.isEmpty { continue }
+      let outcomes = try await context.store.commit(vetoes.map(Transition.init))
+      open += zip(vetoes, outcomes).filter { $1.revision == nil }.map(\.0.entry)
+    }
+    guard open.isEmpty else { throw .unavailable("too many changes of the pinned entries at the same time") }
+  }
+
+  /// The sequence number of an eviction on request whose blob is not known to be deleted.
+  private func openRequest(toEvict stored: StoredEntry) async throws(SidecarStoreError) -> UInt64? {
+    guard let record = stored.record, case .evicting(let sequence, .deleted) = record.state, record.canBeRevived else {
+      return nil
+    }
+    if sequence > journal.head { try await journal.catchUp() }
+    let item = try await journal.items(from: sequence, limit: 1).first { $0.sequence == sequence }?.item
+    return item.flatMap(DeletionOrder.init(cancelOf:)) == nil ? nil : sequence
+  }
+
+  /// Calls `body` with the entries of the evictions in the journal.
+  private func forEachPageOfEvictions(
+    in cache: SidecarCache, _ body: ([EntryName]) async throws(SidecarStoreError) -> Void
+  ) async throws(SidecarStoreError) {
     try await journal.catchUp()
-    var (next, count) = (journal.first, 0)
+    var next = journal.first
     let head = journal.head
     while next <= head {
       let items = try await journal.items(from: max(next, journal.first), limit: Limits.maxJournalChunkItems)
@@ -61,11 +108,10 @@ package struct TTLChanges: Sendable {
       next = last.sequence + 1
       let names = items.compactMap { _, item -> EntryName? in
         guard case .evict(let entry, _, let reason, _, _, _, _) = item, entry.cache == cache.name else { return nil }
-        return (reason == .expired || reason == .size) && isConcerned(entry.key) ? entry : nil
+        return reason == .cascade ? nil : entry
       }
-      count += try await takeBack(names, in: cache)
+      try await body(names)
     }
-    return count
   }
 
   /// What an entry refers to comes back with it. If that has no time left of its own, the evictor holds it.

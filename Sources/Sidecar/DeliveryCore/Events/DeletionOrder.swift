@@ -4,7 +4,7 @@ import SidecarCore
 /// An event that tells a subscriber to delete a blob. The entry's present record says whether that still holds.
 ///
 /// Each eviction is such an event. So is the cancel of an eviction on request: somebody has evicted a bad blob, and the
-/// hit that has cancelled the eviction does not make the blob any better.
+/// hit that has cancelled the eviction does not make the blob any better. An upload, `keep` or a later pin ends the order.
 package struct DeletionOrder: Hashable, Sendable {
   private enum Kind: Hashable, Sendable {
     case eviction(sequence: UInt64)
@@ -42,7 +42,7 @@ package struct DeletionOrder: Hashable, Sendable {
     switch kind {
     case .eviction(let sequence): stored.isEvicting(as: sequence)
     // Without a record, another subscriber has deleted its copy of the blob.
-    case .cancelledRequest(let registered, _): stored.record?.isNewerUpload(thanRegisteredAt: registered) != true
+    case .cancelledRequest(let registered, _): stored.record.map { $0.registeredAtMilliseconds == registered } ?? true
     }
   }
 

@@ -102,7 +102,8 @@ package struct Subscription: Hashable, Sendable {
   /// Whether a name that is stored with this scope gets the subscription's scope instead. That needs `kinds`, so that a
   /// janitor cannot take the other caches from a subscriber whose name it has been given by mistake.
   package func narrows(_ stored: SubscriberScope) -> Bool {
-    stored == .allCaches && scope != .allCaches && chosenKinds != nil
+    guard case .cache = scope else { return false }
+    return stored == .allCaches && chosenKinds != nil
   }
 
   /// Letters, digits and `. _ - : @`, at most `Limits.maxSubscriberNameBytes`. The name becomes part of a store key and

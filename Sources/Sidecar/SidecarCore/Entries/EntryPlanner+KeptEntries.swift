@@ -43,6 +43,18 @@ extension EntryPlanner {
       preparation: referring(stored.entry, to: after.refs))
   }
 
+  /// Vetoes a request to evict that a hit may have cancelled, and whose cancel would still order the deletion. Nil for an entry
+  /// that has never been revived.
+  package func planVeto(ofCancelled stored: StoredEntry) -> EntryChange? {
+    guard let record = stored.record, record.state == .live, record.generation > 1 else { return nil }
+    var after = record
+    after.registeredAtMilliseconds = record.registeredAtAfterVeto
+    return EntryChange(
+      entry: stored.entry, before: record, after: after,
+      comparisons: [.isAt(layout.record(stored.entry), revision: stored.recordRevision)],
+      operations: [stored.writing(after, layout)])
+  }
+
   private func leasing(
     _ stored: StoredEntry, _ record: EntryRecord, on lease: EntryLease, isHold: Bool = false
   ) -> EntryChange {

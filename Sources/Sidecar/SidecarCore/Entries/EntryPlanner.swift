@@ -248,10 +248,12 @@ package struct EntryPlanner: Sendable {
     let isCascade = record.state == .evicting(sequence: sequence, reason: .cascade)
     let isWhole = record.refs.isEmpty || hasLivingRefs
     guard record.canBeRevived || !isCascade && isWhole else { return .answer(.tooLate) }
+    let isRequested = record.state == .evicting(sequence: sequence, reason: .deleted)
     return .revive(
       revival(
         of: stored, record, sequence: sequence, with: EntryRegistration(ttlMilliseconds: ttlMilliseconds),
-        lease: newLease, registeredAtMilliseconds: record.registeredAtMilliseconds))
+        lease: newLease,
+        registeredAtMilliseconds: isRequested ? record.registeredAtAfterVeto : record.registeredAtMilliseconds))
   }
 
   private func planAbsent(_ request: EntryRequest, _ stored: StoredEntry, newLease: LeaseID) -> EntryPlan {

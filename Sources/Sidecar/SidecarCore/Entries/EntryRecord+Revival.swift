@@ -7,7 +7,13 @@ extension EntryRecord {
   }
 
   /// Whether an upload has replaced the blob since an eviction that has this time of registration.
-  package func isNewerUpload(thanRegisteredAt milliseconds: Int64) -> Bool { registeredAtMilliseconds != milliseconds }
+  package func isNewerUpload(thanRegisteredAt milliseconds: Int64) -> Bool {
+    registeredAtMilliseconds != milliseconds && registeredAtMilliseconds != milliseconds - 1
+  }
+
+  /// The time of registration after `keep` or a pin has vetoed an eviction on request. It goes back by a millisecond, which
+  /// tells a veto from a hit and from an upload.
+  var registeredAtAfterVeto: Int64 { registeredAtMilliseconds - 1 }
 
   /// The time of registration after an upload. It changes only if an eviction of this entry may still be answered, and
   /// then even within one millisecond.
