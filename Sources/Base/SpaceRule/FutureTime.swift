@@ -5,7 +5,9 @@ package enum FutureTime {
   /// More than any time of a file.
   private static let offsetMilliseconds: Int64 = 1 << 52
 
-  package static func isAhead(_ time: Int64, of now: Int64) -> Bool { time > now + toleranceMilliseconds }
+  package static func isAhead(_ time: Int64, of now: Int64, by tolerance: Int64 = toleranceMilliseconds) -> Bool {
+    time > now + tolerance
+  }
 
   /// For a use that nothing else dates. Such uses rank before all others, and keep their order among each other.
   package static func rank(of time: Int64) -> Int64 { time - offsetMilliseconds }

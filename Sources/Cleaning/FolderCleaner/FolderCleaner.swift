@@ -34,6 +34,7 @@ package final class FolderCleaner {
   package init(_ settings: FolderSettings, progress: CleaningProgress) throws(FolderError) {
     var settings = settings
     settings.sparesKeptFolders = true
+    settings.hasLeases = false
     folder = try CacheFolder(settings)
     folder.keepRestOfPrograms()
     retention = folder.root.retention(by: settings)

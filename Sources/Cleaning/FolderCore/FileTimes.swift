@@ -62,9 +62,11 @@ package struct FileTimes: Hashable, Sendable {
   }
 
   /// Sets `pastUse` to the latest time that the clock has reached.
-  package mutating func noteFutureTimes(at now: Int64) {
-    guard FutureTime.isAhead(max(accessed, changed), of: now) else { return }
-    let past = [accessed, written, changed].filter { !FutureTime.isAhead($0, of: now) }
+  /// Without leases, nothing else dates a use, and a file that is a little ahead is most likely one of the newest.
+  package mutating func noteFutureTimes(at now: Int64, hasLeases: Bool) {
+    let tolerance = hasLeases ? FutureTime.toleranceMilliseconds : Self.dayMilliseconds
+    guard FutureTime.isAhead(max(accessed, changed), of: now, by: tolerance) else { return }
+    let past = [accessed, written, changed].filter { !FutureTime.isAhead($0, of: now, by: tolerance) }
     pastUse = past.max() ?? FutureTime.rank(of: max(accessed, written))
   }
 

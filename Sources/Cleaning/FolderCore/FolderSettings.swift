@@ -100,6 +100,8 @@ package struct FolderSettings: Hashable, Sendable {
   package var ignoresTimes = false
   /// Leaves out the folders below the root that have a trash, because their pins are not known here.
   package var sparesKeptFolders = false
+  /// False for `clean` and `scan`, which know only the times of the files.
+  package var hasLeases = true
   package var isDryRun = false
   /// Whether unknown files become entries. Only a separate janitor may go without, and deletes what was reported.
   package var adopts = true

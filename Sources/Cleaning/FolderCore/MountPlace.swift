@@ -9,6 +9,7 @@ package struct MountPlace: Equatable, Sendable {
     /// The folder of the file system that shows at `point`.
     let source: String
     let point: String
+    let type: String?
 
     /// `36 35 98:0 /a /b rw,noatime shared:1 - ext4 /dev/sda1 rw`
     package init?(words: [String]) {
@@ -18,6 +19,7 @@ package struct MountPlace: Equatable, Sendable {
       device = words[2]
       source = MountPlace.unescaped(words[3])
       point = MountPlace.unescaped(words[4])
+      type = words.drop { $0 != "-" }.dropFirst().first
     }
 
     fileprivate func innerPath(of path: String) -> String? {
@@ -28,13 +30,17 @@ package struct MountPlace: Equatable, Sendable {
   /// As in /proc and /etc/fstab. The backslash is the last.
   private static let escapes = [(" ", "\\040"), ("\t", "\\011"), ("\n", "\\012"), ("\\", "\\134")]
 
+  private static let typesInMemory: Set<String?> = ["tmpfs", "ramfs"]
+
   /// The folder's path without links.
   package let path: String
   package private(set) var point: String
   /// The folder's path within its file system.
   private let innerPath: String
-  /// The folder's inode and time of birth; empty for a folder that nobody has seen.
+  /// The folder's inode and time of birth; empty for a folder that nobody has seen. See also `awaited(at:)`.
   private var identity: String
+  /// The files end with the mount, so nobody need wait for it. Its `text` is empty.
+  private var isInMemory = false
 
   /// Nil if the table lacks the mount, as in a chroot.
   package init?(path: String, identity: String, mountID: String, in table: [Line]) {
@@ -51,14 +57,24 @@ package struct MountPlace: Equatable, Sendable {
     self.identity = identity
     point = mount.point
     innerPath = inner
+    // A folder that is bound within its own file system is still there without that mount.
+    let isBoundWithin = table.contains { $0.id == mount.parentID && $0.device == mount.device }
+    isInMemory = Self.typesInMemory.contains(mount.type) && !isBoundWithin
   }
 
   /// Whether this is what shows at the path while the disk of `home` is not mounted.
   package func isBare(insteadOf home: MountPlace) -> Bool {
-    guard path == home.path, identity != home.identity else { return false }
+    guard path == home.path, identity != home.identity, !home.isInMemory else { return false }
     guard point == home.point else { return home.point.path(below: point) != nil }
     // A bind mount, such as a container's volume, also succeeds if its source is a bare mount point.
     return innerPath != home.innerPath && (home.innerPath == "/" || innerPath.hasSuffix(home.innerPath))
+  }
+
+  /// This place, with the note that a scan has taken this folder for its bare mount point.
+  package func awaited(at bare: MountPlace) -> MountPlace {
+    var place = self
+    place.identity = "not \(bare.identity)"
+    return place
   }
 
   /// The place on any disk that is mounted below this mount, on the way to the folder; nil if there can be none.
@@ -70,7 +86,8 @@ package struct MountPlace: Equatable, Sendable {
   /// The place on a disk that these lines of /etc/fstab mount at each boot; nil unless such a disk is missing.
   package func onMissingDisk(of fstab: [[String]]) -> MountPlace? {
     let lines = fstab.filter { $0.count > 3 && !$0[0].hasPrefix("#") && $0[1].hasPrefix("/") }
-    let automatic = lines.filter { !$0[3].split(separator: ",").contains("noauto") }
+    let disks = lines.filter { !Self.typesInMemory.contains($0[2]) }
+    let automatic = disks.filter { !$0[3].split(separator: ",").contains("noauto") }
     let places = automatic.map { onDisk(at: Self.joined(Self.unescaped($0[1]), "")) }
     return places.first { path.path(below: $0.point) != nil && isBare(insteadOf: $0) }
   }
@@ -79,13 +96,16 @@ package struct MountPlace: Equatable, Sendable {
     var place = self
     place.point = point
     place.identity = ""
+    place.isInMemory = false
     return place
   }
 
   // MARK: Text
 
   /// Four lines.
-  package var text: String { [path, point, innerPath, identity].map { Self.escaped($0) + "\n" }.joined() }
+  package var text: String {
+    isInMemory ? "" : [path, point, innerPath, identity].map { Self.escaped($0) + "\n" }.joined()
+  }
 
   /// Further lines are ignored.
   package init?(text: String) {

@@ -7,7 +7,7 @@ extension CacheFolder {
   static func open(_ settings: FolderSettings, _ file: JudgementFile?) throws(FolderError) -> (
     root: FolderRoot, judgement: FolderJudgement?
   ) {
-    let root = try FolderRoot(path: settings.root)
+    let root = try FolderRoot(path: settings.root, hasLeases: settings.hasLeases)
     let judgement = try file?.judgement(of: root, settings)
     if let reason = RootGuard.refusal(of: settings, isJudged: judgement != nil) {
       throw FolderError(path: settings.root, reason: reason, remedy: RootGuard.remedy(forKept: settings))

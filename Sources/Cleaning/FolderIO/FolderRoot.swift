@@ -61,9 +61,12 @@ package final class FolderRoot: Sendable {
   private let hasUnlinks = Atomic(false)
   private let hasReads = Atomic(false)
   private let identity: FileIdentity
+  /// See `FolderSettings.hasLeases`.
+  private let hasLeases: Bool
 
   /// `path` itself may be a link.
-  package init(path: String) throws(FolderError) {
+  package init(path: String, hasLeases: Bool = true) throws(FolderError) {
+    self.hasLeases = hasLeases
     let descriptor = Glibc.open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
     var status = stat()
     guard descriptor >= 0, fstat(descriptor, &status) == 0 else {
@@ -182,7 +185,7 @@ package final class FolderRoot: Sendable {
 
   /// A file server dates its files by its own clock, so nothing is known about those.
   func noteFutureTimes(in times: inout FileTimes) {
-    if mount.isLocal { times.noteFutureTimes(at: wallMilliseconds()) }
+    if mount.isLocal { times.noteFutureTimes(at: wallMilliseconds(), hasLeases: hasLeases) }
   }
 
   /// Whether this process would give the file a new access time by reading it.

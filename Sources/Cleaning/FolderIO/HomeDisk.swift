@@ -9,6 +9,8 @@ package struct HomeDisk {
   private var present: MountPlace?
   private var isStored: Bool
   private var wait: MountWait?
+  /// A wall time. Files that have arrived later say nothing about where the cache is.
+  package private(set) var waitBeganAt: Int64 = 0
   /// The folder that was opened last has come with a mount. Nobody could use its files while it was away.
   package private(set) var hasArrived = false
 
@@ -21,9 +23,9 @@ package struct HomeDisk {
     follow(root)
     guard !hasRecord, let present else { return }
     if let listed = present.onMissingDisk(of: Mount.table("/etc/fstab") ?? []) {
-      beginWait(for: listed, isGuess: false)
+      beginWait(for: listed, .record)
     } else if let unknown = present.onUnknownDisk, file?.wasCovered(root) == true {
-      beginWait(for: unknown, isGuess: true)
+      beginWait(for: unknown, .guess)
     }
   }
 
@@ -31,7 +33,7 @@ package struct HomeDisk {
 
   /// Nil unless the disk is known to be missing.
   package func fault(in root: String) -> FolderError? {
-    guard wait?.isGuess == false else { return nil }
+    guard let wait, wait.ground != .guess else { return nil }
     let farewell = file.map { "run `truncate -s 0 \($0.path.shellWord)`" } ?? "restart the janitor with --emptied"
     return FolderError(
       path: root, reason: "its disk is not mounted, so the entries on that disk keep their leases",
@@ -44,16 +46,17 @@ package struct HomeDisk {
     hasArrived = false
     guard let present, let home else { return accept() }
     if present.isBare(insteadOf: home) {
-      if wait == nil { beginWait(for: home, isGuess: false) }
+      beginWait(for: home, home == home.awaited(at: present) ? .scan : .record)
     } else {
       hasArrived = isMissing || present.point != home.point
       accept()
     }
   }
 
-  private mutating func beginWait(for place: MountPlace, isGuess: Bool) {
+  private mutating func beginWait(for place: MountPlace, _ ground: MountWait.Ground) {
     home = place
-    wait = MountWait(isGuess: isGuess, at: monotonicMilliseconds())
+    wait = MountWait(ground, at: monotonicMilliseconds())
+    waitBeganAt = wallMilliseconds()
   }
 
   /// The cache is where the folder is now.
@@ -68,7 +71,11 @@ package struct HomeDisk {
   package mutating func noteScan(absentCount: Int, foundCount: Int, ttlMilliseconds: Int64) {
     let goesOn = wait?.goesOn(
       absentCount: absentCount, foundCount: foundCount, ttlMilliseconds: ttlMilliseconds, at: monotonicMilliseconds())
-    if goesOn == true { wait?.isGuess = false } else { accept() }
+    guard goesOn == true, let present else { return accept() }
+    guard wait?.ground != .scan else { return }
+    wait?.ground = .scan
+    home = home?.awaited(at: present)
+    isStored = false
   }
 
   /// Whether the operator has emptied the file to end the wait.
@@ -76,7 +83,8 @@ package struct HomeDisk {
 
   /// Writes a place that is new. Returns why that has failed, or nil.
   package mutating func store() -> String? {
-    guard !isStored, wait?.isGuess != true, let home, let file else { return nil }
+    let isSettled = wait == nil || wait?.ground == .scan
+    guard !isStored, isSettled, let home, let file else { return nil }
     let failure = file.store(home)
     isStored = failure == nil
     return failure

@@ -28,7 +28,7 @@ package struct MountFile: Sendable {
     }
   }
 
-  /// An empty file is the operator's word that no disk is to be waited for.
+  /// An empty file says that no disk is to be waited for: the folder was on a tmpfs, or the operator has emptied the file.
   var isEmpty: Bool { (try? stat(path, in: AT_FDCWD))?.st_size == 0 }
 
   /// Returns why it could not be written, or nil.
@@ -48,7 +48,10 @@ package struct MountFile: Sendable {
   }
 
   /// Whether the data of an earlier release suggests that a disk has covered this folder.
-  func wasCovered(_ root: FolderRoot) -> Bool { hasLeftItsDisk(root) || isUntouched(root) }
+  func wasCovered(_ root: FolderRoot) -> Bool {
+    guard formerFileSystem?.hasPrefix("TMPFS ") != true else { return false }
+    return hasLeftItsDisk(root) || isUntouched(root)
+  }
 
   /// The disks of the system and of the data directory cannot be the cache's new one.
   private func hasLeftItsDisk(_ root: FolderRoot) -> Bool {

@@ -13,7 +13,7 @@ import unittest
 
 from fleet import checked
 from folder_site import DAY, NOBODY, ORDINARY, TRASH, Folder, Watch, names, needs_root
-from harness import UnixHTTP, leasehold, run
+from harness import Background, UnixHTTP, leasehold, run
 from operated_cache import Attached, OperatedCache, Rooted, Watched, bazel, nix, put
 from preloads import WrongClock
 from privileges import require_namespaces
@@ -23,10 +23,13 @@ FILE_BYTES = 100 << 10
 DISKS = [
     "late", "late_above_the_folder", "late_above_a_new_folder", "late_bind_mount", "late_under_systemd", "late_below_the_folder",
     "late_after_an_upgrade", "absent", "absent_for_good", "unmounted", "new", "tmpfs", "emptied", "moved", "read_only",
-    "late_and_read_only", "renumbered", "absent_with_copies_for_the_limit", "absent_with_copies_for_rm"]
+    "late_and_read_only", "renumbered", "absent_with_copies_for_the_limit", "absent_with_copies_for_rm",
+    "moved_without_a_file", "moved_to_a_bound_folder", "tmpfs_given_up", "absent_and_filled"]
 CLOCKS = ["set_back", "set_back_by_hours", "set_back_at_a_boot", "set_forward", "behind_and_corrected"]
 TABLE = [(keeper, state) for keeper in (Watched, Rooted, Attached) for state in DISKS + CLOCKS]
-ALWAYS = [(Rooted, "absent"), (Rooted, "absent_with_copies_for_the_limit"), (Watched, "set_back")]
+ALWAYS = [(Rooted, "absent"), (Rooted, "absent_with_copies_for_the_limit"), (Watched, "set_back"),
+          (Rooted, "moved_without_a_file"), (Attached, "moved_to_a_bound_folder"), (Rooted, "tmpfs_given_up"),
+          (Rooted, "absent_and_filled")]
 SAMPLE = ALWAYS + random.Random(table_seed()).sample([cell for cell in TABLE if cell not in ALWAYS], 4)
 
 
@@ -281,6 +284,44 @@ class Disk(Booted):
         self.keeper.start()
         self.check_kept()
 
+    def copy_all_but_one(self):
+        self.fill()
+        checked("cp", "-a", self.root, self.space / "copy")
+        self.shut_down()
+        (self.space / "copy/ab/9").unlink()
+        self.files.remove("ab/9")
+        del self.before["ab/9"]
+        return self.space / "copy"
+
+    def moved_without_a_file(self):
+        self.copy_all_but_one().rename(self.root)
+        self.keeper.start()
+        self.check_kept()
+
+    def moved_to_a_bound_folder(self):
+        self.mount("--bind", self.copy_all_but_one())
+        self.keeper.start()
+        self.check_kept()
+
+    def tmpfs_given_up(self):
+        self.fill(["-t", "tmpfs", "leasehold-test"])
+        self.shut_down()
+        self.keeper.start()
+        self.check_forgotten()
+
+    def absent_and_filled(self):
+        """The bare mount point gets more files than the disk has, before the start and during the wait."""
+        self.fill()
+        self.shut_down()
+        early = put(self.root, dict.fromkeys(names("early/", 2 * len(self.files)), b"x"))
+        for round_name in ("first/", "second/"):
+            self.boot_without_disk()
+            self.wait(lambda: set(early) <= set(self.leases()), "the scan")
+            self.upload(names(round_name, len(self.files) + 1), size=1)
+            self.keeper.stop()
+        self.boot_without_disk()
+        self.arrive()
+
     def read_only(self):
         self.fill()
         self.keeper.stop()
@@ -446,6 +487,30 @@ class OtherKeepers(Folder):
         self.wait_gone(keys[:1])
         self.wait_known(keys[1:])
         self.wait(lambda: "fault" not in self.findings("folder"), "the end of the fault")
+
+    def test_the_files_of_a_folder_outweigh_a_line_in_fstab(self):
+        (self.space / "fstab").write_text(f"UUID=gone {self.root} ext4 nofail 0 0\n")
+        self.node(ttl="1h")
+        keys = self.register(self.write(names("blob", 6)))
+        (self.root / keys[0]).unlink()
+        script = f'touch /etc/fstab; mount --bind {self.space}/fstab /etc/fstab; exec "$@"'
+        self.space.own(Background(self.space, "janitor", [
+            "unshare", "-m", "sh", "-ec", script, "-", *ORDINARY, leasehold(), "janitor", "--cache=c", "--root", self.root,
+            "--events", self.server.events_path]))
+        self.register(keys[:2], ttl="1s")
+        self.wait_known(keys[2:])
+        self.wait(lambda: self.command("doctor", check=False).returncode == 0, lambda: self.findings("folder"))
+
+    def test_clean_keeps_the_newest_files_after_a_small_step_back_of_the_clock(self):
+        self.mount("relatime")
+        clock = WrongClock(self.space)
+        idle = self.write(names("idle", 5), size=FILE_BYTES)
+        clock.step(DAY // 2)
+        used = self.write(names("used", 5), size=FILE_BYTES)
+        clock.correct()
+        self.run_as_user(*clock.prefix, leasehold(), "clean", self.root, "--yes", "--max-size", 7 * FILE_BYTES)
+        self.assertEqual(used, self.present(used))
+        self.assertLessEqual(len(self.present(idle)), 2)
 
     def test_clean_takes_the_files_from_the_future_for_a_limit_but_not_for_their_age(self):
         self.mount("relatime")

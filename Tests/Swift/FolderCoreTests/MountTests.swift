@@ -32,7 +32,7 @@ import Testing
     arguments: [
       ("UUID=1 /mnt/d/ ext4 nofail", true), ("UUID=1 /mnt/d ext4 rw,noauto", false),
       ("#UUID=1 /mnt/d ext4 nofail", false), ("UUID=1 /mnt/e ext4 nofail", false), ("UUID=1 / ext4 rw", false),
-      ("/swap none swap sw", false),
+      ("/swap none swap sw", false), ("tmpfs /mnt/d tmpfs size=1G", false),
     ])
   func fstab(line: String, isMissing: Bool) throws {
     let listed = try place([]).onMissingDisk(of: [Self.words(line)])
@@ -47,14 +47,15 @@ import Testing
     #expect(MountPlace(text: String(odd.text.dropLast())) == nil)
   }
 
-  @Test("The wait for a disk lasts for the TTL and at least a week, and a guess needs most files to be absent")
+  @Test("The wait for a disk lasts for the TTL and at least a week, unless its first scan finds most files")
   func wait() {
     let day = FileTimes.dayMilliseconds
-    var wait = MountWait(isGuess: false, at: 0)
+    var wait = MountWait(.scan, at: 0)
     #expect(wait.goesOn(absentCount: 1, foundCount: 9, ttlMilliseconds: 1, at: 6 * day))
     #expect(wait.goesOn(absentCount: 1, foundCount: 9, ttlMilliseconds: 9 * day, at: 8 * day))
     #expect(!wait.goesOn(absentCount: 1, foundCount: 9, ttlMilliseconds: 1, at: 7 * day))
-    wait.isGuess = true
+    wait.ground = .record
+    #expect(wait.goesOn(absentCount: 5, foundCount: 5, ttlMilliseconds: 1, at: 0))
     #expect(!wait.goesOn(absentCount: 1, foundCount: 9, ttlMilliseconds: 1, at: 0))
   }
 

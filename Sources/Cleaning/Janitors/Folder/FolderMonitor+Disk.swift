@@ -24,6 +24,7 @@ extension FolderMonitor {
     guard folder.lacksDisk else { return }
     folder.home?.noteScan(absentCount: awaitedCount, foundCount: foundCount, ttlMilliseconds: ttlMilliseconds)
     if !folder.lacksDisk { endWaitForDisk() }
+    followDisk()
   }
 
   /// Nothing that happens on a bare mount point ends an entry. Call it whenever the wait may have begun or ended.

@@ -85,12 +85,12 @@ extension FolderMonitor {
     let isPreliminary = lastScan == nil && hasNewLinks
     running = nil
     lastScan = (monotonicMilliseconds(), monotonicMilliseconds() - scan.startedAt)
+    if scan.hasCaughtUp, !isPreliminary { host?.note(.caughtUp) }
+    noteScan(awaitedCount: scan.awaitedCount, foundCount: scan.earlierCount)
     if isPreliminary {
       isStale = true
       return
     }
-    if scan.hasCaughtUp { host?.note(.caughtUp) }
-    noteScan(awaitedCount: scan.awaitedCount, foundCount: Int(scan.result.known))
     result = scan.result
     age = .byArrival
     status.note(scan.result)
