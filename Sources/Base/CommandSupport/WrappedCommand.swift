@@ -7,7 +7,8 @@ import Primitives
 ///
 /// A signal to the process group reaches the command by itself, and one to this process alone has to be passed on. A signal does not
 /// say which it was. So a second child, the witness, stays in the group and reports the signals that reach it too. The
-/// sender may have picked only these two processes, so a request to stop is passed on all the same if the command goes on.
+/// sender may have picked only these two processes, so a request to stop is passed on all the same if the command goes on,
+/// unless the `GroupProbe` has got it too.
 package struct WrappedCommand {
   package enum End: Equatable, Sendable {
     case code(Int32)
@@ -27,6 +28,7 @@ package struct WrappedCommand {
   private let id: pid_t
   private let witness: SignalWitness
   private let signals: SignalPipe
+  private var probe: GroupProbe?
   /// What the witness has reported, and this process has not got yet.
   private var witnessed: [Int32] = []
   /// The requests to stop that the command may have missed, and when they came.
@@ -39,17 +41,19 @@ package struct WrappedCommand {
   package init(_ arguments: [[UInt8]]) throws {
     witness = try SignalWitness()
     signals = try SignalPipe()
+    probe = GroupProbe()
     id = try Self.start(arguments)
   }
 
   /// Starts a program with the descriptors and the signal settings that this process has got from its caller. The program
   /// is killed when the calling thread ends.
-  package static func start(_ arguments: [[UInt8]]) throws(StartFailure) -> pid_t {
+  package static func start(_ arguments: [[UInt8]], blocksSignals: Bool = false) throws(StartFailure) -> pid_t {
     // The end of this pipe says that the program has started.
     let failures: (read: Int32, write: Int32)
     do { failures = try ChildProcess.pipe() } catch { throw StartFailure(reason: error.description, code: 126) }
     var ignored = Invocation.signals.ignored
     var blocked = Invocation.signals.blocked
+    if blocksSignals { sigfillset(&blocked) }
     let texts = arguments.map { strdup($0.map { CChar(truncatingIfNeeded: $0) } + [0]) }
     defer { for text in texts { free(text) } }
     let id = leasehold_start_program(texts + [nil], &ignored, &blocked, failures.write)
@@ -64,7 +68,10 @@ package struct WrappedCommand {
 
   /// Waits for the command's end, and calls `meanwhile` many times a second.
   package mutating func wait(meanwhile: () -> Void) throws(CommandFailure) -> End {
-    defer { witness.end() }
+    defer {
+      witness.end()
+      probe?.end()
+    }
     var status: Int32 = 0
     while case let ended = waitpid(id, &status, WNOHANG), ended != id {
       guard ended == 0 else {
@@ -100,10 +107,16 @@ package struct WrappedCommand {
     let seemsDelivered = hasReachedCommand(arrival.number)
     if !seemsDelivered { kill(id, arrival.number) }
     if !seemsDelivered || arrival.sender != .unknown { doubts[arrival.number] = nil }
+    hearProbe()
+  }
+
+  private mutating func hearProbe() {
+    for number in probe?.take() ?? [] { doubts[number] = nil }
   }
 
   private mutating func settleDoubts() {
     hearWitness(waitingMilliseconds: 0)
+    if !doubts.isEmpty { hearProbe() }
     for (number, time) in doubts where hasWaitedEnough(after: number, at: time) {
       doubts[number] = nil
       witnessed.removeAll { $0 == number }
@@ -115,7 +128,7 @@ package struct WrappedCommand {
 
   private func hasWaitedEnough(after number: Int32, at time: ContinuousClock.Instant) -> Bool {
     let isFollowedByResume = lastResume.map { $0 >= time } ?? false
-    let doubt: SignalDoubt = number == SIGINT || isFollowedByResume ? .slight : .moderate
+    let doubt = SignalDoubt(looksLikeGroup: true, isInterrupt: number == SIGINT, isFollowedByResume: isFollowedByResume)
     return time.duration(to: .now) >= .milliseconds(doubt.patienceMilliseconds)
   }
 

@@ -72,7 +72,9 @@ struct GuardProcess {
     readEvents()
     if now >= core.nextDeadline {
       let descendants = findDescendants()
+      let proven = witness.probe?.take() ?? []
       readEvents()
+      for number in proven { handle(.signalOfProbe(Signal(number))) }
       handle(.deadline(descendants), at: now)
     }
     printMessages()

@@ -14,6 +14,8 @@ struct GuardWitness {
   private(set) var reports: Int32?
   /// Nil in the guard. In the witness, the exit code of the guard that was killed.
   private(set) var codeOfKilledGuard: Int32?
+  /// A child of the witness that stays in the group.
+  var probe: GroupProbe?
   /// Memory that both processes share.
   let handover: UnsafeMutablePointer<CommandGuard.Handover>
 
@@ -27,6 +29,7 @@ struct GuardWitness {
     let ends = try ChildProcess.pipe()
     // The kernel keeps no exit status for a parent that ignores SIGCHLD.
     signal(SIGCHLD, SIG_DFL)
+    probe = GroupProbe()
     let child = leasehold_fork()
     guard child >= 0 else { throw GuardProcess.systemFailure }
     leasehold_adopt_orphans()
@@ -64,7 +67,7 @@ struct GuardWitness {
 
   // MARK: In the witness
 
-  private func watch(_ child: pid_t, reportingTo descriptor: Int32) -> Int32 {
+  private mutating func watch(_ child: pid_t, reportingTo descriptor: Int32) -> Int32 {
     // A new group would not do: a parent in the same session changes how the kernel's job control treats the old group.
     setsid()
     _ = fcntl(descriptor, F_SETFL, O_NONBLOCK)
@@ -74,6 +77,7 @@ struct GuardWitness {
       let numbers = signals.take(waitingMilliseconds: -1).map(\.number).filter(StopRequest.isForCommand)
       _ = write(descriptor, numbers.map { UInt8($0) }, numbers.count)
     }
+    exchange(&probe, with: nil)?.end()
     let code = ChildProcess.exitCode(ofStatus: status)
     guard ChildProcess.wasKilled(status: status) else { exit(code) }
     return code

@@ -154,6 +154,18 @@ class Once(Stopping):
             job.signal_group(signal.SIGTERM)
         self.assert_once(jobs, "SIGTERM")
 
+    def test_a_signal_to_the_group_of_a_program(self):
+        jobs = self.jobs(f"exec {TOOL} a", [self.clean()])
+        for job in jobs:
+            job.signal_group(signal.SIGTERM)
+        self.assert_once(jobs, "SIGTERM")
+
+    def test_sigterm_to_each_process(self):
+        jobs = self.jobs(f"exec {TOOL} a")
+        for job in jobs:
+            job.signal_all(signal.SIGTERM)
+        self.assert_once(jobs, "SIGTERM")
+
     def test_a_timeout_around_it(self):
         jobs = self.jobs(f"exec {TOOL} a", caller=TIMEOUT)
         for job in jobs:

@@ -19,6 +19,8 @@ package struct CommandGuard: Sendable {
     case order(GuardOrder)
     /// The reach is proven if the sender is known to signal all of these processes.
     case signal(Signal, SignalReach, isProven: Bool = false)
+    /// The signal has also reached a process in the group that is not Leasehold's.
+    case signalOfProbe(Signal)
     case commandStarted(id: Int32)
     /// The code is a shell's. A command that cannot be started ends too.
     case commandEnded(code: Int32)
@@ -140,6 +142,7 @@ package struct CommandGuard: Sendable {
     switch event {
     case .order(let order): obey(order, at: now, &output)
     case .signal(let signal, let reach, let isProven): note(signal, reach, isProven: isProven, at: now, &output)
+    case .signalOfProbe(let signal): arrivals.prove(signal)
     case .commandStarted(let id): command = .running(id: id)
     case .commandEnded(let code):
       // An orphan may have got the command's ID.

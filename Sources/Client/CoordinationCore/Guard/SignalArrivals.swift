@@ -31,8 +31,8 @@ struct SignalArrivals: Sendable {
     var endOfPatience: MonotonicTime { time.advanced(byMilliseconds: doubt.patienceMilliseconds) }
 
     private var doubt: SignalDoubt {
-      guard reach == .group else { return .strong }
-      return signal == .interrupt || isFollowedByResume ? .slight : .moderate
+      SignalDoubt(
+        looksLikeGroup: reach == .group, isInterrupt: signal == .interrupt, isFollowedByResume: isFollowedByResume)
     }
 
     /// A process that has started after a signal to the group may be the clean-up for that very signal.
@@ -67,6 +67,11 @@ struct SignalArrivals: Sendable {
     let isNew = open[index].arrival.sightings.insert(reach).inserted
     let isReported = open[index].arrival.sightings.contains(.wrapper)
     if isNew, isReported { open[index].end = now.advanced(byMilliseconds: Self.gatheringMilliseconds) }
+  }
+
+  /// The sender has not picked Leasehold's processes, so the signal has gone as far as it seems.
+  mutating func prove(_ signal: Signal) {
+    for index in open.indices where open[index].arrival.signal == signal { open[index].arrival.provenReach = .everyone }
   }
 
   /// Removes and returns the arrivals whose time is over.

@@ -1,0 +1,37 @@
+import Glibc
+import SystemCalls
+
+/// Proves that a signal has gone to this whole process group, and not only to Leasehold's processes in it.
+///
+/// It is a `sleep` in the group that blocks all signals, so /proc lists those that it has got. A sender that selects by the
+/// program or by a word of the command line leaves it out.
+package struct GroupProbe {
+  private static let words = ["/bin/sleep", "\(Int32.max)"]
+  private static let maxStatusBytes = 1 << 20
+  private static let pendingField = "ShdPnd:\t"
+
+  private let id: pid_t
+  /// A signal stays pending for good, so it proves only its first arrival.
+  private var spent: Set<Int32> = []
+
+  /// Nil if it cannot start. Signals to the group then stay in doubt. It is killed when the calling thread ends.
+  package init?() {
+    guard access(Self.words[0], X_OK) == 0 else { return nil }
+    guard let id = try? WrappedCommand.start(Self.words.map { Array($0.utf8) }, blocksSignals: true) else { return nil }
+    self.id = id
+  }
+
+  /// The signals that have reached the group since the last call.
+  package mutating func take() -> Set<Int32> {
+    let status = (try? WholeFile.read("/proc/\(id)/status", maxBytes: Self.maxStatusBytes).get()) ?? []
+    let line = String(decoding: status, as: UTF8.self).split(separator: "\n").first { $0.hasPrefix(Self.pendingField) }
+    let mask = line.flatMap { UInt64($0.dropFirst(Self.pendingField.count), radix: 16) } ?? 0
+    return Set(SignalPipe.stopping.filter { mask >> ($0 - 1) & 1 == 1 && spent.insert($0).inserted })
+  }
+
+  /// Only its parent may call this.
+  package func end() {
+    kill(id, SIGKILL)
+    while waitpid(id, nil, 0) < 0, errno == EINTR {}
+  }
+}
