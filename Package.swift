@@ -7,8 +7,11 @@ import PackageDescription
 func shell(
   _ path: String, _ dependencies: [Target.Dependency], exclude: [String] = [], plugins: [Target.PluginUsage] = []
 ) -> Target {
-  .target(
-    name: String(path.split(separator: "/")[1]), dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
+  let folder = String(path.split(separator: "/")[1])
+  // No two targets of a build may have the same name, and users of the libraries need these for their own.
+  let name = ["Adapters", "Gateway", "Settings"].contains(folder) ? "Leasehold\(folder)" : folder
+  return .target(
+    name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
     plugins: plugins)
 }
 
@@ -225,25 +228,26 @@ let package = Package(
         "Primitives", "References", "SidecarCore", "SpaceRule", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
 
-    .executableTarget(name: "leasehold", dependencies: ["Commands"]),
+    .executableTarget(name: "leasehold", dependencies: ["LeaseholdCommands"]),
     .executableTarget(name: "leasehold-lite", dependencies: ["FolderCommands"]),
     .target(
-      name: "Commands",
+      name: "LeaseholdCommands",
       dependencies: [
-        "AccessLogs", "AdapterCore", "Adapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
+        "AccessLogs", "AdapterCore", "LeaseholdAdapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
         "CacheSidecar", "ClusterNode",
         "CommandSupport", "Coordination", "CoordinationCore", "DeliveryCore", "EmbeddedStore", "EngineAPI", "EtcdAPI",
         "EtcdClient", "EtcdStore",
         "FolderCleaner",
         "FolderCommands", "FolderCore",
-        "FolderIO", "Gateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "NodeChoice", "PKI",
+        "FolderIO", "LeaseholdGateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "NodeChoice", "PKI",
         "PeerProtocol",
         "PeerTransport", "Primitives", "Raft", "References", "ServerMetrics",
-        "Settings", "SidecarCore", "SidecarServer", "StateMachine", "SystemCalls", "TextFormats", "ToolProfiles",
+        "LeaseholdSettings", "SidecarCore", "SidecarServer", "StateMachine", "SystemCalls", "TextFormats",
+        "ToolProfiles",
         "Wire", arguments,
         logging, nioCore,
         nioHTTP1, nioPosix,
-      ]),
+      ], path: "Sources/Commands"),
 
     // C libraries of the system, and headers of our own
     system("CLibcrypto", pkgConfig: "libcrypto", apt: "libssl-dev"),
@@ -265,7 +269,8 @@ let package = Package(
     tests(
       "CacheSidecarTests",
       [
-        "AdapterCore", "Adapters", "AttachedSidecars", "AttachmentCore", "CacheSidecar", "ClusterNode", "DeliveryCore",
+        "AdapterCore", "LeaseholdAdapters", "AttachedSidecars", "AttachmentCore", "CacheSidecar", "ClusterNode",
+        "DeliveryCore",
         "EmbeddedStore", "EtcdStore",
         "FolderCore", "FolderIO", "HostSupport", "InsightCore", "Janitors", "Keyspace", "LogStorage", "NodeTestSupport",
         "Primitives", "SidecarCore",
@@ -280,7 +285,8 @@ let package = Package(
     tests(
       "ClusterNodeTests",
       [
-        "ClusterNode", "EtcdAPI", "EtcdCoding", "Gateway", "Keyspace", "Leases", "LogStorage", "PKI", "Primitives",
+        "ClusterNode", "EtcdAPI", "EtcdCoding", "LeaseholdGateway", "Keyspace", "Leases", "LogStorage", "PKI",
+        "Primitives",
         "ServerMetrics", "StateMachine", "StateStorage", "TestSupport", "TextFormats", "Wire", logging, nioCore,
         nioEmbedded, nioPosix, protobuf,
       ]),
@@ -316,7 +322,7 @@ let package = Package(
       ["PKI", "PeerProtocol", "PeerTransport", "Primitives", "Raft", "TestSupport", "Wire", logging, nioCore, nioPosix]),
     tests("PrimitivesTests", ["Primitives"]),
     computingTests("RaftTests", ["Primitives", "Raft"], exclude: ["Traces"]),
-    tests("SettingsTests", ["Primitives", "Settings"]),
+    tests("SettingsTests", ["Primitives", "LeaseholdSettings"]),
     tests(
       "SidecarCoreTests",
       [
@@ -385,7 +391,7 @@ for target in package.targets where hotTargets.contains(target.name) {
 }
 
 // These run once for each command. They are optimized for size, to shorten the build.
-for target in package.targets where ["Commands", "FolderCommands", "Settings"].contains(target.name) {
+for target in package.targets where ["LeaseholdCommands", "FolderCommands", "LeaseholdSettings"].contains(target.name) {
   target.swiftSettings = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
 }
 

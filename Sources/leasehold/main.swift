@@ -1,3 +1,3 @@
-import Commands
+import LeaseholdCommands
 
 await runCommandLine()

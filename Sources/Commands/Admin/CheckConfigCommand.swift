@@ -1,5 +1,5 @@
 import ArgumentParser
-import Settings
+import LeaseholdSettings
 import SidecarCore
 
 /// `leasehold check-config`: finds out whether a service could start with a configuration, without starting it.
@@ -44,10 +44,10 @@ struct CheckConfigCommand: ParsableCommand {
   private static func warningsAboutCaches(in raw: RawSettings) -> [String] {
     (raw.values["cache"] ?? []).flatMap { flag -> [String] in
       guard let (name, settings) = try? CachePolicy.settings(ofFlag: flag) else { return [] }
-      return settings.compactMap { setting in
-        guard let warning = CachePolicy.warning(about: setting.key, setting.value) else { return nil }
+      return settings.flatMap { setting in
         let places = ["cache \(name) \(setting.key)", "cache \(name)", "cache"]
-        return raw.places.located("cache \"\(name)\": \(warning)", places)
+        let warnings = CachePolicy.warnings(about: setting.key, setting.value)
+        return warnings.map { raw.places.located("cache \"\(name)\": \($0)", places) }
       }
     }
   }

@@ -1,8 +1,8 @@
 import ClusterNode
 import HostSupport
+import LeaseholdSettings
 import PKI
 import Primitives
-import Settings
 import StateMachine
 
 /// The member that `snapshot restore --config-file` makes.

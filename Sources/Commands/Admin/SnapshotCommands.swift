@@ -3,10 +3,10 @@ import ClusterNode
 import FoundationEssentials
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import LogStorage
 import PKI
 import Primitives
-import Settings
 import TextFormats
 
 /// `leasehold snapshot`: writes and reads the files of `etcdctl snapshot save`, from a node or from etcd.

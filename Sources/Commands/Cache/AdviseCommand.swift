@@ -1,7 +1,7 @@
-import Adapters
 import ArgumentParser
 import HostSupport
 import InsightCore
+import LeaseholdAdapters
 import NIOHTTP1
 import Primitives
 import SidecarCore

@@ -3,12 +3,12 @@ import CacheSidecar
 import FolderCommands
 import FoundationEssentials
 import HostSupport
+import LeaseholdSettings
 import Logging
 import NIOCore
 import NIOHTTP1
 import NIOPosix
 import PKI
-import Settings
 import SidecarServer
 import TextFormats
 import Wire

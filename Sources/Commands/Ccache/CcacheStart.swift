@@ -1,6 +1,6 @@
-import Adapters
 import CacheSidecar
 import Glibc
+import LeaseholdAdapters
 import Logging
 import TextFormats
 

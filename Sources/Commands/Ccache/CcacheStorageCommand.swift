@@ -1,13 +1,13 @@
 import AdapterCore
-import Adapters
 import ArgumentParser
 import CacheSidecar
 import FoundationEssentials
 import Glibc
+import LeaseholdAdapters
+import LeaseholdSettings
 import Logging
 import NIOHTTP1
 import Primitives
-import Settings
 import TextFormats
 import Wire
 

@@ -1,5 +1,5 @@
-import Adapters
 import CacheSidecar
+import LeaseholdAdapters
 import Logging
 import Wire
 

@@ -1,7 +1,7 @@
 import ArgumentParser
 import HostSupport
+import LeaseholdSettings
 import PKI
-import Settings
 import TextFormats
 
 /// The commands that only write files, and need no running cluster.

@@ -1,10 +1,10 @@
 import ArgumentParser
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import NodeChoice
 import PKI
 import Primitives
-import Settings
 
 /// The commands that change the members of a running cluster, and their folders.
 extension ClusterCommand {

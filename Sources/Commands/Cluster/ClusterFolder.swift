@@ -1,9 +1,9 @@
 import FoundationEssentials
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import PKI
 import Primitives
-import Settings
 
 /// The folder that `leasehold cluster init` has made: the authority, a client, and a folder for each machine.
 struct ClusterFolder {

@@ -1,7 +1,7 @@
 import FolderCore
 import HostSupport
+import LeaseholdSettings
 import Primitives
-import Settings
 import SidecarCore
 
 /// The members of a new cluster, and their config files.

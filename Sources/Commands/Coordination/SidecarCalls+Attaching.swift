@@ -3,11 +3,11 @@ import AttachmentCore
 import EtcdClient
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import Logging
 import NIOCore
 import NIOPosix
 import PKI
-import Settings
 import SidecarCore
 import SidecarServer
 import Wire

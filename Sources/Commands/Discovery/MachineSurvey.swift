@@ -3,9 +3,9 @@ import FolderCore
 import FoundationEssentials
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import NodeChoice
 import Primitives
-import Settings
 
 /// Gathers the facts from which `Choice` decides. It decides nothing itself.
 struct MachineSurvey {

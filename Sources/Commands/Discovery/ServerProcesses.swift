@@ -2,8 +2,8 @@ import FolderCommands
 import FoundationEssentials
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import Primitives
-import Settings
 
 /// Tells a node that is starting from one that has stopped. In its first moments, a node has only its process to show.
 struct ServerProcesses {

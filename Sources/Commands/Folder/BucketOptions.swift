@@ -1,8 +1,8 @@
 import AdapterCore
-import Adapters
 import ArgumentParser
 import CacheSidecar
 import FoundationEssentials
+import LeaseholdAdapters
 import Primitives
 
 /// The bucket of a cache, for commands that otherwise work on its directory.

@@ -1,4 +1,3 @@
-import Adapters
 import ArgumentParser
 import CacheSidecar
 import FolderCommands
@@ -7,6 +6,7 @@ import FolderIO
 import Glibc
 import HostSupport
 import Janitors
+import LeaseholdAdapters
 import NodeChoice
 import Primitives
 import Synchronization

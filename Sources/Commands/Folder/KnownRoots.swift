@@ -1,8 +1,8 @@
 import CommandSupport
 import FolderCommands
 import FolderCore
+import LeaseholdSettings
 import NodeChoice
-import Settings
 import SidecarCore
 import SystemCalls
 import TextFormats

@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 
 /// `node` and `sidecar` read their settings themselves, so the argument parser does not know them.
 extension CommandTree {

@@ -4,10 +4,10 @@ import ArgumentParser
 import CacheSidecar
 import DeliveryCore
 import FolderCore
-import Gateway
 import HostSupport
+import LeaseholdGateway
+import LeaseholdSettings
 import Primitives
-import Settings
 import SidecarCore
 import SidecarServer
 import ToolProfiles

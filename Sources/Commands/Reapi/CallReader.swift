@@ -1,7 +1,7 @@
 import AdapterCore
-import Adapters
 import CacheSidecar
 import HostSupport
+import LeaseholdAdapters
 import Logging
 import NIOCore
 import PKI

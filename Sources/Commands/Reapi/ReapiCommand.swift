@@ -1,12 +1,12 @@
-import Adapters
 import ArgumentParser
 import CacheSidecar
 import Glibc
+import LeaseholdAdapters
+import LeaseholdSettings
 import Logging
 import NIOCore
 import NIOPosix
 import ServerMetrics
-import Settings
 import Wire
 
 struct ReapiCommand: AsyncParsableCommand {

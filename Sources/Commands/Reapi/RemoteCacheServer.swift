@@ -1,10 +1,10 @@
 import ArgumentParser
 import CacheSidecar
 import EtcdClient
+import LeaseholdSettings
 import Logging
 import NIOCore
 import PKI
-import Settings
 import SidecarServer
 import Synchronization
 import Wire

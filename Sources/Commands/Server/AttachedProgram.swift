@@ -4,12 +4,12 @@ import CacheSidecar
 import DeliveryCore
 import EtcdClient
 import HostSupport
+import LeaseholdSettings
 import Logging
 import NIOCore
 import NIOPosix
 import PKI
 import Primitives
-import Settings
 import SidecarCore
 import SidecarServer
 import Synchronization

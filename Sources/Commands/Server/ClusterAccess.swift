@@ -4,8 +4,8 @@ import EtcdClient
 import FoundationEssentials
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import NodeChoice
-import Settings
 
 extension ClusterAccessSettings {
   var clientConfiguration: EtcdClientConfiguration {

@@ -1,10 +1,10 @@
 import CacheSidecar
 import FoundationEssentials
 import HostSupport
+import LeaseholdSettings
 import LogStorage
 import PKI
 import Primitives
-import Settings
 
 /// The settings of `leasehold node` or `leasehold sidecar`.
 protocol ServiceSettings: Sendable {

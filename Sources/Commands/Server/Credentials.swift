@@ -1,6 +1,6 @@
 import ClusterNode
+import LeaseholdSettings
 import PKI
-import Settings
 
 /// Passwords and tokens of users. libcrypto hashes and signs; the node decides what they permit.
 enum Credentials {

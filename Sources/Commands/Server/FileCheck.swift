@@ -1,6 +1,6 @@
 import CacheSidecar
+import LeaseholdSettings
 import PKI
-import Settings
 import SidecarServer
 
 /// Reads the files that a configuration names, to find out whether a service could use them.

@@ -1,10 +1,10 @@
-import Adapters
 import CacheSidecar
 import FolderCommands
 import FolderCore
 import FolderIO
 import HostSupport
 import Janitors
+import LeaseholdAdapters
 import Logging
 import NIOPosix
 import Primitives

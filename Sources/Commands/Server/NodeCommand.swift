@@ -1,6 +1,6 @@
 import ArgumentParser
+import LeaseholdSettings
 import Primitives
-import Settings
 
 /// `leasehold node`. The settings follow etcd's syntax and precedence (Go's flags, environment, config file). The
 /// argument parser cannot express these, so `Settings` reads them.

@@ -1,7 +1,7 @@
 import CacheSidecar
 import ClusterNode
 import FoundationEssentials
-import Settings
+import LeaseholdSettings
 
 extension NodePage {
   init(_ settings: NodeSettings) {

@@ -1,9 +1,10 @@
 import CacheSidecar
 import ClusterNode
 import EmbeddedStore
-import Gateway
 import HostSupport
 import InsightCore
+import LeaseholdGateway
+import LeaseholdSettings
 import LogStorage
 import Logging
 import NIOCore
@@ -11,7 +12,6 @@ import NIOPosix
 import PKI
 import PeerTransport
 import Primitives
-import Settings
 import SidecarServer
 import Wire
 

@@ -1,5 +1,6 @@
 import ClusterNode
 import HostSupport
+import LeaseholdSettings
 import LogStorage
 import Logging
 import NIOCore
@@ -8,7 +9,6 @@ import PKI
 import PeerProtocol
 import PeerTransport
 import Primitives
-import Settings
 import StateMachine
 import Wire
 

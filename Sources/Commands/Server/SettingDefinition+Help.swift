@@ -1,5 +1,5 @@
+import LeaseholdSettings
 import Primitives
-import Settings
 
 /// The `--help` of `leasehold node` and `leasehold sidecar`.
 extension SettingDefinition {

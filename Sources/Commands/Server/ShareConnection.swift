@@ -1,7 +1,7 @@
 import CacheSidecar
+import LeaseholdSettings
 import NIOCore
 import Primitives
-import Settings
 import SidecarCore
 import SidecarServer
 import Wire

@@ -1,9 +1,9 @@
 import CacheSidecar
 import HostSupport
+import LeaseholdSettings
 import Logging
 import PKI
 import Primitives
-import Settings
 import SidecarCore
 import SidecarServer
 import Synchronization

@@ -5,11 +5,11 @@ import EtcdStore
 import FoundationEssentials
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import Logging
 import NIOCore
 import NIOPosix
 import Primitives
-import Settings
 import Wire
 
 /// `leasehold sidecar`. Its settings are read in the same way as those of `leasehold node`.

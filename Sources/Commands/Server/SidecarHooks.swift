@@ -1,8 +1,8 @@
 import CacheSidecar
 import Glibc
+import LeaseholdSettings
 import Logging
 import Primitives
-import Settings
 import SidecarCore
 import SidecarServer
 import Synchronization

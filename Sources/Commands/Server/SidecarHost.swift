@@ -2,11 +2,11 @@ import CacheSidecar
 import Glibc
 import HostSupport
 import InsightCore
+import LeaseholdSettings
 import Logging
 import NIOCore
 import NIOPosix
 import Primitives
-import Settings
 import SidecarCore
 import SidecarServer
 import Wire
@@ -160,6 +160,7 @@ struct SidecarHost {
       if let questions {
         checkup.name = name
         checkup.otherMembers = questions.otherMembers
+        sidecar.context.hitsElsewhere.withLock { $0 = questions.otherMembers.coalescedHits }
       }
       checkup.cluster = { [witnesses] in (await witnesses?.survey() ?? [], beats.certificatesOfOthers) }
       checkup.shortQueue = shortQueue

@@ -3,9 +3,9 @@ import CacheSidecar
 import FolderCore
 import FolderIO
 import HostSupport
+import LeaseholdSettings
 import PKI
 import Primitives
-import Settings
 import SidecarCore
 import TextFormats
 

@@ -1,7 +1,7 @@
 import HostSupport
+import LeaseholdSettings
 import Logging
 import PKI
-import Settings
 
 /// Reads a service's configuration again on SIGHUP, and in the container image also when its file has changed. It
 /// changes what can change without a restart. If anything in the configuration is wrong, nothing changes.

@@ -1,7 +1,7 @@
 import FoundationEssentials
 import Glibc
+import LeaseholdSettings
 import Primitives
-import Settings
 import SystemCalls
 
 /// What a service does differently in the image of Config/Containerfile: it has defaults that fit the image's volumes, follows

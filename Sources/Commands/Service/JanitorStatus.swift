@@ -1,8 +1,8 @@
 import ClusterNode
 import FoundationEssentials
 import Glibc
+import LeaseholdSettings
 import Primitives
-import Settings
 
 /// Tells systemd how a janitor does. The janitor has one thread, which calls `look` several times a second; so the
 /// watchdog also hears whether that thread makes progress.

@@ -1,8 +1,8 @@
 import FoundationEssentials
 import Glibc
+import LeaseholdSettings
 import LogStorage
 import Logging
-import Settings
 import Synchronization
 
 /// Writes log lines to standard streams and files. Files are opened for appending and each line is written by a single

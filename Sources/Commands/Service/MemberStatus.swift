@@ -1,6 +1,6 @@
 import ClusterNode
+import LeaseholdSettings
 import LogStorage
-import Settings
 import Synchronization
 
 /// Describes a member for systemd's status line: who leads its cluster, and which caches it serves.

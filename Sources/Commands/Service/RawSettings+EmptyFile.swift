@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 
 extension RawSettings {
   /// The fault of a config file without any setting, as a power cut or a full disk leaves it. It prevents no start,

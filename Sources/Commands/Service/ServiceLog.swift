@@ -1,5 +1,5 @@
+import LeaseholdSettings
 import Logging
-import Settings
 
 /// The log of a service. Its level can change while the service runs.
 struct ServiceLog: Sendable {

@@ -1,6 +1,6 @@
 import Glibc
 import HostSupport
-import Settings
+import LeaseholdSettings
 
 /// What `leasehold node` and `leasehold sidecar` have in common: a configuration that can be read again, a log, and
 /// reports to systemd.

@@ -2,10 +2,10 @@ import ClusterNode
 import FoundationEssentials
 import Glibc
 import InsightCore
+import LeaseholdSettings
 import LogStorage
 import Logging
 import Primitives
-import Settings
 import Synchronization
 
 /// Tells systemd how this service does, feeds systemd's watchdog, and mentions a long start in the log. It has a thread

@@ -1,6 +1,6 @@
 import InsightCore
+import LeaseholdSettings
 import PKI
-import Settings
 import Synchronization
 
 /// The settings with which a service runs, and how its config file differs from them.

@@ -1,5 +1,5 @@
 import CacheSidecar
-import Settings
+import LeaseholdSettings
 import SidecarCore
 import Synchronization
 

@@ -1,5 +1,5 @@
 import Glibc
-import Settings
+import LeaseholdSettings
 
 /// The socket on which systemd receives a service's messages.
 struct SystemdSocket: Sendable {

@@ -1,9 +1,9 @@
+import LeaseholdSettings
 import LogStorage
 import Logging
 import NIOCore
 import NIOPosix
 import Primitives
-import Settings
 import Synchronization
 
 /// A part of the service that must answer, or else systemd's watchdog restarts the service.

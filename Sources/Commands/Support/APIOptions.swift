@@ -2,9 +2,9 @@ import ArgumentParser
 import CacheSidecar
 import FolderCommands
 import FoundationEssentials
+import LeaseholdSettings
 import NodeChoice
 import PKI
-import Settings
 import SidecarServer
 import Wire
 

@@ -1,5 +1,5 @@
 import FoundationEssentials
-import Settings
+import LeaseholdSettings
 
 extension Console {
   /// Warns on standard error, because scripts compare the standard output.

@@ -1,11 +1,11 @@
-import Adapters
 import CacheSidecar
 import FoundationEssentials
 import Glibc
+import LeaseholdAdapters
+import LeaseholdSettings
 import NIOCore
 import NIOHTTP1
 import PKI
-import Settings
 import SidecarServer
 import Synchronization
 import TextFormats

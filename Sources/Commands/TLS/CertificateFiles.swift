@@ -1,7 +1,7 @@
 import InsightCore
+import LeaseholdSettings
 import NIOPosix
 import PKI
-import Settings
 import Wire
 
 /// The certificates and revocation lists that a process uses, for `leasehold doctor`. A certificate counts as

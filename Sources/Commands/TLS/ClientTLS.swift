@@ -1,6 +1,6 @@
+import LeaseholdSettings
 import Logging
 import PKI
-import Settings
 import Wire
 
 /// TLS of the client and metrics ports. libcrypto decides whom to trust; `Wire` handles the connections.

@@ -1,7 +1,7 @@
 import HostSupport
 import InsightCore
+import LeaseholdSettings
 import PKI
-import Settings
 import Synchronization
 
 /// What the certificate files of an attached sidecar say, for callers that cannot wait for the disk.

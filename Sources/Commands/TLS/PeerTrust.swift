@@ -1,7 +1,7 @@
+import LeaseholdSettings
 import Logging
 import PKI
 import PeerTransport
-import Settings
 import Wire
 
 /// TLS between members, with the checks for accepted and for dialled connections.

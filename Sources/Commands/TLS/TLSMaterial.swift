@@ -1,6 +1,6 @@
+import LeaseholdSettings
 import Logging
 import PKI
-import Settings
 import Wire
 
 /// The TLS settings of one port. They are loaded from files and reloaded when these change. New connections then use

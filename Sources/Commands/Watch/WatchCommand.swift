@@ -8,8 +8,8 @@ import FolderIO
 import Glibc
 import HostSupport
 import Janitors
+import LeaseholdSettings
 import Primitives
-import Settings
 import SidecarCore
 import Synchronization
 
@@ -377,7 +377,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
   /// Adds the pause of a cache that rests, unless the user has said otherwise.
   private static func withPause(_ given: [CachePolicy.Setting]) -> [CachePolicy.Setting] {
     let pause = defaultPause.filter { standard in !given.contains { $0.key == standard.key || $0.key == "silence" } }
-    return given.filter { $0 != ("silence", "off") } + pause
+    return given + pause
   }
 
   /// The flags of folders do not apply. An engine that is known may be away for now, as after a boot.

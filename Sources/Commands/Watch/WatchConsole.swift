@@ -1,9 +1,9 @@
-import Adapters
 import CacheSidecar
 import FolderCommands
 import FolderCore
 import FolderIO
 import Janitors
+import LeaseholdAdapters
 import Synchronization
 
 /// What `leasehold watch` tells and asks about one folder. The folder is watched while the question is open.

@@ -1,8 +1,8 @@
 import CacheSidecar
 import FolderCommands
 import HostSupport
+import LeaseholdSettings
 import Primitives
-import Settings
 import SidecarCore
 import TextFormats
 

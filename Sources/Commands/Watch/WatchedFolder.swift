@@ -4,8 +4,8 @@ import FolderCore
 import FolderIO
 import Glibc
 import HostSupport
+import LeaseholdSettings
 import LogStorage
-import Settings
 import SidecarCore
 
 /// One folder or engine of a `leasehold watch`. Each has a node and a data directory of its own, so it keeps its leases and pins in whichever

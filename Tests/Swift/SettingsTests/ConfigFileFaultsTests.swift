@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// Every fault of a config file is found, with its line.

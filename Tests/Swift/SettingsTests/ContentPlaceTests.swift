@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// `--sidecar-content`: where the files of a cache can be read.

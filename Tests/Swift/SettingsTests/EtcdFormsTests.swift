@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// The forms of settings that etcd's users are accustomed to.

@@ -1,5 +1,5 @@
+import LeaseholdSettings
 import Primitives
-import Settings
 import Testing
 
 /// etcd's settings and their effects.

@@ -1,5 +1,5 @@
+import LeaseholdSettings
 import Primitives
-import Settings
 import Testing
 
 /// The initial members, as configured by the operator.

@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// Settings whose effects clients or operators can see: browsers, the log, metrics, the log's directory, the URLs that

@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// What a reload changes, and what waits for the next start.

@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// The operator's input: accepted forms, precedence, and the message for each mistake.

@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// Access to the sidecar's API, and the message for each mistake.

@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// `leasehold sidecar`: the flags for the cluster have etcdctl's names, all others the node's.

@@ -1,5 +1,5 @@
+import LeaseholdSettings
 import Primitives
-import Settings
 import Testing
 
 /// What systemd is told of a service, and when.

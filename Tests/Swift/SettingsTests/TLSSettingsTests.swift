@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// TLS settings of the client and peer ports, and the message for each mistake.

@@ -1,4 +1,4 @@
-import Settings
+import LeaseholdSettings
 import Testing
 
 /// What a config file may contain besides `name: value`.

@@ -17,7 +17,10 @@ struct WallTests {
 
   private static let imports = sources.mapValues { files in
     let lines = files.flatMap { $0.lines.filter { $0.has("import ") && !$0.has("//") } }
-    return Set(lines.compactMap { $0.split(separator: " ").last.map(String.init) }).intersection(sources.keys)
+    let modules = lines.compactMap { $0.split(separator: " ").last.map(String.init) }
+    // Some modules have a prefix that their folders lack.
+    let folders = modules.map { sources[$0] == nil ? String($0.trimmingPrefix("Leasehold")) : $0 }
+    return Set(folders).intersection(sources.keys)
   }
 
   private static func targets(of product: String) -> Set<String> {

@@ -1,7 +1,7 @@
 import AdapterCore
-import Adapters
 import CacheSidecar
 import Foundation
+import LeaseholdAdapters
 import Logging
 import Primitives
 import Synchronization

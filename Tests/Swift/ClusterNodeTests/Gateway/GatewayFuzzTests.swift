@@ -1,6 +1,6 @@
 import ClusterNode
 import EtcdAPI
-import Gateway
+import LeaseholdGateway
 import NIOCore
 import Primitives
 import Testing

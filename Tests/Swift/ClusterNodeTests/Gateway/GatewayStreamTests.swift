@@ -1,7 +1,7 @@
 import ClusterNode
 import EtcdAPI
 import Foundation
-import Gateway
+import LeaseholdGateway
 import NIOCore
 import NIOEmbedded
 import Synchronization
