@@ -30,8 +30,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: >-
-            No use of the cache {{ $labels.cache }} has been reported for half of its TTL, and its entries will expire. If
-            builds use it, run leasehold doctor and repair the reporting. If it is only idle, add silence=1d to its policy.
+            No use of the cache {{ $labels.cache }} has been reported for at least half of its TTL. If builds use it, run
+            leasehold doctor and repair the reporting. With silence in its policy no entry expires, and otherwise all do.
 
       - alert: LeaseholdEvictionsUnattended
         expr: >-

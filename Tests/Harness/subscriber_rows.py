@@ -12,6 +12,7 @@ POLICY = "ttl=7d,window=100ms,jitter=0"
 # The long form has more than a subscriber's default of unanswered events.
 BACKLOG = 270 if SOAK else 30
 FAILING_SECONDS = 25 if SOAK else 8
+WEEK_SECONDS = 6
 AWKWARD_KEYS = ["..", ".", "./dot", "a/../..", "dot", "/root", "a b", "ü", "a%2Fb", "a/b", "?size=1#", "{uuid}", '"', "-rf", "*",
                 "$(false);'", "first\nsecond", "null"]
 
@@ -226,6 +227,27 @@ class Rows(Oracle):
             self.expire(keys)
             self.server.report("hits", ["used-1", "used-2"])
         self.expect(["used-1", "used-2"], self.server, second)
+
+    def test_nothing_goes_during_a_holiday_and_idle_blobs_go_afterwards(self):
+        self.begin(f"{POLICY},silence=1s")
+        keys = ["used-at-mine", *self.server.upload(["used", "idle"])]
+
+        def is_silent():
+            # The server's hourly registration.
+            self.server.register(keys, idle=0)
+            return "silent: the last report" in self.ask("doctor").stdout
+
+        self.wait(is_silent, "the silence")
+        # The entries that stay get enough time for the end of the test, however slow the machine is.
+        self.command("set", f"ttl={WEEK_SECONDS}s", "rules=used;ttl=1h", "--now", "--yes")
+        self.keep_checking(lambda: self.server.register(keys, idle=0), 2 * WEEK_SECONDS)
+        self.assertEqual(set(keys), set(self.node.entries("blobs", "live")))
+        self.wait(lambda: "silent for longer than its TTL" in self.node.log.read_text(), "the warning")
+        metrics = run("curl", "-s", "--unix-socket", self.node.api_path, "http://s/metrics").stdout
+        self.assertIn('leasehold_cache_quiet{cache="blobs"} 1', metrics)
+        self.expect(["used", "idle"])
+        self.wait(lambda: self.server.read(["used"]) or "idle" not in self.server.stored(), "the end of the idle blob")
+        self.expect(["used"])
 
     def test_a_key_is_only_a_key(self):
         self.begin()

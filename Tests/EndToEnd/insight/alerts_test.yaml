@@ -102,8 +102,8 @@ tests:
           - exp_labels: {severity: warning, job: cache, cache: c}
             exp_annotations:
               summary: >-
-                No use of the cache c has been reported for half of its TTL, and its entries will expire. If builds use it, run
-                leasehold doctor and repair the reporting. If it is only idle, add silence=1d to its policy.
+                No use of the cache c has been reported for at least half of its TTL. If builds use it, run leasehold doctor and
+                repair the reporting. With silence in its policy no entry expires, and otherwise all do.
 
   - interval: 1m
     input_series:

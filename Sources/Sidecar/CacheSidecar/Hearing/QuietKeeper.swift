@@ -23,6 +23,7 @@ package final class QuietKeeper: Sendable {
     var warning: Warning?
     var walkedAt: Int64?
     var loggedAt: Int64?
+    var isSilentForTTL = false
   }
 
   private static let minRepeatMilliseconds: Int64 = 3_600_000
@@ -47,6 +48,9 @@ package final class QuietKeeper: Sendable {
 
   /// Nil while hits are reported, while a policy keeps the entries, and when there is nothing to lose.
   package func warning(of cache: String) -> Warning? { states.withLock { $0[cache]?.warning } }
+
+  /// Whether `silence` keeps entries although no use has been reported for more than the TTL.
+  package func isSilentForTTL(_ cache: String) -> Bool { states.withLock { $0[cache]?.isSilentForTTL == true } }
 
   /// Runs until cancelled.
   func run() async {
@@ -85,6 +89,7 @@ package final class QuietKeeper: Sendable {
       if let warning = own.warning, wall < warning.firstLossAtMilliseconds + lossPause { return (since, false) }
       return (since, own.walkedAt.map { now - $0 >= pause } ?? true)
     }
+    noteSilence(of: cache, records, at: now)
     // While many entries go, a walk over all says little and would only delay them.
     guard let since, isDue, !decider.isBehind else { return }
     let warning = try await warning(cache, quietForMilliseconds: now - since)
@@ -100,6 +105,23 @@ package final class QuietKeeper: Sendable {
       return true
     }
     if mustLog, let warning { log(warning, cache.name) }
+  }
+
+  private func noteSilence(of cache: SidecarCache, _ records: CacheHearing, at now: Int64) {
+    let policy = cache.policy
+    let silentMilliseconds =
+      records.state(policy, at: now) == .silent ? now - (records.quietSinceMilliseconds ?? now) : 0
+    let hasEntries = context.caches.totals.withLock { $0.totals[cache.name]?.liveEntries ?? 0 } > 0
+    let isSilent = hasEntries && silentMilliseconds > policy.ttlMilliseconds
+    let isNews = isSilent && !isSilentForTTL(cache.name)
+    states.withLock { $0[cache.name]?.isSilentForTTL = isSilent }
+    guard isNews else { return }
+    let since = TimestampText.text(milliseconds: context.clock.wallMilliseconds() - silentMilliseconds)
+    logger.warning(
+      """
+      a cache has been silent for longer than its TTL, so none of its entries expires: if builds use it, repair the \
+      reporting of their hits
+      """, metadata: ["cache": "\(cache.name)", "silent-since": "\(since)"])
   }
 
   private func warning(_ cache: SidecarCache, quietForMilliseconds quiet: Int64) async throws -> Warning? {

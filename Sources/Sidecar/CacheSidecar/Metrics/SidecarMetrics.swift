@@ -54,6 +54,8 @@ package final class SidecarMetrics: Sendable {
     package var evictions: [String: [EvictionReason: UInt64]] = [:]
     package var scans: UInt64 = 0
     package var unreadableKeys: UInt64 = 0
+    /// The registrations with `idle` among the `hits` that were passed to other shares, by cache.
+    var passedAdoptions: [String: UInt64] = [:]
     package var isEvictor = false
     /// Renewals of entries that hit entries refer to, by outcome.
     package var touches: [String: UInt64] = [:]
@@ -81,6 +83,14 @@ package final class SidecarMetrics: Sendable {
 
   package func countHit(cache: String, hook: HookKind, outcome: String, _ count: UInt64 = 1) {
     values.withLock { $0.hits[HitLabels(cache: cache, hook: hook, outcome: outcome), default: 0] += count }
+  }
+
+  /// Counts the lines of a batch that go to other shares.
+  package func countPassed(_ count: Int, adoptionCount: Int, cache: String, outcome: String) {
+    values.withLock { values in
+      values.hits[HitLabels(cache: cache, hook: .batch, outcome: outcome), default: 0] += UInt64(count)
+      values.passedAdoptions[cache, default: 0] += UInt64(min(count, adoptionCount))
+    }
   }
 
   package func count(_ results: [EntryResult], cache: String, hook: HookKind) {

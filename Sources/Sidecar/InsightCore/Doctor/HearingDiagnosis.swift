@@ -76,10 +76,7 @@ struct HearingDiagnosis {
     if cache.hearing == .silent {
       return Finding(
         .note, cache.name, .hearing, "silent: the last report came \(ago)",
-        remedy: """
-          none of its entries expires until the next report; if the cache is in use, check why its access log does \
-          not arrive
-          """)
+        remedy: "none of its entries expires until the next report; \(adviceIfInUse)")
     }
     if cache.silenceMilliseconds == nil, cache.liveEntries > 0,
       heard > max(cache.ttlMilliseconds / Self.quietShare, Self.minQuietMilliseconds)
@@ -88,11 +85,7 @@ struct HearingDiagnosis {
       return Finding(
         .note, cache.name, .hearing,
         "the last report came \(ago): without another report the cache is empty in \(left)",
-        remedy: """
-          if the cache is in use, check why its access log does not arrive; silence=1d in its policy keeps the \
-          entries of a cache that is not used for a while
-          """
-      )
+        remedy: "\(adviceIfInUse); silence=1d in its policy keeps the entries of a cache that is not used for a while")
     }
     if let latest, latest.heardMilliseconds == heard {
       let key = latest.lines.latestKey.map { "\($0) was used" } ?? "an entry was used"
@@ -103,6 +96,11 @@ struct HearingDiagnosis {
     if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
     let place = isHere ? "by the HTTP API or a subscriber's keep" : origin(ofReportBefore: heard)
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
+  }
+
+  private var adviceIfInUse: String {
+    let hasLog = cache.hooks.contains { $0.kind != .folder }
+    return "if the cache is in use, check why " + (hasLog ? "its access log does not arrive" : "no hit is reported")
   }
 
   /// The origin of a report that was not a use at this sidecar.

@@ -23,12 +23,18 @@ package enum EntryRequest: Hashable, Sendable {
     }
   }
 
+  /// Whether it only says that a blob exists, and tells of no use.
+  package var isAdoption: Bool {
+    guard case .register(let registration) = self else { return false }
+    return registration.idleMilliseconds != nil && registration.lateUse == nil
+  }
+
   /// What this request does to the entry under the key's `KeyEncoding.twin`, if there is one. Nil unless it is a use.
   package var forTwin: EntryRequest? {
     switch self {
     case .hit, .read: .hit
     case .touch, .renew: self
-    case .register(let registration): registration.idleMilliseconds == nil || registration.lateUse != nil ? .renew : nil
+    case .register: isAdoption ? nil : .renew
     case .evict: nil
     }
   }

@@ -76,7 +76,8 @@ extension CheckupAPI {
       "leasehold_cache_heard_seconds", "Time since a use of the cache was last reported to a sidecar; NaN if none was.",
       cache.heardMilliseconds.map { Double($0) / 1_000 } ?? .nan)
     set(
-      "leasehold_cache_quiet", "1 while entries age although no use has been reported for half of the TTL.",
+      "leasehold_cache_quiet",
+      "1 while entries age although no use has been reported for half of the TTL, or while a silence lasts longer than the TTL.",
       isQuiet(cache.name) ? 1 : 0)
     set(
       "leasehold_cache_subscribers", "Number of subscribers that evictions of the cache wait for.",

@@ -98,6 +98,7 @@ package struct CheckupAPI: Sendable {
     }
     if store.problem == nil { await addTimes(of: &caches, bySubscriber: surveys) }
     if store.problem == nil, surveys { await addSurveys(of: &caches) }
+    let foreignKeys = store.problem == nil && surveys ? await foreignKeys() : []
     let running = clock.monotonicMilliseconds() - begunAtMilliseconds
     let (members, theirs) = await others
     let certificates = await certificates() + theirs + attachments.certificates
@@ -123,6 +124,7 @@ package struct CheckupAPI: Sendable {
     checkup.revocationFiles = revocationFiles
     checkup.refusedClients = refusedClients()
     checkup.sharedNames = sidecar.hub.sharedNames
+    checkup.foreignKeys = foreignKeys
     checkup.merge(checkupsOfOthers, askedMilliseconds: clock.monotonicMilliseconds() - askedAt)
     return checkup
   }
@@ -163,7 +165,7 @@ package struct CheckupAPI: Sendable {
   // MARK: One cache
 
   /// Whether entries are about to be lost because no use is reported.
-  func isQuiet(_ cache: String) -> Bool { sidecar.quiet.warning(of: cache) != nil }
+  func isQuiet(_ cache: String) -> Bool { sidecar.quiet.warning(of: cache) != nil || sidecar.quiet.isSilentForTTL(cache) }
 
   private func look(at cache: SidecarCache, _ statistics: [SubscriberStatistics]) -> Checkup.Cache {
     let policy = cache.policy
@@ -190,6 +192,7 @@ package struct CheckupAPI: Sendable {
     result.hasTemporaryRoots = sidecar.hub.hasTemporaryRoots(cache.name)
     result.settings = Checkup.Cache.sharedSettings(of: policy)
     result.hiddenSettings = cache.hiddenSettings
+    result.warnings = cache.policy.warnings
     result.actions = sidecar.actions.checkup(of: cache)
     return result
   }
@@ -234,6 +237,13 @@ package struct CheckupAPI: Sendable {
       subscriber.toldMilliseconds = last.map { sidecar.context.clock.monotonicMilliseconds() - $0.toldAtMilliseconds }
       return subscriber
     }
+  }
+
+  /// Empty if the store fails, which has a finding of its own.
+  private func foreignKeys() async -> [String] {
+    let context = sidecar.context
+    let keys = await within(storePatience) { (try? await context.foreignValues.keys(in: context.store)) ?? [] }
+    return (keys ?? []).map { $0.text ?? "\($0)" }
   }
 
   private func addSurveys(of caches: inout [Checkup.Cache]) async {

@@ -9,6 +9,8 @@ final class Year {
     var description: String
     var store = YearSite.Store.node
     var followsLog = false
+    /// A server registers its blobs every hour, also during holidays.
+    var registersHourly = false
     var highBytes: Int64?
     var diskBytes: Int64?
     var quotaBytes: Int64?
@@ -61,6 +63,7 @@ final class Year {
       await site.look()
       if happens(every: 120) { try await restart() }
       try await clean()
+      if setup.registersHourly { try await register() }
       let hasReports = try await build()
       try await pass(Self.minute)
       if hasReports { model.reported() }
@@ -91,6 +94,14 @@ final class Year {
     }
     try await report(Set(read).sorted() + written)
     return true
+  }
+
+  private func register() async throws {
+    let adoption = EntryRequest.register(EntryRegistration(sizeBytes: YearModel.fileBytes, idleMilliseconds: 0))
+    let requests = model.files.keys.prefix(3).map { (key: $0, request: adoption) }
+    for result in await site.evictor.perform(requests, in: site.evictor.caches["c"]!, hook: .batch) {
+      try model.require([.known, .evicting].contains(try result.get()), "a registration gets \(result)")
+    }
   }
 
   private func report(_ keys: [Bytes]) async throws {

@@ -13,6 +13,7 @@ import Testing
     .init(description: "a size limit", highBytes: 120_000),
     .init(description: "a small disk", diskBytes: 160_000),
     .init(description: "a small quota", quotaBytes: 150_000),
+    .init(description: "a server that registers its blobs", registersHourly: true),
   ]
 
   private static let days: Int64 = ShortForm.choose(30, otherwise: 365)
