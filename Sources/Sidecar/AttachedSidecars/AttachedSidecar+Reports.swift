@@ -23,6 +23,7 @@ extension AttachedSidecar {
 
   /// What a request takes in a message, apart from its key.
   private static let requestBytes = 32
+  private static let maxCoalescedKeys = 4_096
 
   /// Returns true when the hit was coalesced; `completion` is then not called. Otherwise `completion` gets the outcome,
   /// on any thread.
@@ -30,7 +31,9 @@ extension AttachedSidecar {
     -> Bool
   {
     switch cache.admitHit(KeyMark(key), tellsSize: false, at: clock.monotonicMilliseconds(), completion: completion) {
-    case .coalesced: return true
+    case .coalesced:
+      if cache.isRankedByMember { noteCoalesced([key], in: cache) }
+      return true
     case .joined: return false
     case .mustRenew:
       send([Report(key: key, request: .hit)], of: cache, hook: hook)
@@ -58,6 +61,8 @@ extension AttachedSidecar {
     let now = clock.monotonicMilliseconds()
     var reports: [Report] = []
     var coalescedCount = 0
+    let isRankedByMember = cache.isRankedByMember
+    var coalescedKeys: [Bytes] = []
     for (place, (key, request)) in requests.enumerated() {
       let tellsSize = if case .read = request { true } else { false }
       guard tellsSize || request == .hit else {
@@ -65,17 +70,42 @@ extension AttachedSidecar {
         continue
       }
       switch cache.admitHit(KeyMark(key), tellsSize: tellsSize, at: now, completion: { { collector.set(place, $0) } }) {
-      case .coalesced: coalescedCount += 1
+      case .coalesced:
+        coalescedCount += 1
+        if isRankedByMember { coalescedKeys.append(key) }
       case .joined: break
       case .mustRenew: reports.append(Report(key: key, request: request))
       }
     }
+    if isRankedByMember { noteCoalesced(coalescedKeys, in: cache) }
     send(reports, of: cache, hook: hook)
     collector.setCoalesced(coalescedCount)
   }
 
-  /// A report that goes to the member in another way counts too.
-  package func noteUse(of cache: String) { state.withLock { $0.seen[cache, default: Seen()].hasUses = true } }
+  /// A report that goes to the member in another way counts too. It may exceed a limit, so the earlier hits go first.
+  package func noteUse(of cache: String) {
+    state.withLock { $0.seen[cache, default: Seen()].hasUses = true }
+    if let cache = caches[cache] { passCoalescedHits(of: cache) }
+  }
+
+  private func noteCoalesced(_ keys: [Bytes], in cache: SidecarCache) {
+    let count = state.withLock { state in
+      state.coalescedKeys[cache.name, default: []].formUnion(keys)
+      return state.coalescedKeys[cache.name]?.count ?? 0
+    }
+    if count >= Self.maxCoalescedKeys { passCoalescedHits(of: cache) }
+  }
+
+  /// Tells the member of hits that have had their answers. A failure costs only their rank, and the link logs it.
+  func passCoalescedHits(of cache: SidecarCache) {
+    let keys = state.withLock { state in
+      let keys = state.coalescedKeys.removeValue(forKey: cache.name) ?? []
+      // The member counts these itself, so the next beat leaves them out.
+      state.seen[cache.name, default: Seen()].coalescedCount += UInt64(keys.count)
+      return keys
+    }
+    send(keys.sorted().map { Report(key: $0, request: .renew) { _ in } }, of: cache, hook: .attached)
+  }
 
   private func send(_ reports: [Report], of cache: SidecarCache, hook: HookKind) {
     var rest = reports[...]
@@ -137,6 +167,11 @@ extension AttachedSidecar {
       }
     }
   }
+}
+
+extension SidecarCache {
+  /// Without a root here, the member chooses what goes for space. It needs the hits within their window too.
+  fileprivate var isRankedByMember: Bool { hasLimitOnSpace && janitor == nil }
 }
 
 extension Downlink.Outcome {

@@ -27,7 +27,7 @@ package final class AttachedSidecar: HookTarget {
     var hasUses = false
     /// Since the last beat.
     var lookups = Lookups()
-    /// The cache's count at the last beat.
+    /// The part of the cache's count that the member knows of.
     var coalescedCount: UInt64 = 0
     var liveBytes: Int64 = 0
   }
@@ -41,6 +41,8 @@ package final class AttachedSidecar: HookTarget {
     /// Counts the member's messages. They stand for revisions, because a later message knows better.
     var revision: Int64 = 0
     var seen: [String: Seen] = [:]
+    /// The keys whose coalesced hits the member has yet to learn of, by cache.
+    var coalescedKeys: [String: Set<Bytes>] = [:]
     /// The caches that only the sidecar's own files have told of.
     var onlyRemembered: Set<String> = []
     /// As the present session has been told.
@@ -136,6 +138,7 @@ package final class AttachedSidecar: HookTarget {
     case .forget(let cache, let key?):
       caches[cache]?.forget(key, revision: nextRevision(), at: clock.monotonicMilliseconds())
     case .beat(let liveBytes):
+      for cache in caches.values { passCoalescedHits(of: cache) }
       send(.beat(news(liveBytes: liveBytes)))
       tellCondition(by: send)
     case .members(let urls): memberChange.yield(urls)
@@ -200,10 +203,11 @@ package final class AttachedSidecar: HookTarget {
   private func news(liveBytes: [String: Int64]) -> [Uplink.CacheNews] {
     caches.values.sorted { $0.name < $1.name }.map { cache in
       cache.forgetOld(at: clock.monotonicMilliseconds())
-      let coalescedCount = cache.coalescedCount
+      let ownCount = cache.coalescedCount
       var news = Uplink.CacheNews(cache: cache.name)
       state.withLock { state in
         let seen = state.seen[cache.name] ?? Seen()
+        let coalescedCount = max(ownCount, seen.coalescedCount)
         news.isInUse = seen.hasUses
         news.lookups = seen.lookups
         news.coalescedCount = coalescedCount - seen.coalescedCount

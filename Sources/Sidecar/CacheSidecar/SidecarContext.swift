@@ -10,8 +10,11 @@ package final class SidecarContext: Sendable {
   let leaseNumbers: LeaseNumbers
   let metrics = SidecarMetrics()
   package let caches: CacheTable
+  package let foreignValues = ForeignValues()
   /// Set by `FormatKeeper`: see `EntryPlanner.storesUse`.
   let hasPresentFormat = Atomic(false)
+  /// Asks the other members of the cluster about a cache.
+  package let hitsElsewhere = Mutex<(@Sendable (String) async -> CoalescedHits)?>(nil)
 
   init(store: any SidecarStore, clock: SidecarClock, policies: [CachePolicy]) {
     self.store = store

@@ -113,6 +113,7 @@ package final class SidecarCache: Sendable {
   var usage: DiskUsage { janitor?.usage.withLock { $0 } ?? DiskUsage() }
   package var rules: CacheRules { currentRules.withLock { $0 } }
   package var policy: CachePolicy { currentRules.withLock { $0.policy } }
+  package var hasLimitOnSpace: Bool { currentRules.withLock { $0.policy.hasLimitOnSpace } }
   /// Counts the policies that have been in force. A lease is remembered only if this number is still the one from
   /// before the entry was read. Otherwise hits on a hot key would go on renewing by an old policy.
   package var policyNumber: Int { policyCount.load(ordering: .acquiring) }
@@ -266,6 +267,12 @@ package final class SidecarCache: Sendable {
   private func ownHit(of key: Bytes) -> Int64? {
     let mark = KeyMark(key)
     return shard(mark).state.withLock { $0.coalescer.lastHit(mark) }
+  }
+
+  /// The last coalesced hit of each key.
+  package var coalescedHits: [CoalescedHits.Hit] {
+    let now = clock.monotonicMilliseconds()
+    return shards.flatMap { $0.state.withLock { $0.coalescer.hits(at: now) } }
   }
 
   /// The number of hits that were coalesced since the start, over all hooks.

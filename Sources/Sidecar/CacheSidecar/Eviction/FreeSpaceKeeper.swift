@@ -71,7 +71,7 @@ final class FreeSpaceKeeper: Sendable {
     var selection = SpaceSelection(shortage, rules: caches.mapValues(\.rules), usages: usages)
     var live = EntryAmount()
     for cache in caches.values {
-      try await context.walk(cache, context.aging(of: cache)) { entry in
+      try await context.walkByUse(cache) { entry in
         selection.add(entry, of: cache.name)
         live.add(entry.record)
       }

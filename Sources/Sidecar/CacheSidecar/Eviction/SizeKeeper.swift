@@ -107,7 +107,13 @@ final class SizeKeeper: Sendable {
   ) async throws(SidecarStoreError) -> Int64 {
     var selection = SpaceSelection(
       expectedBytes: expectedBytes, marks: marks, rules: cache.rules, usage: cache.usage)
-    try await context.walk(cache, context.aging(of: cache)) { selection.add($0) }
+    if expectedBytes > marks.highBytes {
+      try await context.walkByUse(cache) { selection.add($0) }
+    } else {
+      try await context.walk(cache, context.aging(of: cache)) { selection.add($0) }
+      // This was meant as a count, and lacks the order of use. The caller looks again.
+      if selection.liveBytes > marks.highBytes { return selection.liveBytes }
+    }
     let bytes = selection.liveBytes
     let extraBytes = selection.extraBytes
     let plan = selection.plan()

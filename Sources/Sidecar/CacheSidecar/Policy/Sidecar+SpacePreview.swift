@@ -24,7 +24,7 @@ extension Sidecar {
     }
     guard !selections.isEmpty else { return EntryAmount() }
     var all = EntryAmount()
-    try await context.walk(cache, context.aging(of: cache), isPatient: true) { entry in
+    try await context.walkByUse(cache, isPatient: true) { entry in
       all.add(entry.record)
       for place in selections.indices { selections[place].selection.add(entry, of: cache.name) }
     }

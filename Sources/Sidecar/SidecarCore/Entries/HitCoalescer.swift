@@ -158,6 +158,8 @@ package struct HitCoalescer: Sendable {
   /// The time of the last coalesced hit, for as long as its renewal is remembered.
   package func lastHit(_ key: KeyMark) -> Int64? { current.lastHit(key) ?? previous.lastHit(key) }
 
+  package func hits(at now: Int64) -> [CoalescedHits.Hit] { current.hits(at: now) + previous.hits(at: now) }
+
   /// Forgets old renewals. Each hit does so, too.
   package mutating func forgetOld(at now: Int64) { rotateIfDue(at: now) }
 

@@ -4,7 +4,8 @@ import Primitives
 /// part depends on a secret of this process, so nobody can choose such keys.
 package struct KeyMark: Hashable, Sendable {
   private let tag: UInt64
-  private let check: UInt32
+  /// The same in every process.
+  let check: UInt32
 
   package init(_ key: Bytes) {
     tag = UInt64(bitPattern: Int64(key.hashValue))

@@ -68,6 +68,11 @@ package struct RenewalTable: Sendable {
   /// The time of the last hit that the known renewal has covered; nil if there was none.
   func lastHit(_ key: KeyMark) -> Int64? { slot(of: key).flatMap { slots[$0].lastHit } }
 
+  /// The last hit of each key that has one.
+  func hits(at now: Int64) -> [CoalescedHits.Hit] {
+    (0..<slots.count).compactMap { slot in slots[slot].lastHit.map { (slots[slot].key.check, now - $0) } }
+  }
+
   package mutating func remove(_ key: KeyMark) {
     guard let slot = slot(of: key) else { return }
     index.remove(slot, hash: key.indexHash)

@@ -187,10 +187,6 @@ package struct AttachedAPI: Sendable {
 
   /// Returns false if the member has to answer.
   private func hits(_ cache: SidecarCache, _ request: HTTPRequest, _ responder: any HTTPResponder) -> Bool {
-    // Without a root here, the member chooses what goes for space. It needs the order of the hits within their window too.
-    let policy = cache.policy
-    let hasLimit = policy.size != nil || policy.freeSpace != nil || policy.freeInodes != nil
-    if hasLimit, cache.janitor == nil, !sidecar.isCutOff { return false }
     guard var batch = try? KeyBatch(.hits, in: request, for: cache) else { return false }
     if batch.hasDots, cache.janitor != nil { batch.removeDots() }
     let requests = batch.requests

@@ -17,7 +17,7 @@ package struct OtherMembers: Sendable {
     /// A cache, the first and the last sequence number, and a prefix in base64 follow it.
     case causes
     /// The name of a cache follows it.
-    case ages
+    case ages, hits
     /// The ID of a pipeline follows it.
     case waiting
   }
@@ -25,7 +25,7 @@ package struct OtherMembers: Sendable {
   /// Longer than a member's checkup waits for a store without a quorum.
   private static let checkupPatience = Duration.seconds(3)
   private static let patience = Duration.seconds(2)
-  /// A cancel waits for this answer.
+  /// A cancel or a limit on space waits for this answer.
   private static let waitingPatience = Duration.milliseconds(500)
 
   private let ask: Ask
@@ -86,6 +86,11 @@ package struct OtherMembers: Sendable {
     await ask("\(Topic.ages) \(cache)", Self.patience).compactMapValues { try? InsightRecord(decoding: $0).ages }
   }
 
+  package func coalescedHits(of cache: String) async -> CoalescedHits {
+    let answers = await ask("\(Topic.hits) \(cache)", Self.waitingPatience)
+    return answers.values.compactMap { try? CoalescedHits(decoding: $0) }.reduce(into: CoalescedHits()) { $0.add($1) }
+  }
+
   /// One number for each member that knows the question.
   func waitingCallCounts(of pipeline: String) async -> [Int] {
     let answers = await ask("\(Topic.waiting) \(pipeline)", Self.waitingPatience)
@@ -112,6 +117,7 @@ package struct OtherMembers: Sendable {
       var record = InsightRecord(at: 0)
       record.ages = AdviceAPI.presentAges(of: cache)
       return record.encoded()
+    case .hits?: return CoalescedHits.encoded(words.last.flatMap { sidecar.caches[$0] }?.coalescedHits ?? [])
     case .waiting?:
       let id = String(decoding: question.utf8.dropFirst("\(Topic.waiting) ".utf8.count), as: UTF8.self)
       return Array(String(sidecar.pipelines.waitingCallCount(of: id)).utf8)

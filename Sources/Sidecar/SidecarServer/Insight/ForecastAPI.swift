@@ -60,7 +60,7 @@ struct ForecastAPI: Sendable {
     guard let marks = rules.policy.ownSize, left > marks.highBytes else { return victims }
     let gone = Set(victims.map(\.key))
     var selection = SpaceSelection(expectedBytes: left, marks: marks, rules: rules)
-    try await context.walk(cache, aging) { entry in
+    try await context.walkByUse(cache) { entry in
       var then = entry
       then.idleMilliseconds += within
       if !gone.contains(entry.key) { selection.add(then) }
