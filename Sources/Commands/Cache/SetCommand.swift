@@ -78,7 +78,7 @@ struct SetCommand: AsyncParsableCommand {
 
   private func tellMatches(of setting: String, in cache: JSONValue) async throws {
     let (name, value) = Self.sides(of: setting)
-    if let warning = CachePolicy.warning(about: name, value) { Console.warn(warning) }
+    for warning in CachePolicy.warnings(about: name, value) { Console.warn(warning) }
     if value.isEmpty, cache["overrides"]?[name] == nil {
       Console.warn("\(setting) changes nothing: it restores the configured value, which is in force already")
     }

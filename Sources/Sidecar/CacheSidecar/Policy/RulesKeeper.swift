@@ -33,6 +33,7 @@ package final class RulesKeeper: Sendable {
   /// Rules change only under this lock: two loads must not mix an old configured policy with newer rules.
   private let ownChanges = Mutex(OwnChanges())
   private let isWatching = Atomic(false)
+  private let loggedWarnings = Mutex<[String: [String]]>([:])
 
   private static let maxRounds = 16
 
@@ -50,7 +51,18 @@ package final class RulesKeeper: Sendable {
     let found = try await context.store.all(.prefix(context.layout.allRules))
     let hasChanged = try ownChanges.withLock { own throws(SidecarStoreError) in try apply(found.records, &own) }
     if hasChanged { roster.takePolicies() }
+    logNewWarnings()
     return found.revision
+  }
+
+  private func logNewWarnings() {
+    for (name, cache) in context.caches {
+      let warnings = cache.policy.warnings
+      let logged = loggedWarnings.withLock { $0.updateValue(warnings, forKey: name) } ?? []
+      for warning in warnings where !logged.contains(warning) {
+        logger.warning("\(warning)", metadata: ["cache": "\(name)"])
+      }
+    }
   }
 
   /// Returns whether a policy has changed.

@@ -86,6 +86,7 @@ extension Checkup.Cache {
     hasTemporaryRoots = value["temporary_roots"] == .bool(true)
     settings = value.textsByName("settings")
     hiddenSettings = value.textsByName("hidden_settings")
+    warnings = value.texts("warnings")
     lackingMembers = value.texts("lacking_members")
     disagreements = value.elements("disagreements").map(Checkup.Disagreement.init(json:))
     actions = value["actions"].map { value in

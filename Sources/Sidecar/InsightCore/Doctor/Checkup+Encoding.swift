@@ -112,6 +112,7 @@ extension Checkup.Cache {
     if hasTemporaryRoots { writer.member("temporary_roots", true) }
     writer.member("settings", texts: settings)
     writer.member("hidden_settings", texts: hiddenSettings)
+    if !warnings.isEmpty { writer.member("warnings", texts: warnings) }
     writer.member("lacking_members", texts: lackingMembers)
     writer.array("disagreements") { writer in for one in disagreements { writer.object { one.encode(into: &$0) } } }
     guard let actions else { return }

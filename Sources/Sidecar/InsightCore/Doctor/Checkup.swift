@@ -118,6 +118,8 @@ package struct Checkup: Hashable, Sendable {
     package var settings: [String: String] = [:]
     /// The configured values that an override hides.
     package var hiddenSettings: [String: String] = [:]
+    /// See `CachePolicy.warnings`.
+    package var warnings: [String] = []
     package var disagreements: [Disagreement] = []
     /// The members whose sidecars do not have this cache.
     package var lackingMembers: [String] = []
@@ -256,6 +258,8 @@ package struct Checkup: Hashable, Sendable {
   package var listeners = Listeners()
   /// The subscribers' names that programs take from each other, each with the machines at which that happens.
   package var sharedNames: [String: String] = [:]
+  /// Keys of the store whose values the sidecar cannot read.
+  package var foreignKeys: [String] = []
 
   package static let enoughDatagrams = 128
 

@@ -69,6 +69,10 @@ package struct Diagnosis: Hashable, Sendable {
     for cache in checkup.caches.sorted(by: { $0.name < $1.name }) {
       findings += cache.disagreementFindings
       findings += Finding.overrides(hiding: cache.hiddenSettings, in: cache.name)
+      findings += cache.warnings.map {
+        Finding(
+          .note, cache.name, .config, $0, remedy: "correct that setting in the config file, or with `leasehold set`")
+      }
       findings += HearingDiagnosis(checkup: checkup, cache: cache).findings
       if let actions = cache.actions { findings.append(Self.actions(actions, of: cache.name)) }
       findings += JanitorDiagnosis(checkup: checkup, cache: cache).findings
@@ -87,6 +91,7 @@ package struct Diagnosis: Hashable, Sendable {
     if let difference = checkup.configDifference { findings.append(difference.finding()) }
     findings += checkup.sharedNames.sorted { $0.key < $1.key }.map(Self.sharedName)
     findings.append(Self.store(checkup.store))
+    findings += checkup.foreignKeys.map(Self.foreignValue)
     findings += checkup.store.disks.compactMap { Self.fillingDisk($0) }
     findings += ClusterDiagnosis.findings(checkup.members, hasQuorum: checkup.store.problem == nil)
     findings += FleetDiagnosis(checkup: checkup).findings
@@ -160,6 +165,13 @@ package struct Diagnosis: Hashable, Sendable {
     return Finding(
       .fault(.sharedName), .janitor, "several programs subscribe as \(name) in turns (at \(machines))",
       remedy: "each event reaches only one of them, so the blobs of the others stay: \(change)")
+  }
+
+  private static func foreignValue(at key: String) -> Finding {
+    let quoted = key.replacing("'", with: #"'\''"#)
+    return Finding(
+      .fault(.foreignValue), .store, "the value of the key \(key) cannot be read, so the sidecar passes over it",
+      remedy: "unless a later release has written it, run `etcdctl del '\(quoted)'`; the sidecar never overwrites it")
   }
 
   private static var widerAPI: Finding {

@@ -3,6 +3,12 @@ import Primitives
 extension CachePolicy {
   package static let knownSettings = table.map(\.name)
 
+  /// The defaults that the table gives in words, such as `off`. Each means the same as leaving its setting out.
+  static let defaultsInWords: [String: String] = table.reduce(into: [:]) { words, setting in
+    let isValue = setting.kind.contains("|") || setting.standard.first?.isNumber == true
+    if !isValue { words[setting.name] = setting.standard }
+  }
+
   package static let table: [CacheSetting] = [
     .init(
       "ttl", "duration", "7d", "An entry is evicted when it has been unused for this long. The range is 1s to 3650d."),

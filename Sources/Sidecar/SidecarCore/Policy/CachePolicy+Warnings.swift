@@ -11,18 +11,26 @@ extension CachePolicy {
     return "size=\(text) has no unit, so it means \(bytes) bytes; if that is not meant, write \(bytes)MB or \(bytes)GB"
   }
 
-  /// Says so if a prefix in the value of `rules` has a star. Rules that cannot be read have a fault instead.
-  private static func warning(aboutRules text: String) -> String? {
+  /// Names the rules that cannot apply as they seem to be meant. Rules that cannot be read have a fault instead.
+  private static func warnings(aboutRules text: String) -> [String] {
     let prefixes = (try? PrefixRule.parse(text, cache: ""))?.map(\.prefix) ?? []
-    guard let starred = prefixes.first(where: { $0.array.contains(UInt8(ascii: "*")) }) else { return nil }
-    return "the rule for \(starred) covers only keys that have this star: a rule's prefix needs none"
-  }
-
-  package static func warning(about name: String, _ value: String) -> String? {
-    switch name {
-    case "size": warning(aboutSize: value)
-    case "rules": warning(aboutRules: value)
-    default: nil
+    return prefixes.enumerated().compactMap { place, prefix in
+      if let wider = prefixes[..<place].first(where: prefix.hasPrefix) {
+        let remedy = wider == prefix ? "keep only one of them" : "put the rule with the longer prefix first"
+        return "the rule for \(prefix) never applies, because the rule for \"\(wider)\" stands before it: \(remedy)"
+      }
+      guard prefix.array.contains(UInt8(ascii: "*")) else { return nil }
+      return "the rule for \(prefix) covers only keys that have this star: a rule's prefix needs none"
     }
   }
+
+  package static func warnings(about name: String, _ value: String) -> [String] {
+    switch name {
+    case "size": [warning(aboutSize: value)].compactMap(\.self)
+    case "rules": warnings(aboutRules: value)
+    default: []
+    }
+  }
+
+  package var warnings: [String] { given.sorted { $0.key < $1.key }.flatMap { Self.warnings(about: $0.key, $0.value) } }
 }

@@ -98,6 +98,7 @@ package struct CachePolicy: Hashable, Sendable {
         throw CachePolicyError(cache: name, field: key, detail: "given twice; keep only one")
       }
     }
+    given = given.filter { Self.defaultsInWords[$0.key] != $0.value }
     self.name = name
     self.given = given
     ttlMilliseconds = try Self.parseTTL(given["ttl"], cache: name)

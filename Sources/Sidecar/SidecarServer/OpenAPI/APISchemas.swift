@@ -103,7 +103,7 @@ enum APISchemas {
         "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b counted:b live:i hooks:[Hook "
           + "told:n? heard:n? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
           + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts keeps_without_file:b? temporary_roots:b? settings:m "
-          + "hidden_settings:m? lacking_members:[s disagreements:[Disagreement")
+          + "hidden_settings:m? warnings:[s? lacking_members:[s disagreements:[Disagreement")
     ),
     (
       "FolderFacts",
@@ -151,7 +151,8 @@ enum APISchemas {
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
           + "stray_lines:Lines short_queue:i? image:b? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? name:s? "
-          + "attached:[Attached shared_names:m? revocation_lists:[RevocationList refused_clients:[RefusedClient")
+          + "attached:[Attached shared_names:m? foreign_keys:[s? revocation_lists:[RevocationList refused_clients:[RefusedClient"
+      )
     ),
     (
       "Finding",
