@@ -3,6 +3,7 @@
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import time
@@ -213,6 +214,21 @@ class Parked(Site):
         self.server.stop()
         self.server.start()
         return self.subscribe()
+
+    @fault("foreign-value", "/leasehold/r/c/x cannot be read")
+    def test_another_program_has_written_a_record(self):
+        self.begin()
+        self.hit("used")
+        for key in ("x", "idle"):
+            self.evict(key)
+        self.server.etcdctl("put", "/leasehold/r/c/x", "hello")
+        self.subscribe()
+        self.hit("x", "new")
+        self.assertEqual(200, self.server.call("POST", "/v1/caches/c/entries", [{"key": "x", "idle": 0}, "x", "newer"])[0])
+        wait_until(lambda: set(self.server.entries("c")) == {"used", "new", "newer"}, "the end of the other eviction")
+        remedy = yield
+        self.assertEqual("hello\n", self.server.etcdctl("get", "--print-value-only", "/leasehold/r/c/x").stdout)
+        self.server.etcdctl(*shlex.split(re.search("`etcdctl (.*?)`", remedy)[1]))
 
     @fault("parked-evictions", SAYS, alert="SubscriberParked")
     def test_a_subscriber_has_hung(self):

@@ -64,7 +64,7 @@ extension AcknowledgementCommitter {
     let names = settling.openEntries
     let entries =
       settling.needsMarkers
-      ? try await context.store.entries(names)
+      ? try await context.store.readable(names)
       : try await context.store.entriesWithoutMarkers(names)
     var changes = settling.plan(entries)
     if hasConflicts, waits { changes = settling.admit(try await release(changes)) }
@@ -108,7 +108,7 @@ extension AcknowledgementCommitter {
     }
     for _ in 0..<Self.maxRounds {
       let policyNumber = cache.policyNumber
-      let stored = try await context.store.entries([entry])[0]
+      let stored = try await context.store.readable([entry])[0]
       let plan = try await context.planner(of: cache).planKeep(
         stored, sequence: sequence, ttlMilliseconds: ttlMilliseconds, newLease: context.leaseNumbers.next(),
         hasLivingRefs: try await hasLivingRefs(afterAcknowledgementOf: stored))
@@ -130,7 +130,7 @@ extension AcknowledgementCommitter {
 
   private func hasLivingRefs(afterAcknowledgementOf stored: StoredEntry) async throws(SidecarStoreError) -> Bool {
     guard let record = stored.record, record.acknowledged, !record.refs.isEmpty else { return false }
-    let needed = try await context.store.entries(record.refs.map { EntryName(cache: stored.entry.cache, key: $0) })
+    let needed = try await context.store.readable(record.refs.map { EntryName(cache: stored.entry.cache, key: $0) })
     return needed.allSatisfy { $0.record?.state == .live }
   }
 

@@ -159,7 +159,7 @@ package final class Confirmations: Sendable {
   }
 
   private func views(named ids: [String], onlyOpen: Bool) async throws(SidecarStoreError) -> [View] {
-    try await views(of: try await read(ids)).filter { !onlyOpen || $0.record.state == .open }
+    try await views(of: try await read(ids, skipsForeign: true)).filter { !onlyOpen || $0.record.state == .open }
   }
 
   private func views(of stored: [StoredConfirmation]) async throws(SidecarStoreError) -> [View] {
@@ -179,7 +179,8 @@ package final class Confirmations: Sendable {
     }
   }
 
-  private func read(_ ids: [String]) async throws(SidecarStoreError) -> [StoredConfirmation] {
+  private func read(_ ids: [String], skipsForeign: Bool = false) async throws(SidecarStoreError) -> [StoredConfirmation]
+  {
     let pairs = ids.flatMap { [context.layout.confirmation($0), context.layout.confirmationMarker($0)] }
     let extras = ids.flatMap { [context.layout.confirmationTerms($0), context.layout.decisionDetails($0)] }
     let records = try await context.store.get(pairs + extras)
@@ -191,7 +192,8 @@ package final class Confirmations: Sendable {
             id, record: records[2 * index], marker: records[2 * index + 1], terms: records[pairs.count + 2 * index],
             details: records[pairs.count + 2 * index + 1]))
       } catch {
-        throw Self.unreadable(id, error)
+        if let record = records[2 * index] { context.foreignValues.note(record) }
+        if !skipsForeign { throw Self.unreadable(id, error) }
       }
     }
     return stored
@@ -233,7 +235,7 @@ package final class Confirmations: Sendable {
     }
     var remaining: [String: Int64] = [:]
     for page in ids.sorted().parts(of: Self.scanPage) {
-      for stored in try await read(Array(page)) { remaining[stored.id] = try await tend(stored) }
+      for stored in try await read(Array(page), skipsForeign: true) { remaining[stored.id] = try await tend(stored) }
     }
     return (records.revision, remaining)
   }

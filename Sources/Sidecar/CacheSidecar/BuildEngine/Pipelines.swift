@@ -81,7 +81,7 @@ package final class Pipelines: Sendable {
     after: String?, limit: Int
   ) async throws(SidecarStoreError) -> (pipelines: [Cancelled], next: String?) {
     let page = try await context.store.page(below: context.layout.allCancels, after: after, limit: limit)
-    return (try cancelled(in: page.items.map(\.record)), page.next)
+    return (cancelled(in: page.items.map(\.record)), page.next)
   }
 
   /// The pipelines that were cancelled last, the newest first.
@@ -89,14 +89,14 @@ package final class Pipelines: Sendable {
     var query = RangeQuery(.prefix(context.layout.allCancels), limit: Int64(limit))
     query.sortTarget = .create
     query.sortOrder = .descend
-    return try cancelled(in: try await context.store.range(query).records)
+    return cancelled(in: try await context.store.range(query).records)
   }
 
-  private func cancelled(in records: [KeyRecord]) throws(SidecarStoreError) -> [Cancelled] {
+  private func cancelled(in records: [KeyRecord]) -> [Cancelled] {
     var pipelines: [Cancelled] = []
     for record in records {
       guard let id = record.name(behind: context.layout.allCancels) else { continue }
-      pipelines.append((id, try PipelineCancels.cancel(in: record)))
+      do { pipelines.append((id, try PipelineCancels.cancel(in: record))) } catch { context.foreignValues.note(record) }
     }
     return pipelines
   }

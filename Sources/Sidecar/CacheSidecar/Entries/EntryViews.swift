@@ -100,7 +100,7 @@ extension Sidecar {
         }
         looked += 1
         start = record.key.successor
-        if let name = context.layout.entry(of: record.key), Self.matches(record, query) { found.append(name) }
+        if let name = context.layout.entry(of: record.key), matches(record, query) { found.append(name) }
       }
       guard page.more, let last = page.records.last else {
         return EntryPage(entries: try await read(found, in: cache), next: nil)
@@ -113,10 +113,11 @@ extension Sidecar {
     return EntryPage(entries: try await read(found, in: cache), next: nil)
   }
 
-  /// A record that cannot be decoded matches, so that the read that follows reports it.
-  private static func matches(_ record: KeyRecord, _ query: EntryListQuery) -> Bool {
-    if query.state == nil, query.labels.isEmpty { return true }
-    guard let entry = try? EntryRecord(decoding: record.value) else { return true }
+  private func matches(_ record: KeyRecord, _ query: EntryListQuery) -> Bool {
+    guard let entry = try? EntryRecord(decoding: record.value) else {
+      context.foreignValues.note(record)
+      return false
+    }
     if let state = query.state, (entry.state == .live) != (state == .live) { return false }
     return query.labels.allSatisfy { label in
       entry.labels[label.name].map { label.value == nil || label.value == $0 } ?? false
@@ -124,7 +125,7 @@ extension Sidecar {
   }
 
   private func read(_ names: [EntryName], in cache: SidecarCache) async throws(SidecarStoreError) -> [EntryView] {
-    try await views(of: try await context.store.entries(names), in: cache)
+    try await views(of: try await context.store.readable(names), in: cache)
   }
 
   private func views(

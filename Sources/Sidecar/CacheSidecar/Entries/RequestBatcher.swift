@@ -214,7 +214,9 @@ package final class RequestBatcher: Sendable {
             aging.date(&stored)
           }
           plan(work, stored, by: planner, at: steady, into: &plans)
-        case .failure(let error): finish(work, .failure(error))
+        case .failure(let error) where work.hook == .http: finish(work, .failure(error))
+        // The record cannot be decoded. A failure would make the sender repeat its whole batch for ever.
+        case .failure: finish(work, .success(work.request.isAdoption ? .known : .unknown))
         }
       }
     } catch {

@@ -32,9 +32,12 @@ extension SidecarContext {
     var (live, others): ([(EntryName, EntryRecord)], [(Bytes, EntryRecord)]) = ([], [])
     var leases: [MarkerLease] = []
     for stored in records {
-      guard let entry = layout.entry(of: stored.key), let (record, marker) = try? EntryRecord.decode(stored.value),
-        share?.owns(entry.key) != false
-      else { continue }
+      guard let entry = layout.entry(of: stored.key), let (record, marker) = try? EntryRecord.decode(stored.value)
+      else {
+        foreignValues.note(stored)
+        continue
+      }
+      guard share?.owns(entry.key) != false else { continue }
       guard record.state == .live else {
         others.append((entry.key, record))
         continue

@@ -237,7 +237,9 @@ final class Evictor: Sendable {
         metadata: ["cache": "\(cache)", "share": "\(shares[cache]?.text ?? "")", "entries": "\(count)"])
     }
     for (key, reason) in scan.unreadable {
-      logger.error("evictor: cannot read the record", metadata: ["key": "\(key)", "reason": "\(reason)"])
+      logger.error(
+        "evictor: cannot read the record; unless a later release has written it, delete it with `etcdctl del`",
+        metadata: ["key": "\(key)", "reason": "\(reason)"])
     }
     unclaimed.note(scan.totals)
     context.metrics.countScan(unreadable: scan.unreadable.count)

@@ -30,13 +30,11 @@ package final class SharedReads: Sendable {
           if try await store.evictionsStand(evictions, at: known) { return known }
         }
         let records = try await store.get(evictions.map { store.layout.record($0.entry) })
-        return try records.indices.map { place throws(SidecarStoreError) in
+        return records.indices.map { place in
           if records[place]?.modRevision == known[place] { return known[place] }
           let (sequence, name) = evictions[place]
-          let stored = Result(name) { () throws(DecodingFailure) in
-            try StoredEntry(name, record: records[place], marker: nil)
-          }
-          return try stored.get().evictionRevision(as: sequence)
+          // A foreign value in place of the record must not hold up the other evictions.
+          return (try? StoredEntry(name, record: records[place], marker: nil))?.evictionRevision(as: sequence)
         }
       })
     }

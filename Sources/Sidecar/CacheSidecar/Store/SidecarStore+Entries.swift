@@ -20,11 +20,11 @@ extension SidecarStore {
     return entries
   }
 
-  /// Reads entries without their markers, which EVICTING entries do not have. Fails if a record cannot be decoded.
+  /// Reads entries without their markers, which EVICTING entries do not have. Marks those that cannot be decoded.
   func entriesWithoutMarkers(_ names: [EntryName]) async throws(SidecarStoreError) -> [StoredEntry] {
     let records = try await get(names.map { layout.record($0) })
-    return try zip(names, records).map { name, record throws(SidecarStoreError) in
-      try Result(name) { () throws(DecodingFailure) in try StoredEntry(name, record: record, marker: nil) }.get()
+    return zip(names, records).map { name, record in
+      (try? StoredEntry(name, record: record, marker: nil)) ?? StoredEntry(unreadable: name)
     }
   }
 

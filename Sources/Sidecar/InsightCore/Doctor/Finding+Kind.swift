@@ -28,6 +28,7 @@ extension Finding {
     case expiringCertificate = "expiring-certificate"
     case differentRevocations = "different-revocations"
     case wrongClock = "wrong-clock"
+    case foreignValue = "foreign-value"
 
     /// The kinds that one process can judge without asking others, and that have no metric of their own.
     package static let inMetrics: [Kind] = [
