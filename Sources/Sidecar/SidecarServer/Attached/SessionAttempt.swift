@@ -35,11 +35,19 @@ final class SessionAttempt: GRPCCallReceiver {
   private var bytesAtBeat = 0
   /// With less data than this since the last beat, the next one cannot be waiting behind data.
   private static let minBacklogBytes = 8 * 1_024
+  /// When `silence` expires.
+  private var dueAt: NIODeadline
+  /// How often the event loop has been given time to read, since the member was last heard.
+  private var graceCount = 0
+  private static let graceMilliseconds: Int64 = 50
+  /// A sidecar that is always late must still leave a silent member.
+  private static let maxGraceCount = 5
 
   init(_ sidecar: AttachedSidecar, on eventLoop: any EventLoop) {
     self.sidecar = sidecar
     self.eventLoop = eventLoop
     heardAt = eventLoop.now
+    dueAt = eventLoop.now
   }
 
   func begin(_ dial: (@escaping (MemberConnectionChange) -> Void) -> GRPCClientConnection) {
@@ -72,9 +80,7 @@ final class SessionAttempt: GRPCCallReceiver {
     let bound = NIOLoopBound(call, eventLoop: eventLoop)
     send = { [eventLoop] message in eventLoop.execute { bound.value.send(ByteBuffer(bytes: message.encoded())) } }
     send?(.hello(sidecar.hello))
-    silence = SilenceTimer(milliseconds: AttachmentProtocol.silenceMilliseconds, on: eventLoop) { [self] in
-      missBeat()
-    }
+    silence = SilenceTimer(on: eventLoop) { [self] in missBeat() }
     if silence == nil { return end(.unreachable, "this process has too many open files") }
     expectBeat()
   }
@@ -82,21 +88,42 @@ final class SessionAttempt: GRPCCallReceiver {
   private func expectBeat() {
     heardAt = eventLoop.now
     bytesAtBeat = connection?.receivedBytes ?? 0
-    silence?.restart()
+    graceCount = 0
+    awaitBeat(milliseconds: AttachmentProtocol.silenceMilliseconds)
+  }
+
+  private func awaitBeat(milliseconds: Int64) {
+    dueAt = eventLoop.now + .milliseconds(milliseconds)
+    silence?.restart(milliseconds: milliseconds)
   }
 
   /// On a slow link, a beat waits behind the data of other calls. The session goes on for as long as that data arrives.
   private func missBeat() {
     guard let connection else { return }
+    let lateMilliseconds = (eventLoop.now - dueAt).nanoseconds / 1_000_000
+    // A beat may have been read while this call waited for the event loop.
+    guard lateMilliseconds >= 0 else { return awaitBeat(milliseconds: -lateMilliseconds) }
     let quietMilliseconds = (eventLoop.now - connection.lastRead).nanoseconds / 1_000_000
     let hasBacklog = connection.receivedBytes - bytesAtBeat >= Self.minBacklogBytes
     guard hasBacklog, quietMilliseconds < AttachmentProtocol.silenceMilliseconds else {
-      return end(.notNow, "it does not answer, or has no leader")
+      return endAfterGrace(lateMilliseconds: lateMilliseconds)
     }
     heardAt = connection.lastRead
-    silence?.restart(milliseconds: AttachmentProtocol.silenceMilliseconds - quietMilliseconds)
+    graceCount = 0
+    awaitBeat(milliseconds: AttachmentProtocol.silenceMilliseconds - quietMilliseconds)
     // The member waits for the answer to its beat.
     send?(.beat([]))
+  }
+
+  /// If this process has stood still, the beat may wait unread in the socket. So the event loop gets time to read,
+  /// and gets it again if it was held up during that time.
+  private func endAfterGrace(lateMilliseconds: Int64) {
+    let mayHaveUnreadBeat = graceCount == 0 || lateMilliseconds > Self.graceMilliseconds
+    guard mayHaveUnreadBeat, graceCount < Self.maxGraceCount else {
+      return end(.notNow, "it does not answer, or has no leader")
+    }
+    graceCount += 1
+    awaitBeat(milliseconds: Self.graceMilliseconds)
   }
 
   func received(_ bytes: ByteBuffer) {

@@ -7,14 +7,12 @@ import NIOCore
 final class SilenceTimer {
   private let descriptor: Int32
   private let source: any DispatchSourceRead
-  private let milliseconds: Int64
 
-  /// Nil if the process has no descriptor left. `body` runs on the event loop.
-  init?(milliseconds: Int64, on eventLoop: any EventLoop, _ body: @escaping () -> Void) {
+  /// Nil if the process has no descriptor left. `body` runs on the event loop. The first `restart` starts the timer.
+  init?(on eventLoop: any EventLoop, _ body: @escaping () -> Void) {
     let descriptor = timerfd_create(CLOCK_MONOTONIC, Int32(TFD_NONBLOCK | TFD_CLOEXEC))
     guard descriptor >= 0 else { return nil }
     self.descriptor = descriptor
-    self.milliseconds = milliseconds
     source = DispatchSource.makeReadSource(fileDescriptor: descriptor)
     let bound = NIOLoopBound(body, eventLoop: eventLoop)
     source.setEventHandler { @Sendable in
@@ -24,14 +22,11 @@ final class SilenceTimer {
     }
     source.setCancelHandler { @Sendable in close(descriptor) }
     source.activate()
-    restart()
   }
 
   deinit { source.cancel() }
 
-  func restart() { restart(milliseconds: milliseconds) }
-
-  /// Waits for another time, only this once. It must be above 0.
+  /// The time must be above 0. A call of `body` that already waits for the event loop still comes.
   func restart(milliseconds: Int64) {
     var setting = itimerspec()
     setting.it_value = timespec(tv_sec: Int(milliseconds / 1_000), tv_nsec: Int(milliseconds % 1_000) * 1_000_000)
