@@ -7,10 +7,12 @@ import json
 import os
 import select
 import shutil
+import signal
 import subprocess
 import time
 
 from harness import PATIENCE, STOP_SECONDS, spawn, tail, wait_until
+from processes import CRASH_SIGNALS
 
 FLAGS = [
     "--headless=new", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
@@ -80,6 +82,9 @@ class Chromium:
                 self._pages[message["sessionId"]].note(message["method"], message["params"])
 
     def stop(self):
+        if self.process.poll() is None:
+            # Closing its pipes asks the browser to end. How it does that says nothing about the page.
+            self.process.expect_signals(signal.SIGPIPE, *CRASH_SIGNALS)
         for descriptor in (self._write, self._read):
             os.close(descriptor)
         try:

@@ -9,6 +9,7 @@ import io
 import json
 import os
 import shutil
+import signal
 import subprocess
 import tarfile
 import tempfile
@@ -76,6 +77,7 @@ class Engine:
         self.space = space
         self.files = debian_programs.of_unstable(PACKAGES) if self.is_current else debian_programs.of_this_release(OLDER_PACKAGES)
         self.daemon = None
+        self.registry = None
         self.disk, self.socket = space / "disk", space / "engine.sock"
         self.address = f"unix://{self.socket}"
         self.disk.mkdir()
@@ -95,6 +97,9 @@ class Engine:
 
     def stop(self):
         """The end of the first process ends all others, and with them the mounts."""
+        for program in (self.daemon, self.registry):
+            if program and program.process.poll() is None:
+                program.process.expect_signals(signal.SIGKILL)
         self.holder.process.kill()
         self.holder.process.wait()
 
@@ -152,6 +157,7 @@ class Engine:
         raise NotImplementedError
 
     def stop_daemon(self):
+        self.daemon.process.expect_signals(signal.SIGTERM)
         self.shell("sh", "-c", "kill $(cat /run/engine.pid)")
         self.daemon.process.wait(60)
 
@@ -159,8 +165,8 @@ class Engine:
         settings = self.space / "registry.yaml"
         storage = {"filesystem": {"rootdirectory": str(self.space / "registry")}}
         settings.write_text(json.dumps({"version": "0.1", "http": {"addr": REGISTRY}, "storage": storage}))
-        registry = self.space.own(Background(self.space, "registry", [*self.inside, "docker-registry", "serve", settings]))
-        wait_until(lambda: "listening on" in registry.text(), "the registry", log=registry.log)
+        self.registry = self.space.own(Background(self.space, "registry", [*self.inside, "docker-registry", "serve", settings]))
+        wait_until(lambda: "listening on" in self.registry.text(), "the registry", log=self.registry.log)
 
     def make(self, name, kilobytes=1, runs=False):
         """Imports an image of one layer that no other has. With `runs`, it has a shell."""

@@ -13,6 +13,7 @@ import time
 from container_engines import Docker
 from folder_site import POLICY, Pace, Watch
 from harness import UnixHTTP, Workspace, leasehold, patient, tail, wait_until
+from processes import run_to_end
 from steady_use import PacedCase
 
 TTL = 5
@@ -113,7 +114,7 @@ class EngineSite(PacedCase):
         return self.watcher("--yes", *flags, **options).start()
 
     def command(self, *arguments, check=True):
-        done = subprocess.run(
+        done = run_to_end(
             [str(word) for word in [*self.engine.beside, leasehold(), *arguments]], env=environment(self.space), text=True,
             stdin=subprocess.DEVNULL, capture_output=True, timeout=patient(60))
         if check:

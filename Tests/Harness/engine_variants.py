@@ -7,6 +7,7 @@ import sys
 from container_engines import Docker, OlderDocker, OlderPodman, Podman
 from engine_site import environment
 from harness import SOAK, leasehold, only_in_soak, patient
+from processes import run_to_end
 
 DOCKERS = [Docker, OlderDocker]
 PODMANS = [Podman, OlderPodman]
@@ -32,8 +33,8 @@ class AsksDoctor:
     """For an `EngineSite`: reads `doctor` by its JSON and its exit code."""
 
     def doctor(self):
-        return subprocess.run([str(word) for word in [*self.engine.beside, leasehold(), "doctor", "--json"]], text=True,
-                              env=environment(self.space), stdin=subprocess.DEVNULL, capture_output=True, timeout=patient(60))
+        return run_to_end([str(word) for word in [*self.engine.beside, leasehold(), "doctor", "--json"]], text=True,
+                          env=environment(self.space), stdin=subprocess.DEVNULL, capture_output=True, timeout=patient(60))
 
     def wait_for_finding(self, mark, words):
         """Returns the text of the finding, with its remedy."""

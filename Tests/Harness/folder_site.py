@@ -10,8 +10,9 @@ import time
 import unittest
 from urllib.parse import quote
 
-from harness import STOP_SECONDS, Background, Node, SidecarPorts, Workspace, leasehold, patient, run, spawn, tail, wait_until
+from harness import Background, Node, SidecarPorts, Workspace, leasehold, patient, run, spawn, tail, wait_until
 from privileges import require_namespaces
+from processes import Service, run_to_end
 from steady_use import PacedCase
 
 TTL = 3.0
@@ -54,7 +55,7 @@ def state_of(root):
     return {str(path): (one.st_ino, one.st_mode, one.st_size, one.st_mtime_ns, one.st_ctime_ns) for path, one in found.items()}
 
 
-class Watch(SidecarPorts):
+class Watch(Service, SidecarPorts):
     """`leasehold watch` with these arguments. `data`: where its data is expected."""
 
     def __init__(self, log, arguments, data, environment, prefix=ORDINARY):
@@ -97,21 +98,6 @@ class Watch(SidecarPorts):
         if self.has_begun():
             raise AssertionError(f"it has begun:\n{self.text()}")
         return self.process.returncode
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def stop(self):
-        """Stops it with SIGTERM. Returns the exit code."""
-        if self.process and self.process.poll() is None:
-            self.process.terminate()
-            try:
-                self.process.wait(STOP_SECONDS)
-            except subprocess.TimeoutExpired:
-                self.kill()
-                raise AssertionError(f"watch goes on long after SIGTERM:\n{tail(self.log)}") from None
-        return self.process and self.process.returncode
 
 
 class Pace:
@@ -296,7 +282,7 @@ class Folder(PacedCase):
         return self.space.own(Background(self.space, self.unique("process"), [*ORDINARY, *arguments], **options))
 
     def run_as_user(self, *arguments, prefix=(), environment=None, check=True, cwd=None):
-        done = subprocess.run(
+        done = run_to_end(
             [str(word) for word in [*prefix, *ORDINARY, *arguments]], env=self.environment | (environment or {}), text=True,
             errors="backslashreplace", cwd=cwd or self.space.path, stdin=subprocess.DEVNULL, capture_output=True,
             timeout=patient(60))

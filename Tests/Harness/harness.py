@@ -24,7 +24,13 @@ import time
 import unittest
 from pathlib import Path
 
+import kept_logs
+import patience
 from gateway_client import GatewayClient
+from kept_logs import tail
+from patience import patient
+from processes import STOP_SECONDS  # noqa: F401 (for others)
+from processes import Crashed, Process, Service, check_ends, kill_all_in, run_to_end
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 # Where Config/install-packages unpacks etcd, nginx and the other servers.
@@ -40,23 +46,10 @@ prefer_servers(SERVERS)
 os.environ["PATH"] += ":/usr/sbin:/sbin"
 
 
-# A factor for all timeouts. The runner uses more than 1, because its tests share the processors; the duration on an idle machine
-# is measured by the long runs.
-PATIENCE = float(os.environ.get("TEST_PATIENCE", "1"))
+PATIENCE = patience.factor()
 SOAK = "SOAK" in os.environ
 only_in_soak = unittest.skipUnless(SOAK, "only with --soak")
 needs_optimized_program = unittest.skipIf("TEST_UNOPTIMIZED" in os.environ, "it needs the optimized program: Tests/run --all")
-# Where tests share the processors, any process may stand still for seconds. A limit costs nothing while the test passes.
-LEAST_SHARED_SECONDS = 60.0
-
-
-def patient(seconds):
-    """The time limit for something that must happen and takes at most `seconds` on an idle machine."""
-    return max(seconds * PATIENCE, LEAST_SHARED_SECONDS) if PATIENCE > 1 else seconds * PATIENCE
-
-
-# The last commit before a process ends waits for the disk.
-STOP_SECONDS = 60
 
 
 def leasehold():
@@ -126,13 +119,6 @@ def wait_until(condition, what, seconds=20.0, interval=None, log=None):
         time.sleep(min(max(now - begun, (now - start) / 10, 0.02), 0.25) if interval is None else interval)
 
 
-class Process(subprocess.Popen):
-    """Its timeouts are those of an idle machine."""
-
-    def wait(self, timeout=None):
-        return super().wait(timeout and patient(timeout))
-
-
 # nohup, and shells for background commands, set signals to be ignored. Children would inherit that, but tests use these signals.
 # These programs exec the next one. No Python runs between fork and exec, because that can hang in a process with threads.
 _OFFSPRING = ["env", "--default-signal", "setpriv", "--pdeathsig", "KILL"]
@@ -148,29 +134,24 @@ def spawn(arguments, log, limits=None, env=None, **options):
     preload = environment.pop("LD_PRELOAD", None)
     if preload:
         beginning += ["env", f"LD_PRELOAD={preload}"]
+    kept_logs.add(Path(log))
     with open(log, "ab") as output:
         return Process(
-            [*beginning, *(str(argument) for argument in arguments)], stdin=options.pop("stdin", subprocess.DEVNULL),
+            [*beginning, *(str(argument) for argument in arguments)], log, stdin=options.pop("stdin", subprocess.DEVNULL),
             stdout=options.pop("stdout", output), stderr=output, env=environment, **options)
 
 
 def run(*arguments, input=None, timeout=30, environment=None):
     """Runs a command to its end. Returns stdout and stderr as text; bytes that are not valid text are escaped."""
-    return subprocess.run(
+    return run_to_end(
         [str(argument) for argument in arguments], input=input, capture_output=True, text=True,
         errors="backslashreplace", timeout=patient(timeout), env={**os.environ, **(environment or {})})
 
 
-def tail(path, lines=15):
-    try:
-        return "\n".join(Path(path).read_text(errors="replace").splitlines()[-lines:])
-    except FileNotFoundError:
-        return "(no output)"
-
-
 # The message, and the beginning of the backtrace.
 FAILED_CHECK = re.compile(
-    rb"(?m)^(\S+[.]swift:\d+: (Assertion failed|Precondition failed|Fatal error)|Simultaneous accesses)(.*\n){1,40}")
+    rb"(?m)^(\S+[.]swift:\d+: (Assertion failed|Precondition failed|Fatal error)|Simultaneous accesses"
+    rb"|[*]{3} Signal \d+: Backtracing).*(\n.*){0,40}")
 
 
 class Workspace:
@@ -180,13 +161,17 @@ class Workspace:
         self.path = Path(tempfile.mkdtemp(prefix="lh-"))
         self._exits = contextlib.ExitStack()
         self._exits.callback(shutil.rmtree, self.path, ignore_errors=True)
-        self._exits.callback(self._report_failed_checks)
+        kept_logs.open_workspace(self.path)
+        self._exits.callback(kept_logs.close_workspace, self.path)
+        self._exits.callback(self._report_crashes)
+        self._exits.callback(kill_all_in, self.path)
 
-    def _report_failed_checks(self):
-        """A test that kills and restarts its servers would not notice that one of Swift's checks has ended one."""
-        for log in filter(Path.is_file, self.path.glob("*.log")):
+    def _report_crashes(self):
+        check_ends()
+        # Only a log tells of a crash in a child of a process, or in one that was killed while it wrote its backtrace.
+        for log in kept_logs.logs_in(self.path):
             if found := FAILED_CHECK.search(log.read_bytes()):
-                raise AssertionError(f"{log.name}: {found[0].decode(errors='replace')}")
+                raise Crashed(f"{log.name}: {found[0].decode(errors='replace')}")
 
     def __str__(self):
         return str(self.path)
@@ -261,7 +246,7 @@ class PKI(Authority):
 ETCDCTL_PATIENCE = [f"--dial-timeout={patient(10):.0f}s", f"--command-timeout={patient(10):.0f}s"]
 
 
-class Server:
+class Server(Service):
     """The common parts of a Leasehold node and an etcd member: one TLS client port, configured with etcd's flags."""
 
     program = "?"
@@ -338,30 +323,6 @@ class Server:
         except (OSError, http.client.HTTPException, ValueError):
             return None
         return with_numbers(answer) if code == 200 else None
-
-    @property
-    def is_alive(self):
-        return self.process is not None and self.process.poll() is None
-
-    def kill(self):
-        """Kills the process with SIGKILL and waits for its end."""
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def stop(self):
-        """Stops the process with SIGTERM, like an operator. Returns the exit code."""
-        if self.process is None:
-            return None
-        if self.process.poll() is None:
-            self.process.terminate()
-            try:
-                self.process.wait(STOP_SECONDS)
-            except subprocess.TimeoutExpired:
-                self.process.kill()
-                self.process.wait()
-                raise AssertionError(f"{self.program} goes on long after SIGTERM:\n{tail(self.log)}") from None
-        return self.process.returncode
 
     def etcdctl_flags(self, user="operator"):
         flags = ["--endpoints", self.endpoint]
@@ -511,7 +472,7 @@ class Node(Server, SidecarPorts):
         return sum(used_bytes(path) for path in (self.data / "member" / "wal").iterdir() if path.is_file())
 
 
-class Sidecar(SidecarPorts):
+class Sidecar(Service, SidecarPorts):
     """`leasehold sidecar` connected to these endpoints of a cluster."""
 
     def __init__(self, space, pki, endpoints, name="s0", caches=(), extra=()):
@@ -551,25 +512,6 @@ class Sidecar(SidecarPorts):
         if self.process.poll() is not None:
             raise AssertionError(f"the sidecar ended with {self.process.returncode}:\n{tail(self.log)}")
         return self.serves()
-
-    @property
-    def is_alive(self):
-        return self.process is not None and self.process.poll() is None
-
-    def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def stop(self):
-        if self.is_alive:
-            self.process.terminate()
-            try:
-                self.process.wait(STOP_SECONDS)
-            except subprocess.TimeoutExpired:
-                self.kill()
-                raise AssertionError(f"the sidecar goes on long after SIGTERM:\n{tail(self.log)}") from None
-        return self.process.returncode if self.process else None
 
 
 def used_bytes(path, block=1 << 20):
@@ -687,6 +629,10 @@ class LineClient:
     close = stop
 
 
+# Not longer: some programs end only when they are killed.
+BACKGROUND_STOP_SECONDS = 5 * PATIENCE
+
+
 class Background:
     """A process of another program, which is stopped with the workspace."""
 
@@ -702,14 +648,7 @@ class Background:
         self.process.send_signal(number)
 
     def stop(self):
-        if self.process.poll() is None:
-            self.process.terminate()
-            try:
-                # Not longer: some programs end only when they are killed.
-                subprocess.Popen.wait(self.process, 5 * PATIENCE)
-            except subprocess.TimeoutExpired:
-                self.process.kill()
-                self.process.wait()
+        self.process.stop_within(BACKGROUND_STOP_SECONDS)
         for stream in (self.process.stdin, self.process.stdout):
             if stream:
                 stream.close()

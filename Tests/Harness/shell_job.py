@@ -8,7 +8,8 @@ import signal
 import sys
 from pathlib import Path
 
-from harness import run, spawn, wait_until
+from harness import run, spawn, tail, wait_until
+from processes import CRASH_SIGNALS, note_crash
 
 PROGRAMS = [sys.executable, "-SI", str(Path(__file__).with_name("signal_programs.py"))]
 TOOL = shlex.join([*PROGRAMS, "tool"])
@@ -19,6 +20,7 @@ class ShellJob:
         self.folder = folder
         self.log = folder / "log"
         self.has_terminal = has_terminal
+        self._command = command
         folder.mkdir(exist_ok=True)
         if has_terminal:
             self._input, inner = pty.openpty()
@@ -76,3 +78,6 @@ class ShellJob:
         self._shell.kill()
         self._shell.wait()
         os.close(self._input)
+        for number in CRASH_SIGNALS:
+            if self.read("status") == number.name:
+                note_crash(self._command, number, tail(self.log))

@@ -5,6 +5,8 @@ import time
 import unittest
 
 from harness import wait_until
+from processes import Crashed
+from verdict import note_repeat
 
 LIVES = 3
 ATTEMPTS = 3
@@ -22,7 +24,7 @@ def again_after_a_stall(test):
             try:
                 return test(self)
             except Stalled as stall:
-                print(f"{self.id()} begins anew: {stall}", flush=True)
+                note_repeat(stall)
                 self.doCleanups()
                 self.setUp()
         return test(self)
@@ -42,7 +44,7 @@ class PacedCase(unittest.TestCase):
             try:
                 test()
             except (AssertionError, FileNotFoundError) as failure:
-                if self.pace and self.pace.stood_still:
+                if self.pace and self.pace.stood_still and not isinstance(failure, Crashed):
                     raise Stalled(f"over {self.pace.longest_pause} s between two uses; {failure}") from failure
                 raise
             finally:

@@ -3,7 +3,9 @@
 import os
 import sys
 import unittest
-from dataclasses import dataclass
+from dataclasses import astuple, dataclass
+
+from verdict import TextVerdict, Verdict
 
 
 @dataclass
@@ -11,12 +13,17 @@ class Tally:
     passed: int = 0
     failed: int = 0
     skipped: int = 0
+    repeats: int = 0
 
     def __add__(self, other):
-        return Tally(self.passed + other.passed, self.failed + other.failed, self.skipped + other.skipped)
+        return Tally(*map(sum, zip(astuple(self), astuple(other))))
 
     def __str__(self):
         return f"{self.passed} passed, {self.failed} failed, {self.skipped} skipped"
+
+    def show(self):
+        print(f"repeated attempts: {self.repeats}")
+        print(self)
 
     @property
     def exit_code(self):
@@ -43,6 +50,7 @@ def affected(test, names):
 def counted(suite, run):
     """Calls `run(suite)`, which returns unittest's result. Prints each skip, and appends it to the file in TEST_SKIPS."""
     names = {test.id() for test in tests_in(suite)}
+    repeats_before = Verdict.repeats
     result = run(suite)
     failed = {name for test, _ in result.failures + result.errors for name in affected(test, names)}
     skipped = {name: reason for test, reason in result.skipped for name in affected(test, names) if name not in failed}
@@ -50,11 +58,11 @@ def counted(suite, run):
         for name, reason in skipped.items():
             print(f"skipped: {name}: {reason}")
             file.write(f"{' '.join(reason.split())}\t{name}\n")
-    return Tally(len(names - failed - set(skipped)), len(failed), len(skipped))
+    return Tally(len(names - failed - set(skipped)), len(failed), len(skipped), Verdict.repeats - repeats_before)
 
 
 def run_suite(suite, verbosity):
     """Runs it with unittest's own output, and prints the last line. Returns the exit code."""
-    tally = counted(suite, unittest.TextTestRunner(verbosity=verbosity, stream=sys.stdout).run)
-    print(tally)
+    tally = counted(suite, unittest.TextTestRunner(verbosity=verbosity, stream=sys.stdout, resultclass=TextVerdict).run)
+    tally.show()
     return tally.exit_code

@@ -4,10 +4,10 @@ import os
 import pty
 import re
 import select
-import subprocess
 import time
 
 from harness import patient, spawn
+from processes import run_to_end
 
 PROMPT = "ready> "
 # bash's output between the echo of a line and the command's output.
@@ -20,7 +20,7 @@ def at_terminal(command, answer):
     """Returns the exit code and the output of a command whose user types this answer."""
     keyboard, inner = pty.openpty()
     os.write(keyboard, f"{answer}\n".encode())
-    done = subprocess.run(list(map(str, command)), stdin=inner, capture_output=True, text=True, timeout=patient(30))
+    done = run_to_end(list(map(str, command)), stdin=inner, capture_output=True, text=True, timeout=patient(30))
     os.close(inner)
     os.close(keyboard)
     return done.returncode, done.stdout + done.stderr

@@ -7,7 +7,6 @@ import json
 import os
 import pty
 import re
-import subprocess
 import tarfile
 import time
 import unittest
@@ -15,6 +14,7 @@ from pathlib import Path
 
 from folder_site import DAY, ORDINARY, as_user, names, needs_root
 from harness import leasehold, needs_optimized_program, patient, wait_until
+from processes import Process
 from test_clean import KIB, Once
 
 OLD = 40 * DAY
@@ -77,8 +77,8 @@ class Previews(Once):
         self.addCleanup(os.close, keyboard)
         output = self.space / "output"
         with open(output, "wb") as file:
-            asking = subprocess.Popen([*ORDINARY, leasehold(), "clean", self.root], stdin=inner, stdout=file, stderr=file,
-                                      env=self.environment)
+            asking = Process([*ORDINARY, leasehold(), "clean", self.root], stdin=inner, stdout=file, stderr=file,
+                             env=self.environment)
         os.close(inner)
         self.addCleanup(asking.kill)
         wait_until(lambda: "[y/N]" in output.read_text(), "the question")

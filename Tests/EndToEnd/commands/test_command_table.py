@@ -4,12 +4,12 @@ import json
 import os
 import re
 import string
-import subprocess
 import unittest
 
 import command_rows
 import coordination_rows
 from harness import Background, Node, SidecarPorts, Workspace, free_port, leasehold, patient, run, wait_until
+from processes import run_to_end
 
 READERS = {
     "advise", "check-config", "completions", "confirm ls", "doctor", "dry-run", "free-port", "help", "interface", "ls", "manual",
@@ -59,7 +59,7 @@ class Site(SidecarPorts):
         return self.space.own(Background(self.space, line.split()[0], self.words(line), cwd=self.space.path, env=self.environment))
 
     def type(self, line):
-        done = subprocess.run(
+        done = run_to_end(
             self.words(line), input="", capture_output=True, text=True, cwd=self.space.path, env=self.environment,
             timeout=patient(60))
         return done.returncode, done.stdout + done.stderr

@@ -7,6 +7,7 @@ import subprocess
 import unittest
 
 from harness import PKI, Node, Workspace, free_port, leasehold, one_line, run, wait_until
+from processes import run_to_end
 
 MARK = b"\xef\xbb\xbf"
 TOKEN = "0123456789abcdef"
@@ -30,7 +31,7 @@ class Texts(unittest.TestCase):
 
     def hit(self, content, cache="c"):
         """Runs `leasehold hit -`, which reads bytes."""
-        return subprocess.run(
+        return run_to_end(
             [leasehold(), "hit", "-", "--cache", cache, "--api", f"unix:{self.node.api_path}"], input=content,
             capture_output=True, timeout=60)
 

@@ -11,6 +11,7 @@ from engine_site import EngineWatch, StandIn, environment
 from folder_site import ORDINARY, needs_root
 from harness import Background, Workspace, leasehold, only_in_soak, patient, wait_until
 from privileges import require_namespaces
+from processes import run_to_end
 
 IMAGE = "sha256:" + "a" * 64
 
@@ -37,8 +38,8 @@ class StandIns(unittest.TestCase):
         return (200, answer) if isinstance(answer, (dict, list)) else answer
 
     def run_command(self, *arguments, prefix=()):
-        done = subprocess.run([*prefix, leasehold(), *arguments], env=environment(self.space), text=True, capture_output=True,
-                              stdin=subprocess.DEVNULL, timeout=patient(60))
+        done = run_to_end([*prefix, leasehold(), *arguments], env=environment(self.space), text=True, capture_output=True,
+                          stdin=subprocess.DEVNULL, timeout=patient(60))
         return done.returncode, done.stdout + done.stderr
 
     def assert_refused(self, code, words, address=None, prefix=(), commands=(["scan"], ["watch", "--yes"])):

@@ -16,6 +16,7 @@ from engine_site import MEGABYTE, EngineSite, environment
 from folder_site import NOBODY, ORDINARY
 from harness import SOAK, Background, leasehold, only_in_soak, patient, tail
 from page_checks import CONTRAST, CUT_OFF, OVERFLOW, texts, turn
+from processes import run_to_end
 from runner_layouts import RUNNERS, GitHub, Jenkins
 from task_pages import blocks
 
@@ -81,7 +82,7 @@ class RunnerSite(EngineSite):
 
     def typed(self, line, check=True):
         """What the user of `watch` sees for this line."""
-        done = subprocess.run(
+        done = run_to_end(
             [*self.engine.beside, *self.watch_user, "bash", "-ec", line], env=self.variables, cwd="/", text=True,
             stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=patient(60))
         if check:

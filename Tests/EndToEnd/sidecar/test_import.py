@@ -12,6 +12,7 @@ from pathlib import Path
 
 from harness import PKI, Background, Nginx, Node, Workspace, free_port, leasehold, patient, run, spawn, wait_until
 from privileges import require_namespaces
+from processes import Process
 
 
 class Import(unittest.TestCase):
@@ -215,7 +216,7 @@ http {{
         root = self.folder("bar", {f"bar/{number}": 1_000 for number in range(60)})
         terminal, inner = pty.openpty()
         self.addCleanup(os.close, terminal)
-        importing = subprocess.Popen(self.command("slow", root, "--rate", "20"), stdin=subprocess.DEVNULL, stdout=inner)
+        importing = Process(self.command("slow", root, "--rate", "20"), stdin=subprocess.DEVNULL, stdout=inner)
         os.close(inner)
         seen = b""
         with contextlib.suppress(OSError):

@@ -31,6 +31,7 @@ from lease_oracle import LeaseOracle
 from ledger import DELETE, Ledger, Observer, State
 from oracle_run import SHORT_LEASES, OracleRun
 from preloads import FAULTS, compiled
+from processes import CRASH_SIGNALS
 
 IMAGES = int(os.environ.get("CRASH_IMAGES", "500" if "SOAK" in os.environ else "16"))
 RECORDED_SECONDS = 6 if IMAGES < 100 else 14
@@ -153,7 +154,10 @@ class CrashedNode:
             return
         # It may wait for ever for what it has lost.
         limit = time.monotonic() + CONTROL_START_SECONDS
+        # It may also crash on its torn files.
+        self.node.environment = {"SWIFT_BACKTRACE": "enable=no"}
         self.node.spawn()
+        self.node.process.expect_signals(*CRASH_SIGNALS)
         if not wait_until(lambda: self.node.is_healthy() or time.monotonic() > limit and "late", "a start or none") is True:
             raise AssertionError(f"not within {CONTROL_START_SECONDS} s")
 

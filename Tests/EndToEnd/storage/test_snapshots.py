@@ -2,7 +2,6 @@
 
 import json
 import shutil
-import subprocess
 import threading
 import time
 import unittest
@@ -11,6 +10,7 @@ from pathlib import Path
 from etcd_client import EtcdClient, rpc
 from harness import Node, Workspace, leasehold, run, total, wait_until
 from privileges import needs_namespaces
+from processes import Process
 
 KEYS = 5_000
 BUMP = 1_000_000_000
@@ -208,7 +208,7 @@ class RestoreIsInterrupted(unittest.TestCase):
 
         def is_killed_in_time():
             """A restore may be faster than the kill."""
-            killed = subprocess.Popen([leasehold(), "snapshot", "restore", space / "file", "--data-dir", data])
+            killed = Process([leasehold(), "snapshot", "restore", space / "file", "--data-dir", data])
             wait_until(lambda: restoring.exists() or killed.poll() is not None, "the beginning", interval=0.0005)
             killed.kill()
             killed.wait()

@@ -5,6 +5,7 @@ import functools
 import json
 import math
 import os
+import signal
 import time
 import unittest
 
@@ -109,7 +110,9 @@ class Cleaned:
             self.start("--set", "silence=off", ttl="1s")
             self.server.environment = self.environment | {"LD_PRELOAD": str(compiled(self.space, "kill_at_rename")),
                                                           "KILL_AT": str(step)}
-            self.server.spawn().wait_for(self.is_killed_or_done, "the kill", 60)
+            self.server.spawn()
+            self.server.process.expect_signals(signal.SIGKILL)
+            self.server.wait_for(self.is_killed_or_done, "the kill", 60)
             self.assert_no_harm()
 
 
