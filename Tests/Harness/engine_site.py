@@ -15,6 +15,7 @@ from folder_site import POLICY, Pace, Watch
 from harness import UnixHTTP, Workspace, leasehold, patient, tail, wait_until
 from processes import run_to_end
 from steady_use import PacedCase
+from verdict import note_repeat
 
 TTL = 5
 MEGABYTE = 1 << 20
@@ -138,6 +139,7 @@ class EngineSite(PacedCase):
         except AssertionError as failure:
             if buildkit or "unable to find image" not in str(failure):
                 raise
+            note_repeat(failure)
         return self.engine.build(*arguments, buildkit=buildkit)
 
     def wait_gone(self, *names):

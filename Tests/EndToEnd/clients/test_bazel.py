@@ -12,6 +12,7 @@ import unittest
 
 from bazel_client import Action, BazelClient
 from harness import PKI, Background, Nginx, Node, Workspace, leasehold, run, tail, total, wait_until
+from verdict import note_repeat
 
 TTL = 5
 CACHE = f"ttl={TTL}s,window=500ms,jitter=0,refs=bazel"
@@ -95,6 +96,7 @@ class MinimalDownloads(unittest.TestCase):
                     losses.append(f"{name}: {len(lost)} without outputs, {len(used) - len(cached)} gone")
             now = time.monotonic()
             if now - built > TTL:
+                note_repeat(f"{now - built:.1f} s between two builds, with a TTL of {TTL} s")
                 stalled, has_stalled = now, True
             built = begun
             # The janitor deletes what was evicted during a stall a moment later.

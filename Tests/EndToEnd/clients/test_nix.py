@@ -12,6 +12,7 @@ import urllib.error
 import urllib.request
 
 from harness import REPOSITORY, Background, Nginx, Node, Workspace, leasehold, run, wait_until
+from verdict import note_repeat
 
 
 class BinaryCaches(unittest.TestCase):
@@ -59,6 +60,7 @@ class BinaryCaches(unittest.TestCase):
             used = begun
             if any(lost.values()):
                 self.assertTrue(has_stalled, f"files in use are lost: {lost}")
+                note_repeat(f"files in use are lost after a stall: {lost}")
                 upload()
                 since = time.monotonic()
             return time.monotonic() > since + 2 * self.ttl and all(self.files(name) == wanted for name in self.names)

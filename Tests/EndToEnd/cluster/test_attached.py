@@ -96,6 +96,7 @@ class Subscribers(Attached):
     def cancel(self, member, name):
         wait_until(lambda: self.fleet.curl(member, "POST", f"/v1/pipelines/{name}/cancel", "{}")[0] // 100 == 2, "a cancel")
 
+    @again_after_a_stall
     def test_connections_and_positions_outlast_the_death_of_the_member(self):
         self.fleet.attach("a")
         lines, _ = self.fleet.subscribe("a", "sub socket")
@@ -112,11 +113,14 @@ class Subscribers(Attached):
         self.cancel(next(name for name in MEMBERS if name != member), "second")
         wait_until(lambda: lines.receive(0.1) and any(line.get("id") == "second" for line in lines.lines) or lines.is_closed,
                    "the next event")
-        if time.monotonic() - killed < HOLD_SECONDS:
-            self.assertEqual(["pipeline-cancel"], [line["t"] for line in lines.lines if line["t"] not in ("ok", "hb")])
-            lines.expect("ok", op="stat")
-            wait_until(lambda: "second" in stream.text(), "the event in the stream")
-            self.assertEqual(1, stream.text().count("hello"))
+        took = time.monotonic() - killed
+        has_given_up = lines.is_closed or any(line["t"] == "err" for line in lines.lines)
+        if has_given_up and took >= HOLD_SECONDS:
+            raise Stalled(f"the other members have needed {took:.1f} s to take over")
+        self.assertEqual(["pipeline-cancel"], [line["t"] for line in lines.lines if line["t"] not in ("ok", "hb")])
+        lines.expect("ok", op="stat")
+        wait_until(lambda: "second" in stream.text(), "the event in the stream")
+        self.assertEqual(1, stream.text().count("hello"))
 
     def test_without_a_quorum_every_kind_of_subscriber_is_told_and_no_hit_succeeds(self):
         self.fleet.attach("a")

@@ -13,6 +13,7 @@ from fault_rows import Examined
 from fleet import MEMBERS, Fleet, Namespaces, Repeater, Subscriber
 from fleet_site import FleetSite
 from harness import SOAK, Background, Workspace, leasehold, run, wait_until
+from verdict import note_repeat
 
 RUNNERS, DOCTOR_RUNS = (300, 100) if SOAK else (8, 10)
 RUNNERS_AT_ONCE = 4
@@ -30,7 +31,10 @@ class Distant(Examined, FleetSite):
     def doctor(self, place):
         def attempt():
             done = self.command(place, "doctor")
-            return None if not SOAK and re.search(FAULTS_OF_A_STALL, done.stdout) else done
+            if not SOAK and re.search(FAULTS_OF_A_STALL, done.stdout):
+                note_repeat(f"doctor at {place} has found a member that stands still")
+                return None
+            return done
 
         return wait_until(attempt, "a moment in which all members run")
 

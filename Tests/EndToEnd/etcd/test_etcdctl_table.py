@@ -15,6 +15,7 @@ from etcdctl_session import FORMATS_OPTION, Session, command_lines
 from etcdctl_sides import PROGRAMS, ElectionError, Side
 from etcdctl_table import FORMATS, SCRIPTS
 from harness import PKI, Workspace, only_in_soak
+from verdict import note_repeat
 
 SHOWN_LINES = 120
 MOST_RUNS = 10
@@ -64,7 +65,7 @@ class Table:
             failures = [run.exception() for run in runs]
             if {type(failure) for failure in failures if failure} != {ElectionError}:
                 break
-            print(f"  an election in the middle of {name}: {failures}", flush=True)
+            note_repeat(f"an election in the middle of {name}: {failures}")
             space.close()
         return [run.result() for run in runs]
 

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from folder_site import TRASH, TTL, WINDOW, Folder, Pace, as_user, needs_root
 from harness import PATIENCE, only_in_soak, patient, tail, wait_until
+from verdict import note_repeat
 
 # For the commit of an eviction, its delivery and the janitor's work.
 WORK_SECONDS = 2.0
@@ -60,6 +61,7 @@ class Building(Folder):
             return
         self.pace.look_for_stall()
         self.assertTrue(self.pace.stood_still and time.monotonic() < self.pace.stalled_at + 2 * TTL, message)
+        note_repeat(f"a check has failed after a stall: {message}")
         self.earliest_end = time.monotonic() + 2 * TTL
 
     def build_one(self):

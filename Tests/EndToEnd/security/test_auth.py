@@ -16,6 +16,7 @@ from auth_client import AuthClient
 from auth_table import PASSWORD, authpb, rpc
 from cluster import Cluster
 from harness import ETCDCTL_PATIENCE, PKI, Etcd, Node, Workspace, leasehold, patient, run, wait_until
+from verdict import note_repeat
 
 # Callers with the most permissions come last, because their requests take effect.
 CALLERS = ["nobody", "impostor", *table.USERS, "root"]
@@ -250,6 +251,7 @@ class Life(AuthCase):
                 asked = time.monotonic()
                 if not client.fate(*read, token).startswith("OK"):
                     self.assertGreater(time.monotonic() - used_at, TOKEN_TTL, "a token that is used ends")
+                    note_repeat("over a TTL between two uses of a token")
                     break
                 used_at = asked
                 time.sleep(0.1)

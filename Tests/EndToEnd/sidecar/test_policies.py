@@ -12,6 +12,7 @@ import unittest
 from harness import PKI, SOAK, Workspace, only_in_soak, total, wait_until
 from stores import STORES, HostingCluster, SingleEtcd
 from test_sidecar import SidecarTest, answered
+from verdict import note_repeat
 
 
 class OnStore(SidecarTest):
@@ -113,6 +114,7 @@ class Rules(OnStore):
                     status = self.node.call("POST", f"/v1/caches/refs/hit/{action}")[0]
                     is_kept = self.is_live("refs", blob)
                     if time.monotonic() > last + REFS_TTL:
+                        note_repeat("over a TTL between two hits")
                         return False
                     self.assertIn(status, answers)
                     self.assertTrue(is_kept, "never hit, and kept by what refers to it")

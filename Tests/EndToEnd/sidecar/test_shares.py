@@ -10,6 +10,7 @@ import time
 import unittest
 
 from harness import PKI, Background, Node, Workspace, free_port, leasehold, run, total, wait_until
+from verdict import note_repeat
 
 
 def crc32c(data):
@@ -196,7 +197,7 @@ class Splitting(unittest.TestCase):
                 slowest = self.halve(ttl, cleanup)
             if slowest <= ttl / 2:
                 return
-            print(f"  with a TTL of {ttl} s, a use took {slowest:.1f} s: again with a longer one", flush=True)
+            note_repeat(f"with a TTL of {ttl} s, a use took {slowest:.1f} s")
         self.fail("this machine is too slow for any TTL")
 
     def halve(self, ttl, cleanup):

@@ -12,6 +12,7 @@ import unittest
 from pathlib import Path
 
 from harness import PKI, Background, Nginx, Node, Workspace, leasehold, one_line, run, total, wait_until
+from verdict import note_repeat
 
 
 def answered(sidecar, *request):
@@ -159,6 +160,7 @@ class BuildCache(SidecarTest):
         last, pause = self.use(ttl)
         while pause >= ttl:
             # The machine has become that slow. Begin anew, with more time.
+            note_repeat(f"{pause:.1f} s between two builds, with a TTL of {ttl} s")
             wait_until(lambda: not self.nginx.files(), "the deletion of all files", 60)
             wait_until(lambda: not watcher.receive(0.1) and len(watcher.events()) >= len(files), "the events")
             self.acknowledge(watcher, watcher.events())

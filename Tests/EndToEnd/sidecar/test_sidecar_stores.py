@@ -21,6 +21,7 @@ import harness
 from harness import PKI, REPOSITORY, Workspace, leasehold, one_line, run, total, wait_until
 from stores import STORES, Cutter, EtcdCluster, HostingCluster, SingleEtcd
 from test_sidecar import answered
+from verdict import note_repeat
 
 sys.path.append(str(REPOSITORY / "Tests" / "Chaos"))
 
@@ -263,6 +264,7 @@ class OnStore:
             last = now
             self.consumer.take(0.05)
         if max(pauses) >= TTL or None in (registration, *answers):
+            note_repeat("a hit was refused, or came later than a TTL")
             return False
         spent = time.monotonic() - begun
         self.assertEqual(registration["registered"], len(used) + len(unused))
