@@ -1,5 +1,6 @@
 """`leasehold sidecar` attached to a cluster: its sockets, hooks and folders, and what its certificate may do."""
 
+import itertools
 import json
 import os
 import signal
@@ -14,6 +15,11 @@ from task_pages import quoted
 
 # The time for which a sidecar looks for another member, less the interval of the member's beats.
 HOLD_SECONDS = 3.5
+# Longer than a sidecar waits for a beat, and far shorter than a member waits for the answer.
+PAUSE_SECONDS = 3
+PAUSES = 3
+# A member that is held up for this long may really miss its beat.
+SLOW_MEMBER_SECONDS = 1
 
 
 class Attached(unittest.TestCase):
@@ -90,6 +96,34 @@ class Hits(Attached):
                    "--data-dir", self.space / "own", "--sidecar-tail", "typo=/var/log/access.log")
         self.assertEqual(1, done.returncode)
         self.assertIn("the cluster has no cache typo, only c", done.stderr)
+
+
+class Pauses(Attached):
+    @again_after_a_stall
+    def test_a_sidecar_that_has_stood_still_stays_with_its_member(self):
+        self.fleet.attach("a")
+        sidecar = self.fleet.processes["a"]
+        member = self.fleet.member_of("a")
+        served_at = [time.monotonic()]
+
+        def probe():
+            if self.fleet.curl(member, "GET", "/health", port=0)[0] == 200:
+                served_at.append(time.monotonic())
+
+        probes = Repeater(self.space, probe, 0.2)
+        self.addCleanup(sidecar.signal, signal.SIGCONT)
+        for number in range(PAUSES):
+            sidecar.signal(signal.SIGSTOP)
+            end = time.monotonic() + PAUSE_SECONDS
+            wait_until(lambda: time.monotonic() > end, "the end of the pause")
+            sidecar.signal(signal.SIGCONT)
+            self.assertIn(self.hit("a", f"k{number}"), (201, 204))
+        probes.finish()
+        longest = max(later - earlier for earlier, later in itertools.pairwise([*served_at, time.monotonic()]))
+        has_left = "the connection to the member is lost" in sidecar.text()
+        if has_left and longest > SLOW_MEMBER_SECONDS:
+            raise Stalled(f"the sidecar has left a member that did not serve for {longest:.1f} s")
+        self.assertFalse(has_left, sidecar.text())
 
 
 class Subscribers(Attached):
