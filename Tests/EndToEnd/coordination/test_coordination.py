@@ -17,6 +17,8 @@ from harness import Etcd, Node, Workspace, patient, spawn, wait_until
 # For calls that wait while the others go on.
 WAITING_SECONDS = patient(300)
 CALL_SECONDS = patient(30)
+# No lease may end while its call still waits.
+LEASE_SECONDS = round(2 * WAITING_SECONDS)
 
 
 class Caller:
@@ -31,7 +33,7 @@ class Caller:
             path, request_serializer=lambda request: request.SerializeToString(),
             response_deserializer=answer.FromString)
 
-    def lease(self, seconds=600, id=0):
+    def lease(self, seconds=LEASE_SECONDS, id=0):
         return self.etcd.ask("LeaseGrant", rpc.LeaseGrantRequest(TTL=seconds, ID=id)).ID
 
     def revoke(self, lease):
@@ -264,7 +266,7 @@ class OneMember(Services):
         held = set()
         for _ in leases:
             done = wait_until(lambda: [call for call in calls if call.done() and call not in held], "the next holder")
-            self.assertEqual(len(done), 1, [call.code() for call in done])
+            self.assertEqual(len(done), 1, [(call.code(), call.details()) for call in done])
             held.add(done[0])
             self.one.unlock(done[0].result().key)
         self.assertEqual(self.one.keys(b"l/"), [])
