@@ -311,6 +311,11 @@ class Folder(PacedCase):
         # After a long pause it may come too late. The file tells.
         self.assertIn(status, (201, 204, 410), answer)
 
+    def shorten_ttl(self):
+        """Ends a set-up under a long TTL: all entries get the test's TTL, counted from their last use."""
+        status, answer = self.server.call("PUT", "/v1/caches/c?apply=now", {"ttl": f"{self.ttl:.0f}s"})
+        self.assertEqual(200, status, answer)
+
     def evict(self, key):
         status, answer = self.server.call("DELETE", f"/v1/caches/c/entries/{quote(key)}")
         self.assertEqual(202, status, answer)

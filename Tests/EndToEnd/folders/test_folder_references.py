@@ -6,7 +6,7 @@ import time
 import unittest
 
 from folder_site import DAY, Folder, as_user, needs_root
-from harness import total
+from harness import total, wait_until
 from nix_client import StorePath
 from operated_cache import bazel, nix
 from steady_use import Stalled
@@ -113,6 +113,10 @@ class WithoutASetting(References):
 
 
 class KeptReferrers(References):
+    def shorten_ttl_of(self, keys):
+        self.wait(lambda: self.known() >= set(keys), "the adoption")
+        self.shorten_ttl()
+
     def check_kept(self, groups):
         kept = [key for keys in groups for key in keys]
         self.wait_gone(self.put(bazel("idle") | nix("idle")))
@@ -121,8 +125,13 @@ class KeptReferrers(References):
 
     def test_an_open_one_keeps_its_files_until_it_is_closed(self):
         groups = [self.put(bazel("open")), self.put(nix("open"))]
-        holder = self.background("sh", "-c", 'exec sleep infinity 3<"$0" 4<"$1"', *(self.root / keys[-1] for keys in groups))
-        self.watch(*UPLOADS)
+        script = 'exec 3<"$0" 4<"$1"; echo opened; exec sleep infinity'
+        holder = self.background("sh", "-c", script, *(self.root / keys[-1] for keys in groups))
+        wait_until(lambda: "opened" in holder.text(), "the open files")
+        self.watch(*UPLOADS, ttl="1h")
+        for keys in groups:
+            self.wait_read(keys[-1])
+        self.shorten_ttl_of(groups[0] + groups[1])
         self.check_kept(groups)
         self.wait(lambda: f"{groups[0][-1]} stays and names it" in self.server.text(), "the reason in the log")
         holder.process.kill()
@@ -130,14 +139,16 @@ class KeptReferrers(References):
 
     def test_an_excluded_one_keeps_its_files(self):
         groups = [self.put(bazel("one")), self.put(nix("one")), self.put(bazel("folder", "team/"))]
-        self.watch(*UPLOADS, *(f"--exclude={path}" for path in (groups[0][-1], groups[1][-1], "team/ac")))
+        self.watch(*UPLOADS, *(f"--exclude={path}" for path in (groups[0][-1], groups[1][-1], "team/ac")), ttl="1h")
+        self.shorten_ttl_of([key for keys in groups for key in keys[:-1]])
         self.check_kept(groups)
 
     def test_results_behind_a_link_keep_the_outputs_beside_it_and_doctor_says_so(self):
         keys = self.put(bazel("linked", "team/"))
         (self.root / "team/ac").symlink_to((self.root / "team/ac").rename(self.space / "ac"))
-        self.watch(*UPLOADS)
+        self.watch(*UPLOADS, ttl="1h")
         self.wait_for_finding("folder", "fault", "team/ac is a symbolic link")
+        self.shorten_ttl_of(keys[:-1])
         self.wait_gone(self.put(bazel("idle")))
         self.stay(keys)
 
@@ -212,7 +223,7 @@ class Setting(References):
 @needs_root
 class OfAnotherUser(References):
     def test_a_result_that_cannot_be_read_holds_only_the_outputs_of_bazel(self):
-        self.watch(*UPLOADS)
+        self.watch(*UPLOADS, ttl="1h")
         *outputs, (result, content) = bazel("closed").items()
         outputs = self.put(dict(outputs))
         self.folder(self.root / "ac")
@@ -227,6 +238,8 @@ class OfAnotherUser(References):
                 self._written[key] = time.monotonic()
 
         use(result)
+        self.hit(result)
+        self.shorten_ttl()
         self.outlive([result], self.put(nix("idle") | {"ab/cd": b"x"}), use=use)
         self.assert_kept(outputs)
         (self.root / result).chmod(0o644)
