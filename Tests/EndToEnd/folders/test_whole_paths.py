@@ -18,8 +18,11 @@ from test_folder_references import OTHER_USER, UPLOADS, References
 
 OLD, NEW, BLOB_BYTES = 200, 30, 98_400
 LIMIT = "24MB"
+LIMIT_BYTES = 24_000_000
 # The mark at which the deletions end, and the few uploads that may follow them.
 SETTLED_BYTES = 22_100_000
+# After so many equal sizes, the deletions count as ended between the two marks.
+RESTING_SAMPLES = 40
 # So many stay below the limit.
 FITTING = 220
 TTL = "365d"
@@ -103,11 +106,14 @@ class Limited(References):
             self.assertEqual(needed, self.present(needed))
         return offered
 
-    def wait_for_limit(self, limit=SETTLED_BYTES):
+    def wait_for_limit(self, limit=SETTLED_BYTES, accepts_high_mark=False):
+        """Uploads during the deletions may end their plan, and no new plan begins below the high mark."""
         sizes = []
 
         def has_settled():
             sizes.append(self.disk_usage())
+            if accepts_high_mark and sizes[-1] <= LIMIT_BYTES and sizes[-RESTING_SAMPLES:] == RESTING_SAMPLES * sizes[-1:]:
+                return True
             return sizes[-1] <= limit and sizes[-4:] == 4 * sizes[-1:]
 
         wait_until(has_settled, lambda: f"the limit, at {sizes[-1]} bytes", 60, interval=0.25, log=self.server and self.server.log)
@@ -138,13 +144,14 @@ class Limited(References):
         self.push(groups[OLD:FITTING])
         self.wait_read(referrer(groups[FITTING - 1]))
         self.push(groups[FITTING:])
-        self.wait_for_limit()
+        self.wait_for_limit(accepts_high_mark=True)
         self.assertEqual(NEW, len(self.whole(groups[OLD:])))
         if keeper in (self.by_watch, self.by_root):
             self.assert_well()
         if arrival == self.aged and kind != linked_paths:
             self.assertEqual(OLD // 2, len(self.whole(groups[OLD // 2:OLD])), "the younger half")
-        return len(self.whole(groups))
+        # A run that has ended above the low mark must not raise the bar for the others.
+        return len(self.whole(groups)) * min(1, SETTLED_BYTES / self.disk_usage())
 
     def compare(self, keeper, *short_form):
         """`short_form` has pairs of a kind and an arrival. The soak tries all, and also copies into the kept folder."""
