@@ -1,16 +1,32 @@
 """`leasehold sidecar --user` on a cluster with authentication: the permissions listed in docs/reference/on-etcd.md suffice for all
 of its work."""
 
+import base64
 import itertools
+import json
 import time
 import unittest
 
-from harness import PKI, Workspace, leasehold, run, total, wait_until
+from harness import ETCDCTL_PATIENCE, PKI, Background, Workspace, leasehold, run, total, wait_until
 from stores import SingleEtcd, SingleLeasehold
 from test_sidecar_stores import CACHE, TTL, WINDOW, Consumer, Users
+from verdict import note_repeat
 
 PASSWORD = "correct horse"
 ROOT = f"root:{PASSWORD}"
+
+
+class ReturningConsumer(Consumer):
+    """A sidecar disconnects its subscribers when its store has been away for some seconds."""
+
+    def connect(self, sidecar):
+        self.sidecar = sidecar
+        return super().connect(sidecar)
+
+    def take(self, seconds=0.1):
+        if self.lines.is_closed and self.sidecar.serves():
+            self.subscribe(self.sidecar)
+        super().take(seconds)
 
 
 class Rights:
@@ -33,17 +49,30 @@ class Rights:
         self.users = Users()
 
     def test_a_life_with_a_restart_of_the_store(self):
-        consumer = Consumer(self, "one", self.users).connect(self.sidecar)
+        consumer = ReturningConsumer(self, "one", self.users).connect(self.sidecar)
+        self.addCleanup(consumer.close)
         rounds = itertools.count()
 
         def is_well():
-            """Where leases get their full TTL again, the sidecar must end them; etcd does it itself after a long restart."""
-            is_left = self.outlives_a_restart(consumer, next(rounds))
-            return is_left and (self.store.keeps_leases or total(
-                self.sidecar.sidecar_metrics(), "leasehold_sweeper_evictions_total") > 0)
+            """Where leases get their full TTL again, the sidecar must end them."""
+            if not self.outlives_a_restart(consumer, next(rounds)):
+                note_repeat("no hit was accepted for a TTL")
+                return False
+            if not self.store.keeps_leases and total(self.sidecar.sidecar_metrics(), "leasehold_sweeper_evictions_total") == 0:
+                note_repeat("etcd has ended the leases before this test could renew them")
+                return False
+            return True
 
         wait_until(is_well, "a restart that what is used outlives, and nothing else", 90)
         self.refuses_nothing()
+
+    def leave_expiry_to_the_sweeper(self):
+        """Renews the leases of the unused entries, because etcd's own expiry would otherwise race with the sweeper."""
+        records = json.loads(self.store.etcdctl("--user", ROOT, "get", "--prefix", "/leasehold/", "-w", "json"))["kvs"]
+        leases = {record["lease"] for record in records if "lease" in record and b"unused/" in base64.b64decode(record["key"])}
+        etcdctl = ["etcdctl", *ETCDCTL_PATIENCE, *self.store.members[0].etcdctl_flags(), "--user", ROOT]
+        for lease in leases:
+            self.space.own(Background(self.space, "keep-alive", [*etcdctl, "lease", "keep-alive", f"{lease:x}"]))
 
     def outlives_a_restart(self, consumer, number):
         """Returns False if a used entry was evicted. The consumer checks that no hit had been accepted for a TTL, because a
@@ -53,6 +82,8 @@ class Rights:
         # Its token is invalid afterwards.
         self.store.members[0].kill()
         self.store.members[0].start()
+        if not self.store.keeps_leases:
+            self.leave_expiry_to_the_sweeper()
         begun = time.monotonic()
 
         def is_over():

@@ -85,9 +85,12 @@ class Consumer:
         self.last_seq = 0
         self.idle = []
 
-    def connect(self, sidecar):
+    def subscribe(self, sidecar):
         self.close()
         self.lines = sidecar.subscribe(self.name, cache="c", inflight=1000, ackwait="2s")
+
+    def connect(self, sidecar):
+        self.subscribe(sidecar)
         self.lines.expect("hello")
         return self
 
