@@ -114,18 +114,24 @@ class Matrix(unittest.TestCase):
             sessions[version] = self.space / f"session{version}"
             self.assertTrue(
                 handshake(node.port, self.pki.authority, identity, [version, "-sess_out", sessions[version]]))
+
+        def health(*flags):
+            return run(
+                "openssl", "s_client", "-connect", f"127.0.0.1:{node.port}", "-CAfile", self.pki.authority, "-cert",
+                identity[0], "-key", identity[1], *flags, "-ign_eof",
+                input="GET /health HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").stdout
+
+        # With TLS 1.3, the session's ticket comes only with the first answer.
+        self.assertIn('"health"', health("-tls1_3", "-sess_out", sessions["-tls1_3"]))
+        self.assertTrue(all(session.exists() for session in sessions.values()))
         self.pki.make("revoke", "--cert", self.pki.certificate("later"))
         replace(crl, self.pki.folder / "ca.crl")
         wait_until(lambda: not handshake(node.port, self.pki.authority, identity), "the refusal of the revoked")
         self.assertFalse(
             handshake(node.port, self.pki.authority, identity, ["-tls1_2", "-sess_in", sessions["-tls1_2"]]))
-        if sessions["-tls1_3"].exists():
-            answer = run(
-                "openssl", "s_client", "-connect", f"127.0.0.1:{node.port}", "-CAfile", self.pki.authority, "-cert",
-                identity[0], "-key", identity[1], "-sess_in", sessions["-tls1_3"], "-ign_eof",
-                input="GET /health HTTP/1.1\r\nhost: x\r\nconnection: close\r\n\r\n").stdout
-            self.assertNotIn('"health"', answer)
-            self.assertNotIn("Reused", answer)
+        answer = health("-sess_in", sessions["-tls1_3"])
+        self.assertNotIn('"health"', answer)
+        self.assertNotIn("Reused", answer)
 
 
 class OwnCertificates(unittest.TestCase):
