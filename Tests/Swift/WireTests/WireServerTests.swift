@@ -7,6 +7,13 @@ import TestSupport
 import Testing
 import Wire
 
+/// Whether an interface has the address `::1`. A kernel without IPv6 lacks the file.
+private func hasIPv6Loopback() -> Bool {
+  guard let file = FileHandle(forReadingAtPath: "/proc/net/if_inet6") else { return false }
+  let addresses = String(decoding: file.readDataToEndOfFile(), as: UTF8.self)
+  return addresses.contains("00000000000000000000000000000001")
+}
+
 /// Real sockets and real clients: curl, nghttp, h2load, openssl.
 @Suite(.serialized) struct WireServerTests {
   private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 2)
@@ -52,11 +59,17 @@ import Wire
     }
   }
 
-  @Test("A server listens on IPv6 addresses and host names")
-  func addresses() async throws {
+  @Test("A server listens on an IPv6 address", .enabled(if: hasIPv6Loopback(), "this machine has no IPv6"))
+  func ipv6Address() async throws {
     try await withServer { server in
       let six = try await server.listen(host: "::1", port: 0, services: testServices()).port!
       #expect(try await shell("curl -s 'http://[::1]:\(six)/hello'").text == "hello\n")
+    }
+  }
+
+  @Test("A server listens on a host name")
+  func hostName() async throws {
+    try await withServer { server in
       let named = try await server.listen(host: "localhost", port: 0, services: testServices()).port!
       #expect(try await shell("curl -s http://localhost:\(named)/hello").text == "hello\n")
     }
