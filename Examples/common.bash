@@ -7,6 +7,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 repository=$PWD
 example=${0##*/}
 Config/check-linux "Examples/$example"
+. Config/no-proxy.bash
 start=$(date +%s%N)
 
 # ---- telling ---------------------------------------------------------------------------------------------------------
@@ -51,23 +52,35 @@ await() {
 timed() { local from; from=$(date +%s%N); "$@"; seconds=$(awk "BEGIN { printf \"%.1f\", ($(date +%s%N) - $from) / 1e9 }"); }
 free_port() { "$leasehold" free-port; }
 
-# watched_build NAME COMMAND…: a build, and how far it is: its last step on one line of the terminal, or a line every half minute.
+# The two kinds of progress, which get the build's log. Only of a first build is it known how much there is to do.
+last_compiled() { sed -nE 's/^\[[0-9/]+\] Compiling ([^ ]+).*/compiled \1/p' "$1" | tail -n 1; }
+share_compiled() { Config/build-progress .build-quick leasehold; }
+progress=last_compiled
+
+# watched_build NAME COMMAND…: a build, and its $progress: on one line of the terminal, or else a line every half minute.
 watched_build() {
-  local name=$1 pid step shown='' since=$SECONDS; shift
-  "$@" >"$work/$name.log" 2>&1 &
+  local name=$1 pid state='' since=$SECONDS interval_seconds=30
+  if [ -t 1 ]; then interval_seconds=5; fi
+  "${@:2}" >"$work/$name.log" 2>&1 &
   pid=$!
   while kill -0 "$pid" 2>/dev/null; do
-    step=$(sed -n 's/^\[\([0-9]*\)\/\([0-9]*\)\].*/step \1 of \2/p' "$work/$name.log" | tail -n 1)
-    if [ -t 1 ]; then
-      printf '\r%s  %s ' "$(elapsed)" "$step"
-    elif [ "$step" != "$shown" ] && [ $((SECONDS - since)) -ge 30 ]; then
-      tell "$step"
-      shown=$step since=$SECONDS
+    if [ $((SECONDS - since)) -ge "$interval_seconds" ]; then
+      since=$SECONDS
+      state=$("$progress" "$work/$name.log") || state="the progress is unknown"
+      [ -t 1 ] || tell "${state:-building}"
     fi
+    if [ -t 1 ]; then printf '\r%s  %-50s' "$(elapsed)" "$state"; fi
     sleep 0.5
   done
-  if [ -t 1 ]; then printf '\r%40s\r' ''; fi
-  wait "$pid" || { grep -E 'error' "$work/$name.log" >&2; die "the build failed"; }
+  if [ -t 1 ]; then printf '\r%60s\r' ''; fi
+  if wait "$pid"; then return; fi
+  if ! Config/check-network "$work/$name.log"; then
+    # The end of the log would bury that sentence.
+    rm "$work/$name.log"
+    exit 69
+  fi
+  sed -n '/error/p' "$work/$name.log" >&2
+  die "the build failed"
 }
 
 # ---- installing and building -----------------------------------------------------------------------------------------
@@ -76,6 +89,7 @@ if [ -n "${LEASEHOLD:-}" ]; then
   leasehold=$(realpath --no-symlinks "$(command -v "$LEASEHOLD")")
 else
   Config/check-swift
+  Config/check-tmp
   if [ -x .build/release/leasehold ]; then
     tell "updating the optimized leasehold in .build/release"
     watched_build build Config/compile --product leasehold
@@ -83,8 +97,12 @@ else
   else
     tell "building leasehold without optimization: 4 to 12 minutes on two processors the first time, then seconds"
     detail "That program is for trying out. Config/package makes the fast one, in 10 to 25 minutes."
-    watched_build build Config/compile --quick --product leasehold
     leasehold=$repository/.build-quick/release/leasehold
+    if [ ! -e "$leasehold" ] && command -v python3 >/dev/null; then
+      progress=share_compiled watched_build build Config/compile --quick --product leasehold
+    else
+      watched_build build Config/compile --quick --product leasehold
+    fi
   fi
   tell "built $("$leasehold" --version)"
 fi

@@ -22,6 +22,7 @@ class Releases(unittest.TestCase):
         # The real script would install the libraries of a build, and so hide a missing dependency of the package.
         for script in ("check-linux", "install-packages"):
             machine.check(f"install -D /bin/true /srv/Config/{script}")
+        machine.copy(REPOSITORY / "Config/no-proxy.bash", "/srv/Config")
         printed = machine.check("LEASEHOLD=leasehold runuser -u nobody /srv/Examples/quickstart", STEP_SECONDS)
         self.assertIn("Done. The program is /usr/bin/leasehold", printed)
 

@@ -5,7 +5,7 @@ import re
 import shutil
 import unittest
 
-from harness import REPOSITORY, Workspace, run
+from harness import REPOSITORY, Workspace, free_port, run
 from privileges import needs_namespaces
 
 INSTALL = REPOSITORY / "Config/install-packages"
@@ -15,6 +15,7 @@ LIBRARIES = {
     "libmimalloc-dev": ("mimalloc.h", "mimalloc"), "libnghttp2-dev": ("nghttp2/nghttp2.h", "nghttp2"),
     "zlib1g-dev": ("zlib.h", "z"), "libyaml-dev": ("yaml.h", "yaml")}
 TOOLS = "bash env dirname uname mktemp rm cat id ln find ld pkg-config clang"
+needs_apt = unittest.skipUnless(shutil.which("apt-get") and os.geteuid() == 0, "needs apt and root")
 
 
 class InstallStep(unittest.TestCase):
@@ -66,18 +67,29 @@ class InstallStep(unittest.TestCase):
         self.assertIn("ccache", missing)
         self.assertNotIn("debian-archive-keyring", missing)
 
-    @unittest.skipUnless(shutil.which("apt-get") and os.geteuid() == 0, "needs apt and root")
-    def test_a_broken_source_stops_only_its_own_packages(self):
+    def own_apt(self, sources):
+        """The environment in which apt has only these sources, and installs nothing. The folder `apt/good` offers mypy."""
         self.offer("apt-get", "dpkg")
         apt = self.space / "apt"
         for folder in ("lists/partial", "archives/partial", "good", "apt.conf.d", "sources.list.d", "preferences.d"):
             (apt / folder).mkdir(parents=True)
         (apt / "status").touch()
         (apt / "good/Packages").write_text("Package: mypy\nVersion: 1\nArchitecture: all\nFilename: mypy.deb\nSize: 1\n")
-        (apt / "sources.list").write_text(f"deb file:{apt}/gone ./\ndeb [trusted=yes] file:{apt}/good ./\n")
+        (apt / "sources.list").write_text(sources)
         folders = "".join(f'Dir::{name} "{apt}";\n' for name in ("Etc", "State", "Cache", "Log"))
         (apt / "config").write_text(f'{folders}Dir::State::status "{apt}/status";\nAPT::Get::Simulate "true";\n')
-        environment = {"PATH": str(self.programs), "APT_CONFIG": str(apt / "config")}
+        return {"PATH": str(self.programs), "APT_CONFIG": str(apt / "config")}
+
+    @needs_apt
+    def test_a_missing_network_gets_one_sentence(self):
+        environment = self.own_apt(f"deb [trusted=yes] http://127.0.0.1:{free_port()} ./\n")
+        done = run(INSTALL, "mypy", environment=environment | {"no_proxy": "127.0.0.1"})
+        self.assertEqual(69, done.returncode)
+        self.assertRegex(done.stderr, r"\A(note: these .*\n)?A download has failed because 127.0.0.1 cannot be reached: .*\n\Z")
+
+    @needs_apt
+    def test_a_broken_source_stops_only_its_own_packages(self):
+        environment = self.own_apt(f"deb file:{self.space}/apt/gone ./\ndeb [trusted=yes] file:{self.space}/apt/good ./\n")
         done = run(INSTALL, "mypy", environment=environment)
         self.assertEqual(0, done.returncode, done.stderr)
         self.assertIn("could not update all of its sources", done.stderr)
@@ -92,7 +104,8 @@ class InstallStep(unittest.TestCase):
             script, *words = command.split()
             done = run(REPOSITORY / script, *words, environment={"PATH": str(self.programs)})
             self.assertEqual((69, ""), (done.returncode, done.stdout), done.stderr)
-            self.assertRegex(done.stderr, rf"\ALeasehold .* only on Linux.*\n\n  docker run .* swift:6.3-bookworm {command}\n\Z")
+            self.assertRegex(done.stderr, r"\ALeasehold .* only on Linux.*\n\n  docker run -it .* swift:6.3-bookworm ")
+            self.assertIn(f" /source/Config/container-shell\n\nThere, run {command} and ", done.stderr)
 
 
 if __name__ == "__main__":
