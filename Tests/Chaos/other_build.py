@@ -1,4 +1,4 @@
-"""Builds the program of another commit in a separate worktree. The worktree and its build folder are kept for later runs."""
+"""Builds the program of another commit in a separate worktree. The program and the worktree are kept for later runs."""
 
 import os
 import shutil
@@ -21,6 +21,18 @@ def cache_folder():
 def built(commit, repository=REPOSITORY):
     """The path of `leasehold` built from a commit of a repository."""
     number = _git(repository, "rev-parse", "--verify", f"{commit}^{{commit}}")[:12]
+    # Apart from the large worktrees, so that the workflow can keep only the programs.
+    program = cache_folder() / "programs" / number / "leasehold"
+    if not program.exists():
+        compiled = _compiled(number, repository)
+        program.parent.mkdir(parents=True, exist_ok=True)
+        unfinished = program.with_suffix(".unfinished")
+        shutil.copy(compiled, unfinished)
+        unfinished.rename(program)
+    return program
+
+
+def _compiled(number, repository):
     folder = cache_folder() / number
     if not (folder / ".git").exists():
         folder.parent.mkdir(parents=True, exist_ok=True)

@@ -9,7 +9,7 @@ from unittest import mock
 
 import shared  # noqa: F401
 from harness import Workspace, run
-from other_build import built
+from other_build import built, cache_folder
 
 SWIFT = """#!/bin/sh
 echo "$@"
@@ -53,14 +53,19 @@ class OtherBuilds(unittest.TestCase):
 
     def test_each_commit_has_a_folder_that_stays(self):
         (self.repository / "Package.resolved").write_text("versions")
-        for commit, text in ((self.commits[0], "first"), ("HEAD", "second"), (self.commits[0][:7], "first")):
+        for commit, text in ((self.commits[0], "first"), ("HEAD", "second")):
             program, said = self.built(commit)
             self.assertEqual(program, text)
             self.assertIn("/.build, which is kept", said)
-        folders = sorted((self.space / "cache" / "leasehold-builds").iterdir())
+        folders = sorted(folder for folder in cache_folder().iterdir() if folder.name != "programs")
         self.assertEqual([folder.name for folder in folders], sorted(commit[:12] for commit in self.commits))
         self.assertEqual({(folder / "Package.resolved").read_text() for folder in folders}, {"versions"})
         self.assertEqual((self.repository / "program").read_text(), "second")
+
+    def test_a_kept_program_needs_neither_its_worktree_nor_another_build(self):
+        self.built(self.commits[0])
+        shutil.rmtree(self.space / "cache" / "leasehold-builds" / self.commits[0][:12])
+        self.assertEqual(self.built(self.commits[0][:7]), ("first", ""))
 
     def test_a_folder_that_was_removed_is_made_again(self):
         self.built("HEAD")

@@ -6,11 +6,13 @@ import os
 import debian_programs
 from container_engines import Docker
 from debian_package import output, slim_debian
-from harness import REPOSITORY, leasehold
+from harness import REPOSITORY, leasehold, run, wait_until
 from shipped import image_instructions
 from task_pages import blocks, quoted
 
 PACKAGE_SECONDS = 300
+START_SECONDS = 12
+POLL_SECONDS = 0.5
 BASE = image_instructions()["ARG"].split("=")[1]
 INSTALL = "RUN apt-get install --yes --no-install-recommends"
 # The engine has no network. The base has the downloads for these.
@@ -36,6 +38,18 @@ def in_checkout(engine, commands, **variables):
     """Pastes commands into a shell in the test's copy of the repository."""
     settings = [f"{name}={value}" for name, value in variables.items()]
     return engine.shell("env", f"--chdir={engine.space.path}", *settings, "bash", "-ec", commands)
+
+
+def wait_for_success(engine, command):
+    """Repeats a command beside the engine until it succeeds."""
+    last = None
+
+    def succeeds():
+        nonlocal last
+        last = run(*engine.inside, *command, input="")
+        return last.returncode == 0
+
+    wait_until(succeeds, lambda: f"the success of {command} ({last.stdout}{last.stderr})", START_SECONDS, POLL_SECONDS)
 
 
 def build_own_image(engine):

@@ -35,6 +35,14 @@ class Manifests(unittest.TestCase):
             kubectl delete --ignore-not-found -f Config/{file}; kubectl delete --all secret,persistentvolumeclaim
             kubectl delete --ignore-not-found configmap cache-server; rm -rf leasehold-ca""")
         self.shell(section[0][0])
+        self.wait_until_all_are_ready(file)
+
+    def wait_until_all_are_ready(self, file):
+        """The Services also lead to pods that are not ready, so no request would show a failing probe."""
+        for one in json.loads(self.shell(f"kubectl get -f Config/{file} -o json"))["items"]:
+            if one["kind"] in ("StatefulSet", "Deployment"):
+                question = f"kubectl get {one['kind']}/{one['metadata']['name']} -o jsonpath={{.status.readyReplicas}}"
+                self.wait(question, rf"\A{one['spec']['replicas']}\Z")
 
     def wait(self, command, pattern, seconds=40):
         printed = []

@@ -37,7 +37,20 @@ class ReleaseGate(unittest.TestCase):
     def test_a_tag_is_published_only_after_all_tests_and_the_soak(self):
         jobs = yaml.safe_load(WORKFLOW.read_text())["jobs"]
         commands = {step.get("run") for name in jobs["publish"]["needs"] for step in jobs[name]["steps"]}
-        self.assertLessEqual({".ci/run", "Tests/run --soak"}, commands)
+        self.assertLessEqual({".ci/run", '.ci/run --soak "$PART"'}, commands)
+
+    def test_the_parts_of_the_soak_have_each_area_and_each_test_of_the_package(self):
+        lines = (REPOSITORY / "Tests/soak-parts.txt").read_text().splitlines()
+        rows = [line.split() for line in lines if line and not line.startswith("#")]
+        self.assertCountEqual({row[0] for row in rows}, run(REPOSITORY / "Tests/run", "--soak", "--list").stdout.split())
+
+        def arguments(*kinds):
+            return {word for row in rows if row[1] in kinds for word in row[2:]}
+
+        modules = list(REPOSITORY.glob("Tests/EndToEnd/*/test_*.py"))
+        areas = arguments("end-to-end", "checked") - {path.stem for path in modules}
+        self.assertEqual({path.parent.name for path in modules}, areas)
+        self.assertEqual({path.stem for path in REPOSITORY.glob("Tests/Package/test_*.py")}, arguments("package"))
 
     def test_actionlint_accepts_the_workflow(self):
         done = run(conda_forge.installed("actionlint") / "bin/actionlint", WORKFLOW)
