@@ -1,6 +1,7 @@
 """The package under test, and a fresh Debian to install it on."""
 
 import atexit
+import fcntl
 import functools
 import os
 import shutil
@@ -75,21 +76,33 @@ def slim_debian():
 
 
 def bootstrapped(name, release, options, downloads):
+    """Suites that run at once take turns, because apt refuses to run twice in one folder."""
     caches = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "leasehold-builds"
+    caches.mkdir(parents=True, exist_ok=True)
     root = caches / name
-    if not root.exists():
-        caches.mkdir(parents=True, exist_ok=True)
-        print(f"making a Debian {release} in {root}, which is kept: this takes minutes", flush=True)
-        unfinished = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=caches))
-        output("debootstrap", "--variant=minbase", *options, SUITES[release], unfinished, MIRROR, seconds=DEBOOTSTRAP_SECONDS)
-        unfinished.chmod(0o755)
-        unfinished.rename(root)
-    copy = root / "root" / built().name
-    shutil.copy(built(), copy)
+    package = built()
+    with open(caches / f"{name}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not root.exists():
+            bootstrap(root, release, options)
+        download_needs(root, package, downloads)
+    return root
+
+
+def bootstrap(root, release, options):
+    print(f"making a Debian {release} in {root}, which is kept: this takes minutes", flush=True)
+    unfinished = Path(tempfile.mkdtemp(prefix=f"{root.name}.", dir=root.parent))
+    output("debootstrap", "--variant=minbase", *options, SUITES[release], unfinished, MIRROR, seconds=DEBOOTSTRAP_SECONDS)
+    unfinished.chmod(0o755)
+    unfinished.rename(root)
+
+
+def download_needs(root, package, downloads):
+    copy = root / "root" / package.name
+    shutil.copy(package, copy)
     try:
         output("chroot", root, "apt-get", "update", seconds=DOWNLOAD_SECONDS)
         output("chroot", root, "apt-get", "install", "--yes", "--no-install-recommends", "--download-only", f"/root/{copy.name}",
                *downloads, seconds=DOWNLOAD_SECONDS)
     finally:
         copy.unlink()
-    return root
