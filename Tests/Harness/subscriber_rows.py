@@ -239,7 +239,7 @@ class Rows(Oracle):
 
         self.wait(is_silent, "the silence")
         # The entries that stay get enough time for the end of the test, however slow the machine is.
-        self.command("set", f"ttl={WEEK_SECONDS}s", "rules=used;ttl=1h", "--now", "--yes")
+        self.command("set", f"ttl={WEEK_SECONDS}s", "rules=used;ttl=1h", "--yes")
         self.keep_checking(lambda: self.server.register(keys, idle=0), 2 * WEEK_SECONDS)
         self.assertEqual(set(keys), set(self.node.entries("blobs", "live")))
         self.wait(lambda: "silent for longer than its TTL" in self.node.log.read_text(), "the warning")

@@ -213,7 +213,7 @@ class Messages(Nodes):
         self.variables["LEASEHOLD_IMAGE"] = "1"
         self.start_node("--cache=blobs")
         self.start("janitor", "--cache=blobs", "--exec=cat")
-        for words in (["hit", "a"], ["ls"], ["ls", "--subscribers"], ["pin", "a"], ["lock", "l", "--", "true"]):
+        for words in (["hit", "a"], ["ls"], ["ls", "--subscribers"], ["why", "a"], ["lock", "l", "--", "true"]):
             done = self.typed(*words)
             self.assertEqual((0, ""), (done.returncode, done.stderr), words)
         wait_until(lambda: self.typed("doctor").returncode == 0, lambda: self.typed("doctor").stdout)

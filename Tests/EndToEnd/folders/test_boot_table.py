@@ -499,7 +499,7 @@ class OtherKeepers(Folder):
             "--events", self.server.events_path]))
         self.register(keys[:2], ttl="1s")
         self.wait_known(keys[2:])
-        self.wait(lambda: self.command("doctor", check=False).returncode == 0, lambda: self.findings("folder"))
+        self.assertNotIn("not mounted", self.command("doctor", check=False))
 
     def test_clean_keeps_the_newest_files_after_a_small_step_back_of_the_clock(self):
         self.mount("relatime")

@@ -67,7 +67,7 @@ class Keys(Site):
         wait_until(lambda: self.node.entry("c", "named")["idle"] < 600, "the renewal through the reference")
         for pin in ("pinned", "./dot-pinned", "rel/*"):
             self.assertEqual(0, self.command("pin", pin).returncode)
-        self.assertEqual(0, self.command("set", "ttl=15m", "--now", "--yes").returncode)
+        self.assertEqual(0, self.command("set", "ttl=15m", "--yes").returncode)
         wanted = {"result", *used, *(f"./{key}" for key in used)}
         wait_until(lambda: not {"idle", "./idle"} & self.live(), "the end of the idle entries")
         self.assertEqual(wanted, self.live())
