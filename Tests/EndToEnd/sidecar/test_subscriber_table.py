@@ -158,7 +158,7 @@ class OfRedis(Rows, unittest.TestCase):
             bind 127.0.0.1:{port}
             option tcp-check
             tcp-check send ROLE\\r\\n
-            tcp-check expect string master
+            tcp-check expect min-recv 12 ! string slave
             server former 127.0.0.1:{former.port} check inter 500 fall 1
             server promoted 127.0.0.1:{primary.port} backup
             timeout check 60s
