@@ -85,7 +85,7 @@ struct SetCommand: AsyncParsableCommand {
     guard name == "rules" else { return }
     var options = options
     let names = try await EntryNames(&options, for: nil)
-    for prefix in try PrefixRule.parse(value, cache: options.name()).compactMap(\.prefix.text) {
+    for prefix in try CachePolicy(name: options.name(), settings: [(name, value)]).rules.compactMap(\.prefix.text) {
       guard let coverage = try await names.coverage(of: prefix, isPrefix: true) else { continue }
       let line = "the rule for \(prefix) \(coverage.text)"
       if coverage.count == 0 { Console.warn(line) } else { Console.complain(line.printable) }

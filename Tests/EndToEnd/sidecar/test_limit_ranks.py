@@ -43,6 +43,7 @@ class References(unittest.TestCase):
 class InACluster(FleetSite):
     def test_single_hits_at_each_member_and_at_an_attached_sidecar_count(self):
         self.form("c:size=2MB")
+        self.fleet.start(*MEMBERS)
         self.fleet.attach("runner")
         places = [*MEMBERS, "runner"]
 

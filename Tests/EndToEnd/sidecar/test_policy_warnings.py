@@ -35,6 +35,8 @@ class Warnings(unittest.TestCase):
         self.assertEqual(0, self.node.command("set", "size=100", "rules=pr/keep/;pin|pr/;ttl=4h", "--yes").returncode)
         self.expect("size=100 has no unit")
         self.assertNotIn("the rule for", self.notes())
+        self.assertEqual(0, self.node.command("set", "size=500kB", "--yes").returncode)
+        self.assertNotIn("has no unit", self.notes())
 
     def test_the_defaults_of_the_table_are_accepted(self):
         self.start(**DEFAULTS, share="all keys")

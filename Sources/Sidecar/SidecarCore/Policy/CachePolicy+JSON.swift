@@ -72,6 +72,8 @@ extension CachePolicy {
     // A program that sends the whole policy back has not chosen the rule that the answer shows by default.
     let isWholePolicy = settings["memory"] != nil
     if isWholePolicy, findsActionsByKey, wanted.refs == refs { overrides["refs"] = nil }
+    // Releases before 0.11 cannot read a word such as `off`, so it is stored only where it hides a configured value.
+    overrides = overrides.filter { Self.defaultsInWords[$0.key] != $0.value || given[$0.key] != nil }
     for (name, plain) in wanted.settings {
       if let text = overrides[name], !Self.isPlain(text, of: name) { overrides[name] = plain }
     }

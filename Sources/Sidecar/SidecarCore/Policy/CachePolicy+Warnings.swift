@@ -1,6 +1,7 @@
 extension CachePolicy {
   /// Nobody means so few bytes. The API itself prints sizes without a unit, so larger ones are taken as they are.
   private static let maxTinyBytes: Int64 = 1_000_000
+  private static let kilobyteBytes: Int64 = 1_000
 
   /// Says so if the value of `size` has a number whose unit may have been forgotten.
   private static func warning(aboutSize text: String) -> String? {
@@ -32,5 +33,12 @@ extension CachePolicy {
     }
   }
 
-  package var warnings: [String] { given.sorted { $0.key < $1.key }.flatMap { Self.warnings(about: $0.key, $0.value) } }
+  package var warnings: [String] {
+    var sizeText = given["size"] ?? ""
+    // An override is stored in bytes, so only the number shows that its unit was forgotten.
+    if let size, settings.contains(where: { $0 == ("size", sizeText) }) {
+      sizeText = size.highBytes < Self.kilobyteBytes ? "\(size.highBytes)" : ""
+    }
+    return Self.warnings(about: "rules", given["rules"] ?? "") + Self.warnings(about: "size", sizeText)
+  }
 }
