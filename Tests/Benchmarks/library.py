@@ -18,6 +18,8 @@ BLOB_BYTES = 4_096
 CONNECTIONS = 16
 HITS = 10_000_000
 ADOPTED_BLOBS = 1_000_000
+SLOW_BLOBS = 2_000
+DELETION_SECONDS = 600
 QUICK_DIVISOR = 20
 ADOPTION_SECONDS = 1_800
 
@@ -98,6 +100,25 @@ def adoption(context, count):
     return goals.Found(seconds[0] / seconds[1], note=f"{seconds[0]:.1f} and {seconds[1]:.1f} s")
 
 
+def slow_deletions(context):
+    with contextlib.closing(Site(context, 0, BLOB_BYTES)) as site:
+        command = [site.programs / "hit-flood", site.node.api_path, SLOW_BLOBS, "slow-store"]
+        server = site.space.own(Background(site.space, "slow-store", command))
+
+        def await_totals(condition, what):
+            wait_until(lambda: condition(site.node.totals("blobs")), what, DELETION_SECONDS, 0.05, log=server.log)
+
+        await_totals(lambda totals: totals["live"] == SLOW_BLOBS, "the adoption")
+        status, answer = site.node.call("PUT", "/v1/caches/blobs", {"size": "1KB"})
+        if status != 200:
+            raise RuntimeError(f"the limit was refused: {answer}")
+        await_totals(lambda totals: totals["evicting"], "the first evictions")
+        begin = time.monotonic()
+        await_totals(lambda totals: not any(totals.values()), "the deletions")
+        seconds = time.monotonic() - begin
+        return goals.Found(SLOW_BLOBS / seconds, note=f"{SLOW_BLOBS:,} in {seconds:.1f} s")
+
+
 def run(context):
     divisor = QUICK_DIVISOR if context.quick else 1
     hits = HITS // divisor
@@ -105,7 +126,8 @@ def run(context):
     rows = [
         ("downloads with the library, over those without", ("≥", 95, " %"), requests(context)),
         (f"memory after hits on {hits:,} keys with the node away, over that after half", ("≤", 1.05, " ×"), memory(context, hits)),
-        (f"adoption of {blobs:,} blobs, time over that of a tenth", ("≤", 12, " ×"), adoption(context, blobs))]
+        (f"adoption of {blobs:,} blobs, time over that of a tenth", ("≤", 12, " ×"), adoption(context, blobs)),
+        ("deletions a second, if each takes 60 ms after a look of 40 ms", ("≥", 100, ""), slow_deletions(context))]
     print("| what | measured | goal | reached |\n|---|---|---|---|")
     for title, limit, found in rows:
         print(goals.Goal(title, goals.Limit(*limit)).row(found))

@@ -24,10 +24,16 @@ public struct LeaseholdError: Error, Hashable, Sendable, CustomStringConvertible
   /// What has happened, in one line for people. The wording may change.
   public let description: String
 
-  init(_ kind: Kind, _ description: String) {
+  /// Creates an error, for example in a test of your own code.
+  public init(kind: Kind, description: String) {
     self.kind = kind
     self.description = description
   }
+
+  init(_ kind: Kind, _ description: String) { self.init(kind: kind, description: description) }
+
+  /// Whether the sidecar has not judged the call, so that it is worth repeating.
+  var isPassing: Bool { kind == .unavailable || kind == .taskCancelled }
 
   static let taskCancelled = LeaseholdError(.taskCancelled, "the task was cancelled")
 }

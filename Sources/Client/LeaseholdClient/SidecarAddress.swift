@@ -29,6 +29,9 @@ public struct SidecarAddress: Sendable, CustomStringConvertible {
     var tls: ClientTLSFiles?
   }
 
+  private static let httpPort = 80
+  private static let httpsPort = 443
+
   let members: [Member]
   let token: String?
 
@@ -40,7 +43,7 @@ public struct SidecarAddress: Sendable, CustomStringConvertible {
   /// The members of a cluster. The library uses one at a time, and moves on to the next when that one fails.
   ///
   /// - Parameters:
-  ///   - urls: Such as `https://10.0.0.1:7379`. `http` works only without credentials.
+  ///   - urls: Such as `https://10.0.0.1:7379`. The default port is that of the scheme. `http` works only without credentials.
   ///   - authoritiesFile: The cluster's `ca.crt`; nil for the authorities of the system.
   ///   - credentials: A certificate or a token.
   /// - Throws: An error that names the URL or the file that cannot be used. This call reads the files, and does not connect.
@@ -52,7 +55,7 @@ public struct SidecarAddress: Sendable, CustomStringConvertible {
       authoritiesFile: authoritiesFile, certificateFile: credentials?.certificateFile, keyFile: credentials?.keyFile)
     var members: [Member] = []
     for text in urls {
-      guard let url = try? PeerURL(text) else {
+      guard let url = url(text) else {
         throw LeaseholdError(.invalidArgument, "\(text) is not a valid URL of a member (example: https://host:7379)")
       }
       guard url.isSecure || credentials == nil else {
@@ -66,6 +69,14 @@ public struct SidecarAddress: Sendable, CustomStringConvertible {
       }
     }
     return SidecarAddress(members: members, token: credentials?.token)
+  }
+
+  /// Nil if the text is not a valid URL, with or without a port.
+  private static func url(_ text: String) -> PeerURL? {
+    if let url = try? PeerURL(text) { return url }
+    let origin = text.hasSuffix("/") ? String(text.dropLast()) : text
+    let port = text.hasPrefix("https:") ? httpsPort : httpPort
+    return try? PeerURL("\(origin):\(port)")
   }
 
   /// The path or the URLs, without secrets.

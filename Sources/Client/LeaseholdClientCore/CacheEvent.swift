@@ -11,6 +11,8 @@ package struct DeletionOrder: Hashable, Sendable {
   package var isExplicit: Bool
   /// The latest time of a use that the sidecar knows of, in seconds since 1970.
   package var usedSeconds: Int64
+  /// The keys that the entry refers to; nil if they are unknown. The event itself does not name them.
+  package var refs: [Bytes]?
 
   package init(sequence: UInt64, eviction: UInt64, key: Bytes, isExplicit: Bool, usedSeconds: Int64) {
     self.sequence = sequence
@@ -61,6 +63,8 @@ package enum EventAnswer: Hashable, Sendable {
   case postpone(UInt64)
   /// Asks whether the event is still due, and keeps the sidecar from repeating it.
   case working(UInt64)
+  /// Asks for the events that the sidecar has parked after too many tries.
+  case kick
 
   package var line: String {
     switch self {
@@ -70,6 +74,7 @@ package enum EventAnswer: Hashable, Sendable {
     case .keep(let sequence): "keep \(sequence)"
     case .postpone(let sequence): "nak \(sequence)"
     case .working(let sequence): "wip \(sequence)"
+    case .kick: "kick"
     }
   }
 }

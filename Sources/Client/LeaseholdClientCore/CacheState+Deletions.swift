@@ -15,16 +15,22 @@ extension CacheState {
 
   /// Whether the next round answers the last orders that have come.
   package var hasLastAnswers: Bool { heldSequences.isEmpty && !answers.isEmpty }
+  package var hasClaims: Bool { !claims.isEmpty }
 
   package mutating func receive(_ events: [CacheEvent]) {
     isSubscribed = true
+    areOrdersBlocked = false
     for event in events {
       switch event {
       case .delete(let order):
-        if heldSequences.insert(order.sequence).inserted { orders.append(order) }
-      case .notice(let sequence, let key?) where claim?.key == key:
-        claim?.laterAnswers.append(.acknowledge(sequence))
-      case .notice(let sequence, _): answers.append(.acknowledge(sequence))
+        guard heldSequences.insert(order.sequence).inserted else { continue }
+        orders.append(order)
+        referrers.add(order)
+      case .notice(let sequence, let key?) where claims[key] != nil:
+        claims[key]?.laterAnswers.append(.acknowledge(sequence))
+      case .notice(let sequence, let key):
+        if let key { referrers.endStay(of: key) }
+        answers.append(.acknowledge(sequence))
       case .gap: isListingOwed = true
       }
     }
@@ -35,20 +41,40 @@ extension CacheState {
     isSubscribed = false
     isListingOwed = true
     heldSequences.subtract(orders.map(\.sequence))
+    for order in orders { referrers.beginStay(order) }
     orders = []
+    kick = Interval()
   }
 
+  /// Returns the first order that can begin.
   package mutating func claimOrder() -> DeletionOrder? {
-    guard claim == nil, let order = orders.popFirst() else { return nil }
-    let uses = [backlog.use(of: order.key), sending[order.key], refusedHits.contains(order.key) ? .hit : nil]
-    claim = Claim(key: order.key, phase: .checking(uses.compactMap(\.self).max()))
-    return order
+    while claims.count < bounds.deletionsAtOnce, let order = takeUnblockedOrder() {
+      let hasNewReferrer = !order.isExplicit && unreportedRefs.isReferred(order.key)
+      if hasNewReferrer || referrers.obstacle(to: order) == .staying {
+        release(order, .postpone(order.sequence))
+        continue
+      }
+      let uses = [backlog.use(of: order.key), sending[order.key], refusedHits.contains(order.key) ? .hit : nil]
+      claims[order.key] = Claim(phase: .checking(uses.compactMap(\.self).max()))
+      return order
+    }
+    return nil
+  }
+
+  private mutating func takeUnblockedOrder() -> DeletionOrder? {
+    guard !areOrdersBlocked else { return nil }
+    let place = orders.firstIndex { claims[$0.key] == nil && referrers.obstacle(to: $0) != .pending }
+    areOrdersBlocked = place == nil
+    return place.map { orders.remove(at: $0) }
   }
 
   /// Returns whether to delete the blob of a confirmed order. Otherwise the order is finished. `writtenSeconds` is nil if the
   /// store has no such blob.
   package mutating func decide(_ order: DeletionOrder, writtenSeconds: Int64?) -> Bool {
-    guard case .checking(let use)? = claim?.phase else { return false }
+    guard case .checking(let use)? = claims[order.key]?.phase else {
+      release(order, .postpone(order.sequence))
+      return false
+    }
     // The entry of a cancel lives already.
     let keep: EventAnswer = order.eviction == order.sequence ? .keep(order.sequence) : .acknowledge(order.sequence)
     if runningUploads[order.key] != nil {
@@ -64,7 +90,7 @@ extension CacheState {
       backlog.add(.upload, of: order.key)
       release(order, keep)
     } else {
-      claim?.phase = .deleting
+      claims[order.key]?.phase = .deleting
       return true
     }
     return false
@@ -84,10 +110,18 @@ extension CacheState {
 
   private mutating func release(_ order: DeletionOrder, _ answer: EventAnswer?) {
     heldSequences.remove(order.sequence)
-    if let answer {
-      answers.append(answer)
-      refusedHits.remove(order.key)
+    areOrdersBlocked = false
+    let laterAnswers = claims.removeValue(forKey: order.key)?.laterAnswers ?? []
+    let isCancelled = !laterAnswers.isEmpty
+    let isPostponed = answer == nil || answer == .postpone(order.sequence)
+    let staysInStore = isPostponed || answer == .keep(order.sequence)
+    if staysInStore, !isCancelled {
+      referrers.beginStay(order)
+    } else {
+      referrers.remove(order.sequence)
     }
-    answers += claim.take()?.laterAnswers ?? []
+    if !isPostponed { refusedHits.remove(order.key) }
+    if let answer { answers.append(answer) }
+    answers += laterAnswers
   }
 }

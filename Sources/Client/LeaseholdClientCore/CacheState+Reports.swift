@@ -1,3 +1,4 @@
+import DequeModule
 import Primitives
 
 /// What goes to the sidecar. Only one round is under way at a time, and its answers go before its reports. So no report from
@@ -10,33 +11,48 @@ extension CacheState {
     package var size = 0
     /// The sender must get the size from the store, and drop the report if the blob is absent.
     package var needsLook = false
+    /// Nil leaves the entry's refs as they are.
+    package var refs: [Bytes]?
+    /// When a listed blob was uploaded, since 1970.
+    package var writtenMilliseconds: Int64?
   }
 
   package struct Round: Sendable {
     package var answers: [EventAnswer]
     package var reports: [Report]
+    /// The server's own deletions. They go before the reports, and only if the blob is still absent.
+    package var deletions: [Bytes]
   }
 
   /// The sidecar repeats an event after this time without a word on it, such as after a kill of the server.
   package static let acknowledgeWaitMilliseconds: Int64 = 10_000
   private static let renewalMilliseconds = acknowledgeWaitMilliseconds / 3
   private static let maxRefusedHits = 10_000
+  private static let kickMilliseconds: Int64 = 600_000
+  private static let maxLateLooks = 64
 
-  package var hasNews: Bool { !answers.isEmpty || backlog.count > 0 || !found.isEmpty }
+  package var hasNews: Bool { !answers.isEmpty || longestQueue > 0 }
   /// Whether waiting for more news would gain nothing.
-  package var hasUrgentNews: Bool { !answers.isEmpty || max(backlog.count, found.count) >= bounds.batchKeys }
+  package var hasUrgentNews: Bool { !answers.isEmpty || longestQueue >= bounds.batchKeys }
   package var unreportedUses: Int { backlog.count }
+  private var longestQueue: Int { max(backlog.count, found.count, ownDeletions.count) }
 
   package mutating func beginRound(atMilliseconds now: Int64) -> Round {
-    var round = Round(answers: answers, reports: found)
+    var round = Round(answers: answers, reports: found, deletions: Array(ownDeletions.prefix(bounds.batchKeys)))
+    ownDeletions.removeFirst(round.deletions.count)
     answers = []
     found = []
     if renewal.restart(after: Self.renewalMilliseconds, at: now) {
       round.answers += heldSequences.sorted().map(EventAnswer.working)
     }
+    if isSubscribed, kick.restart(after: Self.kickMilliseconds, at: now) {
+      round.answers.append(.kick)
+      referrers.noteKick()
+    }
     for (key, use) in backlog.takeOldest(bounds.batchKeys) {
       sending[key] = use
-      round.reports.append(Report(key: key, use: use, needsLook: use == .upload))
+      let refs = use == .upload ? unreportedRefs.refs(of: key) : nil
+      round.reports.append(Report(key: key, use: use, needsLook: use == .upload, refs: refs))
     }
     // A listing or a reader may have seen a blob just before its deletion. Its report would make an entry without a blob.
     for place in round.reports.indices where mayBeDeleted(round.reports[place].key) {
@@ -55,6 +71,10 @@ extension CacheState {
         found.append(report)
       }
     }
+    ownDeletions.prepend(contentsOf: unsent.deletions)
+    for (key, use) in sending where use == .upload {
+      if backlog.use(of: key) != .upload { unreportedRefs.remove(key) }
+    }
     if found.count > 2 * bounds.batchKeys {
       found = []
       isListingOwed = true
@@ -69,11 +89,26 @@ extension CacheState {
     deleted.recently.mayContain(key) || deleted.earlier.mayContain(key)
   }
 
+  // MARK: Looks that hang
+
+  package func mayLook(at key: Bytes) -> Bool { lateLooks.count < Self.maxLateLooks && !lateLooks.contains(key) }
+
+  package mutating func beginLateLook(at key: Bytes) { lateLooks.insert(key) }
+
+  /// An adoption gives its size to an entry that has none.
+  package mutating func endLateLook(at key: Bytes, size: Int?) {
+    lateLooks.remove(key)
+    if let size { found.append(Report(key: key, use: nil, size: size)) }
+  }
+
   // MARK: Listings of the store
 
   package var needsListing: Bool { isListingOwed || (backlog.hasOverflow && backlog.count < bounds.batchKeys) }
 
-  package mutating func beginListing() {
+  package var hasRoomForAdoption: Bool { found.count < bounds.batchKeys }
+
+  package mutating func beginListing(in order: AdoptionOrder = AdoptionOrder()) {
+    adoptionOrder = order
     isListingOwed = false
     backlog.beginListing()
     deleted.earlier = deleted.recently
@@ -81,9 +116,9 @@ extension CacheState {
   }
 
   /// Returns false if the batch is full. The listing has to wait then.
-  package mutating func adopt(_ key: Bytes, size: Int) -> Bool {
-    guard found.count < bounds.batchKeys else { return false }
-    found.append(Report(key: key, use: nil, size: size))
+  package mutating func adopt(_ key: Bytes, size: Int, writtenMilliseconds: Int64? = nil) -> Bool {
+    guard hasRoomForAdoption else { return false }
+    found.append(Report(key: key, use: nil, size: size, writtenMilliseconds: writtenMilliseconds))
     backlog.recover(key)
     return true
   }

@@ -8,28 +8,39 @@ package struct CacheState: Sendable {
     /// With a million keys, a filter of this size claims three in a hundred of all others.
     package var filterBytes = 4 << 20
     package var batchKeys = 1_000
+    /// A hit cannot rescue a blob whose deletion queues inside the store, so this number is small.
+    package var deletionsAtOnce = 16
+    package var unreportedDeletions = 100_000
 
     package init() {}
   }
 
-  /// The work on one order. There is only one at a time, because a deletion that queues inside the store would outlive
-  /// its confirmation.
+  /// The work on one order. Each key has at most one at a time.
   struct Claim: Sendable {
     enum Phase: Equatable {
       /// The payload is the strongest use that the sidecar's confirmation may not know of.
       case checking(BlobUse?)
+      /// The look or the confirmation may be out of date, so the order has to come again.
+      case outdated
       case deleting
     }
 
-    let key: Bytes
     var phase: Phase
     /// The sidecar forgets an eviction when its cancel is acknowledged, so these follow the order's own answer.
     var laterAnswers: [EventAnswer] = []
   }
 
+  /// The sidecar counts this much for a ref beyond its bytes.
+  private static let refOverheadBytes = 3
+
   let bounds: Bounds
 
   var backlog: UseBacklog
+  var unreportedRefs: UnreportedRefs
+  /// The keys whose blobs the server has deleted by itself.
+  var ownDeletions = Deque<Bytes>()
+  /// The keys whose look has outlasted its round.
+  var lateLooks: Set<Bytes> = []
   var runningUploads: [Bytes: Int] = [:]
   /// Blobs that may have no lease.
   var found: [Report] = []
@@ -42,23 +53,35 @@ package struct CacheState: Sendable {
   var isListingOwed = true
 
   var orders = Deque<DeletionOrder>()
-  var claim: Claim?
+  /// Whether no waiting order can begin before another one comes or ends. It saves a search at each change.
+  var areOrdersBlocked = false
+  var claims: [Bytes: Claim] = [:]
+  var referrers = EvictedReferrers()
   /// The numbers of the orders that wait or are claimed.
   var heldSequences: Set<UInt64> = []
   var answers: [EventAnswer] = []
   var renewal = Interval()
+  var kick = Interval()
 
   /// Whether the last poll for events has succeeded.
   package internal(set) var isSubscribed = false
   package internal(set) var deletedBytes = 0
+  package internal(set) var adoptionOrder = AdoptionOrder()
 
   package init(_ bounds: Bounds = Bounds()) {
     self.bounds = bounds
     backlog = UseBacklog(bounds)
+    unreportedRefs = UnreportedRefs(maxBytes: bounds.backlogBytes)
     deleted = (KeyFilter(bytes: bounds.filterBytes), KeyFilter(bytes: bounds.filterBytes))
   }
 
   package static func isValid(_ key: Bytes) -> Bool { !key.isEmpty && key.count <= Limits.maxCacheKeyBytes }
+
+  package static func areValid(refs: [Bytes]) -> Bool {
+    let bytes = refs.reduce(0) { $0 + $1.count + refOverheadBytes }
+    let fitsEntry = refs.count <= Limits.maxEntryRefs && bytes <= Limits.maxEntryAttributeBytes
+    return fitsEntry && refs.allSatisfy(isValid)
+  }
 
   /// Returns whether this hit has begun or filled a batch.
   @discardableResult
@@ -70,7 +93,7 @@ package struct CacheState: Sendable {
 
   /// Returns false while the old blob is being deleted. The upload has to wait then.
   package mutating func beginUpload(_ key: Bytes) -> Bool {
-    if let claim, claim.key == key, claim.phase == .deleting { return false }
+    if claims[key]?.phase == .deleting { return false }
     runningUploads[key, default: 0] += 1
     return true
   }
@@ -87,7 +110,26 @@ package struct CacheState: Sendable {
 
   package mutating func note(_ use: BlobUse, of key: Bytes) {
     backlog.add(use, of: key)
-    guard claim?.key == key, case .checking(let known)? = claim?.phase else { return }
-    claim?.phase = .checking(max(known ?? use, use))
+    guard case .checking(let known)? = claims[key]?.phase else { return }
+    claims[key]?.phase = .checking(max(known ?? use, use))
+  }
+
+  /// Notes the refs of a stored upload, together with its end. Returns false if there is no room for them.
+  package mutating func note(refs: [Bytes], of key: Bytes) -> Bool {
+    for ref in refs { outdateClaim(of: ref) }
+    return unreportedRefs.set(refs, of: key)
+  }
+
+  /// Notes that the server has deleted a blob by itself. Returns false if there is no room for the report.
+  package mutating func noteDeletion(of key: Bytes) -> Bool {
+    deleted.recently.insert(key)
+    outdateClaim(of: key)
+    guard ownDeletions.count < bounds.unreportedDeletions else { return false }
+    ownDeletions.append(key)
+    return true
+  }
+
+  private mutating func outdateClaim(of key: Bytes) {
+    if case .checking? = claims[key]?.phase { claims[key]?.phase = .outdated }
   }
 }

@@ -1,3 +1,4 @@
+import Primitives
 import TextFormats
 
 /// The fields of the sidecar's answers. One that has another type counts as absent.
@@ -9,6 +10,8 @@ extension JSONValue {
   package func integer(_ name: String) -> Int64? {
     if case .integer(let number)? = self[name] { number } else { nil }
   }
+
+  func milliseconds(_ name: String) -> Int64? { text(name).flatMap { DurationText.milliseconds($0) } }
 
   package func texts(_ name: String) -> [String] {
     list(name).compactMap { if case .text(let text) = $0 { text } else { nil } }

@@ -24,7 +24,7 @@ struct UseBacklog: Sendable {
   }
 
   /// The memory that a key takes beyond its bytes.
-  private static let overheadBytes = 96
+  static let overheadBytes = 96
 
   private let maxBytes: Int
   private var bytes = 0

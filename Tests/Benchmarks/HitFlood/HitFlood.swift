@@ -2,15 +2,20 @@ import Glibc
 import LeaseholdClient
 
 /// `hit-flood SOCKET COUNT` hits that many different keys. After each tenth, it prints its peak of memory in KiB.
+///
+/// With `slow-store`, it keeps that many blobs in a `SlowStore` instead, until it is stopped.
 @main struct HitFlood: BlobStore {
   private static let steps = 10
 
   static func main() async throws {
-    guard CommandLine.arguments.count == 3, let count = Int(CommandLine.arguments[2]) else {
-      print("usage: hit-flood SOCKET COUNT")
+    let hasSlowStore = CommandLine.arguments.dropFirst(3) == ["slow-store"]
+    guard CommandLine.arguments.count == 3 || hasSlowStore, let count = Int(CommandLine.arguments[2]) else {
+      print("usage: hit-flood SOCKET COUNT [slow-store]")
       exit(64)
     }
-    let cache = LeasedCache("blobs", at: .socket(CommandLine.arguments[1]), store: HitFlood())
+    let address = SidecarAddress.socket(CommandLine.arguments[1])
+    if hasSlowStore { return try await LeasedCache("blobs", at: address, store: SlowStore(count: count)).run() }
+    let cache = LeasedCache("blobs", at: address, store: HitFlood())
     // The loop never leaves the main actor, so a task of that actor would not start.
     let service = Task.detached { try await cache.run() }
     for step in 0..<steps {

@@ -13,7 +13,7 @@ import TextFormats
     if let order = state.claimOrder(), state.decide(order, writtenSeconds: written) {
       state.finish(order, .deleted(bytes: 1))
     }
-    return state.beginRound(atMilliseconds: 0).answers.map(\.line)
+    return state.beginRound(atMilliseconds: 0).answers.filter { $0 != .kick }.map(\.line)
   }
 
   @Test(

@@ -22,11 +22,12 @@ struct ModelSidecar {
     return lastNumber
   }
 
-  mutating func evict(_ key: Bytes, isExplicit: Bool, at seconds: Int64) -> UInt64? {
+  mutating func evict(_ key: Bytes, refs: [Bytes]?, isExplicit: Bool, at seconds: Int64) -> UInt64? {
     guard let entry = entries[key], entry.eviction == nil else { return nil }
     let number = nextNumber()
-    let order = DeletionOrder(
+    var order = DeletionOrder(
       sequence: number, eviction: number, key: key, isExplicit: isExplicit, usedSeconds: seconds)
+    order.refs = refs
     entries[key]?.eviction = order
     evicted[number] = entry.registration
     unanswered[number] = .delete(order)
@@ -62,7 +63,7 @@ struct ModelSidecar {
     case .gone(let order):
       if entries[order.key]?.registration == evicted[order.eviction] { entries[order.key] = nil }
       _ = settle(order.sequence)
-    case .postpone, .working: break
+    case .postpone, .working, .kick: break
     }
   }
 

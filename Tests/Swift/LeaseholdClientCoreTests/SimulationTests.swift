@@ -17,6 +17,14 @@ private final class World {
     case confirmed(DeletionOrder, Blob?)
     case deleting(DeletionOrder)
     case deleted(DeletionOrder)
+
+    var order: DeletionOrder? {
+      switch self {
+      case .idle: nil
+      case .claimed(let order), .looked(let order, _), .confirmed(let order, _): order
+      case .deleting(let order), .deleted(let order): order
+      }
+    }
   }
 
   enum Sender {
@@ -28,6 +36,11 @@ private final class World {
 
   static let keys = (0..<5).map { Bytes("k\($0)") }
   static let stepsPerSecond = 200
+  /// The timers of the rounds run faster than the wall clock, so that there are kicks.
+  static let millisecondsPerStep = 500
+  static let deletionsAtOnce = 3
+  /// A chain, a cycle, and a key whose refs are unknown.
+  static let refs: [Bytes: [Bytes]] = ["k0": ["k1"], "k1": ["k2", "k3"], "k2": [], "k3": ["k1"]]
 
   var random: SeededGenerator
   var state: CacheState
@@ -35,13 +48,16 @@ private final class World {
   var disk: [Bytes: Blob] = [:]
   var step = 0
   var hasFaults = true
-  var deleter = Deleter.idle
+  /// One more than the state may keep busy.
+  var deleters = Array(repeating: Deleter.idle, count: deletionsAtOnce + 1)
   var sender = Sender.idle
   var uploads: [(key: Bytes, isWritten: Bool)] = []
   /// Readers that have opened a blob, and have not called `hit` yet.
   var readers: [Bytes] = []
   var listing: [(key: Bytes, size: Int)]?
   var stepOfEviction: [UInt64: Int] = [:]
+  /// The keys that the server has deleted by itself since their last upload. No other client reports a hit on them.
+  var withdrawn: Set<Bytes> = []
   var deletions = 0
   var violations: [String] = []
 
@@ -51,13 +67,15 @@ private final class World {
     bounds.backlogBytes = seed.isMultiple(of: 2) ? 150 : 10_000
     bounds.filterBytes = 8
     bounds.batchKeys = 3
+    bounds.deletionsAtOnce = Self.deletionsAtOnce
     state = CacheState(bounds)
   }
 
   func fails() -> Bool { hasFaults && Int.random(in: 0..<8, using: &random) == 0 }
 
   func evict(_ key: Bytes, isExplicit: Bool) {
-    guard let number = sidecar.evict(key, isExplicit: isExplicit, at: Int64(step / Self.stepsPerSecond)) else { return }
+    let seconds = Int64(step / Self.stepsPerSecond)
+    guard let number = sidecar.evict(key, refs: Self.refs[key], isExplicit: isExplicit, at: seconds) else { return }
     stepOfEviction[number] = step
   }
 
@@ -69,21 +87,27 @@ private final class World {
     case 1...2 where disk[key] != nil: readers.append(key)
     case 3...6: evict(key, isExplicit: false)
     case 7: evict(key, isExplicit: true)
-    case 8: sidecar.rescue(key, byHit: true)
+    case 8 where !withdrawn.contains(key): sidecar.rescue(key, byHit: true)
+    case 9 where Int.random(in: 0..<3, using: &random) == 0:
+      disk[key] = nil
+      withdrawn.insert(key)
+      _ = state.noteDeletion(of: key)
     default: break
     }
   }
 
   func advance() {
     step += 1
-    switch Int.random(in: 0..<10, using: &random) {
+    switch Int.random(in: 0..<14, using: &random) {
     case 0: advanceUpload()
     case 1: advanceReader()
     case 2: advanceListing()
     case 3 where fails(): state.loseSubscription()
     case 3: state.receive(sidecar.unanswered.sorted { $0.key < $1.key }.map(\.value))
     case 4...6: sender = next(sender)
-    default: deleter = next(deleter)
+    default:
+      let place = Int.random(in: deleters.indices, using: &random)
+      deleters[place] = next(deleters[place])
     }
   }
 
@@ -91,6 +115,7 @@ private final class World {
     guard let upload = uploads.popLast() else { return }
     if upload.isWritten || fails() { return state.endUpload(upload.key, isStored: upload.isWritten) }
     disk[upload.key] = Blob(version: step)
+    withdrawn.remove(upload.key)
     uploads.insert((upload.key, true), at: 0)
   }
 
@@ -114,13 +139,14 @@ private final class World {
   private func next(_ sender: Sender) -> Sender {
     var unsent: CacheState.Round
     switch sender {
-    case .idle: return .answering(state.beginRound(atMilliseconds: Int64(step)))
+    case .idle: return .answering(state.beginRound(atMilliseconds: Int64(step * Self.millisecondsPerStep)))
     case .answering(let round):
       unsent = round
       guard deliver({ for answer in round.answers { sidecar.take(answer) } }) else { break }
       unsent.answers = []
       return .looking(unsent)
     case .looking(var round):
+      round.deletions.removeAll { disk[$0] != nil }
       round.reports.removeAll { $0.needsLook && disk[$0.key] == nil }
       for (place, report) in round.reports.enumerated() where report.needsLook {
         round.reports[place].size = disk[report.key]!.version
@@ -128,10 +154,18 @@ private final class World {
       return .reporting(round)
     case .reporting(let round):
       unsent = round
+      if deliver({ round.deletions.forEach(reportDeletion) }) { unsent.deletions = [] }
       if deliver({ for report in round.reports { sidecar.take(report) } }) { unsent.reports = [] }
     }
     state.endRound(unsent: unsent, refused: [])
     return .idle
+  }
+
+  private func reportDeletion(of key: Bytes) {
+    guard sidecar.entries[key]?.eviction == nil else { return }
+    evict(key, isExplicit: true)
+    // The reported blob is gone, so any blob that this eviction deletes is a newer one.
+    if let order = sidecar.entries[key]?.eviction { stepOfEviction[order.eviction] = 0 }
   }
 
   /// Either the request or its answer may be lost.
@@ -143,7 +177,10 @@ private final class World {
 
   private func next(_ deleter: Deleter) -> Deleter {
     switch deleter {
-    case .idle: return state.claimOrder().map(Deleter.claimed) ?? .idle
+    case .idle:
+      guard let order = state.claimOrder() else { break }
+      checkClaim(order)
+      return .claimed(order)
     case .claimed(let order): return .looked(order, disk[order.key])
     case .looked(let order, _) where fails(): state.finish(order, .unconfirmed)
     case .looked(let order, let blob):
@@ -161,6 +198,15 @@ private final class World {
     case .deleted(let order): state.finish(order, .deleted(bytes: 1))
     }
     return .idle
+  }
+
+  private func checkClaim(_ order: DeletionOrder) {
+    let others = deleters.compactMap(\.order)
+    if others.count == Self.deletionsAtOnce { violations.append("step \(step): too many deletions") }
+    for other in others {
+      let isReferrer = other.eviction < order.eviction && other.refs?.contains(order.key) != false
+      if isReferrer || other.key == order.key { violations.append("step \(step): \(order.key) overtakes \(other.key)") }
+    }
   }
 
   private func check(_ use: Int?, isBefore order: DeletionOrder, _ kind: String) {

@@ -1,5 +1,6 @@
 import Foundation
 import LeaseholdClient
+import TestSupport
 import Testing
 
 @Suite("Access to the sidecar") struct AccessTests {
@@ -41,6 +42,40 @@ import Testing
       #expect(line.contains("certificate"))
     }
     node.kill()
+  }
+
+  @Test("A 404 that does not come from the API is an outage")
+  func foreignNotFound() async throws {
+    // A server of an empty folder stands in for a proxy without a backend.
+    let node = TestNode()
+    let script = """
+      import http.server, socketserver
+      socketserver.TCPServer.allow_reuse_address = True
+      socketserver.TCPServer(("\(node.host)", 17380), http.server.SimpleHTTPRequestHandler).serve_forever()
+      """
+    let proxy = Process()
+    proxy.executableURL = URL(filePath: "/usr/bin/env")
+    proxy.arguments = ["python3", "-c", script]
+    proxy.currentDirectoryURL = URL(filePath: node.folder.path)
+    proxy.standardError = FileHandle.nullDevice
+    try whileNoChildStarts(proxy.run)
+    defer { kill(proxy.processIdentifier, SIGKILL) }
+    let client = PipelineClient(at: try .members(["http://\(node.host):17380"]), retryingFor: .zero)
+    try await until {
+      let error = try await #require(throws: LeaseholdError.self) { try await client.run("p") {} }
+      #expect(error.kind == .unavailable)
+      return error.description.contains("status 404")
+    }
+    withExtendedLifetime(node) {}
+  }
+
+  @Test("A URL without a port has that of its scheme")
+  func defaultPorts() async throws {
+    let address = try SidecarAddress.members(["https://ci.example", "http://ci.example/", "http://[::1]"])
+    #expect(address.description == "https://ci.example:443, http://ci.example:80, http://[::1]:80")
+    for url in ["https://", "http://ci.example:", "http://ci.example:x", "http://ci.example/path"] {
+      #expect(await failure { _ = try SidecarAddress.members([url]) } == .invalidArgument)
+    }
   }
 
   @Test("An address that cannot work is refused at once")

@@ -13,23 +13,6 @@ func running(_ cache: LeasedCache, _ body: () async throws -> Void) async throws
   try await ended
 }
 
-/// A store whose deletions can be delayed, or made to fail.
-private struct Hindered: BlobStore {
-  let store: MemoryStore
-  let beforeDeletion: @Sendable (String) async throws -> Void
-
-  func forEachBlob(_ visit: @Sendable (StoredBlob) async throws -> Void) async throws {
-    try await store.forEachBlob(visit)
-  }
-
-  func blob(forKey key: String) async -> StoredBlob? { await store.blob(forKey: key) }
-
-  func deleteBlob(forKey key: String) async throws {
-    try await beforeDeletion(key)
-    await store.deleteBlob(forKey: key)
-  }
-}
-
 @Suite("Leased cache") struct LeasedCacheTests {
   let node = TestNode()
   let store = MemoryStore()
@@ -39,7 +22,7 @@ private struct Hindered: BlobStore {
     _ name: String = "blobs", beforeDeletion: @escaping @Sendable (String) async throws -> Void = { _ in }
   ) -> LeasedCache {
     LeasedCache(
-      name, at: node.address, store: Hindered(store: store, beforeDeletion: beforeDeletion), logger: log.logger)
+      name, at: node.address, store: HinderedStore(store: store, beforeDeletion: beforeDeletion), logger: log.logger)
   }
 
   @Test("It serves before the node starts, gives each blob a lease, and deletes it when that expires")

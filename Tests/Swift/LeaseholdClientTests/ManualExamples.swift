@@ -18,6 +18,12 @@ actor MemoryStore: BlobStore {
   }
 
   func deleteBlob(forKey key: String) { blobs[key] = nil }
+
+  func diskSpace() async throws -> DiskSpace? {
+    let totalBytes = 1 << 30
+    let usedBytes = blobs.values.reduce(0) { $0 + $1.bytes.count }
+    return DiskSpace(freeBytes: max(0, totalBytes - usedBytes), totalBytes: totalBytes)
+  }
 }
 
 struct BlobServer {
@@ -34,8 +40,13 @@ struct BlobServer {
     return bytes
   }
 
-  func put(_ key: String, _ bytes: [UInt8]) async throws {
-    try await cache.upload(key) { await store.write(bytes, to: key) }
+  func put(_ key: String, _ bytes: [UInt8], needing refs: [String] = []) async throws {
+    try await cache.upload(key, refs: refs) { await store.write(bytes, to: key) }
+  }
+
+  func delete(_ key: String) async {
+    await store.deleteBlob(forKey: key)
+    cache.deleted(key)
   }
 }
 
@@ -46,8 +57,7 @@ func members() throws -> SidecarAddress {
     credentials: .certificate(file: "cluster/client/client.crt", keyFile: "cluster/client/client.key"))
 }
 
-func mayDeploy(at address: SidecarAddress, build: @escaping @Sendable () async throws -> Void) async throws -> Bool {
-  let pipelines = PipelineClient(at: address)
+func mayDeploy(_ pipelines: PipelineClient, build: @escaping @Sendable () async throws -> Void) async throws -> Bool {
   try await pipelines.run("build-812") { try await build() }
   let answer = try await pipelines.confirm("deploy-812", pipeline: "build-812", timeout: .seconds(1_800))
   return answer.outcome == .approved

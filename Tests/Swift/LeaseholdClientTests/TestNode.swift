@@ -13,6 +13,7 @@ final class TestNode: Sendable {
   private static let program =
     ProcessInfo.processInfo.environment["LEASEHOLD"]
     ?? URL(filePath: CommandLine.arguments[0]).deletingLastPathComponent().appending(path: "leasehold").path
+  private static let maxAnswerBytes = 8 << 20
   private static let lastHost = Atomic(1)
 
   let folder = TemporaryDirectory()
@@ -36,14 +37,16 @@ final class TestNode: Sendable {
   }
 
   @discardableResult
-  func start(ttl: String = "1h", alsoAt tcp: String? = nil, flags: [String] = []) async throws -> TestNode {
+  func start(policy: String = "ttl=1h,window=100ms,jitter=0", alsoAt tcp: String? = nil, flags: [String] = [])
+    async throws -> TestNode
+  {
     let api = (tcp.map { "\($0)," } ?? "") + "unix:\(folder.file("api.sock"))"
     let started = try launch(
       [
         "node", "--data-dir", "data", "--listen-client-urls", "http://\(host):12379", "--advertise-client-urls",
         "http://\(host):12379", "--listen-peer-urls", "http://\(host):12380", "--sidecar-events", "events.sock",
         "--sidecar-api", api, "--cache",
-        "blobs:ttl=\(ttl),window=100ms,jitter=0",
+        "blobs:\(policy)",
       ] + flags)
     process.withLock { $0 = started }
     try await until { await (try? self.call("GET", "/health").status) == 200 || !started.isRunning }
@@ -63,7 +66,7 @@ final class TestNode: Sendable {
   }
 
   func list(_ path: String, _ name: String) async throws -> [JSONValue] {
-    let answer = try JSONValue(parsing: await call("GET", path).body.readableBytesView)
+    let answer = try JSONValue(parsing: await call("GET", path).body.readableBytesView, maxBytes: Self.maxAnswerBytes)
     return if case .array(let elements)? = answer[name] { elements } else { [] }
   }
 

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import LeaseholdClientCore
 import Primitives
 import Synchronization
@@ -5,6 +6,7 @@ import Synchronization
 /// Lists the store, so that each blob gets a lease: at the start, after an outage, and every hour.
 struct BlobAdopter {
   private static let intervalSeconds = 3_600
+  private static let stallSeconds = 60
   private static let retryPauses = Backoff(firstMilliseconds: 1_000, longestMilliseconds: 300_000)
 
   let context: CacheContext
@@ -13,7 +15,6 @@ struct BlobAdopter {
     var pauses = Self.retryPauses
     var areSizesChecked = false
     while await context.state.wait(until: { $0.isSubscribed }) {
-      context.state.change { $0.beginListing() }
       let newest = await list()
       context.state.change { $0.endListing(isComplete: newest != nil) }
       if let newest {
@@ -27,17 +28,29 @@ struct BlobAdopter {
 
   /// Returns the newest blobs, or nil if the listing is incomplete.
   private func list() async -> [StoredBlob]? {
-    let newest = Mutex(NewestBlobs())
     do {
-      try await context.store.forEachBlob { blob in
-        try await adopt(blob)
-        newest.withLock { $0.consider(blob) }
-      }
+      let policy = try await context.calls.policy()
+      let order = AdoptionOrder(policy: policy, listedAtMilliseconds: Date.now.millisecondsSince1970)
+      context.state.change { $0.beginListing(in: order) }
     } catch {
-      if !Task.isCancelled { context.problems.note("the store cannot list its blobs", reason: "\(error)") }
+      context.problems.note(error)
       return nil
     }
-    return Task.isCancelled ? nil : newest.withLock { $0.blobs }
+    let newest = Mutex(NewestBlobs())
+    let hasAdvanced = Atomic(false)
+    let listing = context.store.list { blob in
+      try await adopt(blob)
+      newest.withLock { $0.consider(blob) }
+      hasAdvanced.store(true, ordering: .relaxed)
+    }
+    while await !listing.wait(atMost: .seconds(Self.stallSeconds), until: { $0 != nil }), !Task.isCancelled {
+      let waitsForSidecar = context.state.change { !$0.hasRoomForAdoption }
+      if hasAdvanced.exchange(false, ordering: .relaxed) || waitsForSidecar { continue }
+      context.problems.note(
+        "the store is slow to list its blobs", reason: "no blob for \(Self.stallSeconds) s", level: .warning)
+    }
+    guard !Task.isCancelled, case .success? = listing.change({ $0 }) else { return nil }
+    return newest.withLock { $0.blobs }
   }
 
   /// A server that was killed has not reported its last uploads, and an adoption leaves the size of a known entry as it is.
@@ -64,6 +77,8 @@ struct BlobAdopter {
         "a blob cannot expire, because its key is empty or has more than \(Limits.maxCacheKeyBytes) bytes",
         reason: blob.key.debugDescription, level: .warning)
     }
-    guard await context.state.wait(until: { $0.adopt(key, size: blob.size) }) else { throw CancellationError() }
+    let written = blob.written.millisecondsSince1970
+    let isAdopted = await context.state.wait { $0.adopt(key, size: blob.size, writtenMilliseconds: written) }
+    guard isAdopted else { throw CancellationError() }
   }
 }

@@ -11,12 +11,18 @@ public protocol BlobStore: Sendable {
   func forEachBlob(_ visit: @Sendable (StoredBlob) async throws -> Void) async throws
 
   /// Looks at one blob. Returns nil if it is absent, or if this store cannot have such a key.
+  ///
+  /// Throw if the store cannot tell, for example while its volume is not mounted.
   func blob(forKey key: String) async throws -> StoredBlob?
 
   /// Deletes a blob that ``blob(forKey:)`` has just found. If this throws, the eviction comes again later.
+  ///
+  /// Up to 16 deletions of different keys run at once.
   func deleteBlob(forKey key: String) async throws
 
   /// Measures the disk, so that Leasehold can keep the cache's minimum of free space. It is called about once a second.
+  ///
+  /// The result type must be optional, or Swift takes the default in place of your method.
   func diskSpace() async throws -> DiskSpace?
 }
 

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import LeaseholdClientCore
 import Primitives
 import TextFormats
@@ -7,6 +8,10 @@ struct CacheCalls: Sendable {
   /// Postponed evictions count too, so many blobs that cannot be deleted still leave room for the others.
   private static let maxHeldEvents = 4_096
   private static let eventsPerPoll = 256
+  /// The other half is room for the last line, with its refs.
+  private static let fullBodyBytes = Limits.maxHTTPBodyBytes / 2
+  /// The bound of calls about single entries that one task makes side by side.
+  static let entriesAtOnce = 16
 
   let subscriber: String
   private let cache: String
@@ -22,14 +27,28 @@ struct CacheCalls: Sendable {
     nameQuery = "name=\(SidecarCalls.escaped(subscriber))"
   }
 
-  func checkCache() async throws(LeaseholdError) { try await sidecar.send("GET", cachePath) }
+  /// Throws if the sidecar has no such cache.
+  func policy() async throws(LeaseholdError) -> JSONValue {
+    try await sidecar.send("GET", cachePath)["policy"] ?? .null
+  }
 
   /// Nil unless the entry is live, and has a size.
   func registeredSize(of key: Bytes) async throws(LeaseholdError) -> Int? {
+    guard let entry = try await send("GET", toEntry: key), entry.text("state") == "live" else { return nil }
+    guard let size = entry.integer("size"), size > 0 else { return nil }
+    return Int(size)
+  }
+
+  func refs(of key: Bytes) async throws(LeaseholdError) -> [Bytes] {
+    try await send("GET", toEntry: key)?.texts("refs").map { Bytes($0) } ?? []
+  }
+
+  func evict(_ key: Bytes) async throws(LeaseholdError) { _ = try await send("DELETE", toEntry: key) }
+
+  /// Nil if there is no such entry.
+  private func send(_ method: String, toEntry key: Bytes) async throws(LeaseholdError) -> JSONValue? {
     do {
-      let entry = try await sidecar.send("GET", "\(cachePath)/entries/?key64=\(Base64.text(of: key))")
-      guard entry.text("state") == "live", let size = entry.integer("size"), size > 0 else { return nil }
-      return Int(size)
+      return try await sidecar.send(method, "\(cachePath)/entries/?key64=\(Base64.text(of: key))")
     } catch {
       guard error.kind == .notFound else { throw error }
       return nil
@@ -69,19 +88,30 @@ struct CacheCalls: Sendable {
   }
 
   /// Sends either hits or registrations. Returns the keys of the hits that came too late.
-  func report(_ reports: [CacheState.Report], areHits: Bool) async throws(LeaseholdError) -> [Bytes] {
-    guard !reports.isEmpty else { return [] }
-    var writer = JSONWriter()
-    for report in reports {
-      writer.object { writer in
-        writer.key(report.key)
-        if !areHits { writer.member("size", report.size) }
-        if report.use == nil { writer.member("idle", 0) }
+  func report(
+    _ reports: [CacheState.Report], areHits: Bool, order: AdoptionOrder
+  ) async throws(LeaseholdError) -> [Bytes] {
+    var rest = reports[...]
+    var refused: [Bytes] = []
+    while !rest.isEmpty {
+      let now = Date.now.millisecondsSince1970
+      var writer = JSONWriter()
+      while writer.bytes.count < Self.fullBodyBytes, let report = rest.popFirst() {
+        writer.object { writer in
+          writer.key(report.key)
+          if !areHits { writer.member("size", report.size) }
+          if let refs = report.refs { writer.member("refs", texts: refs.compactMap(\.text)) }
+          if report.use == nil {
+            let idle = order.idleMilliseconds(writtenAt: report.writtenMilliseconds ?? now, now: now)
+            writer.member("idle", secondsOfMilliseconds: idle)
+          }
+        }
+        writer.endLine()
       }
-      writer.endLine()
+      let answer = try await sidecar.send("POST", cachePath + (areHits ? "/hits" : "/entries"), body: writer.bytes)
+      refused += answer.texts("evicting").map { Bytes($0) }
     }
-    let answer = try await sidecar.send("POST", cachePath + (areHits ? "/hits" : "/entries"), body: writer.bytes)
-    return answer.texts("evicting").map { Bytes($0) }
+    return refused
   }
 
   /// Returns at least one reply. Each is `ok` or `stale`.

@@ -31,15 +31,37 @@ struct EventPoller {
   private func poll() async throws(LeaseholdError) {
     let isSubscribed = context.state.change { $0.isSubscribed }
     // The sidecar would accept a mistyped cache, and bind the subscriber's name to it.
-    if !isSubscribed { try await context.calls.checkCache() }
+    if !isSubscribed { _ = try await context.calls.policy() }
     let events = try await context.calls.poll(waitSeconds: isSubscribed ? SidecarCalls.waitSeconds : 0)
     if !isSubscribed { context.problems.noteAnswer() }
-    context.state.change { $0.receive(events) }
+    var rest = events[...]
+    while !rest.isEmpty {
+      let part = rest.prefix(CacheCalls.entriesAtOnce)
+      let completed = await sideBySide(part) { await withRefs($0) }.compactMap(\.self)
+      guard completed.count == part.count else { break }
+      context.state.change { $0.receive(completed) }
+      rest.removeFirst(part.count)
+    }
+    // Orders whose refs are unknown are carried out one at a time.
+    context.state.change { $0.receive(Array(rest)) }
+  }
+
+  /// Nil if the sidecar has not told the refs.
+  private func withRefs(_ event: CacheEvent) async -> CacheEvent? {
+    guard case .delete(var order) = event else { return event }
+    do {
+      order.refs = try await context.calls.refs(of: order.key)
+      return .delete(order)
+    } catch {
+      context.problems.note(error)
+      return nil
+    }
   }
 
   private func noteTakenName(_ error: LeaseholdError) {
     context.problems.note(
-      "another server has the subscriber's name \(context.calls.subscriber), so unused blobs stay. Give each its own name",
+      "another server has the subscriber's name \(context.calls.subscriber), so unused blobs stay "
+        + "unless both use one store. Give each store its own name",
       reason: error.description)
   }
 }

@@ -8,7 +8,6 @@ struct ReportSender {
   private static let gatherMilliseconds = 200
   private static let diskMilliseconds: Int64 = 1_000
   private static let flushSeconds = 5
-  private static let looksAtOnce = 16
 
   let context: CacheContext
   let start = ContinuousClock.now
@@ -17,13 +16,16 @@ struct ReportSender {
 
   func run() async {
     var pauses = SidecarCalls.retryPauses
+    var disk = DiskReporter(context: context)
     var diskInterval = Interval()
     while !Task.isCancelled {
       await context.state.wait(atMost: .milliseconds(Self.diskMilliseconds)) { $0.hasNews }
       let endsOrders = context.state.change { $0.hasLastAnswers }
       let isSent = await sendRound()
       // The sidecar waits for this report before it evicts more.
-      if diskInterval.restart(after: endsOrders ? 0 : Self.diskMilliseconds, at: nowMilliseconds) { await reportDisk() }
+      if diskInterval.restart(after: endsOrders ? 0 : Self.diskMilliseconds, at: nowMilliseconds) {
+        await disk.report(atMilliseconds: nowMilliseconds)
+      }
       if isSent {
         pauses.reset()
         await context.state.wait(atMost: .milliseconds(Self.gatherMilliseconds)) { $0.hasUrgentNews }
@@ -36,9 +38,14 @@ struct ReportSender {
   func flush() async {
     await cancelling(after: .seconds(Self.flushSeconds)) {
       var pauses = SidecarCalls.retryPauses
-      while !Task.isCancelled, context.state.change({ $0.hasNews }) {
+      // A deletion that is under way still brings an answer.
+      while await context.state.wait(until: { $0.hasNews || !$0.hasClaims }), context.state.change({ $0.hasNews }) {
         if await !sendRound() { await pause(for: .milliseconds(pauses.nextMilliseconds())) }
       }
+      // The next start counts the deleted bytes from zero.
+      guard !Task.isCancelled, context.state.change({ $0.deletedBytes > 0 }) else { return }
+      var disk = DiskReporter(context: context, checksPolicy: false)
+      await disk.report(atMilliseconds: nowMilliseconds)
     }
     let count = context.state.change { $0.unreportedUses }
     guard count > 0 else { return }
@@ -55,63 +62,50 @@ struct ReportSender {
       try await context.calls.answer(unsent.answers)
     } catch {
       context.problems.note(error)
-      if error.kind == .unavailable || error.kind == .taskCancelled { return false }
+      if error.isPassing { return false }
     }
     unsent.answers = []
-    let reports = await completed(unsent.reports)
+    let round = await ReportLooks(context: context).completed(unsent)
     guard !Task.isCancelled else { return false }
+    // Deletions go first, because a limit would count their blobs beside the new ones.
+    unsent.deletions = await send(deletions: round.deletions)
     unsent.reports = []
+    let order = context.state.change { $0.adoptionOrder }
     // Registrations go first, because a hit would register its key without a size.
     for areHits in [false, true] {
-      let part = reports.filter { ($0.use == .hit) == areHits }
+      let part = round.reports.filter { ($0.use == .hit) == areHits }
       do {
-        refused += try await context.calls.report(part, areHits: areHits)
+        refused += try await context.calls.report(part, areHits: areHits, order: order)
       } catch {
         context.problems.note(error)
         // The sidecar has taken the valid lines of a batch that it calls invalid.
         if error.kind != .invalidArgument { unsent.reports += part }
       }
     }
-    if unsent.reports.isEmpty, !reports.isEmpty { context.problems.noteAnswer() }
-    return unsent.reports.isEmpty
+    if unsent.reports.isEmpty, !round.reports.isEmpty { context.problems.noteAnswer() }
+    return unsent.reports.isEmpty && unsent.deletions.isEmpty
   }
 
-  /// The reports with their sizes, and without those of absent blobs.
-  private func completed(_ reports: [CacheState.Report]) async -> [CacheState.Report] {
-    var complete = reports.filter { !$0.needsLook }
-    for part in reports.filter(\.needsLook).parts(of: Self.looksAtOnce) where !Task.isCancelled {
-      await withTaskGroup(of: CacheState.Report?.self) { group in
-        for report in part { group.addTask { await completed(report) } }
-        for await case let report? in group { complete.append(report) }
-      }
+  /// Returns the keys that have to be repeated.
+  private func send(deletions: [Bytes]) async -> [Bytes] {
+    var rest = deletions[...]
+    while !rest.isEmpty {
+      let part = rest.prefix(CacheCalls.entriesAtOnce)
+      rest.removeFirst(part.count)
+      let failed = await sideBySide(part) { await send(deletion: $0) ? nil : $0 }.compactMap(\.self)
+      if !failed.isEmpty { return Array(rest) + failed }
     }
-    return complete
+    return []
   }
 
-  private func completed(_ report: CacheState.Report) async -> CacheState.Report? {
-    var report = report
+  /// Returns false if it has to be repeated.
+  private func send(deletion key: Bytes) async -> Bool {
     do {
-      guard let blob = try await context.blob(report.key) else { return nil }
-      report.size = blob.size
+      try await context.calls.evict(key)
+      return true
     } catch {
-      // The context has logged the error. The use counts all the same, and the next listing gives the size.
-      guard report.use != nil else { return nil }
+      context.problems.note(error)
+      return !error.isPassing
     }
-    return report
-  }
-
-  private func reportDisk() async {
-    guard let deletedBytes = context.state.change({ $0.isSubscribed ? $0.deletedBytes : nil }) else { return }
-    // The context logs the store's error.
-    let space = try? await context.askStore(to: "measure its disk") { _ in try await context.store.diskSpace() }
-    guard let space else { return }
-    var reasons: [String] = []
-    do {
-      reasons = try await context.calls.report(space, deletedBytes: deletedBytes)
-    } catch {
-      // The poller reports an outage.
-      if error.kind != .unavailable, error.kind != .taskCancelled { reasons = [error.description] }
-    }
-    for reason in reasons { context.problems.note("the disk's report does not count", reason: reason, level: .warning) }
   }
 }

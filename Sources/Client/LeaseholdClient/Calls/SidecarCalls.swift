@@ -11,8 +11,12 @@ final class SidecarCalls: Sendable {
   /// How long a call asks the sidecar to wait for news. It is short, so that a member that hangs is soon noticed.
   static let waitSeconds: Int64 = 5
   static let retryPauses = Backoff(firstMilliseconds: 50, longestMilliseconds: 1_000)
+  /// Further calls to a member wait for their turn.
+  static let maxConnections = 32
   private static let answerSeconds = waitSeconds + 7
   private static let connectSeconds: Int64 = 3
+  /// The bound of a call to one member, including the wait for its turn.
+  private static let callSeconds = connectSeconds + answerSeconds
 
   private let address: SidecarAddress
   private let clients: [WebClient]
@@ -22,8 +26,7 @@ final class SidecarCalls: Sendable {
     var limits = WebClient.Limits()
     limits.connectTimeout = .seconds(Self.connectSeconds)
     limits.answerTimeout = .seconds(Self.answerSeconds)
-    // Each waiting call takes a connection, and must not keep the others from theirs.
-    limits.maxConnections = Limits.maxSidecarConnections
+    limits.maxConnections = Self.maxConnections
     self.address = address
     clients = address.members.map { WebClient($0.server, tls: $0.tls, limits: limits) }
   }
@@ -60,19 +63,37 @@ final class SidecarCalls: Sendable {
     let member = address.members[place].name
     let answer: WebAnswer
     do {
-      answer = try await clients[place].send(method, target, headers: headers, body: body, isIdempotent: true)
+      answer = try await exchange(method, target, headers, body, with: clients[place]).get()
     } catch {
+      if case .cancelled = error, !Task.isCancelled {
+        throw LeaseholdError(.unavailable, "\(member): no answer within \(Self.callSeconds) s")
+      }
       throw LeaseholdError(Self.kind(of: error), "\(member): \(error)")
     }
     if answer.status == 204 { return .null }
-    guard let value = try? JSONValue(parsing: answer.body.readableBytesView, maxBytes: Limits.maxHTTPBodyBytes) else {
-      throw LeaseholdError(
-        Self.kind(ofStatus: answer.status),
-        "\(member): the answer has the status \(answer.status), and is not JSON. Is this the API of a sidecar?")
+    let value = try? JSONValue(parsing: answer.body.readableBytesView, maxBytes: Limits.maxHTTPBodyBytes)
+    if let value, (200..<300).contains(answer.status) { return value }
+    let kind = Self.kind(ofStatus: answer.status)
+    if let detail = value?.text("detail"), value?.integer("status") != nil {
+      throw LeaseholdError(kind, "\(member): \(detail)")
     }
-    if (200..<300).contains(answer.status) { return value }
-    let detail = value.text("detail") ?? "status \(answer.status)"
-    throw LeaseholdError(Self.kind(ofStatus: answer.status), "\(member): \(detail)")
+    // Some proxies answer 404 while their backend is down.
+    throw LeaseholdError(
+      kind == .notFound ? .unavailable : kind,
+      "\(member): the answer has the status \(answer.status), and does not come from the API of a sidecar")
+  }
+
+  private func exchange(
+    _ method: String, _ target: String, _ headers: [(name: String, value: String)], _ body: ByteBuffer,
+    with client: WebClient
+  ) async -> Result<WebAnswer, WebFailure> {
+    await cancelling(after: .seconds(Self.callSeconds)) {
+      do throws(WebFailure) {
+        return .success(try await client.send(method, target, headers: headers, body: body, isIdempotent: true))
+      } catch {
+        return .failure(error)
+      }
+    }
   }
 
   private static func kind(of failure: WebFailure) -> LeaseholdError.Kind {

@@ -21,4 +21,12 @@ public struct Confirmation: Hashable, Sendable {
   public let note: String
   /// The certificate or the Unix user that has sent the decision, if the sidecar knows it.
   public let caller: String?
+
+  /// Creates a result, for example in a test of your own code.
+  public init(outcome: Outcome, by: String = "", note: String = "", caller: String? = nil) {
+    self.outcome = outcome
+    self.by = by
+    self.note = note
+    self.caller = caller
+  }
 }

@@ -6,7 +6,8 @@ import TextFormats
 
 /// The cancels and the manual confirmations of a CI engine.
 ///
-/// All calls survive a restart of the node. A client needs neither a start nor a shutdown, and many tasks can share it.
+/// All calls survive a restart of the node. A client needs neither a start nor a shutdown. Let all tasks share one
+/// client: it has at most 32 connections to a member, however many calls wait.
 public struct PipelineClient: Sendable {
   /// The sidecar cuts a longer question.
   private static let maxQuestionBytes = 4_096
@@ -14,6 +15,7 @@ public struct PipelineClient: Sendable {
   private let calls: SidecarCalls
   private let retryTime: Duration
   private let problems: ProblemLog
+  private let waits: SharedWaits
 
   /// Creates a client, without connecting.
   ///
@@ -28,6 +30,7 @@ public struct PipelineClient: Sendable {
     calls = SidecarCalls(address)
     self.retryTime = retryTime
     problems = ProblemLog(logger)
+    waits = SharedWaits(calls, problems: problems)
   }
 
   /// Runs `operation`, and cancels its task when the pipeline is cancelled. It has ended when this call returns.
@@ -89,9 +92,10 @@ public struct PipelineClient: Sendable {
       }
     }
     let deadline = ContinuousClock.now + timeout
-    while true {
-      if let confirmation = try Self.outcome(in: answer, id, question, pipeline) { return confirmation }
-      answer = try await send("GET", "\(path)?wait=\(SidecarCalls.waitSeconds)s", outlasting: deadline)
+    if let confirmation = try Self.outcome(in: answer, id, question, pipeline) { return confirmation }
+    return try await waits.wait(for: id) { query throws(LeaseholdError) in
+      let answer = try await send("GET", path + query, outlasting: deadline)
+      return try Self.outcome(in: answer, id, question, pipeline)
     }
   }
 
@@ -144,8 +148,10 @@ public struct PipelineClient: Sendable {
   private func nextCancel(of pipeline: String, at path: String) async -> PipelineCancelled? {
     while !Task.isCancelled {
       do {
-        let answer = try await send("GET", "\(path)?wait=\(SidecarCalls.waitSeconds)s")
-        if let cancel = Self.cancel(of: pipeline, in: answer) { return cancel }
+        let cancel: PipelineCancelled = try await waits.wait(for: pipeline) { query throws(LeaseholdError) in
+          Self.cancel(of: pipeline, in: try await send("GET", path + query))
+        }
+        return cancel
       } catch {
         problems.note(error)
         await pause(for: .milliseconds(SidecarCalls.retryPauses.longestMilliseconds))
