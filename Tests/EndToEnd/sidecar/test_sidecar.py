@@ -194,7 +194,8 @@ class BuildCache(SidecarTest):
         self.assertEqual(self.node.entries("ccache"), {})
         self.assertIn("8" if len(files) == 8 else str(len(files)), self.janitor.text())
 
-        # A file that returns starts a new life of the same key.
+        # A file that returns starts a new life of the same key. Under the long TTL, none expires during the build.
+        self.assertEqual(self.node.call("PUT", "/v1/caches/ccache", {})[0], 200)
         self.assertEqual(self.compile(is_cold=True), 0)
         self.assertEqual(self.node.totals("ccache")["live"], len(files))
 
