@@ -13,6 +13,8 @@ from steady_use import Stalled
 
 UPLOADS = ("--unit", "uploads")
 OTHER_USER = 12_345
+# A janitor trusts its list of open files for fifty times as long as it took to read, which may be seconds on a busy machine.
+OPEN_FILES_SECONDS = 120
 
 
 class References(Folder):
@@ -135,7 +137,7 @@ class KeptReferrers(References):
         self.check_kept(groups)
         self.wait(lambda: f"{groups[0][-1]} stays and names it" in self.server.text(), "the reason in the log")
         holder.process.kill()
-        self.wait_gone(groups[0] + groups[1])
+        self.wait_gone(groups[0] + groups[1], OPEN_FILES_SECONDS)
 
     def test_an_excluded_one_keeps_its_files(self):
         groups = [self.put(bazel("one")), self.put(nix("one")), self.put(bazel("folder", "team/"))]
