@@ -19,6 +19,7 @@ from test_folder_references import OTHER_USER, UPLOADS, References
 OLD, NEW, BLOB_BYTES = 200, 30, 98_400
 LIMIT = "24MB"
 LIMIT_BYTES = 24_000_000
+LOW_MARK_BYTES = 21_000_000
 # The mark at which the deletions end, and the few uploads that may follow them.
 SETTLED_BYTES = 22_100_000
 # After so many equal sizes, the deletions count as ended between the two marks.
@@ -151,7 +152,9 @@ class Limited(References):
         if arrival == self.aged and kind != linked_paths:
             self.assertEqual(OLD // 2, len(self.whole(groups[OLD // 2:OLD])), "the younger half")
         # A run that has ended above the low mark must not raise the bar for the others.
-        return len(self.whole(groups)) * min(1, SETTLED_BYTES / self.disk_usage())
+        used_bytes = self.disk_usage()
+        share = LOW_MARK_BYTES / used_bytes if used_bytes > SETTLED_BYTES else 1
+        return share * len(self.whole(groups))
 
     def compare(self, keeper, *short_form):
         """`short_form` has pairs of a kind and an arrival. The soak tries all, and also copies into the kept folder."""
