@@ -14,6 +14,8 @@ from verdict import note_repeat
 
 PASSWORD = "correct horse"
 ROOT = f"root:{PASSWORD}"
+# At the default cost, a login on a busy machine takes longer than a TTL.
+CHEAP_LOGINS = ["--bcrypt-cost", "4"]
 
 
 class ReturningConsumer(Consumer):
@@ -37,7 +39,7 @@ class Rights:
     def setUp(self):
         self.space = Workspace()
         self.addCleanup(self.space.close)
-        self.store = self.kind(self.space, PKI(self.space / "pki"))
+        self.store = self.kind(self.space, PKI(self.space / "pki"), CHEAP_LOGINS)
         for command in (
                 ["role", "add", "cache"], ["role", "grant-permission", "cache", "readwrite", "/leasehold/", "--prefix"],
                 ["role", "grant-permission", "cache", "readwrite", "/pipelines/cancel/", "--prefix"],
