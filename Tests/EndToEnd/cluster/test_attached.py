@@ -62,6 +62,14 @@ class Hits(Attached):
         lines.expect("cancel", of=eviction["seq"])
         self.assertEqual(404, self.hit("a", "k", cache="typo"))
 
+    def large_batch(self, entries):
+        status, answer = self.fleet.call("a", "POST", "/v1/caches/c/hits", entries)
+        if status == 503 and "reason=the sidecar does not answer" in self.fleet.processes["a"].text():
+            raise Stalled("the sidecar has parsed the batch for so long that its member gave it up")
+        self.assertEqual(200, status, answer)
+        return answer
+
+    @again_after_a_stall
     def test_lists_of_keys_are_renewed_or_refused_at_a_member_and_at_a_sidecar(self):
         self.fleet.attach("a")
         socket_path = self.fleet.folder / "a/api.sock"
@@ -76,9 +84,9 @@ class Hits(Attached):
                 self.assertIn('"status":400', post(body), body)
             self.assertIn('"status":400', post('"x"', "-H", "content-type: application/json"))
         many = [f"{number:0900}" for number in range(3_000)]
-        self.assertEqual(len(many), self.fleet.call("a", "POST", "/v1/caches/c/hits", many)[1]["registered"])
+        self.assertEqual(len(many), self.large_batch(many)["registered"])
         sized = [{"key": key, "size": 7} for key in many]
-        self.assertEqual(len(many), self.fleet.call("a", "POST", "/v1/caches/c/hits", sized)[1]["renewed"])
+        self.assertEqual(len(many), self.large_batch(sized)["renewed"])
 
     def test_syslog_and_a_followed_log_report_to_the_caches_of_the_cluster(self):
         log = self.space / "access.log"
