@@ -9,7 +9,8 @@ import time
 import unittest
 
 from fleet import MEMBERS, Fleet, Repeater, Subscriber, checked
-from harness import Background, LineClient, UnixHTTP, Workspace, leasehold, parse_metrics, run, total, wait_until
+from harness import (
+    Background, LineClient, UnixHTTP, Workspace, leasehold, needs_optimized_program, parse_metrics, run, total, wait_until)
 from steady_use import Stalled, again_after_a_stall
 from task_pages import quoted
 
@@ -69,7 +70,6 @@ class Hits(Attached):
         self.assertEqual(200, status, answer)
         return answer
 
-    @again_after_a_stall
     def test_lists_of_keys_are_renewed_or_refused_at_a_member_and_at_a_sidecar(self):
         self.fleet.attach("a")
         socket_path = self.fleet.folder / "a/api.sock"
@@ -83,6 +83,11 @@ class Hits(Attached):
             for body in ('["x", "y"', "[1]", '[["x"]]', '{"keys": ["x"]}', "['x']"):
                 self.assertIn('"status":400', post(body), body)
             self.assertIn('"status":400', post('"x"', "-H", "content-type: application/json"))
+
+    @needs_optimized_program
+    @again_after_a_stall
+    def test_a_list_of_megabytes_is_registered_and_renewed(self):
+        self.fleet.attach("a")
         many = [f"{number:0900}" for number in range(3_000)]
         self.assertEqual(len(many), self.large_batch(many)["registered"])
         sized = [{"key": key, "size": 7} for key in many]
