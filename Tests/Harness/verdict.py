@@ -81,7 +81,10 @@ class Verdict(unittest.TestResult):
         _, trace = (self.errors if kind == "ERROR" else self.failures)[-1]
         self._traces.append(f"---- {kind} {test.id()}\n{trace}")
         try:
-            self._folder = self._folder or kept_logs.new_folder((Verdict.running or test).id())
+            if self._folder is None:
+                self._folder = kept_logs.new_folder((Verdict.running or test).id())
+                # The run may be cancelled before this test has ended.
+                kept_logs.write(self._folder, self._traces[-1])
             whereabouts = f"its logs are kept in {self._folder}"
         except OSError as error:
             whereabouts = f"its logs cannot be kept: {error}"
