@@ -12,6 +12,8 @@ package struct OpenFiles {
   private static let (setSignal, setLease): (Int32, Int32) = (10, 1_024)
 
   private static let (reuseMilliseconds, reuseShare): (Int64, Int64) = (1_000, 50)
+  /// A stall during one reading must not keep closed files for minutes.
+  private static let maxReuseMilliseconds: Int64 = 30_000
 
   /// Whether /proc has the locks and processes of the whole machine.
   package static let seesMachine =
@@ -42,7 +44,8 @@ package struct OpenFiles {
     self = OpenFiles()
     read()
     for file in [opened, locked, mapped].joined() { hints[Int(file.inode % Self.hintCount)] = true }
-    validUntil = now + max(Self.reuseMilliseconds, Self.reuseShare * (monotonicMilliseconds() - now))
+    let took = monotonicMilliseconds() - now
+    validUntil = now + min(max(Self.reuseMilliseconds, Self.reuseShare * took), took + Self.maxReuseMilliseconds)
   }
 
   /// Processes end while they are read, and others are closed to this user, so errors are expected here.
