@@ -17,10 +17,13 @@ struct EvictionPace: Sendable {
     /// The pause that follows if the round does not help.
     let pauseMilliseconds: Int64
     var share: Double { round.evicted.share(of: size) }
+    var shareOfOneEntry: Double { EntryAmount(entries: 1).share(of: size) }
+    /// Rounded up, or a round of one entry would never grow in a cache that shrinks.
+    var doubledShare: Double { 2 * share + shareOfOneEntry / 2 }
   }
 
   private enum Phase {
-    case ready(share: Double, sinceMilliseconds: Int64)
+    case ready(share: Double, sinceMilliseconds: Int64, pauseMilliseconds: Int64)
     case waitingForAnswers(Trial)
     /// The round has not helped so far.
     case paused(Trial, Waste)
@@ -44,7 +47,7 @@ struct EvictionPace: Sendable {
   private static let memoryMilliseconds: Int64 = 60_000
   private static let stalledMilliseconds: Int64 = 10_000
 
-  private var phase = Phase.ready(share: firstShare, sinceMilliseconds: 0)
+  private var phase = Phase.ready(share: firstShare, sinceMilliseconds: 0, pauseMilliseconds: 0)
   /// Without that of the last round.
   private var wastes: [Waste] = []
   /// Since when the disk has been short, with rounds that free nothing.
@@ -73,17 +76,23 @@ struct EvictionPace: Sendable {
 
   private mutating func judge(_ trial: Trial, by reading: DiskRound.Reading, answeredAt: Int64) {
     let now = reading.atMilliseconds
-    var next = now == answeredAt ? 2 * trial.share : 0
+    var next = trial.doubledShare
+    var pause: Int64 = 0
     switch trial.round.outcome(at: reading) {
     case .unhelpful(let futilePart):
       lost = EntryAmount()
-      phase = .paused(trial, Waste(share: trial.share * futilePart, atMilliseconds: answeredAt))
+      // Another program's write can hide a large round. Probes must follow, or the disk would stay short for an hour.
+      let stake = reading.company == .none ? min(trial.share, max(Self.firstShare, trial.shareOfOneEntry)) : trial.share
+      phase = .paused(trial, Waste(share: stake * futilePart, atMilliseconds: answeredAt))
       return
     case .rescued: next = trial.share
     case .lost: lost += trial.round.evicted
     case .helped:
       lost = EntryAmount()
       if reading.company != .bystander { wastes = [] }
+      // If the disk frees blocks late, an earlier round has shown now, and the last one will take as long.
+      let delay = now - (futileSinceMilliseconds ?? now)
+      if delay <= Self.urgentPauseMilliseconds { pause = max(0, answeredAt + delay - now) }
     }
     next = max(next, Self.firstShare)
     if reading.company == .bystander {
@@ -91,27 +100,34 @@ struct EvictionPace: Sendable {
       let affordable = min(Self.firstShare, max(0, budget(at: now)))
       next = min(next, affordable + trial.round.uploads(until: reading).share(of: trial.size))
     }
-    phase = .ready(share: next, sinceMilliseconds: now)
+    phase = .ready(share: next, sinceMilliseconds: now, pauseMilliseconds: pause)
   }
 
   /// The size of the next round; nil if there must be none yet. A round has at least one entry.
   func allowedShare(at reading: DiskRound.Reading, under pressure: Pressure) -> Double? {
     let now = reading.atMilliseconds
-    switch (phase, pressure) {
-    case (.waitingForAnswers, _): return nil
-    case (.ready(let share, let since), _):
+    let longestPause = Self.longestPause(at: reading, under: pressure)
+    switch phase {
+    case .waitingForAnswers: return nil
+    case .ready(let share, let since, let pause):
+      guard now - since >= min(pause, longestPause) else { return nil }
       return now - since > Self.memoryMilliseconds ? min(share, Self.firstShare) : share
-    case (.paused(let trial, let waste), .usual):
-      let probe = max(Self.probeShare, EntryAmount(entries: 1).share(of: trial.size))
+    case .paused(let trial, let waste):
+      let isOver = now - waste.atMilliseconds >= min(trial.pauseMilliseconds, longestPause)
+      guard pressure == .usual else {
+        guard trial.isUrgent else { return Self.firstShare }
+        return isOver ? max(trial.doubledShare, Self.firstShare) : nil
+      }
+      let probe = max(Self.probeShare, trial.shareOfOneEntry)
       let isAffordable = budget(at: now) >= min(probe, Self.wasteSharePerHour)
-      return isAffordable && now - waste.atMilliseconds >= trial.pauseMilliseconds ? Self.probeShare : nil
-    case (.paused(let trial, let waste), .urgent(let freePart)):
-      guard trial.isUrgent else { return Self.firstShare }
-      // Without `deleted`, the blobs may be lost, and then only further rounds can free the disk.
-      let patience = reading.deletedBytes == nil ? freePart : 1
-      let pause = min(trial.pauseMilliseconds, Int64(Double(Self.urgentPauseMilliseconds) * patience))
-      return now - waste.atMilliseconds >= pause ? max(2 * trial.share, Self.firstShare) : nil
+      return isOver && isAffordable ? Self.probeShare : nil
     }
+  }
+
+  private static func longestPause(at reading: DiskRound.Reading, under pressure: Pressure) -> Int64 {
+    guard case .urgent(let freePart) = pressure else { return .max }
+    // Without `deleted`, the blobs may be lost, and then only further rounds can free the disk.
+    return reading.deletedBytes == nil ? Int64(Double(urgentPauseMilliseconds) * freePart) : urgentPauseMilliseconds
   }
 
   /// `size` is what the shares refer to.

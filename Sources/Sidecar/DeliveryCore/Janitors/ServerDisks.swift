@@ -6,10 +6,10 @@ import SidecarCore
 struct ServerDisks: Sendable {
   /// The reports of one subscriber that name a disk of the same size, in the order of their caches.
   private struct Disk {
+    let id: String
     let subscriber: String
     var measurements: [DiskBook.Measurement]
 
-    var id: String { "\(measurements[0].report.cache) of \(subscriber)" }
     var caches: Set<String> { Set(measurements.map(\.report.cache)) }
   }
 
@@ -128,7 +128,9 @@ struct ServerDisks: Sendable {
       if let place {
         disks[place].measurements.append(measurement)
       } else {
-        disks.append(Disk(subscriber: source.subscriber, measurements: [measurement]))
+        disks.append(
+          Disk(
+            id: "\(source.cache) of \(source.subscriber)", subscriber: source.subscriber, measurements: [measurement]))
       }
     }
     return disks
