@@ -256,7 +256,7 @@ package final class Sidecar: Sendable {
       return requests.map { $0.request == .evict ? .success(.known) : rest.removeFirst() }
     }
     let results = await batcher.perform(requests, in: cache, by: hook)
-    count(results, cache: cache, hook: hook)
+    metrics.count(results, cache: cache.name, hook: hook) { requests[$0].request.isAdoption }
     return results
   }
 

@@ -19,24 +19,20 @@ package struct HearingAccount {
 }
 
 extension SidecarMetrics.Values {
-  /// What a registration with `idle` gets for a known entry. Servers send those every hour, also during a holiday.
-  private static let outcomesWithoutUse = [EntryOutcome.known, .evicting].map(\.label)
-
   private func uses(of cache: SidecarCache) -> [SidecarMetrics.HitLabels: UInt64] {
-    hits.filter { $0.key.cache == cache.name && !Self.outcomesWithoutUse.contains($0.key.outcome) }
+    hits.merging(adoptions, uniquingKeysWith: -).filter { $0.key.cache == cache.name }
   }
 
   /// The number of reports so far, by any hook. Those for other shares count as well: the cache is in use.
   func reportCount(of cache: SidecarCache) -> UInt64 {
-    let counted = uses(of: cache).values.reduce(cache.coalescedCount &+ vetoes[cache.name, default: 0], &+)
-    let own = counted &- passedAdoptions[cache.name, default: 0]
+    let own = uses(of: cache).values.reduce(cache.coalescedCount &+ vetoes[cache.name, default: 0], &+)
     return lines.reduce(own) { $1.key.cache == cache.name ? $0 &+ $1.value.elsewhere : $0 }
   }
 
   /// The number of uses that programs have reported over the HTTP API or by a veto. Registrations by an import do not
   /// count.
   func toldCount(of cache: SidecarCache) -> UInt64 {
-    let registrations = [EntryOutcome.registered, .updated].map(\.label)
+    let registrations = [EntryOutcome.registered, .known, .updated].map(\.label)
     var told = vetoes[cache.name, default: 0]
     // A single call that is coalesced is counted only in its shard.
     var coalesced: UInt64 = 0
@@ -44,6 +40,6 @@ extension SidecarMetrics.Values {
       if labels.outcome == EntryOutcome.coalesced.label { coalesced += count }
       if labels.hook == .http || labels.hook == .batch && !registrations.contains(labels.outcome) { told += count }
     }
-    return told + max(cache.coalescedCount, coalesced) - coalesced - passedAdoptions[cache.name, default: 0]
+    return told + max(cache.coalescedCount, coalesced) - coalesced
   }
 }

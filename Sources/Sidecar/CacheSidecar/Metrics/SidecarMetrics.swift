@@ -54,8 +54,9 @@ package final class SidecarMetrics: Sendable {
     package var evictions: [String: [EvictionReason: UInt64]] = [:]
     package var scans: UInt64 = 0
     package var unreadableKeys: UInt64 = 0
-    /// The registrations with `idle` among the `hits` that were passed to other shares, by cache.
-    var passedAdoptions: [String: UInt64] = [:]
+    /// The part of `hits` that is no sign of use: registrations with `idle` that have added no entry here. Servers send those
+    /// every hour, also during a holiday.
+    var adoptions: [HitLabels: UInt64] = [:]
     package var isEvictor = false
     /// Renewals of entries that hit entries refer to, by outcome.
     package var touches: [String: UInt64] = [:]
@@ -81,31 +82,30 @@ package final class SidecarMetrics: Sendable {
 
   package var snapshot: Values { values.withLock { $0 } }
 
-  package func countHit(cache: String, hook: HookKind, outcome: String, _ count: UInt64 = 1) {
-    values.withLock { $0.hits[HitLabels(cache: cache, hook: hook, outcome: outcome), default: 0] += count }
-  }
-
-  /// Counts the lines of a batch that go to other shares.
-  package func countPassed(_ count: Int, adoptionCount: Int, cache: String, outcome: String) {
+  package func countHit(cache: String, hook: HookKind, outcome: String, _ count: UInt64 = 1, adoptionCount: UInt64 = 0)
+  {
+    let labels = HitLabels(cache: cache, hook: hook, outcome: outcome)
     values.withLock { values in
-      values.hits[HitLabels(cache: cache, hook: .batch, outcome: outcome), default: 0] += UInt64(count)
-      values.passedAdoptions[cache, default: 0] += UInt64(min(count, adoptionCount))
+      values.hits[labels, default: 0] += count
+      if adoptionCount > 0 { values.adoptions[labels, default: 0] += min(count, adoptionCount) }
     }
   }
 
-  package func count(_ results: [EntryResult], cache: String, hook: HookKind) {
-    var counts = [UInt64](repeating: 0, count: EntryOutcome.allCases.count)
-    var failures: UInt64 = 0
-    for result in results {
-      switch result {
-      case .success(let outcome): counts[outcome.rawValue] += 1
-      case .failure: failures += 1
-      }
+  /// `isAdoption` takes the position of a result.
+  package func count(
+    _ results: [EntryResult], cache: String, hook: HookKind, isAdoption: (Int) -> Bool = { _ in false }
+  ) {
+    let failure = EntryOutcome.allCases.count
+    var counts = [(all: UInt64, adoptions: UInt64)](repeating: (0, 0), count: failure + 1)
+    for (place, result) in results.enumerated() {
+      let outcome = if case .success(let outcome) = result { outcome.rawValue } else { failure }
+      counts[outcome].all += 1
+      if outcome != EntryOutcome.registered.rawValue, isAdoption(place) { counts[outcome].adoptions += 1 }
     }
-    for (outcome, count) in zip(EntryOutcome.allCases, counts) where count > 0 {
-      countHit(cache: cache, hook: hook, outcome: outcome.label, count)
+    for (outcome, count) in counts.enumerated() where count.all > 0 {
+      let label = EntryOutcome(rawValue: outcome)?.label ?? "failed"
+      countHit(cache: cache, hook: hook, outcome: label, count.all, adoptionCount: count.adoptions)
     }
-    if failures > 0 { countHit(cache: cache, hook: hook, outcome: "failed", failures) }
   }
 
   package func countLost(_ hook: HookKind, _ count: UInt64) {

@@ -69,7 +69,8 @@ extension SharesAPI {
     let passed = divided.passedCount
     if passed > 0 {
       let adoptionCount = batch.requests.count { $0.request.isAdoption && !share.owns($0.key) }
-      sidecar.metrics.countPassed(passed, adoptionCount: adoptionCount, cache: cache.name, outcome: Self.outcome)
+      sidecar.metrics.countHit(
+        cache: cache.name, hook: .batch, outcome: Self.outcome, UInt64(passed), adoptionCount: UInt64(adoptionCount))
     }
     responder.answer { [divided] in
       if divided.groups.isEmpty { return batch.namingRefusedLines(in: answer.response([], [])) }
