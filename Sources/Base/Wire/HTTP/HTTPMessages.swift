@@ -84,10 +84,14 @@ package struct HTTPResponse: Sendable {
 
   /// RFC 9457: `{"type":"about:blank","title":…,"status":…,"detail":…}` as application/problem+json. `field` names the
   /// invalid part of the request.
-  package static func problem(_ status: Int, _ detail: String, field: String? = nil) -> HTTPResponse {
+  package static func problem(_ status: Int, _ detail: String, field: String? = nil, code: GRPCCode? = nil)
+    -> HTTPResponse
+  {
     var text = "{\"type\":\"about:blank\",\"title\":\(jsonQuoted(httpReason(status)))"
     text += ",\"status\":\(status),\"detail\":\(jsonQuoted(detail))"
     if let field { text += ",\"field\":\(jsonQuoted(field))" }
+    // Clients of etcd's JSON gateway decide by these two whether to try another member.
+    if let code { text += ",\"error\":\(jsonQuoted(detail)),\"code\":\(code.rawValue)" }
     text += "}\n"
     return HTTPResponse(
       status: status, contentType: "application/problem+json", body: ByteBuffer(string: text))
@@ -118,7 +122,7 @@ extension HTTPResponder {
   /// Answers a call that may wait for long, so that it does not hold up the server's stop.
   func refuseIfWaiting() {
     guard let abandon = onAbandon else { return }
-    var response = HTTPResponse.problem(503, "the server is stopping; try again")
+    var response = HTTPResponse.problem(503, "the server is stopping; try again", code: .unavailable)
     response.headers.append(("retry-after", "1"))
     respond(response)
     abandon()
