@@ -2,6 +2,7 @@ import AdapterCore
 import InsightCore
 import NIOHTTP1
 import Primitives
+import SidecarCore
 import SystemCalls
 import TextFormats
 
@@ -21,11 +22,18 @@ extension EntryNames {
   /// Nil if the caller may not read the cache.
   func coverage(of text: String, isPrefix: Bool) async throws -> Coverage? {
     guard mayRead else { return nil }
-    let entries = isPrefix ? try await entries(withPrefix: text, limit: Self.maxCountedEntries) : try await entry(text)
+    var entries = try await matches(of: text, isPrefix: isPrefix)
+    if entries.isEmpty, !hasFolder, let twin = KeyEncoding.twin(of: Bytes(text))?.text {
+      entries = try await matches(of: twin, isPrefix: isPrefix).filter(\.isPinned)
+    }
     let count = try await countInEngine(ofPin: isPrefix ? text + "*" : text) ?? entries.count
     let amount = (count == Self.maxCountedEntries ? "at least " : "") + Figures.count(count, "entry")
     let part = share.flatMap { isPrefix ? " in the share \($0)" : nil } ?? ""
     return Coverage(count: count, pinnedCount: entries.count(where: \.isPinned), text: "covers \(amount) now\(part)")
+  }
+
+  private func matches(of text: String, isPrefix: Bool) async throws -> [Listed] {
+    isPrefix ? try await entries(withPrefix: text, limit: Self.maxCountedEntries) : try await entry(text)
   }
 
   private func entry(_ key: String) async throws -> [Listed] {

@@ -72,6 +72,11 @@ class Keys(Site):
         wait_until(lambda: not {"idle", "./idle"} & self.live(), "the end of the idle entries")
         self.assertEqual(wanted, self.live())
 
+    def test_pin_counts_the_other_form_of_its_key(self):
+        self.send("c/entries", ["./x", "y", "./rel/1"])
+        for pin in ("x", "./y", "rel/*"):
+            self.assertIn("covers 1 entry", self.command("pin", pin).stderr)
+
     def test_a_pin_on_hidden_files_covers_no_other_key(self):
         self.send("c/entries", [".hidden", "x"])
         for pin in (".*", "./other"):
