@@ -165,7 +165,9 @@ package struct CheckupAPI: Sendable {
   // MARK: One cache
 
   /// Whether entries are about to be lost because no use is reported.
-  func isQuiet(_ cache: String) -> Bool { sidecar.quiet.warning(of: cache) != nil || sidecar.quiet.isSilentForTTL(cache) }
+  func isQuiet(_ cache: String) -> Bool {
+    sidecar.quiet.warning(of: cache) != nil || sidecar.quiet.isSilentForTTL(cache)
+  }
 
   private func look(at cache: SidecarCache, _ statistics: [SubscriberStatistics]) -> Checkup.Cache {
     let policy = cache.policy
