@@ -85,6 +85,19 @@ import Testing
     expectFreed(world)
   }
 
+  @Test("Neither free inodes nor a growing log make up for blocks that stay", arguments: seeds)
+  func heldBlocks(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.reportsInodes = true
+    world.addServer(onDisk: 0, freePercent: world.draw(5...14))
+    world.addServer(onDisk: 1, freePercent: 50)
+    world.servers[0].releaseSeconds = nil
+    world.fill { _ in 0 }
+    world.run(seconds: 180) { world.freeBytes[0] -= world.meanBlobBytes / 40 }
+    #expect(world.evicted.count * 10 < world.blobCount)
+    #expect(world.isStalled)
+  }
+
   @Test("Entries whose blobs were lost with a volume do not keep the new volume full", arguments: seeds)
   func lostVolume(seed: UInt64) throws {
     let world = try ServerWorld(seed: seed)

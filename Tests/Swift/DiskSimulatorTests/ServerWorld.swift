@@ -35,6 +35,8 @@ final class ServerWorld {
   var servers: [Server] = []
   var freeBytes: [Int64] = []
   var reportsSizes = true
+  /// Each eviction frees an inode at once, even if the blocks stay.
+  var reportsInodes = false
   /// The servers refuse to delete this blob for ever.
   var stuckKey: Bytes?
   /// So many of the next victims get a hit before their deletion.
@@ -136,6 +138,9 @@ final class ServerWorld {
     report.fits = true
     let free = max(0, freeBytes[server.disk] - server.awaitedBytes)
     report.disk = .init(id: "", freeBytes: free, totalBytes: Self.diskBytes, trashBytes: 0)
+    if reportsInodes {
+      report.disk?.inodes = .init(free: 1_000_000 - liveAmount.entries, total: 1_000_000, trash: 0, perEntry: 1)
+    }
     report.deletedBytes = server.countsDeletions ? server.deletedBytes : nil
     var facts = DiskBook.CacheFacts()
     facts.live = liveAmount

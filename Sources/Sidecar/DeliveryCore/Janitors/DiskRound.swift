@@ -39,13 +39,16 @@ struct DiskRound: Sendable {
   private static let compressedShare = 0.25
   /// A part of a round that may be lost in the noise of a measurement.
   private static let noiseShare = 0.125
+  /// Below this size, a file's blocks say little about its length.
+  private static let smallBlobBytes: Int64 = 16_384
 
   let before: Reading
   /// Never without entries.
   let evicted: EntryAmount
+  let resource: DiskResource
 
-  /// `after` is from after the server's answers.
-  func outcome(at after: Reading) -> Outcome {
+  /// `after` is from after the server's answers. `wasFutile`: an earlier such reading has shown no help.
+  func outcome(at after: Reading, wasFutile: Bool) -> Outcome {
     let due = due(at: after)
     guard due.entries > 0 else { return .rescued }
     let postponedPart = max(0, Double(after.postponedEntries - before.postponedEntries) / Double(due.entries))
@@ -56,7 +59,7 @@ struct DiskRound: Sendable {
     var deletedPart = 1 - postponedPart
     if let deleted {
       let reportedPart = due.bytes > 0 ? deleted / Double(due.bytes) : min(1, deleted)
-      if !holdsBlocks(of: deleted, at: after) { freedPart = reportedPart }
+      if !holdsBlocks(of: deleted, at: after, wasFutile: wasFutile) { freedPart = reportedPart }
       if isAccountComplete { deletedPart = min(1, reportedPart) }
     }
     let wantedPart = isAccountComplete ? deletedPart : 1
@@ -81,9 +84,11 @@ struct DiskRound: Sendable {
   }
 
   /// Whether nothing but uploads has changed the free space, as under a snapshot, or on a disk that frees blocks late.
-  private func holdsBlocks(of deletedBytes: Double, at after: Reading) -> Bool {
+  /// Another program's writes can hide a deletion, but not one that had shown nothing before them.
+  private func holdsBlocks(of deletedBytes: Double, at after: Reading, wasFutile: Bool) -> Bool {
     let regained = after.freeBytes - before.freeBytes + Double(uploads(until: after).bytes)
-    return abs(regained) < deletedBytes * Self.noiseShare
+    let change = wasFutile ? regained : abs(regained)
+    return change < deletedBytes * Self.noiseShare
   }
 
   /// The part that shows as free bytes or inodes. Uploads that took them again count, unless a bystander may have got those.
@@ -100,9 +105,17 @@ struct DiskRound: Sendable {
     } else {
       parts.append(rise > 0 ? 1 : Double(uploads.entries) / Double(due.entries))
     }
-    if let earlier = before.freeInodes, let later = after.freeInodes {
+    if countsInodes(at: after), let earlier = before.freeInodes, let later = after.freeInodes {
       parts.append((later - earlier + Double(uploads.entries)) / Double(due.entries))
     }
     return parts.reduce(0, max)
+  }
+
+  /// An inode may come back while its blocks stay, so inodes stand in for bytes only where those cannot be measured.
+  private func countsInodes(at after: Reading) -> Bool {
+    // A server may subtract the uploads that wait, and then reports 0 until they fit.
+    let isCutOff = before.freeBytes == 0 || after.freeBytes == 0
+    let hasSmallBlobs = evicted.bytes / evicted.entries < Self.smallBlobBytes
+    return resource == .inodes || isCutOff || hasSmallBlobs
   }
 }

@@ -55,6 +55,11 @@ struct EvictionPace: Sendable {
   /// The entries without blobs that the last rounds have met in a row.
   private(set) var lost = EntryAmount()
 
+  private var isLastRoundFutile: Bool {
+    guard case .paused(_, let waste) = phase else { return false }
+    return waste.share > 0
+  }
+
   /// Takes a reading from after the server's answers to the last round.
   mutating func judge(by reading: DiskRound.Reading, isShort: Bool) {
     let now = reading.atMilliseconds
@@ -67,7 +72,7 @@ struct EvictionPace: Sendable {
       if !isFinal || reading.company != .bystander { judge(trial, by: reading, answeredAt: waste.atMilliseconds) }
     }
     if !isShort { lost = EntryAmount() }
-    if isShort, case .paused(_, let waste) = phase, waste.share > 0 {
+    if isShort, isLastRoundFutile {
       futileSinceMilliseconds = futileSinceMilliseconds ?? now
     } else {
       futileSinceMilliseconds = nil
@@ -78,7 +83,7 @@ struct EvictionPace: Sendable {
     let now = reading.atMilliseconds
     var next = trial.doubledShare
     var pause: Int64 = 0
-    switch trial.round.outcome(at: reading) {
+    switch trial.round.outcome(at: reading, wasFutile: isLastRoundFutile) {
     case .unhelpful(let futilePart):
       lost = EntryAmount()
       // Another program's write can hide a large round. Probes must follow, or the disk would stay short for an hour.

@@ -66,7 +66,8 @@ struct ServerDisks: Sendable {
     history.lastRoundMilliseconds = reading.atMilliseconds
     if round.evicted.entries > 0 {
       let size = EntryAmount(entries: round.live.entries / Int64(diskCount), bytes: round.live.bytes / Int64(diskCount))
-      history.pace.begin(DiskRound(before: reading, evicted: round.evicted), size: size, under: pressure)
+      let begun = DiskRound(before: reading, evicted: round.evicted, resource: shortage.resource)
+      history.pace.begin(begun, size: size, under: pressure)
       history.through = through.filter { shortage.neededBytes[$0.key] != nil }
       history.mostUnsized = min(max(2 * Int(round.evicted.entries), DiskBook.fewUnsized), DiskBook.manyUnsized)
     }
