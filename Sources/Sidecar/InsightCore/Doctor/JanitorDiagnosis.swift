@@ -217,8 +217,8 @@ struct JanitorDiagnosis {
       .fault(.fullCacheDisk), cache.name, .disk,
       "\(disk); the last evictions have freed next to nothing there",
       remedy: "servers with different blobs need a cache each; a database must count its free pages as free; remove "
-        + "snapshots or hard links that hold the blocks; if blobs were lost or other programs write there, "
-        + "let the server report `deleted`")
+        + "snapshots or hard links that hold the blocks; `leasehold evict` removes entries whose blobs are lost; "
+        + "a server that does not report `deleted` should do so")
   }
 
   private var disks: [Finding] {
