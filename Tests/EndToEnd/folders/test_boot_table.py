@@ -297,6 +297,7 @@ class Disk(Booted):
         self.copy_all_but_one().rename(self.root)
         self.keeper.start()
         self.check_kept()
+        self.assertIn(f"{self.root} has left its former disk", self.keeper.log.read_text())
 
     def moved_to_a_bound_folder(self):
         self.mount("--bind", self.copy_all_but_one())

@@ -22,7 +22,13 @@ extension FolderMonitor {
   /// Takes the numbers of entries without and with a file on the bare mount point.
   func noteScan(awaitedCount: Int, foundCount: Int) {
     guard folder.lacksDisk else { return }
+    let missedKnownDisk = diskFault != nil
     folder.home?.noteScan(absentCount: awaitedCount, foundCount: foundCount, ttlMilliseconds: ttlMilliseconds)
+    if missedKnownDisk, !folder.lacksDisk, awaitedCount > 0 {
+      status.sayOnce(
+        "\(root.path) has left its former disk, and has the files of \(foundCount) of \(foundCount + awaitedCount) "
+          + "entries; it is the cache now, and the other entries are forgotten. If a disk is missing, mount it")
+    }
     if !folder.lacksDisk { endWaitForDisk() }
     followDisk()
   }
