@@ -5,14 +5,16 @@ import Testing
 
 /// A real folder, which a shell script fills. `f PATH…` writes files, and `tag FOLDER` a valid cache tag.
 final class Tree {
-  let path = FileManager.default.temporaryDirectory.appending(path: "tree-\(UUID())").resolvingSymlinksInPath().path
+  private let top = FileManager.default.temporaryDirectory.resolvingSymlinksInPath().appending(path: "tree-\(UUID())")
+  /// The rules look three folders up for the index of a store. They must not find the databases of other tests there.
+  var path: String { top.path + "/x/y/tree" }
 
   init(_ script: String) throws {
     try FileManager.default.createDirectory(atPath: path, withIntermediateDirectories: true)
     try run(script)
   }
 
-  deinit { try? FileManager.default.removeItem(atPath: path) }
+  deinit { try? FileManager.default.removeItem(at: top) }
 
   func run(_ script: String) throws {
     let helpers = """

@@ -61,7 +61,10 @@ import Wire
     let server = WireServer(group: MultiThreadedEventLoopGroup.singleton, logger: Logger(label: "test"))
     let settings = try TLSSettings(
       certificateChain: .file(files.file("cert.pem")), privateKey: .file(files.file("key.pem")))
-    let port = try await server.listen(host: "127.0.0.1", port: 0, services: testServices(), tls: settings).port!
+    // The client checks the certificate on a thread pool that all tests share. The server must not give up before it.
+    var services = testServices()
+    services.limits.handshakeTimeout = .minutes(10)
+    let port = try await server.listen(host: "127.0.0.1", port: 0, services: services, tls: settings).port!
     let trusting = try ClientTLSFiles(loading: .init(authoritiesFile: files.file("cert.pem")))
     let address = WebClient.Server.tcp(host: "127.0.0.1", port: port)
     #expect(try await WebClient(address, tls: trusting).send("GET", "/hello").status == 200)
