@@ -54,7 +54,7 @@ package final class SidecarMetrics: Sendable {
     package var evictions: [String: [EvictionReason: UInt64]] = [:]
     package var scans: UInt64 = 0
     package var unreadableKeys: UInt64 = 0
-    /// The part of `hits` that is no sign of use: registrations with `idle` that have added no entry here. Servers send those
+    /// The part of `hits` that does not show use: registrations with `idle` that have added no entry here. Servers send those
     /// every hour, also during a holiday.
     var adoptions: [HitLabels: UInt64] = [:]
     package var isEvictor = false
