@@ -40,6 +40,13 @@ struct CacheRootsTests {
     #expect(try !roots(janitor("janitor-c", at: .other, nil), others.log).needsSizeKept(isEvictor: true))
   }
 
+  @Test("The sidecar waits for the first report of a janitor that has just subscribed")
+  func firstReport() throws {
+    #expect(try !roots(janitor("janitor-c", at: .this, nil)).needsSizeKept(isEvictor: true))
+    #expect(try roots(janitor("janitor-c", at: .this, .sidecar)).needsSizeKept(isEvictor: true))
+    #expect(try roots(janitor("janitor-c", at: .none, nil)).needsSizeKept(isEvictor: true))
+  }
+
   @Test("The entries of a machine whose janitor has not subscribed yet cost no other root its files")
   func newRoot() throws {
     let roots = try roots(janitor("janitor-c", at: .this, .janitorIfShared), mayGainRoots: true)

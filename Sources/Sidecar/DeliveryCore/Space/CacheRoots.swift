@@ -82,7 +82,9 @@ package struct CacheRoots: Sendable {
     }
     guard first.server == .this || first.server == .none && isEvictor else { return false }
     let isAttached = first.name.hasPrefix(Self.prefixOfAttachedJanitors(of: policy.name))
-    let keepsItself = first.duty.map(isLeftToJanitor) ?? (isAttached && policy.scope != .node)
+    // A janitor may delete before its first report has arrived. Two that choose victims would free twice as much.
+    let mayKeepItself = first.server == .this || isAttached && policy.scope != .node
+    let keepsItself = first.duty.map(isLeftToJanitor) ?? mayKeepItself
     // Another subscriber may be a cache server with blobs of its own. The root reports its deletions, so the sum of the
     // root's entries stays below the limit anyway.
     return !keepsItself || hasOtherSubscribers
