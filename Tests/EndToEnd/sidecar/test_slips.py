@@ -83,7 +83,12 @@ class Pins(OfAServer):
         self.assertEqual({"a", "b"}, self.keys("live"))
 
     def test_pin_says_when_it_is_too_late(self):
+        quick = self.space.own(self.node.subscribe("quick", cache="c"))
+        quick.expect("hello")
         self.command("evict", *self.register(["gcc/1", "gone"]))
+        quick.expect("evict", seq=2)
+        quick.send("ack 1 2 gone")
+        quick.expect("ok", op="ack")
         self.assertIn("gcc/1 is being deleted already", self.command("pin", "gcc/1", code=4))
         self.assertIn("such as gcc/1", self.command("pin", "gcc/*", code=4))
         subscriber = self.node.subscribe("mine")
