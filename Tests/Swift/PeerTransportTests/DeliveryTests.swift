@@ -12,8 +12,12 @@ import Testing
   func threeMembers(isSecure: Bool) async throws {
     let pki = try TestPKI()
     var members: [TestMember] = []
+    // Other tests may hold up the thread of one connection, which must not count as a stalled link.
+    var timing = PeerTiming.quick
+    timing.stallSilence = timing.urgentSilence
+    timing.handshakeTimeout = timing.urgentSilence
     for id in 1...3 as ClosedRange<UInt64> {
-      members.append(try await TestMember.start(id, tls: isSecure ? try pki.tls("member-\(id)") : nil))
+      members.append(try await TestMember.start(id, tls: isSecure ? try pki.tls("member-\(id)") : nil, timing: timing))
     }
     for member in members { member.transport.setPeers(members.map(\.address)) }
     for a in members {
@@ -38,7 +42,7 @@ import Testing
           })
         #expect(member.seen.now.urgent(from: id) == numbers)
         #expect(member.seen.now.bulk(from: id) == numbers)
-        let appends = member.seen.now.messages[id]!.filter { $0.lane == .bulk }.count - numbers.count
+        let appends = member.seen.now.messages[id, default: []].filter { $0.lane == .bulk }.count - numbers.count
         #expect(appends == 5)
         let status = try #require(member.status(of: id))
         #expect(status.messagesDropped == 0 && status.bytesReceived > 500_000)
