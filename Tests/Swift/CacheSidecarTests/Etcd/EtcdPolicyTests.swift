@@ -62,6 +62,8 @@ import Testing
     _ = await fixture.perform(old, .register(EntryRegistration(sizeBytes: 1_024)))
     try await fixture.advance(milliseconds: 10_000)
     _ = await fixture.perform(young, .register(EntryRegistration(sizeBytes: 1_024)))
+    // A count that spans the jump above seems to take ten seconds, and a pause of four times that follows it.
+    try await fixture.advance(milliseconds: 41_000)
     let evicted = try await fixture.evicted(atLeast: 1)
     #expect(evicted.isSubset(of: old))
     await fixture.stop()
