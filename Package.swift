@@ -180,6 +180,13 @@ let package = Package(
         "Keyspace", "PKI", "Primitives", "ServerMetrics",
         "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ], exclude: ["OpenAPI/meanings.txt", "Page/Web"], plugins: ["EmbedFiles"]),
+    pure("Sidecar/CallbackCore", ["DeliveryCore", "LeaseholdClientCore", "Primitives", "TextFormats"]),
+    shell(
+      "Sidecar/Callbacks",
+      [
+        "CallbackCore", "DeliveryCore", "HostSupport", "LeaseholdClientCore", "Primitives", "TextFormats", "Wire",
+        logging, nioCore,
+      ]),
     .plugin(name: "EmbedFiles", capability: .buildTool(), path: "Sources/Plugins/EmbedFiles"),
     shell(
       "Sidecar/EmbeddedStore",
@@ -234,7 +241,7 @@ let package = Package(
       name: "LeaseholdCommands",
       dependencies: [
         "AccessLogs", "AdapterCore", "LeaseholdAdapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
-        "CacheSidecar", "ClusterNode",
+        "CacheSidecar", "CallbackCore", "Callbacks", "ClusterNode",
         "CommandSupport", "Coordination", "CoordinationCore", "DeliveryCore", "EmbeddedStore", "EngineAPI", "EtcdAPI",
         "EtcdClient", "EtcdStore",
         "FolderCleaner",
@@ -290,6 +297,7 @@ let package = Package(
         "ServerMetrics", "StateMachine", "StateStorage", "TestSupport", "TextFormats", "Wire", logging, nioCore,
         nioEmbedded, nioPosix, protobuf,
       ]),
+    tests("CallbackCoreTests", ["CallbackCore", "DeliveryCore", "LeaseholdClientCore", "Primitives"]),
     computingTests("CoordinationCoreTests", ["CoordinationCore", "EtcdClient", "Primitives", "TestSupport"]),
     tests(
       "CoordinationTests",

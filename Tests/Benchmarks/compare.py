@@ -8,6 +8,7 @@ Sections, in their order:
   decisions  the evictions beside other policies, and `advise` beside replays, on builds from a git history; only where
              --only names it
   engine     `leasehold watch --engine` beside `docker system df`, on a thousand images; only where --only names it
+  handler    calls to the Go handler of the manual, beside a plain HTTP client; only where --only names it
   library    Examples/SwiftCache with and without the library LeaseholdClient; only where --only names it
   requests   put, txn, range, lease grant, keepalive
   callers    put by 100, 1,000 and 10,000 callers
@@ -50,6 +51,7 @@ import fleet
 import folder as folder_job
 import footprint
 import goals
+import handler
 import library
 import loads
 import releases
@@ -68,7 +70,8 @@ SMALLER_LEASES = 1_000_000
 # Leases and cache entries of the goals, unless others are chosen.
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
-ALONE = {"clean", "decisions", "engine", "entries", "fleet", "folder", "library", "releases", "scale", "space", "hits", "callbacks"}
+ALONE = {
+    "clean", "decisions", "engine", "entries", "fleet", "folder", "handler", "library", "releases", "scale", "space", "hits", "callbacks"}
 
 
 def options():
@@ -273,6 +276,7 @@ SECTIONS = {
     "footprint": whole("footprint", footprint), "watch": modules("watch", "watchers", "slow_watchers"), "hits": hits,
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
     "scale": when_named("scale", whole("scale", scale)), "fleet": when_named("fleet", whole("fleet", fleet)),
+    "handler": when_named("handler", whole("handler", handler)),
     "library": when_named("library", whole("library", library)),
     "space": when_named("space", whole("space", space)), "goals": when_named("goals", whole("goals", goals))}
 

@@ -16,7 +16,8 @@ import time
 import urllib.parse
 from pathlib import Path
 
-from harness import REPOSITORY, Background, free_port, leasehold, listens, run, wait_until
+import page_handlers
+from harness import REPOSITORY, Background, Sidecar, free_port, leasehold, listens, run, wait_until
 from preloads import compiled
 from privileges import WITHOUT_PRIVILEGES, on_own_disk
 from task_pages import fenced
@@ -32,6 +33,8 @@ class Kind:
 
     # Whether it finds uploads that were not reported.
     sees_its_store = True
+    # Whether it keeps such an upload from an earlier eviction.
+    compares_times = True
     # How many blobs one deletion may take.
     keys_at_once = 1
 
@@ -42,6 +45,10 @@ class Kind:
         self.gate = space / f"{name}-gate"
         self.prefix = []
         self.other_bytes = 0
+
+    @property
+    def subscriber(self):
+        return self.name
 
     def spawn(self):
         preload = ["env", f"LD_PRELOAD={compiled(self.space, 'held_unlink')}", f"HELD_UNLINK={self.gate}"]
@@ -54,10 +61,11 @@ class Kind:
         return self
 
     def position(self):
-        return next((one for one in self.node.call("GET", "/v1/subscribers")[1]["subscribers"] if one["name"] == self.name), {})
+        positions = self.node.call("GET", "/v1/subscribers")[1]["subscribers"]
+        return next((one for one in positions if one["name"] == self.subscriber), {})
 
     def has_answered_all(self):
-        return self.node.call("POST", f"/v1/ack?name={self.name}", "stat")[1]["lag"] == 0
+        return self.node.call("POST", f"/v1/ack?name={self.subscriber}", "stat")[1]["lag"] == 0
 
     def kill(self):
         self.program.process.kill()
@@ -107,13 +115,13 @@ class Kind:
     def free_bytes(self):
         free = DISK_BYTES - self.other_bytes - sum(self.stored().values())
         disk = {"cache": self.cache, "free": free, "total": DISK_BYTES}
-        answer = self.node.call("POST", f"/v1/ack?name={self.name}", {"op": "stat", "disk": disk})[1]
+        answer = self.node.call("POST", f"/v1/ack?name={self.subscriber}", {"op": "stat", "disk": disk})[1]
         assert answer["t"] == "ok", answer
         return free
 
 
 class Guide(Kind):
-    PAGE = SOURCE / "docs/cache-server.md"
+    PAGE = SOURCE / "docs/reference/subscriber.md"
 
     def command(self):
         (script,) = fenced(self.PAGE, "Delete what is evicted", "python")
@@ -233,6 +241,7 @@ class Files(Kind):
 
 class ExecJanitor(Files):
     sees_its_store = False
+    compares_times = False
     keys_at_once = 1_000
 
     def command(self):
@@ -242,6 +251,52 @@ class ExecJanitor(Files):
                 pathlib.Path("{self.folder}", urllib.parse.quote(key, safe="") + "{self.SUFFIX}").unlink(missing_ok=True)"""
         return [os.environ.get("JANITOR", leasehold()), "janitor", "--cache", self.cache, "--events", self.node.events_path,
                 "--name", self.name, "--null", "--exec", f"{sys.executable} -S -c '{script}'"]
+
+
+class Handler(Files):
+    """A handler of docs/cache-server.md, which only deletes. A cache's second server gets an attached sidecar."""
+
+    language = "python"
+    compares_times = False
+    keys_at_once = 16
+
+    def __init__(self, *arguments):
+        super().__init__(*arguments)
+        self.socket = self.space / f"{self.name}.sock"
+        self.first_hits = []
+        setting = f"callback=unix:{self.socket}"
+        (flag,) = [flag for flag in self.node.caches if flag.startswith(f"{self.cache}:")]
+        if "callback=" in flag:
+            self.caller = self.space.own(Sidecar(self.space, None, [self.node.endpoint], caches=[f"{self.cache}:{setting}"]))
+        else:
+            self.caller = self.node
+            self.node.stop()
+            self.node.caches[self.node.caches.index(flag)] += f",{setting}"
+        self.caller.start()
+        self.executable = page_handlers.command(self.language, self.folder, self.socket, self.caller.api_path)
+
+    @property
+    def subscriber(self):
+        return f"callback-{self.cache}@{self.caller.name}"
+
+    def command(self):
+        return [*self.executable, *self.first_hits]
+
+    def spawn(self):
+        self.socket.unlink(missing_ok=True)
+        super().spawn()
+        wait_until(self.socket.exists, "the server's start", log=self.program.log)
+
+    @contextlib.contextmanager
+    def stopped(self):
+        """A call to a stopped server has begun, and a use during a call is too late. So these evictions take all calls, and the
+        later ones form a backlog."""
+        keys = [f"ahead-at-{self.name}-{number}" for number in range(self.keys_at_once)]
+        self.report("entries", [{"key": key} for key in keys])
+        with super().stopped():
+            for key in keys:
+                assert self.node.call("DELETE", f"/v1/caches/{self.cache}/entries/{key}")[0] == 202
+            yield
 
 
 class FileServer(Files):

@@ -171,7 +171,7 @@ class Rows(Oracle):
             self.server.report("hits", ["evicted-and-hit"])
             self.server.write(uploads, 10)
             self.server.register(uploads)
-            if self.kind.sees_its_store:
+            if self.kind.compares_times:
                 self.server.write(["unreported"], 10)
                 uploads.append("unreported")
         self.expect(uploads)
@@ -293,3 +293,21 @@ class Rows(Oracle):
 
         wait_until(is_named, lambda: f"the fault in {self.ask('doctor').stdout}", 40, interval=1)
         self.expect_agreement(self.server, second)
+
+
+class SideBySideRows(Rows):
+    """For subscribers that delete several blobs at a time."""
+
+    def test_a_deletion_under_way_takes_its_entry_along_and_no_further_blob(self):
+        """Other keys do not wait for the slow deletion here, so the server stands still until their hits have come."""
+        self.begin()
+        first, *others = self.seed(names("k", 10))
+        with self.server.slow_deletions() as is_waiting:
+            self.expire([first])
+            self.wait(is_waiting, "the deletion's start")
+            with self.server.stopped():
+                self.expire(others)
+                self.server.report("hits", [first, *others[:5]])
+            # Long enough for the node to trim its journal.
+            self.keep_checking(lambda: self.assertTrue(is_waiting()), 7 if SOAK else 0)
+        self.expect(others[:5])

@@ -70,6 +70,7 @@ def _tables(said):
         "cache-settings": _cache_settings(said, "A cache"),
         "tools": _table(["tool", "tried with", "holds", "one entry"], [line.split("\t") for line in said["tools"]]),
         "folder-settings": _cache_settings(said, "A cache with a folder"),
+        "server-settings": _cache_settings(said, "A cache with a server of yours"),
         "engine-settings": _cache_settings(said, "A cache with a container engine"),
         "node-settings": _settings(said, "node", but=SHOWN_AS_REASONS),
         "sidecar-settings": _settings(said, "sidecar", only=["Process", "Access to the cluster"]),

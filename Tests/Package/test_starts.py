@@ -13,7 +13,7 @@ from docker_pods import started_pods
 from harness import REPOSITORY, Workspace, leasehold, wait_until
 from privileges import needs_namespaces
 from shipped import CONFIG
-from task_pages import blocks, filled
+from task_pages import blocks, fenced, filled
 
 SERVER_URL = "http://127.0.0.1:8090"
 SIDECAR = "build-cache-leasehold-1"
@@ -59,6 +59,24 @@ class Containers(unittest.TestCase):
         # A stall of the machine is a fault while it lasts.
         wait_for_success(self.docker, ["env", f"--chdir={self.docker.space}", "bash", "-ec", f"{export}\n{doctor}"])
         self.assertEqual("0", self.docker("inspect", "--format", "{{.RestartCount}}", SIDECAR))
+
+    def test_leasehold_calls_a_server_in_another_container_also_after_both_were_replaced(self):
+        (file,) = fenced("docs/cache-server.md", "Between two containers", "yaml")
+        self.docker.space.path.joinpath("called.yaml").write_text(file)
+        compose = "docker compose --file called.yaml"
+        ask = "docker exec called-cache-leasehold-1 leasehold"
+
+        def wait_for(command):
+            wait_for_success(self.docker, ["sh", "-c", command])
+
+        in_checkout(self.docker, f"{compose} up --detach --wait")
+        wait_for(f"curl -fsS -X PUT -d 1 {SERVER_URL}/used {SERVER_URL}/bad")
+        wait_for(f"{ask} ls | grep '^live .* bad$'")
+        in_checkout(self.docker, f"{compose} up --detach --wait --force-recreate --timeout 1")
+        wait_for(f"curl -fsS {SERVER_URL}/used && {ask} evict bad")
+        wait_for(f"curl -sS {SERVER_URL}/bad | grep 404")
+        wait_for(f"{ask} doctor && {ask} doctor | grep 'callback.sock; nothing waits'")
+        wait_for(f"[ $({ask} ls --subscribers | grep -c callback-) = 1 ]")
 
     def secrets(self, section, certificates):
         """Issues the certificates as this section of the manual does. `certificates` has the name of each Secret's one."""

@@ -17,7 +17,11 @@ package struct SettingsChange: Sendable, Equatable {
   package init(from current: [String: [String]], to next: [String: [String]], _ definitions: [SettingDefinition]) {
     result = current
     // The sidecar's parts are started only if there is a cache at the start.
-    let keepsSidecar = current["cache"] != nil && next["cache"] != nil
+    let hasCaches = current["cache"] != nil && next["cache"] != nil
+    // An attached sidecar has the cluster's caches, and may name one only for its callback.
+    let mayBeAttached = definitions.contains { $0.name == "endpoints" }
+    let hasCallback = (current["cache"] ?? next["cache"] ?? []).contains { Self.withoutCallback($0) != $0 }
+    let keepsSidecar = hasCaches || (mayBeAttached && hasCallback)
     for definition in definitions where definition.standing == .works {
       let name = definition.name
       if name == "cache", keepsSidecar {
@@ -36,11 +40,13 @@ package struct SettingsChange: Sendable, Equatable {
 
   package var isEmpty: Bool { taken.isEmpty && waiting.isEmpty }
 
-  /// Caches are added and get new policies. A removed one is served until the next start.
+  /// Caches are added and get new policies. A removed one is served until the next start, but its callback ends at once.
   private mutating func compareCaches(_ current: [String], _ next: [String]) {
     var removed: [String] = []
     for flag in current where !next.contains(where: { Self.cacheName($0) == Self.cacheName(flag) }) {
-      removed.append(flag)
+      let rest = Self.withoutCallback(flag)
+      if rest != flag { taken.append("cache \(Self.cacheName(flag))") }
+      removed.append(rest)
     }
     for flag in next where !current.contains(where: { Self.parts(ofCache: $0) == Self.parts(ofCache: flag) }) {
       taken.append("cache \(Self.cacheName(flag))")
@@ -50,6 +56,12 @@ package struct SettingsChange: Sendable, Equatable {
   }
 
   private static func cacheName(_ flag: String) -> Substring { flag.prefix { $0 != ":" } }
+
+  private static func withoutCallback(_ flag: String) -> String {
+    let settings = parts(ofCache: flag).dropFirst()
+    let others = settings.filter { !$0.hasPrefix("callback=") }
+    return others.count == settings.count ? flag : "\(cacheName(flag)):\(others.joined(separator: ","))"
+  }
 
   /// The order of a policy's settings does not matter.
   private static func parts(ofCache flag: String) -> [Substring] {

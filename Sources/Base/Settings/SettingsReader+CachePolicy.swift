@@ -12,8 +12,12 @@ extension SettingsReader {
     for (field, content) in policy {
       let fieldName = field.text ?? ""
       let place = "\(place), key 'sidecar.caches.\(name).\(fieldName)'"
-      let isPath = fieldName == "root" || fieldName == "exclude"
-      let text = isPath ? try pathsText(of: content, place: place) : try policyText(of: content, place: place)
+      let text: String
+      switch fieldName {
+      case "root", "exclude": text = try pathsText(of: content, place: place)
+      case "callback": text = try callbackText(of: content, place: place)
+      default: text = try policyText(of: content, place: place)
+      }
       fields.append("\(fieldName)=\(text)")
     }
     return fields.isEmpty ? name : "\(name):\(fields.joined(separator: ","))"
@@ -24,6 +28,19 @@ extension SettingsReader {
     let paths = if let text = node.text { [text] } else { try texts(of: node, place: place) }
     return paths.map { $0.replacing("%", with: "%25").replacing(",", with: "%2C").replacing("+", with: "%2B") }
       .joined(separator: "+")
+  }
+
+  /// The long form has a list in its mapping: `{socket: unix:/a.sock, kinds: [a, b]}`.
+  private func callbackText(of node: YAMLNode, place: String) throws(SettingsError) -> String {
+    guard let mapping = node.mapping else {
+      guard node.sequence == nil else { throw SettingsError("\(place): a cache has one callback, not a list") }
+      return node.isNull ? "none" : node.text ?? ""
+    }
+    var parts: [String] = []
+    for (key, value) in mapping {
+      parts.append("\(key.text ?? "")=\(try texts(of: value, place: place).joined(separator: "+"))")
+    }
+    return parts.joined(separator: ";")
   }
 
   /// A plain value; a list as `a+b`; a mapping as `a=1;b=2`; a list of mappings joined by `|`, each with its `prefix`

@@ -3,7 +3,7 @@
 /// file replaces everything else; otherwise flags override the environment, which overrides the defaults.
 package struct SettingsReader {
   /// The settings of a cache that people take for settings of the process.
-  static let usualCacheSettings: Set = ["ttl", "size", "root", "window", "silence", "refs", "rules"]
+  static let usualCacheSettings: Set = ["ttl", "size", "root", "window", "silence", "refs", "rules", "callback"]
 
   let definitions: [SettingDefinition]
   let byName: [String: SettingDefinition]

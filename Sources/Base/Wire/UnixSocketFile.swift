@@ -3,7 +3,7 @@ import Glibc
 /// The file of a listening Unix socket.
 package enum UnixSocketFile {
   /// The size of `sockaddr_un.sun_path` without the terminating zero.
-  static let maxPathBytes = 107
+  package static let maxPathBytes = 107
 
   /// Checks that a socket can be created at `path`: there is no file, or only a stale socket whose process is gone.
   package static func checkFree(_ path: String) throws(WireError) {

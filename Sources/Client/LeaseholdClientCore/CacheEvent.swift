@@ -13,6 +13,9 @@ package struct DeletionOrder: Hashable, Sendable {
   package var usedSeconds: Int64
   /// The keys that the entry refers to; nil if they are unknown. The event itself does not name them.
   package var refs: [Bytes]?
+  /// For a server that the sidecar calls: the path and the body of the call.
+  package var callPath = ""
+  package var callBody: [UInt8] = []
 
   package init(sequence: UInt64, eviction: UInt64, key: Bytes, isExplicit: Bool, usedSeconds: Int64) {
     self.sequence = sequence
@@ -21,6 +24,9 @@ package struct DeletionOrder: Hashable, Sendable {
     self.isExplicit = isExplicit
     self.usedSeconds = usedSeconds
   }
+
+  /// The answer that keeps the blob. The entry of a cancel lives already.
+  var veto: EventAnswer { eviction == sequence ? .keep(sequence) : .acknowledge(sequence) }
 }
 
 /// What a message of the event stream means to a cache server.
@@ -66,6 +72,8 @@ package enum EventAnswer: Hashable, Sendable {
   /// Asks for the events that the sidecar has parked after too many tries.
   case kick
 
+  private static let maxNumbersInLine = 1_000
+
   package var line: String {
     switch self {
     case .acknowledge(let sequence): "ack \(sequence)"
@@ -76,5 +84,25 @@ package enum EventAnswer: Hashable, Sendable {
     case .working(let sequence): "wip \(sequence)"
     case .kick: "kick"
     }
+  }
+
+  /// Deletions that follow each other share a line, which costs the sidecar much less.
+  package static func lines(of answers: [EventAnswer]) -> [String] {
+    var lines: [String] = []
+    var gone: [UInt64] = []
+    func endLine() {
+      if !gone.isEmpty { lines.append("ack \(gone.sorted().map(String.init).joined(separator: " ")) gone") }
+      gone = []
+    }
+    for answer in answers {
+      if case .gone(let order) = answer, order.eviction == order.sequence, gone.count < maxNumbersInLine {
+        gone.append(order.sequence)
+      } else {
+        endLine()
+        lines.append(answer.line)
+      }
+    }
+    endLine()
+    return lines
   }
 }

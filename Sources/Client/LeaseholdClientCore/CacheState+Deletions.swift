@@ -11,11 +11,16 @@ extension CacheState {
     case stale
     /// The sidecar has not answered. It will send the event again.
     case unconfirmed
+    /// The store wants to keep the blob.
+    case kept
+    /// The store could not be asked. The order is the next to be claimed, and is confirmed anew.
+    case handedBack
   }
 
   /// Whether the next round answers the last orders that have come.
   package var hasLastAnswers: Bool { heldSequences.isEmpty && !answers.isEmpty }
   package var hasClaims: Bool { !claims.isEmpty }
+  package var heldOrderCount: Int { heldSequences.count }
 
   package mutating func receive(_ events: [CacheEvent]) {
     isSubscribed = true
@@ -75,8 +80,6 @@ extension CacheState {
       release(order, .postpone(order.sequence))
       return false
     }
-    // The entry of a cancel lives already.
-    let keep: EventAnswer = order.eviction == order.sequence ? .keep(order.sequence) : .acknowledge(order.sequence)
     if runningUploads[order.key] != nil {
       // The upload may still fail, and leave the old blob.
       release(order, .postpone(order.sequence))
@@ -85,10 +88,10 @@ extension CacheState {
       // Another server may have the blob, so this answer must not remove a rescued entry.
       release(order, .acknowledge(order.sequence))
     } else if use == .upload || (use == .hit && !order.isExplicit) {
-      release(order, keep)
+      release(order, order.veto)
     } else if let writtenSeconds, writtenSeconds > order.usedSeconds {
       backlog.add(.upload, of: order.key)
-      release(order, keep)
+      release(order, order.veto)
     } else {
       claims[order.key]?.phase = .deleting
       return true
@@ -105,6 +108,11 @@ extension CacheState {
     case .failed: release(order, .postpone(order.sequence))
     case .stale: release(order, .acknowledge(order.sequence))
     case .unconfirmed: release(order, nil)
+    case .kept: release(order, order.veto)
+    case .handedBack:
+      answers += claims.removeValue(forKey: order.key)?.laterAnswers ?? []
+      orders.prepend(order)
+      areOrdersBlocked = false
     }
   }
 

@@ -1,5 +1,6 @@
 import DequeModule
 import Primitives
+import TextFormats
 
 /// What goes to the sidecar. Only one round is under way at a time, and its answers go before its reports. So no report from
 /// before a deletion arrives after that deletion's answer, and no later upload arrives before it.
@@ -15,6 +16,20 @@ extension CacheState {
     package var refs: [Bytes]?
     /// When a listed blob was uploaded, since 1970.
     package var writtenMilliseconds: Int64?
+
+    /// `now` is the time since 1970.
+    package func encodeLine(into writer: inout JSONWriter, order: AdoptionOrder, atMilliseconds now: Int64) {
+      writer.object { writer in
+        writer.key(key)
+        if use != .hit { writer.member("size", size) }
+        if let refs { writer.member("refs", texts: refs.compactMap(\.text)) }
+        if use == nil {
+          let idle = order.idleMilliseconds(writtenAt: writtenMilliseconds ?? now, now: now)
+          writer.member("idle", secondsOfMilliseconds: idle)
+        }
+      }
+      writer.endLine()
+    }
   }
 
   package struct Round: Sendable {
@@ -26,7 +41,6 @@ extension CacheState {
 
   /// The sidecar repeats an event after this time without a word on it, such as after a kill of the server.
   package static let acknowledgeWaitMilliseconds: Int64 = 10_000
-  private static let renewalMilliseconds = acknowledgeWaitMilliseconds / 3
   private static let maxRefusedHits = 10_000
   private static let kickMilliseconds: Int64 = 600_000
   private static let maxLateLooks = 64
@@ -42,7 +56,7 @@ extension CacheState {
     ownDeletions.removeFirst(round.deletions.count)
     answers = []
     found = []
-    if renewal.restart(after: Self.renewalMilliseconds, at: now) {
+    if renewal.restart(after: bounds.renewalMilliseconds, at: now) {
       round.answers += heldSequences.sorted().map(EventAnswer.working)
     }
     if isSubscribed, kick.restart(after: Self.kickMilliseconds, at: now) {
@@ -106,6 +120,10 @@ extension CacheState {
   package var needsListing: Bool { isListingOwed || (backlog.hasOverflow && backlog.count < bounds.batchKeys) }
 
   package var hasRoomForAdoption: Bool { found.count < bounds.batchKeys }
+  package var hasAdoptions: Bool { !found.isEmpty }
+
+  /// For a caller that reports no uses, before a listing, while no adoption waits: no report can then predate a deletion.
+  package mutating func forgetDeletions() { deleted.recently.removeAll() }
 
   package mutating func beginListing(in order: AdoptionOrder = AdoptionOrder()) {
     adoptionOrder = order

@@ -11,6 +11,8 @@ package struct CacheState: Sendable {
     /// A hit cannot rescue a blob whose deletion queues inside the store, so this number is small.
     package var deletionsAtOnce = 16
     package var unreportedDeletions = 100_000
+    /// How often the sidecar is told that the held orders are still being worked on.
+    package var renewalMilliseconds = CacheState.acknowledgeWaitMilliseconds / 3
 
     package init() {}
   }

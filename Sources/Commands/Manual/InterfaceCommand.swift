@@ -28,7 +28,7 @@ struct InterfaceCommand: ParsableCommand {
     printSettings(of: "sidecar", SettingDefinition.sidecarCommand) { !$0.hasPrefix("ETCD_") }
     // The variables that `ClusterOptions` reads.
     for definition in SettingDefinition.clusterAccess { printVariable(of: "elect, lock and service", definition) }
-    for setting in CachePolicy.knownSettings + FolderSettings.names + EngineSettings.names {
+    for setting in CacheSetup.groups.flatMap(\.settings).map(\.name) {
       say("yaml", "sidecar.caches.NAME.\(setting)")
     }
     for (title, settings) in CacheSetup.groups {

@@ -1,6 +1,7 @@
 import AttachedSidecars
 import AttachmentCore
 import CacheSidecar
+import Callbacks
 import DeliveryCore
 import EtcdClient
 import HostSupport
@@ -27,6 +28,7 @@ final class AttachedProgram: Sendable {
   private let certificates: OwnCertificates
   private let cluster: LearntCluster
   private let server: WireServer
+  private let callbacks: HostedCallbacks
   private let hooks = Mutex<SidecarHooks?>(nil)
   private let folders = Mutex<HostedJanitors?>(nil)
   private let isListening = Atomic(false)
@@ -43,7 +45,7 @@ final class AttachedProgram: Sendable {
     self.logger = logger
     reporter = process.reporter
     ownPlan = Mutex(host.plan)
-    let name = settings.name == SidecarSettings.defaultName ? Self.ownName(settings.dataDirectory) : settings.name
+    let name = SidecarSettings.uniqueName(settings.name, dataDirectory: settings.dataDirectory)
     var hello = Uplink.Hello(name: name, prefix: host.layout.prefix)
     hello.isTemporary = settings.isTemporary
     hello.roots = host.plan.stores.keys.sorted()
@@ -81,14 +83,9 @@ final class AttachedProgram: Sendable {
       return checkup
     }
     self.api = api
-  }
-
-  /// A name that lasts, and that no other sidecar has: one that shared it would hide this sidecar's absence. Containers and
-  /// cloned machines may have the same host name.
-  private static func ownName(_ dataDirectory: String) -> String {
-    let machine = (try? WholeFile.text("/etc/machine-id", maxBytes: Limits.maxConfigFileBytes)) ?? ""
-    let mark = CRC32C.checksum(Array((machine + resolvedPath(dataDirectory)).utf8))
-    return "\(ElectCommand.hostName)-\(String(mark, radix: 16))"
+    callbacks = HostedCallbacks(
+      LocalAPI(api.router, on: eventLoop), machine: name, dataDirectory: settings.dataDirectory,
+      isTemporary: settings.isTemporary, logger: logger)
   }
 
   /// Waits for the cluster, and starts everything. Returns false if the sidecar has caches of its own, and the cluster has
@@ -176,7 +173,7 @@ final class AttachedProgram: Sendable {
     try await api.listenForEvents(
       on: server, path: settings.sidecar.eventsPath, mode: settings.sidecar.access.socketMode,
       limits: SidecarAccess.limits)
-    try await host.listen(api.router, on: server, logger)
+    try await host.listen(callbacks.completingNames(in: api.router), on: server, logger)
     tasks.withLock { $0.append(Task { [access = host.access] in await access.follow() }) }
   }
 
@@ -191,6 +188,7 @@ final class AttachedProgram: Sendable {
       settings.sidecar, plan, sidecar, dataDirectory: settings.dataDirectory, webhook: api.webhook, logger: logger)
     self.hooks.withLock { $0 = hooks }
     await folders.take(plan)
+    await callbacks.take(plan.callbacks)
     let newCaches = Task { [sidecar, changes] in for await _ in sidecar.cacheChanges { changes.continuation.yield() } }
     let following = Task(executorPreference: BlockingThreads.shared) { [self] in
       for await _ in changes.stream { await follow(hooks, folders) }
@@ -285,6 +283,7 @@ final class AttachedProgram: Sendable {
       logger.error("cannot apply the new access-log settings; the previous settings remain in use: \(error)")
     }
     await folders.take(plan)
+    await callbacks.take(plan.callbacks)
   }
 
   func stop() async {
@@ -292,6 +291,7 @@ final class AttachedProgram: Sendable {
       task.cancel()
       await task.value
     }
+    await callbacks.stop()
     await folders.withLock { $0 }?.stop()
     await server.stop(grace: SidecarHost.stopGrace)
     await hooks.withLock { $0 }?.stop()

@@ -1,4 +1,5 @@
 import AdapterCore
+import CallbackCore
 import EngineAPI
 import FolderCore
 import FolderIO
@@ -6,18 +7,21 @@ import HostSupport
 import Janitors
 import Primitives
 import SidecarCore
+import Wire
 
 /// The settings of one cache as values, from a flag, the config file or `leasehold watch`.
 struct CacheSetup {
   static let groups = [
     (title: "A cache", settings: CachePolicy.table), (title: "A cache with a folder", settings: FolderSettings.table),
     (title: "A cache with a container engine", settings: EngineSettings.table),
+    (title: "A cache with a server of yours", settings: CallbackSettings.table),
   ]
   static let forms = "Write them as --cache NAME:ttl=7d,size=100GB, or below sidecar.caches.NAME in the config file."
 
   private(set) var policy: CachePolicy
   /// Nil if no janitor of this process keeps the cache.
   let store: HostedStore?
+  let callback: CallbackSettings?
 
   var folder: FolderSettings? { if case .folder(let settings) = store { settings } else { nil } }
 
@@ -35,7 +39,7 @@ struct CacheSetup {
       throw SidecarPlan.Fault(cache: name, field: error.field, error.detail)
     }
     do {
-      let ofStore = FolderSettings.names + EngineSettings.names
+      let ofStore = FolderSettings.names + EngineSettings.names + [CallbackSettings.name]
       policy = try CachePolicy(name: name, settings: settings.filter { !ofStore.contains($0.key) })
       // Otherwise another subscriber could end an eviction before the janitor has first connected.
       let janitor = JanitorProgram.subscriber(of: name)
@@ -55,6 +59,24 @@ struct CacheSetup {
       "/" + $0
     }
     store = engine ?? folder.map(HostedStore.folder)
+    callback = try Self.callback(among: settings, of: name, isDryRun: store?.isDryRun == true)
+  }
+
+  private static func callback(
+    among settings: [CachePolicy.Setting], of cache: String, isDryRun: Bool
+  ) throws(SidecarPlan.Fault) -> CallbackSettings? {
+    func fault(_ detail: String) -> SidecarPlan.Fault { .init(cache: cache, field: CallbackSettings.name, detail) }
+    let given = settings.filter { $0.key == CallbackSettings.name }
+    guard given.count <= 1 else { throw fault("given twice; keep only one") }
+    let parsed: CallbackSettings?
+    do { parsed = try CallbackSettings(given.first?.value ?? "none") } catch { throw fault(error.detail) }
+    guard var callback = parsed else { return nil }
+    guard !isDryRun else { throw fault("the server would delete in spite of dry-run: leave out one of the two") }
+    callback.socketPath = FileAccess.absolute(callback.socketPath)
+    guard callback.socketPath.utf8.count <= UnixSocketFile.maxPathBytes else {
+      throw fault("\(callback.socketPath) has more than \(UnixSocketFile.maxPathBytes) bytes: choose a shorter path")
+    }
+    return callback
   }
 
   private static func engine(among settings: [CachePolicy.Setting], of cache: String) throws(SidecarPlan.Fault)

@@ -1,4 +1,5 @@
 import CacheSidecar
+import Callbacks
 import Glibc
 import HostSupport
 import InsightCore
@@ -53,6 +54,7 @@ struct SidecarHost {
     fileprivate var tasks: [Task<Void, Never>]
     /// Nil unless this is a member's sidecar.
     fileprivate var checkup: CheckupAPI?
+    fileprivate var callbacks: HostedCallbacks?
 
     /// Logs where the config files of the other members differ. It does not wait for them.
     fileprivate func compareSettings(_ logger: Logger) {
@@ -79,11 +81,13 @@ struct SidecarHost {
       sidecar.actions.use(plan.contents)
       try await hooks?.take(plan)
       await folders.take(plan)
+      await callbacks?.take(plan.callbacks)
       compareSettings(logger)
     }
 
     func stop() async {
       attachments?.stop()
+      await callbacks?.stop()
       await folders.stop()
       await watch?.console.end(sidecar)
       await server.stop(grace: SidecarHost.stopGrace)
@@ -169,7 +173,11 @@ struct SidecarHost {
       checkup.configDifference = { reporter.configDifference }
       let router = SidecarAPI.router(
         sidecar, checkup: checkup, beats: beats, links: links, webhook: hooks.webhook, local: local)
-      try await listen(router, on: server, logger)
+      let machine = local == nil ? SidecarSettings.uniqueName(name, dataDirectory: dataDirectory) : name
+      let callbacks = HostedCallbacks(
+        Self.localAPI(of: sidecar, router), machine: machine, dataDirectory: dataDirectory, logger: logger)
+      running.callbacks = callbacks
+      try await listen(callbacks.completingNames(in: router), on: server, logger)
       metricsRelay?.serve { [checkup] in await SidecarAPI.metricsText(sidecar, checkup) }
       attachments?.serve(sidecar, router)
       if let questions {
@@ -178,6 +186,7 @@ struct SidecarHost {
         running.compareSettings(logger)
       }
       await folders.take(plan)
+      await callbacks.take(plan.callbacks)
     } catch {
       await running.stop()
       throw error
@@ -220,6 +229,13 @@ struct SidecarHost {
   }
 
   // MARK: API
+
+  /// It has the routes that a member gives to an attached sidecar.
+  private static func localAPI(of sidecar: Sidecar, _ router: HTTPRouter) -> LocalAPI {
+    var router = router
+    FolderAPI(sidecar).addRoute(to: &router)
+    return LocalAPI(router, on: MultiThreadedEventLoopGroup.singleton.any())
+  }
 
   /// The API's socket beside its port. Unless the settings name one, a port with TLS gets one for root and the service's
   /// user, who can read its key anyway.

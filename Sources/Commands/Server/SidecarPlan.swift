@@ -1,5 +1,6 @@
 import AccessLogs
 import CacheSidecar
+import CallbackCore
 import FolderCore
 import FolderIO
 import HostSupport
@@ -15,6 +16,8 @@ struct SidecarPlan {
   private(set) var policies: [CachePolicy]
   /// The caches that have a root or an engine.
   private(set) var stores: [String: HostedStore]
+  /// The caches whose server is called.
+  let callbacks: [String: CallbackSettings]
   /// The access logs to follow.
   private(set) var tails: [NodeSettings.CachePath]
   /// Where the caches can be read if they have `refs=bazel` or `nix`, now or after `leasehold set`.
@@ -75,12 +78,23 @@ struct SidecarPlan {
       }
       shares.append(address)
     }
+    callbacks = Self.callbacks(of: caches)
     self.shares = shares
     self.policies = policies
     self.stores = stores
     self.formats = formats
     tails = settings.tails
     stripped = settings.stripped
+  }
+
+  private static func callbacks(of caches: [CacheSetup]) -> [String: CallbackSettings] {
+    var callbacks: [String: CallbackSettings] = [:]
+    for cache in caches {
+      guard var callback = cache.callback else { continue }
+      callback.sharesSocket = caches.count { $0.callback?.socketPath == callback.socketPath } > 1
+      callbacks[cache.policy.name] = callback
+    }
+    return callbacks
   }
 
   /// The caches that have a root.

@@ -365,7 +365,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     if !size.isEmpty { given.append(("size", size.joined(separator: ";"))) }
     for setting in set {
       let (name, value) = (String(setting.prefix { $0 != "=" }), String(setting.drop { $0 != "=" }.dropFirst()))
-      guard !["root", "dry-run", "engine"].contains(name) else {
+      guard !["root", "dry-run", "engine", "callback"].contains(name) else {
         throw CommandFailure("--set cannot change \(name)", code: .usage)
       }
       given.removeAll { $0.key == name && !["size", "exclude", "include", "volumes"].contains(name) }

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import cache_traffic
 from bazel_client import Action
+from called_server import CalledServer
 from certificates import Forge, replace
 from fault_rows import KINDS_WITH_A_ROW, Examined, fault
 from fleet import MEMBERS, Subscriber, checked
@@ -268,6 +269,13 @@ class Servers(Site):
         self.command(leasehold(), "set", re.search(r"size=free=\S+", remedy)[0], "--cache", "c")
         wait_until(lambda: upload() == "PUT 201", "room for an upload")
 
+    @fault("failing-callback", "there is no such socket.* → start the server", alert="Fault")
+    def test_the_server_of_a_callback_has_not_started(self):
+        self.begin(f"ttl=7d,callback=unix:{self.space}/server.sock")
+        self.hit("k")
+        yield
+        CalledServer(self.space, self.space / "server.sock")
+
     @fault("impossible-limit", 'no subscriber measures the disk → let your subscriber send {"op":"stat","disk"')
     def test_a_server_does_not_report_its_disk(self):
         self.begin("ttl=7d,size=80GiB")
@@ -279,7 +287,7 @@ class Servers(Site):
             self.assertEqual("badjson", answer["code"])
         self.command(leasehold(), "set", "size=free=1MiB", "--cache", "c")
         yield
-        (report,), _ = blocks("docs/cache-server.md", "Report your disk")
+        (report,), _ = blocks("docs/reference/subscriber.md", "Report your disk")
         own = filled(report, {"blobs": "c", " . ": " /dev/shm "})
         self.background("reports", Guide.pasted(f"cd {self.space}; while sleep 1; do {own} done", self.server))
 

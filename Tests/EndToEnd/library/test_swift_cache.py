@@ -12,10 +12,10 @@ from pathlib import Path
 
 from cache_clients import Ccache
 from cluster import Cluster, Member
-from harness import PKI, SOAK, Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
+from harness import PKI, Background, Node, Workspace, free_port, leasehold, listens, run, wait_until
 from steady_use import again_after_a_stall, keep_using
 from subscriber_kinds import FileServer
-from subscriber_rows import Rows, names
+from subscriber_rows import SideBySideRows
 
 TTL = 6
 
@@ -32,22 +32,8 @@ class SwiftCache(FileServer):
         return [program()]
 
 
-class Table(Rows, unittest.TestCase):
+class Table(SideBySideRows, unittest.TestCase):
     kind = SwiftCache
-
-    def test_a_deletion_under_way_takes_its_entry_along_and_no_further_blob(self):
-        """Other keys do not wait for the slow deletion here, so the server stands still until their hits have come."""
-        self.begin()
-        first, *others = self.seed(names("k", 10))
-        with self.server.slow_deletions() as is_waiting:
-            self.expire([first])
-            self.wait(is_waiting, "the deletion's start")
-            with self.server.stopped():
-                self.expire(others)
-                self.server.report("hits", [first, *others[:5]])
-            # Long enough for the node to trim its journal.
-            self.keep_checking(lambda: self.assertTrue(is_waiting()), 7 if SOAK else 0)
-        self.expect(others[:5])
 
 
 class Site(unittest.TestCase):

@@ -319,8 +319,9 @@ class Guides(unittest.TestCase):
         bind = "import socket; socket.socket(socket.AF_UNIX).bind('cluster/m1/api.sock')"
         self.paste(f'rm -rf cluster; mkdir -p cluster/m1; python3 -c "{bind}"')
         self.addCleanup(self.paste, "rm -r cluster")
-        self.open("cache-server.md", "Add a cache", "Delete what is evicted", "Report uploads and hits", "See an eviction")
+        self.open("cache-server.md", "Add a cache")
         self.follow()
+        self.open("reference/subscriber.md", "Delete what is evicted", "Report uploads and hits", "See an eviction")
         self.write("/srv/leasehold/subscriber.py", self.take("python"))
         second = another_shell(self.space, self.machine, "ada")
         second.paste(self.take("bash"), until="hello")
@@ -332,6 +333,32 @@ class Guides(unittest.TestCase):
         self.wait_for("doctor", "mine is not connected; nothing waits")
         self.follow()
         self.assertNotIn("mine", self.ask("ls --subscribers"))
+
+    def test_callback(self):
+        self.machine.check("mkdir -p /srv/leasehold/Examples")
+        self.write("/srv/leasehold/Examples/callback-server", (REPOSITORY / "Examples/callback-server").read_text())
+        self.machine.check("chmod 755 /srv/leasehold/Examples/callback-server")
+        self.open("cache-server.md", "Add a cache", "Name your socket", "See an eviction", "Report your disk")
+        self.follow()
+        setting = self.take("yaml").splitlines()[-1]
+        self.follow()
+        self.assertIn(setting, self.machine.check(f"cat {SETTINGS}"))
+        self.wait_for("doctor", "there is no such socket")
+        second = another_shell(self.space, self.machine, "ada")
+        second.paste(self.take("bash"), until="serving")
+        self.addCleanup(second.press, "\x03")
+        self.follow()
+        wait_until(lambda: self.keys("blobs") == {"ab/cd"}, "the report")
+        self.follow()
+        wait_until(lambda: not self.machine.check("ls ~ada/blobs"), lambda: f"the deletion ({self.ask('doctor')})")
+        self.look("calls /run/my-cache/callback.sock; nothing waits")
+        self.assertIn('"t":"ok"', self.follow())
+        self.machine.check("chmod 600 /run/my-cache/callback.sock")
+        self.wait_for("doctor", "no permission for that socket")
+        for folder in ("/tmp", "/home"):
+            self.machine.check(f"sed -i 's|unix:.*/callback.sock|unix:{folder}/ada/callback.sock|' {SETTINGS}")
+            self.machine.check("systemctl reload leasehold-node")
+            self.wait_for("doctor", f"unit hides {folder}")
 
     def test_dry_run(self):
         self.machine.check(f"""

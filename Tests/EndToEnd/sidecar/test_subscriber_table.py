@@ -6,8 +6,8 @@ import unittest
 
 from harness import Background, free_port, listens, run
 from privileges import needs_namespaces
-from subscriber_kinds import DISK_BYTES, OLD_SECONDS, ExecJanitor, FileServer, Guide, RedisConsumer
-from subscriber_rows import POLICY, Rows, names
+from subscriber_kinds import DISK_BYTES, OLD_SECONDS, ExecJanitor, FileServer, Guide, Handler, Kind, RedisConsumer
+from subscriber_rows import POLICY, Rows, SideBySideRows, names
 from task_pages import fenced, filled
 
 
@@ -172,6 +172,19 @@ class OfRedis(Rows, unittest.TestCase):
         former.redis("REPLICAOF", "127.0.0.1", free_port())
         self.expire(["idle"])
         self.wait(lambda: set(primary.stored()) == {"used"}, "the deletion")
+        self.expect_health()
+
+
+class OfAHandler(SideBySideRows, unittest.TestCase):
+    kind = Handler
+
+    def test_a_server_that_stands_still_loses_only_the_blobs_of_its_open_calls(self):
+        self.begin()
+        keys = self.seed(names("k", 60))
+        with Kind.stopped(self.server):
+            self.expire(keys)
+            self.server.report("hits", keys)
+        self.assertGreaterEqual(len(self.expect_agreement()), len(keys) - Handler.keys_at_once)
         self.expect_health()
 
 

@@ -79,6 +79,32 @@ package final class WebClient: Sendable {
     return try finish(await connection.send(request), on: connection)
   }
 
+  /// Sends `GET` over a connection of its own, and passes each part of the answer to `take`, until that returns false. The
+  /// server has to wait while `take` works. The limits of an answer apply to each part.
+  package func download(
+    _ target: String, headers: [(name: String, value: String)] = [], take: @Sendable (WebAnswer) async -> Bool
+  ) async throws(WebFailure) {
+    let connection = try await connect()
+    defer { connection.close() }
+    let (parts, arrivals) = AsyncStream.makeStream(of: Result<WebAnswer, WebFailure>.self)
+    var request = request("GET", target, headers, ByteBuffer())
+    request.onPart = { arrivals.yield(.success($0)) }
+    connection.channel.eventLoop.execute { [request] in
+      connection.exchange.value.start(request) { outcome in
+        switch outcome {
+        case .answered(let rest, _): arrivals.yield(.success(rest))
+        case .failed(let failure, _): arrivals.yield(.failure(failure))
+        }
+        arrivals.finish()
+      }
+    }
+    for await part in parts {
+      guard await take(try part.get()) else { return }
+      connection.channel.eventLoop.execute { connection.exchange.value.readOn() }
+    }
+    if Task.isCancelled { throw .cancelled }
+  }
+
   private func request(
     _ method: String, _ target: String, _ headers: [(name: String, value: String)], _ body: ByteBuffer
   ) -> WebRequest {

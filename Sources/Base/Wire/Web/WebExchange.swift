@@ -8,6 +8,8 @@ struct WebRequest: Sendable {
   /// From the request to the end of its answer.
   var answerTimeout: TimeAmount
   var maxAnswerBytes: Int
+  /// If set, it gets the answer with each new part of the body. The exchange then waits for `readOn`.
+  var onPart: (@Sendable (WebAnswer) -> Void)?
 }
 
 /// How a request on one connection ended.
@@ -83,6 +85,27 @@ final class WebExchange: ChannelInboundHandler {
         fail(.tooLong(maxBytes: request.maxAnswerBytes))
       }
     case .end: succeed(context)
+    }
+  }
+
+  func channelReadComplete(context: ChannelHandlerContext) {
+    guard let onPart = current?.request.onPart, let answer = current?.answer else { return }
+    current?.answer?.body = ByteBuffer()
+    timeout?.lift()
+    setReading(false)
+    onPart(answer)
+  }
+
+  /// Asks for the next part, which has the whole `answerTimeout` again.
+  func readOn() {
+    guard let context, let request = current?.request else { return }
+    timeout?.set(context.eventLoop.now + request.answerTimeout)
+    setReading(true)
+  }
+
+  private func setReading(_ isReading: Bool) {
+    do { try context?.channel.syncOptions?.setOption(.autoRead, value: isReading) } catch {
+      fail(.interrupted(FailureText.of(error)))
     }
   }
 

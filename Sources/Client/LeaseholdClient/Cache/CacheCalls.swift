@@ -69,7 +69,7 @@ struct CacheCalls: Sendable {
   }
 
   func answer(_ answers: [EventAnswer]) async throws(LeaseholdError) {
-    if !answers.isEmpty { _ = try await send(answers.map(\.line)) }
+    if !answers.isEmpty { _ = try await send(EventAnswer.lines(of: answers)) }
   }
 
   /// Returns the sidecar's warnings.
@@ -97,16 +97,7 @@ struct CacheCalls: Sendable {
       let now = Date.now.millisecondsSince1970
       var writer = JSONWriter()
       while writer.bytes.count < Self.fullBodyBytes, let report = rest.popFirst() {
-        writer.object { writer in
-          writer.key(report.key)
-          if !areHits { writer.member("size", report.size) }
-          if let refs = report.refs { writer.member("refs", texts: refs.compactMap(\.text)) }
-          if report.use == nil {
-            let idle = order.idleMilliseconds(writtenAt: report.writtenMilliseconds ?? now, now: now)
-            writer.member("idle", secondsOfMilliseconds: idle)
-          }
-        }
-        writer.endLine()
+        report.encodeLine(into: &writer, order: order, atMilliseconds: now)
       }
       let answer = try await sidecar.send("POST", cachePath + (areHits ? "/hits" : "/entries"), body: writer.bytes)
       refused += answer.texts("evicting").map { Bytes($0) }

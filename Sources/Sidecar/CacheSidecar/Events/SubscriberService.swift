@@ -34,6 +34,7 @@ package actor SubscriberService {
   private var isBeingForgotten = false
   /// The last live entry that was reported to a janitor when it asked for some.
   private var sampledThrough = Bytes()
+  private var callback: CallbackReport?
   private let following = Mutex<Task<Void, Never>?>(nil)
 
   init(
@@ -62,6 +63,7 @@ package actor SubscriberService {
   package var statistics: SubscriberStatistics {
     var statistics = state.statistics
     statistics.isConnected = !isRetired && state.isThere(at: committer.context.clock.monotonicMilliseconds())
+    statistics.callback = callback
     return statistics
   }
 
@@ -130,6 +132,7 @@ package actor SubscriberService {
         "a subscriber has given up on an event; send `kick` to deliver the event again",
         metadata: ["subscriber": "\(name)", "sequence": "\(sequence)", "why": "\(why.prefix(200))"])
     }
+    if case .callback(let report) = op { callback = report }
     if case .report(let report, _) = op, let warning = janitors.warning(about: report, in: state.scope) {
       failures.note("a server's disk report is ignored", metadata: ["subscriber": "\(name)", "why": "\(warning)"])
       var statistics = state.statistics

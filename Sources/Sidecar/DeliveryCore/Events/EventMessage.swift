@@ -134,6 +134,8 @@ package struct SubscriberStatistics: Hashable, Sendable {
   package var floorBytes: Int64?
   /// In the answer to a server's report: why it is ignored.
   package var warnings: [String] = []
+  /// The last report, if the subscriber calls a server.
+  package var callback: CallbackReport?
 
   package init(
     name: String, isConnected: Bool, isPaused: Bool, head: UInt64, acknowledged: UInt64, unacknowledged: Int,

@@ -54,6 +54,7 @@ private struct JSONOpParser {
     if let disk = fields["disk"], case .object = disk {
       return .report(try JanitorReport(diskOfServer: disk), wantedKeys: 0)
     }
+    if let report = CallbackReport(fields: fields["callback"]) { return .callback(report) }
     guard let janitor = fields["janitor"], case .object = janitor else { return .stat }
     let report = try JanitorReport(fields: janitor)
     guard case .integer(let wanted)? = fields["live"] else { return .report(report, wantedKeys: 0) }

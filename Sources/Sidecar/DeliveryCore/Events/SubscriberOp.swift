@@ -18,6 +18,8 @@ package enum SubscriberOp: Hashable, Sendable {
   case stat
   /// `stat` with a janitor's report on its directory. It may ask for some keys of live entries.
   case report(JanitorReport, wantedKeys: Int)
+  /// `stat` with the state of the calls to a server.
+  case callback(CallbackReport)
   case pause
   case resume
   case unsubscribe(forget: Bool)
@@ -40,7 +42,7 @@ package enum SubscriberOp: Hashable, Sendable {
     switch self {
     case .acknowledge(.through(let last), _), .keep(let last, _): last
     case .acknowledge(.only(let sequences), _): sequences.max()
-    case .subscribe, .nak, .working, .terminate, .stat, .report, .pause, .resume, .unsubscribe, .kick: nil
+    case .subscribe, .nak, .working, .terminate, .stat, .report, .callback, .pause, .resume, .unsubscribe, .kick: nil
     }
   }
 }

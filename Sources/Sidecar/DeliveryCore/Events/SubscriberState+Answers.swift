@@ -20,7 +20,7 @@ extension SubscriberState {
       actions.append(.answer(request: request, extendWait(of: sequence, at: now)))
     case .keep(let sequence, let ttl): keep(sequence, ttl, request: request, into: &actions)
     case .terminate(let sequence, let why): terminate(sequence, why, request: request, into: &actions)
-    case .stat, .report: actions.append(.answer(request: request, .ok(.statistics(statistics))))
+    case .stat, .report, .callback: actions.append(.answer(request: request, .ok(.statistics(statistics))))
     case .pause:
       attachment?.isPaused = true
       actions.append(.answer(request: request, .ok(.plain(op: "pause"))))

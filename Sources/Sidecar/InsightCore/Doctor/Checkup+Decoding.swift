@@ -131,6 +131,7 @@ extension Checkup.Subscriber {
     expires = value["expires"] == .bool(true)
     isRequired = value["required"] == .bool(true)
     isFormer = value["former"] == .bool(true)
+    callback = CallbackReport(fields: value["callback"])
     toldMilliseconds = value.milliseconds("told")
     parked = Int(value.whole("parked"))
     if value["caught_up"] == .bool(true) { backlog = .caughtUp }

@@ -158,6 +158,7 @@ extension Checkup.Subscriber {
     case .oldest(let waited): writer.member("owed_for", secondsOfMilliseconds: waited)
     }
     if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }
+    if let callback { writer.object("callback") { callback.encode(into: &$0) } }
     if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }
   }
 }

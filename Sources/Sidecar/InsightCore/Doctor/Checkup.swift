@@ -62,6 +62,7 @@ package struct Checkup: Hashable, Sendable {
     package var isFormer = false
     package var parked = 0
     package var backlog = Backlog.unknown
+    package var callback: CallbackReport?
     package var janitor: JanitorReport?
     /// The time since that report.
     package var toldMilliseconds: Int64?

@@ -29,11 +29,12 @@ extension Finding {
     case differentRevocations = "different-revocations"
     case wrongClock = "wrong-clock"
     case foreignValue = "foreign-value"
+    case failingCallback = "failing-callback"
 
     /// The kinds that one process can judge without asking others, and that have no metric of their own.
     package static let inMetrics: [Kind] = [
       .unreadableReferences, .sharedName, .refusedReload, .refusedWrites, .fullDataDisk, .clonedSidecar,
-      .unusableCertificate,
+      .unusableCertificate, .failingCallback,
     ]
   }
 

@@ -23,7 +23,16 @@ struct JanitorDiagnosis {
     guard !cache.subscribers.isEmpty || cache.hasTemporaryRoots else { return stoppedFolders.isEmpty ? [nobody] : [] }
     let lasting = cache.subscribers.filter { !isExplained($0) && !hasLeft($0) }
     return (lasting.isEmpty && stoppedFolders.isEmpty ? [onlyTemporary] : lasting.map(finding)) + disks + inodes
-      + versions + limitsWithoutMinimum
+      + versions + limitsWithoutMinimum + listings
+  }
+
+  private var listings: [Finding] {
+    cache.subscribers.compactMap { subscriber in
+      guard subscriber.isConnected, let callback = subscriber.callback, callback.calls == nil else { return nil }
+      return callback.listing.map {
+        Finding(.note, cache.name, .janitor, "\(subscriber.name): \($0.reason)", remedy: $0.remedy)
+      }
+    }
   }
 
   /// How a cache gets a measured disk.
@@ -77,6 +86,11 @@ struct JanitorDiagnosis {
 
   private func sidecar(ofJanitor subscriber: Checkup.Subscriber) -> String? {
     let prefix = CacheRoots.prefixOfAttachedJanitors(of: cache.name)
+    return subscriber.name.hasPrefix(prefix) ? String(subscriber.name.dropFirst(prefix.count)) : nil
+  }
+
+  private func sidecar(ofCallback subscriber: Checkup.Subscriber) -> String? {
+    let prefix = "\(CallbackReport.prefixOfNames)\(cache.name)@"
     return subscriber.name.hasPrefix(prefix) ? String(subscriber.name.dropFirst(prefix.count)) : nil
   }
 
@@ -136,7 +150,8 @@ struct JanitorDiagnosis {
   private var nobody: Finding {
     Finding(
       .fault(.noSubscriber), cache.name, .janitor, "no subscriber deletes what is evicted; \(owed)",
-      remedy: "connect your own subscriber, or run as the owner of the cache's folder: \(command)")
+      remedy: "give the cache a `callback`, connect your own subscriber, or run as the owner of the cache's folder: "
+        + command)
   }
 
   private func finding(_ subscriber: Checkup.Subscriber) -> Finding {
@@ -153,7 +168,13 @@ struct JanitorDiagnosis {
           """
       )
     }
-    var text = "\(subscriber.name) is connected; \(owed(by: subscriber))"
+    let state = subscriber.callback.map { "calls \($0.socket)" } ?? "is connected"
+    if let problem = subscriber.callback?.calls {
+      return Finding(
+        .fault(.failingCallback), cache.name, .janitor,
+        "\(subscriber.name) \(state), but \(problem.reason); \(owed(by: subscriber))", remedy: problem.remedy)
+    }
+    var text = "\(subscriber.name) \(state); \(owed(by: subscriber))"
     if let janitor = subscriber.janitor, janitor.found + janitor.absent > 0 {
       text +=
         "; \(Figures.count(janitor.found, janitor.root.namesEngine ? "item" : "file")) found, \(Figures.count(janitor.absent)) absent"
@@ -185,8 +206,8 @@ struct JanitorDiagnosis {
       if subscriber.sidecar != nil, !isSlow(subscriber) { return Finding(.well, cache.name, .janitor, text) }
       return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
-    let start =
-      sidecar(ofJanitor: subscriber).map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
+    let host = sidecar(ofJanitor: subscriber) ?? sidecar(ofCallback: subscriber)
+    let start = host.map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
     let removal =
       subscriber.isRequired ? "from the cache's setting `subscribers`" : "with `leasehold forget \(subscriber.name)`"
     let text = "\(subscriber.name) is not connected; \(owed(by: subscriber))"

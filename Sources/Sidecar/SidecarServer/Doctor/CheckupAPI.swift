@@ -233,6 +233,7 @@ package struct CheckupAPI: Sendable {
       subscriber.isRequired = cache.policy.subscribers.contains(name)
       subscriber.isFormer = former.contains(name)
       subscriber.parked = known?.parked ?? 0
+      subscriber.callback = known?.callback
       var last = reports.first { $0.subscriber == name }?.measurement
       if last?.report.isOfServer == true, !subscriber.isConnected { last = nil }
       subscriber.janitor = last?.report

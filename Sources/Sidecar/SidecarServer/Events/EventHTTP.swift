@@ -141,7 +141,7 @@ package enum EventHTTP {
       do throws(OpFailure) {
         guard let op = try SubscriberOp(parsingLine: line) else { return nil }
         switch op {
-        case .acknowledge, .nak, .working, .keep, .terminate, .kick, .stat, .report: return .success(op)
+        case .acknowledge, .nak, .working, .keep, .terminate, .kick, .stat, .report, .callback: return .success(op)
         case .subscribe, .pause, .resume, .unsubscribe:
           return .failure(OpFailure(.unknownOp, "only ack, nak, wip, keep, term, kick and stat are accepted here"))
         }

@@ -11,7 +11,7 @@ package struct FolderAPI: Sendable {
 
   package init(_ sidecar: Sidecar) { self.sidecar = sidecar }
 
-  func addRoute(to router: inout HTTPRouter) {
+  package func addRoute(to router: inout HTTPRouter) {
     router.on("POST", JanitorRequest.path) { [sidecar] request, responder in
       let name = request.parameter("cache") ?? ""
       guard let cache = sidecar.caches[name] else {

@@ -93,9 +93,10 @@ enum APISchemas {
     (
       "Consumer",
       object(
-        "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? former:b? caught_up:b? owed_for:n? parked:i told:n? janitor:JanitorReport?"
-      )
+        "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? former:b? caught_up:b? owed_for:n? parked:i told:n? "
+          + "janitor:JanitorReport? callback:CallbackFacts?")
     ),
+    ("CallbackFacts", object("socket:s calls:Fault? listing:Fault?")),
     ("JanitorReport", object(janitorReport)),
     (
       "CacheFacts",

@@ -1,0 +1,128 @@
+import DeliveryCore
+import LeaseholdClientCore
+import Primitives
+
+/// Decides when the server is asked for its blobs, and passes them on no faster than the sidecar takes them.
+package struct BlobListing: Sendable {
+  package enum Ending: Hashable, Sendable {
+    case complete
+    /// The server or the sidecar could not be asked. Other findings cover that.
+    case notBegun
+    case broken(reason: String)
+  }
+
+  private enum Phase {
+    case idle
+    case reading(BlobListReader, startMilliseconds: Int64)
+    /// The outcome is known, and the rest of the answer is not wanted.
+    case givenUp
+  }
+
+  /// How long the server may take for the next part of its answer.
+  package static let partSeconds: Int64 = 300
+  private static let maxMinutes: Int64 = 30
+  private static let intervalMilliseconds: Int64 = 3_600_000
+  private static let slowMilliseconds: Int64 = 60_000
+  /// With these, common servers say that they lack a route.
+  private static let statusesWithoutRoute = [404, 405, 501]
+  private static let retryRemedy = "see the server's log; the sidecar tries again by itself"
+
+  private let emptyReader: BlobListReader
+  private var phase = Phase.idle
+  private var unadopted: ArraySlice<BlobListReader.Blob> = []
+  private var isReaderWaiting = false
+  private var pauses = Backoff(firstMilliseconds: 1_000, longestMilliseconds: 300_000)
+  private var dueMilliseconds = Int64.min
+  private var notBeforeMilliseconds = Int64.min
+  private var heardMilliseconds: Int64 = 0
+  private var lastProblem: CallbackReport.Problem?
+  private var hasLastFailed = false
+
+  init(_ reader: BlobListReader) { emptyReader = reader }
+
+  func problem(atMilliseconds now: Int64) -> CallbackReport.Problem? {
+    let silence = now - heardMilliseconds
+    guard case .reading = phase, !isReaderWaiting, silence > Self.slowMilliseconds else { return lastProblem }
+    return .init("the server has sent nothing of GET /blobs for \(silence / 1_000) s", remedy: Self.retryRemedy)
+  }
+
+  mutating func request() { dueMilliseconds = .min }
+
+  /// Returns whether to send the request now.
+  mutating func begin(_ rules: inout CacheState, atMilliseconds now: Int64) -> Bool {
+    guard case .idle = phase, now >= notBeforeMilliseconds, rules.isSubscribed else { return false }
+    guard rules.needsListing || now >= dueMilliseconds, unadopted.isEmpty, !rules.hasAdoptions else { return false }
+    rules.forgetDeletions()
+    rules.beginListing()
+    phase = .reading(emptyReader, startMilliseconds: now)
+    dueMilliseconds = now + Self.intervalMilliseconds
+    heardMilliseconds = now
+    if !hasLastFailed { pauses.reset() }
+    hasLastFailed = false
+    return true
+  }
+
+  mutating func take(status: Int, _ bytes: [UInt8], atMilliseconds now: Int64) {
+    isReaderWaiting = true
+    guard case .reading(var reader, let start) = phase else { return }
+    if Self.statusesWithoutRoute.contains(status) {
+      let reason = "the server has no route GET /blobs (status \(status))"
+      return giveUp(.init(reason, remedy: "add it, or a blob whose upload was not reported never expires"))
+    }
+    guard (200..<300).contains(status) else {
+      return fail("the server has answered GET /blobs with the status \(status)", atMilliseconds: now)
+    }
+    guard now - start < Self.maxMinutes * 60_000 else {
+      return giveUp(.init("GET /blobs has not ended within \(Self.maxMinutes) minutes", remedy: Self.retryRemedy))
+    }
+    var blobs: [BlobListReader.Blob] = []
+    do {
+      try reader.take(bytes, into: &blobs)
+      phase = .reading(reader, startMilliseconds: start)
+    } catch {
+      giveUp(error)
+    }
+    unadopted = blobs[...]
+  }
+
+  /// Returns whether the reader goes on; nil while it has to wait, or does not ask.
+  mutating func adopt(_ rules: inout CacheState, atMilliseconds now: Int64) -> Bool? {
+    while let blob = unadopted.first {
+      guard rules.adopt(blob.key, size: blob.sizeBytes, writtenMilliseconds: blob.writtenMilliseconds) else {
+        return nil
+      }
+      unadopted.removeFirst()
+    }
+    guard isReaderWaiting else { return nil }
+    isReaderWaiting = false
+    heardMilliseconds = now
+    if case .reading = phase { return true }
+    return false
+  }
+
+  mutating func end(_ ending: Ending, atMilliseconds now: Int64) {
+    defer { phase = .idle }
+    notBeforeMilliseconds = now + pauses.firstMilliseconds
+    guard case .reading(let reader, _) = phase else { return }
+    switch ending {
+    case .notBegun: request()
+    case .broken(let reason): fail("GET /blobs has failed: \(reason)", atMilliseconds: now)
+    case .complete:
+      lastProblem = nil
+      do { try reader.finish() } catch { giveUp(error) }
+    }
+  }
+
+  /// For trouble that may pass: the listing is repeated soon.
+  mutating func fail(_ reason: String, remedy: String = retryRemedy, atMilliseconds now: Int64) {
+    giveUp(.init(reason, remedy: remedy))
+    unadopted = []
+    if !hasLastFailed { dueMilliseconds = min(dueMilliseconds, now + pauses.nextMilliseconds()) }
+    hasLastFailed = true
+  }
+
+  private mutating func giveUp(_ problem: CallbackReport.Problem) {
+    lastProblem = problem
+    if case .reading = phase { phase = .givenUp }
+  }
+}

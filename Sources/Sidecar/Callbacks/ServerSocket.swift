@@ -1,0 +1,70 @@
+import CallbackCore
+import DeliveryCore
+import Glibc
+import HostSupport
+import NIOCore
+import Primitives
+import Wire
+
+/// Looks at a server's socket, without a connection that the server would notice.
+struct ServerSocket {
+  private static let maxMountTableBytes = 16 << 20
+  /// What systemd mounts over the folders of `PrivateTmp=`, and over those of `ProtectHome=` and `InaccessiblePaths=`.
+  private static let hidingMounts = ["/systemd-private-", "/systemd/inaccessible/"]
+
+  let path: String
+
+  func look() -> SocketLook {
+    var status = stat()
+    guard stat(path, &status) == 0 else { return .unusable(problem(errno)) }
+    guard status.st_mode & S_IFMT == S_IFSOCK else { return .unusable(problem(ENOTSOCK)) }
+    if let code = errorOfKnock() { return .unusable(problem(code)) }
+    return .listening(identity: "\(status.st_ino) \(status.st_mtim.tv_sec) \(status.st_mtim.tv_nsec)")
+  }
+
+  /// Connects with the wrong type of socket. The kernel refuses that only after it has checked the permissions, and has found
+  /// the server.
+  private func errorOfKnock() -> Int32? {
+    guard let address = try? SocketAddress.unixSocket(path: path) else { return ENAMETOOLONG }
+    let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    guard descriptor >= 0 else { return errno }
+    defer { close(descriptor) }
+    let code = address.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? ENOTSOCK : errno }
+    return code == EPROTOTYPE ? nil : code
+  }
+
+  private func problem(_ code: Int32) -> CallbackReport.Problem {
+    if code == ENOENT || code == EACCES, let folder = hiddenFolder() {
+      return .init(
+        "the service's unit hides \(folder)", remedy: "move the socket to a folder such as /run/my-cache")
+    }
+    switch code {
+    case ENOENT:
+      return .init(
+        "there is no such socket",
+        remedy: "start the server, or correct `callback`; in containers, both must mount the socket's folder")
+    case ECONNREFUSED: return .init("no server listens on that socket", remedy: "start the server")
+    case EACCES:
+      let remedy = FileAccess.remedy(path, .write) ?? "let the user \(geteuid()) write to the socket"
+      return .init("it has no permission for that socket", remedy: remedy)
+    case ENOTSOCK:
+      return .init("that file is not a stream socket", remedy: "correct `callback`, or let the server replace the file")
+    default: return .init("that socket cannot be used (\(describe(code)))", remedy: "check the path in `callback`")
+    }
+  }
+
+  private func hiddenFolder() -> String? {
+    guard case .success(let table) = WholeFile.read("/proc/self/mountinfo", maxBytes: Self.maxMountTableBytes) else {
+      return nil
+    }
+    for line in table.split(separator: UInt8(ascii: "\n")) {
+      // The fourth word is the folder that is mounted, and the fifth is its mount point.
+      let words = line.split(separator: UInt8(ascii: " ")).dropFirst(3).prefix(2).map {
+        String(decoding: $0, as: UTF8.self)
+      }
+      guard words.count == 2, path.hasPrefix(words[1] + "/") else { continue }
+      if Self.hidingMounts.contains(where: { words[0].contains($0) }) { return words[1] }
+    }
+    return nil
+  }
+}
