@@ -16,6 +16,11 @@ MEMBERS = ["m1", "m2", "m3"]
 CURL_TIMEOUT = 28
 
 
+def line_of(message):
+    """A pattern for the log lines with this message and any fields. Releases before 0.11 write the fields first."""
+    return rf"(?m)leasehold: (?:{message} [\w-]+=.*|.* {message})$"
+
+
 def checked(*arguments):
     done = run(*arguments, timeout=60)
     if done.returncode != 0:
@@ -134,7 +139,7 @@ class Fleet:
 
     def start(self, *names, program=None):
         for process in [self.spawn(name, program) for name in names]:
-            wait_until(lambda process=process: re.search(r"ready to serve client|\bready$", process.text(), re.MULTILINE),
+            wait_until(lambda process=process: re.search(line_of("ready") + "|ready to serve client", process.text()),
                        f"the start of {process.name}", 60, log=process.log)
 
     def attach(self, name, *flags):
@@ -147,7 +152,8 @@ class Fleet:
 
     def member_of(self, sidecar):
         """The member to which the sidecar has attached last."""
-        return re.findall(r"member=(\w+).* attached$", self.processes[sidecar].text(), re.MULTILINE)[-1]
+        lines = re.findall(line_of("attached"), self.processes[sidecar].text())
+        return re.search(r"member=(\w+)", lines[-1])[1]
 
     def events(self, name):
         return self.folder / name / "events.sock"

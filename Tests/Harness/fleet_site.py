@@ -5,7 +5,7 @@ import re
 import shutil
 import unittest
 
-from fleet import MEMBERS, Fleet, checked
+from fleet import MEMBERS, Fleet, checked, line_of
 from harness import REPOSITORY, Background, Workspace, free_port, leasehold, listens, parse_metrics, run, wait_until
 
 
@@ -49,7 +49,7 @@ class FleetSite(unittest.TestCase):
 
     def start(self, *machines, program=None):
         for process in [self.spawn(machine, program) for machine in machines]:
-            wait_until(lambda process=process: re.search(r"\bready$", process.text(), re.MULTILINE),
+            wait_until(lambda process=process: re.search(line_of("ready"), process.text()),
                        f"the start of {process.name}", 60, log=process.log)
 
     def attach(self, name, *flags, member=None):

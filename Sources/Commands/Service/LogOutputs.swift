@@ -94,7 +94,7 @@ final class LogOutputs: Sendable {
   }
 }
 
-/// One line for each message: "time level leasehold: name=value message", or JSON with the names of etcd's log.
+/// One line for each message: "time level leasehold: message name=value", or JSON with the names of etcd's log.
 struct NodeLogHandler: LogHandler {
   let label: String
   let outputs: LogOutputs
@@ -131,9 +131,9 @@ struct NodeLogHandler: LogHandler {
   }
 
   private func console(_ event: LogEvent, _ time: String, _ fields: [(String, String)]) -> String {
-    var line = "\(time) \(event.level) \(label):"
-    for (name, value) in fields { line += " \(name)=\(Self.oneLine(value))" }
-    return line + " \(Self.oneLine("\(event.message)"))\n"
+    var line = "\(time) \(event.level) \(label): \(Self.oneLine("\(event.message)"))"
+    for (name, value) in fields { line += " \(name)=\(Self.oneWord(value))" }
+    return line + "\n"
   }
 
   private func forPeople(_ event: LogEvent, _ fields: [(String, String)]) -> String {
@@ -154,6 +154,12 @@ struct NodeLogHandler: LogHandler {
     var members = [("level", level), ("ts", time), ("logger", label), ("msg", "\(event.message)")]
     members += fields.filter { field in !["level", "ts", "logger", "msg"].contains(field.0) }
     return "{" + members.map { "\(Self.quoted($0.0)):\(Self.quoted($0.1))" }.joined(separator: ",") + "}\n"
+  }
+
+  /// Quotes a value whose end would be unclear, so that text from others cannot look like a further field.
+  private static func oneWord(_ text: String) -> String {
+    let needsQuotes: Bool = text.unicodeScalars.contains { $0 == "\"" || $0.properties.isWhitespace || isControl($0) }
+    return needsQuotes || text.isEmpty ? quoted(text) : text
   }
 
   /// Escapes control characters, so that text from others cannot look like a separate log line.

@@ -65,7 +65,7 @@ class Hits(Attached):
 
     def large_batch(self, entries):
         status, answer = self.fleet.call("a", "POST", "/v1/caches/c/hits", entries)
-        if status == 503 and "reason=the sidecar does not answer" in self.fleet.processes["a"].text():
+        if status == 503 and 'reason="the sidecar does not answer' in self.fleet.processes["a"].text():
             raise Stalled("the sidecar has parsed the batch for so long that its member gave it up")
         self.assertEqual(200, status, answer)
         return answer

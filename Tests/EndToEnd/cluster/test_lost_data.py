@@ -56,7 +56,7 @@ class LossCase(ClusterCase):
     def assert_waits(self, member, missing):
         """The member neither serves nor helps to elect, for as long as it takes it to open its port."""
         wait_until(member.status, f"the status of {member.name}", 30, log=member.log)
-        reason = f"waits-for=\\S*{missing.name}.* {WAITS}"
+        reason = f"{WAITS}.* waits-for=.*{missing.name}"
         wait_until(lambda: re.search(reason, member.current_log()), "the reason in the log", 40, log=member.log)
         self.assertIn("no leader", member.etcdctl("get", "k", "--consistency=s").stderr)
         self.assertEqual([m.status().get("leader", 0) for m in self.cluster.alive()], [0] * len(self.cluster.alive()))

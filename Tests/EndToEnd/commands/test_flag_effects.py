@@ -218,16 +218,18 @@ class Refusals(Case):
             ("KV/Range", "bob", "permission denied", lambda: node.etcdctl(*bob, "get", "forbidden")),
             ("Auth/UserList", "bob", "permission denied", lambda: node.etcdctl(*bob, "user", "list")),
             ("Watch/Watch", "bob", "permission denied", lambda: node.etcdctl(*bob, "watch", "forbidden", timeout=20)),
-            ("KV/Range", "", "user name is empty", lambda: gateway.post("/v3/kv/range", {"key": encoded("allowed")})),
-            ("KV/Range", "", "invalid auth token",
+            ("KV/Range", '""', "user name is empty", lambda: gateway.post("/v3/kv/range", {"key": encoded("allowed")})),
+            ("KV/Range", '""', "invalid auth token",
              lambda: gateway.post("/v3/kv/range", {"key": encoded("allowed")}, {"Authorization": "stolen-token.1"})),
             ("Auth/Authenticate", "bob", "authentication failed, invalid user ID or password",
              lambda: gateway.post("/v3/auth/authenticate", {"name": "bob", "password": "wrong-password"})),
-            ("Auth/Authenticate", "x\\u{a}y", "authentication failed, invalid user ID or password",
+            ("Auth/Authenticate", r'"x\" user=\\"', "authentication failed, invalid user ID or password",
+             lambda: gateway.post("/v3/auth/authenticate", {"name": 'x" user=\\', "password": "wrong-password"})),
+            ("Auth/Authenticate", r'"x\u000ay"', "authentication failed, invalid user ID or password",
              lambda: gateway.post("/v3/auth/authenticate", {"name": "x\ny", "password": "wrong-password"})),
         ):
             action()
-            expected.append(f"method=/etcdserverpb.{method} reason=etcdserver: {reason} user={user} request refused")
+            expected.append(f'request refused method=/etcdserverpb.{method} reason="etcdserver: {reason}" user={user}')
         wait_until(lambda: node.log.read_text().count("request refused") >= len(expected), "the lines", 10)
         said = node.log.read_text()[before:]
         for line in expected:

@@ -235,11 +235,11 @@ class Reload(unittest.TestCase):
             self.settings |= {"log-level": "debug", "quota-backend-bytes": 123456789, "name": "other", "max-txn-ops": 5}
             self.write()
             said, ready = self.reload()
-            changed = re.search(r"changed=(.*) the configuration was read again", said)[1]
+            changed = re.search(r'the configuration was read again changed="(.*)"', said)[1]
             self.assertEqual(
                 set(changed.split(", ")),
                 {"cache a", "cache b", "cache new", "log-level", "quota-backend-bytes", "sidecar-strip"})
-            waiting = re.search(r"settings=(.*) changed settings apply after a restart", said)[1]
+            waiting = re.search(r'changed settings apply after a restart settings="(.*)"', said)[1]
             self.assertEqual(set(waiting.split(", ")), {"name", "max-txn-ops", "cache gone"})
             self.assertEqual(ready["STATUS"], "leads 1 member; serves a, b, new")
             self.assertEqual((self.policy("a")["ttl"], self.policy("new")["ttl"]), ("2h", "4h"))
