@@ -29,7 +29,10 @@ struct HitCommand: AsyncParsableCommand {
 
   private func hit(_ key: Bytes, _ names: EntryNames) async throws {
     let isNew = try await names.succeed(.POST, "hit", key).status == 201
-    options.say(isNew ? "registered" : "live", key: key.text ?? "\(key)")
+    // Scripts compare the word.
+    let isForPerson: Bool = !options.json && isatty(STDOUT_FILENO) == 1
+    let renewal: String = isForPerson ? "live: its lease is renewed" : "live"
+    options.say(isNew ? "registered" : renewal, key: key.text ?? "\(key)")
     Self.warnOfPattern(in: key.array)
   }
 
@@ -125,8 +128,12 @@ struct ShowCommand: AsyncParsableCommand {
     var table = TextTable([.left(""), .left("")])
     let rows = Self.rows(value, prefix: "")
     // Scripts read every row.
-    let isBrief = key == nil && names.hasFolder && isatty(STDOUT_FILENO) == 1
-    for row in rows where !isBrief || Self.isEssential(row[0]) { table.add(row.map(\.printable)) }
+    let isCacheForPerson: Bool = key == nil && isatty(STDOUT_FILENO) == 1
+    let isBrief: Bool = isCacheForPerson && names.hasFolder
+    for row in rows where !isBrief || Self.isEssential(row[0]) {
+      let text: String = isCacheForPerson ? ShownWords.explained(row[1], of: row[0]) : row[1]
+      table.add([row[0].printable, text.printable])
+    }
     for line in table.lines(hasHead: false) { print(line) }
     if isBrief { print("`leasehold doctor` says whether all is well, and --json has every detail.") }
   }

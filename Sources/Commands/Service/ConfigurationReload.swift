@@ -95,7 +95,8 @@ struct ConfigurationReload<Settings: ServiceSettings>: Sendable {
     }
     if !change.taken.isEmpty {
       logger.info(
-        "the configuration was read again", metadata: ["changed": "\(change.taken.joined(separator: ", "))"])
+        "the configuration was read again, and these changes are in force",
+        metadata: ["changed": "\(change.taken.joined(separator: ", "))"])
     }
     if !change.waiting.isEmpty {
       logger.warning(

@@ -83,8 +83,12 @@ struct PeerTrust {
       return .failure(SettingsError(role.refusal(to: "act as a member")))
     }
     if case .commonNames(let allowed)? = settings.allowedName, !allowed.contains(peer.commonName ?? "") {
+      let name: String = peer.commonName ?? "an unnamed peer"
+      let names: String = allowed.joined(separator: " or ")
       return .failure(
-        SettingsError("the certificate of \(peer.commonName ?? "an unnamed peer") is valid, but not allowed"))
+        SettingsError(
+          "the certificate of \(name) is valid, but a member's common name must be \(names): "
+            + "issue it with that name, or add its name to --peer-cert-allowed-cn (`allowed-cn` in a config file)"))
     }
     // The address is only checked for new connections: a later change in DNS must not end an open one.
     if settings.checksAddress, question.occasion == .handshake, let address = question.address,

@@ -168,8 +168,11 @@ final class MessageLane: PeerConversation, @unchecked Sendable {
     if !wasConnected { surroundings.counters.failures.add(1) }
     if reported.count > Self.maxReported { reported = [] }
     let isNews = reported.insert(end).inserted && end != .released
-    let text: Logger.Message = wasConnected ? "connection to peer lost" : "cannot connect to peer"
-    surroundings.logger.log(level: isNews ? .warning : .debug, text, metadata: ["reason": "\(end)"])
+    let text: Logger.Message =
+      wasConnected ? "lost a connection to another member" : "cannot connect to another member, and will try again"
+    var reason: String = end.description
+    if case .cannotConnect(let cause) = end { reason = "\(cause)" }
+    surroundings.logger.log(level: isNews ? .warning : .debug, text, metadata: ["reason": "\(reason)"])
   }
 
   private func shut() {

@@ -322,6 +322,22 @@ class Guesses(Nodes):
         for word in ("git", "select", "logs", "edit", "ls --all"):
             self.assertNotIn("Did you mean", self.typed(*word.split()).stderr)
 
+    def test_hit_and_show_explain_their_words_only_on_a_terminal(self):
+        self.launch("folder")
+        self.assertEqual("registered\nlive\n", self.typed("hit", "k", "k").stdout)
+        wait_until(lambda: json.loads(self.typed("show", "--json").stdout)["counted"], "the count")
+
+        def on_terminal(line):
+            return self.shell(f"script -qec '{os.path.abspath(leasehold())} {line}' /dev/null </dev/null")
+
+        self.assertEqual("live", json.loads(on_terminal("hit k --json"))["outcome"])
+        rows = {"policy when-deaf +keep": "nothing expires", "counted +true": "all entries", "exact +false": "sizes are not known"}
+        for row in rows:
+            self.assertRegex(self.typed("show").stdout, f"(?m)^{row}$")
+        for row, meaning in rows.items():
+            self.assertRegex(on_terminal("show"), f"(?m)^{row}: .*{meaning}")
+        self.assertIn("its lease is renewed", on_terminal("hit k"))
+
     def test_a_node_leads_on(self):
         self.launch("folder")
         version = self.typed("--version").stdout.split()[1]

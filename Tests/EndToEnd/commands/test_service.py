@@ -235,7 +235,7 @@ class Reload(unittest.TestCase):
             self.settings |= {"log-level": "debug", "quota-backend-bytes": 123456789, "name": "other", "max-txn-ops": 5}
             self.write()
             said, ready = self.reload()
-            changed = re.search(r'the configuration was read again changed="(.*)"', said)[1]
+            changed = re.search(r'the configuration was read again, and these changes are in force changed="(.*)"', said)[1]
             self.assertEqual(
                 set(changed.split(", ")),
                 {"cache a", "cache b", "cache new", "log-level", "quota-backend-bytes", "sidecar-strip"})

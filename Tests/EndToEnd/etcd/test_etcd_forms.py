@@ -198,7 +198,7 @@ class Certificates(unittest.TestCase):
         first, second = self.cluster(("a", "b"), "--peer-cert-allowed-cn=other,another").members.values()
         for member in (first, second):
             member.spawn()
-        wait_until(lambda: "the certificate of node is valid, but not allowed" in first.log.read_text(), "the refusal")
+        wait_until(lambda: "of node is valid, but a member's common name must be" in first.log.read_text(), "the refusal")
 
     def test_a_trusted_certificate_is_an_authority(self):
         trusted = self.space / "trusted.pem"

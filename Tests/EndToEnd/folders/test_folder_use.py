@@ -114,7 +114,7 @@ class Uses(Folder):
         self.outlive(self.write(["used"]), unused, ttls=0)
 
     def test_the_pause_has_an_end_so_that_an_abandoned_folder_empties(self):
-        self.assertIn("counts as at most 1d, unless it lasts for more than 30d", self.watch(ttl="7d").text())
+        self.assertIn("age by at most 1d, unless that lasts for more than 30d", self.watch(ttl="7d").text())
         self.server.stop()
         self.watch(silence="1s", max_silence="3s")
         begun = time.monotonic()

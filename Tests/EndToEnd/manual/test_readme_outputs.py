@@ -97,7 +97,7 @@ class Outputs(Folder):
     def test_commands_find_the_node_and_a_holiday_does_not_empty_it(self):
         start = start_of_node()
         self.typed("\n".join([STOP_JOBS, start, until("leasehold hit ab/cd && leasehold ls", "ab/cd")]))
-        self.assertIn("A time without any use counts as at most 1d", (self.home / "node.log").read_text())
+        self.assertIn("as over a holiday, its entries age by at most 1d", (self.home / "node.log").read_text())
 
     def test_backup(self):
         start = start_of_node()

@@ -107,7 +107,8 @@ class Years(FleetSite):
         forge = Forge(self.fleet.authority, self.space / "forge")
         own = f"IP:{self.fleet.network.address('m1')}"
         for subject, purpose, names, refusal in (
-                ("m1", "peer", own, "of m1 is valid, but not allowed"), ("member", "server", own, "would refuse"),
+                ("m1", "peer", own, "must be member: issue it with that name, or add its name to --peer-cert-allowed-cn"),
+                ("member", "server", own, "would refuse"),
                 ("member", "peer", "IP:127.0.0.99", "would refuse"), ("member", "peer", own, None)):
             with self.subTest(subject=subject, purpose=purpose, names=names):
                 for file, source in zip(("member.crt", "member.key"), forge.issue(subject, purpose, alternatives=names)):

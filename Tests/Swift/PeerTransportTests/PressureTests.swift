@@ -49,7 +49,8 @@ import Testing
     let deaf = try await RawPeer(2) { _ in .welcomeAndStop }
     let one = try await TestMember.start(1, timing: timing)
     one.transport.setPeers([PeerAddress(id: 2, urls: ["http://127.0.0.1:\(deaf.port)"])])
-    #expect(await one.seen.until { $0.logs("connection to peer lost") && $0.logs("the peer has fallen silent") })
+    #expect(
+      await one.seen.until { $0.logs("lost a connection to another member") && $0.logs("the peer has fallen silent") })
     #expect(await one.seen.until { $0.disconnected.contains(2) })
     try await deaf.stop()
     let hello = PeerHello(
@@ -71,9 +72,9 @@ import Testing
     #expect(await fickle.seen.until { $0.closed >= 8 })
     // Seven waits of at least 5, 10, 20 … 320 ms. If each were as short as the first, all would take at most 35 ms.
     #expect(ContinuousClock.now - begin >= .milliseconds(300))
-    #expect(await one.seen.until { $0.log.count { $0.contains("connection to peer lost") } >= 8 })
+    #expect(await one.seen.until { $0.log.count { $0.contains("lost a connection to another member") } >= 8 })
     // The connection may be closed or reset. Each reason is logged once.
-    let warnings = one.seen.now.log.filter { $0.hasPrefix("warning connection to peer lost") }
+    let warnings = one.seen.now.log.filter { $0.hasPrefix("warning lost a connection to another member") }
     #expect(!warnings.isEmpty && Set(warnings).count == warnings.count)
     try await fickle.stop()
     await one.transport.close()

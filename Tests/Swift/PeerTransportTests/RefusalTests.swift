@@ -23,7 +23,8 @@ import Testing
   func wrongCluster() async throws {
     let (one, two) = (try await TestMember.start(1), try await TestMember.start(2, clusterID: 0xbad))
     try await pair(one, two) { one, two in
-      #expect(await one.seen.until { $0.logs("cannot connect to peer") && $0.logs("belongs to the cluster bad") })
+      #expect(
+        await one.seen.until { $0.logs("cannot connect to another member") && $0.logs("belongs to the cluster bad") })
       #expect(await two.seen.until { $0.logs("peer connection refused") && $0.logs("belongs to the cluster bad") })
       #expect(await two.seen.until { $0.logs("belongs to the cluster c1") })
       #expect(!one.isConnected(to: 2) && !two.isConnected(to: 1))
@@ -67,7 +68,7 @@ import Testing
     try await pair(one, two) { one, two in
       #expect(await one.seen.until { $0.logs("server certificate refused") && $0.logs("has been revoked") })
       #expect(await one.seen.until { $0.logs("client certificate refused") })
-      #expect(await two.seen.until { $0.logs("cannot connect to peer") })
+      #expect(await two.seen.until { $0.logs("cannot connect to another member") })
       #expect(!one.isConnected(to: 2) && !two.isConnected(to: 1))
     }
   }
@@ -93,7 +94,7 @@ import Testing
     two.transport.setPeers([PeerAddress(id: 1, urls: ["http://127.0.0.1:\(one.port)"])])
     #expect(await one.seen.until { $0.logs("TLS handshake failed") })
     #expect(await two.seen.until { $0.logs("where 65536 are allowed") })
-    #expect(await two.seen.until { $0.logs("cannot connect to peer") })
+    #expect(await two.seen.until { $0.logs("cannot connect to another member") })
     await one.transport.close()
     await two.transport.close()
   }

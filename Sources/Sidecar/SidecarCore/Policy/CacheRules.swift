@@ -25,8 +25,8 @@ package struct CacheRules: Hashable, Sendable {
     if let rules = settings["rules"] { parts.append("rules \(rules)") }
     var text = "In force: \(parts.joined(separator: ", "))."
     if let silence = settings["silence"] {
-      let end = settings["max-silence"].map { ", unless it lasts for more than \($0)" } ?? ""
-      text += " A time without any use counts as at most \(silence)\(end)."
+      let end = settings["max-silence"].map { ", unless that lasts for more than \($0)" } ?? ""
+      text += " While nobody uses the cache, as over a holiday, its entries age by at most \(silence)\(end)."
     }
     guard let first = overrides.keys.min() else { return text }
     let all = overrides.map { "\($0.key)=\($0.value)" }.sorted().joined(separator: " ")
