@@ -3,8 +3,9 @@ import CommandSupport
 import Glibc
 
 extension ParsableCommand {
-  /// Parses the words after the program's name. An unknown command or flag gets advice.
-  package static func parseSuggesting(_ words: [String], hints: CommandHints = CommandHints()) throws
+  /// Parses the words after the program's name. An unknown command or flag gets advice. The hints are made only
+  /// after an error, because they may depend on the working directory.
+  package static func parseSuggesting(_ words: [String], hints: @autoclosure () -> CommandHints = CommandHints()) throws
     -> any ParsableCommand
   {
     var parent: any ParsableCommand.Type = self
@@ -18,10 +19,10 @@ extension ParsableCommand {
         continue
       }
       let shown = configuration.subcommands.map { $0.configuration }.filter(\.shouldDisplay).compactMap(\.commandName)
-      let advice = hints.advice(for: word, after: commands, among: shown).map { " \($0)" } ?? ""
+      let advice = hints().advice(for: word, after: commands, among: shown).map { " \($0)" } ?? ""
       throw CommandFailure("'\(word)' is not a command.\(advice) --help lists the commands.", code: .usage)
     }
-    do { return try parseAsRoot(words) } catch { throw advising(error, after: commands, hints) }
+    do { return try parseAsRoot(words) } catch { throw advising(error, after: commands, hints()) }
   }
 
   /// The parser's own suggestion for an unknown flag may be far off, as `--key` is for `--api`.

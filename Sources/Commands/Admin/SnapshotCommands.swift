@@ -155,6 +155,15 @@ struct SnapshotCommand: ParsableCommand {
           + "\(Figures.bytes(Int64(Self.startBytes))) are free first")
     }
 
+    private func warnBesideCluster(of path: String) {
+      guard let flag = ClusterFolder.configFlagOfLocalMember() else { return }
+      Console.complain(
+        """
+        warning: the members in the folder `cluster` do not read \(path). To restore a member, stop it, move its data \
+        directory away, and run `leasehold snapshot restore \(file.shellWord) \(flag)`
+        """)
+    }
+
     func run() throws {
       let member = try configuredMember()
       let (outcome, configuration) = try restore(member)
@@ -163,6 +172,7 @@ struct SnapshotCommand: ParsableCommand {
           + "\(configuration.dataDirectory) as member \(String(outcome.identity.memberID, radix: 16)) of cluster "
           + String(outcome.identity.clusterID, radix: 16))
       if member != nil { print("its members are \(configuration.initialCluster.text)") }
+      if member == nil, dataDir == nil { warnBesideCluster(of: configuration.dataDirectory) }
       warnIfDiskIsFull(at: configuration.dataDirectory)
       if let first = outcome.strandedKeys.first {
         Console.complain(

@@ -57,6 +57,14 @@ struct ClusterFolder {
     try? self.init(String(authority.dropLast("/authority".count)))
   }
 
+  /// `--config-file` with the file of the first member in the folder `cluster` of the working directory, if there is one.
+  static func configFlagOfLocalMember() -> String? {
+    let names: [String] = (try? FileManager.default.contentsOfDirectory(atPath: "cluster")) ?? []
+    let files: [String] = names.sorted().map { "cluster/\($0)/\(memberFile)" }
+    guard let file = files.first(where: { realPath($0) != nil }) else { return nil }
+    return "--config-file \(file.shellWord)"
+  }
+
   static func member(in folder: String, _ name: String) throws -> Member {
     let file = "\(folder)/\(memberFile)"
     let raw = try Configuration<NodeSettings>.read(["--config-file=\(file)"])

@@ -5,8 +5,8 @@ extension Leasehold {
   static let hints = CommandHints([
     (["status", "health", "check", "ping"], "`leasehold doctor` checks the node, and `leasehold show` shows a cache."),
     (["version", "-v", "-V"], "`leasehold --version` prints the version."),
-    (["serve", "server", "start", "daemon", "up"], "`leasehold node` runs the server."),
-    (["run"], "`leasehold node` runs the server, and `leasehold pipeline run` a job that can be cancelled."),
+    (["serve", "server", "start", "daemon", "up"], startOfNode),
+    (["run"], "\(startOfNode) `leasehold pipeline run` runs a job that can be cancelled."),
     (["stop", "restart", "down"], "A node stops at SIGTERM. For the package, use `systemctl` with leasehold-node."),
     (["init", "setup"], "`leasehold cluster init` writes a config file and certificates."),
     (["list", "keys", "entries", "leases", "caches"], "`leasehold ls` lists the entries of each cache."),
@@ -36,6 +36,11 @@ extension Leasehold {
     (["snapshot save --api"], "`snapshot save` uses etcd's API: leave out --api, or give --endpoints."),
     (["janitor --api"], "`janitor` uses the event socket: leave out --api, or give --events."),
   ])
+
+  private static var startOfNode: String {
+    guard let flag = ClusterFolder.configFlagOfLocalMember() else { return "`leasehold node` runs the server." }
+    return "`leasehold node \(flag)` runs the server."
+  }
 
   static let listingOfLocks = "To list locks and elections, run `leasehold open`, or ask the API for GET /v1/locks."
 }

@@ -338,6 +338,25 @@ class Guesses(Nodes):
             self.assertRegex(on_terminal("show"), f"(?m)^{row}: .*{meaning}")
         self.assertIn("its lease is renewed", on_terminal("hit k"))
 
+    def test_beside_a_cluster_folder_the_advice_restores_and_starts_its_member(self):
+        def advised(*words, code):
+            done = self.typed(*words)
+            self.assertEqual(code, done.returncode, done.stderr)
+            return done.stderr.partition("`leasehold ")[2].partition("`")[0].split()
+
+        self.assertEqual(["node"], advised("start", code=64))
+        self.launch("folder")
+        self.finish(self.start("hit", "saved"))
+        self.finish(self.start("snapshot", "save", "b.db"))
+        self.stop("folder")
+        self.assertEqual([], advised("snapshot", "restore", "b.db", "--data-dir=elsewhere", code=0))
+        restore = advised("snapshot", "restore", "b.db", code=0)
+        self.shell("test -d default.etcd/member; rm -r default.etcd cluster/m1/data")
+        self.assertIn("--config-file", restore)
+        self.assertEqual([], advised(*restore, code=0))
+        self.await_text(self.start(*advised("start", code=64)), READY)
+        wait_until(lambda: "saved" in self.typed("ls").stdout, "the restored entry")
+
     def test_a_node_leads_on(self):
         self.launch("folder")
         version = self.typed("--version").stdout.split()[1]
