@@ -1,15 +1,21 @@
-"""Examples/dispatch on attached machines with roles, while its leading scheduler, a worker and a member are killed."""
+"""Examples/dispatch on attached machines with roles, with tasks that fail or take long, and while its processes are killed."""
 
 import collections
 import os
+import socket
 import unittest
 from pathlib import Path
 
 from fleet import MEMBERS, Fleet
-from harness import REPOSITORY, Background, Workspace, free_port, leasehold, wait_until
+from harness import REPOSITORY, SOAK, Background, Workspace, free_port, leasehold, patient, wait_until
+from task_pages import filled
 from test_build_engine import Redis
 
 TASKS_PER_STEP = 8
+LONG_TASK_SECONDS = 70 if SOAK else 7
+# Each task is a Python statement.
+REAL_WORK = """redis("redis.call('RPUSH', 'starts', ARGV[1])", task)
+        exec(task)"""
 
 
 class Dispatch(unittest.TestCase):
@@ -22,12 +28,13 @@ class Dispatch(unittest.TestCase):
         self.fleet.attach("ci", "--role", "engine")
         self.fleet.attach("builder", "--role", "worker")
         self.tasks = []
+        self.example = REPOSITORY / "Examples/dispatch"
 
     def start(self, name, machine, wrapper, *arguments):
         variables = {"LEASEHOLD_API": f"unix:{self.fleet.folder}/{machine}/api.sock",
                      "REDIS_URL": f"redis://127.0.0.1:{self.redis.port}",
                      "PATH": f"{Path(leasehold()).absolute().parent}:{os.environ['PATH']}"}
-        command = [leasehold(), *wrapper, "--", REPOSITORY / "Examples/dispatch", *arguments]
+        command = [leasehold(), *wrapper, "--", self.example, *arguments]
         return self.space.own(Background(self.space, name, command, env=os.environ | variables))
 
     def results(self):
@@ -46,6 +53,50 @@ class Dispatch(unittest.TestCase):
 
         wait_until(is_done, lambda: f"the end of all tasks: {self.results()}", 90)
         self.assertEqual(sorted(self.tasks), sorted(task for task, _ in self.results()))
+
+    def start_with_real_work(self, *tasks):
+        text = filled(self.example.read_text(), {"time.sleep(WORK_SECONDS)  # Put the real work here.": REAL_WORK})
+        self.example = self.space / "dispatch"
+        self.example.write_text(text)
+        self.example.chmod(0o755)
+        self.redis.call("RPUSH", "tasks", *tasks)
+        self.start("scheduler", "ci", ["elect", "scheduler"], "scheduler")
+
+    def start_worker(self):
+        address = f"127.0.0.1:{free_port()}"
+        self.start("worker", "builder", ["service", "register", "--name=worker", f"--address={address}", "--ttl=10m"],
+                   "worker", address)
+        return address
+
+    def outcome(self):
+        """The results and the number of starts of each task, when none is left."""
+        wait_until(lambda: self.redis.call("EXISTS", "tasks", "running") == 0, "the end of all tasks", LONG_TASK_SECONDS + 60)
+        return self.redis.call("LRANGE", "results", "0", "-1"), collections.Counter(self.redis.call("LRANGE", "starts", "0", "-1"))
+
+    def test_no_task_is_repeated_without_end(self):
+        long = f"time.sleep({LONG_TASK_SECONDS})"
+        failing = "1 / 0"
+        unanswered = "sys.exit()"
+        self.start_with_real_work(long, failing, unanswered, "pass")
+        worker = self.start_worker()
+        results, starts = self.outcome()
+        self.assertEqual({long: 1, failing: 1, unanswered: 5, "pass": 1}, starts)
+        self.assertCountEqual([
+            f"{long} was done by {worker}", f"{failing} has failed at {worker}: division by zero",
+            f"{unanswered} has failed: it has lost 5 workers", f"pass was done by {worker}"], results)
+
+    def test_a_task_leaves_a_silent_worker_when_its_registration_ends(self):
+        silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        silent.settimeout(patient(60))
+        registration = self.space.own(Background(self.space, "registration", [
+            leasehold(), "service", "register", "--name=worker", f"--address=127.0.0.1:{silent.getsockname()[1]}",
+            f"--api=unix:{self.fleet.folder}/builder/api.sock", "--", "sleep", "infinity"]))
+        self.start_with_real_work("pass")
+        while (connection := self.enterContext(silent.accept()[0])).recv(4096).startswith(b"GET"):
+            connection.sendall(b"HTTP/1.0 200 OK\r\ncontent-length: 1\r\n\r\n0")
+        registration.stop()
+        worker = self.start_worker()
+        self.assertEqual(([f"pass was done by {worker}"], {"pass": 1}), self.outcome())
 
     def test_each_effect_happens_exactly_once(self):
         addresses = [f"127.0.0.1:{free_port()}" for _ in range(3)]
