@@ -13,6 +13,12 @@ from harness import Background, Workspace, leasehold, run, wait_until
 from task_pages import blocks
 
 USER = f"user {pwd.getpwuid(os.geteuid()).pw_name}"
+BUILD = """#!/bin/sh
+trap 'echo the build stops; exit 143' TERM
+sleep 600 &
+echo building
+wait
+"""
 
 
 class Approvals(unittest.TestCase):
@@ -134,13 +140,47 @@ class Approvals(unittest.TestCase):
         self.assertEqual(0, job.process.wait(60), job.text())
         self.assertIn("deploying", job.text())
 
-    def test_the_recipe_lets_a_push_cancel_the_older_run(self):
-        (recipe,), _ = blocks("docs/ci-engine.md", "Let a push cancel the older run")
-        recipe = recipe.replace("./build", "sh -c 'echo building; sleep 600'")
-        older, newer = (self.start(f"branch=feature/x run={number}\n{recipe}", "ci", "building") for number in (1, 2))
+    def push(self, branch, number):
+        """Gives a run its number, and returns the command of its job, which starts a script as GitHub does."""
+        (cancel, job), _ = blocks("docs/ci-engine.md", "Let a push cancel the older run")
+        variables = f"export branch={branch} run={number}"
+        done = run(*self.shell("ci", f"{variables}\n{cancel}"))
+        self.assertEqual(0, done.returncode, done.stderr)
+        if not (self.space / "step").exists():
+            (self.space / "step").write_text(job)
+            (self.space / "build").write_text(BUILD)
+            (self.space / "build").chmod(0o755)
+        return f"{variables}; cd {self.space}; exec bash -e step"
+
+    def test_the_recipe_lets_a_push_cancel_the_older_run_although_a_run_between_them_is_skipped(self):
+        older = self.start(self.push("feature/x", 1), says="building")
+        self.push("feature/x", 2)
+        newer = self.start(self.push("feature/x", 3), says="building")
+        self.assertIn("the build stops", older.text())
         self.assertEqual(143, older.process.wait(60))
         self.assertIsNone(newer.process.poll())
-        self.command("pipeline cancel feature/x#2")
+        self.command("pipeline cancel feature/x#3")
+
+    def test_the_recipe_starts_no_older_run_after_a_newer_one(self):
+        *older, newest = [self.push("feature/y", number) for number in (1, 2, 3)]
+        running = self.start(newest, says="building")
+        for job in older:
+            done = run(*self.shell("builder", job))
+            self.assertIn("cancelled", done.stderr)
+            self.assertNotIn("building", done.stdout)
+        self.assertIsNone(running.process.poll())
+        self.command("pipeline cancel feature/y#3")
+
+    def test_the_recipe_lets_no_branch_block_a_deployment(self):
+        self.start(self.push("deploy/fix", 1), says="building")
+        self.addCleanup(self.command, "pipeline cancel deploy/fix#1")
+        self.assertEqual("deploying\n", self.command("lock jobs/deploy --timeout 0 -- echo deploying", on="builder").stdout)
+
+    def test_the_recipe_stops_the_build_at_a_signal_to_the_shell_of_its_step(self):
+        job = self.start(self.push("feature/z", 1), says="building")
+        job.process.terminate()
+        job.process.wait(60)
+        self.assertIn("the build stops", job.text())
 
 
 class OtherSetUps(unittest.TestCase):
