@@ -77,8 +77,6 @@ def _tables(said):
         "ignored-settings": _reasons(said, "Accepted without effect"),
         "refused-settings": _reasons(said, "Refused"),
         "operations": _operations(document),
-        "requests": _code(line.removeprefix("ask ") for line in said["events"] if "{" in line),
-        "messages": _code(said["messages"]),
         "node-metrics": _metrics(node_metrics),
         "sidecar-metrics": _metrics(sidecar_metrics)}, document
 
@@ -100,10 +98,6 @@ def _use(sidecar, lines, requests, space):
 def _table(heads, rows):
     head, *lines = ("| " + " | ".join(cell.replace("|", "\\|") for cell in line) + " |" for line in [heads, *rows])
     return "\n".join([head, "|---" * len(heads) + "|", *lines])
-
-
-def _code(lines):
-    return "\n".join(["```", *lines, "```"])
 
 
 def _cell(text):
