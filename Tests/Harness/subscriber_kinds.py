@@ -37,6 +37,8 @@ class Kind:
     compares_times = True
     # How many blobs one deletion may take.
     keys_at_once = 1
+    # What the first server adds to the flag of its cache.
+    settings = ""
 
     def __init__(self, space, node, cache, name):
         self.space, self.node, self.cache, self.name = space, node, cache, name
@@ -254,9 +256,10 @@ class ExecJanitor(Files):
 
 
 class Handler(Files):
-    """A handler of docs/cache-server.md, which only deletes. A cache's second server gets an attached sidecar."""
+    """A handler of docs/cache-server.md, which only deletes. A second server gets an attached sidecar."""
 
     language = "python"
+    settings = ",callback=unix:{space}/mine.sock"
     compares_times = False
     keys_at_once = 16
 
@@ -264,15 +267,10 @@ class Handler(Files):
         super().__init__(*arguments)
         self.socket = self.space / f"{self.name}.sock"
         self.first_hits = []
-        setting = f"callback=unix:{self.socket}"
-        (flag,) = [flag for flag in self.node.caches if flag.startswith(f"{self.cache}:")]
-        if "callback=" in flag:
-            self.caller = self.space.own(Sidecar(self.space, None, [self.node.endpoint], caches=[f"{self.cache}:{setting}"]))
-        else:
-            self.caller = self.node
-            self.node.stop()
-            self.node.caches[self.node.caches.index(flag)] += f",{setting}"
-        self.caller.start()
+        self.caller = self.node
+        if self.name != "mine":
+            flag = f"{self.cache}:callback=unix:{self.socket}"
+            self.caller = self.space.own(Sidecar(self.space, None, [self.node.endpoint], caches=[flag]).start())
         self.executable = page_handlers.command(self.language, self.folder, self.socket, self.caller.api_path)
 
     @property

@@ -27,6 +27,7 @@ class Oracle:
     def begin(self, policy=POLICY, other_caches=(), has_small_disk=False):
         self.space = Workspace()
         self.addCleanup(self.space.close)
+        policy += self.kind.settings.format(space=self.space)
         self.node = self.space.own(Node(self.space, None, tls=False, caches=[f"blobs:{policy}", *other_caches]).start())
         self.server = self.add_server("mine", has_small_disk=has_small_disk)
 
