@@ -71,7 +71,8 @@ SMALLER_LEASES = 1_000_000
 GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
 ALONE = {
-    "clean", "decisions", "engine", "entries", "fleet", "folder", "handler", "library", "releases", "scale", "space", "hits", "callbacks"}
+    "clean", "decisions", "engine", "entries", "fleet", "folder", "handler", "library", "releases", "scale", "space", "hits",
+    "callbacks"}
 
 
 def options():

@@ -17,8 +17,9 @@ package struct CallbackState: Sendable {
   private var lastAnswerMilliseconds = Int64.min
   /// The first connection that the server has refused since its last answer.
   private var refusal: (reason: String, atMilliseconds: Int64)?
-  private var warnings = Interval()
-  private var hasWarned = false
+  /// By remedy, which is the same for all problems of one kind.
+  private var warnings: [String: Interval] = [:]
+  private var warnedRemedy: String?
   private var isStopping = false
   package private(set) var report: CallbackReport
 
@@ -142,12 +143,14 @@ package struct CallbackState: Sendable {
     if report != former { rounds[CallbackLane.evictions.rawValue] = Interval() }
     if let problem = report.listing, former.listing == nil { actions.append(.warn(problem)) }
     if let problem = report.calls {
-      guard !hasWarned, warnings.restart(after: Self.warningMilliseconds, at: now) else { return }
+      guard problem.remedy != warnedRemedy else { return }
+      guard warnings[problem.remedy, default: Interval()].restart(after: Self.warningMilliseconds, at: now) else {
+        return
+      }
       actions.append(.warn(problem))
-      hasWarned = true
-    } else if hasWarned {
+      warnedRemedy = problem.remedy
+    } else if warnedRemedy.take() != nil {
       actions.append(.tellRecovery)
-      hasWarned = false
     }
   }
 

@@ -246,6 +246,7 @@ class Lists(Site, unittest.TestCase):
         self.expect(*ages)
         self.assertEqual(200, self.call("PUT", "/v1/caches/c", {"size": {"high": "2900", "low": "2500"}})[0])
         self.expect("new", "middle")
+        self.expect_doctor(0, "to /v1/ack.name=callback-c every few seconds")
 
     def test_a_list_that_is_missing_malformed_or_endless_gets_a_note_and_stops_no_eviction(self):
         self.start(self.address)

@@ -119,6 +119,20 @@ struct CallbackStateTests {
     #expect(bench.others.contains(.resubscribe(.evictions)))
   }
 
+  @Test("The log gets each new cause of failing calls once")
+  func causes() throws {
+    var bench = try Bench()
+    bench.socket = .unusable(.init("there is no such socket", remedy: "start the server"))
+    bench.pass(seconds: 1)
+    bench.socket = .listening(identity: "second")
+    bench.pass(seconds: 1)
+    try bench.evict(1...2)
+    bench.endCalls(.answered(status: 500))
+    for _ in 0..<3 { bench.pass(seconds: 1) }
+    let reasons = bench.others.compactMap { if case .warn(let problem) = $0 { problem.reason } else { nil } }
+    #expect(reasons.map { $0.contains("status 500") } == [false, true])
+  }
+
   @Test("A call from before a restore acknowledges no event after it")
   func restore() throws {
     var bench = try Bench()

@@ -111,7 +111,7 @@ struct AgingDiagnosis {
       return Finding(
         .fault(.impossibleLimit), cache.name, .size,
         "size=free=\(floor.shortText) cannot work: no subscriber measures the disk",
-        remedy: "\(JanitorDiagnosis.diskReport(of: cache.name)), or limit the cache by size=high=… instead")
+        remedy: "\(JanitorDiagnosis.diskReport(of: cache)), or limit the cache by size=high=… instead")
     }
     // Such a janitor names what holds the space itself.
     guard cache.hasSizes, let survey = cache.survey, !cache.folders.contains(where: \.accountsForSpace) else {

@@ -36,8 +36,12 @@ struct JanitorDiagnosis {
   }
 
   /// How a cache gets a measured disk.
-  static func diskReport(of cache: String) -> String {
-    let request = #"{"op":"stat","disk":{"cache":"\#(cache)","free":BYTES,"total":BYTES}}"#
+  static func diskReport(of cache: Checkup.Cache) -> String {
+    let request = #"{"op":"stat","disk":{"cache":"\#(cache.name)","free":BYTES,"total":BYTES}}"#
+    if cache.subscribers.contains(where: { $0.callback != nil }) {
+      return
+        "let your server POST \(request) to /v1/ack?name=\(CallbackReport.prefixOfNames)\(cache.name) every few seconds"
+    }
     return "let your subscriber send \(request) every few seconds, or run `leasehold janitor` on the cache's folder"
   }
 
@@ -52,7 +56,7 @@ struct JanitorDiagnosis {
       return [
         Finding(
           .note, cache.name, .disk, "no subscriber reports a disk, so it may be full before \(limit) is reached",
-          remedy: "\(Self.diskReport(of: cache.name)); then \(minimum)")
+          remedy: "\(Self.diskReport(of: cache)); then \(minimum)")
       ]
     }
     return reports.compactMap { report in
