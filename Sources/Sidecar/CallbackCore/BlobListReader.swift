@@ -105,7 +105,7 @@ package struct BlobListReader: Sendable {
     case nil: return nil
     case .integer(let whole): seconds = Double(whole)
     case .number(let number): seconds = number
-    case .text(let text): seconds = TimestampText.milliseconds(text).map { Double($0) / 1_000 }
+    case .text(let text): seconds = TimestampText.milliseconds(inAnyZone: text).map { Double($0) / 1_000 }
     default: seconds = nil
     }
     guard let seconds else { throw Flaw(text: #"has a "written" that is neither seconds since 1970 nor RFC 3339"#) }
