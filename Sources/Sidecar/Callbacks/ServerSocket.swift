@@ -10,7 +10,7 @@ import Wire
 struct ServerSocket {
   private static let maxMountTableBytes = 16 << 20
   /// What systemd mounts over the folders of `PrivateTmp=`, and over those of `ProtectHome=` and `InaccessiblePaths=`.
-  private static let hidingMounts = ["/systemd-private-", "/systemd/inaccessible/"]
+  private static let hidingMounts = ["/systemd-private-", "/inaccessible/"]
 
   let path: String
 
