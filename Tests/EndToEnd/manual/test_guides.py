@@ -11,7 +11,7 @@ from cache_clients import MadeUpBazel, MadeUpGradle, MadeUpNix
 from harness import REPOSITORY, Background, Workspace, needs_optimized_program, wait_until
 from object_store import rclone
 from privileges import needs_namespaces
-from task_pages import blocks, quoted
+from task_pages import blocks, fenced, quoted
 from test_bucket_logs import record
 from test_readme import another_shell, live, newcomer_shell
 
@@ -340,9 +340,10 @@ class Guides(unittest.TestCase):
         self.machine.check("chmod 755 /srv/leasehold/Examples/callback-server")
         self.open("cache-server.md", "Add a cache", "Name your socket", "See an eviction", "Report your disk")
         self.follow()
-        setting = self.take("yaml").splitlines()[-1]
+        self.take("yaml")
+        (shown,) = fenced("docs/cache-server.md", "Name your socket", "yaml")
         self.follow()
-        self.assertIn(setting, self.machine.check(f"cat {SETTINGS}"))
+        self.assertIn(shown.splitlines()[-1], self.machine.check(f"cat {SETTINGS}"))
         self.wait_for("doctor", "there is no such socket")
         second = another_shell(self.space, self.machine, "ada")
         second.paste(self.take("bash"), until="serving")

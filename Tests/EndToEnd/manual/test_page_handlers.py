@@ -11,8 +11,9 @@ MAX_HANDLER_LINES = 15
 
 
 class PageHandlers(Oracle, unittest.TestCase):
-    def check(self, language):
-        self.assertLessEqual(len(page_handlers.printed(language)[0].splitlines()), MAX_HANDLER_LINES)
+    def check(self, language, blocks):
+        handler, _ = blocks
+        self.assertLessEqual(len(handler.splitlines()), MAX_HANDLER_LINES)
         self.kind = type("Printed", (Handler,), {"language": language})
         self.begin()
         idle = self.seed([*names("k", 40), "../x", "ü"])
@@ -29,13 +30,13 @@ class PageHandlers(Oracle, unittest.TestCase):
         self.assertNotIn("/blobs", self.ask("doctor").stdout)
 
     def test_python(self):
-        self.check("python")
+        self.check("python", fenced("docs/cache-server.md", "Write the handler", "python"))
 
     def test_go(self):
-        self.check("go")
+        self.check("go", fenced("docs/cache-server.md", "Write the handler", "go"))
 
     def test_node(self):
-        self.check("js")
+        self.check("js", fenced("docs/cache-server.md", "Write the handler", "js"))
 
     def test_the_readme_shows_a_part_of_the_handler(self):
         (shown,) = fenced("README.md", "Hits and callbacks", "python")
