@@ -51,7 +51,11 @@ package struct CallQueue: Sendable {
   var hasFailures: Bool { !failures.isEmpty }
   var isFull: Bool { running.count + confirming.count == Self.callsAtOnce }
   var isConfirming: Bool { !confirming.isEmpty }
-  var isIdle: Bool { running.isEmpty && round == nil && !(rules.isSubscribed && rules.hasNews) }
+  var isIdle: Bool {
+    let hasOpenRequests = !running.isEmpty || round != nil
+    let hasNewsToSend = rules.isSubscribed && rules.hasNews
+    return !hasOpenRequests && !hasNewsToSend
+  }
 
   mutating func receive(_ messages: [StreamMessage]) {
     var events: [CacheEvent] = []
