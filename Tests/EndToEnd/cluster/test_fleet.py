@@ -18,6 +18,8 @@ TTL = 8
 RUNNERS = ["runner1", "runner2"]
 USED_BLOBS = [f"used{number}" for number in range(5)]
 OUTCOMES = ("confirm-timeout", "confirm-resolved")
+# As many as `doctor` needs to suspect a second program with the same name.
+GIVEN_UP_POLLS = 4
 
 
 @unittest.skipUnless(Namespaces.is_possible(), "only root can make network namespaces")
@@ -197,6 +199,8 @@ class Installation(unittest.TestCase):
         hits = Repeater(self.space, lambda: self.fleet.call("server", "POST", "/v1/caches/blobs/hits", USED_BLOBS), 0.3)
         jobs = [self.curl(f"{name}-job", "--retry", "999", "--retry-delay", "1", "--retry-all-errors",
                           f"{url}/v1/pipelines/last?wait=1d") for name, url in self.proxies.items()]
+        wait_until(lambda: all(poller.given_up > GIVEN_UP_POLLS for poller in self.pollers), "polls that are given up", 60)
+        self.assertNotIn("several programs", self.fleet.doctor("runner2"))
         self.pass_through_the_proxies()
         self.add_work()
         for failure in (self.kill_each_part, self.cut_off_the_member, self.cut_off_the_sidecar, self.replace_a_member,

@@ -93,9 +93,14 @@ final class EventPoll {
     }
   }
 
+  /// A proxy may hide that a client has left. A listener, such as a job that asks between two steps, can leave at any time.
+  private var isAwaitedByServer: Bool {
+    guard let attached, !isAbandoned, subscription.scope != .noCache else { return false }
+    return eventLoop.now - attached.at < Self.shortestClientPatience
+  }
+
   private func finish(_ outcome: PollSink.Outcome, _ service: SubscriberService) {
-    let isYoung = attached.map { eventLoop.now - $0.at < Self.shortestClientPatience } ?? false
-    if case .closed = outcome, isYoung, !isAbandoned { hub.noteDisplaced(service.name) }
+    if case .closed = outcome, isAwaitedByServer { hub.noteDisplaced(service.name) }
     timer?.cancel()
     attached = nil
     hub.leaderWatch.forget(connection)
