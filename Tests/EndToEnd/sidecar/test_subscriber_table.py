@@ -1,8 +1,10 @@
 """One table for every subscriber that Leasehold ships or prints. The rows are in Tests/Harness/subscriber_rows.py."""
 
 import os
+import signal
 import time
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import Background, free_port, listens, run
 from privileges import needs_namespaces
@@ -101,6 +103,21 @@ class OfTheCacheServer(Rows, unittest.TestCase):
         self.check_uploads()
         self.assertEqual(0, self.ask("forget", "mine").returncode)
         self.expect_health()
+
+    @needs_namespaces
+    def test_an_upload_waits_for_room_before_the_sidecar_has_answered(self):
+        self.begin(f"{POLICY},size=free=15%")
+        server = self.kind(self.space, self.node, "blobs", "new")
+        server.use_small_disk()
+        self.node.process.send_signal(signal.SIGSTOP)
+        self.addCleanup(self.node.process.send_signal, signal.SIGCONT)
+        server.spawn()
+        server.leave_free(0)
+        with ThreadPoolExecutor() as pool:
+            upload = pool.submit(server.request, "PUT", "first", bytes(80_000))
+            self.keep_checking(lambda: self.assertFalse(upload.done()), 1)
+            (server.root / "other").unlink()
+            self.assertEqual(201, upload.result())
 
     @needs_namespaces
     def test_it_serves_the_blobs_of_another_owner(self):
