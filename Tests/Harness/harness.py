@@ -28,6 +28,7 @@ import kept_logs
 import patience
 from gateway_client import GatewayClient
 from kept_logs import tail
+from live_paths import live_files
 from patience import patient
 from processes import STOP_SECONDS  # noqa: F401 (for others)
 from processes import Crashed, Process, Service, check_ends, kill_all_in, run_to_end
@@ -700,7 +701,7 @@ http {{
         return f"http://127.0.0.1:{self.port}/cache"
 
     def files(self):
-        return [path for path in (self.blobs / "cache").rglob("*") if path.is_file() and ".leasehold-trash" not in path.parts]
+        return live_files(self.blobs / "cache")
 
 
 def one_line(text):

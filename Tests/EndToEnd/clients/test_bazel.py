@@ -12,6 +12,7 @@ import unittest
 
 from bazel_client import Action, BazelClient
 from harness import PKI, Background, Nginx, Node, Workspace, leasehold, run, tail, total, wait_until
+from live_paths import live_files
 from verdict import note_repeat
 
 TTL = 5
@@ -47,7 +48,7 @@ class MinimalDownloads(unittest.TestCase):
 
     def files(self, name):
         root = self.root / name
-        return {str(path.relative_to(root)) for kind in ("ac", "cas") for path in (root / kind).rglob("*") if path.is_file()}
+        return {str(path.relative_to(root)) for kind in ("ac", "cas") for path in live_files(root / kind)}
 
     def actions(self, name, count):
         made = [Action(f"{name}{number}", [f"{name} {number} {output}".encode() for output in range(3)])

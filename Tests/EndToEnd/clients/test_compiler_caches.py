@@ -11,6 +11,7 @@ from pathlib import Path
 
 import conda_forge
 from harness import Background, Nginx, Node, Workspace, free_port, leasehold, listens, run, total, wait_until
+from live_paths import live_files
 from object_store import ObjectStore
 from pypi import installed
 from shipped import reported
@@ -112,7 +113,7 @@ class StorageHelper(HelperCase):
         self.addCleanup(janitor.stop)
 
         def blobs():
-            return [path for path in root.rglob("*") if path.is_file() and ".leasehold-trash" not in path.parts]
+            return live_files(root)
 
         wait_until(lambda: not blobs(), "the deletion of both files", log=janitor.log)
         wait_until(lambda: self.node.totals("short") == {"live": 0, "evicting": 0}, "the acknowledgements")

@@ -10,6 +10,7 @@ import unittest
 
 from fleet import MEMBERS, Fleet, Namespaces, Poller, Repeater, Subscriber, checked
 from harness import Background, Workspace, leasehold, run, wait_until
+from live_paths import live_files
 from proxies import PROXIES
 from steady_use import Stalled, again_after_a_stall
 from task_pages import quoted
@@ -78,7 +79,7 @@ class Installation(unittest.TestCase):
         return "remote_storage_hit" in log.read_text()
 
     def files(self):
-        return {path for path in self.root.rglob("*") if path.is_file() and ".leasehold-trash" not in path.parts}
+        return set(live_files(self.root))
 
     def succeed(self, sidecar, method, path, body=None, also=()):
         def is_done():

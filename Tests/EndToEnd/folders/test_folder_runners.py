@@ -8,6 +8,7 @@ import unittest
 
 from folder_site import NOBODY, ORDINARY, Folder, needs_root
 from harness import leasehold, tail
+from live_paths import live_paths
 from runner_layouts import RUNNERS, GitHub, GitLab, Jenkins
 from silent_server import with_silent_mount
 
@@ -75,7 +76,7 @@ class OfGitHub(RunnerSite):
             self.sh(runner.end(job))
             self.wait_for_deletion(runner.workspace(job), *runner.needs(job))
         self.assertEqual([], self.missing(runner.own_files()))
-        self.assertEqual([], [path for path in self.root.glob("**/second?tmp") if ".leasehold-trash" not in path.parts])
+        self.assertEqual([], [path for path in live_paths(self.root) if path.match("second?tmp")])
 
     @needs_root
     def test_hold_keeps_a_workspace_from_a_limit_and_doctor_says_so(self):

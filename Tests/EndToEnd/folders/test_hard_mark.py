@@ -11,6 +11,7 @@ import zipfile
 import pypi
 from folder_site import DAY, ORDINARY, as_user, names, needs_root
 from harness import leasehold, only_in_soak, patient, wait_until
+from live_paths import live_glob
 from preloads import days_ahead, faketime_library
 from silent_server import with_silent_mount
 from space_site import MIB, Site
@@ -205,7 +206,7 @@ def build_wheel(folder, *_, **__):
         shutil.rmtree(self.top / "job")
 
     def cached(self):
-        return {path.parent.name for path in self.root.glob("archive-v0/*/*/data")}
+        return {path.parent.name for path in live_glob(self.root, "archive-v0/*/*/data")}
 
     def test_a_size_limit_holds(self):
         self.job("first")

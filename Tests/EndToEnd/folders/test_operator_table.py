@@ -13,6 +13,7 @@ import cache_clients
 from fleet import Repeater
 from folder_site import needs_root
 from harness import Nginx
+from live_paths import live_files
 from operated_cache import Attached, Cleaned, OperatedCache, Rooted, Watched, bazel, nix, put
 from steady_use import Stalled, again_after_a_stall
 from table_seed import table_seed
@@ -100,7 +101,7 @@ class Real(OperatedCache):
             client.build("used")
 
     def files(self):
-        return {path for path in self.root.rglob("*") if path.is_file() and ".leasehold-trash" not in path.parts}
+        return set(live_files(self.root))
 
     def check(self, keeper):
         self.new_workspace()

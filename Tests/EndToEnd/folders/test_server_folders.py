@@ -8,6 +8,7 @@ import unittest
 from cache_servers import Apache, ShippedNginx, ShippedNode
 from folder_site import NOBODY, ORDINARY, needs_root
 from harness import Background, Workspace, leasehold, run, total, wait_until
+from live_paths import live_paths
 
 MAX_EMPTY_FOLDERS = 10_000
 SERVER = 12_345
@@ -28,7 +29,7 @@ class Served(unittest.TestCase):
         return wait_until(condition, what, seconds, log=self.node.log)
 
     def folders(self):
-        return {str(path.relative_to(self.root)) for path in self.root.rglob("*") if path.is_dir()} - {".leasehold-trash"}
+        return {str(path.relative_to(self.root)) for path in live_paths(self.root) if path.is_dir()}
 
 
 class Folders(Served):

@@ -8,6 +8,7 @@ import unittest
 import pypi
 from folder_site import Folder, Pace, Watch
 from harness import free_port, only_in_soak, wait_until
+from live_paths import live_files
 from task_pages import quoted
 
 TTL_SECONDS = 40
@@ -71,7 +72,7 @@ class ConanServer(Folder):
         return lambda line: self.run_as_user("conan", *line.split(), environment=variables).stderr
 
     def files(self, name):
-        return {path for path in (self.root / name).rglob("*") if path.is_file() and path.suffix != ".lock"}
+        return {path for path in live_files(self.root / name) if path.suffix != ".lock"}
 
     @only_in_soak
     def test_used_packages_stay_whole_and_an_idle_one_can_be_uploaded_again(self):

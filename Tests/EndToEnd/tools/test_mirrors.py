@@ -16,6 +16,7 @@ import urllib.request
 import pypi
 from folder_site import DAY, as_user
 from harness import REPOSITORY, free_port, leasehold, run, wait_until
+from live_paths import live_files
 from real_tools import shared_cache
 from real_tools.pip import wheel
 from real_tools.served_case import ServedCase
@@ -154,7 +155,8 @@ class RealDevpi(Mirror):
         return self.upstream.downloads()
 
     def wheels(self):
-        return sorted(f"{path.parts[-5 if '+f' in path.parts else -4]}/{path.name[:3]}" for path in self.root.rglob("*.whl"))
+        wheels = [path for path in live_files(self.root) if path.suffix == ".whl"]
+        return sorted(f"{path.parts[-5 if '+f' in path.parts else -4]}/{path.name[:3]}" for path in wheels)
 
     def test_the_server_fetches_again_what_has_gone_and_serves_its_uploads(self):
         self.devpi("devpi-init", "--serverdir", self.root, "--no-root-pypi")

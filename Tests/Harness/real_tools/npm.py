@@ -6,6 +6,7 @@ import json
 import shutil
 
 import conda_forge
+from live_paths import live_glob
 from real_tools import shared_cache
 from real_tools.package_case import PROJECTS, PackageCase, numbered, payload, tarred, write
 
@@ -49,7 +50,7 @@ class NpmCache(Npm):
         return self.run(self.projects, "npm", "exec", "--yes", project).stdout.strip()
 
     def use(self, project):
-        installed = any(self.root.glob(f"_npx/*/node_modules/{project}"))
+        installed = any(live_glob(self.root, f"_npx/*/node_modules/{project}"))
         self.execute(project)
         return self.take_archives() + ([] if installed else [project])
 

@@ -4,6 +4,7 @@ import hashlib
 from pathlib import Path
 
 import pypi
+from live_paths import live_glob
 from real_tools import shared_cache
 from real_tools.pip import wheel
 from real_tools.served_case import PROJECTS, ServedCase
@@ -110,7 +111,7 @@ class Hatch(PythonProjects):
             """}
 
     def environments(self, project):
-        return set(self.root.glob(f"env/virtual/uses-{project}/*/*"))
+        return set(live_glob(self.root, f"env/virtual/uses-{project}/*/*"))
 
 
 CASES = [Poetry, Pipenv, Hatch]
