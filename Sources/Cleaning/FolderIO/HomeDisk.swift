@@ -23,13 +23,16 @@ package struct HomeDisk {
     follow(root)
     guard !hasRecord, let present else { return }
     if let listed = present.onMissingDisk(of: Mount.table("/etc/fstab") ?? []) {
-      beginWait(for: listed, .record)
+      beginWait(for: listed, Trash.hasBareMark(in: root) ? .scan : .record)
     } else if let unknown = present.onUnknownDisk, file?.wasCovered(root) == true {
       beginWait(for: unknown, .guess)
     }
   }
 
   package var isMissing: Bool { wait != nil }
+
+  /// Whether only a mark in the trash can tell the next start that the files here have arrived during a wait.
+  package var needsBareMark: Bool { file == nil && wait?.ground == .scan }
 
   /// Nil unless the disk is known to be missing.
   package func fault(in root: String) -> FolderError? {

@@ -38,15 +38,3 @@ package struct ReleaseMark {
     return WholeFile.replace(copyPath, with: release == .v04 ? [] : Array(release.text.utf8))
   }
 }
-
-extension Trash {
-  /// On a full disk this may fail. The copy then stands in, and the next start tries again.
-  func mark(with release: Release) {
-    guard let folder else { return }
-    let name = ReleaseMark.namePrefix + release.text
-    let file = openat(folder, name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard file >= 0 else { return }
-    root.shareWithWriters(file, ownerMode: S_IRUSR | S_IWUSR)
-    close(file)
-  }
-}

@@ -241,7 +241,8 @@ package final class Trash {
       while let name = try listing.next() {
         guard let status = try? stat(name, in: descriptor),
           !name.nameBytes.starts(with: EmptiedFolders.recordPrefix.utf8),
-          !name.nameBytes.starts(with: ReleaseMark.namePrefix.utf8)
+          !name.nameBytes.starts(with: ReleaseMark.namePrefix.utf8),
+          !name.nameBytes.elementsEqual(Self.bareMark.utf8)
         else { continue }
         if name.nameBytes.starts(with: TrashRecord.filePrefix.utf8) {
           let file = String(cString: name)

@@ -489,15 +489,33 @@ class OtherKeepers(Folder):
         self.wait_known(keys[1:])
         self.wait(lambda: "fault" not in self.findings("folder"), "the end of the fault")
 
-    def test_the_files_of_a_folder_outweigh_a_line_in_fstab(self):
+    def janitor_beside_fstab(self):
+        """Its /etc/fstab lists a disk for the folder."""
         (self.space / "fstab").write_text(f"UUID=gone {self.root} ext4 nofail 0 0\n")
+        script = f'touch /etc/fstab; mount --bind {self.space}/fstab /etc/fstab; exec "$@"'
+        return self.space.own(Background(self.space, self.unique("janitor"), [
+            "unshare", "-m", "sh", "-ec", script, "-", *ORDINARY, leasehold(), "janitor", "--cache=c", "--root", self.root,
+            "--events", self.server.events_path, "--grace=0s"]))
+
+    def test_files_from_a_wait_do_not_count_after_the_restart_of_a_separate_janitor(self):
+        self.node(ttl="1h")
+        on_disk = self.register(names("blob", 3))
+        janitor = self.janitor_beside_fstab()
+        self.wait((self.root / TRASH / "bare-mount-point").exists, "the first scan")
+        bare = self.register(self.write(names("bare", 6)))
+        janitor.stop()
+        self.janitor_beside_fstab()
+        self.register([on_disk[0], bare[0]], ttl="1s")
+        self.wait_gone(bare[:1])
+        self.wait(lambda: self.entry(on_disk[0])["gen"] > 2, "two vetoes")
+        self.wait_for_finding("folder", "fault", "not mounted")
+        self.wait_known(on_disk + bare[1:])
+
+    def test_the_files_of_a_folder_outweigh_a_line_in_fstab(self):
         self.node(ttl="1h")
         keys = self.register(self.write(names("blob", 6)))
         (self.root / keys[0]).unlink()
-        script = f'touch /etc/fstab; mount --bind {self.space}/fstab /etc/fstab; exec "$@"'
-        self.space.own(Background(self.space, "janitor", [
-            "unshare", "-m", "sh", "-ec", script, "-", *ORDINARY, leasehold(), "janitor", "--cache=c", "--root", self.root,
-            "--events", self.server.events_path]))
+        self.janitor_beside_fstab()
         self.register(keys[:2], ttl="1s")
         self.wait_known(keys[2:])
         self.assertNotIn("not mounted", self.command("doctor", check=False))

@@ -21,6 +21,7 @@ extension FolderMonitor {
 
   /// Takes the numbers of entries without and with a file on the bare mount point.
   func noteScan(awaitedCount: Int, foundCount: Int) {
+    defer { folder.trash?.mark(isBare: folder.home?.needsBareMark == true) }
     guard folder.lacksDisk else { return }
     let missedKnownDisk = diskFault != nil
     folder.home?.noteScan(absentCount: awaitedCount, foundCount: foundCount, ttlMilliseconds: ttlMilliseconds)
