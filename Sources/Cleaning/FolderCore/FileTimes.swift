@@ -63,8 +63,10 @@ package struct FileTimes: Hashable, Sendable {
 
   /// Sets `pastUse` to the latest time that the clock has reached.
   /// Without leases, nothing else dates a use, and a file that is a little ahead is most likely one of the newest.
+  /// That does not hold for a date that was set by hand, as by an archive from another time zone.
   package mutating func noteFutureTimes(at now: Int64, hasLeases: Bool) {
-    let tolerance = hasLeases ? FutureTime.toleranceMilliseconds : Self.dayMilliseconds
+    let isDatedByHand = modified > changed && accessed <= modified
+    let tolerance = hasLeases || isDatedByHand ? FutureTime.toleranceMilliseconds : Self.dayMilliseconds
     guard FutureTime.isAhead(max(accessed, changed), of: now, by: tolerance) else { return }
     let past = [accessed, written, changed].filter { !FutureTime.isAhead($0, of: now, by: tolerance) }
     pastUse = past.max() ?? FutureTime.rank(of: max(accessed, written))

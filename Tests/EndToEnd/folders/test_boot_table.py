@@ -9,6 +9,7 @@ import json
 import os
 import random
 import re
+import time
 import unittest
 
 from fleet import checked
@@ -528,6 +529,16 @@ class OtherKeepers(Folder):
         used = self.write(names("used", 5), size=FILE_BYTES)
         clock.correct()
         self.run_as_user(*clock.prefix, leasehold(), "clean", self.root, "--yes", "--max-size", 7 * FILE_BYTES)
+        self.assertEqual(used, self.present(used))
+        self.assertLessEqual(len(self.present(idle)), 2)
+
+    def test_clean_takes_idle_files_that_are_dated_hours_ahead_before_used_ones(self):
+        self.mount("relatime")
+        idle = self.write(names("idle", 5), size=FILE_BYTES, age=-2 * 3_600)
+        arrived = time.time()
+        self.wait(lambda: time.time() > arrived + 1.1, "a later second")
+        used = self.write(names("used", 5), size=FILE_BYTES)
+        self.run_as_user(leasehold(), "clean", self.root, "--yes", "--max-size", 7 * FILE_BYTES)
         self.assertEqual(used, self.present(used))
         self.assertLessEqual(len(self.present(idle)), 2)
 
