@@ -9,8 +9,11 @@ package struct GroupProbe {
   private static let words = ["/bin/sleep", "\(Int32.max)"]
   private static let maxStatusBytes = 1 << 20
   private static let pendingField = "ShdPnd:\t"
+  /// Longer than the guard gathers the sightings of one signal.
+  private static let proofLifetime = Duration.seconds(3)
 
   private let id: pid_t
+  private var arrivals: [Int32: ContinuousClock.Instant] = [:]
   /// A signal stays pending for good, so it proves only its first arrival.
   private var spent: Set<Int32> = []
 
@@ -21,12 +24,21 @@ package struct GroupProbe {
     self.id = id
   }
 
-  /// The signals that have reached the group since the last call.
+  /// The signals that have reached the group since the last call, and only just now.
   package mutating func take() -> Set<Int32> {
+    look()
+    let recent = arrivals.filter { $0.value.duration(to: .now) < Self.proofLifetime }
+    return Set(recent.keys.filter { spent.insert($0).inserted })
+  }
+
+  /// Dates the signals that have arrived. Call it regularly, or an early `killall sleep` would pass for a later signal.
+  package mutating func look() {
     let status = (try? WholeFile.read("/proc/\(id)/status", maxBytes: Self.maxStatusBytes).get()) ?? []
     let line = String(decoding: status, as: UTF8.self).split(separator: "\n").first { $0.hasPrefix(Self.pendingField) }
     let mask = line.flatMap { UInt64($0.dropFirst(Self.pendingField.count), radix: 16) } ?? 0
-    return Set(SignalPipe.stopping.filter { mask >> ($0 - 1) & 1 == 1 && spent.insert($0).inserted })
+    for number in SignalPipe.stopping where mask >> (number - 1) & 1 == 1 && arrivals[number] == nil {
+      arrivals[number] = .now
+    }
   }
 
   /// Only its parent may call this.

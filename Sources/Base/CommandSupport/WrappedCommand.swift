@@ -42,7 +42,12 @@ package struct WrappedCommand {
     witness = try SignalWitness()
     signals = try SignalPipe()
     probe = GroupProbe()
-    id = try Self.start(arguments)
+    do {
+      id = try Self.start(arguments)
+    } catch {
+      probe?.end()
+      throw error
+    }
   }
 
   /// Starts a program with the descriptors and the signal settings that this process has got from its caller. The program
@@ -116,6 +121,7 @@ package struct WrappedCommand {
 
   private mutating func settleDoubts() {
     hearWitness(waitingMilliseconds: 0)
+    probe?.look()
     if !doubts.isEmpty { hearProbe() }
     for (number, time) in doubts where hasWaitedEnough(after: number, at: time) {
       doubts[number] = nil

@@ -13,6 +13,7 @@ struct GuardProcess {
   /// the others are for the command. A name without a value is unset.
   static let word = "guard"
   private static let maxOrderBytes = 4_096
+  private static let probeIntervalMilliseconds: Int32 = 1_000
 
   private let commandWords = Invocation.wrappedWords
   private let timer: Int32
@@ -67,6 +68,7 @@ struct GuardProcess {
 
   private mutating func turn() {
     wait()
+    witness.probe?.look()
     // The time is read first, so that a decision knows all that has happened before it.
     let now = BootClock.now
     readEvents()
@@ -86,7 +88,7 @@ struct GuardProcess {
     let sources = [orders, timer, witness.signals.descriptor, witness.reports].compactMap(\.self)
     var waits = sources.map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
     if !messages.isEmpty { waits.append(Self.roomForMessages) }
-    poll(&waits, nfds_t(waits.count), -1)
+    poll(&waits, nfds_t(waits.count), Self.probeIntervalMilliseconds)
   }
 
   // MARK: Events

@@ -97,6 +97,18 @@ class Requests(Stopping):
             send(signal.SIGTERM, own_processes(job)[part])
         self.assert_all_stop(jobs, "a")
 
+    def test_an_earlier_killall_sleep_swallows_no_request(self):
+        wrappers = {"lock": self.wrapper(["lock"], "one"), "clean": self.clean()}
+        jobs = [self.start(name, words, f"exec {TOOL} a") for name, words in wrappers.items()]
+        self.await_tools(jobs, "a")
+        for job in jobs:
+            (probe,) = [one for one in job.processes() if Path(f"/proc/{one}/comm").read_text() == "sleep\n"]
+            send(signal.SIGTERM, [probe])
+        self.assert_steady(lambda: [job.read("a.signals") for job in jobs], ["", ""], DOUBT_SECONDS)
+        for job in jobs:
+            send(signal.SIGTERM, own_processes(job))
+        self.assert_all_stop(jobs, "a")
+
     @unittest.skipUnless(shutil.which("start-stop-daemon"), "start-stop-daemon is not installed")
     def test_start_stop_daemon_selects_by_the_program(self):
         program = shutil.copy(leasehold(), self.space.path)
