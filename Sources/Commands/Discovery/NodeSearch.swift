@@ -20,6 +20,8 @@ struct NodeSearch: Sendable {
   let facts: MachineFacts
   private let purpose: NodeQuestion.Purpose
   private let cache: String?
+  /// The node that would have got the command if it had started in time.
+  private var lateNode: LocalNode?
 
   var node: LocalNode { choice.node }
 
@@ -51,7 +53,8 @@ struct NodeSearch: Sendable {
     }
     // A process that has still opened no socket must not hide a node that answers.
     if search.node.state == .starting {
-      let certain = NodeSearch(question, cache: cache, infersNodes: false)
+      var certain = NodeSearch(question, cache: cache, infersNodes: false)
+      if certain.node.place != search.node.place { certain.lateNode = search.node }
       if certain.node.state == .running { search = certain }
     }
     settledSearch.withLock { $0 = search }
@@ -83,9 +86,15 @@ struct NodeSearch: Sendable {
         "this command cannot use LEASEHOLD_API (\(address)), so it uses \(node.name): to choose, give \(flag)")
       return
     }
-    guard !choice.rivals.isEmpty, !Self.hasAnnounced.exchange(true, ordering: .relaxed) else { return }
-    let rivals = choice.rivals.map { $0.state == .stopped ? "\($0.name) (stopped)" : $0.name }.joined(separator: " or ")
+    guard !rivalNames.isEmpty, !Self.hasAnnounced.exchange(true, ordering: .relaxed) else { return }
+    let rivals = rivalNames.joined(separator: " or ")
     Console.complain("Note: this uses \(node.name), and not \(rivals). To choose, use \(flag).".printable)
+  }
+
+  private var rivalNames: [String] {
+    let late = lateNode.map { ["\($0.name) (still starting)"] } ?? []
+    let others = choice.rivals.filter { $0.place != lateNode?.place }
+    return late + others.map { $0.state == .stopped ? "\($0.name) (stopped)" : $0.name }
   }
 
   private var flag: String {

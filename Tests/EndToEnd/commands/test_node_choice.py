@@ -226,6 +226,7 @@ class Messages(Nodes):
         done = self.typed("show", "--json")
         self.assertIn('"ttl":"2d"', done.stdout, done.stderr)
         self.assertIn("this uses the package's service", done.stderr)
+        self.assertIn("and not the node in cluster/m1 (still starting).", done.stderr)
 
     def test_nodes_that_no_rule_chooses_are_named(self):
         self.start_node("--data-dir=d", "--cache=c", *(f"--{kind}-client-urls=unix:///run/s" for kind in ("listen", "advertise")))
