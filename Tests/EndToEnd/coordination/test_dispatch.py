@@ -30,9 +30,9 @@ class Dispatch(unittest.TestCase):
         self.tasks = []
         self.example = REPOSITORY / "Examples/dispatch"
 
-    def start(self, name, machine, wrapper, *arguments):
+    def start(self, name, machine, wrapper, *arguments, redis_port=None):
         variables = {"LEASEHOLD_API": f"unix:{self.fleet.folder}/{machine}/api.sock",
-                     "REDIS_URL": f"redis://127.0.0.1:{self.redis.port}",
+                     "REDIS_URL": f"redis://127.0.0.1:{redis_port or self.redis.port}",
                      "PATH": f"{Path(leasehold()).absolute().parent}:{os.environ['PATH']}"}
         command = [leasehold(), *wrapper, "--", self.example, *arguments]
         return self.space.own(Background(self.space, name, command, env=os.environ | variables))
@@ -54,18 +54,19 @@ class Dispatch(unittest.TestCase):
         wait_until(is_done, lambda: f"the end of all tasks: {self.results()}", 90)
         self.assertEqual(sorted(self.tasks), sorted(task for task, _ in self.results()))
 
-    def start_with_real_work(self, *tasks):
+    def start_with_real_work(self, *tasks, frozen_seconds=600):
         text = filled(self.example.read_text(), {"time.sleep(WORK_SECONDS)  # Put the real work here.": REAL_WORK})
+        text = filled(text, {"FROZEN_SECONDS = 60": f"FROZEN_SECONDS = {frozen_seconds}"})
         self.example = self.space / "dispatch"
         self.example.write_text(text)
         self.example.chmod(0o755)
         self.redis.call("RPUSH", "tasks", *tasks)
         self.start("scheduler", "ci", ["elect", "scheduler"], "scheduler")
 
-    def start_worker(self):
+    def start_worker(self, redis_port=None):
         address = f"127.0.0.1:{free_port()}"
-        self.start("worker", "builder", ["service", "register", "--name=worker", f"--address={address}", "--ttl=10m"],
-                   "worker", address)
+        self.start(f"worker-{address}", "builder", ["service", "register", "--name=worker", f"--address={address}", "--ttl=10m"],
+                   "worker", address, redis_port=redis_port)
         return address
 
     def outcome(self):
@@ -85,16 +86,32 @@ class Dispatch(unittest.TestCase):
             f"{long} was done by {worker}", f"{failing} has failed at {worker}: division by zero",
             f"{unanswered} has failed: it has lost 5 workers", f"pass was done by {worker}"], results)
 
-    def test_a_task_leaves_a_silent_worker_when_its_registration_ends(self):
+    def test_a_worker_without_redis_gets_no_task(self):
+        self.start_with_real_work("pass")
+        log = self.space / f"worker-{self.start_worker(redis_port=free_port())}.log"
+        wait_until(lambda: log.read_text().count("Connection refused") > 12, "more attempts than a task has", 60)
+        worker = self.start_worker()
+        self.assertEqual(([f"pass was done by {worker}"], {"pass": 1}), self.outcome())
+
+    def give_a_task_to_a_silent_worker(self, **settings):
+        """Returns the process that registers it."""
         silent = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         silent.settimeout(patient(60))
         registration = self.space.own(Background(self.space, "registration", [
             leasehold(), "service", "register", "--name=worker", f"--address=127.0.0.1:{silent.getsockname()[1]}",
             f"--api=unix:{self.fleet.folder}/builder/api.sock", "--", "sleep", "infinity"]))
-        self.start_with_real_work("pass")
+        self.start_with_real_work("pass", **settings)
         while (connection := self.enterContext(silent.accept()[0])).recv(4096).startswith(b"GET"):
             connection.sendall(b"HTTP/1.0 200 OK\r\ncontent-length: 1\r\n\r\n0")
-        registration.stop()
+        return registration
+
+    def test_a_task_leaves_a_frozen_worker_that_stays_registered(self):
+        self.give_a_task_to_a_silent_worker(frozen_seconds=5)
+        worker = self.start_worker()
+        self.assertEqual(([f"pass was done by {worker}"], {"pass": 1}), self.outcome())
+
+    def test_a_task_leaves_a_silent_worker_when_its_registration_ends(self):
+        self.give_a_task_to_a_silent_worker().stop()
         worker = self.start_worker()
         self.assertEqual(([f"pass was done by {worker}"], {"pass": 1}), self.outcome())
 
