@@ -77,7 +77,12 @@ extension AttachedSidecar {
       case .mustRenew: reports.append(Report(key: key, request: request))
       }
     }
-    if isRankedByMember { noteCoalesced(coalescedKeys, in: cache) }
+    if hook == .batch {
+      // Their sender has gathered them already, and an upload on another machine may exceed a limit at any moment.
+      pass(coalescedKeys, of: cache, hook: hook)
+    } else if isRankedByMember {
+      noteCoalesced(coalescedKeys, in: cache)
+    }
     send(reports, of: cache, hook: hook)
     collector.setCoalesced(coalescedCount)
   }
@@ -96,15 +101,17 @@ extension AttachedSidecar {
     if count >= Self.maxCoalescedKeys { passCoalescedHits(of: cache) }
   }
 
-  /// Tells the member of hits that have had their answers. A failure costs only their rank, and the link logs it.
   func passCoalescedHits(of cache: SidecarCache) {
-    let keys = state.withLock { state in
-      let keys = state.coalescedKeys.removeValue(forKey: cache.name) ?? []
-      // The member counts these itself, so the next beat leaves them out.
-      state.seen[cache.name, default: Seen()].coalescedCount += UInt64(keys.count)
-      return keys
-    }
-    send(keys.sorted().map { Report(key: $0, request: .renew) { _ in } }, of: cache, hook: .attached)
+    let keys = state.withLock { $0.coalescedKeys.removeValue(forKey: cache.name) ?? [] }
+    pass(keys.sorted(), of: cache, hook: .attached)
+  }
+
+  /// Tells the member of hits whose answers do not wait for it. A failure costs only their rank, and the link logs it.
+  private func pass(_ coalescedKeys: [Bytes], of cache: SidecarCache, hook: HookKind) {
+    if coalescedKeys.isEmpty { return }
+    // The member counts these itself, so the next beat leaves them out.
+    state.withLock { $0.seen[cache.name, default: Seen()].coalescedCount += UInt64(coalescedKeys.count) }
+    send(coalescedKeys.map { Report(key: $0, request: .renew) { _ in } }, of: cache, hook: hook)
   }
 
   private func send(_ reports: [Report], of cache: SidecarCache, hook: HookKind) {

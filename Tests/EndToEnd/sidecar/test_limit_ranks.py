@@ -4,7 +4,7 @@ import unittest
 
 from fleet import MEMBERS
 from fleet_site import FleetSite
-from harness import Node, Workspace, wait_until
+from harness import Node, Workspace, parse_metrics, total, wait_until
 
 
 class References(unittest.TestCase):
@@ -69,6 +69,20 @@ class InACluster(FleetSite):
         upload("m1", ["new1", "new2", "new3"])
         evicted = wait_until(lambda: call("m1", "GET", "entries?state=evicting")["entries"], "the evictions", 30)
         self.assertEqual([], [entry["key"] for entry in evicted if not entry["key"].startswith("idle")])
+
+    def test_a_batch_at_an_attached_sidecar_does_not_wait_for_the_next_beat(self):
+        self.form("c:size=2MB")
+        self.fleet.start(*MEMBERS)
+        self.fleet.attach("runner")
+        for keys in (["a", "b"], ["a", "b", "new"]):
+            self.assertEqual(200, self.fleet.call("runner", "POST", "/v1/caches/c/hits", keys)[0])
+        member = self.fleet.member_of("runner")
+
+        def counted(hook):
+            return total(parse_metrics(self.fleet.call(member, "GET", "/metrics")[1]), "leasehold_hits_total", hook=hook)
+
+        wait_until(lambda: counted("batch") + counted("attached") >= 5, "the arrival of the hits")
+        self.assertEqual((5, 0), (counted("batch"), counted("attached")))
 
 
 if __name__ == "__main__":
