@@ -155,7 +155,7 @@ class Confirming(unittest.TestCase):
         self.assertEqual("ok", self.say(f"keep {lines.expect('evict', key='kept')['seq']}")["t"])
         for key in ("hit-and-pinned", "rel/hit", "pinned-before"):
             self.hit(key)
-        for key in ("pinned", "hit-and-pinned", "rel/*"):
+        for key in ("pinned", "hit-and-pinned", "rel/*", "pinned-before", "rel/plain"):
             pin(key)
         self.node.kill()
         self.node.start()
@@ -164,8 +164,9 @@ class Confirming(unittest.TestCase):
         self.assertEqual(["pinned-before"], [event["key"] for event in cancels if "why" in event])
         self.assertLessEqual(set(vetoed), set(self.node.entries("c", "live")))
         # A deletion that was under way still takes its entry along.
-        self.say("ack 2 gone")
+        self.say("ack 2 4 gone")
         self.assertNotIn("pinned", self.node.entries("c"))
+        self.assertNotIn("rel/plain", self.node.entries("c"))
 
     def test_of_two_first_subscriptions_of_one_name_to_different_caches_one_is_refused(self):
         for number in range(10):

@@ -46,10 +46,11 @@ package struct TTLChanges: Sendable {
   }
 
   /// Cancels the evictions of the entries that this pin covers, except cascades. The cache must have the pin.
-  package func takeBack(coveredBy pin: Pin, in cache: SidecarCache) async throws(SidecarStoreError) {
+  /// Only a new pin vetoes a request to evict: a job that repeats its pin must not bring a bad blob back.
+  package func takeBack(coveredBy pin: Pin, isNew: Bool, in cache: SidecarCache) async throws(SidecarStoreError) {
     func rescue(_ names: [EntryName]) async throws(SidecarStoreError) {
       if names.isEmpty { return }
-      try await vetoRequests(toEvict: names, in: cache)
+      if isNew { try await vetoRequests(toEvict: names, in: cache) }
       _ = try await takeBack(names, in: cache)
     }
     switch pin {

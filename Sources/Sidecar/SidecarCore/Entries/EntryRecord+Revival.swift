@@ -1,4 +1,7 @@
 extension EntryRecord {
+  /// Each new pin that covers an entry is a veto, even if an earlier one has ended the request.
+  private static let maxVetoes: Int64 = 8
+
   /// Whether a hit or a veto cancels this eviction. After a cascade, entries that it refers to are gone. After an
   /// acknowledgement, its blob is deleted.
   package var canBeRevived: Bool {
@@ -8,7 +11,7 @@ extension EntryRecord {
 
   /// Whether an upload has replaced the blob since an eviction that has this time of registration.
   package func isNewerUpload(thanRegisteredAt milliseconds: Int64) -> Bool {
-    registeredAtMilliseconds != milliseconds && registeredAtMilliseconds != milliseconds - 1
+    !(0...Self.maxVetoes).contains(milliseconds &- registeredAtMilliseconds)
   }
 
   /// The time of registration after `keep` or a pin has vetoed an eviction on request. It goes back by a millisecond, which

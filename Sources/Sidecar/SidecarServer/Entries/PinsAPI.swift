@@ -48,7 +48,9 @@ struct PinsAPI: Sendable {
     responder.answer { [sidecar] in
       do throws(SidecarStoreError) {
         let outcome = try await sidecar.rules.setPin(pin, isSet, of: cache)
-        if isSet, outcome != .tooMany { try await sidecar.ttlChanges.takeBack(coveredBy: pin, in: cache) }
+        if isSet, outcome != .tooMany {
+          try await sidecar.ttlChanges.takeBack(coveredBy: pin, isNew: outcome == .changed, in: cache)
+        }
         switch (outcome, isSet) {
         case (.changed, true): return .json(Self.encoded([pin], isOne: true), status: 201)
         case (.unchanged, true): return .json(Self.encoded([pin], isOne: true))
