@@ -63,6 +63,29 @@ import Testing
     #expect(!world.isStalled)
   }
 
+  @Test("A server that measures less often than it reports keeps its blobs", arguments: seeds)
+  func rareMeasurements(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: world.draw(8...14))
+    world.servers[0].countsDeletions = true
+    world.servers[0].measureSeconds = 2 * world.draw(2...15)
+    world.fill { _ in 0 }
+    world.run(seconds: 300)
+    #expect((ServerWorld.floorBytes...ServerWorld.floorBytes * 3 / 2).contains(world.freeBytes[0]))
+    #expect(!world.isStalled)
+  }
+
+  @Test("Lost blobs are passed above the hard mark, whatever the server answers", arguments: seeds, [false, true])
+  func lostAboveHardMark(seed: UInt64, saysGoneAlways: Bool) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: 10)
+    world.servers[0].countsDeletions = true
+    world.servers[0].saysGoneAlways = saysGoneAlways
+    world.fill { $0 < world.blobCount / 4 ? ServerWorld.nobody : 0 }
+    world.run(seconds: saysGoneAlways ? 70 : 30)
+    expectFreed(world)
+  }
+
   @Test(
     "Deletions that free nothing take less than a tenth in an hour, and resume when they help", arguments: seeds,
     [false, true])
@@ -131,6 +154,7 @@ import Testing
       world.addServer(onDisk: 0, freePercent: world.draw(15...30))
       world.fill { _ in 0 }
       world.loseBlobs(percent: percent)
+      world.servers[0].saysGoneAlways = seed.isMultiple(of: 2)
       let uploadsPerSecond = world.draw(1...10)
       var lastUploadSecond = 0
       var longestWaitSeconds = 0

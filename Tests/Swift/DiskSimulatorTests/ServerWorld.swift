@@ -9,6 +9,10 @@ final class ServerWorld {
     /// It sends `deleted`, which the servers of release 0.9 do not.
     var countsDeletions = false
     var reportSeconds = 1
+    /// Between two measurements, it repeats the last one.
+    var measureSeconds = 1
+    /// It answers `gone` also for a blob that it did not have.
+    var saysGoneAlways = false
     /// It answers `nak` until this second.
     var postponesUntil = 0
     /// The time until its disk shows a deletion; nil for never.
@@ -16,6 +20,8 @@ final class ServerWorld {
     /// An upload that waits for room. The shipped server subtracts it from the free space.
     var awaitedBytes: Int64 = 0
     fileprivate var deletedBytes: Int64 = 0
+    fileprivate var goneAnswerCount = 0
+    fileprivate var lastReport: JanitorReport?
     fileprivate var owed: [Blob] = []
   }
 
@@ -126,8 +132,10 @@ final class ServerWorld {
     guard second >= server.postponesUntil else { return }
     for blob in server.owed where blob.owner == place && blob.key != stuckKey {
       servers[place].deletedBytes += blob.bytes
+      servers[place].goneAnswerCount += 1
       if let delay = server.releaseSeconds { releases[second + delay, default: []].append((server.disk, blob.bytes)) }
     }
+    if server.saysGoneAlways { servers[place].goneAnswerCount += server.owed.count { $0.owner != place } }
     servers[place].owed = server.owed.filter { $0.key == stuckKey }
   }
 
@@ -142,7 +150,10 @@ final class ServerWorld {
       report.disk?.inodes = .init(free: 1_000_000 - liveAmount.entries, total: 1_000_000, trash: 0, perEntry: 1)
     }
     report.deletedBytes = server.countsDeletions ? server.deletedBytes : nil
+    if second % server.measureSeconds != 0, let last = server.lastReport { report = last }
+    servers[place].lastReport = report
     var facts = DiskBook.CacheFacts()
+    facts.goneAnswerCount = server.goneAnswerCount
     facts.live = liveAmount
     facts.rescued = rescued
     facts.otherServerCount = servers.count - 1

@@ -65,7 +65,7 @@ package final class JanitorReports: Sendable {
   @discardableResult
   package func take(
     _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, postponed: EntryAmount = EntryAmount(),
-    otherServerCount: Int = 0
+    otherServerCount: Int = 0, goneAnswerCount: Int = 0
   ) -> Int64? {
     guard let policy = context.caches[report.cache]?.policy else { return nil }
     let now = context.clock.monotonicMilliseconds()
@@ -82,6 +82,7 @@ package final class JanitorReports: Sendable {
     facts.postponed = postponed
     facts.rescued = context.caches.totals.withLock { $0.rescued[report.cache] ?? EntryAmount() }
     facts.otherServerCount = otherServerCount
+    facts.goneAnswerCount = goneAnswerCount
     facts.isShort = report.disk?.isShort(under: policy) == true
     disks.withLock { [settled, facts] in
       $0.take(settled, from: subscriber, workedThrough: workedThrough, cache: facts, at: now)

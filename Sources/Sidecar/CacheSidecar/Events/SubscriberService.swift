@@ -35,6 +35,7 @@ package actor SubscriberService {
   /// The last live entry that was reported to a janitor when it asked for some.
   private var sampledThrough = Bytes()
   private var callback: CallbackReport?
+  private var goneAnswerCount = 0
   private let following = Mutex<Task<Void, Never>?>(nil)
 
   init(
@@ -133,6 +134,7 @@ package actor SubscriberService {
         metadata: ["subscriber": "\(name)", "sequence": "\(sequence)", "why": "\(why.prefix(200))"])
     }
     if case .callback(let report) = op { callback = report }
+    if case .acknowledge(_, blobIsGone: true) = op { goneAnswerCount += 1 }
     if case .report(let report, _) = op, let warning = janitors.warning(about: report, in: state.scope) {
       failures.note("a server's disk report is ignored", metadata: ["subscriber": "\(name)", "why": "\(warning)"])
       var statistics = state.statistics
@@ -142,7 +144,8 @@ package actor SubscriberService {
     if case .report(let report, let wantedKeys) = op, state.scope.includes(report.cache) {
       let floor = janitors.take(
         report, from: name, workedThrough: state.workedThrough, postponed: state.postponed(in: report.cache),
-        otherServerCount: committer.roster.directory.otherServers(beside: name, of: report.cache).count)
+        otherServerCount: committer.roster.directory.otherServers(beside: name, of: report.cache).count,
+        goneAnswerCount: goneAnswerCount)
       if wantedKeys > 0 {
         Task { await sample(report.cache, wantedKeys, answer) }
         return

@@ -22,6 +22,8 @@ package struct DiskBook: Sendable {
     package var rescued = EntryAmount()
     /// See `SubscriberDirectory.otherServers`.
     package var otherServerCount = 0
+    /// How many of the server's answers have said `gone`.
+    package var goneAnswerCount = 0
     /// The reported disk has less free than the policy asks for.
     package var isShort = false
 

@@ -22,6 +22,7 @@ struct DiskRound: Sendable {
     var postponedEntries: Int64
     /// See `DiskBook.CacheFacts.rescued`.
     var rescued: EntryAmount
+    var goneAnswerCount: Int
     var company: Company
   }
 

@@ -91,6 +91,9 @@ struct EvictionPace: Sendable {
       phase = .paused(trial, Waste(share: stake * futilePart, atMilliseconds: answeredAt))
       return
     case .rescued: next = trial.share
+    case .lost where mayBeCountedLate(trial, by: reading, answeredAt: answeredAt):
+      phase = .paused(trial, Waste(share: 0, atMilliseconds: answeredAt))
+      return
     case .lost: lost += trial.round.evicted
     case .helped:
       lost = EntryAmount()
@@ -106,6 +109,13 @@ struct EvictionPace: Sendable {
       next = min(next, affordable + trial.round.uploads(until: reading).share(of: trial.size))
     }
     phase = .ready(share: next, sinceMilliseconds: now, pauseMilliseconds: pause)
+  }
+
+  /// The server has answered `gone`, but `deleted` has not grown. It may measure less often than it reports.
+  private func mayBeCountedLate(_ trial: Trial, by reading: DiskRound.Reading, answeredAt: Int64) -> Bool {
+    guard !trial.isUrgent, lost.entries == 0 else { return false }
+    let claimsDeletions = reading.goneAnswerCount != trial.round.before.goneAnswerCount
+    return claimsDeletions && reading.atMilliseconds - answeredAt < Self.urgentPauseMilliseconds
   }
 
   /// The size of the next round; nil if there must be none yet. A round has at least one entry.

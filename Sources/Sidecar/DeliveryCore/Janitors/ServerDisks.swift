@@ -163,6 +163,7 @@ struct ServerDisks: Sendable {
       deletedBytes: mayBeShared && company != .none ? nil : sum { $0.deletedBytes },
       live: own.reduce(into: EntryAmount()) { $0 += $1.cache.live },
       postponedEntries: own.reduce(0) { $0 + $1.cache.postponed.entries },
-      rescued: own.reduce(into: EntryAmount()) { $0 += $1.cache.rescued }, company: company)
+      rescued: own.reduce(into: EntryAmount()) { $0 += $1.cache.rescued },
+      goneAnswerCount: own[0].cache.goneAnswerCount, company: company)
   }
 }
