@@ -287,6 +287,7 @@ class Guides(unittest.TestCase):
         self.ask("set ttl=6s jitter=0 --yes")
         wait_until(lambda: build("used") or self.files("ccache", "/srv") == kept,
                    lambda: f"the end of {self.files('ccache', '/srv') ^ kept}", 60)
+        self.ask("set ttl=7d")
         for client in clients:
             client.fetch("used")
         self.machine.check("leasehold doctor")
