@@ -14,7 +14,7 @@ import unittest
 
 from fleet import checked
 from folder_site import DAY, NOBODY, ORDINARY, TRASH, Folder, Watch, names, needs_root
-from harness import Background, UnixHTTP, leasehold, run
+from harness import Background, UnixHTTP, leasehold, run, wait_until
 from operated_cache import Attached, OperatedCache, Rooted, Watched, bazel, nix, put
 from preloads import WrongClock
 from privileges import require_namespaces
@@ -536,7 +536,7 @@ class OtherKeepers(Folder):
         self.mount("relatime")
         idle = self.write(names("idle", 5), size=FILE_BYTES, age=-2 * 3_600)
         arrived = time.time()
-        self.wait(lambda: time.time() > arrived + 1.1, "a later second")
+        wait_until(lambda: time.time() > arrived + 1.1, "a later second")
         used = self.write(names("used", 5), size=FILE_BYTES)
         self.run_as_user(leasehold(), "clean", self.root, "--yes", "--max-size", 7 * FILE_BYTES)
         self.assertEqual(used, self.present(used))

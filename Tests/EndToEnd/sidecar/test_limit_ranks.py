@@ -2,7 +2,7 @@
 
 import unittest
 
-from fleet import MEMBERS
+from fleet import MEMBERS, checked
 from fleet_site import FleetSite
 from harness import Node, Workspace, parse_metrics, total, wait_until
 
@@ -79,7 +79,8 @@ class InACluster(FleetSite):
         member = self.fleet.member_of("runner")
 
         def counted(hook):
-            return total(parse_metrics(self.fleet.call(member, "GET", "/metrics")[1]), "leasehold_hits_total", hook=hook)
+            metrics = checked("curl", "-fs", "--unix-socket", self.fleet.folder / member / "api.sock", "http://s/metrics")
+            return total(parse_metrics(metrics), "leasehold_hits_total", hook=hook)
 
         wait_until(lambda: counted("batch") + counted("attached") >= 5, "the arrival of the hits")
         self.assertEqual((5, 0), (counted("batch"), counted("attached")))
