@@ -109,7 +109,8 @@ class Hearing(unittest.TestCase):
             last[:] = self.troubles()
             return last == [{}, 0]
 
-        wait_until(is_well, lambda: f"health, instead of {last},", DIAGNOSIS_SECONDS)
+        # `doctor` has a note about the gap until the idle entries have expired.
+        wait_until(is_well, lambda: f"health, instead of {last},", 2 * TTL + DIAGNOSIS_SECONDS)
 
     def rotate_to_unreadable(self):
         path = self.paths["rotated"]
