@@ -223,8 +223,11 @@ class Files(Kind):
         return self.root / (urllib.parse.quote(key, safe="") + self.SUFFIX)
 
     def write(self, keys, size):
+        # A server that lists its blobs meanwhile must not find a part of one.
+        draft = self.root / "draft"
         for key in keys:
-            self.file(key).write_bytes(bytes(size))
+            draft.write_bytes(bytes(size))
+            draft.replace(self.file(key))
 
     def age(self, keys):
         for key in keys:
