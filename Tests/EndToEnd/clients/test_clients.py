@@ -219,8 +219,8 @@ class Bazel(ClientCase):
     NO_RETRY = "--experimental_remote_cache_eviction_retries=0"
 
     def begin_bazel(self, *targets):
-        (remote,), (refs, *_) = row("Bazel")
-        self.begin(dict([refs.split("=")]), {"content": ["ccache=/var/cache/leasehold/ccache"]})
+        (remote,), _ = row("Bazel")
+        self.begin()
         self.bazel = build_tools.Bazel(self.space, self.site.inside, *targets)
         # docs/reference/bazel.md wants this time shorter than the TTL.
         self.flags = [remote, f"--experimental_remote_cache_ttl={LEAST_TTL_SECONDS - 1}s"]

@@ -260,7 +260,8 @@ class RealNix(Mirror):
         return self.run_as_user("nix", *arguments, environment=variables).stdout
 
     def test_what_is_left_can_be_fetched_and_the_rest_pushed_again(self):
-        installed = run(REPOSITORY / "Config/install-packages", "nix", timeout=600)
+        installer = REPOSITORY / "Config/install-packages"
+        installed = run("flock", installer, installer, "nix", timeout=600)
         self.assertTrue(shutil.which("nix"), installed.stderr)
         cache = f"file://{self.root}"
         used, unused = (

@@ -21,7 +21,9 @@ SLOW_CASES = ("NpmCache", "NpmProjects", "CargoProjects", "CargoTarget")
 
 @functools.cache
 def install():
-    done = run(REPOSITORY / "Config/install-packages", "real-tools", timeout=900)
+    installer = REPOSITORY / "Config/install-packages"
+    # apt refuses to run twice at once.
+    done = run("flock", installer, installer, "real-tools", timeout=900)
     assert done.returncode == 0, done.stderr
 
 
