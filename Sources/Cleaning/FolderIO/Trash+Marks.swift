@@ -13,8 +13,8 @@ extension Trash {
 
   /// If this fails, as on a full disk, the next scan tries again.
   package func mark(isBare: Bool) {
-    guard let folder, isBare != has(Self.bareMark) else { return }
-    if isBare { addMark(Self.bareMark) } else { unlinkat(folder, Self.bareMark, 0) }
+    guard hasFolder, isBare != has(Self.bareMark) else { return }
+    if isBare { addMark(Self.bareMark) } else { removeMark(Self.bareMark) }
   }
 
   /// On a full disk this may fail. The copy in the data directory then stands in, and the next start tries again.

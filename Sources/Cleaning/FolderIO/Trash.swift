@@ -75,6 +75,8 @@ package final class Trash {
 
   package func has(_ name: String) -> Bool { (try? stat(name, in: descriptor)) != nil }
 
+  func removeMark(_ name: String) { unlinkat(descriptor, name, 0) }
+
   /// `modified` is the time of the file that the decision was about.
   func move(_ place: FolderRoot.Place, to name: String, modified: Int64?) throws(SystemError) -> Move {
     defer { extendLifetime(place) }
