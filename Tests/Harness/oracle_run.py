@@ -51,12 +51,15 @@ class OracleRun:
                 if time.monotonic() > end:
                     raise AssertionError(f"no watch: {observer.ended}")
                 continue
-            # The answer to a compaction was lost.
-            if not start <= observer.compacted <= self.ledger.compacted_at_most:
-                raise AssertionError(f"a watch from {start} says compacted at {observer.compacted}")
+            self._learn_compaction(observer)
             start = observer.compacted + 1
-            self.ledger.compacted = observer.compacted
         self.observer = observer
+
+    def _learn_compaction(self, observer):
+        """The answer to a compaction was lost."""
+        if not observer.start_revision <= observer.compacted <= self.ledger.compacted_at_most:
+            raise AssertionError(f"a watch from {observer.start_revision} says compacted at {observer.compacted}")
+        self.ledger.compacted = observer.compacted
 
     def _raise(self, observer):
         if observer.problem:
@@ -77,6 +80,11 @@ class OracleRun:
         except AssertionError:
             pass
         self._raise(observer)
+        # A watch is created first, and only then cancelled for its start.
+        if observer.compacted and observer.caught_up_to < observer.start_revision:
+            self._learn_compaction(observer)
+            self.observe()
+            return self.checkpoint(resume)
         if observer.caught_up_to < revision:
             raise AssertionError(
                 f"the watch from revision {observer.start_revision} came to {observer.caught_up_to} of {revision} "
