@@ -135,9 +135,8 @@ class Views(unittest.TestCase):
         self.assertEqual({pin.get("key") or pin["key64"] for pin in pins}, {*ODD_KEYS, self.key64()})
 
     def test_advice_evictions_health_and_store(self):
-        # This note comes some seconds after the start, and must not come between the two looks.
-        command = [leasehold(), "doctor", "--api", f"unix:{self.node.api_path}"]
-        wait_until(lambda: "no subscriber reports a disk" in run(*command).stdout, "the note about the disk")
+        # This note comes some seconds after the start. It reaches the page later than `doctor`, because pages share an answer.
+        wait_until(lambda: "no subscriber reports a disk" in str(self.api("/v1/findings")), "the note about the disk")
         page = self.open("advice")
         # Both name the time of observation, which goes on.
         texts_of_advice = texts(page, "#advice-fact")[0], self.api("/v1/caches/c/advice")["text"]
@@ -147,7 +146,7 @@ class Views(unittest.TestCase):
         self.assertIn("1 eviction waits for remover", page.text("#evictions-fact"))
         self.assertIn("ac/000001", texts(page, "#evicted a.key"))
         self.turn(page, "health")
-        doctor = run(*command, "--json")
+        doctor = run(leasehold(), "doctor", "--api", f"unix:{self.node.api_path}", "--json")
         findings = json.loads(doctor.stdout)["findings"]
         shown = {"hearing": "reports", "janitor": "subscriber", "sweeps": "bulk reads"}
         topics = [shown.get(finding["topic"], finding["topic"]) for finding in findings]
