@@ -14,7 +14,7 @@ class store:
         pathlib.Path("ROOT", urllib.parse.quote(key, safe="") + ".cached-blob").unlink(missing_ok=True)
 
     def list():
-        for file in pathlib.Path("ROOT").glob("*.cached-blob"):
+        for file in (file for file in pathlib.Path("ROOT").iterdir() if file.suffix == ".cached-blob"):
             with contextlib.suppress(FileNotFoundError):
                 yield {"key": urllib.parse.unquote(file.stem), "size": file.stat().st_size}
 

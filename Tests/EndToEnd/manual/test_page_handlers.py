@@ -38,6 +38,14 @@ class PageHandlers(Oracle, unittest.TestCase):
     def test_node(self):
         self.check("js", fenced("docs/cache-server.md", "Write the handler", "js"))
 
+    def test_a_store_that_cannot_list_its_blobs_does_not_pass_for_an_empty_one(self):
+        self.kind = Handler
+        self.begin()
+        self.server.kill()
+        self.server.folder.rename(self.server.folder.with_name("away"))
+        self.server.start()
+        self.wait(lambda: "/blobs" in self.ask("doctor").stdout, lambda: f"the note in {self.ask('doctor').stdout}")
+
     def test_the_readme_shows_a_part_of_the_handler(self):
         (shown,) = fenced("README.md", "Hits and callbacks", "python")
         self.assertIn(shown, page_handlers.printed("python")[0])
