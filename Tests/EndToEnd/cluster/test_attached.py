@@ -67,6 +67,8 @@ class Hits(Attached):
         status, answer = self.fleet.call("a", "POST", "/v1/caches/c/hits", entries)
         if status == 503 and 'reason="the sidecar does not answer' in self.fleet.processes["a"].text():
             raise Stalled("the sidecar has parsed the batch for so long that its member gave it up")
+        if status == 503 and any("the peer has fallen silent" in self.fleet.processes[name].text() for name in MEMBERS):
+            raise Stalled("a member has stood still for so long that the other members gave it up too")
         self.assertEqual(200, status, answer)
         return answer
 
