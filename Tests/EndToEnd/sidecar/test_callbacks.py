@@ -72,8 +72,9 @@ class Site(SidecarPorts):
     def expect_subscribers(self, count):
         self.wait(lambda: list(self.subscribers().values()) == [True] * count, lambda: f"{count} in {self.subscribers()}")
 
-    def expect_doctor(self, code, pattern):
+    def expect_doctor(self, code, pattern, before=lambda: None):
         def doctor():
+            before()
             done = run(leasehold(), "doctor", "--cache", "c", "--api", f"unix:{self.api_path}")
             return f"{done.returncode} {' '.join(done.stdout.split())}"
 
@@ -183,6 +184,26 @@ class Calls(Site, unittest.TestCase):
         self.expect_doctor(1, 'POST /evict for "failing" with the status 404')
         del statuses["failing"]
         self.expect("kept")
+
+    def test_a_full_disk_whose_server_keeps_every_blob_is_a_fault(self):
+        self.start(self.address)
+        self.serve(on_event=lambda event: 409)
+        self.expect_subscribers(1)
+        self.post("entries", [{"key": key, "size": 10} for key in ["used", *names("k", 40)]])
+        self.assertEqual(200, self.call("PUT", "/v1/caches/c", {"size": {"free": "25%"}})[0])
+
+        def report(free):
+            self.call("POST", "/v1/ack?name=callback-c", {"op": "stat", "disk": {"cache": "c", "free": free, "total": 1_000}})
+
+        self.expect_doctor(1, "must not keep every blob", before=lambda: report(0))
+        self.expect_doctor(0, "900 B of", before=lambda: report(900))
+
+    def test_doctor_names_a_cancel_that_fails(self):
+        self.start(f"{self.address};kinds=pipeline-cancel")
+        self.serve(on_event=lambda event: 500)
+        self.expect_subscribers(2)
+        self.call("POST", "/v1/pipelines/p/cancel", {"by": "ada"})
+        self.expect_doctor(1, "POST /pipeline-cancel .*? with the status 500 →")
 
     def test_a_cancel_passes_evictions_that_hang(self):
         self.start(f"{self.address};kinds=pipeline-cancel")

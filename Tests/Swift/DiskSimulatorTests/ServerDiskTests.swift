@@ -187,6 +187,21 @@ import Testing
     }
   }
 
+  @Test("A server that keeps every blob is reported until it deletes one", arguments: seeds, [false, true])
+  func keepsAll(seed: UInt64, isAlone: Bool) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: world.draw(0...7))
+    if !isAlone { world.addServer(onDisk: 1, freePercent: 50) }
+    world.fill { _ in 0 }
+    world.rescueCount = .max
+    world.run(seconds: 20)
+    #expect(world.isStalled)
+    world.rescueCount = 0
+    world.run(seconds: 30)
+    #expect(world.freeBytes[0] >= ServerWorld.floorBytes / 2)
+    #expect(!world.isStalled)
+  }
+
   enum Ownership: CaseIterable {
     case none, newest, oldest, mixed
   }

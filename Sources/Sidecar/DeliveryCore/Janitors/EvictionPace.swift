@@ -35,6 +35,12 @@ struct EvictionPace: Sendable {
     let atMilliseconds: Int64
   }
 
+  /// Rounds in a row whose blobs were all kept. They cost nothing, but the disk stays short.
+  private struct Rescues {
+    let firstMilliseconds: Int64
+    let lastMilliseconds: Int64
+  }
+
   private static let firstShare = 1.0 / 32
   private static let probeShare = 1.0 / 256
   /// Less than a tenth, because the size of the next victim is not known.
@@ -52,6 +58,7 @@ struct EvictionPace: Sendable {
   private var wastes: [Waste] = []
   /// Since when the disk has been short, with rounds that free nothing.
   private var futileSinceMilliseconds: Int64?
+  private var rescues: Rescues?
   /// The entries without blobs that the last rounds have met in a row.
   private(set) var lost = EntryAmount()
 
@@ -72,6 +79,8 @@ struct EvictionPace: Sendable {
       if !isFinal || reading.company != .bystander { judge(trial, by: reading, answeredAt: waste.atMilliseconds) }
     }
     if !isShort { lost = EntryAmount() }
+    let areRescuesOver = now - (rescues?.lastMilliseconds ?? now) > Self.memoryMilliseconds
+    if !isShort || areRescuesOver { rescues = nil }
     if isShort, isLastRoundFutile {
       futileSinceMilliseconds = futileSinceMilliseconds ?? now
     } else {
@@ -90,13 +99,18 @@ struct EvictionPace: Sendable {
       let stake = reading.company == .none ? min(trial.share, max(Self.firstShare, trial.shareOfOneEntry)) : trial.share
       phase = .paused(trial, Waste(share: stake * futilePart, atMilliseconds: answeredAt))
       return
-    case .rescued: next = trial.share
+    case .rescued:
+      next = trial.share
+      rescues = Rescues(firstMilliseconds: rescues?.firstMilliseconds ?? now, lastMilliseconds: now)
     case .lost where mayBeCountedLate(trial, by: reading, answeredAt: answeredAt):
       phase = .paused(trial, Waste(share: 0, atMilliseconds: answeredAt))
       return
-    case .lost: lost += trial.round.evicted
+    case .lost:
+      lost += trial.round.evicted
+      rescues = nil
     case .helped:
       lost = EntryAmount()
+      rescues = nil
       if reading.company != .bystander { wastes = [] }
       // If the disk frees blocks late, an earlier round has shown now, and the last one will take as long.
       let delay = now - (futileSinceMilliseconds ?? now)
@@ -157,7 +171,9 @@ struct EvictionPace: Sendable {
   }
 
   func isStalled(at now: Int64) -> Bool {
-    futileSinceMilliseconds.map { now - $0 >= Self.stalledMilliseconds } ?? false
+    let futileMilliseconds = now - (futileSinceMilliseconds ?? now)
+    let rescuedMilliseconds = rescues.map { $0.lastMilliseconds - $0.firstMilliseconds } ?? 0
+    return max(futileMilliseconds, rescuedMilliseconds) >= Self.stalledMilliseconds
   }
 
   private func wastes(inHourBefore now: Int64) -> [Waste] {

@@ -174,9 +174,11 @@ struct JanitorDiagnosis {
     }
     let state = subscriber.callback.map { "calls \($0.socket)" } ?? "is connected"
     if let problem = subscriber.callback?.calls {
+      // Only evictions are counted, and the failing call may be a cancel.
+      let backlog = cache.owed > 0 ? "; \(owed(by: subscriber))" : ""
       return Finding(
-        .fault(.failingCallback), cache.name, .janitor,
-        "\(subscriber.name) \(state), but \(problem.reason); \(owed(by: subscriber))", remedy: problem.remedy)
+        .fault(.failingCallback), cache.name, .janitor, "\(subscriber.name) \(state), but \(problem.reason)\(backlog)",
+        remedy: problem.remedy)
     }
     var text = "\(subscriber.name) \(state); \(owed(by: subscriber))"
     if let janitor = subscriber.janitor, janitor.found + janitor.absent > 0 {
@@ -243,7 +245,7 @@ struct JanitorDiagnosis {
       "\(disk); the last evictions have freed next to nothing there",
       remedy: "servers with different blobs need a cache each; a database must count its free pages as free; remove "
         + "snapshots or hard links that hold the blocks; `leasehold evict` removes entries whose blobs are lost; "
-        + "a server that does not report `deleted` should do so")
+        + "a server that does not report `deleted` should do so; a server must not keep every blob, by 409 or `keep`")
   }
 
   private var disks: [Finding] {
