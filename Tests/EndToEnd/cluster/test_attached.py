@@ -63,14 +63,16 @@ class Hits(Attached):
         lines.expect("cancel", of=eviction["seq"])
         self.assertEqual(404, self.hit("a", "k", cache="typo"))
 
-    def large_batch(self, entries):
+    def check_large_batch(self, entries, outcome):
+        """After a stall, the batch fails, or the next member renews what the former one has registered."""
         status, answer = self.fleet.call("a", "POST", "/v1/caches/c/hits", entries)
-        if status == 503 and 'reason="the sidecar does not answer' in self.fleet.processes["a"].text():
+        if status == 200 and answer[outcome] == len(entries):
+            return
+        if 'reason="the sidecar does not answer' in self.fleet.processes["a"].text():
             raise Stalled("the sidecar has parsed the batch for so long that its member gave it up")
-        if status == 503 and any("the peer has fallen silent" in self.fleet.processes[name].text() for name in MEMBERS):
+        if any("the peer has fallen silent" in self.fleet.processes[name].text() for name in MEMBERS):
             raise Stalled("a member has stood still for so long that the other members gave it up too")
-        self.assertEqual(200, status, answer)
-        return answer
+        self.fail(f"{len(entries)} entries are not {outcome}: {status} {answer}")
 
     def test_lists_of_keys_are_renewed_or_refused_at_a_member_and_at_a_sidecar(self):
         self.fleet.attach("a")
@@ -91,9 +93,9 @@ class Hits(Attached):
     def test_a_list_of_megabytes_is_registered_and_renewed(self):
         self.fleet.attach("a")
         many = [f"{number:0900}" for number in range(3_000)]
-        self.assertEqual(len(many), self.large_batch(many)["registered"])
+        self.check_large_batch(many, "registered")
         sized = [{"key": key, "size": 7} for key in many]
-        self.assertEqual(len(many), self.large_batch(sized)["renewed"])
+        self.check_large_batch(sized, "renewed")
 
     def test_syslog_and_a_followed_log_report_to_the_caches_of_the_cluster(self):
         log = self.space / "access.log"
