@@ -21,6 +21,7 @@ struct PipelineWaiters: Decodable {
     guard summary == nil else { return nil }
     let limit = complete ? "" : " at the sidecars that could be asked"
     return "no job or confirmation was waiting for \(id)\(limit): check the ID. "
-      + "Subscribers still get the cancel, and later jobs with this ID do not start"
+      + "Subscribers still get the cancel. So do jobs that wait through a listener, which are not counted. "
+      + "Later jobs with this ID do not start"
   }
 }
