@@ -116,7 +116,7 @@ import Testing
           .init(
             code: .invalidArgument,
             message: "etcdserver: authentication failed, invalid user ID or password"))
-      ) { try await client.get("own/1") }
+      ) { try await client.get("own/1", timeout: .seconds(60)) }
     }
   }
 }
