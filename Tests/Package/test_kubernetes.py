@@ -1,5 +1,6 @@
 """The shipped manifests under a real kubelet at the level `restricted`, by the commands of docs/containers.md."""
 
+import contextlib
 import json
 import re
 import threading
@@ -34,8 +35,20 @@ class Manifests(unittest.TestCase):
         self.addCleanup(self.shell, f"""
             kubectl delete --ignore-not-found -f Config/{file}; kubectl delete --all secret,persistentvolumeclaim
             kubectl delete --ignore-not-found configmap cache-server; rm -rf leasehold-ca""")
+        self.addCleanup(self.save_logs)
         self.shell(section[0][0])
         self.wait_until_all_are_ready(file)
+
+    def save_logs(self):
+        """They go to a workspace, which keeps them after a failure. A container that has not run yet leaves kubectl's error."""
+        commands = {"pods": "kubectl describe pods", "events": "kubectl get events"}
+        for pod in self.shell("kubectl get pods -o jsonpath={.items[*].metadata.name}").split():
+            commands[pod] = f"kubectl logs {pod} --all-containers --prefix --ignore-errors"
+            commands[f"{pod}-previous"] = f"{commands[pod]} --previous"
+        with contextlib.closing(Workspace()) as space:
+            for name, command in commands.items():
+                done = self.box.attempt(command)
+                (space / f"{name}.log").write_text(done.stdout + done.stderr)
 
     def wait_until_all_are_ready(self, file):
         """The Services also lead to pods that are not ready, so no request would show a failing probe."""
