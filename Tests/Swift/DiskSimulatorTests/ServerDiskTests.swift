@@ -108,6 +108,23 @@ import Testing
     expectFreed(world)
   }
 
+  @Test("Under a snapshot, an upload that a report shows late does not renew the budget", arguments: seeds)
+  func lateUploads(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed, blobCounts: 380...400)
+    world.addServer(onDisk: 0, freePercent: 14)
+    world.servers[0].countsDeletions = false
+    world.servers[0].releaseSeconds = nil
+    world.fill { _ in 0 }
+    world.run(seconds: 160) {
+      guard world.second.isMultiple(of: 4) else { return }
+      let freeBefore = world.freeBytes[0]
+      world.upload(to: 0)
+      world.unwrittenBytes = freeBefore - world.freeBytes[0]
+    }
+    #expect(world.evicted.count * 10 < world.live.count + world.evicted.count)
+    #expect(world.isStalled)
+  }
+
   @Test("Neither free inodes nor a growing log make up for blocks that stay", arguments: seeds)
   func heldBlocks(seed: UInt64) throws {
     let world = try ServerWorld(seed: seed)

@@ -43,6 +43,8 @@ final class ServerWorld {
   var reportsSizes = true
   /// Each eviction frees an inode at once, even if the blocks stay.
   var reportsInodes = false
+  /// Uploads that are registered already, and that the next report does not show yet.
+  var unwrittenBytes: Int64 = 0
   /// The servers refuse to delete this blob for ever.
   var stuckKey: Bytes?
   /// So many of the next victims get a hit before their deletion.
@@ -144,7 +146,8 @@ final class ServerWorld {
     var report = JanitorReport(cache: "c", root: "", layout: "")
     report.isOfServer = true
     report.fits = true
-    let free = max(0, freeBytes[server.disk] - server.awaitedBytes)
+    let free = max(0, freeBytes[server.disk] + unwrittenBytes - server.awaitedBytes)
+    unwrittenBytes = 0
     report.disk = .init(id: "", freeBytes: free, totalBytes: Self.diskBytes, trashBytes: 0)
     if reportsInodes {
       report.disk?.inodes = .init(free: 1_000_000 - liveAmount.entries, total: 1_000_000, trash: 0, perEntry: 1)

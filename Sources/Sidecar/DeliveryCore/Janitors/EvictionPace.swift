@@ -14,6 +14,8 @@ struct EvictionPace: Sendable {
     let round: DiskRound
     let size: EntryAmount
     let isUrgent: Bool
+    /// The small round after a pause.
+    let isProbe: Bool
     /// The pause that follows if the round does not help.
     let pauseMilliseconds: Int64
     var share: Double { round.evicted.share(of: size) }
@@ -111,7 +113,8 @@ struct EvictionPace: Sendable {
     case .helped:
       lost = EntryAmount()
       rescues = nil
-      if reading.company != .bystander { wastes = [] }
+      // A single upload that the report and the entries show at different times can make a probe look helpful.
+      if reading.company != .bystander, !trial.isProbe { wastes = [] }
       // If the disk frees blocks late, an earlier round has shown now, and the last one will take as long.
       let delay = now - (futileSinceMilliseconds ?? now)
       if delay <= Self.urgentPauseMilliseconds { pause = max(0, answeredAt + delay - now) }
@@ -163,11 +166,14 @@ struct EvictionPace: Sendable {
   mutating func begin(_ round: DiskRound, size: EntryAmount, under pressure: Pressure) {
     let isUrgent = pressure != .usual
     var pause = Self.pausesMilliseconds.lowerBound
-    if case .paused(let last, _) = phase, last.isUrgent == isUrgent {
-      pause = min(4 * last.pauseMilliseconds, Self.pausesMilliseconds.upperBound)
+    var isProbe = false
+    if case .paused(let last, _) = phase {
+      isProbe = !isUrgent
+      if last.isUrgent == isUrgent { pause = min(4 * last.pauseMilliseconds, Self.pausesMilliseconds.upperBound) }
     }
     wastes = wastes(inHourBefore: round.before.atMilliseconds)
-    phase = .waitingForAnswers(Trial(round: round, size: size, isUrgent: isUrgent, pauseMilliseconds: pause))
+    phase = .waitingForAnswers(
+      Trial(round: round, size: size, isUrgent: isUrgent, isProbe: isProbe, pauseMilliseconds: pause))
   }
 
   func isStalled(at now: Int64) -> Bool {
