@@ -142,6 +142,17 @@ class Reports(unittest.TestCase):
         self.serve([server], lambda: "need a cache each" in str(self.faults()), "the fault")
         self.assertGreater(self.node.totals("c")["live"], 72)
 
+    def test_a_server_that_the_policy_names_counts_although_it_has_left_before_the_other_came(self):
+        self.start("c")
+        self.assertEqual(200, self.node.call("PUT", "/v1/caches/c", {"subscribers": ["a", "away"]})[0])
+        Server(self.node, "away", free=50).store(80)
+        self.node.kill()
+        self.node.start()
+        server = Server(self.node, "a", free=10)
+        server.counts_deletions = True
+        self.serve([server], lambda: "need a cache each" in str(self.faults()), "the fault")
+        self.assertGreater(self.node.totals("c")["live"], 72)
+
     def test_the_caches_of_one_disk_have_one_order(self):
         self.start("c", "d")
         server = Server(self.node, "a", free=5)

@@ -77,17 +77,23 @@ package struct SubscriberDirectory: Hashable, Sendable {
     getsEvictions(name) && revision(of: name) < newestServerRevision
   }
 
-  /// The cache's other subscribers that have been connected since this server first subscribed.
-  package func otherServers(beside server: String, of cache: String) -> Set<String> {
-    let first = serverRevisions[server] ?? 0
-    return waiters(for: .max, cache: cache).filter { $0 != server && revision(of: $0) >= first }
+  /// Whether a subscriber has been connected since this revision, or the cache's policy says that it is still wanted.
+  private func isCurrent(_ name: String, in cache: String, since first: Int64) -> Bool {
+    let isRequired = records[name] != nil && policyNames[cache]?.contains(name) == true
+    return isRequired || revision(of: name) >= first
   }
 
-  /// The cache's subscribers that have not been connected since its newest server first subscribed.
+  /// The cache's other subscribers, without those that this server has replaced.
+  package func otherServers(beside server: String, of cache: String) -> Set<String> {
+    let first = serverRevisions[server] ?? 0
+    return waiters(for: .max, cache: cache).filter { $0 != server && isCurrent($0, in: cache, since: first) }
+  }
+
+  /// The cache's subscribers that its newest server has replaced.
   package func formerServers(of cache: String) -> Set<String> {
     let names = waiters(for: .max, cache: cache)
     let newest = names.compactMap { serverRevisions[$0] }.max() ?? 0
-    return names.filter { serverRevisions[$0] != nil && revision(of: $0) < newest }
+    return names.filter { serverRevisions[$0] != nil && !isCurrent($0, in: cache, since: newest) }
   }
 
   /// Whether every subscriber that the eviction `sequence` of this cache waits for has acknowledged it. False if it
