@@ -9,8 +9,8 @@ package struct HomeDisk {
   private var present: MountPlace?
   private var isStored: Bool
   private var wait: MountWait?
-  /// A wall time. Files that have arrived later say nothing about where the cache is.
-  package private(set) var waitBeganAt: Int64 = 0
+  /// The wall times at which a file must have arrived to show that the cache has moved here. No wait lies within them.
+  package private(set) var timesOfMove: Range<Int64> = 0..<0
   /// The folder that was opened last has come with a mount. Nobody could use its files while it was away.
   package private(set) var hasArrived = false
 
@@ -23,16 +23,16 @@ package struct HomeDisk {
     follow(root)
     guard !hasRecord, let present else { return }
     if let listed = present.onMissingDisk(of: Mount.table("/etc/fstab") ?? []) {
-      beginWait(for: listed, Trash.hasBareMark(in: root) ? .scan : .record)
+      beginWait(for: listed, in: root, .record)
     } else if let unknown = present.onUnknownDisk, file?.wasCovered(root) == true {
-      beginWait(for: unknown, .guess)
+      beginWait(for: unknown, in: root, .guess)
     }
   }
 
   package var isMissing: Bool { wait != nil }
 
-  /// Whether only a mark in the trash can tell the next start that the files here have arrived during a wait.
-  package var needsBareMark: Bool { file == nil && wait?.ground == .scan }
+  /// Whether a mark in the trash must tell the next wait that the files here have arrived during this one.
+  package var needsBareMark: Bool { wait?.ground == .scan }
 
   /// Nil unless the disk is known to be missing.
   package func fault(in root: String) -> FolderError? {
@@ -49,17 +49,20 @@ package struct HomeDisk {
     hasArrived = false
     guard let present, let home else { return accept() }
     if present.isBare(insteadOf: home) {
-      beginWait(for: home, home == home.awaited(at: present) ? .scan : .record)
+      beginWait(for: home, in: root, home == home.awaited(at: present) ? .scan : .record)
     } else {
       hasArrived = isMissing || present.point != home.point
       accept()
     }
   }
 
-  private mutating func beginWait(for place: MountPlace, _ ground: MountWait.Ground) {
+  private mutating func beginWait(for place: MountPlace, in root: FolderRoot, _ ground: MountWait.Ground) {
     home = place
     wait = MountWait(ground, at: monotonicMilliseconds())
-    waitBeganAt = wallMilliseconds()
+    let end = wallMilliseconds() + 1
+    // The disk was recorded anew when it ended the former wait.
+    let start = Trash.hasBareMark(in: root) ? file?.storedAtMilliseconds ?? end : 0
+    timesOfMove = min(start, end)..<end
   }
 
   /// The cache is where the folder is now.

@@ -31,6 +31,8 @@ package struct MountFile: Sendable {
   /// An empty file says that no disk is to be waited for: the folder was on a tmpfs, or the operator has emptied the file.
   var isEmpty: Bool { (try? stat(path, in: AT_FDCWD))?.st_size == 0 }
 
+  var storedAtMilliseconds: Int64? { (try? stat(path, in: AT_FDCWD))?.times.modified }
+
   /// Returns why it could not be written, or nil.
   func store(_ place: MountPlace) -> String? { WholeFile.replace(path, with: Array(place.text.utf8)) }
 

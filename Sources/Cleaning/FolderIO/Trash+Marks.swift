@@ -4,7 +4,7 @@ import ToolProfiles
 
 /// Empty files in the trash, whose names record something about the folder.
 extension Trash {
-  /// A separate janitor has no data directory in which it could note that this folder is only a mount point.
+  /// Says that this folder is only a mount point. The disk hides the mark, so the next wait finds it again.
   static let bareMark = "bare-mount-point"
 
   static func hasBareMark(in root: FolderRoot) -> Bool {

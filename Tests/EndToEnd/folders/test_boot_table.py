@@ -25,12 +25,12 @@ DISKS = [
     "late", "late_above_the_folder", "late_above_a_new_folder", "late_bind_mount", "late_under_systemd", "late_below_the_folder",
     "late_after_an_upgrade", "absent", "absent_for_good", "unmounted", "new", "tmpfs", "emptied", "moved", "read_only",
     "late_and_read_only", "renumbered", "absent_with_copies_for_the_limit", "absent_with_copies_for_rm",
-    "moved_without_a_file", "moved_to_a_bound_folder", "tmpfs_given_up", "absent_and_filled"]
+    "moved_without_a_file", "moved_to_a_bound_folder", "tmpfs_given_up", "absent_and_filled", "absent_twice", "moved_after_a_wait"]
 CLOCKS = ["set_back", "set_back_by_hours", "set_back_at_a_boot", "set_forward", "behind_and_corrected"]
 TABLE = [(keeper, state) for keeper in (Watched, Rooted, Attached) for state in DISKS + CLOCKS]
 ALWAYS = [(Rooted, "absent"), (Rooted, "absent_with_copies_for_the_limit"), (Watched, "set_back"),
           (Rooted, "moved_without_a_file"), (Attached, "moved_to_a_bound_folder"), (Rooted, "tmpfs_given_up"),
-          (Rooted, "absent_and_filled")]
+          (Rooted, "absent_and_filled"), (Watched, "absent_twice")]
 SAMPLE = ALWAYS + random.Random(table_seed()).sample([cell for cell in TABLE if cell not in ALWAYS], 4)
 
 
@@ -323,6 +323,38 @@ class Disk(Booted):
             self.keeper.stop()
         self.boot_without_disk()
         self.arrive()
+
+    def wait_with_copies(self):
+        """During a wait, clients upload all files again but one. The disk then hides these copies."""
+        self.fill()
+        contents = {key: (self.root / key).read_bytes() for key in self.files if key != "ab/0"}
+        self.shut_down()
+        self.boot_without_disk()
+        put(self.root, contents)
+        self.keeper.stop()
+        self.mount(*self.source)
+        self.keeper.start()
+        self.check_kept()
+
+    def absent_twice(self):
+        self.wait_with_copies()
+        self.shut_down()
+        self.boot_without_disk()
+        self.let_it_work()
+        self.wait_for_fault("not mounted")
+        self.arrive()
+
+    def moved_after_a_wait(self):
+        self.wait_with_copies()
+        checked("cp", "-a", self.root, self.space / "copy")
+        self.shut_down()
+        (self.space / "copy/ab/9").unlink()
+        self.files.remove("ab/9")
+        del self.before["ab/9"]
+        (self.root / "ab/9").unlink()
+        checked("cp", "-a", f"{self.space}/copy/.", self.root)
+        self.keeper.start()
+        self.check_kept()
 
     def read_only(self):
         self.fill()

@@ -55,7 +55,7 @@ final class FolderScan {
   private(set) var result = Result()
   /// The entries that lack a file while the disk is missing.
   private(set) var awaitedCount = 0
-  /// The entries whose files were there before the wait for the disk began.
+  /// The entries whose files have arrived before the wait for the disk, and not during a former one.
   private(set) var earlierCount = 0
   /// An urgent scan runs at full speed, any other takes a tenth of the time.
   let isUrgent: Bool
@@ -63,8 +63,8 @@ final class FolderScan {
   let startedAt: Int64
   private unowned let monitor: FolderMonitor
   private let folder: CacheFolder
-  /// See `HomeDisk.waitBeganAt`.
-  private let waitBeganAt: Int64
+  /// See `HomeDisk.timesOfMove`.
+  private let timesOfMove: Range<Int64>
   private var retention: Retention
   private var forecast: LeaseForecast?
   /// A folder that stays, while its size is being measured.
@@ -95,7 +95,7 @@ final class FolderScan {
   init(for monitor: FolderMonitor, after earlier: KnownKeys.Moment?, at now: Int64) {
     self.monitor = monitor
     folder = monitor.folder
-    waitBeganAt = folder.home?.waitBeganAt ?? 0
+    timesOfMove = folder.home?.timesOfMove ?? 0..<0
     evidence = monitor.program.evidence
     isUrgent = monitor.program.folder.adopts && (monitor.isStale || monitor.result == nil)
     startedAt = now
@@ -484,7 +484,7 @@ final class FolderScan {
     if !folder.links.knows(entry) { monitor.hasNewLinks = true }
     let mayBeUnderWay = entry.times.changed > result.begunAt - (adopts ? 0 : Self.reportMilliseconds)
     if isKnown || mayBeUnderWay { result.known += 1 }
-    if isKnown, entry.times.changed <= waitBeganAt { earlierCount += 1 }
+    if isKnown, timesOfMove.contains(entry.times.changed) { earlierCount += 1 }
     return usedBytes
   }
 }
