@@ -86,6 +86,14 @@ class Dispatch(unittest.TestCase):
             f"{long} was done by {worker}", f"{failing} has failed at {worker}: division by zero",
             f"{unanswered} has failed: it has lost 5 workers", f"pass was done by {worker}"], results)
 
+    def test_an_interrupted_task_does_not_wait_behind_the_queue(self):
+        interrupted = "redis(\"return redis.call('INCR', 'tries')\") == '1' and sys.exit()"
+        others = [f"time.sleep(0.5) or {number}" for number in range(TASKS_PER_STEP)]
+        self.start_with_real_work(interrupted, *others)
+        self.start_worker()
+        self.assertEqual(2, self.outcome()[1][interrupted])
+        self.assertNotIn(interrupted, self.redis.call("LRANGE", "starts", "-2", "-1"))
+
     def test_a_worker_without_redis_gets_no_task(self):
         self.start_with_real_work("pass")
         log = self.space / f"worker-{self.start_worker(redis_port=free_port())}.log"
