@@ -125,6 +125,7 @@ package final class CacheFolder {
     try trash?.makeFolder()
     // A separate janitor does not know which release has set the folder up.
     if judgementFile != nil { trash?.mark(with: rules.settings.release) }
+    if home?.needsBareMark == true { trash?.mark(isBare: true) }
   }
 
   /// Makes a trash that another program has removed again, once the folder is in use and nobody is emptying it.

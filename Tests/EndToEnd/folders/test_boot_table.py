@@ -330,6 +330,7 @@ class Disk(Booted):
         contents = {key: (self.root / key).read_bytes() for key in self.files if key != "ab/0"}
         self.shut_down()
         self.boot_without_disk()
+        self.wait((self.root / TRASH).exists, "the end of the first scan")
         put(self.root, contents)
         self.keeper.stop()
         self.mount(*self.source)

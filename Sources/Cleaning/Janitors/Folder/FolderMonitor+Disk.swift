@@ -12,8 +12,6 @@ extension FolderMonitor {
       folder.home?.accept()
       endWaitForDisk()
     }
-    // The scan that has confirmed the wait may have come before the trash was made.
-    if folder.home?.needsBareMark == true { folder.trash?.mark(isBare: true) }
     if let failure = folder.home?.store() {
       status.sayOnce(
         "cannot write \(failure); if that lasts, the next start may take a missing disk for an emptied cache",
