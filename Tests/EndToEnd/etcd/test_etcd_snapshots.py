@@ -35,7 +35,7 @@ class EtcdSnapshots(unittest.TestCase):
         server = kind(self.space, None, data.name if data else kind.program, tls=False, extra=CHEAP)
         if data:
             server.data = data
-        return self.space.own(server.start())
+        return self.space.own(server.start(FILE_SECONDS))
 
     def fill(self, server):
         """Creates history with a compaction in it, large values, keys with leases, a deletion, users and roles."""
@@ -96,7 +96,7 @@ class EtcdSnapshots(unittest.TestCase):
         self.assertEqual(self.etcdctl(server, "put", "new", "x").returncode, 0)
 
     def save(self, server, name):
-        done = server.etcdctl("snapshot", "save", self.space / name, timeout=FILE_SECONDS)
+        done = server.etcdctl("snapshot", "save", self.space / name, f"--command-timeout={FILE_SECONDS}s", timeout=FILE_SECONDS)
         self.assertEqual(done.returncode, 0, done.stderr)
         return self.space / name
 
