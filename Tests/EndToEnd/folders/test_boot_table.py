@@ -286,7 +286,6 @@ class Disk(Booted):
         self.check_kept()
 
     def copy_all_but_one(self):
-        self.fill()
         checked("cp", "-a", self.root, self.space / "copy")
         self.shut_down()
         (self.space / "copy/ab/9").unlink()
@@ -295,12 +294,14 @@ class Disk(Booted):
         return self.space / "copy"
 
     def moved_without_a_file(self):
+        self.fill()
         self.copy_all_but_one().rename(self.root)
         self.keeper.start()
         self.check_kept()
         self.assertIn(f"{self.root} has left its former disk", self.keeper.log.read_text())
 
     def moved_to_a_bound_folder(self):
+        self.fill()
         self.mount("--bind", self.copy_all_but_one())
         self.keeper.start()
         self.check_kept()
@@ -347,13 +348,9 @@ class Disk(Booted):
 
     def moved_after_a_wait(self):
         self.wait_with_copies()
-        checked("cp", "-a", self.root, self.space / "copy")
-        self.shut_down()
-        (self.space / "copy/ab/9").unlink()
-        self.files.remove("ab/9")
-        del self.before["ab/9"]
+        copy = self.copy_all_but_one()
         (self.root / "ab/9").unlink()
-        checked("cp", "-a", f"{self.space}/copy/.", self.root)
+        checked("cp", "-a", f"{copy}/.", self.root)
         self.keeper.start()
         self.check_kept()
 
