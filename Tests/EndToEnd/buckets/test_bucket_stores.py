@@ -234,7 +234,7 @@ class BehindNginx:
         """What `doctor` says once the janitor has compared the bucket with the entries."""
         def said():
             text = run(leasehold(), "doctor", "--api", f"unix:{self.node.api_path}").stdout
-            return "at the last scan" in text and text
+            return "at the last rescan" in text and text
 
         return wait_until(said, "the comparison", 60, log=self.janitor.log)
 
