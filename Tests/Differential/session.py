@@ -130,7 +130,9 @@ class Run:
         if len(set(hashes)) > 1:
             complaints.append("two hashes of one revision")
         if hashes:
-            place = (call.request["resolved"] or self.resolve.now, self.resolve.compact)
+            # As in a Range, 0 and negative numbers mean the present revision.
+            asked = call.request["resolved"]
+            place = (asked if asked > 0 else self.resolve.now, self.resolve.compact)
             if self.hashes.setdefault(place, hashes[0]) != hashes[0]:
                 complaints.append("another hash than before")
             if self.resolve.base <= place[0] and any(

@@ -90,7 +90,7 @@ class Calls(unittest.TestCase):
         # etcdctl divides by it.
         self.assertGreater(status.dbSize, 0)
         self.client.ask("Put", rpc.PutRequest(key=b"k"))
-        for asked, hashed in ((0, revision + 1), (revision, revision)):
+        for asked, hashed in ((0, revision + 1), (-1, revision + 1), (revision, revision)):
             self.assertEqual(self.client.ask("HashKV", rpc.HashKVRequest(revision=asked)).hash_revision, hashed)
 
 
