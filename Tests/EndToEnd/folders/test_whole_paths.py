@@ -124,6 +124,8 @@ class Limited(References):
             self.put(group)
 
     def wait_adopted(self, groups):
+        """rsync copies the blobs after their referrers. Files that the janitor finds in one round are equally recent."""
+        self.wait_known([key for group in groups for key in group])
         for group in groups[::20]:
             self.wait_read(referrer(group))
 
