@@ -10,6 +10,8 @@ package struct SpaceLedger: Sendable {
     package let isUndeletable: Bool
     /// It does not go for space within this time after a use.
     package var holdMilliseconds: Int64?
+    /// The key of a build folder whose deletion would take this entry along.
+    package var buildFolder: Bytes?
 
     package init(bytes: Int64, inodes: Int64 = 1, isUndeletable: Bool = false) {
       self.bytes = bytes
@@ -47,6 +49,8 @@ package struct SpaceLedger: Sendable {
   private var walk: UInt8 = 0
   private var hasHadPins = false
   private var holds: [Bytes: Int64] = [:]
+  /// The build folder of each entry that lies in one.
+  private var buildFolders: [Bytes: Bytes] = [:]
   private var refused: Set<Bytes> = []
   private var refusalTimes: (first: Int64, last: Int64)?
 
@@ -71,6 +75,16 @@ package struct SpaceLedger: Sendable {
     record.walk = walk
     records[slot: slot] = record
     if let hold = weight.holdMilliseconds { holds[key] = hold }
+    if weight.buildFolder != nil || !buildFolders.isEmpty { buildFolders[key] = weight.buildFolder }
+  }
+
+  /// A build folder goes with all that is in it, so it ranks just after the latest use of its units.
+  package static func useOfBuildFolder(withUnitUsedAt milliseconds: Int64) -> Int64 { min(milliseconds, .max - 1) + 1 }
+
+  private mutating func rankBuildFolder(after unit: Bytes) {
+    guard let folder = buildFolders[unit], let unitUse = lastUse(of: unit) else { return }
+    let use = Self.useOfBuildFolder(withUnitUsedAt: unitUse)
+    change(folder) { $0.usedMilliseconds = max($0.usedMilliseconds, use) }
   }
 
   /// Takes a better time of the last use than the one from the file's times.
@@ -90,7 +104,7 @@ package struct SpaceLedger: Sendable {
     refusalTimes = nil
   }
 
-  /// Ends the refusals and holds that are over. Call it before a plan.
+  /// Ends the refusals and holds that are over, and ranks the build folders. Call it before a plan.
   package mutating func pass(to now: Int64) {
     if let times = refusalTimes {
       let isPast = abs(now - times.last) >= Self.refusalMilliseconds.lowerBound
@@ -101,10 +115,12 @@ package struct SpaceLedger: Sendable {
       let isHeld = now - (lastUse(of: key) ?? 0) < hold
       change(key) { $0.isWaiting = isHeld }
     }
+    for unit in buildFolders.keys { rankBuildFolder(after: unit) }
   }
 
   package mutating func noteUse(of key: Bytes, at milliseconds: Int64) {
     change(key) { $0.usedMilliseconds = max($0.usedMilliseconds, milliseconds) }
+    rankBuildFolder(after: key)
   }
 
   /// The clock was set back by `step`, and has shown no earlier time than `start` since. The uses that now lie in the future
@@ -139,6 +155,7 @@ package struct SpaceLedger: Sendable {
 
   private mutating func remove(at slot: Int) {
     totalBytes -= records[slot: slot].bytes
+    if !buildFolders.isEmpty { buildFolders[records.key(at: slot)] = nil }
     records.remove(at: slot)
   }
 

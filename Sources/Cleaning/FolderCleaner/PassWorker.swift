@@ -116,7 +116,7 @@ final class PassWorker {
 
   /// Returns whether the entry is gone, or would be. The caller reports that, because it knows the gain.
   func delete(_ entry: FolderEntry, _ due: Retention.Due, from walk: FolderWalk? = nil) -> Bool {
-    let objection = retention.reasonToKeep(wholeFolder: entry, due) ?? reasonOfReferrers(toKeep: entry, due)
+    let objection = reasonOfReferrers(toKeep: entry, due)
     if let reason = objection ?? folder.removeAtOnce(entry, due.request, from: walk) {
       findings.report.keep(entry, because: reason, retention)
       // The units of a build folder may still go, so `deleteBuildFolders` notes the rest of it alone.

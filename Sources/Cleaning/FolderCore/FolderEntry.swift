@@ -23,6 +23,7 @@ package struct FolderEntry: Sendable {
     var isOfAnotherUser = false
     /// In a directory, the files with the latest times.
     var touched: [FileTimes.Touch: FolderPath] = [:]
+    var latestUseOfUnits: Int64?
 
     init(copying other: Details?) {
       guard let other else { return }
@@ -31,6 +32,7 @@ package struct FolderEntry: Sendable {
       obstacle = other.obstacle
       isOfAnotherUser = other.isOfAnotherUser
       touched = other.touched
+      latestUseOfUnits = other.latestUseOfUnits
     }
   }
 
@@ -83,6 +85,12 @@ package struct FolderEntry: Sendable {
     set { if newValue || details != nil { ownDetails().isOfAnotherUser = newValue } }
   }
 
+  /// Nil unless it is a build folder with units. See `UnitUses`.
+  var latestUseOfUnits: Int64? {
+    get { details?.latestUseOfUnits }
+    set { ownDetails().latestUseOfUnits = newValue }
+  }
+
   private mutating func ownDetails() -> Details {
     if isKnownUniquelyReferenced(&details), let details { return details }
     let copy = Details(copying: details)
@@ -113,7 +121,10 @@ package struct FolderEntry: Sendable {
   }
 
   /// Whether it is a build folder with units in it, which a walk returns apart from the rest.
-  package var isScatteredBuildFolder: Bool { membership.map { $0.isBuildFolder && $0.isScattered } ?? false }
+  package var isScatteredBuildFolder: Bool { membership?.isScatteredBuildFolder == true }
+
+  /// See `Membership.enclosingBuildFolder`. A unit that is one plain file has no membership.
+  package var enclosingBuildFolder: FolderPath? { membership.map(\.enclosingBuildFolder) ?? tool?.whole?.key }
 
   package var hasPointers: Bool { membership?.unit?.pointers != nil }
 
@@ -142,7 +153,11 @@ package struct FolderEntry: Sendable {
   }
 
   /// The latest use that its times show, for the order of use.
-  package var lastUseByTimes: Int64 { times.pastUse ?? max(times.accessed, times.written, arrival) }
+  package var lastUseByTimes: Int64 {
+    let ownUse = times.pastUse ?? max(times.accessed, times.written, arrival)
+    guard let latestUseOfUnits else { return ownUse }
+    return max(ownUse, SpaceLedger.useOfBuildFolder(withUnitUsedAt: latestUseOfUnits))
+  }
 
   /// The same without the times that a backup may have set.
   package var lastWrite: Int64 { min(times.written, times.pastUse ?? .max) }
@@ -169,6 +184,12 @@ package struct FolderEntry: Sendable {
       known.names += file.names
       own.linked[inode] = known.names < known.links ? known : nil
     }
+    addTimes(of: part, to: own)
+  }
+
+  mutating func addTimes(of part: FolderEntry) { addTimes(of: part, to: ownDetails()) }
+
+  private mutating func addTimes(of part: FolderEntry, to own: Details) {
     for touch in FileTimes.Touch.allCases where part.times[touch] > times[touch] {
       own.touched[touch] = part.path(touchedBy: touch)
     }

@@ -27,8 +27,11 @@ package final class Membership: Sendable, Equatable {
   package static func == (one: Membership, other: Membership) -> Bool { one.key == other.key && one.tool == other.tool }
 
   package var isBuildFolder: Bool { key == tool?.path }
+  /// The build folder in which this is a unit, if that folder can be an entry too.
+  package var enclosingBuildFolder: FolderPath? { isBuildFolder ? nil : tool?.whole?.key }
   /// Whether a walk meets the entry in several places.
   package var isScattered: Bool { isBuildFolder ? tool?.layout.units.isEmpty == false : unit?.isScattered == true }
+  package var isScatteredBuildFolder: Bool { isBuildFolder && isScattered }
 
   /// Whether a profile has made it an entry of a CI runner.
   package var isOfRunner: Bool { unit?.jobPart != nil }

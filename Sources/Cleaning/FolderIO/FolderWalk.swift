@@ -92,6 +92,8 @@ package final class FolderWalk: Sequence, IteratorProtocol {
   /// The units with several parts, by key. They are complete when the walk leaves their tool's folder.
   private var gathered: [FolderPath: FolderEntry] = [:]
   private var complete: [FolderEntry] = []
+  /// By the paths of the build folders that the walk is in.
+  private var unitUses: [FolderPath: UnitUses] = [:]
 
   /// `above` is the role of the folder that holds `path`.
   package convenience init(
@@ -223,8 +225,21 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       level.fileCount += 1
       traces?.correct(&entry, membership, name, in: folder, flag: &level.readFlag)
     }
-    guard let membership else { return entry }
+    guard let membership else {
+      noteUse(ofFile: entry, in: entry.enclosingBuildFolder)
+      noteUse(ofUnit: entry)
+      return entry
+    }
+    noteUse(ofFile: entry, in: membership.enclosingBuildFolder)
     return found(entry, as: membership)
+  }
+
+  private func noteUse(ofFile file: FolderEntry, in buildFolder: FolderPath?) {
+    if let buildFolder { unitUses[buildFolder, default: UnitUses()].add(file: file) }
+  }
+
+  private func noteUse(ofUnit unit: FolderEntry) {
+    if let buildFolder = unit.enclosingBuildFolder { unitUses[buildFolder, default: UnitUses()].add(unit: unit) }
   }
 
   private static func protection(byTypeOf status: stat) -> Protection? {
@@ -289,7 +304,7 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     // Moving a directory writes its `..`.
     if directory == nil, level.closedNames == .all { entry.isOfAnotherUser = true }
     // The deletion of the units in a build folder changes the times of its folders.
-    if membership.isBuildFolder, membership.isScattered { entry.times = .none }
+    if membership.isScatteredBuildFolder { entry.times = .none }
     // A small folder may be the rest of a larger one, so only its files tell its use.
     if membership.isSmallFolder { entry.times = .none }
     if directory == nil { directory = entry } else { directory?.add(entry) }
@@ -354,7 +369,10 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       entry.isDirectory = true
       entry.parts = [(0, membership.key)]
     }
-    guard membership.isScattered, !levels.isEmpty else { return entry }
+    guard membership.isScattered, !levels.isEmpty else {
+      noteUse(ofUnit: entry)
+      return entry
+    }
     if gathered[entry.path] == nil { gathered[entry.path] = entry } else { gathered[entry.path]?.merge(entry) }
     return nil
   }
@@ -373,7 +391,16 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let level = levels.removeLast()
     if level.isEmpty, level.role.isOpenOrPlain { noteDebris(level.path, isFolder: true) }
     if let watched = level.watched { tracker?.didList(watched, fileCount: level.fileCount) }
-    if level.role.tool != nil, levels.last?.role.tool == nil { complete = Array(exchange(&gathered, with: [:]).values) }
+    if level.role.tool != nil, levels.last?.role.tool == nil { completeGathered(in: level.path) }
     return directory?.path == level.path ? directory.take().flatMap { found($0, as: level.role.membership) } : nil
+  }
+
+  private func completeGathered(in toolFolder: FolderPath) {
+    let isEntry = gathered[toolFolder].map { $0.isScatteredBuildFolder && $0.protection == nil } ?? false
+    tracker?.note(toolFolder, isBuildFolder: isEntry)
+    complete = Array(exchange(&gathered, with: [:]).values)
+    for unit in complete { noteUse(ofUnit: unit) }
+    for index in complete.indices { unitUses[complete[index].path]?.complete(&complete[index]) }
+    unitUses = [:]
   }
 }

@@ -88,6 +88,8 @@ package final class UseTracker {
   private var changedFolders: Set<FolderPath> = []
   /// Whether a folder has ever had an obstacle.
   private var hasObstacles = false
+  /// The build folders that are entries beside their units. A folder that has nothing but units is not.
+  private var buildFolders: Set<FolderPath> = []
   /// What this process has done itself since the last `catchUp`.
   private var own: (opens: [FolderPath: Int], moves: Set<Bytes>) = ([:], [])
 
@@ -119,7 +121,7 @@ package final class UseTracker {
     if !holdsUsesBack, changes.isEmpty, !opened.isEmpty { opened = [] }
   }
 
-  /// Takes a use that the kernel cannot report.
+  /// Takes a use that has no event of its own.
   package func noteUse(of path: FolderPath) { changes[Bytes(path), default: []].insert(.used) }
 
   package func lastUse(of path: FolderPath) -> Int64? { recent.new[pathHash(path)] ?? recent.old[pathHash(path)] }
@@ -164,10 +166,15 @@ package final class UseTracker {
   func assign(_ role: FolderRules.Role, to number: Int32) {
     extent.entries -= folders[number]?.entryCount ?? 0
     folders[number]?.role = role
+    if role.tool?.whole == nil, let path = folders[number]?.path { buildFolders.remove(path) }
     extent.entries += folders[number]?.entryCount ?? 0
     guard role.protection != nil else { return }
     didList(number, fileCount: 0)
     for child in folders[number]?.children ?? [] { drop(child) }
+  }
+
+  func note(_ path: FolderPath, isBuildFolder: Bool) {
+    if isBuildFolder { buildFolders.insert(path) } else { buildFolders.remove(path) }
   }
 
   func note(obstacle: String?, in number: Int32) {
@@ -230,10 +237,20 @@ package final class UseTracker {
     own.opens = [:]
     own.moves.removeAll(keepingCapacity: true)
     filter.pass(wallMilliseconds(), uses: &uses)
-    for entry in uses { changes[entry, default: []].insert(.used) }
+    for entry in uses {
+      changes[entry, default: []].insert(.used)
+      // A tool may read a unit and nothing else, and the end of the build folder's lease would take that unit along.
+      if let folder = buildFolder(around: entry) { noteUse(of: folder) }
+    }
     for path in exchange(&doubted, with: []).sorted(by: { $0.count < $1.count }) { review(path) }
     for path in arrived { explore(path) }
     for path in exchange(&changedFolders, with: []) where hasOtherRights(path) { hasLostFolders = true }
+  }
+
+  private func buildFolder(around key: Bytes) -> FolderPath? {
+    guard !buildFolders.isEmpty else { return nil }
+    let above = sequence(first: key.array.parentPath, next: \.parentPath).prefix { !$0.isEmpty }
+    return above.first(where: buildFolders.contains)
   }
 
   /// Whether a folder that could not be cleaned can be now, or the other way round.
@@ -287,6 +304,7 @@ package final class UseTracker {
     guard role.protection == nil, !isFolder || role.membership != nil else { return }
     if event.has(IN_OPEN), role.membership?.isReadIdly(path) == true { return }
     let entry = role.membership?.key ?? path
+    if arrives, role.membership?.isScatteredBuildFolder == true { buildFolders.insert(entry) }
     if !isFolder, arrives || leaves { didList(event.folder, fileCount: max(0, folder.fileCount + (arrives ? 1 : -1))) }
     if tellsReads {
       if event.has(IN_OPEN) { opened.insert(pathHash(path)) } else { opened.remove(pathHash(path)) }
@@ -369,6 +387,7 @@ package final class UseTracker {
         hasKeptArrivals = hasKeptArrivals || above.isOpenOrPlain && KeepReason.protected(protection).isAboutFolder
         continue
       }
+      if entry.isScatteredBuildFolder { buildFolders.insert(entry.path) }
       filter.written(Bytes(entry.path))
       changes[Bytes(entry.path)]?.remove(.regrouped)
       changes[Bytes(entry.path), default: []].formUnion([.written, entry.membership == nil ? [] : .compound])

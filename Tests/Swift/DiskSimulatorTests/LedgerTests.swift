@@ -30,6 +30,26 @@ import Testing
     #expect(ledger.keys.compactMap { ledger.lastUse(of: $0) } == after)
   }
 
+  @Test("A build folder ranks after its units, and leaves a plan when one of them is used")
+  func buildFolder() {
+    var ledger = SpaceLedger()
+    var unit = SpaceLedger.Weight(bytes: 10)
+    unit.buildFolder = "target"
+    ledger.weigh("target/unit", unit, firstUse: 50, laterUse: 0)
+    ledger.weigh("target", SpaceLedger.Weight(bytes: 10), firstUse: 1, laterUse: 0)
+    ledger.weigh("other", SpaceLedger.Weight(bytes: 10), firstUse: 20, laterUse: 0)
+    ledger.weigh("newest", SpaceLedger.Weight(bytes: 10), firstUse: 70, laterUse: 0)
+    var store = SpacePlan.Store()
+    store.missing.diskBytes = 30
+    store.missingOfHardMark.diskBytes = 30
+    ledger.pass(to: 100)
+    ledger.fill(&store, now: 100, sparing: .init())
+    let verdict = SpaceVerdict(SpacePlan(for: [store], now: 100).decisions[0], for: store, now: 100)
+    #expect(ledger.victims(of: verdict, sparing: .init()) == ["other", "target/unit", "target"])
+    ledger.noteUse(of: "target/unit", at: 100)
+    #expect(ledger.victims(of: verdict, sparing: .init()) == ["other"])
+  }
+
   @Test("A refusal and a hold keep one entry for a while, and leave its rank alone")
   func refusal() {
     var ledger = SpaceLedger()

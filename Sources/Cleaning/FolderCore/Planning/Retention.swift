@@ -112,12 +112,6 @@ package struct Retention: Sendable {
     return nil
   }
 
-  /// A walk judges a build folder without the units in it. Once it is measured with them, all of it must have expired.
-  package func reasonToKeep(wholeFolder entry: FolderEntry, _ due: Due) -> KeepReason? {
-    guard entry.isScatteredBuildFolder, due.reason == .expired else { return nil }
-    return hasExpired(lastUse(of: entry)) ? nil : reasonNotDue(entry)
-  }
-
   /// An empty file frees no space, but it frees an inode.
   package func isWorthDeletingForSpace(_ entry: FolderEntry) -> Bool { entry.diskBytes > 0 || needsInodes }
 

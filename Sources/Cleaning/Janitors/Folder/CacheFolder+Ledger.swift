@@ -1,6 +1,7 @@
 import FolderCore
 import FolderIO
 import HostSupport
+import Primitives
 import SpaceRule
 
 extension CacheFolder {
@@ -10,6 +11,7 @@ extension CacheFolder {
       bytes: countsLengths ? min(diskBytes, entry.sizeBytes) : diskBytes, inodes: entry.inodes,
       isUndeletable: isStuck(entry))
     weight.holdMilliseconds = rules.settings.holdMilliseconds(of: entry)
+    weight.buildFolder = entry.enclosingBuildFolder.map { Bytes($0) }
     return weight
   }
 }
