@@ -1,4 +1,5 @@
 import InsightCore
+import Primitives
 import SidecarCore
 import Synchronization
 
@@ -12,7 +13,16 @@ package final class AgeSurveys: Sendable {
     var validUntilMilliseconds: Int64?
   }
 
+  private struct Findings {
+    var survey = AgeSurvey()
+    /// The hashes of the keys that look overdue in a first walk.
+    var overdueKeys: Set<Int> = []
+    var workMilliseconds: Int64
+  }
+
   private static let validityShare: Int64 = 200
+  /// A checkup waits two seconds for its surveys.
+  private static let secondWalkDelayMilliseconds: Int64 = 500
 
   private let context: SidecarContext
   private let surveys = Mutex<[String: Survey]>([:])
@@ -26,7 +36,7 @@ package final class AgeSurveys: Sendable {
       if let known = surveys[cache.name], known.rules == rules, now < known.validUntilMilliseconds ?? .max {
         return known.walk
       }
-      let walk = Task(priority: .utility) { await self.walk(cache, rules, from: now) }
+      let walk = Task(priority: .utility) { await self.makeSurvey(of: cache, rules) }
       surveys[cache.name] = Survey(walk: walk, rules: rules)
       return walk
     }
@@ -35,17 +45,42 @@ package final class AgeSurveys: Sendable {
 
   func forget(_ cache: String) { surveys.withLock { $0[cache] = nil } }
 
-  private func walk(_ cache: SidecarCache, _ rules: CacheRules, from begun: Int64) async -> AgeSurvey? {
-    var survey: AgeSurvey? = AgeSurvey()
-    do throws(SidecarStoreError) {
-      let aging = try await context.aging(of: cache)
-      try await context.walk(cache, aging) { survey?.add($0, isPinned: rules.isPinned($0.key), aging) }
+  /// An entry whose hold has just ended looks overdue until the evictor has decided about it, because the hold leaves no
+  /// trace. So an entry counts as overdue only if a second walk finds it overdue again.
+  private func makeSurvey(of cache: SidecarCache, _ rules: CacheRules) async -> AgeSurvey? {
+    var survey: AgeSurvey?
+    var workMilliseconds: Int64 = 0
+    do {
+      var findings = try await walk(cache, rules, after: nil)
+      if !findings.overdueKeys.isEmpty {
+        try await context.clock.pause(Self.secondWalkDelayMilliseconds)
+        findings = try await walk(cache, rules, after: findings)
+      }
+      survey = findings.survey
+      workMilliseconds = findings.workMilliseconds
     } catch {
       survey = nil
     }
-    let now = context.clock.monotonicMilliseconds()
-    let validity = survey == nil ? 0 : (now - begun) * Self.validityShare
-    surveys.withLock { $0[cache.name]?.validUntilMilliseconds = now + validity }
+    let validUntil = context.clock.monotonicMilliseconds() + workMilliseconds * Self.validityShare
+    surveys.withLock { $0[cache.name]?.validUntilMilliseconds = validUntil }
     return survey
+  }
+
+  private func walk(_ cache: SidecarCache, _ rules: CacheRules, after first: Findings?)
+    async throws(SidecarStoreError) -> Findings
+  {
+    let begun = context.clock.monotonicMilliseconds()
+    var findings = Findings(workMilliseconds: first?.workMilliseconds ?? 0)
+    let aging = try await context.aging(of: cache)
+    try await context.walk(cache, aging) { entry in
+      guard findings.survey.add(entry, isPinned: rules.isPinned(entry.key), aging) == .overdue else { return }
+      if let first {
+        if first.overdueKeys.contains(entry.key.hashValue) { findings.survey.overdue.add(entry.record) }
+      } else {
+        findings.overdueKeys.insert(entry.key.hashValue)
+      }
+    }
+    findings.workMilliseconds += context.clock.monotonicMilliseconds() - begun
+    return findings
   }
 }

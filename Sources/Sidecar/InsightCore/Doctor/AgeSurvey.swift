@@ -16,23 +16,28 @@ package struct AgeSurvey: Hashable, Sendable {
 
   package init() {}
 
-  package mutating func add(_ entry: AgedEntry, isPinned: Bool, _ aging: Aging) {
+  package enum Timing: Sendable { case inTime, overdue }
+
+  /// The caller adds an entry to `overdue`, because one look does not prove that.
+  package mutating func add(_ entry: AgedEntry, isPinned: Bool, _ aging: Aging) -> Timing {
     let (record, key) = (entry.record, entry.key)
-    if isPinned { return pinned.add(record) }
+    if isPinned {
+      pinned.add(record)
+      return .inTime
+    }
     if aging.shorterLife(of: record, key) != nil {
       older.add(record)
       longestOlderTTLMilliseconds = max(longestOlderTTLMilliseconds, record.ttlMilliseconds)
     }
-    if entry.isHeld { return }
+    if entry.isHeld { return .inTime }
     longestIdleMilliseconds = max(longestIdleMilliseconds ?? 0, entry.idleMilliseconds)
     let life = aging.life(of: record, key, ttlMilliseconds: aging.ttlMilliseconds(of: record, key))
     // The lease of an entry that was pinned runs on, however long the entry has been unused.
-    guard entry.remainingMilliseconds <= 0 else { return }
+    guard entry.remainingMilliseconds <= 0 else { return .inTime }
     let tolerance = max(life.ttlMilliseconds / Self.toleranceShare, Self.minToleranceMilliseconds)
     // An import brings entries that have long been due, and they need a moment to go.
     let isImported = record.registeredAtMilliseconds > aging.now.wallMilliseconds - tolerance
-    if life.remainingMilliseconds < -tolerance, !isImported, aging.missingSinceMilliseconds == nil {
-      overdue.add(record)
-    }
+    guard !isImported, aging.missingSinceMilliseconds == nil else { return .inTime }
+    return life.remainingMilliseconds < -tolerance ? .overdue : .inTime
   }
 }
