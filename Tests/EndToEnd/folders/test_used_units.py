@@ -51,7 +51,7 @@ class UsedUnits(Folder):
     def test_the_ttl_at_the_first_start(self):
         self.fill(used_age=2 * DAY)
         self.watch(*PROJECTS, ttl="7d")
-        self.assertIn("2 entries (2.0 MiB) would be deleted at once", self.server.text())
+        self.assertIn("2 entries (2.0 MiB) had to be deleted at once", self.server.text())
         self.assert_only_the_used_unit_stays()
 
     def outlive_the_other_units(self):
