@@ -9,7 +9,7 @@ import unittest
 
 import aging_site
 from aging_site import DAY, LATE_DAYS
-from harness import Workspace, wait_until
+from harness import Workspace, only_in_soak, wait_until
 
 
 def seconds(timestamp):
@@ -194,6 +194,29 @@ class SizeLimit(aging_site.Site):
         self.use(["a", "b"])
         wait_until(lambda: len(self.present("ab")) == 1, "the size limit")
         self.assertNotIn("fault", self.findings("size"))
+
+
+class EndOfHolds(aging_site.Site):
+    # There, the moment between the end of a lease and the eviction is long enough to be met.
+    is_on_etcd = True
+
+    @only_in_soak
+    def test_blobs_that_referrers_have_kept_beyond_their_ttl_are_not_overdue_while_they_go(self):
+        """It needs an evictor that does not stand still."""
+        self.begin(ttl="2s", window="100ms", silence=None)
+        blobs = self.upload("blob", 100)
+        self.assertEqual(200, self.register(["result"], refs=blobs, ttl="14s"))
+
+        def is_held():
+            return (self.server.entry("c", blobs[0]) or {}).get("held")
+
+        wait_until(is_held, "the hold")
+        wait_until(lambda: not is_held(), "the end of the hold", 30, interval=0.001)
+        # The command would come too late.
+        (cache,) = self.server.call("GET", "/v1/doctor")[1]["caches"]
+        self.assertEqual(0, cache["ages"]["overdue"]["entries"])
+        wait_until(lambda: not self.present(blobs), "the deletions")
+        self.assertNotIn("fault", self.findings("aging"))
 
 
 class Outcome(aging_site.Site):
