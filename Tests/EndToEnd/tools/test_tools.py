@@ -93,7 +93,10 @@ class Cleaned:
 
     def test_by_size(self):
         preview = self.run_as_user(leasehold(), "clean", "--dry-run", "--json", self.root, *self.tool.flags)
-        size = json.loads(preview.stdout)["bytes"]
+        report = json.loads(preview.stdout)
+        size = report["bytes"]
+        if self.tool.is_kept_at_first:
+            size += sum(group["bytes"] for group in report["kept"])
         limit = size if self.tool.own_cleaner else size - self.unused_bytes * 95 // 100
         self.start(ttl="1h").start()
         self.pace = Pace(math.inf)
@@ -101,7 +104,11 @@ class Cleaned:
         self.work_until(lambda: time.monotonic() > end)
         self.tool.use("hot")
         self.command("set", f"size=high={max(1, limit)};low={max(1, limit)}")
-        self.work_until(self.is_clean)
+        if self.tool.is_kept_at_first:
+            # What is kept exceeds the limit by itself, so the limit applies to the rest alone.
+            self.work_until(lambda: "cannot be kept" in self.command("doctor", check=False))
+        else:
+            self.work_until(self.is_clean)
         self.assert_no_harm()
 
     def is_killed_or_done(self):

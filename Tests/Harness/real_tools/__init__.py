@@ -17,6 +17,8 @@ class Case:
     is_in_ci = False
     # The tool's own command, if Leasehold has to leave the unused bytes to it.
     own_cleaner = None
+    # Whether its bytes become entries only after another entry has gone.
+    is_kept_at_first = False
     # Further flags of `watch` and `clean`.
     flags = ()
 

@@ -120,6 +120,7 @@ class NpmWorkspaces(Npm):
     """Each project is a workspace. Its package lies in a member's own `node_modules`, because the top has another of that name."""
 
     is_in_ci = False
+    is_kept_at_first = True
     flags = ("--unit", "projects")
 
     def __init__(self, site):
