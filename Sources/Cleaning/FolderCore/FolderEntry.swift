@@ -154,7 +154,9 @@ package struct FolderEntry: Sendable {
 
   /// The latest use that its times show, for the order of use.
   package var lastUseByTimes: Int64 {
-    let ownUse = times.pastUse ?? max(times.accessed, times.written, arrival)
+    // A unit ranks by the same times as its build folder, which a copy or `chmod -R` does not make recent.
+    let ranksAsBuildFolder = membership?.enclosingBuildFolder != nil
+    let ownUse = times.pastUse ?? max(times.accessed, times.written, ranksAsBuildFolder ? times.unpacked : arrival)
     guard let latestUseOfUnits else { return ownUse }
     return max(ownUse, SpaceLedger.useOfBuildFolder(withUnitUsedAt: latestUseOfUnits))
   }

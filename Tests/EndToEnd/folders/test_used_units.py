@@ -48,6 +48,15 @@ class UsedUnits(Folder):
         self.run_as_user(leasehold(), "clean", self.root, *PROJECTS, "--max-size", LIMIT, "--yes")
         self.assertEqual(self.used, self.present(self.used + self.unused))
 
+    def test_changed_rights_make_no_old_build_folder_recent(self):
+        self.write(["hot/package.json", "old/pyproject.toml", "old/.mypy_cache/.gitignore"])
+        used = self.unit("hot", 1, 2 * DAY)
+        unused = self.write(["old/.mypy_cache/3.11/cache.db"], UNIT_BYTES)
+        self.run_as_user("find", self.root / "old", "-exec", "touch", "-d", "40 days ago", "{}", "+")
+        self.run_as_user("chmod", "-R", "g+w", self.root / "old")
+        self.run_as_user(leasehold(), "clean", self.root, *PROJECTS, "--max-size", LIMIT, "--yes")
+        self.assertEqual(used, self.present(used + unused))
+
     def test_the_ttl_at_the_first_start(self):
         self.fill(used_age=2 * DAY)
         self.watch(*PROJECTS, ttl="7d")
