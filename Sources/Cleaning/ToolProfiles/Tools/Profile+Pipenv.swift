@@ -1,6 +1,6 @@
 extension Profile {
   static let pipenv = Profile(
-    name: "pipenv", triedWith: "2023.12, 2026.14",
+    name: "pipenv", triedWith: "2023.12, 2026.20",
     places: ["$WORKON_HOME", "$XDG_DATA_HOME/virtualenvs", "$PIPENV_CACHE_DIR", "$XDG_CACHE_HOME/pipenv"],
     manifests: ["Pipfile"], summary: "a whole environment, unless it has sources in `src`; a download, as with pip",
     holds: .downloads,

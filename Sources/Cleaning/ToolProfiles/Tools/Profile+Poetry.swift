@@ -36,7 +36,6 @@ extension Profile {
   /// Anything else in an environment may be somebody's work, such as the editable packages in `src`.
   static let managedEnvironmentKeep = Unit.Keep.ifOtherThan([
     "pyvenv.cfg", "bin", "lib", "lib64", "include", "share", "etc", "man", ".gitignore", ".lock", "CACHEDIR.TAG",
-    ".project",
-    "pipenv-proper-names.txt",
+    ".project", ".pipenv-redirect", "pipenv-proper-names.txt",
   ])
 }
