@@ -45,7 +45,8 @@ class Buildbot(Folder):
             MASTER.format(source=self.space / "source", projects=PROJECTS, worker_port=worker_port, web_port=web_port))
         flags = re.search(r"`(--unit marker=[^`]*)`", (REPOSITORY / "docs/ci-runner.md").read_text())[1].split()
         # The disk turns over in half a minute, so `hold` is shortened in proportion.
-        self.watch(*flags, "--min-free=20%", ttl="7d", grace="2m", hold="6s")
+        # A build writes 15 MiB at once, and docs/space.md asks for a minimum of twice that.
+        self.watch(*flags, "--min-free=40%", ttl="7d", grace="2m", hold="6s")
         master = self.background("buildbot", "start", "--nodaemon", "master")
 
         def ask(path, body=None):
