@@ -94,7 +94,7 @@ class Cleaned:
     def test_by_size(self):
         preview = self.run_as_user(leasehold(), "clean", "--dry-run", "--json", self.root, *self.tool.flags)
         report = json.loads(preview.stdout)
-        size = report["bytes"]
+        size = report["bytes"] + self.tool.temporary_bytes
         if self.tool.is_kept_at_first:
             size += sum(group["bytes"] for group in report["kept"])
         limit = size if self.tool.own_cleaner else size - self.unused_bytes * 95 // 100

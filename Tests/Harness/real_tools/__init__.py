@@ -19,6 +19,8 @@ class Case:
     own_cleaner = None
     # Whether its bytes become entries only after another entry has gone.
     is_kept_at_first = False
+    # What the tool writes into the folder only while it runs.
+    temporary_bytes = 0
     # Further flags of `watch` and `clean`.
     flags = ()
 

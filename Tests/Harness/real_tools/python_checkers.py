@@ -18,6 +18,8 @@ def test_data(cache):
 class Mypy(PythonToolCase):
     profile = "mypy"
     requirement = "mypy==2.*"
+    # SQLite has an index of 32 KiB beside each of the 16 open databases.
+    temporary_bytes = 512 << 10
 
     def sources(self, project):
         return {"pyproject.toml": "", "main.py": "import json\ntext: str = json.dumps(1)\n"}
