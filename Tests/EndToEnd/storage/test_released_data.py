@@ -499,6 +499,8 @@ class JobsOfTenthRelease(JobsOfFourthRelease):
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
+    # For a start, and for the count of all entries. Four such nodes share the processors.
+    LOADING_SECONDS = 120
 
     def test_the_store_grows_to_a_second_run_of_keys_and_stays_whole(self):
         node = self.member([*CACHES, "many:ttl=7d"]).start()
@@ -508,10 +510,11 @@ class Growth(Released):
             self.assertEqual(200, node.call("POST", "/v1/caches/many/hits", keys)[0])
         for end in (node.kill, node.stop):
             end()
-            node.start(120)
+            node.start(self.LOADING_SECONDS)
             self.assertEqual(records(stored), self.keys(node, revision=stored["header"]["revision"]))
             self.assertEqual(entries, set(node.entries("ccache")))
-            wait_until(lambda: node.call("GET", "/v1/caches/many")[1]["entries"]["live"] == self.BATCH * self.BATCHES, "the count")
+            wait_until(lambda: node.call("GET", "/v1/caches/many")[1]["entries"]["live"] == self.BATCH * self.BATCHES, "the count",
+                       self.LOADING_SECONDS, interval=0.5)
         node.stop()
         self.assertTrue(b"stateLHST\5\0\0\0" in (node.data / "member/state/data.mdb").read_bytes(), "it has several runs")
 
