@@ -42,7 +42,9 @@ class PythonProjects(ServedCase):
 
     def imported(self, project):
         """The folder of the project's package."""
-        if self.install_words and not self.environments(project):
+        # After a deletion, the manual says to install. A `run` that comes first makes an empty environment.
+        is_installed = any(any(live_glob(one, f"lib/*/site-packages/{project}*")) for one in self.environments(project))
+        if self.install_words and not is_installed:
             self.call(project, *self.install_words)
         return Path(self.call(project, "run", "python", "-Ic", f"import {project}; print({project}.__path__[0])").splitlines()[-1])
 
