@@ -318,6 +318,15 @@ class MachinesContainerd(ShortDisk):
         engine.make("unused", kilobytes=10 << 10)
         fill(engine, engine.disk)
 
+    def start_containerd_of_container(self):
+        """As with Docker in Docker, its socket and its settings are on a disk that only it can see."""
+        script = """mkdir -p /run/containerd; mount -t tmpfs none /run/containerd; cd /run/containerd
+            printf 'version = 2\\nroot = "%s/root"\\ndisabled_plugins = ["io.containerd.grpc.v1.cri"]\\n' "$PWD" >own.toml
+            exec containerd --config "$PWD/own.toml"
+            """
+        inner = self.space.own(Background(self.space, "inner", [*self.engine.inside, "unshare", "--mount", "sh", "-ec", script]))
+        wait_until(lambda: "successfully booted" in inner.text(), "the other containerd", 60, log=inner.log)
+
     def test_no_image_goes_for_the_disk_of_the_data_folder_if_containerd_has_another(self):
         self.engine.shell("sh", "-c", "mkdir /run/large && mount -t tmpfs -o size=64M none /run/large")
         self.restart_with_containerd("/run/large/containerd")
@@ -333,6 +342,7 @@ class MachinesContainerd(ShortDisk):
 
     @only_in_soak
     def test_another_root_on_the_same_disk_is_found(self):
+        self.start_containerd_of_container()
         self.restart_with_containerd(self.engine.disk / "containerd")
         self.watch_for_space()
         self.wait_gone("unused")

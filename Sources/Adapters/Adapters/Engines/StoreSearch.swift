@@ -76,10 +76,19 @@ struct StoreSearch {
     guard let address = store.containerdAddress ?? usual, !address.hasSuffix(Self.addressOfDockersOwnContainerd) else {
       return ContainerdSettings(startedByDockerIn: dataFolder)
     }
-    let running = Self.argumentsOfContainerds()
+    let socket = resolvedPath(address)
+    let running = Self.containerds(forSocket: socket).compactMap(Self.arguments(of:))
     // The processes of other users may be hidden.
     let candidates = (running.isEmpty ? [[]] : running).compactMap(Self.settings(arguments:))
-    return candidates.first { resolvedPath($0.address) == resolvedPath(address) }
+    return candidates.first { resolvedPath($0.address) == socket }
+  }
+
+  /// The containerd of a container seems to have the usual address too, but has another disk at that path. It comes last.
+  private static func containerds(forSocket socket: String) -> [String] {
+    let device = mounts(of: "self")?.device(of: socket)
+    let all = processes(named: "containerd")
+    let apart = all.filter { process in mounts(of: process).map { $0.device(of: socket) != device } ?? false }
+    return all.filter { !apart.contains($0) } + apart
   }
 
   /// Nil if the file of settings exists, and cannot be read.
@@ -89,14 +98,17 @@ struct StoreSearch {
     return file.map { ContainerdSettings(arguments: arguments, file: $0) }
   }
 
-  private static func argumentsOfContainerds() -> [[String]] {
+  /// Their IDs.
+  private static func processes(named name: String) -> [String] {
     var found = glob_t()
     defer { globfree(&found) }
     guard glob("/proc/[0-9]*", 0, nil, &found) == 0 else { return [] }
-    let processes = (0..<Int(found.gl_pathc)).compactMap { found.gl_pathv[$0].map { String(cString: $0) } }
-    return processes.filter { text(of: $0 + "/comm") == "containerd\n" }.compactMap { process in
-      text(of: process + "/cmdline")?.split(separator: "\0").map(String.init)
-    }
+    let folders = (0..<Int(found.gl_pathc)).compactMap { found.gl_pathv[$0].map { String(cString: $0) } }
+    return folders.filter { text(of: $0 + "/comm") == name + "\n" }.map { String($0.trimmingPrefix("/proc/")) }
+  }
+
+  private static func arguments(of process: String) -> [String]? {
+    text(of: "/proc/\(process)/cmdline")?.split(separator: "\0").map(String.init)
   }
 
   // MARK: Files
