@@ -87,6 +87,28 @@ class WhatTheBuildHasNotMade(Projects):
         self.assertEqual(["used/.tox/py"], self.present(["used/.tox/py", "idle/.tox"]))
 
 
+class UnderALimit(Projects):
+    def setUp(self):
+        super().setUp()
+        self.put({"app/package.json": "{}", "app/node_modules/.package-lock.json": "{}"})
+        self.shell("cd app; git init -q; git add -f node_modules")
+
+    def findings_after_a_rescan(self):
+        """The first scan measures more than the later ones, because it makes the preview."""
+        self.watch("--unit", "projects", "--max-size", "2MB", "--set", "adopt-every=1s", ttl="7d")
+        self.put({"later/package.json": "{}", "later/node_modules/.package-lock.json": "{}"})
+        self.wait_for_finding("folder", "1 known at the last rescan")
+        return self.findings("folder")
+
+    def test_a_kept_build_folder_that_exceeds_the_limit_remains_a_fault(self):
+        self.write(["app/node_modules/large/index.js"], size=8 << 20)
+        self.assertRegex(self.findings_after_a_rescan(), "the size limit of 2MB cannot be kept.*app/node_modules stays")
+
+    def test_sources_do_not_count(self):
+        self.write(["app/src/film.mp4", "notes/film.mp4"], size=8 << 20)
+        self.assertNotIn("fault", self.findings_after_a_rescan())
+
+
 class WhatRuns(Projects):
     def setUp(self):
         super().setUp()

@@ -357,8 +357,7 @@ final class FolderScan {
     return facts.entry.times.written >= lastScan
   }
 
-  /// The size of a folder that stays matters for a preview, among the entries of a store, and under a limit. The sources of
-  /// projects are not a part of what a limit is for.
+  /// The size of a folder that stays matters for a preview, among the entries of a store, and under a limit.
   private func leave(_ entry: FolderEntry, _ protection: Protection, _ policy: CachePolicy) {
     monitor.noteReferences(ofProtected: entry)
     if KeepReason.protected(protection).explanation.mark == .fault { result.unreadable += 1 }
@@ -370,7 +369,7 @@ final class FolderScan {
     }
     let hasLimit = policy.ownSize != nil || policy.freeSpace != nil
     let isInStore = entry.tool == nil && folder.rules.settings.judgement?.isOfStore == true
-    let needsSize = forecast != nil || isInStore || hasLimit && folder.rules.settings.unit != .projects
+    let needsSize = forecast != nil || isInStore || hasLimit
     if needsSize, entry.isUnmeasuredFolder {
       measured = (entry, folder.root.measuringWalk(entry.path))
     } else {
