@@ -33,6 +33,8 @@ package struct FileTimes: Hashable, Sendable {
   package var changed: Int64
   /// Whether the access time is later than the last change of the file and its attributes, be it by a nanosecond.
   package var isReadSinceChange: Bool
+  /// In a directory, the latest `lastRead` of its files, or 0. A file that was written after it has a later access time.
+  var lastReadInside: Int64 = 0
   /// When the file got a date from an archive, which says nothing about its use here; otherwise 0.
   package var unpacked: Int64 = 0
   /// Reading this file leaves no trace, whatever the mount's options say.
@@ -55,10 +57,17 @@ package struct FileTimes: Hashable, Sendable {
   /// Whether this time is later than the last write.
   package func shows(_ touch: Touch) -> Bool { touch == .access ? isReadSinceChange : changed > modified }
 
+  /// The latest access time that a read has set, and no write or change has followed; nil if there is none.
+  package var lastRead: Int64? {
+    if isReadSinceChange { return accessed }
+    return lastReadInside == 0 ? nil : lastReadInside
+  }
+
   /// The latest moment at which the file may have been read or written; nil if reads leave no trace.
   package func lastUse(_ recording: Recording) -> Int64? {
     guard recording != .never, !hidesReads else { return nil }
-    return max(written, accessed + (recording == .daily && isReadSinceChange ? Self.dayMilliseconds : 0))
+    guard recording == .daily, let lastRead else { return max(written, accessed) }
+    return max(written, accessed, lastRead + Self.dayMilliseconds)
   }
 
   /// Sets `pastUse` to the latest time that the clock has reached.

@@ -196,6 +196,7 @@ package struct FolderEntry: Sendable {
       own.touched[touch] = part.path(touchedBy: touch)
     }
     times.pastUse = times.pastUse(with: part.times)
+    times.lastReadInside = max(times.lastRead ?? 0, part.times.lastRead ?? 0)
     if part.times.accessed > times.accessed { times.isReadSinceChange = part.times.isReadSinceChange }
     times.modified = max(times.modified, part.times.written)
     times.accessed = max(times.accessed, part.times.accessed)

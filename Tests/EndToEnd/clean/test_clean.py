@@ -8,6 +8,7 @@ import pty
 import re
 import signal
 import subprocess
+import time
 import unittest
 from pathlib import Path
 
@@ -42,6 +43,19 @@ class ByTimes(Once):
         mode = self.root.stat().st_mode
         self.clean("--unit", "depth=1", "--max-size", "1", "--yes")
         self.assertEqual(([], mode), (list(self.root.iterdir()), self.root.stat().st_mode))
+
+    def test_a_later_write_in_a_directory_does_not_end_the_day_in_which_reads_leave_no_trace(self):
+        self.mount("relatime")
+        self.write(["used/index", "unused/index"])
+        index = self.root / "used/index"
+        wait_until(lambda: index.read_bytes() and index.stat().st_atime_ns > index.stat().st_ctime_ns, "a trace of the read")
+        # The kernel dates files by a clock that may be some milliseconds behind.
+        wait_until(lambda: time.time() > index.stat().st_atime + 0.1, "a later time")
+        self.write(["used/output", "unused/output"])
+        end = time.time() + 1.5
+        wait_until(lambda: time.time() > end, "the end of the TTL")
+        self.clean("--unit", "depth=1", "--ttl", "1s", "--yes")
+        self.assertEqual(["used"], os.listdir(self.root))
 
     def test_it_previews_asks_and_leaves_nothing_of_its_own(self):
         old, new = self.write(names("old/deep/", 20), age=10 * DAY), self.write(names("new/", 30), age=6 * DAY)

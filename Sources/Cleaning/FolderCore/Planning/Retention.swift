@@ -137,9 +137,8 @@ package struct Retention: Sendable {
 
   /// `relatime` records no further read for a day after the one that it has recorded.
   func mayHideRecentRead(of entry: FolderEntry) -> Bool {
-    guard entry.times.pastUse == nil else { return false }
-    let isWithinDay = entry.times.accessed > sparedAfterMilliseconds - FileTimes.dayMilliseconds
-    return recording == .daily && entry.times.isReadSinceChange && isWithinDay
+    guard recording == .daily, entry.times.pastUse == nil, let lastRead = entry.times.lastRead else { return false }
+    return lastRead > sparedAfterMilliseconds - FileTimes.dayMilliseconds
   }
 
   /// Why an entry is not due. Mostly it was used, but old times may also lack the weight of evidence.

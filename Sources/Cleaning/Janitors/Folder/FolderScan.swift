@@ -448,7 +448,7 @@ final class FolderScan {
   /// Under `relatime`, a read within a day of the last recorded one leaves no trace. If that day reaches into the downtime, the
   /// entry counts as used at its end.
   private func idleIfReadUnseen(_ facts: EntryFacts) -> Int64? {
-    guard let downSince, !facts.ignoresTimes, facts.entry.times.isReadSinceChange,
+    guard let downSince, !facts.ignoresTimes, facts.entry.times.lastRead != nil,
       let latest = facts.entry.times.lastUse(folder.root.mount.recording), latest > downSince
     else { return nil }
     let isAccessTimeWrong = facts.sweptTimes.contains(.access) || facts.entry.times.pastUse != nil
