@@ -450,6 +450,8 @@ class Members(InFleet):
     @fault("corrupt-member", "m3 has raised the alarm CORRUPT → replace that member", beside=["silent-store", "absent-subscriber"])
     def test_a_member_is_damaged(self):
         self.begin()
+        # After the alarm, the server could not subscribe, and that would be another fault.
+        self.expect_finding(MEMBERS, "well", "is connected")
         member = json.loads(self.fleet.curl("m3", "POST", "/v3/maintenance/status", "{}", port=0)[1])["header"]["member_id"]
         alarm = json.dumps({"action": "ACTIVATE", "memberID": member, "alarm": "CORRUPT"})
         self.assertEqual(200, self.fleet.curl("m3", "POST", "/v3/maintenance/alarm", alarm, port=0)[0])
