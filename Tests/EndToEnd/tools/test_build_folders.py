@@ -5,7 +5,7 @@ import os
 import shutil
 import unittest
 
-from folder_site import DAY, ORDINARY, as_user
+from folder_site import DAY, ORDINARY, as_user, needs_root
 from harness import leasehold, wait_until
 from silent_server import end_silence, with_silent_mount
 from test_clean import Once
@@ -90,6 +90,9 @@ class WhatTheBuildHasNotMade(Projects):
 class UnderALimit(Projects):
     def setUp(self):
         super().setUp()
+        self.make_tracked_packages()
+
+    def make_tracked_packages(self):
         self.put({"app/package.json": "{}", "app/node_modules/.package-lock.json": "{}"})
         self.shell("cd app; git init -q; git add -f node_modules")
 
@@ -103,6 +106,20 @@ class UnderALimit(Projects):
     def test_a_kept_build_folder_that_exceeds_the_limit_remains_a_fault(self):
         self.write(["app/node_modules/large/index.js"], size=8 << 20)
         self.assertRegex(self.findings_after_a_rescan(), "the size limit of 2MB cannot be kept.*app/node_modules stays")
+
+    @needs_root
+    def test_a_kept_build_folder_is_not_blamed_for_a_disk_that_other_files_fill(self):
+        self.mount("size=40m", at=self.space / "disk")
+        self.root = self.folder(self.space / "disk/c")
+        self.make_tracked_packages()
+        self.write(["app/node_modules/large/index.js"], size=8 << 20)
+        self.put({"idle/package.json": "{}", "idle/node_modules/.package-lock.json": "{}"})
+        self.write(["idle/node_modules/large/index.js"], size=11 << 20)
+        self.write(["other"], size=20 << 20, root=self.root.parent)
+        self.watch("--unit", "projects", "--min-free", "30MB", ttl="7d", grace="10m")
+        self.wait_gone(["idle/node_modules"])
+        self.wait_for_finding("folder", "fault", "is not kept", "other files")
+        self.assertNotIn("cannot be kept", self.findings("folder"))
 
     def test_sources_do_not_count(self):
         self.write(["app/src/film.mp4", "notes/film.mp4"], size=8 << 20)

@@ -90,8 +90,9 @@ struct KeptNotices {
       return "size limit of \(ByteSizeText.shortText(bytes: marks.highBytes))"
     }
     guard keptBytes >= ReportText.trifleBytes, let floor = policy.freeSpace, let disk else { return nil }
-    let isOutOfReach = disk.freeBytes + link.usedBytes < floor.bytes(ofDisk: disk.totalBytes)
-    return isOutOfReach ? "minimum free space of \(floor.shortText)" : nil
+    // If more is missing than is kept, other files are the cause too, and the account of the disk names all holders.
+    let missingBytes = floor.bytes(ofDisk: disk.totalBytes) - disk.freeBytes - link.usedBytes
+    return (1...keptBytes).contains(missingBytes) ? "minimum free space of \(floor.shortText)" : nil
   }
 
   private func wayOut(of group: KeptGroups.Group) -> String {
