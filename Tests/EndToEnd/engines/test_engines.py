@@ -48,7 +48,8 @@ class ByAge(EngineSite):
             self.command("set", f"ttl={TTL}s", "--yes")
             self.outlive(staying, lambda: engine.names() == staying and engine.volumes() <= volumes and not self.leftovers())
             self.assertLessEqual({"cache-used", "database"}, engine.original_volumes())
-            self.assertIn("by the engine", self.command("why", "used:latest"))
+            # A scan that meets one of the short containers reports a use too, and may be the last to do so.
+            self.wait(lambda: "by the engine" in self.command("why", "used:latest"), "a use that the engine has reported")
             self.assertIn("child:latest", self.command("ls"))
         self.assertEqual(1, len(engine.get("/containers/json?all=1")))
         self.assertRegex(self.command("why", "stopped"), "(?s)stopped(-too)?:latest.*the stopped container")
