@@ -163,6 +163,9 @@ package struct SweepFilter: Sendable {
   /// A file that is written during a round was not in the listing, so its next touch is not the sweep's.
   package mutating func written(_ path: Bytes) { round?.seen[Self.hash(path)] = .max }
 
+  /// Drops the held touches of an entry that is gone. As a late use, they would register the entry again.
+  package mutating func removed(_ entry: Bytes) { round?.heldKinds[entry] = nil }
+
   /// - Parameter isInOrder: whether these entries are in the order of a walk. Asked only if there are few folders.
   package mutating func touched(
     _ touch: Touch, _ all: Extent, at now: Int64, uses: inout [Bytes], isInOrder: ([Bytes]) -> Bool

@@ -316,6 +316,7 @@ package final class UseTracker {
       filter.touched(touch, extent, at: event.atMilliseconds, uses: &uses, isInOrder: isInOrder)
     } else if !isOwn {
       filter.written(Bytes(path))
+      if leaves, role.membership == nil { filter.removed(Bytes(entry)) }
       changes[Bytes(entry), default: []].formUnion([
         leaves && folder.role.membership == nil ? .removed : .written, role.membership == nil ? [] : .compound,
       ])

@@ -94,6 +94,25 @@ class HealingWatch(Healing, Folder):
     def begin(self, **settings):
         self.watch(**settings)
 
+    def test_a_file_that_is_read_and_then_renamed_or_deleted_leaves_no_entry(self):
+        """After a listing of the root, a read may be a backup's. It counts as a use only when the next listing begins."""
+        keys = self.write(["renamed", "deleted"])
+        self.watch(ttl="1h")
+        self.wait_known(keys)
+        os.listdir(self.root)
+        for key in keys:
+            self.read(key)
+        os.rename(self.root / "renamed", self.root / "final")
+        os.remove(self.root / "deleted")
+        self.wait_known(["final"])
+        os.listdir(self.root)
+        # The janitor reports in order, so it has reported the reads when the second of these files is known.
+        for key in ("first", "second"):
+            self.write([key])
+            self.wait(lambda: self.entry(key), f"the adoption of {key}")
+        self.assertEqual({"final", "first", "second"}, self.known())
+        self.assertNotIn("✗", self.command("doctor"))
+
 
 class HealingJanitor(Healing, Folder):
     def begin(self, **settings):
