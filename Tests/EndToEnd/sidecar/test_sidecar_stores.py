@@ -132,8 +132,10 @@ class Consumer:
     def keys(self):
         return {key for key, _ in self.told}
 
-    def wait_for(self, keys, seconds=90):
+    def wait_for(self, keys, seconds=90, reconnects_to=None):
         def told():
+            if reconnects_to and self.lines.is_closed:
+                self.subscribe(reconnects_to)
             self.take()
             return keys <= self.keys()
 
@@ -412,7 +414,8 @@ class OnStore:
         keys = [f"{self.prefix}/{kind}{number:05}/".ljust(600, "x") for number in range(count)]
         for start in range(0, count, 1_000):
             wait_until(lambda: self.users.try_hit(self.sidecar, *keys[start:start + 1_000]), "the registration", 90)
-        self.consumer.wait_for(set(keys), 300)
+        # The sidecar closes its connections if this load keeps the store from answering for some seconds.
+        self.consumer.wait_for(set(keys), 300, reconnects_to=self.sidecar)
         return set(keys)
 
     def anonymous_bytes(self):
