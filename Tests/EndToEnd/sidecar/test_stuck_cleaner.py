@@ -70,9 +70,9 @@ class WithoutCompaction(aging_site.Site):
     @only_in_soak
     def test_old_versions_do_not_stop_the_node(self):
         self.begin(SMALL_QUOTA, ttl="1s", silence=None)
-        # The janitor needs a file as proof that it has the right folder.
-        self.upload("file", 1)
         for first in range(0, 80_000, 2_000):
+            # The janitor needs a file as proof that it has the right folder, and a proof lasts a minute.
+            (self.root / digests(first, 1)[0]).write_text("proof")
             # A slow machine must not fill the quota with live entries.
             wait_until(lambda: sum(self.server.totals("c").values()) <= 8_000, "the end of earlier entries")
             wait_until(lambda: self.register(digests(first, 2_000)) == 200, "the registration", 2)
