@@ -12,6 +12,8 @@ struct Faults {
   var counts: [String: Int] = [:]
   /// Members whose removal was requested. Their processes end when the cluster has agreed.
   var leaving: Set<NodeID> = []
+  /// Members that were stopped after their removal. A member that lags may still list them.
+  var removed: Set<NodeID> = []
   var disks = LostDisks()
 }
 
@@ -128,7 +130,8 @@ extension World {
   func settleMembers() throws {
     try removeEndedMembers()
     for known in members.values.compactMap({ $0.life?.machine.cluster }) {
-      for member in known.members where members[member.id] == nil && !known.removedMembers.contains(member.id) {
+      let gone = faults.removed.union(known.removedMembers)
+      for member in known.members where members[member.id] == nil && !gone.contains(member.id) {
         members[member.id] = SimulatedMember(id: member.id, clusterID: genesis.id)
         try start(member.id, genesis: nil)
       }
@@ -137,6 +140,7 @@ extension World {
     for id in newest?.cluster.removedMembers ?? [] where members[id] != nil {
       crash(id, losingPower: false)
       members[id] = nil
+      faults.removed.insert(id)
     }
   }
 
