@@ -321,8 +321,9 @@ package actor SubscriberService {
       var readings = try await journal.items(from: from, limit: limit).map {
         JournalReading(sequence: $0.sequence, item: $0.item, isDue: false)
       }
-      try await check(&readings, scope)
       try await journal.markDeletingCancels(in: &readings, scope)
+      // Last, because a hit during a later read of the store would not keep its eviction from being delivered.
+      try await check(&readings, scope)
       process(.read(readings))
     } catch {
       failures.note("the journal cannot be read", metadata: ["subscriber": "\(name)", "error": "\(error)"])
