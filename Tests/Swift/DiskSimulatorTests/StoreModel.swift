@@ -132,6 +132,12 @@ final class StoreModel {
     ([key] + world.cluster.referrers(of: key, in: store.cache)).contains(where: janitor.rules.isPinned)
   }
 
+  /// A blob can go only after its referrers in this store.
+  private func hasUndeletableReferrer(_ key: Bytes) -> Bool {
+    let referrers = world.cluster.referrers(of: key, in: store.cache).compactMap { store.blobs[$0] }
+    return referrers.contains { store.isUndeletable($0, at: world.now) }
+  }
+
   /// The last uses of what could go. A blob that was once needed may count as used then.
   func deletableUses(pastLock: Bool = false) -> [Bytes: Int64] {
     guard !waitsForReferences else { return [:] }
@@ -140,6 +146,7 @@ final class StoreModel {
       let mayBeUnlisted = isLogged && world.now - blob.writtenAt < reactionMilliseconds
       guard store.lockedAt == nil || pastLock && store.isOlderThanLock(blob) else { continue }
       guard !store.isUndeletable(blob, at: world.now), !mayBeUnlisted, !isPinned(key) else { continue }
+      guard !hasUndeletableReferrer(key) else { continue }
       uses[key] = max(use(of: key, blob), blob.usedAt, blob.neededAt)
     }
     return uses
