@@ -105,6 +105,7 @@ final class DiskOracle {
     let janitor = deletion.janitor
     let name = deletion.name
     expect(.pinsAndReferences, !janitor.rules.isPinned(deletion.key), "\(name) is pinned")
+    model(of: janitor).noteDeletion(of: deletion.key)
     switch deletion.cause {
     case .reference: break
     case .time:

@@ -37,6 +37,8 @@ final class StoreModel {
   /// The blobs that a pinned entry has referred to under `rulesOfPins`, with the steps of shortage since then.
   private var formerlyPinned: [Bytes: Int] = [:]
   private var rulesOfPins: CacheRules?
+  /// A key that is deleted and written again between two moments is in both.
+  private var deletedAt: [Bytes: Int64] = [:]
 
   init(_ janitor: SimulatedJanitor) { self.janitor = janitor }
 
@@ -59,6 +61,8 @@ final class StoreModel {
     moments.append(moment)
     if moments.count > Self.slowestPlanSteps { moments.removeFirst() }
   }
+
+  func noteDeletion(of key: Bytes) { deletedAt[key] = world.now }
 
   private func followPins() {
     if rulesOfPins != janitor.rules { formerlyPinned = [:] }
@@ -110,7 +114,8 @@ final class StoreModel {
   /// What the janitor must have seen by now.
   var leastListedBytes: Int64 {
     let listings = listingMoments
-    return store.blobs.reduce(0) { sum, entry in
+    let listed = store.blobs.filter { deletedAt[$0.key] ?? .min < listings.first?.time ?? .max }
+    return listed.reduce(0) { sum, entry in
       sum + listings.reduce(entry.value.bytes) { min($0, $1.blobs[entry.key]?.bytes ?? 0) }
     }
   }
