@@ -8,6 +8,8 @@ import Testing
   private static let defaultSeeds: UInt64 = 60
   /// In these, the entries of a locked folder must not use up the `emit-rate` while its neighbour could make room.
   private static let seedsWithLockAndRate: [UInt64] = [115, 162]
+  /// In this one, the note about one limit ends in the moment in which that about another begins.
+  private static let seedWithChangeOfNotes: UInt64 = 1_190
   private static let stepsPerSeed = 400
 
   @Test(
@@ -50,7 +52,8 @@ import Testing
     let only = environment["SIMULATOR_SEED"].flatMap(UInt64.init)
     let count = environment["SIMULATOR_SEEDS"].flatMap(UInt64.init) ?? ShortForm.choose(2, otherwise: Self.defaultSeeds)
     var all: [DiskOracle.Counts] = []
-    for seed in only.map({ [$0] }) ?? Array(1...count) + Self.seedsWithLockAndRate {
+    let seeds: [UInt64] = Array(1...count) + Self.seedsWithLockAndRate + [Self.seedWithChangeOfNotes]
+    for seed in only.map({ [$0] }) ?? seeds {
       let world = try DiskWorld(seed: seed)
       for step in 0..<Self.stepsPerSeed {
         world.step()

@@ -48,8 +48,8 @@ package struct LimitWatch: Sendable {
   package init() {}
 
   package var isExceeded: Bool { !excesses.isEmpty }
-  /// The marks of `notices`.
-  package var marks: [String] { Limit.allCases.compactMap { excesses[$0]?.mark } }
+  /// The mark of each limit's notice; nil for a limit without one.
+  package var marks: [String?] { Limit.allCases.map { excesses[$0]?.mark } }
 
   package mutating func take(_ measurement: Measurement, under policy: CachePolicy, at now: Int64) {
     disk = measurement.disk
