@@ -226,7 +226,9 @@ final class DiskOracle {
     let others = model.deletableUses().filter { entry in moments.allSatisfy { $0.deletable.contains(entry.key) } }
     // These uses come with the store's answer about a batch, when the order within the plan is fixed.
     let learnsUsesLate = model.isLogged || model.hasReferences
-    guard model.isPaced, learnsUsesLate else {
+    // A plan that takes everything also takes an entry that is used meanwhile, at its former place.
+    let isUsedSincePlan = moments.contains { $0.blobs[deletion.key] != nil && $0.time < use }
+    guard model.isPaced, learnsUsesLate || isUsedSincePlan else {
       return expectNothingOlder(than: deletion, use: use, among: Array(others.values))
     }
     for (key, olderUse) in others where olderUse < use - Self.toleranceMilliseconds {
@@ -385,7 +387,9 @@ final class DiskOracle {
     let earlier = earlierHolders[janitor.store.root, default: []]
     earlierHolders[janitor.store.root] = earlier.suffix(2) + [sizes]
     guard earlier == [sizes, sizes, sizes] else { return }
-    guard holders[0].bytes > 2 * holders[1].bytes else { return }
+    // The account may show a file that has come and gone within this step.
+    let hasDeleted = deleted.contains { $0.deletion.janitor.store.disk === janitor.store.disk }
+    guard !hasDeleted, holders[0].bytes > 2 * holders[1].bytes else { return }
     let first = fault.text.split(separator: "held by ").last?.prefix { $0 != ";" } ?? ""
     expect(
       .limitOrFault, first.contains(holders[0].what), "\(holders[0].what) hold most, but doctor says: \(fault.text)")
