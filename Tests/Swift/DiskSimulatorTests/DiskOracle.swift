@@ -226,7 +226,7 @@ final class DiskOracle {
     let others = model.deletableUses().filter { entry in moments.allSatisfy { $0.deletable.contains(entry.key) } }
     // These uses come with the store's answer about a batch, when the order within the plan is fixed.
     let learnsUsesLate = model.isLogged || model.hasReferences
-    // A plan that takes everything also takes an entry that is used meanwhile, at its former place.
+    // A slow plan may still take an entry that was used meanwhile. Older entries must then go before that plan ends.
     let isUsedSincePlan = moments.contains { $0.blobs[deletion.key] != nil && $0.time < use }
     guard model.isPaced, learnsUsesLate || isUsedSincePlan else {
       return expectNothingOlder(than: deletion, use: use, among: Array(others.values))

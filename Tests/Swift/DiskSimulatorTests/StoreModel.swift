@@ -37,7 +37,7 @@ final class StoreModel {
   /// The blobs that a pinned entry has referred to under `rulesOfPins`, with the steps of shortage since then.
   private var formerlyPinned: [Bytes: Int] = [:]
   private var rulesOfPins: CacheRules?
-  /// A key that is deleted and written again between two moments is in both.
+  /// When each key was last deleted. The moments miss a deletion if the key is written again before the next one.
   private var deletedAt: [Bytes: Int64] = [:]
 
   init(_ janitor: SimulatedJanitor) { self.janitor = janitor }

@@ -322,7 +322,7 @@ package actor SubscriberService {
         JournalReading(sequence: $0.sequence, item: $0.item, isDue: false)
       }
       try await journal.markDeletingCancels(in: &readings, scope)
-      // Last, because a hit during a later read of the store would not keep its eviction from being delivered.
+      // The check must be the last read of the store, because it cannot see a hit that comes after it.
       try await check(&readings, scope)
       process(.read(readings))
     } catch {
