@@ -44,6 +44,8 @@ class RemoteCache(grpc.GenericRpcHandler):
         self.outcomes = {}                      # what the execution of an action gives, by its hash
         self.breaks_off = set()                 # hashes of actions whose call `Execute` ends before the result
         self.may_read = threading.Event()       # set it to let `/any/Slow` read its request
+        self.may_send = threading.Event()       # clear it to hold up downloads
+        self.may_send.set()
         self.cancelled = threading.Event()      # set when a client has left `/any/Wait`
         self.taken = 0                          # bytes that `/any/Slow` has read
         self.server = grpc.server(futures.ThreadPoolExecutor(16), options=OPTIONS)
@@ -81,6 +83,7 @@ class RemoteCache(grpc.GenericRpcHandler):
 
     def stop(self):
         self.may_read.set()
+        self.may_send.set()
         self.server.stop(0).wait()
 
     def _find(self, request, context):
@@ -139,6 +142,7 @@ class RemoteCache(grpc.GenericRpcHandler):
     def _read(self, request, context):
         self.reads.append(request.resource_name)
         self.read_headers[request.resource_name] = [tuple(header) for header in context.invocation_metadata()]
+        self.may_send.wait()
         data = self.blobs.get(request.resource_name.split("/")[-2])
         if data is None:
             context.abort(grpc.StatusCode.NOT_FOUND, "no such blob")

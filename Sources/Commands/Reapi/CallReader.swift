@@ -35,7 +35,7 @@ final class CallReader: Sendable {
 
   private static let maxInboxBytes = 64 << 20
   private static let maxListings = 100_000
-  /// For the last reports before the process ends.
+  /// Before the process ends: for reading the last listings, and again for the last reports.
   private static let finishMilliseconds: Int64 = 5_000
 
   private let reporter: UseReporter
@@ -46,6 +46,8 @@ final class CallReader: Sendable {
   private let knowledge = Mutex(Knowledge())
   private let callsCame = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
   private let listingsCame = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+  /// Has no elements. It ends when `finish` has been called and all calls and listings have been read.
+  private let reading = AsyncStream<Void>.makeStream()
 
   init(reporter: UseReporter, server: RemoteCacheServer, resultsAreBlobs: Bool, logger: Logger) {
     self.reporter = reporter
@@ -69,15 +71,32 @@ final class CallReader: Sendable {
   /// Runs until the task is cancelled.
   func run() async {
     await withDiscardingTaskGroup { group in
-      group.addTask { for await _ in self.callsCame.stream { self.readCalls() } }
-      group.addTask { for await _ in self.listingsCame.stream { await self.readListings() } }
+      group.addTask {
+        for await _ in self.callsCame.stream { self.readCalls() }
+        self.listingsCame.continuation.finish()
+      }
+      group.addTask {
+        for await _ in self.listingsCame.stream { await self.readListings() }
+        self.reading.continuation.finish()
+      }
       group.addTask { await self.reporter.run() }
     }
   }
 
   /// Reports what is left, if the sidecar answers soon. `run` must still be running.
   func finish() async {
-    readCalls()
+    callsCame.continuation.finish()
+    let isAllRead = await within(.milliseconds(Self.finishMilliseconds)) {
+      for await _ in self.reading.stream {}
+      return true
+    }
+    if isAllRead == nil {
+      logger.warning(
+        """
+        the gRPC cache has not sent all directories among the outputs before the stop: the files in them are kept only \
+        if they are used again
+        """)
+    }
     await reporter.finish(withinMilliseconds: Self.finishMilliseconds)
   }
 

@@ -1,6 +1,7 @@
 """`leasehold reapi` between gRPC clients and a gRPC cache: everything passes unchanged, and what is in use is reported."""
 
 import re
+import socket
 import threading
 import unittest
 import urllib.request
@@ -25,6 +26,10 @@ class Relay(Background):
     def metric(self, name):
         with urllib.request.urlopen(f"http://127.0.0.1:{self.port}/metrics", timeout=100) as answer:
             return parse_metrics(answer.read().decode())[f"leasehold_reapi_{name}"]
+
+    def listens(self):
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", self.port)) == 0
 
     def most_memory(self):
         """The largest memory so far, in bytes."""
@@ -268,6 +273,23 @@ class RemoteCaches(unittest.TestCase):
         self.assertEqual(relay.process.wait(60), 0, relay.text())
         for blob in blobs:
             self.assertIsNotNone(self.node.entry("bazel", f"cas/{digest(blob).hash}"), relay.text())
+
+    def test_a_stop_waits_for_a_directory_that_is_being_read(self):
+        server = self.space.own(RemoteCache())
+        relay = Relay(self.space, "reapi-reading", f"grpc://127.0.0.1:{server.port}", self.node.api_path)
+        name, result, _, inner = self.action("read at the stop")
+        server.blobs.update(self.server.blobs)
+        server.may_send.clear()
+        client = CacheClient(f"127.0.0.1:{relay.port}")
+        client.update(name, result)
+        client.stop()
+        wait_until(lambda: server.reads, "the request for the directory", log=relay.log)
+        self.reported(f"ac/{name.hash}")
+        relay.process.terminate()
+        wait_until(lambda: not relay.listens(), "the end of the listener", log=relay.log)
+        server.may_send.set()
+        self.assertEqual(relay.process.wait(60), 0, relay.text())
+        self.assertIsNotNone(self.node.entry("bazel", f"cas/{inner[0]}"), relay.text())
 
     def test_wrong_settings_are_explained(self):
         for flags, words in [
