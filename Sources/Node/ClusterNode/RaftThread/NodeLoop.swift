@@ -154,7 +154,9 @@ final class NodeLoop {
       log.noteBase(base)
       core.take(.stored(index: base.index, logBytes: logBytes), at: now)
     case .engineBlocked: break
-    case .burstEnded: FreedMemory.giveBack()
+    case .burstEnded:
+      FreedMemory.giveBack()
+      FreedMemory.giveBackOfTasks()
     case .quotaExceeded: core.take(.quotaExceeded, at: now)
     case .inquiry(let answer): answer(outlook)
     case .survey(let answer): answer(MemberProgress.ofOthers(core.raft, at: now))

@@ -1,5 +1,4 @@
 import DequeModule
-import FreedMemory
 import LogStorage
 import Logging
 import NodeCore
@@ -181,9 +180,7 @@ final class EngineWriter: Sendable {
     let mayFindMore = load.uncommittedBytes >= Self.largeCommitBytes || engine.releaseMemory()
     progress.releaseStart = mayFindMore ? MonotonicTime.now.advanced(byMilliseconds: Self.releaseMilliseconds) : nil
     let wasInBurst = exchange(&progress.isInBurst, with: mayFindMore)
-    guard wasInBurst, !mayFindMore else { return }
-    FreedMemory.giveBackOfTasks()
-    inbox.post(.burstEnded)
+    if wasInBurst, !mayFindMore { inbox.post(.burstEnded) }
   }
 
   private func takeCut() -> Cut {
