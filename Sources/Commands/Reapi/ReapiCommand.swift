@@ -72,8 +72,8 @@ struct ReapiCommand: AsyncParsableCommand {
         throw error
       }
       await reporter.finish()
+      // Its end is not awaited: a listing that the gRPC cache does not send would hold it up for a minute.
       reporting.cancel()
-      await reporting.value
     }
   }
 

@@ -274,10 +274,11 @@ class RemoteCaches(unittest.TestCase):
         for blob in blobs:
             self.assertIsNotNone(self.node.entry("bazel", f"cas/{digest(blob).hash}"), relay.text())
 
-    def test_a_stop_waits_for_a_directory_that_is_being_read(self):
+    def stopped_while_reading(self, action):
+        """Stops a relay whose server holds back the action's directory. Returns both, and a file in that directory."""
         server = self.space.own(RemoteCache())
-        relay = Relay(self.space, "reapi-reading", f"grpc://127.0.0.1:{server.port}", self.node.api_path)
-        name, result, _, inner = self.action("read at the stop")
+        relay = Relay(self.space, f"reapi-{action}", f"grpc://127.0.0.1:{server.port}", self.node.api_path)
+        name, result, _, inner = self.action(action)
         server.blobs.update(self.server.blobs)
         server.may_send.clear()
         client = CacheClient(f"127.0.0.1:{relay.port}")
@@ -287,9 +288,19 @@ class RemoteCaches(unittest.TestCase):
         self.reported(f"ac/{name.hash}")
         relay.process.terminate()
         wait_until(lambda: not relay.listens(), "the end of the listener", log=relay.log)
+        return relay, server, f"cas/{inner[0]}"
+
+    def test_a_stop_waits_for_a_directory_that_is_being_read(self):
+        relay, server, file = self.stopped_while_reading("slow")
         server.may_send.set()
         self.assertEqual(relay.process.wait(60), 0, relay.text())
-        self.assertIsNotNone(self.node.entry("bazel", f"cas/{inner[0]}"), relay.text())
+        self.assertIsNotNone(self.node.entry("bazel", file), relay.text())
+
+    def test_a_stop_does_not_wait_for_the_timeout_of_a_directory(self):
+        """That timeout is a minute."""
+        relay, _, _ = self.stopped_while_reading("hanging")
+        self.assertEqual(relay.process.wait(40), 0, relay.text())
+        self.assertIn("has not sent all directories", relay.text())
 
     def test_wrong_settings_are_explained(self):
         for flags, words in [
