@@ -36,6 +36,16 @@ import Testing
     #expect(arrived == others)
   }
 
+  @Test("A request says of each file either that it is gone or that it was written, whichever came last")
+  func lastChange() {
+    var queue = ReportQueue()
+    let lasting = [JanitorNews("temporary", .removed), JanitorNews("other", .written), JanitorNews("again", .written)]
+    queue.news = [JanitorNews("temporary", .written), JanitorNews("again", .removed), JanitorNews("temporary", .opened)]
+    queue.news += lasting + [JanitorNews("again", .opened)]
+    queue.seal(in: "/c")
+    #expect(queue.nextRequest == .report(lasting + [JanitorNews("again", .opened)]))
+  }
+
   @Test("Repeated uses do not pile up behind a request that gets no answer")
   func backlog() {
     var queue = ReportQueue()
