@@ -39,11 +39,12 @@ import Testing
   @Test("A request says of each file either that it is gone or that it was written, whichever came last")
   func lastChange() {
     var queue = ReportQueue()
-    let lasting = [JanitorNews("temporary", .removed), JanitorNews("other", .written), JanitorNews("again", .written)]
-    queue.news = [JanitorNews("temporary", .written), JanitorNews("again", .removed), JanitorNews("temporary", .opened)]
-    queue.news += lasting + [JanitorNews("again", .opened)]
+    let outdated = [JanitorNews("tmp", .written), JanitorNews("again", .removed), JanitorNews("tmp", .opened)]
+    let changes = [JanitorNews("tmp", .removed), JanitorNews("other", .written), JanitorNews("again", .written)]
+    let laterUse = [JanitorNews("again", .opened)]
+    queue.news = outdated + changes + laterUse
     queue.seal(in: "/c")
-    #expect(queue.nextRequest == .report(lasting + [JanitorNews("again", .opened)]))
+    #expect(queue.nextRequest == .report(changes + laterUse))
   }
 
   @Test("Repeated uses do not pile up behind a request that gets no answer")
