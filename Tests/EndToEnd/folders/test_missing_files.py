@@ -75,6 +75,12 @@ class WithTheSetting(Watched):
     settings = {"refs": "nix"}
     kinds = (nix,)
 
+    def settle(self, keys):
+        """Two opens of a file in one round are one report, which counts as the sidecar's. A later file shows the round's end."""
+        super().settle(keys)
+        self.put({"ab/cd": b"x"})
+        self.wait(lambda: self.entry("ab/cd"), "the end of the round with the sidecar's own reads")
+
 
 class WithoutTheKernel(Watched):
     settings = {"kernel": "off", "adopt_every": "2s", "ignore_times": "true"}
