@@ -60,7 +60,6 @@ package struct ReportQueue: Sendable {
     guard sealed.isEmpty else { return compact() }
     dropNewsOfDeleted()
     if dropsDeletions { dropDeletions() }
-    dropOutdatedNews()
     let deleted = exchange(&deletedForSpace, with: [:])
     for limit in SpaceLimit.allCases where !deleted.isEmpty {
       for part in deleted.compactMap({ $0.value == limit ? $0.key : nil }).sorted().parts(of: Self.keysPerRequest) {
@@ -78,26 +77,6 @@ package struct ReportQueue: Sendable {
     news = news.reversed().filter { seen.insert(JanitorNews($0.key, $0.kind)).inserted }.reversed()
     dropNewsOfDeleted()
     compactedCount = news.count
-  }
-
-  /// The store carries out the news of one request at the same time. So a removal replaces the earlier news of its entry,
-  /// and a write replaces an earlier removal.
-  private mutating func dropOutdatedNews() {
-    let removedKeys = Set(news.lazy.filter { $0.kind == .removed }.map(\.key))
-    if removedKeys.isEmpty { return }
-    var lastChanges: [Bytes: JanitorNews.Kind] = [:]
-    var kept: [JanitorNews] = []
-    for item in news.reversed() {
-      switch lastChanges[item.key] {
-      case .removed: continue
-      case .written: if item.kind == .removed { continue }
-      default:
-        let isChange = item.kind == .removed || item.kind == .written
-        if isChange, removedKeys.contains(item.key) { lastChanges[item.key] = item.kind }
-      }
-      kept.append(item)
-    }
-    news = kept.reversed()
   }
 
   private mutating func dropDeletions() {

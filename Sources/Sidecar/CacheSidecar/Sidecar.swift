@@ -250,11 +250,19 @@ package final class Sidecar: Sendable {
     _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, hook: HookKind,
     besideJanitor janitor: String?
   ) async -> [EntryResult] {
-    if hook.isObserver, requests.contains(where: { $0.request == .evict }), hasSeveralPlaces(cache, with: janitor) {
-      // A blob that is gone in one place must not take the other copies along. Its entry stays until it expires.
-      var rest = await perform(requests.filter { $0.request != .evict }, in: cache, hook: hook)[...]
-      return requests.map { $0.request == .evict ? .success(.known) : rest.removeFirst() }
+    guard hook.isObserver, requests.contains(where: { $0.request == .evict }) else {
+      return await carryOut(requests, in: cache, hook: hook)
     }
+    // A blob that is gone in one place must not take the other copies along. Its entry stays until it expires.
+    let ignoresRemovals = hasSeveralPlaces(cache, with: janitor)
+    let counts = ignoresRemovals ? requests.map { $0.request != .evict } : Removals.lasting(among: requests)
+    var results = await carryOut(zip(requests, counts).filter(\.1).map(\.0), in: cache, hook: hook)[...]
+    return counts.map { $0 ? results.removeFirst() : .success(.known) }
+  }
+
+  private func carryOut(
+    _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, hook: HookKind
+  ) async -> [EntryResult] {
     let results = await batcher.perform(requests, in: cache, by: hook)
     metrics.count(results, cache: cache.name, hook: hook) { requests[$0].request.isAdoption }
     return results

@@ -35,6 +35,32 @@ import Testing
     #expect(living.entries.map(\.key) == (ends ? ["b"] : ["a", "b"]))
   }
 
+  @Test(
+    "The last news of a file in a request decides whether it has an entry",
+    arguments: [
+      [JanitorNews.Kind.written, .removed], [.opened, .removed], [.removed, .written, .opened, .removed],
+      [.removed, .written], [.removed, .opened], [.written, .removed, .written], [.absent, .found], [.found, .absent],
+    ], [false, true])
+  func lastNews(kinds: [JanitorNews.Kind], isKnown: Bool) async throws {
+    let fixture = try await EntryFixture("c:ttl=100s,window=1s,jitter=0")
+    if isKnown { _ = await fixture.register("file", size: 5) }
+    fixture.node.advance(milliseconds: 20_000)
+    let news = kinds.map { JanitorNews("file", $0, sizeBytes: 5) } + [JanitorNews("other", .written)]
+    _ = try await fixture.sidecar.answer(.report(news), about: fixture.cache)
+    let living = try await fixture.sidecar.answer(.living(["file", "other"]), about: fixture.cache)
+    let isGone = kinds.last == .removed || kinds.last == .absent
+    #expect(living.entries.map(\.key) == (isGone ? ["other"] : ["file", "other"]))
+  }
+
+  @Test("A read before the removal of one copy renews the other copies")
+  func readBeforeRemoval() async throws {
+    let fixture = try await EntryFixture("c:ttl=100s,window=1s,jitter=0,subscribers=janitor-c+janitor-c-s3")
+    _ = await fixture.register("file")
+    fixture.node.advance(milliseconds: 20_000)
+    try await report(.init("file", .opened), .init("file", .removed), to: fixture)
+    #expect(try await fixture.sidecar.entry("file", in: fixture.cache)?.remainingMilliseconds == 101_000)
+  }
+
   @Test("A hit that may be without a blob renews an entry, and makes none", arguments: ["renew", "keep"])
   func renewal(refs: String) async throws {
     let fixture = try await EntryFixture("c:ttl=10s,window=1s,jitter=0,refs=\(refs)")

@@ -36,17 +36,6 @@ import Testing
     #expect(arrived == others)
   }
 
-  @Test("A request says of each file either that it is gone or that it was written, whichever came last")
-  func lastChange() {
-    var queue = ReportQueue()
-    let outdated = [JanitorNews("tmp", .written), JanitorNews("again", .removed), JanitorNews("tmp", .opened)]
-    let changes = [JanitorNews("tmp", .removed), JanitorNews("other", .written), JanitorNews("again", .written)]
-    let laterUse = [JanitorNews("again", .opened)]
-    queue.news = outdated + changes + laterUse
-    queue.seal(in: "/c")
-    #expect(queue.nextRequest == .report(changes + laterUse))
-  }
-
   @Test("Repeated uses do not pile up behind a request that gets no answer")
   func backlog() {
     var queue = ReportQueue()
