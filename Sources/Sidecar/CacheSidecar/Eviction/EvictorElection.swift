@@ -19,8 +19,9 @@ final class EvictorElection: Sendable {
   /// time-out.
   private static let farewellMilliseconds: Int64 = 1_000
 
-  private struct SessionEnded: Error {
+  private struct SessionEnded: Error, CustomStringConvertible {
     var reason: String
+    var description: String { reason }
   }
 
   init(context: SidecarContext, name: String, hearer: String, logger: Logger) {
