@@ -155,6 +155,7 @@ final class NodeLoop {
       core.take(.stored(index: base.index, logBytes: logBytes), at: now)
     case .engineBlocked: break
     case .burstEnded:
+      // In this order, the raft thread does not wait for the turns of the tasks' threads.
       FreedMemory.giveBack()
       FreedMemory.giveBackOfTasks()
     case .quotaExceeded: core.take(.quotaExceeded, at: now)
