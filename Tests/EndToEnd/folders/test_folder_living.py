@@ -79,6 +79,8 @@ class Idle(Folder):
         self.wait(is_asleep, "the sleep", 60)
 
     def test_a_watch_sleeps_and_a_file_above_its_limit_wakes_it(self):
+        """It needs a disk of its own: while the disk changes by a sixteenth of the limit, the janitor looks for what has grown."""
+        self.mount("relatime")
         keys = self.write(names("a/", 6))
         self.watch("--max-size", "1MB", ttl="7d")
         self.wait_asleep()
