@@ -89,7 +89,7 @@ class FreeSpace(EngineSite):
         self.assertEqual(4, len(before))
         os.write(keyboard, b"y\n")
         self.wait(lambda: len(self.present()) <= len(before) - len(named), "the removals")
-        self.assertGreaterEqual(engine.free_bytes(), 24 * MEGABYTE)
+        self.wait(lambda: engine.free_bytes() >= 24 * MEGABYTE, "the hard mark")
         self.assertEqual({re.search(r"image-\d", name)[0] for name in named}, before - self.present(), tail(self.server.log))
         line = f"deleted .* for space: ({'|'.join(map(re.escape, named))})"
         self.wait(lambda: re.search(line, self.server.text()), "the line in the log")
