@@ -110,7 +110,11 @@ class Guides(unittest.TestCase):
         return done.stdout + done.stderr
 
     def wait_for(self, arguments, shows):
-        wait_until(lambda: shows in self.ask(arguments), lambda: f"{shows} in {self.ask(arguments)}")
+        wait_until(lambda: shows in self.ask(arguments), lambda: f"{shows} in {self.ask(arguments)}{self.account()}")
+
+    def account(self):
+        """What the node says about itself. Its log goes with the machine."""
+        return self.ask("ls") + self.ask("doctor") + self.machine.run("journalctl --unit leasehold-node --lines 20").stdout
 
     def keys(self, cache):
         return {entry[-1] for entry in live(self.ask(f"ls --cache {cache}"))}
@@ -233,7 +237,7 @@ class Guides(unittest.TestCase):
         self.open("nginx.md", "A cache with nginx", "Open it to other machines")
         self.follow()
         self.look(r"live .* ab/cd")
-        self.ask("evict ab/cd")
+        self.assertIn("evicting", self.ask("evict ab/cd"))
         self.wait_for("undo", f"{CACHES}/ccache/ab/cd")
         site = "/etc/nginx/sites-available/leasehold"
         self.addCleanup(self.machine.check, f"cp /usr/share/leasehold/nginx-cache.conf {site}; systemctl restart nginx")
