@@ -75,11 +75,11 @@ def _shuffled_ports():
 
 
 def free_port():
-    """A port of this machine on which nothing listens and that no test will be given again for a long time."""
+    """A port of this machine that any program can bind, and that no test will be given again for a long time."""
     for port in itertools.islice(_shuffled_ports(), len(_PORTS)):
         claim = socket.socket(type=socket.SOCK_DGRAM)
+        # Without SO_REUSEADDR, the probe also fails where an earlier server has left a connection in TIME_WAIT.
         with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 claim.bind(("127.0.0.1", port))
                 probe.bind(("127.0.0.1", port))
