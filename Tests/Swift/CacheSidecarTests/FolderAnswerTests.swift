@@ -36,7 +36,7 @@ import Testing
   }
 
   @Test(
-    "The last news of a file in a request decides whether it has an entry",
+    "Among the news of the kernel, or among those of a scan, the last of a file decides whether it has an entry",
     arguments: [
       [JanitorNews.Kind.written, .removed], [.opened, .removed], [.removed, .written, .opened, .removed],
       [.removed, .written], [.removed, .opened], [.written, .removed, .written], [.absent, .found], [.found, .absent],
