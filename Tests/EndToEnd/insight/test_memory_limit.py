@@ -14,7 +14,8 @@ WARNING = r"memory limit of 70\.0 MiB is too low for 20,0\d\d entries"
 
 class Burst(unittest.TestCase):
     def test_an_idle_node_keeps_only_its_entries(self):
-        count = 200_000
+        """A node keeps about 30 MB of a burst whose commits were all small. With this many entries, that fits the bound too."""
+        count = 600_000
         space = Workspace()
         self.addCleanup(space.close)
         node = space.own(Node(space, None, tls=False, caches=["c:ttl=7d,window=1s"])).start()
