@@ -66,7 +66,7 @@ final class HostedJanitors: Sendable {
       if let former {
         await end(former)
         sidecar.target.ears.unlisten(cache, source: former.store.source)
-        sidecar.target.ownReads.setWatched(cache, false)
+        sidecar.target.ownReads.setWatcher(of: cache, nil)
         sidecar.target.caches[cache]?.janitor = nil
       }
       let next = plan.stores[cache].map { start(cache, $0) }
@@ -100,7 +100,7 @@ final class HostedJanitors: Sendable {
     }
     guard store.isHeard else { return }
     sidecar.target.ears.listen(cache, source: store.source, prefix: "/", kind: .folder, isBehind: true)
-    sidecar.target.ownReads.setWatched(cache, true)
+    sidecar.target.ownReads.setWatcher(of: cache, sidecar.target.caches[cache]?.janitor?.wakeup)
   }
 
   /// What a janitor keeps in the data directory.

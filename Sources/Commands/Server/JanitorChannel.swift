@@ -73,6 +73,12 @@ final class JanitorChannel: JanitorHost {
 
   func hasOpened(_ key: Bytes) -> Bool { sidecar.target.ownReads.expects(EntryName(cache: own.name, key: key)) }
 
+  func claimsOpening(of key: Bytes) -> Bool { sidecar.target.ownReads.claims(own.name, key, .hit) }
+
+  var endedOpenings: Int { sidecar.target.ownReads.endedCount }
+
+  func forgetOpenings(through count: Int) { sidecar.target.ownReads.forgetOpenings(of: own.name, through: count) }
+
   func take(_ report: JanitorReport) -> Int64? { sidecar.take(report, of: own) }
 
   func forEachKey(_ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { sidecar.forEachKey(of: own, body) }

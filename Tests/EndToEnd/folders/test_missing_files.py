@@ -3,6 +3,7 @@
 import time
 import unittest
 
+from folder_site import WINDOW
 from harness import leasehold, total
 from nix_client import StorePath
 from operated_cache import bazel, nix
@@ -75,11 +76,27 @@ class WithTheSetting(Watched):
     settings = {"refs": "nix"}
     kinds = (nix,)
 
-    def settle(self, keys):
+    def settle(self, keys, mark="ab/cd"):
         """Two opens of a file in one round are one report, which counts as the sidecar's. A later file shows the round's end."""
         super().settle(keys)
-        self.put({"ab/cd": b"x"})
-        self.wait(lambda: self.entry("ab/cd"), "the end of the round with the sidecar's own reads")
+        self.put({mark: b"x"})
+        self.wait(lambda: self.entry(mark), "the end of the round with the sidecar's own reads")
+
+    def test_the_first_read_after_an_upload_is_a_use(self):
+        """The janitor opens a new narinfo when the sidecar does, and the kernel may make one event of the two opens."""
+        self.begin()
+        for batch in range(40):
+            keys = [key for name in "abcd" for key in self.incomplete(f"{name}{batch}")]
+            self.settle(keys, mark=f"ab/{batch}")
+            self.wait(lambda: min(self.entry(key)["age"] for key in keys) > 2 * WINDOW, "the end of the uploads' window")
+            begun = time.monotonic()
+            for key in keys:
+                self.read(key)
+            self.wait(lambda: all(self.is_used_since(key, begun) for key in keys), f"the use of each of {keys}", 10)
+        self.assert_well()
+
+    def is_used_since(self, key, begun):
+        return self.entry(key)["age"] < time.monotonic() - begun + WINDOW
 
 
 class WithoutTheKernel(Watched):

@@ -38,6 +38,12 @@ package protocol JanitorHost {
   func send(_ request: JanitorRequest, answering sent: StoreRequest)
   /// Whether the sidecar has just opened this entry's file itself, for the setting `refs`.
   func hasOpened(_ key: Bytes) -> Bool
+  /// Like `hasOpened`, but that opening then explains no further use.
+  func claimsOpening(of key: Bytes) -> Bool
+  /// Counts the sidecar's openings whose events the kernel has queued.
+  var endedOpenings: Int { get }
+  /// Takes a value of `endedOpenings`. None of those openings explains a further use.
+  func forgetOpenings(through count: Int)
   /// Adds the pins and the hits that this process has in memory.
   func completed(_ standings: Standings) -> Standings
   /// Visits the keys of the entries with the revisions of their last changes, until `body` returns false. It reads no record, and

@@ -35,6 +35,13 @@ extension FolderMonitor {
     actions.noteClientsRead(of: key, mayHaveLostFiles: isStale || running?.isUrgent == true)
   }
 
+  /// The sidecar's own reads are no uses. `first` is the place of this round's first news.
+  func dropOpeningsOfSidecar(from first: Int, holdsUsesBack: Bool) {
+    guard let host else { return }
+    space.reports.news[first...].removeAll { $0.kind == .opened && host.claimsOpening(of: $0.key) }
+    if !holdsUsesBack { host.forgetOpenings(through: caughtUpOpenings) }
+  }
+
   /// Without the kernel's reports, only the sidecar hears of a client's read.
   private func askForHitsOnIncompleteActions() throws(IndexClient.Failure) {
     let now = wallMilliseconds()

@@ -28,6 +28,7 @@ extension FolderMonitor {
     tracker.filter.expectsTrashVisit = isAuto && folder.trash != nil
     tracker.filter.dayMilliseconds = isAuto ? min(ttlMilliseconds / 8, Self.dayMilliseconds) : 0
     caughtUpAt = monotonicMilliseconds()
+    caughtUpOpenings = host?.endedOpenings ?? 0
     tracker.catchUp()
     if tracker.hasOverflowed { host?.note(.overflow) }
     if tracker.hasOverflowed || tracker.hasLostFolders {
@@ -98,6 +99,7 @@ extension FolderMonitor {
     if space.reports.news.count > first, let latest = space.reports.news.last?.key {
       host?.note(.uses(count: space.reports.news.count - first, latest: latest))
     }
+    dropOpeningsOfSidecar(from: first, holdsUsesBack: tracker.filter.nextPassAt != nil)
     // A directory stays on the list until a measurement has come after its last write.
     for (path, last) in unmeasured where last.isOver {
       let begun = Instant.now

@@ -72,6 +72,8 @@ package final class FolderMonitor {
   var sentReport: StoreRequest?
   /// The monotonic time up to which the kernel's events have been taken.
   var caughtUpAt: Int64 = 0
+  /// The host's `endedOpenings` at that time.
+  var caughtUpOpenings = 0
   var sentHitQuestion: StoreRequest?
   /// The wall time up to which the hits on incomplete actions are known.
   var hitsKnownUntil = wallMilliseconds()

@@ -95,9 +95,10 @@ struct ContentSource: Sendable {
   func read(_ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
     switch content.place {
     case .folder(let folder):
-      ownReads.expectOpening(EntryName(cache: cache, key: key))
       let answer = await within(Self.patience) {
-        await ContentFolder(path: folder).read(key, maxBytes: ActionWalk.maxMessageBytes)
+        await ownReads.opening(EntryName(cache: cache, key: key)) {
+          await ContentFolder(path: folder).read(key, maxBytes: ActionWalk.maxMessageBytes)
+        }
       }
       guard let answer else { throw .unusable("no answer within \(Self.patience)") }
       return ByteBuffer(bytes: try answer.get())

@@ -13,6 +13,12 @@ package final class OwnReads: Sendable {
   private struct Expected {
     var count = 0
     var until: Int64 = 0
+    /// The reads of the file that are under way.
+    var readingCount = 0
+    /// The value of `endedCount` after the last read of the file. Nil for a download.
+    var endedAs: Int?
+
+    func hasEnded(through count: Int) -> Bool { readingCount == 0 && endedAs ?? .max <= count }
   }
 
   private static let memoryMilliseconds: Int64 = 60_000
@@ -21,24 +27,51 @@ package final class OwnReads: Sendable {
   /// Spares the lock while nothing is expected.
   private let expectedCount = Atomic<Int>(0)
   private let expected = Mutex<[EntryName: Expected]>([:])
-  private let watched = Mutex<Set<String>>([])
+  /// The wake-ups of the janitors, by cache.
+  private let watchers = Mutex<[String: Wakeup]>([:])
+  private let endedReads = Atomic<Int>(0)
 
   package init(clock: SidecarClock) { self.clock = clock }
 
   /// Called when the kernel begins or ceases to report the use of a cache's folder, and so the sidecar's reads in it.
-  package func setWatched(_ cache: String, _ isWatched: Bool) {
-    watched.withLock { if isWatched { $0.insert(cache) } else { $0.remove(cache) } }
+  package func setWatcher(of cache: String, _ janitor: Wakeup?) { watchers.withLock { $0[cache] = janitor } }
+
+  /// Runs `read`, which opens the entry's file.
+  package func opening<Value>(_ entry: EntryName, _ read: () async -> Value) async -> Value {
+    guard let janitor = watchers.withLock({ $0[entry.cache] }) else { return await read() }
+    expect(entry, readingCount: 1)
+    let value = await read()
+    expected.withLock { expected in
+      guard let known = expected[entry] else { return }
+      expected[entry]?.readingCount = max(0, known.readingCount - 1)
+      expected[entry]?.endedAs = endedReads.add(1, ordering: .sequentiallyConsistent).newValue
+    }
+    janitor.signal()
+    return value
   }
 
-  /// Must be called before the entry's file is opened.
-  func expectOpening(_ entry: EntryName) { if watched.withLock({ $0.contains(entry.cache) }) { expect(entry) } }
+  /// The kernel has queued the events of this many reads of files.
+  package var endedCount: Int { endedReads.load(ordering: .sequentiallyConsistent) }
+
+  /// Takes the `endedCount` from before the kernel's events that the janitor has dealt with. An open has no event of its own
+  /// if it has failed, or if the kernel or the janitor has merged it with another. It must not claim a later use instead.
+  package func forgetOpenings(of cache: String, through count: Int) {
+    guard expectedCount.load(ordering: .relaxed) > 0 else { return }
+    expected.withLock { expected in
+      expected = expected.filter { $0.key.cache != cache || !$0.value.hasEnded(through: count) }
+      expectedCount.store(expected.count, ordering: .relaxed)
+    }
+  }
 
   /// Must be called before the request is sent, because its report may come before its answer.
-  package func expect(_ entry: EntryName) {
+  package func expect(_ entry: EntryName) { expect(entry, readingCount: 0) }
+
+  private func expect(_ entry: EntryName, readingCount: Int) {
     let now = clock.monotonicMilliseconds()
     expected.withLock { expected in
       expected = expected.filter { now < $0.value.until }
       expected[entry, default: Expected()].count += 1
+      expected[entry]?.readingCount += readingCount
       expected[entry]?.until = now + Self.memoryMilliseconds
       expectedCount.store(expected.count, ordering: .relaxed)
     }

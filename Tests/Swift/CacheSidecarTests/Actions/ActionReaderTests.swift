@@ -1,5 +1,6 @@
 import CacheSidecar
 import Glibc
+import HostSupport
 import Keyspace
 import Primitives
 import SidecarCore
@@ -219,5 +220,30 @@ import Testing
     reads.expect(EntryName(cache: "c", key: "ac/1"))
     store.advance(milliseconds: 60_000)
     #expect(!reads.claims("c", "ac/1", .hit), "it never came")
+  }
+
+  @Test("An opening that has had no event of its own is forgotten when the janitor has caught up with its end")
+  func mergedOpening() async {
+    let store = VirtualNode()
+    let reads = OwnReads(clock: store.clock)
+    let entry = EntryName(cache: "c", key: "ac/1")
+    let download = EntryName(cache: "c", key: "ac/2")
+    let janitor = Wakeup()
+    reads.setWatcher(of: "c", janitor)
+    reads.expect(download)
+    await reads.opening(entry) {}
+    var caughtUp = 0
+    await reads.opening(entry) {
+      caughtUp = reads.endedCount
+      reads.forgetOpenings(of: "c", through: caughtUp)
+      #expect(reads.expects(entry), "the second read is under way")
+    }
+    reads.forgetOpenings(of: "c", through: caughtUp)
+    #expect(reads.expects(entry), "the event of the second read may still come")
+    reads.forgetOpenings(of: "d", through: reads.endedCount)
+    #expect(reads.expects(entry), "that was another cache's janitor")
+    reads.forgetOpenings(of: "c", through: reads.endedCount)
+    #expect(!reads.claims("c", "ac/1", .hit))
+    #expect(reads.expects(download))
   }
 }
