@@ -35,7 +35,7 @@ extension FolderMonitor {
     actions.noteClientsRead(of: key, mayHaveLostFiles: isStale || running?.isUrgent == true)
   }
 
-  /// The sidecar's own reads are no uses. `first` is the place of this round's first news.
+  /// The sidecar's own reads are not uses. `first` is the place of this round's first news.
   func dropOpeningsOfSidecar(from first: Int, holdsUsesBack: Bool) {
     guard let host else { return }
     space.reports.news[first...].removeAll { $0.kind == .opened && host.claimsOpening(of: $0.key) }
