@@ -99,3 +99,14 @@ __attribute__((constructor)) static void prepare(void) {
   _swift_tsan_release = __tsan_release;
   _swift_tsan_enabled = 1;
 }
+
+// A task whose continuation is resumed before it has begun to wait goes on at once, and the library does not report that.
+// The task's next step is to free the frame of the wait.
+SWIFT void *swift_task_getCurrent(void);
+
+SWIFT void swift_task_dealloc(void *frame) {
+  ORIGINAL(SWIFT void (*)(void *), "swift_task_dealloc");
+  void *task = swift_task_getCurrent();
+  if (task) __tsan_acquire(task);
+  original(frame);
+}
