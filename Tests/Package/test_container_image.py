@@ -203,6 +203,8 @@ class WithDocker(unittest.TestCase):
         self.request("-X", "PUT", "-d", "x")
         statuses = self.docker.shell(*cache_traffic.command("upload", URL, 600))
         self.assertEqual(cache_traffic.without_failures(600), json.loads(statuses))
+        # The last uploads may be ahead of the evictions, and `doctor` is right that the node's disk is then nearly full.
+        wait_until(lambda: "✗" not in self.doctor(), self.doctor, 3, 1)
         self.assertRegex(self.compose("exec -T leasehold leasehold doctor"), "/var/tmp/blobs: .* less than size=free=25MB")
         self.compose("down")
         self.docker.shell("dd", "if=/dev/zero", f"of={disk}/of-root", "bs=1k", check=False)
