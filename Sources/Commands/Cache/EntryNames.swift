@@ -2,6 +2,7 @@ import FolderCore
 import FolderIO
 import Glibc
 import HostSupport
+import InsightCore
 import Janitors
 import NIOHTTP1
 import Primitives
@@ -40,6 +41,7 @@ struct EntryNames {
   let mayRead: Bool
   /// The part of a divided cache that this sidecar has.
   let share: String?
+  private let hasEngine: Bool
   private var folder: FolderSettings?
 
   /// `argument` chooses among the user's watches.
@@ -51,6 +53,7 @@ struct EntryNames {
     mayRead = answer.status == 200
     let cache: JSONValue? = answer.status == 200 ? try JSONValue.answer(answer.body) : .none
     share = cache?["policy"]?["share"]?.plainText
+    hasEngine = Self.hasEngine(cache)
     guard let facts = cache?["folder"], case .text(let root)? = facts["root"] else { return }
     folder = FolderSettings(root: root)
     try folder?.take(["unit", "layout", "tools"].compactMap { name in facts[name].map { (name, $0.plainText) } })
@@ -61,6 +64,17 @@ struct EntryNames {
   }
 
   var hasFolder: Bool { folder != nil }
+
+  private static func hasEngine(_ cache: JSONValue?) -> Bool {
+    guard case .array(let janitors)? = cache?["janitors"] else { return false }
+    return janitors.contains { $0["root"]?.plainText.namesEngine == true }
+  }
+
+  /// The janitor of an engine reports the uses so far before it answers a question, whatever the key.
+  func awaitReportsOfEngine() async throws {
+    guard hasEngine else { return }
+    _ = try await client.send(.GET, options.path(Self.path(of: Bytes("any"), in: "why")))
+  }
 
   /// `allowsStar`: a `*` at the end makes a prefix.
   func target(_ argument: String, allowsStar: Bool = false) throws -> Target {

@@ -24,6 +24,8 @@ struct EvictCommand: AsyncParsableCommand {
 
   mutating func run() async throws {
     let names = try await EntryNames(&options, for: keys.first)
+    // A use that is reported after the eviction would cancel it.
+    try await names.awaitReportsOfEngine()
     var failures = KeyFailures()
     for argument in keys { try await failures.attempt { try await evict(argument: argument, names) } }
     try failures.exitIfAny()

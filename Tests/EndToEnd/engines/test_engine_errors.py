@@ -121,9 +121,11 @@ class LatePulls(AsksDoctor, EngineSite):
                     has_event.set()
 
         def answer(method, path):
-            self.calls += 1
+            # A pull before the eviction would keep nothing.
+            is_counted = self.number and self.server.entries(self.cache, "evicting")
+            self.calls += bool(is_counted)
             is_last = method == "DELETE" and path.endswith(last_call)
-            if self.number and (is_last or self.calls == self.number):
+            if is_counted and (is_last or self.calls == self.number):
                 self.number = None
                 if not is_last:
                     has_event.clear()
@@ -154,10 +156,31 @@ class LatePulls(AsksDoctor, EngineSite):
             # The janitor answers this between two removals.
             self.command("why", name, check=False)
             self.assertEqual({name}, engine.names(), f"after a pull during call {number}")
-            self.wait(lambda: name in self.keys(), "the entry")
+            self.wait(lambda: name in self.server.entries(self.cache, "live"), "the living entry")
         self.assertGreater(number, 1)
         self.wait_gone(name)
         self.assert_healthy()
+
+
+@with_engines(ALL, in_ci=[Docker, Podman])
+class EarlierUses(AsksDoctor, EngineSite):
+    def check_evict_after(self, use):
+        """The janitor reads its lists only now and then, so the later rounds meet it in such a pause."""
+        names = [self.engine.make(f"localhost/image{number}:1") for number in range(4)]
+        self.watch(ttl="1h")
+        for name in names:
+            use(name)
+            self.command("evict", name)
+            self.wait(lambda: not self.server.entries(self.cache, "evicting"), "the janitor's answer")
+            self.assertNotIn(name, self.keys(), self.command("why", name))
+        self.assertEqual(set(), self.engine.names())
+        self.assert_healthy()
+
+    def test_a_container_that_has_just_ended_does_not_undo_evict(self):
+        self.check_evict_after(self.engine.touch)
+
+    def test_a_name_that_has_just_moved_does_not_undo_evict(self):
+        self.check_evict_after(self.engine.make)
 
 
 @with_engines(ALL, in_ci=[Docker])

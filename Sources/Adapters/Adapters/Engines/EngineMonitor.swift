@@ -22,6 +22,8 @@ final class EngineMonitor {
     var disk: EngineDisk?
     /// Nil once the old events have arrived.
     var replay: EventReplay?
+    /// The wall time of the last event that the stream has brought.
+    var streamedUntil: Int64 = 0
   }
 
   enum Failure: Error {
@@ -159,10 +161,11 @@ final class EngineMonitor {
 
   func tick() {
     followClock()
+    let questions = host.link.takeQuestions()
     if afterFailure.isOver {
       attempt { () throws(Failure) in
         if session == nil { try connect() }
-        try catchUp(isUrgent: false)
+        if questions.isEmpty { try catchUp(isUrgent: false) } else { try catchUpForQuestion() }
         if host.isCutOff { lastRescan = nil }
         if isHearing, !isWithoutStore, monotonicMilliseconds() >= rescanAt { try rescan() }
         markStuckEntries()
@@ -172,7 +175,7 @@ final class EngineMonitor {
     }
     failedRemovals.forgetSettled(in: ledger, at: wallMilliseconds())
     for line in status.takeNewFaults(among: faults) { control.report(line) }
-    for question in host.link.takeQuestions() { question.answer.yield(explain(question.key.text ?? "")) }
+    for question in questions { question.answer.yield(explain(question.key.text ?? "")) }
     host.link.answerQuestionsAboutDisk { _ in holders.account() }
   }
 
@@ -294,6 +297,7 @@ final class EngineMonitor {
     // The events from before the clock was set back would count as new uses at each start.
     if session?.replay != nil { events.removeAll { FutureTime.isAhead($0.atMilliseconds, of: now) } }
     session?.replay?.take(events, at: now)
+    if let last = events.last { session?.streamedUntil = last.atMilliseconds }
     waitingEvents += events.filter { $0.subject != .other && !failedRemovals.isEcho($0) }
     let endedReplay = session?.replay.flatMap { $0.isOver(at: now) ? $0 : nil }
     // The janitor's own removals change nothing that it does not know.
@@ -324,14 +328,26 @@ final class EngineMonitor {
     try sendNews()
   }
 
+  /// Reports every use from before the question. `leasehold evict` relies on that, because a later report would undo it.
+  private func catchUpForQuestion() throws(Failure) {
+    let streamedUntil = session?.streamedUntil ?? 0
+    waitingEvents += loggedEvents().filter { $0.subject != .other && $0.atMilliseconds > streamedUntil }
+    try catchUp(isUrgent: true)
+  }
+
   /// Whether an event that `catchUp` has not taken yet is a use of one of these. It reads no lists.
   func hasNewUse(of things: [EngineLedger.Thing]) -> Bool {
     guard let session else { return false }
-    let logged = podmanLog.latestEvents(of: session.client).filter {
-      !FutureTime.isAhead($0.atMilliseconds, of: wallMilliseconds())
-    }
-    let events = (logged + session.events.waiting).filter { !failedRemovals.isEcho($0) }
+    let events = loggedEvents() + session.events.waiting.filter { !failedRemovals.isEcho($0) }
     return !ledger.things(newlyUsedIn: events).isDisjoint(with: things)
+  }
+
+  /// podman's latest events, which its stream may not have brought yet.
+  private func loggedEvents() -> [EngineEvent] {
+    guard let session else { return [] }
+    return podmanLog.latestEvents(of: session.client).filter {
+      !FutureTime.isAhead($0.atMilliseconds, of: wallMilliseconds()) && !failedRemovals.isEcho($0)
+    }
   }
 
   func noteFailedRemoval(of things: [EngineLedger.Thing], _ error: EngineFailure, begunAt: Int64) {
