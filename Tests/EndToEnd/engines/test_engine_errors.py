@@ -91,6 +91,19 @@ class UnreadLog(Relayed):
         wait_until(lambda: "log of events" not in self.doctor().stdout, "the end of the note", 90, interval=3)
         self.assert_healthy()
 
+    def test_an_error_during_a_question_does_not_keep_the_next_removal_from_reading_the_log(self):
+        name = self.engine.make("localhost/image:1")
+        calls = []
+        self.fails = lambda method, path: "stream=false" in path
+        self.watch_through_relay(ttl="1h")
+        self.command("why", name)
+        self.fails = lambda method, path: calls.append(path)
+        self.command("evict", name)
+        self.wait(lambda: not self.engine.names(), "the removal")
+        self.assertIn("stream=false", str(calls))
+        self.assertNotIn("log of events", self.server.text() + self.doctor().stdout)
+        self.assert_healthy()
+
     def test_a_log_that_is_too_slow_delays_only_the_first_removal(self):
         ended, calls = threading.Event(), []
         self.addCleanup(ended.set)

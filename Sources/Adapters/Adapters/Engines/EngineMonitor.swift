@@ -331,21 +331,23 @@ final class EngineMonitor {
   /// Reports every use from before the question. `leasehold evict` relies on that, because a later report would undo it.
   private func catchUpForQuestion() throws(Failure) {
     let streamedUntil = session?.streamedUntil ?? 0
-    waitingEvents += loggedEvents().filter { $0.subject != .other && $0.atMilliseconds > streamedUntil }
+    // A failure stays in this copy, so that the next removal still reads the log.
+    var log = podmanLog
+    waitingEvents += loggedEvents(in: &log).filter { $0.subject != .other && $0.atMilliseconds > streamedUntil }
     try catchUp(isUrgent: true)
   }
 
   /// Whether an event that `catchUp` has not taken yet is a use of one of these. It reads no lists.
   func hasNewUse(of things: [EngineLedger.Thing]) -> Bool {
     guard let session else { return false }
-    let events = loggedEvents() + session.events.waiting.filter { !failedRemovals.isEcho($0) }
+    let events = loggedEvents(in: &podmanLog) + session.events.waiting.filter { !failedRemovals.isEcho($0) }
     return !ledger.things(newlyUsedIn: events).isDisjoint(with: things)
   }
 
   /// podman's latest events, which its stream may not have brought yet.
-  private func loggedEvents() -> [EngineEvent] {
+  private func loggedEvents(in log: inout PodmanLog) -> [EngineEvent] {
     guard let session else { return [] }
-    return podmanLog.latestEvents(of: session.client).filter {
+    return log.latestEvents(of: session.client).filter {
       !FutureTime.isAhead($0.atMilliseconds, of: wallMilliseconds()) && !failedRemovals.isEcho($0)
     }
   }
