@@ -53,6 +53,7 @@ class WatchStart:
     revision: int
     compacted: int
     compacted_events: tuple = ()
+    wants_previous: bool = False
 
 
 @dataclass(frozen=True)
@@ -91,6 +92,23 @@ def _add_compacted_deletes(start, control, product):
         event for event in start.compacted_events
         if event is last[event["kv"]["key"]] and (event.get("type") or event in told)]
     return {**control, "events": owed + later}, product
+
+
+def _drop_previous_of_the_past(start, control, product):
+    def has_replaced_in_the_past(event):
+        is_past = start.compacted < event["kv"]["mod_revision"] <= control["created"]["header"]["revision"]
+        is_creation = event["kv"].get("version") == 1
+        return is_past and not is_creation
+
+    has_kept_previous = any("prev_kv" in event for event in filter(has_replaced_in_the_past, control["events"]))
+    if not start.wants_previous or has_kept_previous:
+        return control, product
+    events = [_without_previous(event) if has_replaced_in_the_past(event) else event for event in product["events"]]
+    return control, {**product, "events": events}
+
+
+def _without_previous(event):
+    return {name: value for name, value in event.items() if name != "prev_kv"}
 
 
 def _drop_early_progress(request, control, product):
@@ -185,6 +203,10 @@ DEVIATIONS = [
         "watch from a compacted DELETE",
         "a watch that starts at the compaction's own revision is allowed; 3.4.23 has dropped a DELETE at that revision "
         "and skips it silently, later releases keep and send it", WatchStart, _add_compacted_deletes),
+    Deviation(
+        "previous values in a watch of the past",
+        "etcd starts a watch before it notes that the watch wants previous values; if it sends the past events in between, "
+        "none of them has one. Leasehold must always send them", WatchStart, _drop_previous_of_the_past),
     Deviation(
         "progress on a stream with a watch of the future",
         "3.4.23 answers at once; 3.5 (since 3.5.8) keeps silent as long as a watch of the stream is not up to date or "

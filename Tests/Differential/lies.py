@@ -8,6 +8,13 @@ from protocol import Client
 MOST_SEEDS = 60
 BURST = [step("Burst", {"seed": 5, "rounds": 3})]
 RESTART = [step("LeaseGrant", {"ID": 1, "TTL": 1000}), step("Put", {"key": "a", "lease": 1}), step("Restart")]
+PAST_WATCH_ID = 5
+PAST_WATCH_REQUEST = {"key": "a", "start_revision": "@now-1", "prev_kv": True, "watch_id": PAST_WATCH_ID}
+PAST_WATCH = [
+    step("Put", {"key": "a", "value": "old"}),
+    step("Put", {"key": "a", "value": "past"}),
+    {**step("WatchCreate", PAST_WATCH_REQUEST), "stream": 0},
+    step("Put", {"key": "a", "value": "new"})]
 
 
 class LyingClient(Client):
@@ -100,6 +107,13 @@ def _clears_a_watchs_previous(method, answer):
             event.ClearField("prev_kv")
 
 
+def _clears_previous_of_the_past(method, answer):
+    if method == "Watch" and answer.watch_id == PAST_WATCH_ID:
+        for event in answer.events:
+            if event.kv.value == b"past":
+                event.ClearField("prev_kv")
+
+
 def _adds_a_key_at_a_restart(method, client):
     if method == "close":
         Client.call(client, "Put", client.request("Put", {"key": "extra"}, None))
@@ -115,7 +129,8 @@ LIES = [
     (_lengthens_leases, None), (_hashes_all_alike, None), (_hashes_at_random, None), (_loses_a_watch_event, None),
     (_clears_a_watchs_previous, None), (_clears_previous, BURST), (_forgets_a_key, BURST),
     (_takes_the_other_branch, BURST), (_is_a_revision_ahead, BURST), (_loses_an_event_of_a_burst, BURST),
-    (_adds_a_key_at_a_restart, RESTART), (_loses_a_lease_at_a_restart, RESTART)]
+    (_adds_a_key_at_a_restart, RESTART), (_loses_a_lease_at_a_restart, RESTART),
+    (_clears_previous_of_the_past, PAST_WATCH)]
 
 
 def undetected(campaign):
@@ -130,4 +145,14 @@ def undetected(campaign):
         product.reconnect(Client)
         if campaign.difference(BURST):
             missed.append("the truth is taken for a lie")
+    if _blames_the_product_for_the_controls_race(campaign):
+        missed.append("the control's race at the start of a watch is taken for a lie")
     return missed
+
+
+def _blames_the_product_for_the_controls_race(campaign):
+    control = campaign.pair.sides[0]
+    control.reconnect(lambda port, methods: LyingClient(port, methods, _clears_previous_of_the_past))
+    difference = campaign.difference(PAST_WATCH)
+    control.reconnect(Client)
+    return difference is not None

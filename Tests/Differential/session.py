@@ -248,7 +248,7 @@ class Run:
     def watch(self, stream, fields):
         watch = self.stream(stream).create(fields)
         start = watch.start or watch.created.header.revision + 1
-        self.starts[watch] = WatchStart(start, self.resolve.compact)
+        self.starts[watch] = WatchStart(start, self.resolve.compact, wants_previous=bool(fields.get("prev_kv")))
         watch.wanted = Wanted(fields)
         # The revision up to which the expected events of this watch have been counted, and their number.
         watch.counted = watch.expected = 0
