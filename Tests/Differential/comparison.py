@@ -103,11 +103,11 @@ def _drop_previous_of_the_past(start, control, product):
     has_kept_previous = any("prev_kv" in event for event in filter(has_replaced_in_the_past, control["events"]))
     if not start.wants_previous or has_kept_previous:
         return control, product
-    events = [_without_previous(event) if has_replaced_in_the_past(event) else event for event in product["events"]]
+    events = [without_previous(event) if has_replaced_in_the_past(event) else event for event in product["events"]]
     return control, {**product, "events": events}
 
 
-def _without_previous(event):
+def without_previous(event):
     return {name: value for name, value in event.items() if name != "prev_kv"}
 
 

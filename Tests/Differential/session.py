@@ -3,7 +3,7 @@
 import dataclasses
 import time
 
-from comparison import RESTART, Call, Entry, ProgressRequest, WatchStart, known_answer
+from comparison import RESTART, Call, Entry, ProgressRequest, WatchStart, known_answer, without_previous
 from concurrency import Burst
 from harness import wait_until
 from lease_times import LeaseTimes
@@ -316,7 +316,7 @@ class Run:
             return start
         names = self.resolve.lease_names
         return dataclasses.replace(start, compacted_events=tuple(
-            {name: value for name, value in plain(event, names).items() if name != "prev_kv"}
+            without_previous(plain(event, names))
             for event in self.events if event.kv.mod_revision == start.revision and watch.wanted(event)))
 
     def _wait_for_the_control_to_catch_up(self):
