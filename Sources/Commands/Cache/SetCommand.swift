@@ -10,9 +10,10 @@ struct SetCommand: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "set", abstract: "Change the TTL or a limit of a running cache.",
     discussion: """
-      If the change shortens the TTL of existing entries, the command shows how many would expire immediately, and \
-      asks first. It also shows what a new `size` would evict, and asks if it runs on a terminal. These settings \
-      override the flags and the config file. They persist across restarts, and apply on all machines of a cluster.
+      If the change shortens the TTL of existing entries or drops a pin rule, the command shows the effect, and asks \
+      first. It also shows what a new `size` would drop and evict, and asks before evictions if it runs on a terminal. \
+      These settings override the flags and the config file. They persist across restarts, and apply on all machines \
+      of a cluster.
       """)
 
   @OptionGroup var options: CacheOptions
@@ -39,25 +40,14 @@ struct SetCommand: AsyncParsableCommand {
     let clients = try options.clients(limits: limits)
     let cache = try JSONValue.answer(try await clients[0].succeed(.GET, try options.path("")).body)
     let body = try overrides(of: cache)
-    var shortened = EntryAmount()
-    var due = EntryAmount()
-    var overLimit = EntryAmount()
-    var longestSeconds = 0.0
+    var preview = PolicyPreview()
     for client in clients {
-      let effect = try JSONValue.answer(try await client.succeed(.POST, try options.path("/preview"), body: body).body)
-      shortened += Self.amount(effect["shortened"])
-      due += Self.amount(effect["due"])
-      overLimit += Self.amount(effect["over_limit"])
-      longestSeconds = max(longestSeconds, effect["longest_remaining"]?.seconds ?? 0)
+      preview.add(try JSONValue.answer(try await client.succeed(.POST, try options.path("/preview"), body: body).body))
     }
     for setting in settings { try await tellMatches(of: setting, in: cache) }
-    if overLimit.entries > 0 { tell("The new limit evicts \(Self.words(overLimit)) at once.") }
-    if shortened.entries > 0 {
-      let part = cache["policy"]?["share"].map { clients.count == 1 ? " in the share \($0.plainText)" : "" } ?? ""
-      tell("\(Self.words(shortened))\(part) get a shorter TTL, and \(Self.words(due)) of them become due at once.")
-    }
-    // Scripts that set a size have never had to answer.
-    if shortened.entries > 0 || overLimit.entries > 0 && Console.hasPerson { try confirm() }
+    let onlyShare = clients.count == 1 ? cache["policy"]?["share"]?.plainText : nil
+    for sentence in preview.sentences(share: onlyShare) { tell(sentence) }
+    if preview.needsConsent(hasPerson: Console.hasPerson) { try confirm() }
     var answer = ""
     for client in clients { answer = try await client.succeed(.PUT, try options.path("?apply=now"), body: body).body }
     if options.json {
@@ -65,6 +55,7 @@ struct SetCommand: AsyncParsableCommand {
     } else {
       print("\(try options.name()): \(settings.joined(separator: " ")) applies to all entries")
     }
+    let longestSeconds = preview.longestSeconds
     guard longestSeconds > 0 else { return }
     tell(
       "Recently used entries still stay for up to \(Figures.duration(seconds: longestSeconds)). That includes the jitter, "
@@ -118,13 +109,5 @@ struct SetCommand: AsyncParsableCommand {
     guard yes || Console.asks("Apply it?") else {
       throw CommandFailure("nothing was changed; answer y, or give --yes to apply it without the question")
     }
-  }
-
-  private static func amount(_ value: JSONValue?) -> EntryAmount {
-    EntryAmount(entries: value?["entries"]?.whole ?? 0, bytes: value?["bytes"]?.whole ?? 0)
-  }
-
-  private static func words(_ amount: EntryAmount) -> String {
-    "\(Figures.count(amount.entries, "entry")) (\(Figures.bytes(amount.bytes)))"
   }
 }

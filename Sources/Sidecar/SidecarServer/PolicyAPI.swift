@@ -39,6 +39,9 @@ struct PolicyAPI: Sendable {
       writer.object { writer in
         effect.encode(into: &writer)
         writer.object("over_limit") { overLimit.encode(into: &$0) }
+        writer.member("lost_pins", texts: cache.policy.pinsLost(to: policy).map(PrefixRule.encoded))
+        writer.object("unpinned") { effect.unpinned.encode(into: &$0) }
+        writer.member("lost_size", texts: cache.policy.sizePartsLost(to: policy))
       }
       writer.endLine()
       return .json(writer.bytes)

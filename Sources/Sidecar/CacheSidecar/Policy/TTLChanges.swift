@@ -16,6 +16,8 @@ package struct TTLChanges: Sendable {
     package var due = EntryAmount()
     /// The most time that one of them has left. Only a preview measures it.
     package var longestRemainingMilliseconds: Int64 = 0
+    /// The entries that only a rule of the former policy has pinned. Only a preview counts them.
+    package var unpinned = EntryAmount()
   }
 
   private static let pageEntries = 500
@@ -148,7 +150,9 @@ package struct TTLChanges: Sendable {
     let present = try await context.aging(of: cache)
     var (wanted, rules, effect) = (present, cache.rules, Effect())
     (wanted.policy, rules.policy) = (policy, policy)
+    let presentRules = cache.rules
     try await context.walk(cache, present, isPatient: true) { entry in
+      if presentRules.isPinned(entry.key), !rules.isPinned(entry.key) { effect.unpinned.add(entry.record) }
       guard let life = wanted.shorterLife(of: entry.record, entry.key) else { return }
       effect.add(entry.record, isDue: life.remainingMilliseconds <= 0 && !entry.isHeld && !rules.isPinned(entry.key))
       effect.longestRemainingMilliseconds = max(effect.longestRemainingMilliseconds, life.remainingMilliseconds)
