@@ -17,15 +17,16 @@ extension CacheState {
     /// When a listed blob was uploaded, since 1970.
     package var writtenMilliseconds: Int64?
 
-    /// `now` is the time since 1970.
-    package func encodeLine(into writer: inout JSONWriter, order: AdoptionOrder, atMilliseconds now: Int64) {
+    package func encodeLine(into writer: inout JSONWriter) {
       writer.object { writer in
         writer.key(key)
         if use != .hit { writer.member("size", size) }
         if let refs { writer.member("refs", texts: refs.compactMap(\.text)) }
-        if use == nil {
-          let idle = order.idleMilliseconds(writtenAt: writtenMilliseconds ?? now, now: now)
-          writer.member("idle", secondsOfMilliseconds: idle)
+        guard use == nil else { return }
+        if let writtenMilliseconds {
+          writer.member("written", secondsOfMilliseconds: max(0, writtenMilliseconds))
+        } else {
+          writer.member("idle", 0)
         }
       }
       writer.endLine()
@@ -125,8 +126,7 @@ extension CacheState {
   /// For a caller that reports no uses, before a listing, while no adoption waits: no report can then predate a deletion.
   package mutating func forgetDeletions() { deleted.recently.removeAll() }
 
-  package mutating func beginListing(in order: AdoptionOrder = AdoptionOrder()) {
-    adoptionOrder = order
+  package mutating func beginListing() {
     isListingOwed = false
     backlog.beginListing()
     deleted.earlier = deleted.recently

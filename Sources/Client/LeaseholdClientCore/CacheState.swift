@@ -68,7 +68,6 @@ package struct CacheState: Sendable {
   /// Whether the last poll for events has succeeded.
   package internal(set) var isSubscribed = false
   package internal(set) var deletedBytes = 0
-  package internal(set) var adoptionOrder = AdoptionOrder()
 
   package init(_ bounds: Bounds = Bounds()) {
     self.bounds = bounds

@@ -27,7 +27,6 @@ actor RunningCallback {
 
   private var state: CallbackState
   private var server: ServerCalls
-  private var adoptionOrder = AdoptionOrder()
   private var streams: [CallbackLane: AsyncStream<HTTPResponse>.Continuation] = [:]
   private var loops: [Task<Void, Never>] = []
   private var listing: Task<Void, Never>?
@@ -110,10 +109,6 @@ actor RunningCallback {
   }
 
   private func list() async {
-    do { adoptionOrder = try await subscribers[CallbackLane.evictions.rawValue].adoptionOrder() } catch {
-      note(error)
-      return step(.listingEnded(.notBegun))
-    }
     step(.listingEnded(await server.list { await self.take($0) }))
   }
 
@@ -166,7 +161,7 @@ actor RunningCallback {
       note(error)
       return step(.sent(lane, .answersFailed(reason: error.description)))
     }
-    do { try await subscriber.adopt(adoptions, in: adoptionOrder) } catch {
+    do { try await subscriber.adopt(adoptions) } catch {
       return step(.sent(lane, .adoptionsFailed(reason: error.description)))
     }
     if adoptions.isEmpty { await pause(Self.gatherMilliseconds) }

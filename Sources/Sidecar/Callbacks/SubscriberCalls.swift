@@ -1,6 +1,5 @@
 import CallbackCore
 import DeliveryCore
-import HostSupport
 import LeaseholdClientCore
 import NIOCore
 import Primitives
@@ -50,16 +49,10 @@ struct SubscriberCalls: Sendable {
     return verdicts
   }
 
-  func adoptionOrder() async throws(Failure) -> AdoptionOrder {
-    let policy = try Self.value(try await ask("GET", cachePath))["policy"] ?? .null
-    return AdoptionOrder(policy: policy, listedAtMilliseconds: SidecarClock.system.wallMilliseconds())
-  }
-
-  func adopt(_ reports: [CacheState.Report], in order: AdoptionOrder) async throws(Failure) {
+  func adopt(_ reports: [CacheState.Report]) async throws(Failure) {
     guard !reports.isEmpty else { return }
-    let now = SidecarClock.system.wallMilliseconds()
     var writer = JSONWriter()
-    for report in reports { report.encodeLine(into: &writer, order: order, atMilliseconds: now) }
+    for report in reports { report.encodeLine(into: &writer) }
     _ = try await ask("POST", "\(cachePath)/entries", "", ByteBuffer(bytes: writer.bytes))
   }
 

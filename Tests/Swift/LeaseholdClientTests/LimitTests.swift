@@ -32,6 +32,25 @@ import TextFormats
     }
   }
 
+  @Test("In a cache that has entries, a limit takes old listed blobs before those that were used")
+  func lateAdoption() async throws {
+    try await node.start(policy: "ttl=1h,window=1s,size=1MB")
+    let used = (100..<150).map { "\($0)-used" }
+    let uploader = cache(on: store)
+    try await running(uploader) {
+      for key in used { try await uploader.upload(key) { await store.write(blob, to: key) } }
+      try await until { try await node.entries("limit=1000").count == used.count }
+    }
+    try await until {
+      let entries = try await node.list("/v1/caches/blobs/entries", "entries")
+      return entries.allSatisfy { entry in entry["idle"].flatMap { Double($0.jsonText) } ?? 0 > 4 }
+    }
+    for number in 100..<200 { await store.write(blob, to: "\(number)-old") }
+    let aged = HinderedStore(store: store, ageSeconds: { $0.hasSuffix("old") ? 365 * 86_400 : 0 })
+    try await running(cache(on: aged)) { try await awaitAtMost(100) }
+    #expect(try await store.keys().filter { $0.hasSuffix("used") } == used)
+  }
+
   @Test("A store with slow deletions gets sixteen at once, and returns below its limit")
   func slowStore() async throws {
     try await node.start(policy: "ttl=7d,size=1MB")

@@ -28,14 +28,7 @@ struct BlobAdopter {
 
   /// Returns the newest blobs, or nil if the listing is incomplete.
   private func list() async -> [StoredBlob]? {
-    do {
-      let policy = try await context.calls.policy()
-      let order = AdoptionOrder(policy: policy, listedAtMilliseconds: Date.now.millisecondsSince1970)
-      context.state.change { $0.beginListing(in: order) }
-    } catch {
-      context.problems.note(error)
-      return nil
-    }
+    context.state.change { $0.beginListing() }
     let newest = Mutex(NewestBlobs())
     let hasAdvanced = Atomic(false)
     let listing = context.store.list { blob in

@@ -1,4 +1,3 @@
-import FoundationEssentials
 import LeaseholdClientCore
 import Primitives
 import TextFormats
@@ -88,16 +87,13 @@ struct CacheCalls: Sendable {
   }
 
   /// Sends either hits or registrations. Returns the keys of the hits that came too late.
-  func report(
-    _ reports: [CacheState.Report], areHits: Bool, order: AdoptionOrder
-  ) async throws(LeaseholdError) -> [Bytes] {
+  func report(_ reports: [CacheState.Report], areHits: Bool) async throws(LeaseholdError) -> [Bytes] {
     var rest = reports[...]
     var refused: [Bytes] = []
     while !rest.isEmpty {
-      let now = Date.now.millisecondsSince1970
       var writer = JSONWriter()
       while writer.bytes.count < Self.fullBodyBytes, let report = rest.popFirst() {
-        report.encodeLine(into: &writer, order: order, atMilliseconds: now)
+        report.encodeLine(into: &writer)
       }
       let answer = try await sidecar.send("POST", cachePath + (areHits ? "/hits" : "/entries"), body: writer.bytes)
       refused += answer.texts("evicting").map { Bytes($0) }

@@ -70,12 +70,11 @@ struct ReportSender {
     // Deletions go first, because a limit would count their blobs beside the new ones.
     unsent.deletions = await send(deletions: round.deletions)
     unsent.reports = []
-    let order = context.state.change { $0.adoptionOrder }
     // Registrations go first, because a hit would register its key without a size.
     for areHits in [false, true] {
       let part = round.reports.filter { ($0.use == .hit) == areHits }
       do {
-        refused += try await context.calls.report(part, areHits: areHits, order: order)
+        refused += try await context.calls.report(part, areHits: areHits)
       } catch {
         context.problems.note(error)
         // The sidecar has taken the valid lines of a batch that it calls invalid.

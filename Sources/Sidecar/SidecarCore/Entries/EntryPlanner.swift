@@ -327,7 +327,7 @@ package struct EntryPlanner: Sendable {
   ) -> EntryPlan {
     var terms = policy.terms(for: stored.entry.key, given)
     terms.idleMilliseconds = adopting.map { idleMilliseconds(of: stored.entry, $0) } ?? 0
-    let record = used(given, terms, idle: adopting?.idleMilliseconds)
+    let record = used(given, terms, idle: adopting?.rankedIdleMilliseconds(at: now.wallMilliseconds))
     let marker = EntryMarker(
       generation: record.generation, grantedMilliseconds: terms.grantedMilliseconds,
       idleMilliseconds: terms.idleMilliseconds)

@@ -29,6 +29,10 @@ package enum EntryRequest: Hashable, Sendable {
     return registration.idleMilliseconds != nil && registration.lateUse == nil
   }
 
+  /// Whether it shows that reports of use arrive, and so ends a silence. Servers list their blobs and delete some also during
+  /// a holiday, and also while their reports are lost.
+  package var reportsUse: Bool { self != .evict && !isAdoption }
+
   /// What this request does to the entry under the key's `KeyEncoding.twin`, if there is one. Nil unless it is a use.
   package var forTwin: EntryRequest? {
     switch self {
@@ -60,6 +64,9 @@ package struct EntryRegistration: Hashable, Sendable {
   /// Set when existing contents of a cache are adopted: how long the entry has been unused, 0 or more. Its first lease
   /// is shorter by this time. A known entry stays unchanged, except that a missing size is added.
   package var idleMilliseconds: Int64?
+  /// When an adopted blob was uploaded, since 1970, if its uses are unknown. Limits rank a new entry by this time. It does
+  /// not shorten the lease, because the blob may have been read since.
+  package var writtenMilliseconds: Int64?
   /// The size of an adopted entry was measured just now, and replaces a known one.
   package var correctsSize = false
   /// The entry was used `idleMilliseconds` ago. A known entry takes this as its last use, unless it has a later one.
@@ -74,5 +81,11 @@ package struct EntryRegistration: Hashable, Sendable {
     self.ttlMilliseconds = ttlMilliseconds
     self.refs = refs
     self.labels = labels
+  }
+
+  /// How long an adopted entry counts as unused for a limit on space, at this time since 1970.
+  func rankedIdleMilliseconds(at now: Int64) -> Int64? {
+    guard let writtenMilliseconds else { return idleMilliseconds }
+    return min(max(0, now - writtenMilliseconds), CachePolicy.maxTTLMilliseconds)
   }
 }

@@ -12,8 +12,8 @@ package struct RegistrationProblem: Error {
 }
 
 extension EntryRegistration {
-  /// Parses `{"size":…,"ttl":"7d","refs":[…],"labels":{…},"idle":…}`. All fields are optional, and an empty body counts
-  /// as `{}`.
+  /// Parses `{"size":…,"ttl":"7d","refs":[…],"labels":{…},"idle":…,"written":…}`. All fields are optional, and an empty
+  /// body counts as `{}`.
   init(body: ByteBuffer) throws(RegistrationProblem) {
     self.init()
     guard body.readableBytes > 0 else { return }
@@ -27,7 +27,7 @@ extension EntryRegistration {
   package init(fields value: JSONValue, ignoring ignored: Set<String> = []) throws(RegistrationProblem) {
     self.init()
     guard case .object(let members) = value.withoutNulls else {
-      throw RegistrationProblem(detail: "the body must be a JSON object with size, ttl, refs, labels, idle")
+      throw RegistrationProblem(detail: "the body must be a JSON object with size, ttl, refs, labels, idle, written")
     }
     for member in members where !ignored.contains(member.name) {
       switch member.name {
@@ -36,11 +36,14 @@ extension EntryRegistration {
       case "refs": refs = try Self.refs(member.value)
       case "labels": labels = try Self.labels(member.value)
       case "idle": idleMilliseconds = try Self.idle(member.value)
+      case "written": writtenMilliseconds = try Self.written(member.value)
       default:
         throw RegistrationProblem(
-          field: member.name, detail: "\(member.name): unknown field; known are size, ttl, refs, labels, idle")
+          field: member.name, detail: "\(member.name): unknown field; known are size, ttl, refs, labels, idle, written")
       }
     }
+    // An idle time above 0 marks the lease as that of an adopted entry, so that its first hit is stored.
+    if writtenMilliseconds != nil { idleMilliseconds = max(1, idleMilliseconds ?? 0) }
     let bytes =
       (refs ?? []).reduce(0) { $0 + $1.count + 3 }
       + (labels ?? [:]).reduce(0) { $0 + $1.key.utf8.count + $1.value.utf8.count + 6 }
@@ -73,16 +76,27 @@ extension EntryRegistration {
 
   /// Converts seconds, the unit of the API's answers, to milliseconds. Values above the longest TTL are reduced to it.
   private static func idle(_ value: JSONValue) throws(RegistrationProblem) -> Int64 {
-    let seconds: Double
-    switch value {
-    case .integer(let whole): seconds = Double(whole)
-    case .number(let number): seconds = number
-    default: seconds = -1
-    }
-    guard seconds >= 0 else {
+    guard let seconds = seconds(in: value) else {
       throw RegistrationProblem(field: "idle", detail: "idle: write the seconds since its last use, 0 or more")
     }
     return Int64((min(seconds, Double(CachePolicy.maxTTLMilliseconds / 1_000)) * 1_000).rounded())
+  }
+
+  /// A time in the future counts as the present.
+  private static func written(_ value: JSONValue) throws(RegistrationProblem) -> Int64 {
+    guard let seconds = seconds(in: value) else {
+      throw RegistrationProblem(field: "written", detail: "written: write the time of the upload in seconds since 1970")
+    }
+    return Int64(exactly: (seconds * 1_000).rounded()) ?? .max
+  }
+
+  /// Nil unless the value is a number of 0 or more.
+  private static func seconds(in value: JSONValue) -> Double? {
+    switch value {
+    case .integer(let whole) where whole >= 0: Double(whole)
+    case .number(let number) where number >= 0: number
+    default: nil
+    }
   }
 
   private static func ttl(_ value: JSONValue) throws(RegistrationProblem) -> Int64 {
