@@ -31,7 +31,7 @@ groups:
         annotations:
           summary: >-
             No use of the cache {{ $labels.cache }} has been reported for at least half of its TTL. If builds use it, run
-            leasehold doctor and repair the reporting. With silence in its policy no entry expires, and otherwise all do.
+            leasehold doctor and repair the reporting. Its entries expire if it has a TTL of a day or less, or silence=off.
 
       - alert: LeaseholdEvictionsUnattended
         expr: >-

@@ -25,7 +25,7 @@ data:
       api: unix:/run/leasehold/api.sock
       events: /run/leasehold/events.sock
       caches:
-        blobs: {ttl: 7d, size: {high: 80GiB, free: 15%, free-inodes: 5%}, silence: 1d}
+        blobs: {ttl: 7d, size: {high: 80GiB, free: 15%, free-inodes: 5%}}
 ---
 apiVersion: v1
 kind: Service

@@ -5,7 +5,7 @@ services:
     image: leasehold:0.11.0
     environment:
       # The volumes share the host's disk, where other files could take a large minimum and so empty the cache.
-      LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=high=100GB;free=25MB;free-inodes=1%,silence=1d
+      LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=high=100GB;free=25MB;free-inodes=1%
     read_only: true
     restart: unless-stopped
     volumes:

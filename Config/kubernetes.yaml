@@ -22,7 +22,6 @@ data:
           root: /var/cache/leasehold/ccache
           unit: uploads
           ttl: 7d
-          silence: 1d
           size: {free: 10%, free-inodes: 5%}
   # Config/nginx-cache.conf without its comments, on all addresses. A test fails when the two differ. It has no password, so every
   # pod that reaches the Service can replace cached objects: limit that with a NetworkPolicy, or add that file's `limit_except`.

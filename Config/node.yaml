@@ -25,7 +25,6 @@ sidecar:
       window: 1h           # hits this close to the last renewal write nothing
       jitter: 25           # percent of the TTL over which a mass upload is spread; never shortens
       register: on-hit     # a hit on an unknown key registers it (explicit: it is a 404)
-      silence: 1d          # without any use for so long the cache does not age until the next one
       rules:               # the first prefix that a key has
         - {prefix: tmp/, ttl: 1h}
         - {prefix: release/, pin: true}

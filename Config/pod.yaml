@@ -18,7 +18,7 @@ data:
       key-file: /tls/tls.key
       trusted-ca-file: /tls/ca.crt
       caches:
-        blobs: {ttl: 7d, size: {high: 80GiB, free: 15%, free-inodes: 5%}, silence: 1d}
+        blobs: {ttl: 7d, size: {high: 80GiB, free: 15%, free-inodes: 5%}}
 ---
 apiVersion: v1
 kind: Service

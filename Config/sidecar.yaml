@@ -18,6 +18,5 @@ sidecar:
       root: /var/cache/leasehold/ccache   # the sidecar sees what is used in this folder, and deletes the rest
       unit: uploads        # every file is an entry, whatever its name; leave it out for a folder that is not a server's
       ttl: 7d
-      silence: 1d
       size: {free: 5%, free-inodes: 5%}
       #subscribers: [janitor-ccache]      # for a cache without `root`: evictions wait for leasehold-janitor@ccache

@@ -42,6 +42,21 @@ def days_ahead(space, days):
     return ["env", *(f"{name}={value}" for name, value in (variables | KEEPS_MEMORY).items())]
 
 
+class MovedClocks:
+    """For the programs that run behind `prefix`, days pass at once: on the wall clock, and on the monotonic one."""
+
+    def __init__(self, space):
+        self._file = space / "moved-clocks"
+        self._seconds = 0
+        self._file.write_bytes(bytes(8))
+        self.prefix = ["env", f"LD_PRELOAD={compiled(space, 'moved_clocks')}", f"MOVED_CLOCKS={self._file}"]
+
+    def advance(self, seconds):
+        self._seconds += seconds
+        with open(self._file, "r+b") as file:
+            file.write(struct.pack("q", self._seconds))
+
+
 class WrongClock:
     """The programs that run behind `prefix` have a wall clock that is wrong for one while, which also dates the files."""
 

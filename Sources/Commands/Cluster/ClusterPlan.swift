@@ -6,9 +6,6 @@ import SidecarCore
 
 /// The members of a new cluster, and their config files.
 struct ClusterPlan {
-  /// As in the package's settings.
-  private static let pauseOverHolidays: CachePolicy.Setting = ("silence", "1d")
-
   /// Keeps the members of two clusters apart.
   let token = String(UInt32.random(in: 0 ... .max), radix: 16)
   private(set) var members: [MemberPlace] = []
@@ -51,7 +48,7 @@ struct ClusterPlan {
           + "and add refs to the config files afterwards")
     }
     let name = setup.policy.name
-    let line = try ConfigText.line(ofCache: flag, defaults: [Self.pauseOverHolidays])
+    let line = try ConfigText.line(ofCache: flag)
     guard caches.updateValue(line, forKey: name) == nil else {
       throw MemberPlace.usage("--cache '\(name)' is given twice")
     }
@@ -104,7 +101,7 @@ struct ClusterPlan {
   }
 
   private var cacheLines: [String] {
-    caches.isEmpty ? ["  # caches:", "  #   blobs: {ttl: 7d, silence: 1d}"] : ["  caches:"] + caches.values.sorted()
+    caches.isEmpty ? ["  # caches:", "  #   blobs: {ttl: 7d}"] : ["  caches:"] + caches.values.sorted()
   }
 
   private func newConfiguration(of member: MemberPlace) -> String {

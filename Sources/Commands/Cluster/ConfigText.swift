@@ -14,10 +14,9 @@ struct ConfigText {
   /// Whether the data is where the package's service may write.
   var isForService: Bool { value(of: "data-dir").map { "\($0)/".hasPrefix(ClusterFolder.serviceData) } ?? false }
 
-  /// A `--cache` as a line below `sidecar.caches`, with those of `defaults` that the flag does not set.
-  static func line(ofCache flag: String, defaults: [CachePolicy.Setting] = []) throws -> String {
-    let (name, given) = try CachePolicy.settings(ofFlag: flag)
-    let settings = given + defaults.filter { standard in !given.contains { $0.key == standard.key } }
+  /// A `--cache` as a line below `sidecar.caches`.
+  static func line(ofCache flag: String) throws -> String {
+    let (name, settings) = try CachePolicy.settings(ofFlag: flag)
     let fields = settings.map { "\($0.key): \(JSONValue.text($0.value).jsonText)" }.joined(separator: ", ")
     return "    \"\(name)\": {\(fields)}"
   }

@@ -85,8 +85,6 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
 
   enum Downtime: String, ExpressibleByArgument, CaseIterable { case count, pause }
 
-  /// A holiday does not empty the cache, but an abandoned folder empties in the end.
-  private static let defaultPause: [CachePolicy.Setting] = [("silence", "1d"), ("max-silence", "30d")]
   /// What a node needs for itself, and for each folder. LMDB reserves most of the address space.
   private static let openFiles = (base: 32, perFolder: 48)
   private static let addressSpaceMiB = (base: 1_024, perFolder: 1_024)
@@ -374,12 +372,6 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     return given + volumes.map { ("volumes", $0) }
   }
 
-  /// Adds the pause of a cache that rests, unless the user has said otherwise.
-  private static func withPause(_ given: [CachePolicy.Setting]) -> [CachePolicy.Setting] {
-    let pause = defaultPause.filter { standard in !given.contains { $0.key == standard.key || $0.key == "silence" } }
-    return given + pause
-  }
-
   /// The flags of folders do not apply. An engine that is known may be away for now, as after a boot.
   private func watchedEngine(_ root: String, _ watch: LocalWatch) throws -> WatchedFolder {
     let address = try EngineAddress(flag: root)
@@ -392,7 +384,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
     let own: [CachePolicy.Setting] = [("engine", root), ("dry-run", String(dryRun))]
     let setup: CacheSetup
     do {
-      setup = try CacheSetup(watch.cache, Self.withPause(given) + own)
+      setup = try CacheSetup(watch.cache, given + own)
     } catch { throw CommandFailure(error.description, code: .usage) }
     return try WatchedFolder(NamedFolder(engine: root), watch, setup, given: given)
   }
@@ -409,7 +401,7 @@ struct WatchCommand: AsyncParsableCommand, Sendable {
       Console.say("\(text) is outside of the folder, so --exclude takes it as a pattern below \(root).")
     }
     do {
-      let setup = try CacheSetup(watch.cache, Self.withPause(given), base: base)
+      let setup = try CacheSetup(watch.cache, given, base: base)
       return (setup, recorded(given))
     } catch { throw CommandFailure(error.description, code: .usage) }
   }

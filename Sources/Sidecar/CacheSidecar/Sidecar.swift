@@ -264,14 +264,19 @@ package final class Sidecar: Sendable {
     _ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache, hook: HookKind
   ) async -> [EntryResult] {
     let results = await batcher.perform(requests, in: cache, by: hook)
-    metrics.count(results, cache: cache.name, hook: hook) { requests[$0].request.isAdoption }
+    metrics.count(results, cache: cache.name, hook: hook) { place in
+      let request = requests[place].request
+      // A scan only concludes that an entry may have been used in the past.
+      let isConclusion = hook == .comparison && request.latenessMilliseconds != nil
+      return request.reportsUse && !isConclusion
+    }
     return results
   }
 
   /// Evicts an entry for a caller of the API, whom the chronicle names.
   package func evict(_ key: Bytes, from cache: SidecarCache, for caller: String?) async -> EntryResult {
     let result = await batcher.evict(key, from: cache, for: .caller(caller))
-    count([result], cache: cache, hook: .http)
+    metrics.count([result], cache: cache.name, hook: .http) { _ in EntryRequest.evict.reportsUse }
     return result
   }
 

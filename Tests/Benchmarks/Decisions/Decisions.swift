@@ -26,7 +26,7 @@ import SidecarCore
   private static func printPolicies(_ trace: CacheTrace) throws {
     let from = trace.start + min(warmUpMilliseconds, (trace.end - trace.start) / 3)
     func leasehold(_ settings: String) throws -> CacheHistory {
-      CacheReplay(trace, try CachePolicy(flag: "c:\(settings)")).history
+      CacheReplay(trace, try CachePolicy(flag: "c:\(settings),silence=off")).history
     }
     let usual = try leasehold("ttl=7d")
     let meanBytes = usual.meanBytes(from: from)

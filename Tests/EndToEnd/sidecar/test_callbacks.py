@@ -21,6 +21,7 @@ class Site(SidecarPorts):
     """A process with a config file."""
 
     program = "node"
+    doctor_prefix = ()
 
     def setUp(self):
         self.space = Workspace()
@@ -75,7 +76,7 @@ class Site(SidecarPorts):
     def expect_doctor(self, code, pattern, before=lambda: None):
         def doctor():
             before()
-            done = run(leasehold(), "doctor", "--cache", "c", "--api", f"unix:{self.api_path}")
+            done = run(*self.doctor_prefix, leasehold(), "doctor", "--cache", "c", "--api", f"unix:{self.api_path}")
             return f"{done.returncode} {' '.join(done.stdout.split())}"
 
         self.wait(lambda: re.match(f"{code} .*{pattern}", doctor()), lambda: f"`{pattern}` in {doctor()}")

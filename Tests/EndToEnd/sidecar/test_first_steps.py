@@ -67,12 +67,14 @@ class FirstSteps(unittest.TestCase):
         self.assertNotIn("[y/N]", at_terminal(self.words(*arguments), "n")[1], "nothing more would go")
         self.command("doctor")
 
-    def test_doctor_names_an_import_that_came_some_seconds_after_the_last_use(self):
+    def test_doctor_does_not_take_an_import_for_a_report(self):
         self.start("blobs")
         self.command("hit", "used")
         wait_until(lambda: self.node.entry("blobs", "used")["idle"] > 8, "some seconds", 20)
-        arguments = self.write({"a": 0})
-        wait_until(lambda: "ago, by an import" in self.command(*arguments) + self.command("doctor"), lambda: self.command("doctor"))
+        self.command(*self.write({"a": 0}))
+        wait_until(lambda: self.node.entry("blobs", "a")["idle"] > 2, "some seconds", 20)
+        self.assertGreater(self.node.sidecar_metrics()['leasehold_cache_heard_seconds{cache="blobs"}'], 8)
+        self.assertIn("ago, by the HTTP API", self.command("doctor"))
 
     def test_the_dry_run_gives_what_a_size_limit_takes(self):
         self.start("blobs:ttl=7d,size=16kB")

@@ -1,4 +1,4 @@
-"""A policy that will not do what it seems to say gets a warning in the log and from `doctor`. Printed defaults are valid."""
+"""A policy that will not do what it seems to say gets a warning in the log and from `doctor`. Words for no value are valid."""
 
 import signal
 import unittest
@@ -38,7 +38,7 @@ class Warnings(unittest.TestCase):
         self.assertEqual(0, self.node.command("set", "size=500kB", "--yes").returncode)
         self.assertNotIn("has no unit", self.notes())
 
-    def test_the_defaults_of_the_table_are_accepted(self):
+    def test_the_words_of_the_table_are_accepted(self):
         self.start(**DEFAULTS, share="all keys")
         self.assertNotIn("silence", self.node.call("GET", "/v1/caches/ccache")[1]["policy"])
         self.assertNotIn("none is not connected", str(self.node.findings()))

@@ -13,7 +13,7 @@ package struct AdviceCheck {
 
   /// One way in which a cache is set up and used.
   package enum Scene: String, CaseIterable, Sendable {
-    case defaults = "the defaults"
+    case plain = "no other setting"
     case silence = "`silence=1d`"
     case limit = "a size limit of a third of the peak"
     case jobs = "ten jobs for a build"
@@ -26,7 +26,7 @@ package struct AdviceCheck {
   package init?(_ given: CacheTrace, _ scene: Scene) throws {
     let trace = scene == .jobs ? given.with(jobs: 10) : given
     func policy(ttlMilliseconds: Int64 = 7 * CacheTrace.day, limitBytes: Int64?) throws -> CachePolicy {
-      let silence = scene == .silence ? ",silence=1d" : ""
+      let silence = scene == .silence ? ",silence=1d" : ",silence=off"
       let size = limitBytes.map { ",size=\($0)" } ?? ""
       return try CachePolicy(flag: "c:ttl=\(ttlMilliseconds / 1_000)s\(silence)\(size)")
     }

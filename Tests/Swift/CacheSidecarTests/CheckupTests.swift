@@ -51,7 +51,7 @@ import Wire
   @Test("An import does not count as use, and a restart forgets no use")
   func use() async throws {
     let fixture = try await EntryFixture()
-    _ = await fixture.register("imported")
+    _ = await fixture.perform([("imported", .register(EntryRegistration(idleMilliseconds: 0)))])
     await fixture.sidecar.hearing.look()
     #expect(try await ask(fixture).caches[0].heardMilliseconds == nil)
     _ = await fixture.hit("imported")

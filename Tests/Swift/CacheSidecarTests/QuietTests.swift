@@ -18,7 +18,7 @@ import Testing
 
   @Test("The warning about a quiet cache says when the cache will be empty")
   func warning() async throws {
-    let fixture = try await EntryFixture("c:ttl=8d,window=1h,jitter=0")
+    let fixture = try await EntryFixture("c:ttl=8d,window=1h,jitter=0,silence=off")
     _ = await fixture.register("a", size: 5)
     try await pass(Self.day, fixture)
     _ = await fixture.register("b", size: 7)
@@ -43,7 +43,7 @@ import Testing
 
   @Test("A report of use ends the warning about a quiet cache")
   func report() async throws {
-    let fixture = try await EntryFixture("c:ttl=8d")
+    let fixture = try await EntryFixture("c:ttl=8d,silence=off")
     _ = await fixture.register("a")
     try await pass(5 * Self.day, fixture)
     #expect(fixture.sidecar.quiet.warning(of: "c") != nil)

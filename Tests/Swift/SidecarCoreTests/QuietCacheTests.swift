@@ -32,7 +32,7 @@ import Testing
     "The warning comes when half of the time until the first loss has passed",
     arguments: ["10s", "1m", "2h", "7d", "90d"])
   func inTime(_ ttl: String) throws {
-    let policy = try CachePolicy(flag: "c:ttl=\(ttl)")
+    let policy = try CachePolicy(flag: "c:ttl=\(ttl),silence=off")
     var watch = QuietWatch(at: 0)
     let life = policy.ttlMilliseconds
     let first = firstWarning(&watch, policy, reportedAt: 500, until: 500 + life, step: max(500, life / 10_000))
@@ -43,7 +43,7 @@ import Testing
 
   @Test("A cache that is used once a day causes no warning")
   func onceADay() throws {
-    let policy = try CachePolicy(flag: "c")
+    let policy = try CachePolicy(flag: "c:silence=off")
     var watch = QuietWatch(at: 0)
     for day in 0..<Int64(60) {
       // The cache is used early on one day, and late on the next.

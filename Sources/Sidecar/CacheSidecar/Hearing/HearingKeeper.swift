@@ -23,10 +23,8 @@ package final class HearingKeeper: HookEars {
     var reportCount: UInt64 = 0
     /// The number of uses that programs have reported over the HTTP API, and when it last grew.
     var toldCount: UInt64 = 0
-    /// Batches of uploads that programs have reported. They are not among the counted hits, where an import would look
-    /// the same.
-    var batchCount: UInt64 = 0
     var toldAt: Int64?
+    var unreported = UnreportedBlobs()
     /// Whether a hook of an attached sidecar has reported a use.
     var hasAttachedUses = false
     /// Nil when the store may have an older record.
@@ -94,9 +92,6 @@ package final class HearingKeeper: HookEars {
     context.clock.gate?.wake()
   }
 
-  /// Called when a program has reported a batch of uploads or hits over the HTTP API.
-  package func noteUse(_ cache: String) { states.withLock { $0[cache]?.batchCount += 1 } }
-
   /// Called when a hook of an attached sidecar has reported uses.
   package func noteAttachedUse(_ cache: String) { states.withLock { $0[cache]?.hasAttachedUses = true } }
 
@@ -146,8 +141,10 @@ package final class HearingKeeper: HookEars {
     guard let own = states.withLock({ $0[cache.name] }) else { return HearingAccount() }
     var account = HearingAccount(ears: own.ears, toldMilliseconds: own.toldAt.map { now - $0 })
     // The first report must not have to wait for the next look.
-    if own.toldAt == nil, context.metrics.snapshot.toldCount(of: cache) &+ own.batchCount > 0 {
-      account.toldMilliseconds = 0
+    let metrics = context.metrics.snapshot
+    if own.toldAt == nil, metrics.toldCount(of: cache) > 0 { account.toldMilliseconds = 0 }
+    if metrics.reportCount(of: cache) == own.reportCount {
+      account.unreportedBlobs = own.unreported.count(under: cache.policy)
     }
     guard let looked = own.lookedAt else { return account }
     var others = own.hearing
@@ -298,11 +295,15 @@ package final class HearingKeeper: HookEars {
     let now = try await context.now()
     let metrics = context.metrics.snapshot
     let (count, told) = (metrics.reportCount(of: cache), metrics.toldCount(of: cache))
+    let adopted = metrics.adoptedCount(of: cache)
     let due = states.withLock { states -> Cache? in
       guard var own = states[cache.name] else { return nil }
       defer { states[cache.name] = own }
       if context.storesUse, reading.history == nil { own.hasNews = true }
-      return update(&own, reading.hearing, cache.policy, reportCount: count, toldCount: told, at: now) ? own : nil
+      let isDue = update(&own, reading.hearing, cache.policy, reportCount: count, toldCount: told, at: now)
+      own.unreported.update(
+        adoptedCount: adopted, reportedAtMilliseconds: own.hearing.quietSinceMilliseconds, at: now.storeMilliseconds)
+      return isDue ? own : nil
     }
     cache.take(heardTime(of: cache, reading, at: now.storeMilliseconds))
     if let due { try await write(due, cache, over: reading, at: now.storeMilliseconds) }
@@ -322,8 +323,8 @@ package final class HearingKeeper: HookEars {
     state.reachedStore(at: time, steady: monotonic, wasCutOff: own.isCutOff)
     if state.update(own.hooks(at: monotonic), policy, hasCompany: hasCompany, at: time) { own.hasNews = true }
     if state.update(hasReports: hasReports, known, policy, at: time) { own.hasNews = true }
-    if toldCount &+ own.batchCount != own.toldCount {
-      own.toldCount = toldCount &+ own.batchCount
+    if toldCount != own.toldCount {
+      own.toldCount = toldCount
       own.toldAt = monotonic
     }
     // The first report must survive a restart. A log's hook notes its lines only after the store has taken them, and

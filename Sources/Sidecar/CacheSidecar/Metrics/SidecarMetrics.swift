@@ -54,9 +54,8 @@ package final class SidecarMetrics: Sendable {
     package var evictions: [String: [EvictionReason: UInt64]] = [:]
     package var scans: UInt64 = 0
     package var unreadableKeys: UInt64 = 0
-    /// The part of `hits` that does not show use: registrations with `idle` that have added no entry here. Servers send those
-    /// every hour, also during a holiday.
-    var adoptions: [HitLabels: UInt64] = [:]
+    /// The part of `hits` that does not show use: see `EntryRequest.reportsUse`.
+    var withoutUse: [HitLabels: UInt64] = [:]
     package var isEvictor = false
     /// Renewals of entries that hit entries refer to, by outcome.
     package var touches: [String: UInt64] = [:]
@@ -82,29 +81,28 @@ package final class SidecarMetrics: Sendable {
 
   package var snapshot: Values { values.withLock { $0 } }
 
-  package func countHit(cache: String, hook: HookKind, outcome: String, _ count: UInt64 = 1, adoptionCount: UInt64 = 0)
-  {
+  package func countHit(cache: String, hook: HookKind, outcome: String, _ count: UInt64 = 1, withoutUse: UInt64 = 0) {
     let labels = HitLabels(cache: cache, hook: hook, outcome: outcome)
     values.withLock { values in
       values.hits[labels, default: 0] += count
-      if adoptionCount > 0 { values.adoptions[labels, default: 0] += min(count, adoptionCount) }
+      if withoutUse > 0 { values.withoutUse[labels, default: 0] += min(count, withoutUse) }
     }
   }
 
-  /// `isAdoption` takes the position of a result.
+  /// `reportsUse` takes the position of a result.
   package func count(
-    _ results: [EntryResult], cache: String, hook: HookKind, isAdoption: (Int) -> Bool = { _ in false }
+    _ results: [EntryResult], cache: String, hook: HookKind, reportsUse: (Int) -> Bool = { _ in true }
   ) {
     let failure = EntryOutcome.allCases.count
-    var counts = [(all: UInt64, adoptions: UInt64)](repeating: (0, 0), count: failure + 1)
+    var counts = [(all: UInt64, withoutUse: UInt64)](repeating: (0, 0), count: failure + 1)
     for (place, result) in results.enumerated() {
       let outcome = if case .success(let outcome) = result { outcome.rawValue } else { failure }
       counts[outcome].all += 1
-      if outcome != EntryOutcome.registered.rawValue, isAdoption(place) { counts[outcome].adoptions += 1 }
+      if !reportsUse(place) { counts[outcome].withoutUse += 1 }
     }
     for (outcome, count) in counts.enumerated() where count.all > 0 {
       let label = EntryOutcome(rawValue: outcome)?.label ?? "failed"
-      countHit(cache: cache, hook: hook, outcome: label, count.all, adoptionCount: count.adoptions)
+      countHit(cache: cache, hook: hook, outcome: label, count.all, withoutUse: count.withoutUse)
     }
   }
 

@@ -71,6 +71,7 @@ extension Checkup.Cache {
     for hook in value.elements("hooks") { if let hook = Checkup.Hook(hook) { hooks.append(hook) } }
     toldMilliseconds = value.milliseconds("told")
     heardMilliseconds = value.milliseconds("heard")
+    unreportedBlobs = value.whole("unreported")
     for subscriber in value.elements("subscribers") { subscribers.append(try Checkup.Subscriber(subscriber)) }
     owed = value.whole("owed")
     owedMilliseconds = value.milliseconds("owed_for")

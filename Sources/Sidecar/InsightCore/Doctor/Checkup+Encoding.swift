@@ -87,6 +87,7 @@ extension Checkup.Cache {
     writer.array("hooks") { writer in for hook in hooks { writer.object { hook.encode(into: &$0) } } }
     if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }
     if let heardMilliseconds { writer.member("heard", secondsOfMilliseconds: heardMilliseconds) }
+    if unreportedBlobs > 0 { writer.member("unreported", unreportedBlobs) }
     writer.array("subscribers") { writer in
       for subscriber in subscribers { writer.object { subscriber.encode(into: &$0) } }
     }

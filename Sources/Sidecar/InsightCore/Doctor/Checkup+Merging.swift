@@ -91,6 +91,10 @@ extension Checkup.Cache {
     for member in members where !ownSettings.contains(member.name) {
       settings[member.name] = if case .text(let text) = member.value { text } else { member.value.jsonText }
     }
+    // These defaults follow from the TTLs, which are compared themselves.
+    for name in ["silence", "max-silence"] {
+      settings[name] = policy.given[name].map { settings[name] ?? $0 }
+    }
     return settings
   }
 
@@ -102,6 +106,7 @@ extension Checkup.Cache {
     }
     toldMilliseconds = [toldMilliseconds, other.toldMilliseconds].compactMap(\.self).min()
     heardMilliseconds = [heardMilliseconds, other.heardMilliseconds].compactMap(\.self).min()
+    unreportedBlobs += other.unreportedBlobs
     // Until its next count, a member lacks the entries that were registered at the others.
     if other.isCounted, other.liveEntries > liveEntries {
       liveEntries = other.liveEntries

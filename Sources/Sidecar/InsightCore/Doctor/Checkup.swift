@@ -92,6 +92,8 @@ package struct Checkup: Hashable, Sendable {
     package var toldMilliseconds: Int64?
     /// Time since the last report at any sidecar, earlier runs included; nil if there has never been one.
     package var heardMilliseconds: Int64?
+    /// See `UnreportedBlobs.count(under:)`.
+    package var unreportedBlobs: Int64 = 0
     package var subscribers: [Subscriber] = []
     /// Evictions that are not acknowledged. `owedMilliseconds` is how long the oldest has waited.
     package var owed: Int64 = 0

@@ -73,10 +73,18 @@ struct HearingDiagnosis {
     let isHere = here.map { $0 - anywhere < Self.maxDelayMilliseconds } ?? false
     let heard = isHere ? here ?? anywhere : anywhere
     let ago = Figures.duration(seconds: Double(heard) / 1_000) + " ago"
+    if cache.unreportedBlobs > 0 { return lostReports(lastOne: ago) }
     if cache.hearing == .silent {
       return Finding(
         .note, cache.name, .hearing, "silent: the last report came \(ago)",
-        remedy: "none of its entries expires until the next report; \(adviceIfInUse)")
+        remedy:
+          "none of its entries expires until the next report, or until max-silence ends the pause; \(adviceIfInUse)")
+    }
+    if hasOutlastedPause(quietMilliseconds: heard) {
+      return Finding(
+        .note, cache.name, .hearing,
+        "the last report came \(ago): max-silence has ended the pause, so its entries expire again",
+        remedy: adviceIfInUse)
     }
     if cache.silenceMilliseconds == nil, cache.liveEntries > 0,
       heard > max(cache.ttlMilliseconds / Self.quietShare, Self.minQuietMilliseconds)
@@ -98,16 +106,33 @@ struct HearingDiagnosis {
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
   }
 
-  private var adviceIfInUse: String {
-    let hasLog = cache.hooks.contains { $0.kind != .folder }
-    return "if the cache is in use, check why " + (hasLog ? "its access log does not arrive" : "no hit is reported")
+  /// The state follows a beginning silence only after a moment, so a short excess proves nothing.
+  private func hasOutlastedPause(quietMilliseconds quiet: Int64) -> Bool {
+    guard cache.hearing == .hears, cache.liveEntries > 0, let silence = cache.silenceMilliseconds else { return false }
+    return quiet > silence + Self.minQuietMilliseconds
+  }
+
+  private func lostReports(lastOne ago: String) -> Finding {
+    let meanwhile =
+      cache.silenceMilliseconds == nil
+      ? "until then, blobs that are in use expire" : "until then, a limit on space may take blobs that are in use"
+    return Finding(
+      .fault(.noReports), cache.name, .hearing,
+      "listings keep bringing new blobs (\(Figures.count(cache.unreportedBlobs)) so far), but the last report came \(ago)",
+      remedy: "the cache is in use, so check why \(missingReports); \(meanwhile)")
+  }
+
+  private var adviceIfInUse: String { "if the cache is in use, check why \(missingReports)" }
+
+  private var missingReports: String {
+    cache.hooks.contains { $0.kind != .folder } ? "its access log does not arrive" : "no hit is reported"
   }
 
   /// The origin of a report that was not a use at this sidecar.
   private func origin(ofReportBefore milliseconds: Int64) -> String {
     if milliseconds > checkup.runningMilliseconds { return "before this sidecar started" }
     let isAlone = checkup.members.count == 1 && checkup.attached.isEmpty
-    return isAlone ? "by an import" : "at another sidecar, or by an import"
+    return isAlone ? "at this sidecar" : "at another sidecar"
   }
 
   private static func reporter(of hook: Checkup.Hook) -> String {

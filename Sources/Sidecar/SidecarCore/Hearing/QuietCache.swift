@@ -24,7 +24,7 @@ package struct QuietWatch: Hashable, Sendable {
 
   /// The time since which there has been no report, if that is long ago; otherwise nil.
   package mutating func look(_ hearing: CacheHearing, _ policy: CachePolicy, at now: Int64) -> Int64? {
-    guard policy.silenceMilliseconds == nil, let last = hearing.quietSinceMilliseconds else { return nil }
+    guard policy.warnsWhenQuiet, let last = hearing.quietSinceMilliseconds else { return nil }
     if let before = reportedAt, Self.rhythmMilliseconds.contains(last - before) {
       usualPauseMilliseconds = max(usualPauseMilliseconds, last - before)
     }
@@ -71,15 +71,5 @@ package struct QuietForecast: Hashable, Sendable {
     bytes &+= entry.record.sizeBytes
     firstLossMilliseconds = min(firstLossMilliseconds, entry.remainingMilliseconds)
     lastLossMilliseconds = max(lastLossMilliseconds, entry.remainingMilliseconds)
-  }
-}
-
-extension CachePolicy {
-  private static let usualSilenceMilliseconds: Int64 = 86_400_000
-
-  /// The setting that would keep a cache like this one while it is quiet.
-  package var advisedSilence: String {
-    let time = max(Self.minTTLMilliseconds, min(Self.usualSilenceMilliseconds, ttlMilliseconds / 2))
-    return "silence=" + DurationText.text(milliseconds: time)
   }
 }

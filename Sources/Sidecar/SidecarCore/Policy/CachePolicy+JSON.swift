@@ -72,6 +72,9 @@ extension CachePolicy {
     // A program that sends the whole policy back has not chosen the rule that the answer shows by default.
     let isWholePolicy = settings["memory"] != nil
     if isWholePolicy, findsActionsByKey, wanted.refs == refs { overrides["refs"] = nil }
+    // Nor has it chosen the default pause. As an override, that pause would lose its limit.
+    let repeatsDefaultPause = given["silence"] == nil && wanted.silenceMilliseconds == silenceMilliseconds
+    if isWholePolicy, repeatsDefaultPause, settings["silence"] != "off" { overrides["silence"] = nil }
     // Releases before 0.11 cannot read a word such as `off`, so it is stored only where it hides a configured value.
     overrides = overrides.filter { Self.defaultsInWords[$0.key] != $0.value || given[$0.key] != nil }
     for (name, plain) in wanted.settings {

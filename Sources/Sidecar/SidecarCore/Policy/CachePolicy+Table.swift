@@ -20,11 +20,17 @@ extension CachePolicy {
       within min-age are evicted only above hard. free-inodes=5% keeps that share of the inodes free.
       """),
     .init(
-      "silence", "duration", "off",
-      "If the cache has had no hit for this long, its entries stop aging until the next hit."),
+      "silence", "duration", DurationText.text(milliseconds: defaultSilenceMilliseconds),
+      """
+      If no hit or upload has been reported for this long, the entries stop aging until the next one. With `off`, they \
+      always age. That is the default if no TTL of the cache or its rules is longer than a day.
+      """),
     .init(
-      "max-silence", "duration", "no limit",
-      "The longest time for which `silence` may pause aging. After this time, entries age again."),
+      "max-silence", "duration", DurationText.text(milliseconds: defaultMaxSilenceMilliseconds),
+      """
+      The longest time for which `silence` may pause aging. After this time, entries age again. If you set `silence` \
+      yourself, the default is `no limit`.
+      """),
     .init(
       "window", "duration", "an eighth of ttl, at most 1h",
       """

@@ -115,8 +115,11 @@ package struct CachePolicy: Hashable, Sendable {
     let whenDeaf: WhenDeaf = try Self.parseWord(
       given["when-deaf"], or: .keep, field: "when-deaf", "keep or evict", name)
     keepsWhenDeaf = whenDeaf == .keep
-    silenceMilliseconds = try Self.parsePeriod(given["silence"], field: "silence", name)
-    maxSilenceMilliseconds = try Self.parsePeriod(given["max-silence"], field: "max-silence", name)
+    let longestTTL = rules.compactMap(\.ttlMilliseconds).reduce(ttlMilliseconds, max)
+    silenceMilliseconds = try Self.parseSilence(given["silence"], longestTTLMilliseconds: longestTTL, cache: name)
+    let hasDefaultSilence = silenceMilliseconds != nil && given["silence"] == nil
+    maxSilenceMilliseconds = try Self.parseMaxSilence(
+      given["max-silence"], hasDefaultSilence: hasDefaultSilence, cache: name)
     chronicleMilliseconds =
       try Self.parseTime(given["memory"], field: "memory", name) ?? Self.defaultChronicleMilliseconds
     lateMilliseconds = try Self.parseTime(given["late"], field: "late", name) ?? 0
@@ -155,7 +158,7 @@ package struct CachePolicy: Hashable, Sendable {
     return (name, settings)
   }
 
-  /// The policy as pairs from which it can be made again: all settings except those that are off.
+  /// The policy as pairs from which it can be made again: all settings except those that are off by default.
   package var settings: [Setting] {
     var pairs: [Setting] = [
       ("ttl", DurationText.text(milliseconds: ttlMilliseconds)),
@@ -174,7 +177,9 @@ package struct CachePolicy: Hashable, Sendable {
     pairs.append(("scope", scope.rawValue))
     if !subscribers.isEmpty { pairs.append(("subscribers", subscribers.joined(separator: "+"))) }
     if !keepsWhenDeaf { pairs.append(("when-deaf", WhenDeaf.evict.rawValue)) }
-    if let silenceMilliseconds { pairs.append(("silence", DurationText.text(milliseconds: silenceMilliseconds))) }
+    if let silence = silenceMilliseconds.map(DurationText.text) ?? given["silence"] {
+      pairs.append(("silence", silence))
+    }
     if let most = maxSilenceMilliseconds { pairs.append(("max-silence", DurationText.text(milliseconds: most))) }
     if lateMilliseconds > 0 { pairs.append(("late", DurationText.text(milliseconds: lateMilliseconds))) }
     pairs.append(("memory", DurationText.text(milliseconds: chronicleMilliseconds)))

@@ -24,7 +24,7 @@ package struct CacheRules: Hashable, Sendable {
     let settings = Dictionary(policy.settings.map { ($0.key, $0.value) }) { first, _ in first }
     if let rules = settings["rules"] { parts.append("rules \(rules)") }
     var text = "In force: \(parts.joined(separator: ", "))."
-    if let silence = settings["silence"] {
+    if let silence = policy.silenceMilliseconds.map(DurationText.text) {
       let end = settings["max-silence"].map { ", unless that lasts for more than \($0)" } ?? ""
       text += " While nobody uses the cache, as over a holiday, its entries age by at most \(silence)\(end)."
     }

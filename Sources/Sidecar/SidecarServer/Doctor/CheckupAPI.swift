@@ -183,6 +183,7 @@ package struct CheckupAPI: Sendable {
     result.hooks = hooks(of: cache, account) + attachments.hooks(of: cache.name)
     result.toldMilliseconds = account.toldMilliseconds
     result.heardMilliseconds = account.heardMilliseconds
+    result.unreportedBlobs = account.unreportedBlobs
     result.subscribers = subscribers(of: cache, statistics, hasOtherSidecars: account.hasCompany)
     result.folders = sidecar.janitors.folders(of: cache.name)
     result.owed = totals.evictingEntries

@@ -75,9 +75,7 @@ struct HitsAPI: Sendable {
   ) { response(to: $0, $1) }
 
   private func finish(_ requests: KeyBatch.Requests, _ results: [EntryResult], in cache: SidecarCache) -> HTTPResponse {
-    sidecar.metrics.count(results, cache: cache.name, hook: .batch) { requests[$0].request.isAdoption }
-    // The count cannot tell a hit that registers its key from an import.
-    if requests.contains(where: { $0.request == .hit }) { sidecar.hearing.noteUse(cache.name) }
+    sidecar.metrics.count(results, cache: cache.name, hook: .batch) { requests[$0].request.reportsUse }
     return Self.response(to: requests, results)
   }
 

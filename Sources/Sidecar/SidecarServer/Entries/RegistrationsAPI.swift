@@ -21,7 +21,7 @@ struct RegistrationsAPI: Sendable {
       return SharesAPI(sidecar: sidecar, links: links).batch(batch, of: cache, share, request, responder, Self.answer)
     }
     responder.answer { [sidecar, batch] in
-      batch.namingRefusedLines(in: Self.response(to: await sidecar.performBatch(batch.requests, in: cache)))
+      batch.namingRefusedLines(in: Self.response(to: await sidecar.perform(batch.requests, in: cache, hook: .batch)))
     }
   }
 
@@ -51,21 +51,5 @@ struct RegistrationsAPI: Sendable {
     }
     writer.endLine()
     return .json(writer.bytes)
-  }
-}
-
-extension Sidecar {
-  /// Carries out the lines of one request. New blobs show that the cache is in use.
-  func performBatch(_ requests: [(key: Bytes, request: EntryRequest)], in cache: SidecarCache) async -> [EntryResult] {
-    let results = await perform(requests, in: cache, hook: .batch)
-    if requests.contains(where: { $0.request.isUpload }) { hearing.noteUse(cache.name) }
-    return results
-  }
-}
-
-extension EntryRequest {
-  /// Whether a program has just stored the blob. An import tells how long each blob has been idle.
-  fileprivate var isUpload: Bool {
-    if case .register(let attributes) = self { attributes.idleMilliseconds == nil } else { false }
   }
 }

@@ -20,8 +20,8 @@ enum APISchemas {
     ),
     ("Page", object("entries:[Entry next:s? next64:s?")),
     ("Outcome", object("outcome:registered|renewed|coalesced|updated|known|revived|evicting|evicted")),
-    ("Registration", object("size:i? ttl:s? refs:[s? labels:m? idle:n?")),
-    ("Hit", object("key:s? key64:s? size:i? ttl:s? refs:[s? labels:m? idle:n?")),
+    ("Registration", object("size:i? ttl:s? refs:[s? labels:m? idle:n? written:n?")),
+    ("Hit", object("key:s? key64:s? size:i? ttl:s? refs:[s? labels:m? idle:n? written:n?")),
     ("HitList", schema("[Hit")),
     ("Registrations", object("entries:i registered:i known:i evicting:i")),
     ("Hits", object("hits:i renewed:i coalesced:i registered:i unknown:[s evicting:[s warnings:[s?")),
@@ -102,7 +102,7 @@ enum APISchemas {
       "CacheFacts",
       object(
         "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b counted:b live:i hooks:[Hook "
-          + "told:n? heard:n? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
+          + "told:n? heard:n? unreported:i? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
           + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts keeps_without_file:b? temporary_roots:b? settings:m "
           + "hidden_settings:m? warnings:[s? lacking_members:[s disagreements:[Disagreement")
     ),
@@ -116,7 +116,12 @@ enum APISchemas {
     ("FolderNotice", object("mark:s text:s remedy:s")),
     ("AgeFacts", object("longest_idle:n? missing:n overdue:Amount older_ttl:Amount longest_older_ttl:n pinned:Amount")),
     ("SpaceFacts", object("used:i quota:i alarm:b refused:i")),
-    ("TTLEffect", object("shortened:Amount due:Amount longest_remaining:n? over_limit:Amount?")),
+    (
+      "TTLEffect",
+      object(
+        "shortened:Amount due:Amount longest_remaining:n? over_limit:Amount? lost_pins:[s? unpinned:Amount? lost_size:[s?"
+      )
+    ),
     ("ActionFacts", object("refs:bazel|nix? place:s? unread:i reason:s?")),
     ("Certificate", object("file:s use:s machine:s? begins:s? ends:s? reason:s?")),
     ("RevocationList", object("file:s use:s machine:s? strict:b signed:s? ends:s? entries:i? reason:s?")),

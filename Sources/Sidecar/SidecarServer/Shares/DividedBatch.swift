@@ -68,9 +68,9 @@ extension SharesAPI {
     }
     let passed = divided.passedCount
     if passed > 0 {
-      let adoptionCount = batch.requests.count { $0.request.isAdoption && !share.owns($0.key) }
+      let withoutUse = batch.requests.count { !$0.request.reportsUse && !share.owns($0.key) }
       sidecar.metrics.countHit(
-        cache: cache.name, hook: .batch, outcome: Self.outcome, UInt64(passed), adoptionCount: UInt64(adoptionCount))
+        cache: cache.name, hook: .batch, outcome: Self.outcome, UInt64(passed), withoutUse: UInt64(withoutUse))
     }
     responder.answer { [divided] in
       if divided.groups.isEmpty { return batch.namingRefusedLines(in: answer.response([], [])) }
@@ -92,7 +92,7 @@ extension SharesAPI {
     let copy = Self.marked(request, body: group.body)
     async let others = Self.send(owners.links.map { (links[$0], copy) })
     guard owners.isOwn else { return Self.combined(await others) }
-    let results = await sidecar.performBatch(group.requests, in: cache)
+    let results = await sidecar.perform(group.requests, in: cache, hook: .batch)
     return Self.combined([answer.response(group.requests, results)] + (await others))
   }
 

@@ -28,8 +28,19 @@ struct SharesAPI: Sendable {
     let others = self.others(for: request, besides: share).filter { $0.share.owns(key) }
     guard isOwn || !others.isEmpty else { return responder.respond(Self.misdirected(key, cache, share)) }
     if others.isEmpty || (isOwn && isRead) { return answer(responder) }
-    if !isOwn, !isRead { sidecar.metrics.countHit(cache: cache.name, hook: .http, outcome: Self.outcome) }
+    if !isOwn, !isRead {
+      let withoutUse: UInt64 = Self.reportsUse(request) ? 0 : 1
+      sidecar.metrics.countHit(cache: cache.name, hook: .http, outcome: Self.outcome, withoutUse: withoutUse)
+    }
     pass(request, to: others, responder, isOwn ? Self.keep(answer, on: responder.eventLoop) : nil)
+  }
+
+  /// Whether this request about one key is a hit or the report of an upload.
+  private static func reportsUse(_ request: HTTPRequest) -> Bool {
+    let resource = EntriesAPI.Target(request.path).resource
+    guard resource == "entries", request.method == "PUT" else { return resource == "hit" }
+    // The sidecar that has the key answers an invalid body.
+    return (try? EntryRegistration(body: request.body)).map { EntryRequest.register($0).reportsUse } ?? false
   }
 
   /// Lets `answer` answer a request that concerns all keys of a cache, and sends it to all other shares too.

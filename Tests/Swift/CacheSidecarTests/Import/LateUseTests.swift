@@ -21,7 +21,7 @@ import Testing
 
   @Test("Over a year, an entry goes after TTL and margin from its true last use, and never before")
   func year() async throws {
-    let fixture = try await EntryFixture("c:ttl=7d,late=2d,jitter=0")
+    let fixture = try await EntryFixture("c:ttl=7d,late=2d,jitter=0,silence=off")
     var random = SeededGenerator(seed: 43)
     let step = 6 * Self.hour
     // Each entry is used at intervals of up to the TTL, until its last day.
@@ -65,7 +65,7 @@ import Testing
 
   @Test("A late record does not shorten what a hit has given")
   func afterHit() async throws {
-    let fixture = try await EntryFixture("c:ttl=7d,late=2d,jitter=0")
+    let fixture = try await EntryFixture("c:ttl=7d,late=2d,jitter=0,silence=off")
     _ = await fixture.hit("k")
     #expect(try await isLive(fixture, "k", after: 5 * Self.day))
     #expect(await fixture.hit("k") == .renewed)
@@ -75,7 +75,7 @@ import Testing
 
   @Test("Only a use after the last known one cancels an eviction, and gives the time that is left of it")
   func cancels() async throws {
-    let fixture = try await EntryFixture("c:ttl=7d,late=2d,jitter=0")
+    let fixture = try await EntryFixture("c:ttl=7d,late=2d,jitter=0,silence=off")
     #expect(await report(fixture, "k", ago: 1) == .registered)
     #expect(try await !isLive(fixture, "k", after: 10 * Self.day))
     #expect(await report(fixture, "k", ago: 10 * Self.day) == .evicting)

@@ -32,6 +32,8 @@ final class AttachedYear {
   /// The last use of each live entry that the sidecar has accepted.
   private var used: [Bytes: YearModel.Times] = [:]
   private var nextSequence: UInt64 = 1
+  /// Whether the sidecar has accepted a use in this hour.
+  private var hasReports = false
 
   init(seed: UInt64) throws {
     site = try YearSite(.cluster, policy: "c:ttl=7d", followsLog: false, quotaBytes: nil, fault: nil)
@@ -123,6 +125,7 @@ final class AttachedYear {
   @discardableResult
   private func note(_ answer: Answer, of key: Bytes) throws -> EntryOutcome? {
     let outcome = try? answer.result.withLock { $0 }?.get()
+    if outcome != nil { hasReports = true }
     try model.require(
       (outcome != nil) == (link != nil), "the hit on \(key) has the outcome \(String(describing: outcome))")
     guard let outcome else { return nil }
@@ -160,8 +163,8 @@ final class AttachedYear {
       try await deliver()
     }
     await site.look()
-    model.reported()
     model.run(for: Self.hour, isDeaf: link == nil)
+    if exchange(&hasReports, with: false) { model.reported() }
   }
 
   // MARK: The guarantees

@@ -42,7 +42,7 @@ final class LateYear {
   private var owed: [Acknowledgement] = []
 
   init(seed: UInt64) throws {
-    site = try YearSite(.node, policy: "c:ttl=7d,silence=1d,late=2d", followsLog: false, quotaBytes: nil, fault: nil)
+    site = try YearSite(.node, policy: "c:ttl=7d,late=2d", followsLog: false, quotaBytes: nil, fault: nil)
     random = SeededGenerator(seed: seed)
     let first = Int64.random(in: 20...300, using: &random)
     holiday = first..<first + 17

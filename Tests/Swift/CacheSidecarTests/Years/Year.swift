@@ -40,7 +40,7 @@ final class Year {
     let size =
       setup.highBytes.map { ",size=high=\($0)" } ?? setup.diskBytes.map { _ in ",size=free=\(Self.floorPercent)%" }
     site = try YearSite(
-      setup.store, policy: "c:ttl=7d,silence=1d,rules=tmp/;ttl=1d" + (size ?? ""), followsLog: setup.followsLog,
+      setup.store, policy: "c:ttl=7d,rules=tmp/;ttl=1d" + (size ?? ""), followsLog: setup.followsLog,
       quotaBytes: setup.quotaBytes, fault: setup.fault)
     for length in [4, 9, 17] as [Int64] {
       let first = Int64.random(in: 20...340, using: &random)

@@ -58,6 +58,21 @@ import Testing
     }
   }
 
+  @Test("A cache with nothing but a TTL outlasts a holiday, loses its idle blobs afterwards, and empties without use")
+  func onlyTTL() async throws {
+    let year = try await PlainYear()
+    try await year.store(["daily", "idle"])
+    try await year.pass(days: 3, using: ["daily", "idle"])
+    try await year.pass(days: 21, using: [])
+    #expect(try await year.livingKeys() == ["daily", "idle"])
+    try await year.pass(days: 10, using: ["daily"])
+    #expect(try await year.livingKeys() == ["daily"])
+    try await year.pass(days: 30, using: [])
+    #expect(try await year.livingKeys() == ["daily"])
+    try await year.pass(days: 335, using: [])
+    #expect(try await year.livingKeys() == [])
+  }
+
   @Test(
     "The model finds a fault that is put back",
     arguments: zip(VirtualNode.Fault.allCases, ["stays too long", "over its space quota", "is refused"]))

@@ -8,7 +8,9 @@ import Testing
 @Suite struct AdviceTests {
   private static let day = CacheTrace.day
 
-  private func policy(days: Int64) throws -> CachePolicy { try CachePolicy(flag: "c:ttl=\(days)d,memory=90d") }
+  private func policy(days: Int64) throws -> CachePolicy {
+    try CachePolicy(flag: "c:ttl=\(days)d,memory=90d,silence=off")
+  }
 
   private func advice(_ trace: CacheTrace, _ settings: String) throws -> Advice {
     try #require(CacheReplay(trace, try CachePolicy(flag: "c:\(settings)"), advises: true).advice()).advice
@@ -40,7 +42,7 @@ import Testing
   @Test("Ten jobs for a build get the same advice as one, and every hit is counted")
   func jobs() throws {
     let trace = CacheTrace(seed: 2, days: 80)
-    let one = try advice(trace, "ttl=7d")
+    let one = try advice(trace, "ttl=7d,silence=off")
     let replay = CacheReplay(trace.with(jobs: 10), try policy(days: 7), advises: true)
     let ten = try #require(replay.advice()).advice
     #expect(one.verdict == .longer && ten.text.prefix(40) == one.text.prefix(40), "\(one.text) \(ten.text)")

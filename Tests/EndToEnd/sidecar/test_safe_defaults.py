@@ -1,0 +1,212 @@
+"""With default settings, a holiday, lost reports, a late listing and `leasehold set` cost no blob that is in use."""
+
+import json
+import time
+import unittest
+
+from called_server import listing
+from harness import leasehold, run
+from preloads import MovedClocks
+from subscriber_rows import names
+from test_callbacks import Site
+
+HOUR = 3_600
+DAY = 24 * HOUR
+
+
+class Cache(Site):
+    """A node whose only cache has a callback. Its server keeps `blobs`: the times of their uploads, by key."""
+
+    def caches(self, callback):
+        return {"caches": {"c": self.policy | {"callback": callback}}}
+
+    def begin(self, prefix=(), **policy):
+        self.policy = policy
+        self.blobs = {"used": time.time()}
+        self.list_anew()
+        self.start(self.address, prefix)
+        self.expect_subscribers(1)
+
+    def list_anew(self):
+        """A server that has made its socket anew is asked for its blobs."""
+        def delete(event):
+            self.blobs.pop(event["key"], None)
+            return 204
+
+        def blobs(_):
+            return listing([json.dumps(
+                [{"key": key, "size": 1_000, "written": written} for key, written in dict(self.blobs).items()]).encode()])
+
+        self.server = self.serve(on_event=delete, on_list=blobs)
+
+    def upload(self, keys):
+        self.blobs |= dict.fromkeys(keys, time.time())
+        self.post("entries", [{"key": key, "size": 1_000} for key in keys])
+
+    def upload_unreported(self, ages):
+        self.blobs |= {key: time.time() - age for key, age in ages.items()}
+        self.list_anew()
+
+    def cache(self):
+        return self.call("GET", "/v1/caches/c")[1]
+
+    def heard_seconds(self):
+        return self.sidecar_metrics()['leasehold_cache_heard_seconds{cache="c"}']
+
+    def expect_hearing(self, state):
+        self.wait(lambda: self.cache()["hearing"]["state"] == state, lambda: f"{state} in {self.cache()}")
+
+    def set(self, *arguments):
+        return run(leasehold(), "set", "--cache", "c", "--api", f"unix:{self.api_path}", *arguments, input="")
+
+
+class Holiday(Cache, unittest.TestCase):
+    def begin_at_work(self, **policy):
+        self.clocks = MovedClocks(self.space)
+        self.doctor_prefix = self.clocks.prefix
+        self.begin(self.clocks.prefix, **policy)
+        self.wait(lambda: self.heard_seconds() < HOUR, "the first report")
+        begun = time.monotonic()
+        self.upload(names("k", 24))
+        self.wait(lambda: time.monotonic() - begun >= self.heard_seconds(), "the report of the uploads")
+
+    def rest(self, days):
+        for _ in range(days):
+            self.pass_time(DAY)
+
+    def pass_time(self, seconds):
+        """Returns when the node has decided about each lease that has ended."""
+        self.clocks.advance(seconds)
+        # An idle node sleeps until its next deadline, which the moved clocks do not shorten.
+        self.assertLess(self.call("PUT", "/v1/caches/c/pins/wake-up")[0], 300)
+        self.wait(lambda: all(entry.get("remaining", 0) > 0 for entry in self.entries("c").values()),
+                  lambda: f"the decisions about {self.entries('c')}")
+
+    def test_a_cache_with_only_a_ttl_keeps_its_blobs_and_loses_the_idle_ones_afterwards(self):
+        self.begin_at_work(ttl="7d")
+        self.rest(11)
+        self.expect_hearing("silent")
+        self.expect_doctor(0, "silent: the last report came 11d")
+        self.assertEqual(25, len(self.blobs))
+
+        for _ in range(2 * 11):
+            self.post("hits", ["used"])
+            self.wait(lambda: self.heard_seconds() < HOUR, "the report")
+            self.pass_time(DAY // 2)
+        self.wait(lambda: list(self.blobs) == ["used"], lambda: f"the end of {list(self.blobs)}")
+        self.expect()
+
+    def test_an_abandoned_cache_empties(self):
+        self.begin_at_work(ttl="7d")
+        self.rest(30)
+        self.assertEqual(25, len(self.blobs))
+        self.rest(2)
+        self.expect_doctor(0, "max-silence has ended the pause")
+        self.rest(10)
+        self.wait(lambda: not self.blobs, lambda: f"the end of {list(self.blobs)}")
+
+    def test_set_turns_the_pause_off(self):
+        self.begin_at_work(ttl="7d")
+        self.assertEqual(0, self.set("silence=off").returncode)
+        self.rest(11)
+        self.wait(lambda: not self.blobs, lambda: f"the end of {list(self.blobs)}")
+
+    def test_a_ttl_of_a_day_expires_without_reports(self):
+        self.begin_at_work(ttl="1d")
+        self.rest(2)
+        self.wait(lambda: not self.blobs, lambda: f"the end of {list(self.blobs)}")
+
+    def test_a_policy_that_is_sent_back_keeps_the_limit_of_the_pause(self):
+        self.begin(ttl="7d")
+        policy = self.cache()["policy"]
+        self.assertEqual(("1d", "30d"), (policy["silence"], policy["max-silence"]))
+        self.assertEqual(policy, self.call("PUT", "/v1/caches/c", policy)[1]["policy"])
+
+
+class LostReports(Cache, unittest.TestCase):
+    def test_listings_of_new_blobs_do_not_end_a_silence_and_are_a_fault(self):
+        self.begin(ttl="1h", silence="2s")
+        self.expect_hearing("silent")
+
+        def build():
+            key = f"new-{len(self.blobs)}"
+            self.upload_unreported({key: 0})
+            self.wait(lambda: self.entry("c", key), "the listing")
+
+        self.expect_doctor(1, "listings keep bringing new blobs", before=build)
+        self.assertEqual("silent", self.cache()["hearing"]["state"])
+        self.post("hits", ["used"])
+        self.expect_doctor(0, "the last report came")
+
+    def test_neither_a_registration_with_idle_nor_a_deletion_is_a_report(self):
+        self.begin(ttl="1h", silence="2s")
+        self.upload(["bad"])
+        self.expect_hearing("silent")
+        self.wait(lambda: self.entry("c", "bad")["idle"] > 8, "some seconds")
+        self.assertEqual(201, self.call("PUT", "/v1/caches/c/entries/one", {"idle": 0})[0])
+        self.post("entries", [{"key": "two", "idle": 0}])
+        self.post("hits", [{"key": "three", "idle": 0}])
+        self.assertEqual(202, self.call("DELETE", "/v1/caches/c/entries/bad")[0])
+        self.wait(lambda: self.entry("c", "three")["idle"] > 3, "some seconds")
+        self.assertGreater(self.heard_seconds(), 8)
+        self.expect_doctor(0, "silent")
+
+
+class LateListing(Cache, unittest.TestCase):
+    def test_a_limit_takes_old_listed_blobs_before_those_that_were_used(self):
+        self.begin(ttl="1h", window="1s", size={"high": "50kB", "low": "45kB"})
+        used = names("used-", 30)
+        self.upload(used)
+        self.wait(lambda: self.entry("c", used[-1])["idle"] > 5, "several windows")
+        old = {f"old-{number}": 365 * DAY + number * HOUR for number in range(40)}
+        self.upload_unreported(old)
+        self.wait(lambda: len(self.blobs) <= 45, lambda: f"the limit, with {len(self.blobs)} blobs")
+        kept = [*used, *list(old)[:14]]
+        self.expect(*kept)
+        self.assertEqual({"used", *kept}, set(self.blobs))
+        self.assertGreater(self.entry("c", "old-0")["remaining"], 0.9 * HOUR)
+
+    def test_the_first_hit_gives_a_listed_blob_its_rank(self):
+        self.begin(ttl="7d")
+        self.upload_unreported({"oldest": 300 * DAY, "old": 200 * DAY})
+        self.expect("oldest", "old")
+        self.post("hits", ["oldest"])
+        self.assertEqual(0, self.set("size=high=2900;low=2500").returncode)
+        self.expect("oldest")
+
+
+class Replacements(Cache, unittest.TestCase):
+    def setUp(self):
+        super().setUp()
+        self.begin(ttl="7d", rules=[{"prefix": "release/", "pin": True}], size={"high": "80GiB", "min-age": "6h", "free-inodes": "5%"})
+
+    def expect_question(self, setting, *words):
+        before = self.cache()["policy"]
+        done = self.set(setting)
+        self.assertEqual(1, done.returncode, done.stdout)
+        for word in ("nothing was changed", *words):
+            self.assertIn(word, done.stdout + done.stderr)
+        self.assertEqual(before, self.cache()["policy"])
+
+    def test_set_asks_before_a_pin_rule_is_lost(self):
+        self.expect_question("rules=pr/;ttl=2d|nightly/;ttl=30d", "drop release/;pin")
+        self.upload(["release/1.0", "release/rc/1"])
+        self.expect_question("rules=none", "drop release/;pin", "Pins end for 2 entries")
+        self.expect_question("rules=release/rc/;ttl=30d|release/;pin", "drop release/rc/;pin", "Pins end for 1 entry")
+        self.assertEqual(0, self.set("rules=pr/;ttl=2d|rel;pin|tags/;pin").returncode)
+        self.expect_question("rules=", "drop rel;pin|tags/;pin")
+        self.assertEqual(0, self.set("rules=none", "--yes").returncode)
+        self.assertEqual([], self.cache()["policy"]["rules"])
+        self.expect("release/1.0", "release/rc/1")
+
+    def test_set_names_the_parts_of_size_that_it_drops(self):
+        done = self.set("size=free=20%")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertIn("drops high=80GiB;free-inodes=5%;min-age=6h.", done.stdout)
+        self.assertIn("drops free=20%.", self.set("size=10GB").stdout)
+        self.assertNotIn("drops", self.set("size=hard=20GB").stdout)
+        self.expect()
+
+
+if __name__ == "__main__":
+    unittest.main()
