@@ -9,7 +9,8 @@ func shell(
 ) -> Target {
   let folder = String(path.split(separator: "/")[1])
   // No two targets of a build may have the same name, and users of the libraries need these for their own.
-  let name = ["Adapters", "Gateway", "Settings"].contains(folder) ? "Leasehold\(folder)" : folder
+  let prefixed = ["Adapters", "CallbackCore", "Callbacks", "Gateway", "Settings"]
+  let name = prefixed.contains(folder) ? "Leasehold\(folder)" : folder
   return .target(
     name: name, dependencies: dependencies, path: "Sources/\(path)", exclude: exclude,
     plugins: plugins)
@@ -184,8 +185,8 @@ let package = Package(
     shell(
       "Sidecar/Callbacks",
       [
-        "CallbackCore", "DeliveryCore", "HostSupport", "LeaseholdClientCore", "Primitives", "TextFormats", "Wire",
-        logging, nioCore,
+        "LeaseholdCallbackCore", "DeliveryCore", "HostSupport", "LeaseholdClientCore", "Primitives", "TextFormats",
+        "Wire", logging, nioCore,
       ]),
     .plugin(name: "EmbedFiles", capability: .buildTool(), path: "Sources/Plugins/EmbedFiles"),
     shell(
@@ -241,7 +242,7 @@ let package = Package(
       name: "LeaseholdCommands",
       dependencies: [
         "AccessLogs", "AdapterCore", "LeaseholdAdapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
-        "CacheSidecar", "CallbackCore", "Callbacks", "ClusterNode",
+        "CacheSidecar", "LeaseholdCallbackCore", "LeaseholdCallbacks", "ClusterNode",
         "CommandSupport", "Coordination", "CoordinationCore", "DeliveryCore", "EmbeddedStore", "EngineAPI", "EtcdAPI",
         "EtcdClient", "EtcdStore",
         "FolderCleaner",
@@ -297,7 +298,7 @@ let package = Package(
         "ServerMetrics", "StateMachine", "StateStorage", "TestSupport", "TextFormats", "Wire", logging, nioCore,
         nioEmbedded, nioPosix, protobuf,
       ]),
-    tests("CallbackCoreTests", ["CallbackCore", "DeliveryCore", "LeaseholdClientCore", "Primitives"]),
+    tests("CallbackCoreTests", ["LeaseholdCallbackCore", "DeliveryCore", "LeaseholdClientCore", "Primitives"]),
     computingTests("CoordinationCoreTests", ["CoordinationCore", "EtcdClient", "Primitives", "TestSupport"]),
     tests(
       "CoordinationTests",

@@ -1,10 +1,10 @@
 import AttachedSidecars
 import AttachmentCore
 import CacheSidecar
-import Callbacks
 import DeliveryCore
 import EtcdClient
 import HostSupport
+import LeaseholdCallbacks
 import LeaseholdSettings
 import Logging
 import NIOCore

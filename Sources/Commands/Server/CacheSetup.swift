@@ -1,10 +1,10 @@
 import AdapterCore
-import CallbackCore
 import EngineAPI
 import FolderCore
 import FolderIO
 import HostSupport
 import Janitors
+import LeaseholdCallbackCore
 import Primitives
 import SidecarCore
 import Wire

@@ -1,8 +1,8 @@
 import CacheSidecar
-import Callbacks
 import Glibc
 import HostSupport
 import InsightCore
+import LeaseholdCallbacks
 import LeaseholdSettings
 import Logging
 import NIOCore

@@ -1,9 +1,9 @@
 import AccessLogs
 import CacheSidecar
-import CallbackCore
 import FolderCore
 import FolderIO
 import HostSupport
+import LeaseholdCallbackCore
 import LeaseholdSettings
 import PKI
 import Primitives

@@ -1,5 +1,5 @@
-import CallbackCore
 import HostSupport
+import LeaseholdCallbackCore
 import Logging
 import Primitives
 import Synchronization

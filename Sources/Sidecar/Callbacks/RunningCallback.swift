@@ -1,6 +1,6 @@
-import CallbackCore
 import DeliveryCore
 import HostSupport
+import LeaseholdCallbackCore
 import LeaseholdClientCore
 import Logging
 import NIOCore

@@ -1,4 +1,4 @@
-import CallbackCore
+import LeaseholdCallbackCore
 import LeaseholdClientCore
 import NIOCore
 import Wire

@@ -1,7 +1,7 @@
-import CallbackCore
 import DeliveryCore
 import Glibc
 import HostSupport
+import LeaseholdCallbackCore
 import NIOCore
 import Primitives
 import Wire

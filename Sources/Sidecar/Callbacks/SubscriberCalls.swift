@@ -1,5 +1,5 @@
-import CallbackCore
 import DeliveryCore
+import LeaseholdCallbackCore
 import LeaseholdClientCore
 import NIOCore
 import Primitives
