@@ -47,6 +47,7 @@ SEVENTH = Release("419b5869", "2026-12-31T19:06:48Z", compactRevision=33, revisi
 EIGHTH = Release("f1826b13", "2027-01-01T16:29:25Z", compactRevision=33, revision=77, totalKey=58, totalLease=9, totalSize=90_144)
 NINTH = Release("c846c910", "2027-01-02T07:31:46Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 TENTH = Release("0cf47428", "2027-01-02T18:15:33Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
+ELEVENTH = Release("35b4a173", "2027-01-05T15:06:22Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 
 
 def plain(answer):

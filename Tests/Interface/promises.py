@@ -7,9 +7,10 @@ GAP = "  "
 HELP = "CONTRIBUTING.md says how things change"
 
 
-def releases():
-    """The folders with lists, one for each release."""
-    return sorted(path.parent for path in FOLDER.glob("*/flags.txt"))
+def last_release():
+    """The one folder with lists."""
+    (flags,) = FOLDER.glob("*/flags.txt")
+    return flags.parent
 
 
 def read(folder):

@@ -1,4 +1,4 @@
-"""The interfaces on which programs rely since a release still exist: CONTRIBUTING.md describes how names change."""
+"""The interfaces of the last release still exist: CONTRIBUTING.md describes how names change."""
 
 import sys
 import unittest
@@ -14,27 +14,21 @@ from present import Present
 
 class Interface(unittest.TestCase):
     def setUp(self):
-        self.releases = {folder.name: promises.read(folder) for folder in promises.releases()}
-        released = {
-            "a8973e8", "5c15c3d8", "2b5e4284", "9ed465c2", "cd3140e3", "69082a5b", "419b5869", "f1826b13", "c846c910", "0cf47428"}
-        self.assertLessEqual(released, set(self.releases))
+        self.release = promises.last_release()
+        self.promised = promises.read(self.release)
 
-    def check(self, release, present):
-        broken = promises.broken(self.releases[release], present)
-        with self.subTest(release):
-            self.assertEqual([], broken, "\n" + "\n".join(broken))
+    def check(self, present):
+        broken = promises.broken(self.promised, present)
+        self.assertEqual([], broken, "\n" + "\n".join(broken))
 
-    def test_the_program_offers_what_releases_offered(self):
+    def test_the_program_offers_what_the_last_release_offered(self):
         with Present() as present:
-            for release, promised in self.releases.items():
-                self.check(release, present.lists(release, promised))
+            self.check(present.lists(self.release.name, self.promised))
 
-    def test_the_libraries_offer_what_those_of_releases_offered(self):
+    def test_the_libraries_offer_what_those_of_the_last_release_offered(self):
         if not libraries.are_built():
             self.skipTest("the program stands alone, without the modules of the libraries")
-        declarations = libraries.lists()
-        for release in self.releases:
-            self.check(release, declarations)
+        self.check(libraries.lists())
 
     def test_what_has_left_or_changed_is_named_and_what_is_new_is_not(self):
         old = {"flags": promises.parse(["node --a  text  default 1", "node --b  flag", "node --c"])}

@@ -496,6 +496,26 @@ class JobsOfTenthRelease(JobsOfFourthRelease):
     release = released.TENTH
 
 
+class MemberOfEleventhRelease(MemberOfSixthRelease):
+    release = released.ELEVENTH
+
+
+class SnapshotOfEleventhRelease(Snapshot):
+    release = released.ELEVENTH
+
+
+class ThreeMembersOfEleventhRelease(ThreeMembers):
+    release = released.ELEVENTH
+
+
+class WatchOfEleventhRelease(WatchOfFourthRelease):
+    release = released.ELEVENTH
+
+
+class JobsOfEleventhRelease(JobsOfFourthRelease):
+    release = released.ELEVENTH
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -553,6 +573,10 @@ class GrowthOfNinthRelease(Growth):
 
 class GrowthOfTenthRelease(Growth):
     release = released.TENTH
+
+
+class GrowthOfEleventhRelease(Growth):
+    release = released.ELEVENTH
 
 
 class OneAtATime:
