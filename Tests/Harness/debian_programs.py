@@ -36,6 +36,16 @@ def of_unstable(packages):
     return unpacked("-".join(["unstable", *packages]), download)
 
 
+def of_debian_11(packages):
+    """The folder with these packages of Debian 11, without their libraries."""
+    def download(folder):
+        options = own_apt(folder / "apt", "bullseye")
+        fetch("apt-get", *options, "update", "-qq", "--error-on=any")
+        fetch("env", "-C", folder, "apt-get", *options, "download", *packages)
+
+    return unpacked("-".join(["bullseye", *packages]), download)
+
+
 def fetch(*command):
     done = run(*command, timeout=DOWNLOAD_SECONDS)
     if done.returncode != 0:

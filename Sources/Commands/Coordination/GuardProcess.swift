@@ -182,9 +182,8 @@ struct GuardProcess {
 
   /// sudo takes no signal from its own process group, to which the guard belongs. So a shell in another group sends it.
   static func send(_ signal: Signal, to process: Descendants.Process, isInDoubt: Bool) {
-    let mayBeSudo = process.isSudo || process.isHidden
     let words = ["sh", "-c", "kill -\(signal.number) \(process.id) 2>/dev/null"]
-    guard mayBeSudo, signal != .kill,
+    guard process.mayBeSudo, signal != .kill,
       let sender = try? ChildProcess("sh", words, environment: ChildProcess.environment, group: 0)
     else { return SignalSender.sendAsGuard(signal.number, to: process.id, isInDoubt: isInDoubt) }
     while waitpid(sender.id, nil, 0) < 0, errno == EINTR {}

@@ -6,7 +6,7 @@ import unittest
 from collections import namedtuple
 from dataclasses import dataclass
 
-from harness import Node, Workspace, leasehold, wait_until
+from harness import Node, Workspace, leasehold, run, wait_until
 from shell_job import TOOL, ShellJob
 
 COMMANDS = {
@@ -120,6 +120,14 @@ class WithNode(unittest.TestCase):
         end = time.monotonic() + quiet_seconds
         wait_until(lambda: observe() != expected or time.monotonic() > end, "the end of the quiet time")
         self.assertEqual(expected, observe())
+
+    def assert_no_lock_and_no_fault(self):
+        # A cache without a subscriber or without a use would be a fault of its own.
+        self.space.own(self.node.subscribe("server")).expect("hello")
+        self.assertEqual(201, self.node.call("POST", "/v1/caches/c/hit/k")[0])
+        self.assertEqual([], self.node.call("GET", "/v1/locks")[1]["locks"])
+        doctor = run(leasehold(), "doctor", "--api", f"unix:{self.node.api_path}")
+        self.assertEqual(0, doctor.returncode, doctor.stdout)
 
 
 class Table:

@@ -1,4 +1,4 @@
-"""The calls that waited for a server under release 0.11 all arrive after the upgrade, whether the server or the node starts first."""
+"""The calls that waited for a server under release 0.11 arrive after the upgrade, also at a server that starts late."""
 
 import unittest
 

@@ -89,6 +89,23 @@ struct StopDeliveryTests {
     #expect(world.deliveries.map(\.id) == [command, younger])
   }
 
+  @Test("The probe spares all processes a second request, except a sudo that was running", arguments: [true, false])
+  func probeAndSudo(scriptDies: Bool) {
+    var world = GuardWorld.running(.lock)
+    world.fork()
+    let sudo = world.fork("sudo")
+    world.fork(from: sudo) { $0.isForeign = true }
+    for signal in [Signal.terminate, .resume] { world.send(signal, seenBy: [.wrapper, .group]) }
+    world.handle(.signalOfProbe(.terminate))
+    world.pass(milliseconds: 10)
+    world.fork("sudo")
+    if scriptDies { world.end(command, code: 143) }
+    world.pass(milliseconds: 59_989)
+    #expect(world.deliveries.isEmpty)
+    world.pass(milliseconds: 100_000)
+    #expect(world.deliveries == [GuardWorld.Delivery(signal: .terminate, id: sudo)])
+  }
+
   @Test("A hidden process gets the request when the guard learns of it")
   func hiddenProcess() {
     var world = GuardWorld.running(.job)

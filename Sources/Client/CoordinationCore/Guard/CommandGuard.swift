@@ -142,7 +142,7 @@ package struct CommandGuard: Sendable {
     switch event {
     case .order(let order): obey(order, at: now, &output)
     case .signal(let signal, let reach, let isProven): note(signal, reach, isProven: isProven, at: now, &output)
-    case .signalOfProbe(let signal): arrivals.prove(signal)
+    case .signalOfProbe(let signal): arrivals.noteAtProbe(signal)
     case .commandStarted(let id): command = .running(id: id)
     case .commandEnded(let code):
       // An orphan may have got the command's ID.
@@ -260,7 +260,7 @@ package struct CommandGuard: Sendable {
     if let process = runningCommand(among: descendants) {
       if arrival.hasMissed(process) {
         output.append(.send(arrival.signal, to: process))
-      } else if canStop, arrival.isInDoubt {
+      } else if canStop, arrival.isInDoubt(for: process) {
         hangupAt = min(hangupAt, arrival.endOfPatience)
       }
     }

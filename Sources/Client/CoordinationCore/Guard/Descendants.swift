@@ -25,6 +25,7 @@ package struct Descendants: Sendable {
     }
 
     package var isSudo: Bool { name == "sudo" }
+    package var mayBeSudo: Bool { isSudo || isHidden }
   }
 
   /// The process name by which guards know each other.

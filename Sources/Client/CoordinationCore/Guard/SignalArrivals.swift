@@ -17,6 +17,8 @@ struct SignalArrivals: Sendable {
     var sightings: Set<SignalReach> = [.wrapper]
     /// What the signal's sender proves, if the sightings agree.
     var provenReach = SignalReach.wrapper
+    /// The sender has not picked Leasehold's processes, so the signal has gone as far as it seems.
+    var hasReachedProbe = false
     var isFollowedByResume = false
 
     /// How far the signal seems to have gone. The sender may also have picked only the processes that have seen it.
@@ -25,7 +27,14 @@ struct SignalArrivals: Sendable {
       return sightings.contains(.everyone) ? .everyone : .group
     }
 
-    var isInDoubt: Bool { reach > provenReach }
+    var isInDoubt: Bool { reach > provenReach && !hasReachedProbe }
+
+    /// An older sudo drops a signal whose sender is in its own process group, and the command of another user does not
+    /// get it either. So the probe proves nothing for a sudo that was running then.
+    func isInDoubt(for process: Descendants.Process) -> Bool {
+      let mayHaveDropped = process.mayBeSudo && process.startedBy <= time
+      return mayHaveDropped ? reach > provenReach : isInDoubt
+    }
 
     /// When a command that only seems to have got the signal gets it from the guard.
     var endOfPatience: MonotonicTime { time.advanced(byMilliseconds: doubt.patienceMilliseconds) }
@@ -69,9 +78,8 @@ struct SignalArrivals: Sendable {
     if isNew, isReported { open[index].end = now.advanced(byMilliseconds: Self.gatheringMilliseconds) }
   }
 
-  /// The sender has not picked Leasehold's processes, so the signal has gone as far as it seems.
-  mutating func prove(_ signal: Signal) {
-    for index in open.indices where open[index].arrival.signal == signal { open[index].arrival.provenReach = .everyone }
+  mutating func noteAtProbe(_ signal: Signal) {
+    for index in open.indices where open[index].arrival.signal == signal { open[index].arrival.hasReachedProbe = true }
   }
 
   /// Removes and returns the arrivals whose time is over.

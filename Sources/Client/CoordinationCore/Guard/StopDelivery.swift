@@ -20,9 +20,8 @@ struct StopDelivery: Sendable {
 
   init(_ arrival: SignalArrivals.Arrival, to descendants: Descendants, _ output: inout [CommandGuard.Action]) {
     self.arrival = arrival
-    let recipients = descendants.recipients
-    tell(recipients.filter(arrival.hasMissed), &output)
-    if arrival.isInDoubt, told.count < recipients.count { doubt = .open }
+    tell(descendants.recipients.filter(arrival.hasMissed), &output)
+    if !doubted(of: descendants).isEmpty { doubt = .open }
     // A process that Ctrl-Z has suspended handles the request only after SIGCONT.
     output += descendants.all.filter(\.isSuspended).map { .send(.resume, to: $0) }
   }
@@ -42,16 +41,16 @@ struct StopDelivery: Sendable {
   ) {
     let isDue = nextDeadline.map { now >= $0 } ?? false
     switch doubt {
-    case .open where isDue: endPatience(with: untold(of: descendants), command: command, &output)
+    case .open where isDue: endPatience(with: doubted(of: descendants), command: command, &output)
     case .slight(let ids) where isDue, .repeated(let ids) where isDue || command.hasEnded:
-      tellAgain(untold(of: descendants).filter { ids.contains($0.id) || $0.isHidden }, &output)
+      tellAgain(doubted(of: descendants).filter { ids.contains($0.id) || $0.isHidden }, &output)
       doubt = .settled
     case .settled, .open, .slight, .repeated: break
     }
     // The guard learns of a hidden process only when its parent has ended.
-    let hasGivenUpGuess = arrival.isInDoubt && nextDeadline == nil
+    let hasGivenUpGuess = nextDeadline == nil
     let hidden = untold(of: descendants).filter(\.isHidden)
-    tell(hidden.filter { hasGivenUpGuess || arrival.hasMissed($0) }, &output)
+    tell(hidden.filter { arrival.hasMissed($0) || (hasGivenUpGuess && arrival.isInDoubt(for: $0)) }, &output)
   }
 
   private mutating func endPatience(
@@ -72,6 +71,10 @@ struct StopDelivery: Sendable {
 
   private func untold(of descendants: Descendants) -> [Descendants.Process] {
     descendants.recipients.filter { !told.contains($0.id) }
+  }
+
+  private func doubted(of descendants: Descendants) -> [Descendants.Process] {
+    untold(of: descendants).filter(arrival.isInDoubt(for:))
   }
 
   private mutating func tell(_ processes: [Descendants.Process], _ output: inout [CommandGuard.Action]) {
