@@ -46,6 +46,10 @@ def own_processes(job):
     return found
 
 
+def probes(job):
+    return [one for one in job.processes() if Path(f"/proc/{one}/comm").read_text() == "group-probe\n"]
+
+
 def targets(job):
     found = dict(zip(OURS, own_processes(job), strict=True))
     return found | {"group": -found["wrapper"]}
@@ -97,17 +101,26 @@ class Requests(Stopping):
             send(signal.SIGTERM, own_processes(job)[part])
         self.assert_all_stop(jobs, "a")
 
-    def test_an_earlier_killall_sleep_swallows_no_request(self):
+    def test_an_earlier_signal_to_the_probe_swallows_no_request(self):
         wrappers = {"lock": self.wrapper(["lock"], "one"), "clean": self.clean()}
         jobs = [self.start(name, words, f"exec {TOOL} a") for name, words in wrappers.items()]
         self.await_tools(jobs, "a")
         for job in jobs:
-            (probe,) = [one for one in job.processes() if Path(f"/proc/{one}/comm").read_text() == "sleep\n"]
-            send(signal.SIGTERM, [probe])
+            send(signal.SIGTERM, wait_until(lambda job=job: probes(job), "the start of the probe"))
         self.assert_steady(lambda: [job.read("a.signals") for job in jobs], ["", ""], DOUBT_SECONDS)
         for job in jobs:
             send(signal.SIGTERM, own_processes(job))
         self.assert_all_stop(jobs, "a")
+
+    def test_a_job_that_waits_for_all_sleep_processes_ends(self):
+        # By name as `killall -w` does, and by command line. The brackets keep the script itself from matching.
+        script = "pidwait --pgroup 0 'slee[p]'; echo $? >out; pidwait --pgroup 0 --full 'slee[p]'; echo $? >>out"
+        wrappers = {command: self.wrapper([command], command) for command in COMMANDS} | {"clean": self.clean()}
+        jobs = [self.start(name, words, script) for name, words in wrappers.items()]
+        for job in jobs:
+            self.assertEqual("0", job.await_file("status", 10))
+            self.assertEqual(["1", "1"], job.read("out").split(), "no process matches")
+        self.assert_no_lock_and_no_fault()
 
     @unittest.skipUnless(shutil.which("start-stop-daemon"), "start-stop-daemon is not installed")
     def test_start_stop_daemon_selects_by_the_program(self):
