@@ -444,9 +444,10 @@ if Context.environment["LEASEHOLD_EXAMPLES"] != nil {
 
   package.dependencies.append(
     .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []))
+  package.dependencies.append(.package(url: "https://github.com/apple/swift-nio-extras", from: "1.34.1"))
   let ofServer: [Target.Dependency] = [
-    "LeaseholdClient", arguments, nioPosix, .product(name: "_NIOFileSystem", package: "swift-nio"),
-    .product(name: "Hummingbird", package: "hummingbird"),
+    "LeaseholdClient", arguments, nioCore, nioPosix, .product(name: "_NIOFileSystem", package: "swift-nio"),
+    .product(name: "Hummingbird", package: "hummingbird"), .product(name: "NIOHTTPTypes", package: "swift-nio-extras"),
   ]
   package.targets += [
     .executableTarget(name: "swift-cache", dependencies: ofServer, path: "Examples/SwiftCache/Sources/swift-cache"),

@@ -151,6 +151,16 @@ class WithoutLeasehold(Site):
         self.assertTrue(self.request("GET", "/large") == (200, b"".join(chunks)))
         self.assertLess(self.peak_megabytes() - before, 64)
 
+    def test_an_upload_that_expects_100_continue_does_not_wait(self):
+        blob = self.space / "blob"
+        blob.write_bytes(random.Random(1).randbytes(2 << 20))
+        url = f"http://127.0.0.1:{self.port}/k"
+        # curl expects it for more than 1 MiB. The second upload takes the same connection.
+        done = run("curl", "--silent", "--expect100-timeout", "600", "--dump-header", "-", "-T", blob, url, "-T", blob, url)
+        statuses = [line.split()[1] for line in done.stdout.splitlines() if line.startswith("HTTP/")]
+        self.assertEqual(["100", "201", "100", "201"], statuses)
+        self.assertTrue(self.request("GET", "/k") == (200, blob.read_bytes()))
+
     def test_no_key_leads_out_of_the_folder(self):
         keys = ["..", "../out", "a/../../out", ".subscriber", "a\0b", "é", "%"]
         for size, key in enumerate(keys):

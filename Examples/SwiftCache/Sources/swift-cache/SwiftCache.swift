@@ -17,15 +17,16 @@ import LeaseholdClient
   func run() async throws {
     let files = try Files(root: root)
     let leases = try LeasedCache(cache, at: address(), store: files, subscriber: name ?? files.name())
-    let router = Router(options: .autoGenerateHeadEndpoints)
+    let router = Router(context: UploadContext.self, options: .autoGenerateHeadEndpoints)
     router.get("**") { request, _ in
       let key = try files.key(of: request)
       guard let body = try await files.read(key) else { throw HTTPError(.notFound) }
       leases.hit(key)
       return Response(status: .ok, body: body)
     }
-    router.put("**") { request, _ in
+    router.put("**") { request, context in
       let key = try files.key(of: request)
+      try await context.askForBody(of: request)
       try await leases.upload(key) { try await files.write(request.body, to: key) }
       return HTTPResponse.Status.created
     }

@@ -1,0 +1,1 @@
+../../../Examples/SwiftCache/Sources/swift-cache/UploadContext.swift
