@@ -46,6 +46,7 @@ struct ConfirmationQuestion {
       let known = try await calls.persistently(SidecarCalls.Request(.GET, path), until: end, notice)
       let earlier = try JSONValue.answer(try SidecarClient.checked(known).body)
       if earlier.word("state") != "open" { return try refusing(earlier) }
+      try requireOwnNote(in: earlier)
       // Jobs of several pipelines may wait for one confirmation.
       if let chosen, pipeline == nil, earlier.word("pipeline") != chosen {
         SidecarClient.warnOnce("\(id) was opened outside of the pipeline \(chosen), whose cancel does not reject it")
@@ -53,12 +54,13 @@ struct ConfirmationQuestion {
       }
     }
     let confirmation = try JSONValue.answer(try SidecarClient.checked(answer).body)
-    let isOtherQuestion =
-      answer.status == 200 && confirmation.word("state") == "open" && confirmation.word("note") != note
-    guard !isOtherQuestion else {
-      throw CommandFailure("\(id) is open with another note, \"\(confirmation.word("note"))\": use another ID")
-    }
+    if answer.status == 200 { try requireOwnNote(in: confirmation) }
     return confirmation
+  }
+
+  private func requireOwnNote(in confirmation: JSONValue) throws {
+    guard confirmation.word("state") == "open", confirmation.word("note") != note else { return }
+    throw CommandFailure("\(id) is open with another note, \"\(confirmation.word("note"))\": use another ID")
   }
 
   /// An earlier rejection or timeout stands. An earlier approval may have been for something else.

@@ -53,6 +53,21 @@ class Approvals(unittest.TestCase):
         listed = map(json.loads, self.command("confirm ls --all --json", on="m2").stdout.splitlines())
         return next(one for one in listed if one["id"] == name)
 
+    def test_an_id_with_another_question_gets_409(self):
+        path = "/v1/confirmations/asked-twice"
+        self.assertEqual(201, self.fleet.call("ci", "PUT", path, {"timeout": "1h", "note": "to staging"})[0])
+        for machine in ("m2", "ci", "builder"):
+            for body in ({"timeout": "1h", "note": "to production"}, {"timeout": "1s", "note": ""}):
+                status, answer = self.fleet.call(machine, "PUT", path, body)
+                self.assertEqual((409, "note"), (status, answer.get("field")), answer)
+            for body in ({"timeout": "1h", "note": "to staging"}, {"timeout": "1h"}):
+                self.assertEqual(200, self.fleet.call(machine, "PUT", path, body)[0])
+        refusal = self.command("pipeline run other -- leasehold confirm ask asked-twice --note x", code=1).stderr
+        self.assertRegex(refusal, r'\A.*another note, "to staging".*\n\Z')
+        self.assertEqual(["open", "1h", "to staging"], [self.record("asked-twice")[name] for name in ("state", "timeout", "note")])
+        self.command("confirm reject asked-twice")
+        wait_until(lambda: run(*self.shell("m1", "leasehold doctor")).returncode == 0, lambda: self.fleet.doctor("m1"))
+
     def test_doctor_finds_no_fault_and_commands_for_caches_say_that_there_is_none(self):
         for machine in ("m1", "ci", "builder"):
             wait_until(lambda machine=machine: run(*self.shell(machine, "leasehold doctor")).returncode == 0,

@@ -121,7 +121,8 @@ class RoleTable(unittest.TestCase):
     def test_a_worker_cannot_end_or_change_the_question_of_another(self):
         path = "/v1/confirmations/theirs"
         self.fleet.call("engine", "PUT", path, {"timeout": "1h", "note": "deploy"})
-        answer = self.fleet.call("worker", "PUT", path, {"timeout": "1s", "note": "harmless"})[1]
+        self.assertEqual(409, self.fleet.call("worker", "PUT", path, {"timeout": "1s", "note": "harmless"})[0])
+        answer = self.fleet.call("worker", "PUT", path, {"timeout": "1s", "note": "deploy"})[1]
         self.assertEqual(("1h", "deploy"), (answer["timeout"], answer["note"]))
 
     def test_a_worker_renews_and_releases_only_its_own_candidates(self):

@@ -14,12 +14,14 @@ package struct ConfirmationPlanner: Sendable {
     case state(ManualConfirmation.State)
     /// It is open for this other pipeline, or for none.
     case pipeline(String?)
+    /// It is open with another note.
+    case otherQuestion
     /// See `ConfirmationClock.Standing.doubtful`.
     case wrongClock(errorMilliseconds: Int64)
   }
 
   package enum Opening: Hashable, Sendable {
-    /// It is already open with the same time-out, or with another note.
+    /// It is already open with the same time-out.
     case known
     case refused(Refusal)
     case change(comparisons: [Comparison], grant: EntryLease, operations: [Operation], revokes: [LeaseID])
@@ -35,7 +37,7 @@ package struct ConfirmationPlanner: Sendable {
   package init(layout: StoreLayout) { self.layout = layout }
 
   /// An open confirmation keeps its pipeline if `pipeline` is nil. It always keeps its note, which a person may have read.
-  /// A request with another note is about another question, and changes nothing.
+  /// A request with another note is about another question, and is refused.
   package func open(
     _ stored: StoredConfirmation, timeoutMilliseconds: Int64, pipeline: String?, note: String? = nil, lease: LeaseID,
     _ clock: ConfirmationClock
@@ -46,7 +48,7 @@ package struct ConfirmationPlanner: Sendable {
     if let before = stored.record {
       guard before.state == .open else { return .refused(.state(before.state)) }
       guard pipeline == nil || pipeline == stored.pipeline else { return .refused(.pipeline(stored.pipeline)) }
-      if let note, note != before.note { return .known }
+      if let note, note != before.note { return .refused(.otherQuestion) }
       if before.timeoutMilliseconds == timeoutMilliseconds { return .known }
       if let doubt = Self.doubt(about: stored, clock) { return .refused(doubt) }
       record.openedAtMilliseconds = before.openedAtMilliseconds

@@ -9,7 +9,6 @@ import Wire
 struct ConfirmationsAPI: Sendable {
   static let all = "/v1/confirmations"
   private static let decisions: [String: ConfirmationDecision] = ["approve": .approved, "reject": .rejected]
-  private static let otherNoteWarning = "nothing was changed, because the confirmation is open with another note"
 
   let confirmations: Confirmations
   let waits: RecordWaits
@@ -58,11 +57,7 @@ struct ConfirmationsAPI: Sendable {
         id, timeoutMilliseconds: timeout, pipeline: pipeline, note: note, mayChange: mayChange)
       switch opened {
       case .new: return try await shown(id, status: 201).warning(of: warnings)
-      case .changed: return try await shown(id)
-      case .known:
-        let view = try await confirmations.view(id)
-        let isOtherQuestion = note != nil && view?.record.state == .open && view?.record.note != note
-        return Self.response(id, view).warning(of: isOtherQuestion ? [Self.otherNoteWarning] : [])
+      case .changed, .known: return try await shown(id)
       case .refused(.state(let state)):
         return Self.conflict(id, "is \(state.text) already: DELETE it first, or use another ID")
       case .refused(let refusal): return Self.problem(id, refusal)
@@ -110,6 +105,8 @@ struct ConfirmationsAPI: Sendable {
     case .pipeline(let pipeline):
       let place = pipeline.map { "for the pipeline \($0)" } ?? "without a pipeline"
       return conflict(id, "is open \(place), which cannot be changed: use another ID", field: "pipeline")
+    case .otherQuestion:
+      return conflict(id, "is open with another note, which cannot be changed: use another ID", field: "note")
     case .wrongClock(let error):
       let difference = DurationText.text(milliseconds: max(1, error / 1_000) * 1_000)
       return conflict(

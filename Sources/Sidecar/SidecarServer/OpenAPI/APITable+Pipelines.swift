@@ -68,7 +68,7 @@ extension APITable {
         .json(
           200, "The confirmation was already open. If the timeout was changed, the new timeout starts now.",
           "Confirmation"),
-        bad, .problem(409, "The confirmation has already ended, or is open for another pipeline."),
+        bad, .problem(409, "The confirmation has already ended, or is open with another note or for another pipeline."),
       ] + store,
       examples: [
         .init(target: "/v1/confirmations/deploy-17", body: #"{"timeout":"30m"}"#, status: 201),
