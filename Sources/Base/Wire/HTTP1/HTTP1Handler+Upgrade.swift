@@ -20,8 +20,8 @@ extension HTTP1Handler {
       switch outcome {
       case .failure: exchange.respond(.problem(400, "not a WebSocket's handshake"))
       case .success(var headers):
-        headers.add(name: "connection", value: "upgrade")
-        headers.add(name: "upgrade", value: "websocket")
+        headers.replaceOrAdd(name: "connection", value: "upgrade")
+        headers.replaceOrAdd(name: "upgrade", value: "websocket")
         if let subprotocol { headers.add(name: "sec-websocket-protocol", value: headerSafe(subprotocol)) }
         exchange.leaveToWebSocket()
         do {
