@@ -1,5 +1,5 @@
 """Drives a headless Chromium through its DevTools protocol, over two pipes: no port, no WebSocket, no package beside Debian's
-`chromium`. The browser resolves no host name, so that it reaches only this machine."""
+`chromium`. The browser asks no name server, so that it reaches only this machine."""
 
 import base64
 import itertools
@@ -18,14 +18,17 @@ FLAGS = [
     "--headless=new", "--remote-debugging-pipe", "--no-sandbox", "--disable-gpu", "--disable-dev-shm-usage", "--no-first-run",
     "--no-proxy-server", "--hide-scrollbars", "--disable-background-networking", "--disable-component-update", "--disable-sync",
     "--disable-default-apps", "--disable-extensions", "--disable-domain-reliability", "--metrics-recording-only",
-    "--force-color-profile=srgb", "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"]
+    "--force-color-profile=srgb"]
+NO_OTHER_HOSTS = "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1, EXCLUDE localhost"
 READ_BYTES = 1 << 16
 
 
 class Chromium:
     """One browser process. `open` gives a page of its own."""
 
-    def __init__(self, space):
+    def __init__(self, space, local_names=()):
+        """`local_names`: further host names that lead to 127.0.0.1."""
+        rules = ", ".join([*(f"MAP {name} 127.0.0.1" for name in local_names), NO_OTHER_HOSTS])
         self.log = space / "chromium.log"
         self._folder = space / "chromium"
         self._numbers = itertools.count(1)
@@ -36,7 +39,7 @@ class Chromium:
             # The browser reads commands from descriptor 3 and writes answers to 4.
             self.process = spawn(
                 ["bash", "-c", f'exec "$@" 3<&{to_browser} 4>&{from_browser}', "bash", "chromium", *FLAGS,
-                 f"--user-data-dir={self._folder}", "about:blank"],
+                 f"--host-resolver-rules={rules}", f"--user-data-dir={self._folder}", "about:blank"],
                 self.log, pass_fds=(to_browser, from_browser))
         finally:
             os.close(to_browser)

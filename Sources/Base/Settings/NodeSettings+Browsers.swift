@@ -1,7 +1,7 @@
 import Primitives
 
 extension NodeSettings {
-  /// The origins and host names for which plain HTTP requests are served; nil for all.
+  /// The origins and host names for which plain HTTP requests are served; nil for all, and empty if none is given.
   package struct Browsers: Sendable, Equatable {
     /// `--cors`.
     package var origins: Set<String>?
@@ -16,12 +16,10 @@ extension NodeSettings {
 }
 
 extension NodeSettings.Browsers {
-  /// - Parameters:
-  ///   - prefix: the beginning of the settings' names.
-  ///   - standard: the default. etcd allows everybody.
-  init(_ values: SettingValues, prefix: String = "", standard: Set<String>? = nil) throws(SettingsError) {
-    origins = Self.list(values, prefix + "cors", standard)
-    hosts = Self.list(values, prefix + "host-whitelist", standard)
+  /// - Parameter prefix: the beginning of the settings' names.
+  init(_ values: SettingValues, prefix: String = "") throws(SettingsError) {
+    origins = Self.list(values, prefix + "cors")
+    hosts = Self.list(values, prefix + "host-whitelist")
     for origin in (origins ?? []).sorted() { try Self.check(origin: origin, "--\(prefix)cors") }
     if let hosts, let wrong = hosts.sorted().first(where: { $0.contains("/") }) {
       throw SettingsError("--\(prefix)host-whitelist: '\(wrong)' is not a valid host name (example: tool.example)")
@@ -29,11 +27,10 @@ extension NodeSettings.Browsers {
   }
 
   /// As in etcd, a star in the list allows everybody.
-  private static func list(_ values: SettingValues, _ name: String, _ standard: Set<String>?) -> Set<String>? {
+  private static func list(_ values: SettingValues, _ name: String) -> Set<String>? {
     let items = values.all(name).flatMap { $0.split(separator: ",") }.map { item in
       String(item.drop { $0 == " " }.reversed().drop { $0 == " " }.reversed())
     }
-    if items.isEmpty { return standard }
     return items.contains("*") ? nil : Set(items)
   }
 

@@ -23,7 +23,7 @@ extension NodeSettings.Sidecar {
       revocationCheck = try NodeSettings.RevocationCheck(values)
       allowedHostnames = values.parts("sidecar-allowed-hostname")
       tokenFile = values.given("sidecar-token-file")
-      browsers = try NodeSettings.Browsers(values, prefix: "sidecar-", standard: [])
+      browsers = try NodeSettings.Browsers(values, prefix: "sidecar-")
       socketMode = try Self.mode(values.text("sidecar-socket-mode"))
       guard (certificateFile == nil) == (keyFile == nil) else {
         throw SettingsError("--sidecar-cert-file and --sidecar-key-file must be given together")

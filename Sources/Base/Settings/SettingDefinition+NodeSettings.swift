@@ -49,12 +49,14 @@ extension SettingDefinition {
       "metrics", .text, standard: "basic", "'extensive' adds histograms of how long gRPC calls take (basic, extensive)."
     ),
     .init(
-      "cors", .list, standard: "*",
-      "Origins whose web pages may read HTTP answers, separated by commas; * allows all."
+      "cors", .list,
+      "Origins whose web pages may use the client port and read its answers, separated by commas; * allows all "
+        + "(default: all with client certificates, and otherwise no page of another host)."
     ),
     .init(
-      "host-whitelist", .list, standard: "*",
-      "Host names that HTTP requests without TLS may address, separated by commas; * allows all."),
+      "host-whitelist", .list,
+      "Host names that HTTP requests without TLS may address, separated by commas; * allows all (default: all for "
+        + "programs, and this machine's names and IP addresses for browsers)."),
     .init("initial-cluster", .list, "Initial members: name=peerURL,… (default: this member alone)."),
     .init(
       "initial-cluster-state", .text, standard: "new",

@@ -350,15 +350,8 @@ struct NodeProgram {
       if !services.http.routes.isEmpty {
         services.http = NodePage(settings).added(to: services.http, isSecure: url.isSecure, hasEtcdClients: true)
       }
-      services.access = access(isSecure: url.isSecure)
+      services.access = BrowserAccess(browsers: settings.browsers, logger: logger).toClientPort(at: url, of: settings)
       try await listen(url, services, on: server, tls: tls)
-    }
-  }
-
-  private func access(isSecure: Bool) -> HTTPAccess {
-    HTTPAccess(hosts: isSecure ? nil : settings.browsers.hosts, origins: settings.browsers.origins) { [logger] host in
-      logger.warning(
-        "rejecting HTTP request to prevent DNS rebinding attacks: see --host-whitelist", metadata: ["host": "\(host)"])
     }
   }
 
@@ -401,9 +394,6 @@ extension NodeSettings {
 
   /// The client URLs on TCP that accept a connection from anybody.
   fileprivate var clientURLsWithoutCertificates: [String] {
-    (listenClientURLs + listenClientHTTPURLs).filter { url in
-      guard case .tcp = url.address else { return false }
-      return !url.isSecure || clientTLS?.trustedCAFile == nil
-    }.map(\.description)
+    (listenClientURLs + listenClientHTTPURLs).filter(acceptsAnybody).map(\.description)
   }
 }

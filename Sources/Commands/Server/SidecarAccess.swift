@@ -6,7 +6,6 @@ import PKI
 import Primitives
 import SidecarCore
 import SidecarServer
-import Synchronization
 import Wire
 
 /// TLS, tokens and limits of the sidecar's API, loaded from the settings before anything listens.
@@ -55,18 +54,7 @@ struct SidecarAccess {
   /// Refuses requests from foreign web pages to the API on TCP. Browsers cannot reach a Unix socket.
   /// - Parameter host: the configured host of the listener.
   func pages(on host: String) -> HTTPAccess {
-    let name = ElectCommand.hostName
-    let names = (browsers.hosts ?? []).union([host, name, String(name.prefix { $0 != "." })])
-    let rule = PageRule(
-      origins: browsers.origins, names: names, takesAnyHost: browsers.hosts == nil || material != nil)
-    let reminders = Mutex(Reminders())
-    return HTTPAccess(pages: rule) { [logger] subject in
-      let now = SidecarClock.system.monotonicMilliseconds()
-      guard reminders.withLock({ $0.isDue(subject, at: now) }) else { return }
-      logger.warning(
-        "a web page's request was refused: see --sidecar-cors and --sidecar-host-whitelist",
-        metadata: ["from": "\(subject)"])
-    }
+    BrowserAccess(browsers: browsers, logger: logger).toAPI(on: host, isSecure: material != nil)
   }
 
   /// The limits for all listeners of the sidecar.

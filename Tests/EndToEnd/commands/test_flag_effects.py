@@ -81,8 +81,9 @@ class Browsers(Case):
         return told
 
     def test_hosts_and_origins_are_etcds(self):
+        """Without `--cors`, a port refuses pages that etcd serves: see test_plain_node_in_browser."""
         for number, flags in enumerate((
-            [], ["--cors", self.ORIGIN], ["--host-whitelist", "foo,127.0.0.1"],
+            ["--cors", "*"], ["--cors", self.ORIGIN], ["--host-whitelist", "foo,127.0.0.1", "--cors", "*"],
             ["--cors", self.ORIGIN, "--host-whitelist", "foo,127.0.0.1"], ["--cors", "*", "--host-whitelist", "*"],
         )):
             etcd = Etcd(self.space, None, name=f"e{number}", tls=False, extra=flags)

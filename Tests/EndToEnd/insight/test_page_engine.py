@@ -122,7 +122,7 @@ class EngineView(unittest.TestCase):
     def test_the_proxy_of_the_manual_passes_only_the_decisions_of_its_own_page(self):
         (add_user,), (locations,) = blocks("docs/reference/access.md", "Behind a reverse proxy")
         passwords = {"/etc/nginx/leasehold-page.passwords": self.space / "passwords"}
-        run("bash", "-ec", filled(add_user, passwords | {"sudo ": "", "passwd -6": "passwd -6 secret"}))
+        run("bash", "-ec", filled(add_user, passwords | {"sudo usermod": "true", "sudo ": "", "passwd -6": "passwd -6 secret"}))
         # The site around it may let its own network in without a login.
         site = "satisfy any; allow 127.0.0.1;\n"
         proxy = Proxy(self.space, site + filled(locations, passwords | {"/run/leasehold/api.sock": self.node.api_path}))

@@ -22,9 +22,11 @@ import Testing
     }
   }
 
-  @Test("All origins and hosts are allowed unless some are named")
+  @Test("A star allows all origins or hosts, and an empty list is like none")
   func browsers() throws {
-    for text in ["", "*", "http://a.example:1,*"] {
+    #expect(try settings().browsers == .init(origins: [], hosts: []))
+    #expect(try settings("--cors=", "--host-whitelist=").browsers == .init(origins: [], hosts: []))
+    for text in ["*", "http://a.example:1,*"] {
       #expect(try settings("--cors=\(text)").browsers.origins == nil)
       #expect(try settings("--host-whitelist=\(text.replacing("http://a.example:1", with: "a"))").browsers.hosts == nil)
     }

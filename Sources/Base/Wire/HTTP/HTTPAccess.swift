@@ -1,15 +1,42 @@
 /// Decides which plain HTTP requests are served, by their Host header and by the origin that a browser states (etcd's
 /// `--host-whitelist` and `--cors`). gRPC requests are not checked, because browsers cannot send them.
 package struct HTTPAccess: Sendable {
+  /// A rule for requests from web pages. Those that it refuses are not served at all.
+  package struct Pages: Sendable {
+    package enum Port: Sendable {
+      case sidecar
+      /// The port of etcd's API.
+      case client
+    }
+
+    let rule: PageRule
+    let port: Port
+    /// Called with the host name or the page's origin for which a request was refused.
+    let refused: @Sendable (String) -> Void
+
+    package init(_ rule: PageRule, at port: Port, refused: @escaping @Sendable (String) -> Void) {
+      self.rule = rule
+      self.port = port
+      self.refused = refused
+    }
+
+    /// With a list in `--cors`, other origins get etcd's answer to a request that changes nothing. They cannot read it.
+    fileprivate func refusal(of request: HTTPRequest) -> PageRule.Refusal? {
+      let changesNothing = ["GET", "OPTIONS"].contains(request.method) && request.header("upgrade") == nil
+      var rule = rule
+      if port == .client, rule.origins != [], changesNothing { rule.origins = nil }
+      return rule.refusal(of: request)
+    }
+  }
+
   /// Names under which a request may address this server, without ports; nil for any. Only useful without TLS: a TLS
   /// client has already verified the name.
   package var hosts: Set<String>?
   /// Origins whose pages may read the answers; nil for any.
   package var origins: Set<String>?
-  /// The rule for requests from web pages; those that it refuses are not served at all. Nil serves all pages, as etcd
-  /// does.
-  package var pages: PageRule?
-  /// Called with the host name or the page's origin for which a request was refused.
+  /// Nil serves all pages, as etcd does.
+  package var pages: Pages?
+  /// Called with each host name that is not in `hosts`.
   package var refused: @Sendable (String) -> Void
 
   package init(
@@ -22,8 +49,8 @@ package struct HTTPAccess: Sendable {
 
   /// Serves only the web pages that the rule allows.
   package init(pages: PageRule, refused: @escaping @Sendable (String) -> Void = { _ in }) {
-    self.init(origins: pages.origins, refused: refused)
-    self.pages = pages
+    self.init(origins: pages.origins)
+    self.pages = Pages(pages, at: .sidecar, refused: refused)
   }
 
   /// The decision about a request: an immediate answer, or headers to add to the handler's answer.
@@ -33,18 +60,19 @@ package struct HTTPAccess: Sendable {
   }
 
   func verdict(on request: HTTPRequest) -> Verdict {
-    if let refusal = pages?.refusal(of: request) {
-      refused(refusal.subject)
-      return .answer(refusal.answer)
-    }
     let name = Self.hostName(request.header("host") ?? "")
     if let hosts, !hosts.contains(name) {
       refused(name)
       return .answer(Self.misdirected(name))
     }
+    if let pages, let refusal = pages.refusal(of: request) {
+      pages.refused(refusal.subject)
+      return .answer(refusal.answer(at: pages.port))
+    }
     let headers = corsHeaders(request.header("origin"))
-    // A CORS preflight, answered for any path, as in etcd. With a page rule, only allowed origins get this answer.
-    guard request.method == "OPTIONS", pages == nil || !headers.isEmpty else { return .serve(headers: headers) }
+    // A CORS preflight, answered for any path, as in etcd. A sidecar gives this answer only to allowed origins.
+    let answersPreflight = pages?.port != .sidecar || !headers.isEmpty
+    guard request.method == "OPTIONS", answersPreflight else { return .serve(headers: headers) }
     var answer = HTTPResponse(status: 200, contentType: "text/plain", body: .init())
     answer.headers = headers
     return .answer(answer)

@@ -88,23 +88,21 @@ package struct PageRule: Sendable, Equatable {
 
 extension PageRule.Refusal {
   /// The error message names the setting that allows such requests.
-  var answer: HTTPResponse {
+  func answer(at port: HTTPAccess.Pages.Port) -> HTTPResponse {
+    let onlyOwnPages = "only pages of this machine may: \(port == .client ? "--cors" : "--sidecar-cors") lets others in"
     switch self {
     case .origin(let origin?):
-      .problem(
-        403,
-        "a web page of \(origin) has sent this request, and only pages of this machine may: --sidecar-cors lets others in",
-        field: "origin")
+      return .problem(403, "a web page of \(origin) has sent this request, and \(onlyOwnPages)", field: "origin")
     case .origin(nil):
-      .problem(
-        403,
-        "a web page from elsewhere has sent this request, and only pages of this machine may: --sidecar-cors lets others in",
-        field: "sec-fetch-site")
+      return .problem(
+        403, "a web page from elsewhere has sent this request, and \(onlyOwnPages)", field: "sec-fetch-site")
     case .host(let name):
-      .problem(
-        403,
-        "a browser has asked for \(name), which is not a name of this machine: --sidecar-host-whitelist \(name) adds it",
-        field: "host")
+      let remedy =
+        port == .client
+        ? "add it to --advertise-client-urls, or list the names of all HTTP clients in --host-whitelist"
+        : "--sidecar-host-whitelist \(name) adds it"
+      return .problem(
+        403, "a browser has asked for \(name), which is not a name of this machine: \(remedy)", field: "host")
     }
   }
 
