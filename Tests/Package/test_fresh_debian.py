@@ -273,6 +273,7 @@ class FreshDebian(unittest.TestCase):
     def test_a_first_installation_beside_cached_files_leaves_them_alone(self):
         self.machine.check(f"install -d -o www-data -g www-data {FILES} && install -o www-data /etc/hostname {FILES}/unreported")
         self.install_cache(manual=PACKAGED_RELEASE)
+        self.paste(quoted("docs/reference/logs-and-janitor.md", "usermod") + "; systemctl restart nginx")
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
         self.assertEqual(["ab/cd"], self.entries())
@@ -295,7 +296,7 @@ class FreshDebian(unittest.TestCase):
         self.machine.check(quoted("docs/install.md", "purge", {"apt-get": APT}), INSTALL_SECONDS)
         self.machine.check("systemctl restart nginx")
         self.assertEqual("", self.machine.check("find / -xdev -name '*leasehold*' -not -path '/packages*' -not -path '/proc/*'"))
-        self.assertEqual("", self.machine.run("getent passwd leasehold; getent group leasehold").stdout)
+        self.assertEqual("", self.machine.run("getent passwd leasehold; getent group leasehold leasehold-cache").stdout)
 
     def test_the_sidecar_works_on_an_existing_etcd(self):
         self.install_cache()

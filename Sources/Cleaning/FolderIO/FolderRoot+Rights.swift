@@ -23,11 +23,20 @@ extension FolderRoot {
 
 /// Lets this process read and delete what a server writes to the root, now and in the folders that it makes later.
 package func rightsRemedy(for root: String) -> String {
-  let group = getgrgid(getegid()).map { String(cString: $0.pointee.gr_name) } ?? "\(getegid())"
+  let id = sharedGroup(of: root)
+  let group = getgrgid(id).map { String(cString: $0.pointee.gr_name) } ?? "\(id)"
   let folder = resolvedPath(root).shellWord
   return """
     run `sudo chgrp -R \(group.shellWord) \(folder) && sudo chmod -R g+rwX \(folder) && \
     sudo find \(folder) -type d -exec chmod g+s {} +`, and let the server give the group the right to write \
     (nginx: `dav_access user:rw group:rw all:r;`)
     """
+}
+
+/// The root keeps its group if this process is in it, because the server may have no other way in.
+private func sharedGroup(of root: String) -> gid_t {
+  var groups = [gid_t](repeating: 0, count: Int(max(0, getgroups(0, nil))))
+  var status = stat()
+  guard getgroups(Int32(groups.count), &groups) >= 0, stat(root, &status) == 0 else { return getegid() }
+  return groups.contains(status.st_gid) ? status.st_gid : getegid()
 }

@@ -471,8 +471,8 @@ class Guides(unittest.TestCase):
         hit = "curl -fsS -X POST https://localhost:7379/v1/caches/blobs/hit/remote"
         self.paste(f"if {hit} --cacert cluster/client/ca.crt; then false; fi; {hit} {re.search('--cacert.*client.key', said)[0]}")
         local = "curl -fsS --unix-socket /run/leasehold/api.sock -X POST http://s/v1/caches/blobs/hit/local"
-        self.paste(f"if sudo -u nobody {local}; then false; fi; sudo -u www-data {local}")
-        self.paste("sudo -u www-data curl -fsS --unix-socket /run/leasehold/events.sock 'http://s/v1/events?name=me&limit=1'")
+        self.paste(f"if sudo -u www-data {local}; then false; fi; {local}")
+        self.paste("curl -fsS --unix-socket /run/leasehold/events.sock 'http://s/v1/events?name=me&limit=1'")
         self.assertEqual({"earlier", "remote", "local"}, self.keys("blobs"))
         self.paste(re.search("sudo install .*", self.paste("leasehold cluster renew --days 4000"))[0])
         wait_until(lambda: self.machine.run(
