@@ -24,6 +24,7 @@ struct SnapshotSaveCommand: AsyncParsableCommand {
 
   func run() async throws {
     let search = NodeSearch.settled(cluster.completing(NodeQuestion(.backup)))
+    try await search.refuseRivalStore(cluster)
     search.announce()
     let store = try cluster.reaching(search.node)
     do {

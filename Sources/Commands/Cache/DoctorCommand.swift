@@ -51,6 +51,9 @@ struct DoctorCommand: AsyncParsableCommand {
     for node in others {
       if let report = try await report(onOther: node) { reports.append(report) }
     }
+    if let place = reports.firstIndex(where: { isService($0.node) }) {
+      reports[place].findings += try await ServiceFindings.rivalPorts()
+    }
     if json { print(Report.jsonText(reports)) } else { Report.show(reports) }
     if !Report.isWell(reports) { throw ExitCode(CommandFailure.Code.failed.rawValue) }
   }
@@ -64,8 +67,20 @@ struct DoctorCommand: AsyncParsableCommand {
       guard search.choice.others.contains(where: \.isUp) else { throw failure }
       return Self.report(on: search.node, failure)
     }
-    let findings = examination.diagnosis.findings + (addsEndedWatches ? Self.endedWatches() : [])
-    return Report(node: search.node, findings: findings, facts: examination.facts)
+    var report = self.report(on: search.node, examination)
+    if addsEndedWatches { report.findings += Self.endedWatches() }
+    return report
+  }
+
+  private func report(on node: LocalNode, _ examination: Examination) -> Report {
+    let ofMachine = isService(node) ? ServiceFindings.webUserAtSockets(examination.checkup) : []
+    return Report(node: node, findings: examination.diagnosis.findings + ofMachine, facts: examination.facts)
+  }
+
+  /// Whether the node is the package's service, which the user may also have named by its socket.
+  private func isService(_ node: LocalNode) -> Bool {
+    guard [.flag, .variable].contains(node.place), let address = connection.given else { return node.place == .service }
+    return resolvedPath(String(address.trimmingPrefix("unix:"))) == resolvedPath(LocalSidecar.socket)
   }
 
   /// Nil if `--cache` names a cache that the node is not known to have.
@@ -80,7 +95,7 @@ struct DoctorCommand: AsyncParsableCommand {
     let options = node.place == .apiPort ? connection : try APIOptions.parse([])
     do {
       let examination = try await examine(try options.client(at: node.apiAddress, limits: Self.limits))
-      return Report(node: node, findings: examination.diagnosis.findings, facts: examination.facts)
+      return report(on: node, examination)
     } catch let failure as CommandFailure {
       return failure.code == .unknown ? nil : Self.report(on: node, failure)
     }

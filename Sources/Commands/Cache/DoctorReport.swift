@@ -7,7 +7,7 @@ import TextFormats
 /// What `doctor` has found on one node or in all watches, and how it prints that.
 struct DoctorReport {
   let node: LocalNode
-  let findings: [Finding]
+  var findings: [Finding]
   var facts = JSONValue.null
   /// Takes the place of the findings that are well.
   var overview: WatchOverview?

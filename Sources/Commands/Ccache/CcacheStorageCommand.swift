@@ -114,7 +114,9 @@ struct CcacheStorageCommand: AsyncParsableCommand {
     // Finds wrong options now. Each request has a client of its own, because the sidecar may start later, and tokens
     // may change.
     let client = { @Sendable [connection] in
-      try connection.client(of: NodeSearch(connection.question(.cache), cache: name), cache: name)
+      let search = NodeSearch(connection.question(.cache), cache: name)
+      try search.refuseRivalAPI()
+      return try connection.client(of: search, cache: name)
     }
     _ = try connection.client(at: connection.given ?? LocalSidecar.address)
     var limits = BlobUseQueue.Limits()

@@ -98,6 +98,7 @@ extension ClusterCommand {
     private func replaceInPlace() async throws {
       let given = try ClusterOptions.parse(access.user.map { ["--user=\($0)"] } ?? [])
       let search = NodeSearch.settled(given.completing(NodeQuestion(.store)))
+      try await search.refuseRivalStore(given)
       search.announce()
       let options = try given.reaching(search.node)
       try await ClusterAdministrator.with(options) { try await $0.renew(memberNamed: member) }

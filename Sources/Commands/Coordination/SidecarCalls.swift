@@ -101,6 +101,7 @@ extension SidecarCalls {
 
   /// Throws unless a node that was not named answers, because a command stays with its node.
   static func reach(_ search: NodeSearch, _ options: APIOptions, _ notice: OutageNotice) async throws -> SidecarCalls {
+    try search.refuseRivalAPI()
     var client = try options.client(of: search)
     if search.choice.isNamed { return SidecarCalls(client) }
     if search.node.place == .watch, let watch = try LocalWatch.find(cache: try? CacheOptions.name(nil)) {

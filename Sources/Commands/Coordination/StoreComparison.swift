@@ -20,7 +20,13 @@ enum StoreComparison {
 
   private static let patience = Duration.seconds(3)
 
-  init(_ sidecar: SidecarCalls, _ store: EtcdClient) async {
+  init(_ sidecar: SidecarCalls, _ store: ClusterOptions) async throws {
+    let client = try store.client()
+    await self.init(sidecar, through: client)
+    await client.close()
+  }
+
+  private init(_ sidecar: SidecarCalls, through store: EtcdClient) async {
     let cluster = await within(Self.patience) {
       try? await sidecar.once(SidecarCalls.Request(.GET, "/v1/cluster")).decoded(as: Cluster.self)
     }

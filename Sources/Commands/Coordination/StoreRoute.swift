@@ -61,6 +61,7 @@ struct RouteOptions: ParsableArguments {
   private func openStore(
     _ search: NodeSearch, _ question: NodeQuestion, _ options: APIOptions, _ notice: OutageNotice
   ) async throws -> StoreRoute {
+    try await search.refuseRivalStore(cluster)
     let hadOtherWay = question.purpose != .store && !search.choice.isNamed
     if hadOtherWay, question.hasAPIVariable, let setting = cluster.settingOnlyOfEtcd {
       SidecarClient.warnOnce(
@@ -89,7 +90,7 @@ struct RouteOptions: ParsableArguments {
   private func warnOfPort(beside calls: SidecarCalls, at address: String) async throws {
     let port = StatusProbe(port: LocalSidecar.storePort).port
     let isUsable = cluster.hasTLS ? port != .closed : port == .plain
-    guard isUsable, let verb = try await compareWithPort(calls).doubt else { return }
+    guard isUsable, let verb = try await StoreComparison(calls, cluster).doubt else { return }
     SidecarClient.warnOnce(
       "this uses LEASEHOLD_API (\(address)), which \(verb) another store than \(ClusterOptions.standardEndpoint): "
         + "if your locks or services are at that port, give --endpoints; --api ends this warning")
@@ -102,17 +103,10 @@ struct RouteOptions: ParsableArguments {
     let isMissing = isPort ? node.state != .running : node.place == .watch
     // The options may not let this command ask the sidecar.
     guard !isMissing, let client = try? (isPort ? options : APIOptions.parse([])).client(at: node.apiAddress),
-      let verb = try await compareWithPort(SidecarCalls(client)).doubt
+      let verb = try await StoreComparison(SidecarCalls(client), cluster).doubt
     else { return nil }
     return "this uses the store at \(ClusterOptions.standardEndpoint), but this machine's sidecar at \(client.shown) "
       + "\(verb) another store: to choose, set LEASEHOLD_API or give --endpoints"
-  }
-
-  private func compareWithPort(_ calls: SidecarCalls) async throws -> StoreComparison {
-    let client = try cluster.client()
-    let comparison = await StoreComparison(calls, client)
-    await client.close()
-    return comparison
   }
 
   private func throughClientPort(_ cluster: ClusterOptions, _ notice: OutageNotice) async throws -> StoreRoute {

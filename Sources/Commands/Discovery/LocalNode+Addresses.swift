@@ -40,9 +40,11 @@ extension LocalNode {
 
   var condition: String { "\(name) \(state == .starting ? "is still starting" : "is not running")" }
 
+  static var hasSystemd: Bool { access("/run/systemd/system", F_OK) == 0 }
+
   /// The package's unit that systemd is meant to run; nil if there is none.
   static var enabledUnit: String? {
-    guard access("/run/systemd/system", F_OK) == 0 else { return nil }
+    guard hasSystemd else { return nil }
     return ["leasehold-node", "leasehold-sidecar"].first {
       access("/etc/systemd/system/multi-user.target.wants/\($0).service", F_OK) == 0
     }

@@ -6,7 +6,10 @@ enum LocalSidecar {
   static let storeAddress = "127.0.0.1:\(storePort)"
   /// The sockets of the installed package.
   static let folder = "/run/leasehold"
-  static let settingsFile = "/etc/leasehold/leasehold.yaml"
+  static let dataFolder = "/var/lib/leasehold"
+  static let settingsFolder = "/etc/leasehold/"
+  static let settingsFile = "\(settingsFolder)leasehold.yaml"
+  static let sidecarSettingsFile = "\(settingsFolder)sidecar.yaml"
   static let socket = "\(folder)/api.sock"
   static let eventSocket = "\(folder)/events.sock"
   static let etcdSocket = "\(folder)/etcd.sock"

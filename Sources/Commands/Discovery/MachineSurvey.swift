@@ -94,7 +94,7 @@ struct MachineSurvey {
     guard isInstalled || servesJanitor else { return nil }
     return node(.service, in: LocalSidecar.folder) {
       if StatusProbe.accepts(LocalSidecar.eventSocket) { return .elsewhere }
-      return ServerProcesses.hasService() ? .starting : .stopped
+      return ServerProcesses.service() != nil ? .starting : .stopped
     }
   }
 
@@ -142,5 +142,5 @@ struct MachineSurvey {
   private static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 
   /// Also true for users who may not look into its folder, so that they learn that permission is missing.
-  private static func mayExist(_ path: String) -> Bool { access(path, F_OK) == 0 || errno == EACCES }
+  static func mayExist(_ path: String) -> Bool { access(path, F_OK) == 0 || errno == EACCES }
 }

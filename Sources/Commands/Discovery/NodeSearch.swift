@@ -18,22 +18,23 @@ struct NodeSearch: Sendable {
   let choice: Choice
   /// Empty if the user has named the node.
   let facts: MachineFacts
-  private let purpose: NodeQuestion.Purpose
+  let question: NodeQuestion
   private let cache: String?
   /// The node that would have got the command if it had started in time.
   private var lateNode: LocalNode?
 
   var node: LocalNode { choice.node }
+  private var purpose: NodeQuestion.Purpose { question.purpose }
 
   /// Looks once.
   init(_ question: NodeQuestion, cache: String? = nil, after former: Choice? = nil, infersNodes: Bool = true) {
-    purpose = question.purpose
+    self.question = question
     self.cache = cache
     var facts = MachineFacts()
     if !Choice(question, facts).isNamed {
-      facts = MachineSurvey(for: purpose, cache: cache, infersNodes: infersNodes).facts
+      facts = MachineSurvey(for: question.purpose, cache: cache, infersNodes: infersNodes).facts
     }
-    if [.events, .backup].contains(purpose) { Self.dropFolders(notMeantByVariable: &facts) }
+    if [.events, .backup].contains(question.purpose) { Self.dropFolders(notMeantByVariable: &facts) }
     self.facts = facts
     choice = former.map { Choice(question, facts, after: $0) } ?? Choice(question, facts)
   }

@@ -7,6 +7,12 @@ import Primitives
 
 /// Tells a node that is starting from one that has stopped. In its first moments, a node has only its process to show.
 struct ServerProcesses {
+  /// How a server was started. Its first argument is `node` or `sidecar`.
+  struct Start {
+    var arguments: [String]
+    var environment: [String: String] = [:]
+  }
+
   private static let maxLockBytes = 64
 
   /// The real paths of the folders in which nodes and sidecars will have their API's socket.
@@ -75,18 +81,20 @@ struct ServerProcesses {
     return words(in: "cmdline", of: id).dropFirst().first == "watch"
   }
 
-  /// Whether a node or a sidecar runs with the package's files. systemd makes the folder of the sockets before it starts one.
-  static func hasService() -> Bool {
-    guard let folder = identity(of: LocalSidecar.folder) else { return false }
-    return ids.contains { id in
+  /// The node or sidecar that runs with the package's files. systemd makes the folder of the sockets before it starts one.
+  static func service() -> Start? {
+    guard let folder = identity(of: LocalSidecar.folder) else { return nil }
+    let id = ids.first { id in
       let words = words(in: "cmdline", of: id).dropFirst()
       guard ["node", "sidecar"].contains(words.first) else { return false }
-      let namesPackage = words.contains { $0.contains("/etc/leasehold/") || $0.contains(LocalSidecar.socket) }
+      let namesPackage = words.contains { $0.contains(LocalSidecar.settingsFolder) || $0.contains(LocalSidecar.socket) }
       guard namesPackage else { return false }
       // A container has the same paths. Only root can look into the process of another user.
       guard let own = identity(of: "/proc/\(id)/root\(LocalSidecar.folder)") else { return errno == EACCES }
       return own == folder
     }
+    guard let id else { return nil }
+    return Start(arguments: Array(words(in: "cmdline", of: id).dropFirst()), environment: environment(of: id))
   }
 
   private static var ids: [pid_t] {

@@ -60,6 +60,7 @@ struct APIOptions: ParsableArguments {
   /// Connects a cache's command to its node.
   func connect(for cache: String? = nil, limits: WebClient.Limits = WebClient.Limits()) throws -> SidecarClient {
     let search = search(for: cache)
+    try search.refuseRivalAPI()
     search.announce()
     return try client(of: search, cache: cache, limits: limits)
   }

@@ -23,7 +23,7 @@ folder stopped, package            | package        | package        | package  
 package                            | package        | package        | package        | package  | package | package
 package starting                   | ->package      | package        | ->package      | package  | package | package
 package, watch starting            | package>watch  | package        | package        | package  | package | package
-package, etcd                      | package        | package        | etcd           | package  | etcd    | etcd
+package, etcd                      | package        | package        | etcd>-         | package  | etcd>-  | etcd>-
 package, etcd stopped              | package        | package        | package        | package  | package | package
 folder, package stopped            | folder         | ->folder       | ->folder       | folder   | folder  | folder
 package stopped                    | -              | -              | -              | -        | -       | -
@@ -200,10 +200,12 @@ class Messages(Nodes):
     def test_a_command_right_after_a_start_does_not_change_the_package(self):
         self.launch("package")
         (self.space / "files").mkdir()
-        for words in (["watch", "files", "--yes"], ["node", "--cache=c"], ["node", "--cache=c", "--sidecar-api=127.0.0.1:7379"]):
+        note = "and not .*the package's service"
+        for words, said in ((["watch", "files", "--yes"], note), (["node", "--cache=c"], note),
+                            (["node", "--cache=c", "--sidecar-api=127.0.0.1:7379"], "another store than the package's service")):
             server = self.start(*words)
             wait_until(lambda: b"nsenter" not in Path(f"/proc/{server.process.pid}/cmdline").read_bytes(), "the program's start")
-            self.assertRegex(self.typed("set", "ttl=20d").stderr, "and not .*the package's service")
+            self.assertRegex(self.typed("set", "ttl=20d").stderr, said)
             self.assertIn('"ttl":"2d"', self.call("package", "/v1/caches/blobs"), words)
             server.stop()
         self.assertIn("your watch (stopped)", self.typed("ls").stderr)
