@@ -4,7 +4,7 @@ import NodeChoice
 /// A default port that a command would take, and that has another store than the package's service. Neither may win, because
 /// users may have locks in both.
 ///
-/// The stores are compared if both answer. Otherwise the service's settings decide, and without those the port is no rival.
+/// The stores are compared if both answer. Otherwise the service's settings decide, and without those the command takes the port.
 struct RivalPort {
   private let search: NodeSearch
   private let port: MachineFacts.Port

@@ -1,4 +1,4 @@
-"""Beside the package's service, a command refuses a default port that has another store, and still takes one that is the service's."""
+"""Beside the package's service, a command refuses a default port that has another store, and still takes the service's own."""
 
 import json
 import os
@@ -145,7 +145,7 @@ class Rivals(Service):
 
 class NoRivals(Service):
     def test_the_ports_of_the_service(self):
-        self.shell(f"sed -i -e 's|unix:///run/leasehold/etcd.sock|http://127.0.0.1:2379|' -e 's|api: |&127.0.0.1:7379,|' {SETTINGS}")
+        self.shell(f"sed -i 's|unix:///run/leasehold/etcd.sock|http://127.0.0.1:2379|; s|api: |&127.0.0.1:7379,|' {SETTINGS}")
         self.start_service()
         for words in THROUGH_STORE + THROUGH_API:
             self.assertNotIn("package's service", self.assert_works(*words).stderr)

@@ -1,4 +1,4 @@
-"""A page of another host, in a real Chromium, can neither read nor change a node without client certificates. Programs notice nothing."""
+"""A page of another host, in a real Chromium, can neither read nor change a node without client certificates."""
 
 import contextlib
 import http.server
@@ -18,7 +18,8 @@ BROWSER = ["-H", "User-Agent: Mozilla/5.0", "-H", "Accept-Language: en"]
 ATTEMPTS = """
 const attempts = {
   fetch: (url, body) => fetch(url, {method: 'POST', body}).then((answer) => answer.text(), () => ''),
-  opaque: (url, body) => fetch(url, {method: 'POST', body, mode: 'no-cors', referrerPolicy: 'no-referrer'}).then(() => '', () => ''),
+  opaque: (url, body) => fetch(url, {method: 'POST', body, mode: 'no-cors', referrerPolicy: 'no-referrer'})
+    .then(() => '', () => ''),
   preflight: (url, body) => fetch(url, {method: 'POST', body, headers: {'content-type': 'application/json'}})
     .then((answer) => answer.text(), () => ''),
   socket: (url, body) => new Promise((done) => {
@@ -29,7 +30,8 @@ const attempts = {
   }),
   form: (url, body) => new Promise((done) => {
     const frame = document.body.appendChild(Object.assign(document.createElement('iframe'), {name: `f${Math.random()}`}));
-    const form = Object.assign(document.createElement('form'), {method: 'POST', action: url, enctype: 'text/plain', target: frame.name});
+    const form = Object.assign(
+      document.createElement('form'), {method: 'POST', action: url, enctype: 'text/plain', target: frame.name});
     // The browser puts = between the name and the value.
     form.append(Object.assign(document.createElement('input'), {name: `${body.slice(0, -1)},"rest":"`, value: '"}'}));
     frame.onload = () => done('');

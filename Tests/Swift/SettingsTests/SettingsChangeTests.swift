@@ -10,7 +10,7 @@ import Testing
   @Test("Changed settings are named, also those that count from the next start")
   func names() {
     let change = change(
-      ["name": ["a"], "log-level": ["info"], "cors": ["*"]],
+      ["name": ["a"], "log-level": ["info"], "metrics": ["basic"]],
       ["name": ["b"], "log-level": ["debug"], "quota-backend-bytes": ["5"]])
     #expect(change.taken == ["quota-backend-bytes", "log-level"])
     #expect(change.waiting == ["name"], "a written default does not count as a change")
