@@ -10,6 +10,8 @@ package struct MountPlace: Equatable, Sendable {
     let source: String
     let point: String
     let type: String?
+    /// The btrfs subvolume that has `source`, or else the top of the file system.
+    let subvolume: String
 
     /// `36 35 98:0 /a /b rw,noatime shared:1 - ext4 /dev/sda1 rw`
     package init?(words: [String]) {
@@ -20,6 +22,9 @@ package struct MountPlace: Equatable, Sendable {
       source = MountPlace.unescaped(words[3])
       point = MountPlace.unescaped(words[4])
       type = words.drop { $0 != "-" }.dropFirst().first
+      // It is the last option, and may contain commas.
+      let options = words.last?.split(separator: ",subvol=", maxSplits: 1) ?? []
+      subvolume = options.count == 2 ? MountPlace.unescaped(String(options[1])) : "/"
     }
 
     fileprivate func innerPath(of path: String) -> String? {
@@ -35,7 +40,7 @@ package struct MountPlace: Equatable, Sendable {
   /// The folder's path without links.
   package let path: String
   package private(set) var point: String
-  /// The folder's path within its file system.
+  /// The folder's path within its file system or its btrfs subvolume, whose name does not show at a mount point.
   private let innerPath: String
   /// The folder's inode and time of birth; empty for a folder that nobody has seen. See also `awaited(at:)`.
   private var identity: String
@@ -56,7 +61,7 @@ package struct MountPlace: Equatable, Sendable {
     self.path = path
     self.identity = identity
     point = mount.point
-    innerPath = inner
+    innerPath = inner.path(below: mount.subvolume).map { Self.joined("/", $0) } ?? inner
     // A folder that is bound within its own file system is still there without that mount.
     let isBoundWithin = table.contains { $0.id == mount.parentID && $0.device == mount.device }
     isInMemory = Self.typesInMemory.contains(mount.type) && !isBoundWithin
@@ -68,6 +73,11 @@ package struct MountPlace: Equatable, Sendable {
     guard point == home.point else { return home.point.path(below: point) != nil }
     // A bind mount, such as a container's volume, also succeeds if its source is a bare mount point.
     return innerPath != home.innerPath && (home.innerPath == "/" || innerPath.hasSuffix(home.innerPath))
+  }
+
+  /// What brings the disk of `home` back to this bare mount point. A bind mount goes on showing the folder that it was made from.
+  package func remedy(toReach home: MountPlace) -> String {
+    point == home.point ? "mount the disk, and then restart the container or bind the folder again" : "mount the disk"
   }
 
   /// This place, with the note that a scan has taken this folder for its bare mount point.

@@ -36,11 +36,12 @@ package struct HomeDisk {
 
   /// Nil unless the disk is known to be missing.
   package func fault(in root: String) -> FolderError? {
-    guard let wait, wait.ground != .guess else { return nil }
+    guard let wait, wait.ground != .guess, let home else { return nil }
     let farewell = file.map { "run `truncate -s 0 \($0.path.shellWord)`" } ?? "restart the janitor with --emptied"
+    let mounting = present?.remedy(toReach: home) ?? "mount the disk"
     return FolderError(
       path: root, reason: "its disk is not mounted, so the entries on that disk keep their leases",
-      remedy: "mount the disk; if it is gone for good, \(farewell)")
+      remedy: "\(mounting); if it is gone for good, \(farewell)")
   }
 
   /// Takes the directory that is at the root's path now.

@@ -37,16 +37,20 @@ package struct MountFile: Sendable {
   func store(_ place: MountPlace) -> String? { WholeFile.replace(path, with: Array(place.text.utf8)) }
 
   /// Whether the recorded disk is not mounted. The folder need not exist.
-  package func isDiskMissing(of root: String) -> Bool {
-    guard let home = place else { return false }
+  package func isDiskMissing(of root: String) -> Bool { remedyForMissingDisk(of: root) != nil }
+
+  /// Nil unless the recorded disk is missing.
+  package func remedyForMissingDisk(of root: String) -> String? {
+    guard let home = place else { return nil }
     let path = resolvedPath(root)
     let names = path.split(separator: "/")
     for count in (0...names.count).reversed() {
       let folder = "/" + names.prefix(count).joined(separator: "/")
       if access(folder, F_OK) != 0, errno == ENOENT { continue }
-      return (try? FolderRoot(path: folder))?.mountPlace(of: path)?.isBare(insteadOf: home) == true
+      guard let present = (try? FolderRoot(path: folder))?.mountPlace(of: path) else { return nil }
+      return present.isBare(insteadOf: home) ? present.remedy(toReach: home) : nil
     }
-    return false
+    return nil
   }
 
   /// Whether the data of an earlier release suggests that a disk has covered this folder.

@@ -28,6 +28,29 @@ import Testing
   }
 
   @Test(
+    "A subvolume of btrfs counts like a disk, wherever it is bound",
+    arguments: [
+      ("/@cache/c", "/@cache", "2 1 8:9 /host/volume/c /mnt/d/c", true),
+      ("/@cache/c", "/@cache", "2 1 0:50 /@/host/c /mnt/d/c rw - btrfs /dev/a rw,subvolid=256,subvol=/@", true),
+      ("/@cache", "/@cache", "2 1 8:9 /host/volume /mnt/d/c", true),
+      (#"/a,\040b/c"#, #"/a,\040b"#, "2 1 8:9 /host/volume/c /mnt/d/c", true),
+      ("/@cache/c", "/@cache", "2 1 8:9 /host/other /mnt/d/c", false),
+      ("/@cache/c", "/@cache", "2 1 8:9 /c /mnt/d/c", false),
+      ("/@cache", "/@cache", "2 1 0:50 /@new /mnt/d/c rw - btrfs /dev/b rw,subvolid=257,subvol=/@new", false),
+    ])
+  func subvolume(source: String, subvolume: String, mount: String, isBare: Bool) throws {
+    let line = "2 1 0:40 \(source) /mnt/d/c rw - btrfs /dev/b rw,subvolid=256,subvol=\(subvolume)"
+    #expect(try place([mount]).isBare(insteadOf: place([line], identity: "home")) == isBare)
+  }
+
+  @Test("Only a folder that is bound from a bare mount point needs more than its disk")
+  func remedyForBindMount() throws {
+    let home = try place(["2 1 8:2 / /mnt/d"], identity: "home")
+    #expect(try place([]).remedy(toReach: home) == "mount the disk")
+    #expect(try place(["2 1 8:9 /host/volume /mnt/d"]).remedy(toReach: home).contains("restart the container"))
+  }
+
+  @Test(
     "/etc/fstab names a missing disk only on the way to the folder",
     arguments: [
       ("UUID=1 /mnt/d/ ext4 nofail", true), ("UUID=1 /mnt/d ext4 rw,noauto", false),

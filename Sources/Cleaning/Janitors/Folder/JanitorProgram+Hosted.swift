@@ -56,7 +56,7 @@ extension JanitorProgram {
   }
 
   private func remedy(forUnopenedRoot error: FolderError) -> String? {
-    if mountFile?.isDiskMissing(of: folder.root) == true { return "mount its disk" }
+    if let remedy = mountFile?.remedyForMissingDisk(of: folder.root) { return remedy }
     return error.reason == describe(EACCES) ? rightsRemedy(for: folder.root) : nil
   }
 
