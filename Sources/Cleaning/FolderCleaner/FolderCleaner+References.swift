@@ -72,13 +72,17 @@ extension FolderCleaner {
     }
   }
 
-  /// Nil unless the reading of references has left traces that the next run will take for uses.
-  package var complaintOfOwnReads: String? {
-    guard case let count = references.tracedCount, count > 0 else { return nil }
+  /// Stores the reads that have set access times. Nil unless the next run will lack something because of them.
+  package func complaintAfterStoringOwnReads() -> String? {
+    let failure = folder.root.storeOwnReads()
+    let hidesReads = folder.root.mount.recording == .daily
+    guard failure != nil || hidesReads, case let count = references.tracedCount, count > 0 else { return nil }
+    let harm =
+      failure.map { "Later runs take that for a use, because it could not be noted in \($0)" }
+      ?? "Under relatime, that hides the reads of the next day, so their TTL begins again"
     return """
       reading the results of Bazel or the narinfo files in \(folder.root.path) has set the access time of \(count) \
-      of them, because they belong to another user. Later runs take that for a use, and delete them too late: run it \
-      as that user, or as root
+      of them, because they belong to another user. \(harm): run it as that user, or as root
       """
   }
 }

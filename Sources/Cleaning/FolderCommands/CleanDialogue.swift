@@ -89,7 +89,9 @@ struct CleanDialogue {
     if form != .faults { warnOfUncertainOrder() }
     for warning in options.rules.folder.warningsOfIdlePatterns(after: cleaners) { Console.complain(warning.printable) }
     guard !isDone else { return }
-    for warning in cleaners.compactMap(\.complaintOfOwnReads) { Console.complain("Warning: \(warning.printable)") }
+    for warning in cleaners.compactMap({ $0.complaintAfterStoringOwnReads() }) {
+      Console.complain("Warning: \(warning.printable)")
+    }
     for shortfall in cleaning.shortfalls { Console.complain("Warning: \(shortfall.sentence.printable)") }
   }
 
@@ -104,6 +106,7 @@ struct CleanDialogue {
 
   private func finish(_ form: ReportPrinter.Form) throws {
     show(form, isDone: true)
+    let complaintsOfOwnReads = cleaners.compactMap { $0.complaintAfterStoringOwnReads() }
     if cleaningProgress.isStopped {
       Console.complain("interrupted: the caches are valid, and the next run continues the cleaning")
       throw ExitCode(128 + SIGINT)
@@ -111,7 +114,7 @@ struct CleanDialogue {
     if let message = cleaners.lazy.compactMap(limitNotReached).first {
       throw CommandFailure(message, code: .limitNotReached)
     }
-    if let message = cleaners.lazy.compactMap(\.complaintOfOwnReads).first { throw CommandFailure(message) }
+    if let message = complaintsOfOwnReads.first { throw CommandFailure(message) }
     if cleaners.contains(where: \.report.kept.hasFault) { throw ExitCode.failure }
   }
 

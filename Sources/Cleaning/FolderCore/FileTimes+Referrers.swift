@@ -5,6 +5,7 @@ extension FileTimes {
     times.modified = max(written, other.written)
     times.changed = max(changed, other.changed)
     times.unpacked = max(unpacked, other.unpacked)
+    times.ownRead = max(ownRead, other.ownRead)
     times.hidesReads = hidesReads || other.hidesReads
     times.pastUse = pastUse(with: other)
     return times

@@ -35,6 +35,9 @@ package struct FileTimes: Hashable, Sendable {
   package var isReadSinceChange: Bool
   /// In a directory, the latest `lastRead` of its files, or 0. A file that was written after it has a later access time.
   var lastReadInside: Int64 = 0
+  /// When an earlier process of Leasehold has read the file under `relatime`, or 0. That is not a use, and is not in `accessed`.
+  /// But like any read, it hides those of the next day.
+  package var ownRead: Int64 = 0
   /// When the file got a date from an archive, which says nothing about its use here; otherwise 0.
   package var unpacked: Int64 = 0
   /// Reading this file leaves no trace, whatever the mount's options say.
@@ -59,8 +62,9 @@ package struct FileTimes: Hashable, Sendable {
 
   /// The latest access time that a read has set, and no write or change has followed; nil if there is none.
   package var lastRead: Int64? {
-    if isReadSinceChange { return accessed }
-    return lastReadInside == 0 ? nil : lastReadInside
+    if isReadSinceChange { return ownRead == 0 ? accessed : max(accessed, ownRead) }
+    let latest = max(lastReadInside, ownRead)
+    return latest == 0 ? nil : latest
   }
 
   /// The latest moment at which the file may have been read or written; nil if reads leave no trace.

@@ -202,6 +202,7 @@ package struct FolderEntry: Sendable {
     times.accessed = max(times.accessed, part.times.accessed)
     times.changed = max(times.changed, part.times.changed)
     times.unpacked = max(times.unpacked, part.times.unpacked)
+    times.ownRead = max(times.ownRead, part.times.ownRead)
     times.hidesReads = times.hidesReads || part.times.hidesReads
   }
 }

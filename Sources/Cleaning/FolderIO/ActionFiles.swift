@@ -101,7 +101,7 @@ package struct ActionFiles: Sendable {
       let status = try root.status(path)
       guard status.isFile else { return .failure(.absent) }
       guard status.st_size <= ActionWalk.maxMessageBytes else { return .failure(.tooLong) }
-      defer { if goesByTimes { root.didRead(path, before: status) } }
+      defer { if !status.canBeReadWithoutTrace { root.didRead(path, before: status) } }
       if try isLargeLookalike(key, at: path, in: root, sizeBytes: status.st_size) { return .failure(.tooLong) }
       return .success(try root.head(of: path, maxBytes: status.st_size))
     } catch {

@@ -11,7 +11,7 @@ extension CacheFolder {
     facts.reportedUseMilliseconds = uses.compactMap(\.self).max()
     guard facts.entry.membership?.nixCache != nil, !facts.ignoresTimes else { return }
     // The entry has the times that its narinfo files had some seconds ago, and a push may have read one since.
-    let reads = pointers.compactMap { try? root.status($0).times.accessed }
+    let reads = pointers.compactMap { try? root.times(of: root.status($0)).accessed }
     if reads.contains(where: { $0 > facts.entry.times.accessed }) { facts.hasUnreportedUse = true }
   }
 }

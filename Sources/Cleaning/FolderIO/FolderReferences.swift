@@ -110,7 +110,7 @@ package final class FolderReferences: Sendable {
     }
   }
 
-  /// How many of the actions here look used because they were read.
+  /// How many of the actions here have got another access time because they were read.
   package var tracedCount: Int {
     let traced = shared.surveys.withLock { $0.values.flatMap(\.traced) }
     return traced.count { path(of: $0.array) != nil && files.presence(of: $0) != .absent }

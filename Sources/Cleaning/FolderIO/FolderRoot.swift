@@ -40,15 +40,12 @@ package final class FolderRoot: Sendable {
     var countsPassing = false
     /// Removing one link of a file changes the time of the others. By inode: the time before, and that of the removal.
     var unlinks: [UInt64: (before: Int64, at: Int64)] = [:]
-    /// Reading another user's file sets its access time. By inode: the times before, and the new access time.
-    var reads: [UInt64: (before: FileTimes, at: Int64)] = [:]
   }
 
   static let folderFlags = O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC
   /// With Linux's O_PATH.
   static let passingFlags = 0o10_000_000 | folderFlags
   private static let maxUnlinks = 250_000
-  private static let maxReads = 2_000_000
 
   package let path: String
   package let mount: Mount
@@ -59,7 +56,10 @@ package final class FolderRoot: Sendable {
   let toolLockTurn = ToolLockTurn()
   /// Spares the threads of a walk the lock.
   private let hasUnlinks = Atomic(false)
-  private let hasReads = Atomic(false)
+  /// Nil until the times of a file are needed.
+  let ownReadFile = Mutex<OwnReadFile?>(nil)
+  /// Spares the threads of a walk that lock.
+  let mayHaveOwnReads = Atomic(true)
   private let identity: FileIdentity
   /// See `FolderSettings.hasLeases`.
   private let hasLeases: Bool
@@ -79,7 +79,10 @@ package final class FolderRoot: Sendable {
     mount = Mount(of: descriptor, at: path, device: identity.device)
   }
 
-  deinit { close(descriptor) }
+  deinit {
+    ownReadFile.withLock { $0?.closeFile() }
+    close(descriptor)
+  }
 
   /// False if another directory has taken the path: a disk was mounted, or the cache was set up again.
   package var isCurrent: Bool {
@@ -173,12 +176,7 @@ package final class FolderRoot: Sendable {
       times.changed = unlink.before
       times.unpacked = min(times.unpacked, unlink.before)
     }
-    if hasReads.load(ordering: .relaxed), let read = own.withLock({ $0.reads[status.identity.inode] }),
-      times.accessed == read.at
-    {
-      times.accessed = read.before.accessed
-      times.isReadSinceChange = read.before.isReadSinceChange
-    }
+    undoOwnRead(of: status, in: &times)
     noteFutureTimes(in: &times)
     return times
   }
@@ -198,18 +196,6 @@ package final class FolderRoot: Sendable {
     // A capability may stand in for the owner's rights.
     do { close(try open(path, flags: keepsAccessTime)) } catch { return error.code == EPERM }
     return false
-  }
-
-  /// Call it after a file was read for its references.
-  func didRead(_ path: FolderPath, before: stat) {
-    guard !before.canBeReadWithoutTrace, let accessed = try? status(path).times.accessed else { return }
-    guard accessed != before.times.accessed else { return }
-    let read = (times(of: before), accessed)
-    hasReads.store(true, ordering: .relaxed)
-    own.withLock { own in
-      if own.reads.count >= Self.maxReads { own.reads = [:] }
-      own.reads[before.identity.inode] = read
-    }
   }
 
   /// Call it after a link of this file was moved or removed.

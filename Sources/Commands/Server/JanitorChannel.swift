@@ -79,6 +79,8 @@ final class JanitorChannel: JanitorHost {
 
   func forgetOpenings(through count: Int) { sidecar.target.ownReads.forgetOpenings(of: own.name, through: count) }
 
+  func recordReads(with recorder: OwnReads.Recorder?) { sidecar.target.ownReads.setRecorder(of: own.name, recorder) }
+
   func take(_ report: JanitorReport) -> Int64? { sidecar.take(report, of: own) }
 
   func forEachKey(_ body: (UnsafeBufferPointer<UInt8>, Int64) -> Bool) -> Int64? { sidecar.forEachKey(of: own, body) }

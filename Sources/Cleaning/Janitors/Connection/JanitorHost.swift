@@ -44,6 +44,8 @@ package protocol JanitorHost {
   var endedOpenings: Int { get }
   /// Takes a value of `endedOpenings`. None of those openings explains a further use.
   func forgetOpenings(through count: Int)
+  /// The sidecar calls `recorder` before it reads an entry's file, and the result of that call afterwards. Nil ends that.
+  func recordReads(with recorder: (@Sendable (_ key: Bytes) -> (@Sendable () -> Void)?)?)
   /// Adds the pins and the hits that this process has in memory.
   func completed(_ standings: Standings) -> Standings
   /// Visits the keys of the entries with the revisions of their last changes, until `body` returns false. It reads no record, and

@@ -10,6 +10,7 @@ import SidecarCore
 /// Connects the files of Bazel and Nix to the rounds, the scans and the limits on space.
 extension FolderMonitor {
   private static let hitQuestionMilliseconds: Int64 = 5_000
+  private static let storeRetryMilliseconds: Int64 = 10_000
   /// The folders are `ac`, `cas` and `nar`.
   private static let longestFolderNameBytes = 3
 
@@ -33,6 +34,22 @@ extension FolderMonitor {
   func noteRead(of key: Bytes) {
     guard actions.isAction(key), host?.hasOpened(key) != true else { return }
     actions.noteClientsRead(of: key, mayHaveLostFiles: isStale || running?.isUrgent == true)
+    if let path = actions.files.path(key) { root.noteClientsRead(of: path) }
+  }
+
+  /// Has the sidecar's reads for the setting `refs` noted like the janitor's own. Call it for each new root.
+  func recordReadsOfSidecar() {
+    host?.recordReads { [root, layout] key in
+      guard let path = try? layout.path(of: key), let before = try? root.status(path) else { return nil }
+      return { root.didRead(path, before: before) }
+    }
+  }
+
+  func storeOwnReads() {
+    guard let failure = root.storeOwnReads() else { return }
+    afterUnstoredReads = Pause(milliseconds: Self.storeRetryMilliseconds)
+    status.sayOnce(
+      "cannot write \(failure); if that lasts, the next start takes Leasehold's own reads for uses", topic: "own reads")
   }
 
   /// The sidecar's own reads are not uses. `first` is the place of this round's first news.

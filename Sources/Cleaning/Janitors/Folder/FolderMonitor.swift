@@ -69,6 +69,7 @@ package final class FolderMonitor {
   private var afterFailure = Pause()
   private var postponedSince: Int64?
   var afterJobLook = Pause()
+  var afterUnstoredReads = Pause()
   var sentReport: StoreRequest?
   /// The monotonic time up to which the kernel's events have been taken.
   var caughtUpAt: Int64 = 0
@@ -111,6 +112,7 @@ package final class FolderMonitor {
     folder.isReadForReferences = { [references] in references.known.mayBeRead(Bytes($0)) }
     space.completeStandings = { [unowned self] in addReferrers(to: &$0) }
     holdEntriesWithoutDisk()
+    recordReadsOfSidecar()
     guard let link = host?.link else { return }
     folder.hasPin = { [unowned folder] entry in
       let rules = link.rules()
@@ -187,6 +189,7 @@ package final class FolderMonitor {
     guard followRoot() else { return nil }
     host?.link.answerQuestionsAboutDisk { folder.account(of: $0, status.holders, trashBytes: trashBytes) }
     if isRound { followDisk() }
+    if isRound, afterUnstoredReads.isOver { storeOwnReads() }
     if isRound { renewEntriesOfJobs() }
     if isRound, status.agreeCommand != nil { followAgreement() }
     return isRound
@@ -270,6 +273,8 @@ package final class FolderMonitor {
     } catch {
       status.sayOnce("the last uses were not reported: \(error)")
     }
+    host?.recordReads(with: nil)
+    storeOwnReads()
   }
 
   /// The keys among these that have live entries; nil if the sidecar does not say.
@@ -302,6 +307,7 @@ package final class FolderMonitor {
     }
     debris = []
     root = folder.root
+    recordReadsOfSidecar()
     followPolicyOfReferences()
     lastScan = nil
     restartScan()

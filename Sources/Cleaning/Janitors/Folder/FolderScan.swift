@@ -451,7 +451,8 @@ final class FolderScan {
     guard let downSince, !facts.ignoresTimes, facts.entry.times.lastRead != nil,
       let latest = facts.entry.times.lastUse(folder.root.mount.recording), latest > downSince
     else { return nil }
-    let isAccessTimeWrong = facts.sweptTimes.contains(.access) || facts.entry.times.pastUse != nil
+    let isOwnRead = facts.entry.times.lastRead == facts.entry.times.ownRead
+    let isAccessTimeWrong = isOwnRead || facts.sweptTimes.contains(.access) || facts.entry.times.pastUse != nil
     guard isAccessTimeWrong else { return max(1, facts.nowMilliseconds - latest) }
     hasHiddenReads = true
     return nil

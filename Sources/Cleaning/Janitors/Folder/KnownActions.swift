@@ -9,7 +9,7 @@ import Wire
 /// What a janitor has read in the results of Bazel and the narinfo files of its folder. It needs no store.
 ///
 /// It reads a file only when a decision depends on it, and not all of them at each start. A read sets the access time of
-/// another user's file, which the next start would take for a use.
+/// another user's file, and under `relatime` that hides the reads of the next day.
 final class KnownActions {
   /// Clients choose the prefixes.
   private static let maxScopes = 10_000

@@ -93,6 +93,20 @@ struct ContentSource: Sendable {
 
   /// Reads a blob as a whole, unless it has more than `ActionWalk.maxMessageBytes`.
   func read(_ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
+    guard let recorder = ownReads.recorder(of: cache) else { return try await fetch(key) }
+    guard let didRead = await Self.onThread({ recorder(key) }) ?? nil else { return try await fetch(key) }
+    let result: Result<ByteBuffer, CacheContent.Failure>
+    do { result = .success(try await fetch(key)) } catch { result = .failure(error) }
+    _ = await Self.onThread(didRead)
+    return try result.get()
+  }
+
+  /// Nil if the disk does not answer in time.
+  private static func onThread<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value? {
+    await within(patience) { await ContentFolder.onThread(body) } ?? nil
+  }
+
+  private func fetch(_ key: Bytes) async throws(CacheContent.Failure) -> ByteBuffer {
     switch content.place {
     case .folder(let folder):
       let answer = await within(Self.patience) {

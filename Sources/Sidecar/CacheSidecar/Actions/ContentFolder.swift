@@ -11,13 +11,13 @@ struct ContentFolder: Sendable {
   let path: String
 
   func read(_ key: Bytes, maxBytes: Int) async -> Result<[UInt8], Failure> {
-    let answer = await onThread { withFile(of: key) { Self.content($0, maxBytes: maxBytes) } }
+    let answer = await Self.onThread { withFile(of: key) { Self.content($0, maxBytes: maxBytes) } }
     return answer ?? .failure(.unusable("the process ends"))
   }
 
   /// The keys that have no file.
   func absent(of keys: [Bytes]) async -> [Bytes] {
-    let answer = await onThread {
+    let answer = await Self.onThread {
       keys.filter { key in
         withFile(of: key) { path in
           var status = stat()
@@ -29,7 +29,7 @@ struct ContentFolder: Sendable {
   }
 
   /// Files are read on threads that may wait for a disk. Nil at the end of the process.
-  private func onThread<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value? {
+  static func onThread<Value: Sendable>(_ body: @escaping @Sendable () -> Value) async -> Value? {
     do { return try await NIOThreadPool.singleton.runIfActive(body) } catch { return nil }
   }
 

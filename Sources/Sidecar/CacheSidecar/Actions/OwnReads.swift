@@ -10,6 +10,9 @@ import Synchronization
 /// download has status 200, so it always counts. If the log does not tell a download's size, or if the server does not
 /// answer ranges, the two look the same, and the first one within a minute is taken for the sidecar's.
 package final class OwnReads: Sendable {
+  /// Is called before a key's file is read, and returns what is called afterwards. Both may wait for a disk.
+  package typealias Recorder = @Sendable (_ key: Bytes) -> (@Sendable () -> Void)?
+
   private struct Expected {
     var count = 0
     var until: Int64 = 0
@@ -29,12 +32,18 @@ package final class OwnReads: Sendable {
   private let expected = Mutex<[EntryName: Expected]>([:])
   /// The wake-ups of the janitors, by cache.
   private let watchers = Mutex<[String: Wakeup]>([:])
+  private let recorders = Mutex<[String: Recorder]>([:])
   private let endedReads = Atomic<Int>(0)
 
   package init(clock: SidecarClock) { self.clock = clock }
 
   /// Called when the kernel begins or ceases to report the use of a cache's folder, and so the sidecar's reads in it.
   package func setWatcher(of cache: String, _ janitor: Wakeup?) { watchers.withLock { $0[cache] = janitor } }
+
+  package func setRecorder(of cache: String, _ recorder: Recorder?) { recorders.withLock { $0[cache] = recorder } }
+
+  /// Nil unless a janitor in this process judges the cache's files by their times.
+  func recorder(of cache: String) -> Recorder? { recorders.withLock { $0[cache] } }
 
   /// Runs `read`, which opens the entry's file.
   package func opening<Value>(_ entry: EntryName, _ read: () async -> Value) async -> Value {
