@@ -170,7 +170,8 @@ class RedisConsumer(Kind):
         wait_until(lambda: listens(self.port), "the start of Redis")
 
     def command(self):
-        return [sys.executable, SOURCE / "Examples/redis-consumer", "--events", self.node.events_path, "--api", self.node.api_path,
+        return ["env", f"XDG_STATE_HOME={self.folder}",
+                sys.executable, SOURCE / "Examples/redis-consumer", "--events", self.node.events_path, "--api", self.node.api_path,
                 "--cache", self.cache, "--redis", f"127.0.0.1:{self.port}", "--name", self.name]
 
     def redis(self, *words):

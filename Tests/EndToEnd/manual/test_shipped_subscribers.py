@@ -28,7 +28,8 @@ class Shipped:
         self.node = self.space.own(Node(self.space, None, tls=False, caches=["blobs:ttl=1h,window=100ms,jitter=0"]).start())
 
     def spawn(self, cache):
-        self.subscriber = self.space.own(Background(self.space, "subscriber", [sys.executable, "-u", *self.command(cache)]))
+        self.subscriber = self.space.own(Background(
+            self.space, "subscriber", ["env", f"XDG_STATE_HOME={self.space}/state", sys.executable, "-u", *self.command(cache)]))
 
     def start(self):
         self.spawn("blobs")
