@@ -87,8 +87,8 @@ package struct SubscriberRecord: Hashable, Sendable {
   /// acknowledged by it.
   package var start: UInt64
   package var cursor: SubscriberCursor
-  /// Events that were given up, after too many deliveries or by `term`. They are not acknowledged, and wait for `kick`,
-  /// or for a new connection if they are among the `UnansweredEvents`.
+  /// Events that were given up, after too many deliveries or by `term`. They are not acknowledged, and wait for `kick`
+  /// unless they are among the `UnansweredEvents`.
   package var parked = SequenceSet()
   /// The sidecar that the subscriber last connected to: a random number that each sidecar draws at its start. 0: none
   /// yet.

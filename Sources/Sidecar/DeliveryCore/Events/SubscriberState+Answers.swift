@@ -176,6 +176,8 @@ extension SubscriberState {
     let wait = after.map { min($0, Self.maxAskedWaitMilliseconds) } ?? backOff(deliveries: event.deliveries)
     setPhase(.backingOff(until: now + wait), of: sequence)
     note(.refused, to: sequence)
+    // It is parked again at once, so that it does not take the room of another event.
+    if retried.contains(sequence) { makeReady(sequence) }
     return .ok(.one(op: "nak", sequence: sequence, afterMilliseconds: wait))
   }
 
@@ -251,8 +253,8 @@ extension SubscriberState {
 
   /// Delivers parked events again, with their delivery count reset.
   private mutating func kick(request: UInt64, into actions: inout [SubscriberAction]) {
-    let count = parked.count
-    if !parked.isEmpty { unpark(parked) }
+    let count = parkedCount
+    unparkAll()
     settle(request, .kicked(count), into: &actions)
   }
 

@@ -9,6 +9,7 @@ extension SubscriberState {
     guard let attachment, !attachment.isPaused, !attachment.isCongested, attachment.allowance > 0 else { return }
     guard !isReading, verifying.isEmpty, readAgainAt == nil else { return }
     parkExhausted(at: now)
+    retryIfDue(at: now)
     if ready.isEmpty {
       readNew(attachment, into: &actions)
     } else {
@@ -46,9 +47,7 @@ extension SubscriberState {
     for sequence in Array(ready.sequences) {
       guard let event = tracked[sequence], event.isExhausted else { continue }
       park(sequence)
-      guard event.response != .refused else { continue }
-      unanswered?.sequences.insert(sequence)
-      unansweredSince = unansweredSince ?? now
+      planRetry(of: sequence, after: event.response, at: now)
     }
   }
 
@@ -94,9 +93,10 @@ extension SubscriberState {
       if !isKnown {
         if isOwed(reading) {
           guard tracked.count < inflight, fresh.count < mostNew else { break }
-          let event = Tracked(
+          var event = Tracked(
             item: reading.item, recordRevision: reading.recordRevision,
             requestedAtMilliseconds: reading.requestedAtMilliseconds)
+          if retried.contains(reading.sequence) { event.deliveries = Limits.maxDeliveryTries - 1 }
           tracked.insert(event, at: reading.sequence)
           trackedSequences.insert(reading.sequence)
           ready.insert(reading.sequence)

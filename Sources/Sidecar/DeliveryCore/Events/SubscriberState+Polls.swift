@@ -32,7 +32,7 @@ extension SubscriberState {
     for sequence in sequences where isDelivered(sequence) { makeReady(sequence) }
   }
 
-  private func isDelivered(_ sequence: UInt64) -> Bool {
+  func isDelivered(_ sequence: UInt64) -> Bool {
     if case .delivered? = phase(of: sequence) { true } else { false }
   }
 

@@ -1,39 +1,88 @@
 import Primitives
 
-/// Gives a subscriber that returns the events that were parked while it did not answer.
+/// Brings back the events that were parked after too many tries. Only those of `term` wait for `kick`.
+///
+/// They come with all their tries when the subscriber returns. Otherwise they get one more try after each pause, but only when
+/// nothing else waits: events that always fail must not keep the others from the subscriber.
 extension SubscriberState {
   /// Whether the shell has to read `UnansweredEvents` before the next connection.
   package var lacksUnanswered: Bool { unanswered == nil }
 
-  /// Each poll has a connection of its own, so only one after an absence shows a return. A restart between two polls cannot be
-  /// seen. Therefore the events also come back when they have been parked for as long as their tries took.
+  /// The parked events, with those that are having one more try.
+  var parkedCount: Int {
+    var open = retried.subtracting(parked).subtracting(cursor.above)
+    open.removeAll(through: cursor.floor)
+    return parked.count + open.count
+  }
+
+  /// The parked events that come again by themselves.
+  private var returnable: SequenceSet {
+    let terminated = parked.subtracting(unanswered?.sequences ?? SequenceSet())
+    return parked.subtracting(terminated)
+  }
+
+  /// Each poll has a connection of its own, so only one after an absence shows a return.
   func isReturn(by kind: AttachmentKind, at now: Int64) -> Bool {
     let isFirstConnection = lastKind == nil
     let isOrFollowsStream = kind == .stream || lastKind == .stream
     let hasBeenAway = !isThere(at: now)
-    if isFirstConnection || isOrFollowsStream || hasBeenAway { return true }
-    guard let unansweredSince else { return false }
-    return now - unansweredSince >= Int64(Limits.maxDeliveryTries) * lastAckWaitMilliseconds
+    return isFirstConnection || isOrFollowsStream || hasBeenAway
   }
 
-  mutating func callBackUnanswered() {
-    // The last try has gone to the connection that hung. An event that has ended each connection at once is parked instead, so
-    // that this one gets past it.
-    for (sequence, event) in tracked where event.isExhausted && event.response == .overdue {
-      if let place = tracked.place(of: sequence) { tracked[place].deliveries = 0 }
+  mutating func welcomeBack(by kind: AttachmentKind, at now: Int64) {
+    // A poll may be the only one for a long time, so the events that were refused come after the new ones.
+    let isPoll = kind != .stream
+    for (sequence, event) in tracked where event.isExhausted {
+      // An event that has ended each connection at once is parked instead, so that this one gets past it.
+      let hasHung = event.response == .overdue
+      let isPostponed = event.response == .refused && !isPoll && !isDelivered(sequence)
+      if hasHung || isPostponed { renewTries(of: sequence) }
     }
-    unansweredSince = nil
-    guard let noted = unanswered?.sequences, !noted.isEmpty else { return }
-    let refused = parked.subtracting(noted)
-    unpark(parked.subtracting(refused))
+    retryAt = isPoll ? now : nil
+    unpark(isPoll ? returnable.subtracting(refused) : returnable)
   }
 
-  /// `sequences` include all unanswered ones. Their tries begin anew.
-  mutating func unpark(_ sequences: SequenceSet) {
+  /// Notes that an event has been parked after its last try.
+  mutating func planRetry(of sequence: UInt64, after response: Response, at now: Int64) {
+    unanswered?.sequences.insert(sequence)
+    if response == .refused { refused.insert(sequence) }
+    retryAt = retryAt ?? now + Int64(Limits.maxDeliveryTries) * acknowledgeWaitMilliseconds
+  }
+
+  mutating func retryIfDue(at now: Int64) {
+    guard let moment = retryAt, now >= moment else { return }
+    let isCaughtUp = cursor.firstMissing(from: readPosition) > bounds.head
+    let hasStoppedReading = parked.count >= Self.maxParked
+    guard ready.isEmpty, isCaughtUp || hasStoppedReading else { return }
+    retryAt = nil
+    retried.removeAll(through: cursor.floor)
+    let sequences = returnable
+    unpark(sequences)
+    for range in sequences.ranges { retried.insert(range) }
+  }
+
+  /// Delivers all parked events again, with all their tries.
+  mutating func unparkAll() {
+    unpark(parked)
+    for sequence in Array(retried.sequences) { renewTries(of: sequence) }
+    retryAt = nil
+  }
+
+  private mutating func renewTries(of sequence: UInt64) {
+    if let place = tracked.place(of: sequence) { tracked[place].deliveries = 0 }
+    retried.remove(sequence)
+  }
+
+  private mutating func unpark(_ sequences: SequenceSet) {
+    guard !sequences.isEmpty else { return }
+    var rest = UnansweredEvents()
+    rest.sequences = returnable.subtracting(sequences)
+    unanswered = rest
     callBack(sequences)
     parked = parked.subtracting(sequences)
+    refused = refused.subtracting(sequences)
+    retried = retried.subtracting(sequences)
     parkings = parkings.filter { !sequences.contains($0.key) }
-    unanswered = UnansweredEvents()
     isParkedUnpersisted = true
   }
 }

@@ -115,8 +115,12 @@ package struct SubscriberState: Sendable {
   package internal(set) var parkings: [UInt64: Parking] = [:]
   /// Nil until it has been read from the store.
   var unanswered: UnansweredEvents?
-  /// When this process parked the first of them.
-  var unansweredSince: Int64?
+  /// The ones among them that have had a `nak`, as far as this process has seen it.
+  var refused = SequenceSet()
+  /// When they get one more try.
+  var retryAt: Int64?
+  /// Events that were called back for one more try.
+  var retried = SequenceSet()
   var bounds: JournalBounds
   /// The next sequence number to read.
   var readPosition: UInt64
@@ -174,13 +178,14 @@ package struct SubscriberState: Sendable {
   package var acknowledgeWaitMilliseconds: Int64 { attachment?.ackWaitMilliseconds ?? lastAckWaitMilliseconds }
   /// Whether `.clock` has any effect.
   package var needsClock: Bool {
-    !tracked.isEmpty || unpersistedSince != nil || isParkedUnpersisted || readAgainAt != nil
+    let awaitsRetry = retryAt != nil && attachment != nil
+    return !tracked.isEmpty || unpersistedSince != nil || isParkedUnpersisted || readAgainAt != nil || awaitsRetry
   }
 
   package var statistics: SubscriberStatistics {
     SubscriberStatistics(
       name: name, isConnected: attachment != nil, isPaused: attachment?.isPaused ?? false, head: bounds.head,
-      acknowledged: cursor.floor, unacknowledged: tracked.count, parked: parked.count, redelivered: redelivered)
+      acknowledged: cursor.floor, unacknowledged: tracked.count, parked: parkedCount, redelivered: redelivered)
   }
 
   /// Between two polls, a subscriber has no connection, and works on its events. The end of a stream is an absence.
@@ -253,7 +258,7 @@ package struct SubscriberState: Sendable {
       actions.append(
         .close(connection: older.connection, .refused(.fenced, "a newer connection has subscribed as \(name)")))
     }
-    if isReturn(by: kind, at: now) { callBackUnanswered() }
+    if isReturn(by: kind, at: now) { welcomeBack(by: kind, at: now) }
     var allowance = Int.max
     if case .poll(let limit) = kind {
       allowance = limit

@@ -1,6 +1,6 @@
 import Primitives
 
-/// Which of a subscriber's parked events it has never refused: the value of the key `StoreLayout.unansweredEvents`. It is written
+/// The parked events that a subscriber has not ended with `term`: the value of the key `StoreLayout.unansweredEvents`. It is written
 /// together with the subscriber's record. Numbers that are not parked there mean nothing.
 package struct UnansweredEvents: Hashable, Sendable {
   private static let formatVersion: UInt8 = 1

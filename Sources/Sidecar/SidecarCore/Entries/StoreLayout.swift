@@ -30,7 +30,7 @@ import Primitives
 /// | `s/NAME` | a subscriber: its acknowledged floor and what it has acknowledged above it | none |
 /// | `s/` | the roster: written whenever a subscriber is added, so that no eviction is settled without it | none |
 /// | `sr/NAME` | the role or the worker to which a subscriber's name belongs: `NameHolder` | none |
-/// | `su/NAME` | the parked events that a subscriber has never refused: `UnansweredEvents` | none |
+/// | `su/NAME` | the parked events that come again by themselves: `UnansweredEvents` | none |
 /// | `y/NAME` | when a subscriber with `expire=` ends: `NameExpiry` | none |
 /// | `z` | after a restore, the epoch that subscribers are told, in hex | none |
 /// | `format` | the version of this layout, if it is not 1 | none |

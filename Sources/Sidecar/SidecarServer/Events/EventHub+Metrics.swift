@@ -22,7 +22,7 @@ extension EventHub {
     }
     family(
       "leasehold_subscriber_parked", "gauge",
-      "Events that are no longer delivered after too many attempts, until the subscriber sends `kick`."
+      "Events that are set aside after too many attempts, or after the subscriber's `term`."
     ) {
       Int64($0.parked)
     }

@@ -18,12 +18,70 @@ import Testing
     #expect(bench.state.parked.isEmpty)
   }
 
-  @Test("A refused event stays parked beside one that comes back", arguments: ["nak 1", "term 1"])
-  func refused(answer: String) throws {
+  /// Answers each try of the first event with `nak`, and leaves the last delay running.
+  private func benchAfterLastNak(inflight: Int = 10) throws -> SubscriberBench {
+    var bench = SubscriberBench()
+    bench.evict()
+    bench.connect(inflight: inflight)
+    for _ in 1..<Limits.maxDeliveryTries {
+      try bench.say("nak 1 1s")
+      bench.wait(1_000)
+    }
+    try bench.say("nak 1 1s")
+    _ = bench.take()
+    return bench
+  }
+
+  @Test("A new connection gets an event that has had `nak` for all its tries", arguments: [0, 1_000])
+  func postponed(waitMilliseconds: Int64) throws {
+    var bench = try benchAfterLastNak()
+    bench.wait(waitMilliseconds)
+    bench.connect()
+    #expect(bench.take() == ["1: closed fenced", "2: hello 0", "2: evict 1 try 1"])
+    #expect(bench.state.statistics.parked == 0)
+  }
+
+  @Test("A parked event gets one more try after each pause, behind new events, and counts as parked meanwhile")
+  func retries() throws {
+    var bench = try benchAfterLastNak(inflight: 1)
+    let pause = Int64(Limits.maxDeliveryTries) * Self.ackWait
+    bench.wait(1_000)
+    bench.wait(pause - 1)
+    #expect(bench.take() == [])
+    bench.evict(2)
+    bench.wait(1)
+    try bench.say("ack 2")
+    try bench.say("ack 3")
+    #expect(bench.take().filter { $0.contains("evict") } == evicts(2...3) + ["1: evict 1 try 20"])
+    #expect(bench.state.statistics.parked == 1)
+    try bench.say("nak 1")
+    #expect(bench.state.parked.contains(1))
+    bench.wait(pause)
+    #expect(bench.take().last == "1: evict 1 try 20")
+    try bench.say("ack 1")
+    #expect(bench.state.statistics.parked == 0)
+  }
+
+  @Test("A poll after an absence gets new events before one that was parked after `nak`")
+  func rarePolls() throws {
+    var bench = try benchAfterLastNak()
+    bench.wait(1_000)
+    bench.step(.detached(connection: 1))
+    bench.evict()
+    bench.connect(.poll(limit: 1))
+    #expect(bench.take() == ["2: evict 2 try 1"])
+    bench.step(.detached(connection: 2))
+    try bench.say("ack 2")
+    bench.connect(.poll(limit: 1))
+    #expect(bench.take().last == "3: evict 1 try 20")
+  }
+
+  @Test("An event stays parked after `term`, beside one that comes back")
+  func terminated() throws {
     var bench = SubscriberBench()
     bench.evict(2)
     bench.connect()
-    try bench.say(answer)
+    try bench.say("term 1")
     for _ in 0..<Limits.maxDeliveryTries { bench.wait(Self.ackWait) }
     _ = bench.take()
     bench.connect()
