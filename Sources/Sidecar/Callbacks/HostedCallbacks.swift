@@ -22,7 +22,8 @@ package final class HostedCallbacks: Sendable {
 
   private let api: LocalAPI
   private let machine: String
-  private let file: String
+  /// A temporary sidecar has none: its folder may be a copy of another's, and its names end by themselves.
+  private let file: String?
   private let isTemporary: Bool
   private let logger: Logger
   private let failures: FailureLog
@@ -34,7 +35,7 @@ package final class HostedCallbacks: Sendable {
     self.machine = machine
     self.isTemporary = isTemporary
     self.logger = logger
-    file = "\(dataDirectory)/callbacks"
+    file = isTemporary ? nil : "\(dataDirectory)/callbacks"
     failures = FailureLog(logger)
   }
 
@@ -90,8 +91,9 @@ package final class HostedCallbacks: Sendable {
 
   private func knownNames() async -> CallbackNames {
     if let names = state.withLock({ $0.names }) { return names }
+    guard let file else { return CallbackNames(stored: "", machine: machine) }
     var stored = ""
-    switch await BlockingThreads.run({ [file] in WholeFile.read(file, maxBytes: Limits.maxConfigFileBytes) }) {
+    switch await BlockingThreads.run({ WholeFile.read(file, maxBytes: Limits.maxConfigFileBytes) }) {
     case .success(let bytes): stored = String(decoding: bytes, as: UTF8.self)
     case .failure(let error) where error.isAbsent: break
     case .failure(let error): logger.warning("\(file) cannot be read, so a callback may get a new name: \(error)")
@@ -104,7 +106,8 @@ package final class HostedCallbacks: Sendable {
   private func storeNames() async {
     let names = await knownNames()
     guard names.taken != state.withLock({ $0.storedNames }) else { return }
-    let failure = await BlockingThreads.run { [file] in
+    guard let file else { return state.withLock { $0.storedNames = names.taken } }
+    let failure = await BlockingThreads.run {
       names.taken.isEmpty ? WholeFile.remove(file) : WholeFile.replace(file, with: Array(names.text.utf8))
     }
     guard let failure else { return state.withLock { $0.storedNames = names.taken } }

@@ -53,8 +53,8 @@ actor RunningCallback {
   }
 
   func start() {
-    loops = settings.lanes.map { lane in spawn { await $0.follow(lane) } }
-    loops.append(spawn { await $0.watchSocket() })
+    loops = [spawn { await $0.watchSocket() }]
+    if settings.lanes.contains(.notices) { loops.append(spawn { await $0.follow(.notices) }) }
   }
 
   /// Gives the calls that are under way a moment, so that their deletions are acknowledged.
@@ -103,9 +103,24 @@ actor RunningCallback {
 
   private func watchSocket() async {
     let socket = ServerSocket(path: settings.socketPath)
+    var followsEvictions = false
     repeat {
-      step(.looked(await BlockingThreads.run { socket.look() }))
+      let look = await BlockingThreads.run { socket.look() }
+      step(.looked(look))
+      if !followsEvictions, await deservesEvictions(after: look), !isStopped {
+        followsEvictions = true
+        loops.append(spawn { await $0.follow(.evictions) })
+      }
     } while await pause(Self.lookMilliseconds)
+  }
+
+  /// All evictions wait for a name from its first subscription on. So a machine that has never had the server does not subscribe.
+  private func deservesEvictions(after look: SocketLook) async -> Bool {
+    if case .listening = look { return true }
+    do { return try await subscribers[CallbackLane.evictions.rawValue].announce(state.report) } catch {
+      note(error)
+      return false
+    }
   }
 
   private func list() async {

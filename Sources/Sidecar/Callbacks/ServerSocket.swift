@@ -39,11 +39,8 @@ struct ServerSocket {
         "the service's unit hides \(folder)", remedy: "move the socket to a folder such as /run/my-cache")
     }
     switch code {
-    case ENOENT:
-      return .init(
-        "there is no such socket",
-        remedy: "start the server, or correct `callback`; in containers, both must mount the socket's folder")
-    case ECONNREFUSED: return .init("no server listens on that socket", remedy: "start the server")
+    case ENOENT: return .noSocket
+    case ECONNREFUSED: return .noListener
     case EACCES:
       let remedy = FileAccess.remedy(path, .write) ?? "let the user \(geteuid()) write to the socket"
       return .init("it has no permission for that socket", remedy: remedy)

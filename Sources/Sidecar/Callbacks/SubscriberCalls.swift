@@ -49,6 +49,17 @@ struct SubscriberCalls: Sendable {
     return verdicts
   }
 
+  /// Sends the report of a callback that is not connected. Returns whether its name has subscribed before.
+  func announce(_ report: CallbackReport) async throws(Failure) -> Bool {
+    do {
+      try await send([report.line])
+      return true
+    } catch {
+      guard error.status == 404 else { throw error }
+      return false
+    }
+  }
+
   func adopt(_ reports: [CacheState.Report]) async throws(Failure) {
     guard !reports.isEmpty else { return }
     var writer = JSONWriter()

@@ -120,7 +120,10 @@ class Everywhere(Site):
             return ["unshare", "--uts", "sh", "-c", f'hostname {name} && exec "$@"', "sh"]
 
         self.start(self.address, on_host("first"))
-        self.expect_doctor(1, "there is no such socket")
+        server = self.serve()
+        self.expect_subscribers(1)
+        server.stop()
+        self.expect_doctor(1, "no server listens")
         subscribers = self.subscribers()
         self.evict("k")
         self.process.stop()

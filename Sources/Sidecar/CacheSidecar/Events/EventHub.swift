@@ -24,6 +24,7 @@ package final class EventHub: Sendable {
   package let leaderWatch: LeaderWatch
   let holders: NameHolders
   let pins: PinCheck
+  let waitingCallbacks = Mutex(WaitingCallbacks())
   private let expiringNames: ExpiringNames
   private let committer: AcknowledgementCommitter
   private let janitors: JanitorReports
@@ -185,6 +186,7 @@ package final class EventHub: Sendable {
     }
     try await hold(name, for: subscription.role)
     let service = try await claim(name)
+    waitingCallbacks.withLock { $0.remove(subscription.name) }
     try await asking { () async throws(SidecarStoreError) in try await service.recallUnanswered() }
     let displaces = await service.hasStream
     let machine = subscription.attachedSidecar ?? roster.node

@@ -4,8 +4,16 @@ import TextFormats
 /// any member.
 package struct CallbackReport: Hashable, Sendable {
   package struct Problem: Error, Hashable, Sendable {
+    package static let noSocket = Problem(
+      "there is no such socket",
+      remedy: "start the server, or correct `callback`; in containers, both must mount the socket's folder")
+    package static let noListener = Problem("no server listens on that socket", remedy: "start the server")
+
     package let reason: String
     package let remedy: String
+
+    /// Whether there is no sign of a running server.
+    package var isAbsence: Bool { reason == Self.noSocket.reason || reason == Self.noListener.reason }
 
     package init(_ reason: String, remedy: String) {
       self.reason = reason
@@ -25,6 +33,9 @@ package struct CallbackReport: Hashable, Sendable {
 
   /// The name of a callback's subscriber begins like this.
   package static let prefixOfNames = "callback-"
+
+  /// The names under which callbacks get this cache's evictions begin like this.
+  package static func prefixOfNames(in cache: String) -> String { "\(prefixOfNames)\(cache)@" }
 
   package let socket: String
   /// Why events do not reach the server.

@@ -73,6 +73,9 @@ extension Checkup.Cache {
     heardMilliseconds = value.milliseconds("heard")
     unreportedBlobs = value.whole("unreported")
     for subscriber in value.elements("subscribers") { subscribers.append(try Checkup.Subscriber(subscriber)) }
+    for waiting in value.elements("waiting_callbacks") {
+      waitingCallbacks[waiting.text("name") ?? ""] = CallbackReport(fields: waiting["callback"])
+    }
     owed = value.whole("owed")
     owedMilliseconds = value.milliseconds("owed_for")
     freeSpace = value.text("free_space")

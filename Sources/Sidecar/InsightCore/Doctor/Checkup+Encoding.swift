@@ -91,6 +91,16 @@ extension Checkup.Cache {
     writer.array("subscribers") { writer in
       for subscriber in subscribers { writer.object { subscriber.encode(into: &$0) } }
     }
+    if !waitingCallbacks.isEmpty {
+      writer.array("waiting_callbacks") { writer in
+        for (name, report) in waitingCallbacks.sorted(by: { $0.key < $1.key }) {
+          writer.object { writer in
+            writer.member("name", name)
+            writer.object("callback") { report.encode(into: &$0) }
+          }
+        }
+      }
+    }
     writer.member("owed", owed)
     if let owedMilliseconds { writer.member("owed_for", secondsOfMilliseconds: owedMilliseconds) }
     if let freeSpace { writer.member("free_space", freeSpace) }

@@ -124,6 +124,7 @@ extension Checkup.Cache {
       subscriber.backlog = subscribers[place].backlog
       subscribers[place] = subscriber
     }
+    waitingCallbacks.merge(other.waitingCallbacks) { own, _ in own }
     for folder in other.folders {
       add(folder, isCurrent: other.subscribers.contains { $0.janitor?.root == folder.root })
     }

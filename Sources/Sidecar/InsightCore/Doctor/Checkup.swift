@@ -95,6 +95,8 @@ package struct Checkup: Hashable, Sendable {
     /// See `UnreportedBlobs.count(under:)`.
     package var unreportedBlobs: Int64 = 0
     package var subscribers: [Subscriber] = []
+    /// See `WaitingCallbacks`. By name.
+    package var waitingCallbacks: [String: CallbackReport] = [:]
     /// Evictions that are not acknowledged. `owedMilliseconds` is how long the oldest has waited.
     package var owed: Int64 = 0
     package var owedMilliseconds: Int64?

@@ -20,10 +20,32 @@ struct JanitorDiagnosis {
 
   var findings: [Finding] {
     if cache.folders.contains(where: \.isDryRun) { return [dryRun] }
-    guard !cache.subscribers.isEmpty || cache.hasTemporaryRoots else { return stoppedFolders.isEmpty ? [nobody] : [] }
+    let waiting = waitingCallbacks
+    let isUnexplained = stoppedFolders.isEmpty && waiting.isEmpty
+    guard hasSubscribers else { return isUnexplained ? [nobody] : waiting }
     let lasting = cache.subscribers.filter { !isExplained($0) && !hasLeft($0) }
-    return (lasting.isEmpty && stoppedFolders.isEmpty ? [onlyTemporary] : lasting.map(finding)) + disks + inodes
+    return (lasting.isEmpty && isUnexplained ? [onlyTemporary] : lasting.map(finding)) + waiting + disks + inodes
       + versions + limitsWithoutMinimum + listings
+  }
+
+  private var hasSubscribers: Bool { !cache.subscribers.isEmpty || cache.hasTemporaryRoots }
+
+  /// A machine without the server is in order while another subscriber deletes the blobs.
+  private var waitingCallbacks: [Finding] {
+    cache.waitingCallbacks.sorted { $0.key < $1.key }.compactMap { name, report in
+      guard let problem = report.calls else { return nil }
+      let isRequired = cache.subscribers.contains { $0.name == name }
+      guard hasSubscribers, problem.isAbsence, !isRequired else {
+        let backlog = cache.owed > 0 && !hasSubscribers ? "; \(owed)" : ""
+        return Finding(
+          .fault(.failingCallback), cache.name, .janitor,
+          "\(name) calls \(report.socket), but \(problem.reason)\(backlog)", remedy: problem.remedy)
+      }
+      return Finding(
+        .note, cache.name, .janitor,
+        "\(name) has never found a server at \(report.socket), so no eviction waits for it",
+        remedy: "if that machine is not meant to have the server, remove `callback` from its settings")
+    }
   }
 
   private var listings: [Finding] {
@@ -83,6 +105,7 @@ struct JanitorDiagnosis {
 
   private func isExplained(_ subscriber: Checkup.Subscriber) -> Bool {
     guard !subscriber.isConnected else { return false }
+    if cache.waitingCallbacks[subscriber.name] != nil { return true }
     if let sidecar = sidecar(ofJanitor: subscriber) { return stoppedFolders.contains { $0.machine == sidecar } }
     let isOwnJanitor = subscriber.name == CacheRoots.janitor(of: cache.name) && !subscriber.isElsewhere
     return isOwnJanitor && stoppedFolders.contains { $0.machine == nil }
@@ -94,7 +117,7 @@ struct JanitorDiagnosis {
   }
 
   private func sidecar(ofCallback subscriber: Checkup.Subscriber) -> String? {
-    let prefix = "\(CallbackReport.prefixOfNames)\(cache.name)@"
+    let prefix = CallbackReport.prefixOfNames(in: cache.name)
     return subscriber.name.hasPrefix(prefix) ? String(subscriber.name.dropFirst(prefix.count)) : nil
   }
 
@@ -202,7 +225,9 @@ struct JanitorDiagnosis {
     return Finding(
       holdsEvictions ? .fault(.parkedEvictions) : .note, cache.name, .janitor,
       "\(text); it has refused or not answered \(events), which the sidecar has parked",
-      remedy: "restart it if it hangs, or see its output for the reason; `\(kick)` delivers them again")
+      remedy:
+        "restart it if it hangs, or see its output for the reason; they come again by themselves, except after `term`; "
+        + "`\(kick)` delivers all of them now")
   }
 
   private func absent(_ subscriber: Checkup.Subscriber) -> Finding {

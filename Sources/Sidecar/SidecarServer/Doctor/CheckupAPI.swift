@@ -185,6 +185,7 @@ package struct CheckupAPI: Sendable {
     result.heardMilliseconds = account.heardMilliseconds
     result.unreportedBlobs = account.unreportedBlobs
     result.subscribers = subscribers(of: cache, statistics, hasOtherSidecars: account.hasCompany)
+    result.waitingCallbacks = sidecar.hub.waitingCallbacks(of: cache.name)
     result.folders = sidecar.janitors.folders(of: cache.name)
     result.owed = totals.evictingEntries
     result.freeSpace = policy.freeSpace?.text

@@ -112,9 +112,14 @@ package enum EventHTTP {
     let bound = NIOLoopBound(responder, eventLoop: loop)
     Task {
       do throws(OpFailure) {
+        let ops = lines.compactMap { try? $0.get() }
+        if ops.count == lines.count, try hub.takeFromWaitingCallback(ops, name: name, at: caller.attachedSidecar) {
+          let answers = ops.flatMap { _ in EventMessage.ok(.plain(op: "stat")).bytes }
+          return loop.execute { bound.value.respond(form.response("answers", lines: answers)) }
+        }
         let service = try await hub.serviceOfConsumer(name, at: caller.attachedSidecar)
         if let role = caller.role { try await hub.checkHolder(of: service.name, against: role.nameHolder) }
-        try await hub.catchUp(through: lines.compactMap { try? $0.get().lastSettled }.max())
+        try await hub.catchUp(through: ops.compactMap(\.lastSettled).max())
         let answers = AnswerSheet(count: lines.count) { bytes in
           loop.execute { bound.value.respond(form.response("answers", lines: bytes)) }
         }

@@ -97,6 +97,7 @@ enum APISchemas {
           + "janitor:JanitorReport? callback:CallbackFacts?")
     ),
     ("CallbackFacts", object("socket:s calls:Fault? listing:Fault?")),
+    ("WaitingCallback", object("name:s callback:CallbackFacts")),
     ("JanitorReport", object(janitorReport)),
     (
       "CacheFacts",
@@ -104,7 +105,8 @@ enum APISchemas {
         "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b counted:b live:i hooks:[Hook "
           + "told:n? heard:n? unreported:i? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
           + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts keeps_without_file:b? temporary_roots:b? settings:m "
-          + "hidden_settings:m? warnings:[s? lacking_members:[s disagreements:[Disagreement")
+          + "hidden_settings:m? warnings:[s? lacking_members:[s disagreements:[Disagreement waiting_callbacks:[WaitingCallback?"
+      )
     ),
     (
       "FolderFacts",
