@@ -1,7 +1,5 @@
 import ArgumentParser
-import CacheSidecar
 import EtcdClient
-import EtcdStore
 import FoundationEssentials
 import Glibc
 import HostSupport
@@ -39,7 +37,8 @@ struct SidecarProgram {
   /// A sidecar that has started.
   private struct Started: Sendable {
     var reloading: Task<Void, Never>
-    var stop: @Sendable () async -> Void
+    /// Throws what has ended the sidecar, if that was not a signal.
+    var stop: @Sendable () async throws -> Void
   }
 
   private var settings: SidecarSettings { process.configuration.settings }
@@ -65,13 +64,13 @@ struct SidecarProgram {
     // Waits for the cluster, which may take some time.
     let start = {
       if let started = try await attach(host, reloads) { return started }
-      return try await startOnStore(host, client, reloads)
+      return try await startOnStore(host, client, reloads, termination)
     }
-    let result = await termination.signalled(starting: start, logger, process.reporter)
+    var result = await termination.signalled(starting: start, logger, process.reporter)
     if case .success(let started) = result {
       started.reloading.cancel()
       await started.reloading.value
-      await started.stop()
+      do { try await started.stop() } catch { result = .failure(error) }
     }
     await client.close()
     reserving.cancel()
@@ -95,24 +94,22 @@ struct SidecarProgram {
     return nil
   }
 
-  private func startOnStore(_ host: SidecarHost, _ client: EtcdClient, _ reloads: ReloadRequests) async throws
-    -> Started
-  {
-    let store = ClusterStore(
-      backend: EtcdClientBackend(client), layout: host.layout,
-      shortestWindowMilliseconds: host.plan.policies.map(\.shortestWindowMilliseconds).min() ?? 0, logger: logger)
-    let status = SidecarStatus(store, host.layout, process.reporter)
-    let running = try await host.start(
-      on: store, name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
-      logger: logger, reporter: process.reporter)
-    logger.info("ready", metadata: ["sidecar": "\(settings.name)"])
-    status.report(host.plan)
-    let reloading = process.reload(on: reloads) { configuration in
-      guard let plan = configuration.plan else { return }
-      try await running.take(plan, logger: logger)
-      status.report(plan)
+  private func startOnStore(
+    _ host: SidecarHost, _ client: EtcdClient, _ reloads: ReloadRequests, _ termination: Termination
+  ) async throws -> Started {
+    let sidecar = SidecarOnEtcd(process, host, client)
+    try await sidecar.start()
+    let following = Task(executorPreference: BlockingThreads.shared) {
+      defer { termination.request() }
+      try await sidecar.followStore()
     }
-    return Started(reloading: reloading) { await running.stop() }
+    let reloading = process.reload(on: reloads) { if let plan = $0.plan { try await sidecar.take(plan) } }
+    return Started(reloading: reloading) {
+      following.cancel()
+      let result = await following.result
+      await sidecar.stop()
+      try result.get()
+    }
   }
 
   private func makeFolder() throws {

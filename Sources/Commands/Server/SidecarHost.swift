@@ -22,7 +22,7 @@ struct SidecarHost {
   private static let ownerSocketMode: UInt16 = 0o600
 
   private let settings: NodeSettings.Sidecar
-  let plan: SidecarPlan
+  var plan: SidecarPlan
   let access: SidecarAccess
   /// Set by `leasehold watch`.
   var watch: WatchSession?
@@ -203,7 +203,7 @@ struct SidecarHost {
   }
 
   /// Pauses while the store has no quorum, because a member may start before the others.
-  private static func wait(_ why: String, _ logger: Logger, _ reporter: ServiceReporter? = nil) async throws {
+  static func wait(_ why: String, _ logger: Logger, _ reporter: ServiceReporter? = nil) async throws {
     logger.warning("the sidecar waits for the cluster", metadata: ["reason": "\(why)"])
     reporter?.note(.waiting("the sidecar waits for the cluster: \(why)"))
     try await Task.sleep(for: Self.retryDelay)

@@ -138,13 +138,16 @@ package final class Sidecar: Sendable {
     try await clockOrigin.open()
     try await refuseReferences(in: caches.values.map(\.startPolicy))
     try await journal.open()
-    try await journal.openEpoch(restoredRevision: setup.restoredRevision)
     for cache in caches.values { await insight.remember(cache) }
     try await rules.load()
     try await hearing.open()
     try await format.beginIfNew()
     try await evictor.open()
     try await roster.readAll()
+    try await journal.openEpoch(restoredRevision: setup.restoredRevision) { () async throws(SidecarStoreError) in
+      let evictions = RestoredEvictions(context: context, journal: journal, logger: logger)
+      for cache in caches.values { try await evictions.takeBack(in: cache) }
+    }
     try await takeBackEvictions()
   }
 

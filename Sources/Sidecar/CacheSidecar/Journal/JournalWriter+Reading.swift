@@ -54,6 +54,25 @@ extension JournalWriter {
     return lookup.items(of: try await read(lookup.chunkStarts))
   }
 
+  /// Calls `body` with the entries of a cache's evictions in the journal.
+  func forEachPageOfEvictions(
+    in cache: String, withCascades: Bool = false, _ body: ([EntryName]) async throws(SidecarStoreError) -> Void
+  ) async throws(SidecarStoreError) {
+    try await catchUp()
+    var next = first
+    let end = head
+    while next <= end {
+      let page = try await items(from: max(next, first), limit: Limits.maxJournalChunkItems)
+      guard let last = page.last else { break }
+      next = last.sequence + 1
+      let names = page.compactMap { _, item -> EntryName? in
+        guard case .evict(let entry, _, let reason, _, _, _, _) = item, entry.cache == cache else { return nil }
+        return reason != .cascade || withCascades ? entry : nil
+      }
+      try await body(names)
+    }
+  }
+
   private func read(_ starts: ArraySlice<UInt64>) async throws(SidecarStoreError) -> [JournalChunk] {
     let layout = context.layout
     let records = try await context.store.get(

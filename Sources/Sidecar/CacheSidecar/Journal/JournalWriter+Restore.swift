@@ -7,12 +7,16 @@ extension JournalWriter {
   /// The epoch in `hello`.
   package var shownEpoch: UInt32 { state.withLock { $0.epochSinceRestore ?? $0.index.head.epoch } }
 
-  /// Must be called before the first append. Of several restored members, the first one chooses the epoch.
+  /// Must be called before the first subscriber is served. Of several restored members, the first one chooses the epoch.
   /// - Parameter restoredRevision: the store's revision at its last restore, if this member knows of one.
-  func openEpoch(restoredRevision: Int64?) async throws(SidecarStoreError) {
+  /// - Parameter repair: is done before the new epoch is stored, so that a crash cannot leave it half done.
+  func openEpoch(
+    restoredRevision: Int64?, repair: () async throws(SidecarStoreError) -> Void
+  ) async throws(SidecarStoreError) {
     let key = context.layout.shownEpoch
     var stored = try await context.store.get([key])[0]
     if let restoredRevision, case let revision = stored?.modRevision ?? 0, revision <= restoredRevision {
+      try await repair()
       let epoch = String(max(1, UInt32(truncatingIfNeeded: context.clock.random())), radix: 16)
       _ = try await context.store.commit([
         Transition(comparisons: [.isAt(key, revision: revision)], operations: [.put(PutRequest(key, Bytes(epoch)))])
