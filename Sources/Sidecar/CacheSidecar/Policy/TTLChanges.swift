@@ -38,7 +38,7 @@ package struct TTLChanges: Sendable {
     let (key, ttls) = (context.layout.checkedTTLs(of: cache.name), Bytes(cache.policy.ttlsText))
     if try await context.store.get([key])[0]?.value == ttls { return }
     var count = 0
-    try await forEachPageOfEvictions(in: cache) { names async throws(SidecarStoreError) in
+    try await journal.forEachPageOfEvictions(in: cache.name) { names async throws(SidecarStoreError) in
       count += try await takeBack(names, in: cache)
     }
     _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, ttls))])])
@@ -60,7 +60,7 @@ package struct TTLChanges: Sendable {
     case .prefix:
       var pins = PinBook()
       pins.insert(pin)
-      try await forEachPageOfEvictions(in: cache) { names async throws(SidecarStoreError) in
+      try await journal.forEachPageOfEvictions(in: cache.name) { names async throws(SidecarStoreError) in
         try await rescue(names.filter { pins.contains($0.key) })
       }
     }
@@ -96,25 +96,6 @@ package struct TTLChanges: Sendable {
     if sequence > journal.head { try await journal.catchUp() }
     let item = try await journal.items(from: sequence, limit: 1).first { $0.sequence == sequence }?.item
     return item.flatMap(DeletionOrder.init(cancelOf:)) == nil ? nil : sequence
-  }
-
-  /// Calls `body` with the entries of the evictions in the journal.
-  private func forEachPageOfEvictions(
-    in cache: SidecarCache, _ body: ([EntryName]) async throws(SidecarStoreError) -> Void
-  ) async throws(SidecarStoreError) {
-    try await journal.catchUp()
-    var next = journal.first
-    let head = journal.head
-    while next <= head {
-      let items = try await journal.items(from: max(next, journal.first), limit: Limits.maxJournalChunkItems)
-      guard let last = items.last else { break }
-      next = last.sequence + 1
-      let names = items.compactMap { _, item -> EntryName? in
-        guard case .evict(let entry, _, let reason, _, _, _, _) = item, entry.cache == cache.name else { return nil }
-        return reason == .cascade ? nil : entry
-      }
-      try await body(names)
-    }
   }
 
   /// What an entry refers to comes back with it. If that has no time left of its own, the evictor holds it.
