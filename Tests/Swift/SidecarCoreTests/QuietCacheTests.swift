@@ -105,7 +105,7 @@ import Testing
   func advice() throws {
     for (ttl, setting) in [("7d", "silence=1d"), ("2h", "silence=1h"), ("90d", "silence=1d"), ("1s", "silence=1s")] {
       let policy = try CachePolicy(flag: "c:ttl=\(ttl)")
-      #expect(policy.advisedSilence == setting)
+      #expect(CachePolicy.advisedSilence(forTTLMilliseconds: policy.ttlMilliseconds) == setting)
     }
   }
 

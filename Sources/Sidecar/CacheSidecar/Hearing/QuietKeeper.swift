@@ -131,7 +131,8 @@ package final class QuietKeeper: Sendable {
     return Warning(
       quietSinceMilliseconds: wall - quiet, entries: forecast.entries, bytes: forecast.bytes,
       firstLossAtMilliseconds: wall + forecast.firstLossMilliseconds,
-      emptyAtMilliseconds: wall + forecast.lastLossMilliseconds, setting: cache.policy.advisedSilence)
+      emptyAtMilliseconds: wall + forecast.lastLossMilliseconds,
+      setting: CachePolicy.advisedSilence(forTTLMilliseconds: cache.policy.ttlMilliseconds))
   }
 
   private func forecast(of cache: SidecarCache) async throws -> QuietForecast {

@@ -89,11 +89,12 @@ struct HearingDiagnosis {
     if cache.silenceMilliseconds == nil, cache.liveEntries > 0,
       heard > max(cache.ttlMilliseconds / Self.quietShare, Self.minQuietMilliseconds)
     {
+      let setting = CachePolicy.advisedSilence(forTTLMilliseconds: cache.ttlMilliseconds)
       let left = Figures.duration(seconds: Double(max(0, cache.ttlMilliseconds - heard)) / 1_000)
       return Finding(
         .note, cache.name, .hearing,
         "the last report came \(ago): without another report the cache is empty in \(left)",
-        remedy: "\(adviceIfInUse); silence=1d in its policy keeps the entries of a cache that is not used for a while")
+        remedy: "\(adviceIfInUse); \(setting) in its policy keeps the entries of a cache that is not used for a while")
     }
     if let latest, latest.heardMilliseconds == heard {
       let key = latest.lines.latestKey.map { "\($0) was used" } ?? "an entry was used"

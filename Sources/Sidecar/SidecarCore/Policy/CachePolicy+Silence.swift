@@ -35,9 +35,9 @@ extension CachePolicy {
     return silenceMilliseconds == nil || (isDefault && ttlMilliseconds <= Self.defaultSilenceMilliseconds)
   }
 
-  /// The setting that would keep a cache like this one while it is quiet.
-  package var advisedSilence: String {
-    let time = max(Self.minTTLMilliseconds, min(Self.defaultSilenceMilliseconds, ttlMilliseconds / 2))
+  /// The setting that would keep a cache with this TTL while it is quiet.
+  package static func advisedSilence(forTTLMilliseconds ttl: Int64) -> String {
+    let time = max(minTTLMilliseconds, min(defaultSilenceMilliseconds, ttl / 2))
     return "silence=" + DurationText.text(milliseconds: time)
   }
 }
