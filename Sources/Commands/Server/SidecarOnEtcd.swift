@@ -65,8 +65,8 @@ actor SidecarOnEtcd {
     async throws -> Int64?
   {
     var revision: Int64?
-    try await Sidecar.whenAvailable({ try await SidecarHost.wait($0, logger, reporter) }) {
-      () async throws(SidecarStoreError) in
+    func wait(_ reason: String) async throws { try await SidecarHost.wait(reason, logger, reporter) }
+    try await Sidecar.whenAvailable(wait) { () async throws(SidecarStoreError) in
       revision = try await former?.restoredRevision()
     }
     return revision

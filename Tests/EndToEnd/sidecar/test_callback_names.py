@@ -118,7 +118,8 @@ class Copies(Site):
             self.cancel(key)
             self.evict(key)
         for server in servers:
-            self.wait(lambda server=server: {event["id"] for event in server.events("/pipeline-cancel")} == set(keys), "the cancels")
+            self.wait(lambda server=server: {event["id"] for event in server.events("/pipeline-cancel")} == set(keys),
+                      "the cancels")
             self.wait(lambda server=server: set(server.keys()) == set(keys), "the evictions")
         self.expect_doctor(0, "second.sock; nothing waits", self.node)
 

@@ -201,6 +201,24 @@ class Events(Site):
         self.assertEqual(epoch, self.space.own(second.subscribe("me", kinds="pipeline-cancel")).expect("hello")["epoch"])
 
 
+class Folders(Site):
+    def test_the_janitor_of_a_root_works_again(self):
+        root = self.space / "root"
+        root.mkdir()
+        self.start_etcd()
+        self.sidecar = self.start_sidecar("s0", f"c:ttl=1h,root={root}")
+        self.save()
+        for name in ("used", "bad"):
+            (root / name).write_text(name)
+        self.wait(lambda: len(self.sidecar.entries("c")) == 2, "the entries of the files")
+        self.ask("POST", "/v1/pipelines/lost/cancel", {"by": "ada"})
+        self.restore()
+        self.wait(lambda: len(self.ask("GET", "/v1/caches/c/entries")["entries"]) == 2, "the adoption of the files")
+        self.ask("DELETE", "/v1/caches/c/entries/bad")
+        self.wait(lambda: not (root / "bad").exists(), "the deletion")
+        self.expect_health()
+
+
 class Uploads:
     """The server is away while evictions come due and the backup is made."""
 
