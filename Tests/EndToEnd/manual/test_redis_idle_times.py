@@ -145,11 +145,14 @@ class LostIdleTimes(WithRedis):
         self.assertEqual({"used"}, self.expire("used", "idle"))
         self.expect_health()
 
+    def age_uploads(self):
+        self.redis("EVAL", "for _, key in ipairs(KEYS) do redis.call('RESTORE', key, 0, redis.call('DUMP', key), 'REPLACE', "
+                   "'IDLETIME', 86400) end", 2, "ccache:used", "ccache:idle")
+
     def fail_over(self, while_down=lambda: None):
         """The replica takes the address of the primary, as with a name or a floating address."""
         # A consumer without its state would report a recent upload as a use.
-        self.redis("EVAL", "for _, key in ipairs(KEYS) do redis.call('RESTORE', key, 0, redis.call('DUMP', key), 'REPLACE', "
-                   "'IDLETIME', 86400) end", 2, "ccache:used", "ccache:idle")
+        self.age_uploads()
         port = free_port()
         self.start_redis(port, "--replicaof", "127.0.0.1", self.port)
         self.wait(lambda: "master_link_status:up" in self.redis("INFO", port=port), "the replica")
@@ -185,6 +188,7 @@ class LostIdleTimes(WithRedis):
         self.begin(LONG)
         self.adopt("used", "idle")
         self.pass_time(DISTINCT_SECONDS)
+        self.age_uploads()
         self.redis("SAVE")
         self.read("used")
         self.pass_time(DISTINCT_SECONDS)
