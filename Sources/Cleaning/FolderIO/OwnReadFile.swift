@@ -111,7 +111,7 @@ struct OwnReadFile: Sendable {
 
   // MARK: The file
 
-  /// Whoever may write to the folder can put a link or a pipe at this name. Neither is used.
+  /// Refuses a link or a pipe, which any writer of the folder can put at this name.
   private static func open(in root: FolderRoot, _ flags: Int32) throws(SystemError) -> Int32 {
     let file = openat(root.descriptor, name, flags | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC, 0o600)
     guard file >= 0 else { throw SystemError() }
