@@ -67,6 +67,7 @@ class RedisConsumer(unittest.TestCase):
 
         wait_until(lambda: redis("PING") == "PONG", "the start of Redis")
         consumer = space.own(Background(space, "consumer", [
+            "env", f"XDG_STATE_HOME={space}/state",
             sys.executable, "-u", REPOSITORY / "Examples/redis-consumer", "--events", node.events_path, "--cache", "blobs",
             "--redis", f"127.0.0.1:{port}"]))
 
