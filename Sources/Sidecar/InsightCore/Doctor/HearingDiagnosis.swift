@@ -73,7 +73,9 @@ struct HearingDiagnosis {
     let isHere = here.map { $0 - anywhere < Self.maxDelayMilliseconds } ?? false
     let heard = isHere ? here ?? anywhere : anywhere
     let ago = Figures.duration(seconds: Double(heard) / 1_000) + " ago"
-    if cache.unreportedBlobs > 0 { return lostReports(lastOne: ago) }
+    // The first scan of a large folder may take hours, and the kernel's reports have a check of their own.
+    let isWatched = cache.hooks.contains { $0.kind == .folder }
+    if cache.unreportedBlobs > 0, !isWatched { return lostReports(lastOne: ago) }
     if cache.hearing == .silent {
       return Finding(
         .note, cache.name, .hearing, "silent: the last report came \(ago)",
