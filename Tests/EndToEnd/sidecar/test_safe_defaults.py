@@ -178,7 +178,8 @@ class LateListing(Cache, unittest.TestCase):
 class Replacements(Cache, unittest.TestCase):
     def setUp(self):
         super().setUp()
-        self.begin(ttl="7d", rules=[{"prefix": "release/", "pin": True}], size={"high": "80GiB", "min-age": "6h", "free-inodes": "5%"})
+        size = {"high": "80GiB", "min-age": "6h", "free-inodes": "5%"}
+        self.begin(ttl="7d", rules=[{"prefix": "release/", "pin": True}], size=size)
 
     def expect_question(self, setting, *words):
         before = self.cache()["policy"]
