@@ -1,8 +1,10 @@
 """After a restore of a node or of an etcd, no later event is lost, and no eviction of the backup takes a later upload."""
 
 import http.client
+import json
 import shutil
 import signal
+import time
 import unittest
 
 from called_server import CalledServer, listing
@@ -259,6 +261,24 @@ class Uploads:
 
         self.wait(has_lost_unused, "the end of the unused blob")
         self.assertEqual(["bad", "unused"], server.keys())
+        self.expect_health()
+
+    def test_in_a_full_cache_the_cancelled_evictions_push_out_no_blob_in_use(self):
+        self.start(self.cache())
+        cold = names("cold", 20)
+        used = ["used", *names("used", 3)]
+        self.upload(*cold, size=100, idle=2_000)
+        self.upload(*used, size=100, idle=1_000)
+        self.set(size={"high": "1000", "low": "400"})
+        self.expect_evicting(*cold)
+        self.set(size={"high": "1000", "low": "500"})
+        again = cold[7]
+        written = dict.fromkeys(cold + used, time.time() - 3_000) | {again: time.time()}
+        self.restore_after_upload(again, size=100)
+        blobs = [{"key": key, "size": 100, "written": at} for key, at in written.items()]
+        server = self.serve(on_list=lambda cache: listing([json.dumps(blobs).encode()]))
+        self.wait(lambda: self.states() == dict.fromkeys(used + [again], "live"), self.states)
+        self.assertEqual({"bad", *cold} - {again}, set(server.keys()))
         self.expect_health()
 
     def test_a_subscriber_is_not_told_to_delete_what_a_limit_took_with_its_referrer(self):

@@ -93,7 +93,7 @@ final class SizeKeeper: Sendable {
 
   /// Warns about a size limit that cannot work because no sizes are reported.
   private func remind(_ name: String) {
-    guard context.caches.totals.withLock({ $0.isExact && $0.totals[name]?.hasSizes == false }) else { return }
+    guard context.caches.totals.withLock({ $0.isExact && $0.totals[name]?.areSizesReported == false }) else { return }
     reminders.note(
       """
       the size limit of a cache cannot work: its access log has no sizes. `leasehold import` reads the sizes \

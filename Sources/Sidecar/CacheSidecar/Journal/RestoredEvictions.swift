@@ -3,7 +3,7 @@ import Primitives
 import SidecarCore
 
 /// Cancels the evictions for age or space that were pending in a backup. Each of their blobs may have been uploaded again
-/// since, and the report of that is lost. So each entry counts as uploaded now, and goes again if nobody uses it.
+/// since, and the report of that is lost. See `EntryPlanner.planRestored`.
 struct RestoredEvictions {
   let context: SidecarContext
   let journal: JournalWriter
@@ -40,15 +40,12 @@ struct RestoredEvictions {
     var revivals: [RevivalCandidate] = []
     var waiting: [EntryName] = []
     for stored in entries {
-      guard let record = stored.record, case .evicting(_, let reason) = record.state, reason != .deleted else {
-        continue
-      }
-      if !record.canBeRevived, try await !areLive(record.refs, in: cache) {
+      guard let revival = planner.planRestored(stored, newLease: context.leaseNumbers.next()) else { continue }
+      if !revival.before.canBeRevived, try await !areLive(revival.before.refs, in: cache) {
         waiting.append(stored.entry)
         continue
       }
-      let plan = planner.plan(.register(EntryRegistration()), stored, newLease: context.leaseNumbers.next())
-      if case .revive(let revival) = plan { revivals.append(revival) }
+      revivals.append(revival)
     }
     // One that has changed meanwhile was taken back by another sidecar.
     _ = try await journal.revive(revivals)

@@ -2,13 +2,17 @@ import Keyspace
 import Primitives
 
 extension EntryPlanner {
-  /// Handles the import of an entry that is already known: only its size may change, and the lease stays unchanged.
+  /// Handles the import of an entry that is already known: only its size and its rank may change, and the lease stays.
   func planSize(_ registration: EntryRegistration, _ stored: StoredEntry, _ record: EntryRecord) -> EntryPlan {
-    guard record.sizeBytes == 0 || registration.correctsSize, let size = registration.sizeBytes,
-      size != record.sizeBytes
-    else { return .answer(.known) }
     var after = record
-    after.sizeBytes = size
+    if record.sizeBytes == 0 || registration.correctsSize, let size = registration.sizeBytes { after.sizeBytes = size }
+    // The report of an upload between the last use and the registration was lost, as in a restore.
+    if let written = registration.writtenMilliseconds, let used = record.lastUse?.at.wallMilliseconds,
+      used < written, written <= record.registeredAtMilliseconds
+    {
+      after.lastUse?.at.wallMilliseconds = written
+    }
+    if after == record { return .answer(.known) }
     let change = EntryChange(
       entry: stored.entry, before: record, after: after,
       comparisons: [.isAt(layout.record(stored.entry), revision: stored.recordRevision)],

@@ -8,11 +8,16 @@ package struct CacheTotals: Hashable, Sendable {
   package var evictingBytes: Int64 = 0
   /// Live entries without a known size. Empty blobs are counted here, too.
   package var unsizedEntries: Int64 = 0
+  /// Those of them that show a lack of sizes in the reports. An entry that was evicted may have lost its size in a restore.
+  package var neverSizedEntries: Int64 = 0
 
   package init() {}
 
   /// Whether `liveBytes` is close to the real size: at most a tenth of the live entries are without one.
   package var hasSizes: Bool { Self.hasSizes(unsized: unsizedEntries, of: liveEntries) }
+
+  /// Whether the reports have the sizes that a size limit needs.
+  package var areSizesReported: Bool { Self.hasSizes(unsized: neverSizedEntries, of: liveEntries) }
 
   package static func hasSizes(unsized: Int64, of entries: Int64) -> Bool { unsized * 10 <= entries }
 
@@ -23,6 +28,7 @@ package struct CacheTotals: Hashable, Sendable {
     (shown.liveBytes, shown.evictingBytes, shown.unsizedEntries) = (
       max(0, liveBytes), max(0, evictingBytes), max(0, unsizedEntries)
     )
+    shown.neverSizedEntries = max(0, neverSizedEntries)
     return shown
   }
 
@@ -32,6 +38,7 @@ package struct CacheTotals: Hashable, Sendable {
       liveEntries &+= count
       liveBytes &+= count &* record.sizeBytes
       if record.sizeBytes == 0 { unsizedEntries &+= count }
+      if record.sizeBytes == 0, record.generation == 1 { neverSizedEntries &+= count }
     case .evicting:
       evictingEntries &+= count
       evictingBytes &+= count &* record.sizeBytes
@@ -44,6 +51,7 @@ package struct CacheTotals: Hashable, Sendable {
     evictingEntries &+= other.evictingEntries
     evictingBytes &+= other.evictingBytes
     unsizedEntries &+= other.unsizedEntries
+    neverSizedEntries &+= other.neverSizedEntries
   }
 }
 

@@ -190,7 +190,8 @@ package struct CheckupAPI: Sendable {
     result.owed = totals.evictingEntries
     result.freeSpace = policy.freeSpace?.text
     result.highBytes = policy.ownSize?.highBytes
-    (result.liveBytes, result.unsizedEntries) = (totals.liveBytes, totals.unsizedEntries)
+    result.liveBytes = totals.liveBytes
+    result.unsizedEntries = totals.neverSizedEntries
     result.hasEmitRate = policy.emitRate != nil
     result.keepsEntriesWithoutFile = sidecar.hasSeveralPlaces(cache, with: nil)
     result.hasTemporaryRoots = sidecar.hub.hasTemporaryRoots(cache.name)
