@@ -155,7 +155,11 @@ package struct CallbackState: Sendable {
   }
 
   private mutating func problemOfCalls(at now: Int64) -> CallbackReport.Problem? {
-    if case .unusable(let problem)? = socket { return problem }
+    if case .unusable(let problem)? = socket {
+      // Unlike evictions, these events wait also for a server that has never run.
+      guard queues[CallbackLane.notices.rawValue].rules.heldOrderCount > 0 else { return problem }
+      return .init("\(problem.reason), and events of the CI engine wait for the server", remedy: problem.remedy)
+    }
     for place in queues.indices {
       if let reason = queues[place].problem(atMilliseconds: now) { return .init(reason, remedy: Self.retryRemedy) }
     }

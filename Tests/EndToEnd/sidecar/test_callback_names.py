@@ -60,9 +60,11 @@ class WithoutTheServer:
         self.expect_doctor(0, f"{name} has never found a server", self.node, self.other)
         (self.space / "other.sock").touch()
         self.expect_doctor(1, "not a stream socket", self.node)
+        (self.space / "other.sock").unlink()
 
         self.wait(lambda: f"callback-c:pipelines@{self.other.name}" in self.subscribers(), "the name for cancels")
         self.cancel("before")
+        self.expect_doctor(1, "and events of the CI engine wait for the server", self.node, self.other)
         late = self.serve("other")
         self.wait(lambda: late.events("/pipeline-cancel"), "the cancel at the late server")
         self.expect_doctor(0, "other.sock; nothing waits", self.node, self.other)

@@ -12,7 +12,7 @@ package struct CallbackReport: Hashable, Sendable {
     package let reason: String
     package let remedy: String
 
-    /// Whether there is no sign of a running server.
+    /// Whether the only trouble is that no server runs.
     package var isAbsence: Bool { reason == Self.noSocket.reason || reason == Self.noListener.reason }
 
     package init(_ reason: String, remedy: String) {
