@@ -1,3 +1,4 @@
+import AdapterCore
 import FolderCommands
 import FoundationEssentials
 import Glibc
@@ -14,6 +15,7 @@ struct ServerProcesses {
   }
 
   private static let maxLockBytes = 64
+  private static let maxMountTableBytes = 16 << 20
 
   /// The real paths of the folders in which nodes and sidecars will have their API's socket.
   private(set) var socketFolders: Set<String> = []
@@ -84,17 +86,26 @@ struct ServerProcesses {
   /// The node or sidecar that runs with the package's files. systemd makes the folder of the sockets before it starts one.
   static func service() -> Start? {
     guard let folder = identity(of: LocalSidecar.folder) else { return nil }
+    let device = deviceOfSockets(for: getpid())
     let id = ids.first { id in
       let words = words(in: "cmdline", of: id).dropFirst()
       guard ["node", "sidecar"].contains(words.first) else { return false }
       let namesPackage = words.contains { $0.contains(LocalSidecar.settingsFolder) || $0.contains(LocalSidecar.socket) }
       guard namesPackage else { return false }
       // A container has the same paths. Only root can look into the process of another user.
-      guard let own = identity(of: "/proc/\(id)/root\(LocalSidecar.folder)") else { return errno == EACCES }
+      guard let own = identity(of: "/proc/\(id)/root\(LocalSidecar.folder)") else {
+        return errno == EACCES && deviceOfSockets(for: id) == device
+      }
       return own == folder
     }
     guard let id else { return nil }
     return Start(arguments: Array(words(in: "cmdline", of: id).dropFirst()), environment: environment(of: id))
+  }
+
+  /// Every user can read the mounts of a process.
+  private static func deviceOfSockets(for id: pid_t) -> String? {
+    let table = try? WholeFile.text("/proc/\(id)/mountinfo", maxBytes: maxMountTableBytes)
+    return table.flatMap { MountTable($0).device(of: LocalSidecar.folder) }
   }
 
   private static var ids: [pid_t] {

@@ -166,7 +166,16 @@ class NoRivals(Service):
             self.assert_works(*words[:end], *CERTIFICATES, *words[end:])
         self.assertEqual([], self.rival_notes())
 
+    def start_container(self):
+        """A node with the package's paths, in mounts and a network of its own."""
+        script = f"""
+            ip link set lo up; for folder in /run /var/lib /var/cache; do mount -t tmpfs own $folder; done
+            mkdir -p /run/leasehold /var/lib/leasehold /var/cache/leasehold/ccache
+            exec {os.path.abspath(leasehold())} node --config-file={SETTINGS}"""
+        self.await_text(self.start("-mn", "sh", "-ec", script, program="unshare"), READY)
+
     def test_the_etcd_of_the_service_also_while_the_sidecar_is_down(self):
+        self.start_container()
         self.start_etcd()
         self.start_service("sidecar", "/etc/leasehold/sidecar.yaml")
         for words in THROUGH_STORE:
