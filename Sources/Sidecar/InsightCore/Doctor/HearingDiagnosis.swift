@@ -150,6 +150,11 @@ struct HearingDiagnosis {
 
   private var nothingYet: Finding {
     if let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
+    // Such machines report from their folders, and may have found only files that are older than their start.
+    if cache.hasTemporaryRoots, cache.hooks.isEmpty {
+      return Finding(
+        .well, cache.name, .hearing, "temporary machines report the uses in their folders; there was none yet")
+    }
     let text = "no use of this cache has ever been reported"
     // A few unreadable lines alone do not make a hook faulty, but here they are the only clue.
     if let hook = cache.hooks.first(where: { $0.lines.unreadable + $0.lines.outside > 0 }) {
