@@ -24,6 +24,7 @@ struct WatchSession {
   var node: Node?
 
   func complete(_ setup: inout Sidecar.Setup) {
+    setup.warnsWhenQuiet = false
     guard countsDowntime, let node else { return }
     setup.downtime = Downtime { await node.advanceLeaseClock(byMilliseconds: $0) }
   }

@@ -27,6 +27,8 @@ package final class Sidecar: Sendable {
     package var streamTiming = StreamOutlet.Timing()
     package var clock = SidecarClock.system
     package var downtime: Downtime?
+    /// Whether a time without reports may be a fault of the reporting. `watch` sees the uses itself.
+    package var warnsWhenQuiet = true
     /// The store's revision when it was last restored, or made a new cluster by force.
     package var restoredRevision: Int64?
 
@@ -81,7 +83,8 @@ package final class Sidecar: Sendable {
     surveys = AgeSurveys(context: context)
     decider = EvictionDecider(context: context, journal: journal, rules: rules, hearing: hearing, logger: logger)
     ttlChanges = TTLChanges(context: context, journal: journal, hearing: hearing, logger: logger)
-    quiet = QuietKeeper(context: context, hearing: hearing, decider: decider, logger: logger)
+    quiet = QuietKeeper(
+      context: context, hearing: hearing, decider: decider, warns: setup.warnsWhenQuiet, logger: logger)
     batcher = RequestBatcher(context: context, journal: journal, decider: decider)
     cancels = PipelineCancels(context: context, journal: journal, prefix: setup.cancelPrefix, logger: logger)
     clockOrigin = ClockOrigin(context: context)

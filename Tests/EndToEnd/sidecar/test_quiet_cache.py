@@ -2,6 +2,7 @@
 
 import unittest
 
+from folder_site import Folder
 from harness import PKI, Node, Workspace, wait_until
 
 TTL = 20
@@ -44,6 +45,16 @@ class QuietCache(unittest.TestCase):
         lines = [line for line in self.node.log.read_text().splitlines() if WARNING in line]
         self.assertEqual(["changed", "fading"], sorted(
             word.removeprefix("cache=") for line in lines for word in line.split() if word.startswith("cache=")))
+
+
+class IdleFolder(Folder):
+    def test_a_watch_sees_the_uses_itself_and_does_not_ask_for_a_repair(self):
+        self.write(["idle"])
+        watch = self.watch(ttl="10s")
+        self.read("idle")
+        self.wait_gone(["idle"], 60)
+        self.assertNotIn(WARNING, watch.text())
+        self.assertNotIn("✗", self.command("doctor"))
 
 
 if __name__ == "__main__":

@@ -33,16 +33,18 @@ package final class QuietKeeper: Sendable {
   private let context: SidecarContext
   private let hearing: HearingKeeper
   private let decider: EvictionDecider
+  /// See `Sidecar.Setup.warnsWhenQuiet`.
+  private let warns: Bool
   private let logger: Logger
   private let states = Mutex<[String: Cache]>([:])
 
   init(
-    context: SidecarContext, hearing: HearingKeeper, decider: EvictionDecider,
-    logger: Logger
+    context: SidecarContext, hearing: HearingKeeper, decider: EvictionDecider, warns: Bool, logger: Logger
   ) {
     self.context = context
     self.hearing = hearing
     self.decider = decider
+    self.warns = warns
     self.logger = logger
   }
 
@@ -91,7 +93,7 @@ package final class QuietKeeper: Sendable {
     }
     noteSilence(of: cache, records, at: now)
     // While many entries go, a walk over all says little and would only delay them.
-    guard let since, isDue, !decider.isBehind else { return }
+    guard warns, let since, isDue, !decider.isBehind else { return }
     let warning = try await warning(cache, quietForMilliseconds: now - since)
     let mustLog = states.withLock { states -> Bool in
       states[cache.name]?.warning = warning
