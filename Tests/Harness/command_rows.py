@@ -55,7 +55,7 @@ ROWS = [
         Case("release/4.2/", 0, "^unpinned\nWarning: another pin .* keeps 2 entries")),
     Row("evict {}", Case("sdk/*", 0, r"^evicting sdk/a\nsdk/\* has 1 entry"), Case("absent", 3, "has no entry"),
         Case("sdl/*", 3, "has no entries"), Case("*/a", 3, "the only pattern"), Case("sdk/", 3, r"write 'sdk/\*'")),
-    Row("set {}", Case("rules=release/;pin", 0, "covers 3 entries"), Case("ttl=", 0, "Warning: ttl= changes nothing"),
+    Row("set --yes {}", Case("rules=release/;pin", 0, "covers 3 entries"), Case("ttl=", 0, "Warning: ttl= changes nothing"),
         Case("tll=3d", 1, "unknown setting"), Case("rules=release/*;pin", 0, "Warning: .* needs none"),
         Case("rules=relaese/;pin", 0, IDLE_RULE)),
     of_folder("import --root {}", Case("files", 0, "^1 file registered"))._replace(nothing=Case("empty", 0, "Warning: .* no file")),

@@ -103,7 +103,7 @@ tests:
             exp_annotations:
               summary: >-
                 No use of the cache c has been reported for at least half of its TTL. If builds use it, run leasehold doctor and
-                repair the reporting. With silence in its policy no entry expires, and otherwise all do.
+                repair the reporting. Its entries expire if it has a TTL of a day or less, or silence=off.
 
   - interval: 1m
     input_series:
