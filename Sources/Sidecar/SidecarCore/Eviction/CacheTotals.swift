@@ -8,7 +8,7 @@ package struct CacheTotals: Hashable, Sendable {
   package var evictingBytes: Int64 = 0
   /// Live entries without a known size. Empty blobs are counted here, too.
   package var unsizedEntries: Int64 = 0
-  /// Those of them that show a lack of sizes in the reports. An entry that was evicted may have lost its size in a restore.
+  /// The unsized entries that were never evicted, and so cannot have lost their sizes in a restore.
   package var neverSizedEntries: Int64 = 0
 
   package init() {}
