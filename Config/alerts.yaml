@@ -125,7 +125,7 @@ groups:
         annotations:
           summary: >-
             The cache {{ $labels.cache }} is larger than its policy permits, although entries are evicted. See whether its
-            janitor keeps up and whether pins hold too much, or raise the limit.
+            subscribers keep up, and whether pins or the server keep too much, or raise the limit.
 
       - alert: LeaseholdDiskFull
         expr: >-

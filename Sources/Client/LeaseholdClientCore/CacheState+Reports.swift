@@ -16,6 +16,10 @@ extension CacheState {
     package var refs: [Bytes]?
     /// When a listed blob was uploaded, since 1970.
     package var writtenMilliseconds: Int64?
+    /// When the blob's listing began, on the caller's clock.
+    var listedAtMilliseconds: Int64?
+    /// The time since then. The sidecar keeps a size that was reported meanwhile.
+    var idleMilliseconds: Int64 = 0
 
     package func encodeLine(into writer: inout JSONWriter) {
       writer.object { writer in
@@ -23,11 +27,8 @@ extension CacheState {
         if use != .hit { writer.member("size", size) }
         if let refs { writer.member("refs", texts: refs.compactMap(\.text)) }
         guard use == nil else { return }
-        if let writtenMilliseconds {
-          writer.member("written", secondsOfMilliseconds: max(0, writtenMilliseconds))
-        } else {
-          writer.member("idle", 0)
-        }
+        writer.member("idle", secondsOfMilliseconds: idleMilliseconds)
+        if let writtenMilliseconds { writer.member("written", secondsOfMilliseconds: max(0, writtenMilliseconds)) }
       }
       writer.endLine()
     }
@@ -57,6 +58,9 @@ extension CacheState {
     ownDeletions.removeFirst(round.deletions.count)
     answers = []
     found = []
+    for place in round.reports.indices {
+      round.reports[place].idleMilliseconds = max(0, now - (round.reports[place].listedAtMilliseconds ?? now))
+    }
     if renewal.restart(after: bounds.renewalMilliseconds, at: now) {
       round.answers += heldSequences.sorted().map(EventAnswer.working)
     }
@@ -126,7 +130,8 @@ extension CacheState {
   /// For a caller that reports no uses, before a listing, while no adoption waits: no report can then predate a deletion.
   package mutating func forgetDeletions() { deleted.recently.removeAll() }
 
-  package mutating func beginListing() {
+  package mutating func beginListing(atMilliseconds now: Int64) {
+    listingStartMilliseconds = now
     isListingOwed = false
     backlog.beginListing()
     deleted.earlier = deleted.recently
@@ -136,7 +141,9 @@ extension CacheState {
   /// Returns false if the batch is full. The listing has to wait then.
   package mutating func adopt(_ key: Bytes, size: Int, writtenMilliseconds: Int64? = nil) -> Bool {
     guard hasRoomForAdoption else { return false }
-    found.append(Report(key: key, use: nil, size: size, writtenMilliseconds: writtenMilliseconds))
+    var report = Report(key: key, use: nil, size: size, writtenMilliseconds: writtenMilliseconds)
+    report.listedAtMilliseconds = listingStartMilliseconds
+    found.append(report)
     backlog.recover(key)
     return true
   }

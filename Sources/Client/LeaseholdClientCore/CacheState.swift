@@ -53,6 +53,7 @@ package struct CacheState: Sendable {
   /// The keys deleted since the last listing began, and during the one before it.
   var deleted: (recently: KeyFilter, earlier: KeyFilter)
   var isListingOwed = true
+  var listingStartMilliseconds: Int64 = 0
 
   var orders = Deque<DeletionOrder>()
   /// Whether no waiting order can begin before another one comes or ends. It saves a search at each change.

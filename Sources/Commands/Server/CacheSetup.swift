@@ -73,6 +73,7 @@ struct CacheSetup {
     guard var callback = parsed else { return nil }
     guard !isDryRun else { throw fault("the server would delete in spite of dry-run: leave out one of the two") }
     callback.socketPath = FileAccess.absolute(callback.socketPath)
+    callback.diskPath = callback.diskPath.map(FileAccess.absolute)
     guard callback.socketPath.utf8.count <= UnixSocketFile.maxPathBytes else {
       throw fault("\(callback.socketPath) has more than \(UnixSocketFile.maxPathBytes) bytes: choose a shorter path")
     }

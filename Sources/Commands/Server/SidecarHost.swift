@@ -156,6 +156,7 @@ struct SidecarHost {
       checkup.dataDisks = { [dataFolders] in dataFolders.compactMap(Checkup.DataDisk.init(measuring:)) }
       if hasStoreInMemory { checkup.memoryLimitBytes = { MemoryLimit.bytes } }
       checkup.nameOfOwner = { beats.name(ofOwner: $0) }
+      sidecar.context.isSidecarRunning.withLock { $0 = { beats.name(ofOwner: $0) != nil } }
       checkup.revocationFiles = { await certificates.readRevocations() }
       if let attachments { checkup.attachments = attachments.attachments }
       checkup.refusedClients = { [atClientPort = attachments?.member.refusedClients] in

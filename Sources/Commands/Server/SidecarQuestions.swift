@@ -23,6 +23,7 @@ final class SidecarQuestions: Sendable {
   private let node: Node
   private let access: PeerAccess
   private let respondent: Mutex<Respondent>
+  private let silentMembers = Mutex<Set<String>>([])
 
   init(_ node: Node, _ access: PeerAccess, on transport: PeerTransport?) {
     self.node = node
@@ -45,11 +46,38 @@ final class SidecarQuestions: Sendable {
     }
   }
 
-  var otherMembers: OtherMembers { OtherMembers { [self] in await ask($0, patience: $1) } }
+  var otherMembers: OtherMembers {
+    OtherMembers { [self] in
+      await ask($0, at: others, patience: $1)
+    } promptly: { [self] in
+      await askPromptly($0, patience: $1)
+    }
+  }
 
-  private func ask(_ question: String, patience: Duration) async -> [String: [UInt8]] {
+  private var others: [ClusterMember] { node.members.filter { $0.id != node.identity.memberID && $0.hasStarted } }
+
+  /// A silent member gets the question in the background. Once it answers, the next question waits for it again.
+  private func askPromptly(_ question: String, patience: Duration) async -> [String: [UInt8]] {
+    let silent = silentMembers.withLock { $0 }
+    let members = others
+    let lagging = members.filter { silent.contains($0.name) }
+    if !lagging.isEmpty { Task { note(await ask(question, at: lagging, patience: patience), from: lagging) } }
+    let prompt = members.filter { !silent.contains($0.name) }
+    let answers = await ask(question, at: prompt, patience: patience)
+    note(answers, from: prompt)
+    return answers
+  }
+
+  private func note(_ answers: [String: [UInt8]], from members: [ClusterMember]) {
+    silentMembers.withLock { silent in
+      silent.formUnion(members.map(\.name))
+      silent.subtract(answers.keys)
+    }
+  }
+
+  private func ask(_ question: String, at members: [ClusterMember], patience: Duration) async -> [String: [UInt8]] {
     await withTaskGroup(of: (String, [UInt8]?).self) { group in
-      for member in node.members where member.id != node.identity.memberID && member.hasStarted {
+      for member in members {
         group.addTask { (member.name, await within(patience) { await self.ask(question, at: member) } ?? nil) }
       }
       var answers: [String: [UInt8]] = [:]

@@ -61,8 +61,7 @@ package final class Sidecar: Sendable {
   private let format: FormatKeeper
   private let services: ServiceChanges
   private let clockOrigin: ClockOrigin
-  private let sizes: SizeKeeper
-  private let freeSpace: FreeSpaceKeeper
+  private let limits: LimitKeeper
   private let decider: EvictionDecider
   private let evictor: Evictor
   private let election: EvictorElection
@@ -96,10 +95,8 @@ package final class Sidecar: Sendable {
     janitors = JanitorReports(context: context, duties: duties)
     actions = ActionReader(
       context: context, batcher: batcher, roster: roster, janitors: janitors, contents: setup.contents, logger: logger)
-    sizes = SizeKeeper(context: context, decider: decider, hearing: hearing, janitors: janitors, logger: logger)
-    freeSpace = FreeSpaceKeeper(
-      context: context, journal: journal, decider: decider, janitors: janitors, logger: logger)
     hub = EventHub(committer: committer, janitors: janitors, timing: setup.streamTiming, logger: logger)
+    limits = LimitKeeper(hub: hub, committer: committer, hearing: hearing, janitors: janitors, logger: logger)
     confirmationWaits = RecordWaits(below: context.layout.allConfirmations, hub: hub)
     pipelines = Pipelines(cancels: cancels, confirmations: confirmations, hub: hub, logger: logger)
     locks = Locks(store: store, cancelPrefix: setup.cancelPrefix)
@@ -192,8 +189,7 @@ package final class Sidecar: Sendable {
   private func serve(isEvictor: Bool) async {
     await withDiscardingTaskGroup { group in
       group.addTask { await self.evictor.serve(isEvictor: isEvictor) }
-      group.addTask { await self.keepDoing("free space") { try await self.freeSpace.run() } }
-      group.addTask { await self.keepDoing("sizes") { try await self.sizes.run(isEvictor: isEvictor) } }
+      group.addTask { await self.limits.run(isEvictor: isEvictor) }
       guard isEvictor else { return }
       let interval = context.store.limits.rescanMilliseconds
       let timeouts = ConfirmationTimeouts(context: context, confirmations: confirmations, logger: logger)
@@ -236,8 +232,7 @@ package final class Sidecar: Sendable {
   /// Raises the format and keeps the size limits. `run` does so every second.
   package func tend() async throws(SidecarStoreError) {
     try await format.look()
-    try await sizes.look(isEvictor: true)
-    try await freeSpace.look()
+    try await limits.tend()
   }
 
   /// Reads the policies and pins again. `run` does so whenever a sidecar has changed them.
@@ -291,8 +286,10 @@ package final class Sidecar: Sendable {
     async throws(SidecarStoreError)
   {
     guard !janitors.roots(of: cache).mayHaveCopies else { return }
-    for page in keys.parts(of: SizeKeeper.evictionPage) {
-      _ = try await decider.shrink(page.map { ($0, 0) }, cache, for: limit)
+    for page in keys.parts(of: EvictionRounds.pageEntries) {
+      let basis = EvictionDecision.Basis(rules: cache.rules, aging: try await context.aging(of: cache))
+      let entries = try await context.store.readable(page.map(cache.entry), datedBy: basis.aging)
+      _ = try await decider.shrink(entries, basis, cache, for: limit)
     }
   }
 

@@ -15,6 +15,10 @@ package final class SidecarContext: Sendable {
   let hasPresentFormat = Atomic(false)
   /// Asks the other members of the cluster about a cache.
   package let hitsElsewhere = Mutex<(@Sendable (String) async -> CoalescedHits)?>(nil)
+  /// Whether the sidecar with this `EventHub.owner` is running.
+  package let isSidecarRunning = Mutex<@Sendable (UInt64) -> Bool>({ _ in true })
+  /// Rung when `LimitKeeper` should not wait for its next look.
+  let limitsAreDue = Bell()
 
   init(store: any SidecarStore, clock: SidecarClock, policies: [CachePolicy]) {
     self.store = store

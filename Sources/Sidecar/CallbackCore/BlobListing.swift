@@ -53,7 +53,7 @@ package struct BlobListing: Sendable {
     guard case .idle = phase, now >= notBeforeMilliseconds, rules.isSubscribed else { return false }
     guard rules.needsListing || now >= dueMilliseconds, unadopted.isEmpty, !rules.hasAdoptions else { return false }
     rules.forgetDeletions()
-    rules.beginListing()
+    rules.beginListing(atMilliseconds: now)
     phase = .reading(emptyReader, startMilliseconds: now)
     dueMilliseconds = now + Self.intervalMilliseconds
     heardMilliseconds = now

@@ -24,6 +24,8 @@ package enum CallbackEvent: Sendable {
   case confirmed(CallbackLane, areDue: [Bool]?)
   case called(CallbackLane, ServerCall, CallOutcome)
   case sent(CallbackLane, RoundOutcome)
+  /// Why the folder of `disk` could not be measured; nil if it was.
+  case measured(CallbackReport.Problem?)
   case listed(status: Int, [UInt8])
   case listingEnded(BlobListing.Ending)
   /// No further call begins.
@@ -53,5 +55,6 @@ package enum CallbackAction: Hashable, Sendable {
   /// The open connections may lead to a server that has been replaced.
   case dropConnections
   case warn(CallbackReport.Problem)
+  case warnOfDisk(CallbackReport.Problem)
   case tellRecovery
 }

@@ -13,7 +13,8 @@ package struct CallbackSettings: Hashable, Sendable {
       name, "callback", "none",
       """
       The Unix socket on which the cache's server takes POST /evict, as unix:PATH. With \
-      socket=unix:PATH;kinds=pipeline-cancel+confirm-timeout+confirm-resolved, the server also gets these events.
+      socket=unix:PATH;kinds=pipeline-cancel+confirm-timeout+confirm-resolved, the server also gets these events. \
+      With disk=FOLDER, the sidecar measures the free space of that folder's disk for size=free.
       """)
   ]
   static let noticeKinds: [EventKind] = [.pipelineCancel, .confirmTimeout, .confirmResolved]
@@ -21,6 +22,8 @@ package struct CallbackSettings: Hashable, Sendable {
   package var socketPath = ""
   /// The kinds of events beyond evictions.
   package private(set) var kinds: [EventKind] = []
+  /// A folder on the disk that holds the server's blobs.
+  package var diskPath: String?
   /// Another cache has the same socket, so each listed blob has to name its cache.
   package var sharesSocket = false
 
@@ -32,12 +35,17 @@ package struct CallbackSettings: Hashable, Sendable {
     for (place, part) in text.split(separator: ";").enumerated() {
       if let words = part.after("kinds=") {
         kinds = try Self.kinds(words)
+      } else if let folder = part.after("disk=") {
+        guard !folder.isEmpty, !folder.contains("\0") else {
+          throw Problem(detail: "disk: name the folder with the server's blobs, such as /srv/blobs")
+        }
+        diskPath = String(folder)
       } else if let address = part.after("socket=") {
         socketPath = try Self.path(of: address)
       } else if place == 0, !part.prefix(while: { $0 != ":" }).contains("=") {
         socketPath = try Self.path(of: part)
       } else {
-        throw Problem(detail: "\"\(part)\" is not understood; the parts are socket and kinds")
+        throw Problem(detail: "\"\(part)\" is not understood; the parts are socket, kinds and disk")
       }
     }
     if socketPath.isEmpty { throw Problem(detail: "name the server's socket, as in unix:/run/my-cache/callback.sock") }

@@ -6,6 +6,8 @@ import Primitives
 package struct CallbackState: Sendable {
   /// A member that has taken over the subscription does not know the last report.
   private static let reportMilliseconds: Int64 = 3_000
+  /// A round also reports the disk. This lets one follow each look at the socket.
+  private static let diskMilliseconds: Int64 = 500
   private static let warningMilliseconds: Int64 = 60_000
   private static let retryRemedy = "see the server's log; the call is repeated until the server answers with 2xx"
 
@@ -21,15 +23,21 @@ package struct CallbackState: Sendable {
   private var warnings: [String: Interval] = [:]
   private var warnedRemedy: String?
   private var isStopping = false
+  private let measuresDisk: Bool
+  private var diskProblem: CallbackReport.Problem?
   package private(set) var report: CallbackReport
 
   package init(cache: String, _ settings: CallbackSettings) {
     listing = BlobListing(BlobListReader(cache: cache, needsCache: settings.sharesSocket))
     report = CallbackReport(socket: settings.socketPath)
+    measuresDisk = settings.diskPath != nil
   }
 
   /// Whether a stop would lose no answer.
   package var isIdle: Bool { queues.allSatisfy(\.isIdle) }
+
+  /// A disk is reported only for a server that is there to delete.
+  package var hasServer: Bool { if case .listening? = socket { true } else { false } }
 
   /// `now` is the time on any monotonic clock.
   package mutating func step(_ event: CallbackEvent, atMilliseconds now: Int64, into actions: inout [CallbackAction]) {
@@ -46,6 +54,7 @@ package struct CallbackState: Sendable {
       actions += calls.map { .call(lane, $0) }
     case .called(let lane, let call, let outcome): end(call, in: lane, outcome, at: now)
     case .sent(let lane, let outcome): endRound(in: lane, outcome, at: now)
+    case .measured(let problem): diskProblem = problem
     case .listed(let status, let bytes):
       noteAnswer(at: now)
       listing.take(status: status, bytes, atMilliseconds: now)
@@ -54,7 +63,7 @@ package struct CallbackState: Sendable {
       updateReport(at: now, into: &actions)
     case .stopping: isStopping = true
     }
-    if case .listening? = socket, !isStopping { askServer(at: now, into: &actions) }
+    if hasServer, !isStopping { askServer(at: now, into: &actions) }
     tellSidecar(at: now, into: &actions)
   }
 
@@ -112,7 +121,8 @@ package struct CallbackState: Sendable {
       actions.append(.readOn(goesOn && !isStopping))
     }
     for lane in CallbackLane.allCases {
-      let isDue = rounds[lane.rawValue].isOver(Self.reportMilliseconds, at: now)
+      let interval = measuresDisk && lane == .evictions ? Self.diskMilliseconds : Self.reportMilliseconds
+      let isDue = rounds[lane.rawValue].isOver(interval, at: now)
       guard let round = queues[lane.rawValue].beginRound(isDue: isDue, atMilliseconds: now) else { continue }
       var lines = EventAnswer.lines(of: round.answers)
       if isDue { rounds[lane.rawValue].begin(at: now) }
@@ -140,8 +150,10 @@ package struct CallbackState: Sendable {
     let former = report
     report.calls = problemOfCalls(at: now)
     report.listing = listing.problem(atMilliseconds: now)
+    report.disk = diskProblem
     if report != former { rounds[CallbackLane.evictions.rawValue] = Interval() }
     if let problem = report.listing, former.listing == nil { actions.append(.warn(problem)) }
+    if let problem = report.disk, former.disk == nil { actions.append(.warnOfDisk(problem)) }
     if let problem = report.calls {
       guard problem.remedy != warnedRemedy else { return }
       guard warnings[problem.remedy, default: Interval()].restart(after: Self.warningMilliseconds, at: now) else {

@@ -27,6 +27,7 @@ actor RunningCallback {
 
   private var state: CallbackState
   private var server: ServerCalls
+  private let disk: ServerFolder?
   private var streams: [CallbackLane: AsyncStream<HTTPResponse>.Continuation] = [:]
   private var loops: [Task<Void, Never>] = []
   private var listing: Task<Void, Never>?
@@ -50,6 +51,7 @@ actor RunningCallback {
     }
     state = CallbackState(cache: cache, settings)
     server = ServerCalls(socketPath: settings.socketPath, cache: cache)
+    disk = settings.diskPath.map { ServerFolder(path: $0, cache: cache) }
   }
 
   func start() {
@@ -95,6 +97,7 @@ actor RunningCallback {
     case .resubscribe(let lane): streams[lane]?.finish()
     case .dropConnections: server = ServerCalls(socketPath: settings.socketPath, cache: cache)
     case .warn(let problem): logger.warning("the sidecar calls the server, but \(problem.reason): \(problem.remedy)")
+    case .warnOfDisk(let problem): logger.warning("the sidecar \(problem.reason): \(problem.remedy)")
     case .tellRecovery: logger.info("the calls to the server work now")
     }
   }
@@ -172,7 +175,8 @@ actor RunningCallback {
 
   private func sendRound(_ lines: [String], _ adoptions: [CacheState.Report], in lane: CallbackLane) async {
     let subscriber = subscribers[lane.rawValue]
-    do { try await subscriber.send(lines) } catch {
+    let report = lane == .evictions ? await diskReport() : []
+    do { try await subscriber.send(lines + report) } catch {
       note(error)
       return step(.sent(lane, .answersFailed(reason: error.description)))
     }
@@ -181,6 +185,19 @@ actor RunningCallback {
     }
     if adoptions.isEmpty { await pause(Self.gatherMilliseconds) }
     step(.sent(lane, .complete))
+  }
+
+  /// The disk is measured after the deletions that the round acknowledges.
+  private func diskReport() async -> [String] {
+    guard state.hasServer, let measurement = await disk?.measure() else { return [] }
+    switch measurement {
+    case .success(let line):
+      step(.measured(nil))
+      return [line]
+    case .failure(let problem):
+      step(.measured(problem))
+      return []
+    }
   }
 
   private func note(_ error: any Error) {

@@ -34,7 +34,7 @@ struct ServerSocket {
   }
 
   private func problem(_ code: Int32) -> CallbackReport.Problem {
-    if code == ENOENT || code == EACCES, let folder = hiddenFolder() {
+    if code == ENOENT || code == EACCES, let folder = Self.hiddenFolder(above: path) {
       return .init(
         "the service's unit hides \(folder)", remedy: "move the socket to a folder such as /run/my-cache")
     }
@@ -50,7 +50,8 @@ struct ServerSocket {
     }
   }
 
-  private func hiddenFolder() -> String? {
+  /// The folder on this path that the service's unit hides, if there is one.
+  static func hiddenFolder(above path: String) -> String? {
     guard case .success(let table) = WholeFile.read("/proc/self/mountinfo", maxBytes: Self.maxMountTableBytes) else {
       return nil
     }

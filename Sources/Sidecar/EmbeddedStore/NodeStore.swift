@@ -236,10 +236,11 @@ package final class NodeStore: SidecarStore, KeyIndexStore {
   package func mayHaveLostDeletes(since revision: Int64) -> Bool { false }
 
   package func watch(
-    prefix: Bytes, from revision: Int64, deletesOnly: Bool
+    prefix: Bytes, from revision: Int64, telling kind: WatchKind
   ) -> AsyncThrowingStream<WatchBatch, any Error> {
     let subscription = WatchSubscription(
-      node: node, eventLoop: eventLoop, range: .prefix(prefix), startRevision: revision)
+      node: node, eventLoop: eventLoop, range: .prefix(prefix), startRevision: revision,
+      wantsPrevious: kind == .changesWithPrevious)
     return AsyncThrowingStream { try await subscription.feed.next() }
   }
 

@@ -11,14 +11,16 @@ final class WatchSubscription: Sendable {
   let feed: WatchFeed
 
   init(
-    node: any NodeHandle, eventLoop: any EventLoop, range: KeyRange, startRevision: Int64, filter: WatchFilter? = nil
+    node: any NodeHandle, eventLoop: any EventLoop, range: KeyRange, startRevision: Int64, wantsPrevious: Bool = false,
+    filter: WatchFilter? = nil
   ) {
     let feed = WatchFeed(eventLoop: eventLoop)
     self.feed = feed
     eventLoop.execute {
       let session = node.openWatchSession(on: eventLoop, sink: feed)
       feed.attach(session)
-      _ = session.create(WatchRequest(id: 1, range: range, startRevision: startRevision, filter: filter))
+      _ = session.create(
+        WatchRequest(id: 1, range: range, startRevision: startRevision, wantsPrevious: wantsPrevious, filter: filter))
     }
   }
 

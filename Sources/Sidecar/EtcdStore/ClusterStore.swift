@@ -241,13 +241,13 @@ package final class ClusterStore: SidecarStore {
   // MARK: Watches and sessions
 
   package func watch(
-    prefix: Bytes, from revision: Int64, deletesOnly: Bool
+    prefix: Bytes, from revision: Int64, telling kind: WatchKind
   ) -> AsyncThrowingStream<WatchBatch, any Error> {
-    backend.watch(.prefix(prefix), from: revision, deletesOnly: deletesOnly)
+    backend.watch(.prefix(prefix), from: revision, telling: kind)
   }
 
   package func watchLeases(from revision: Int64) -> AsyncThrowingStream<EndedLeases, any Error> {
-    let deletions = backend.watch(layout.sharedLeasesAndMarkers, from: revision, deletesOnly: true)
+    let deletions = backend.watch(layout.sharedLeasesAndMarkers, from: revision, telling: .deletions)
     return AsyncThrowingStream {
       // The iterator has no state of its own, so each call can make a new one.
       var iterator = deletions.makeAsyncIterator()

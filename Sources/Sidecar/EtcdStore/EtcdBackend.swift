@@ -15,8 +15,10 @@ package protocol EtcdBackend: Sendable {
   func keys(of lease: LeaseID) async throws(EtcdFailure) -> [Bytes]?
   /// Returns false if there is no such lease.
   func keepAlive(_ lease: LeaseID) async throws(EtcdFailure) -> Bool
-  /// Does the same as `SidecarStore.watch`, for any range. The events have neither the previous record nor its lease.
-  func watch(_ range: KeyRange, from revision: Int64, deletesOnly: Bool) -> AsyncThrowingStream<WatchBatch, any Error>
+  /// Does the same as `SidecarStore.watch`, for any range. The events tell a previous lease only with a previous record.
+  func watch(_ range: KeyRange, from revision: Int64, telling kind: WatchKind) -> AsyncThrowingStream<
+    WatchBatch, any Error
+  >
 }
 
 package struct EtcdTransactionAnswer: Sendable {

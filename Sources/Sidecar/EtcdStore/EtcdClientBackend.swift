@@ -66,13 +66,12 @@ package struct EtcdClientBackend: EtcdBackend {
     } != nil
   }
 
-  /// Does not ask for previous records: etcd reads each of them by itself, which costs it more than the rest of an
-  /// entry's life.
   package func watch(
-    _ range: KeyRange, from revision: Int64, deletesOnly: Bool
+    _ range: KeyRange, from revision: Int64, telling kind: WatchKind
   ) -> AsyncThrowingStream<WatchBatch, any Error> {
-    let watch = client.watch(
-      EtcdClient.KeyRange(range), EtcdClient.WatchOptions(startRevision: revision, skipsPuts: deletesOnly))
+    var options = EtcdClient.WatchOptions(startRevision: revision, skipsPuts: kind == .deletions)
+    options.returnsPrevious = kind == .changesWithPrevious
+    let watch = client.watch(EtcdClient.KeyRange(range), options)
     return AsyncThrowingStream {
       // The iterator has no state of its own, so each call can make a new one.
       var iterator = watch.makeAsyncIterator()
@@ -142,6 +141,6 @@ extension KeyspaceEvent {
       case .delete(.deleted): .delete(.deleted)
       case .delete: .delete(.leaseExpired)
       }
-    self.init(kind: kind, record: KeyRecord(event.keyValue), previous: nil)
+    self.init(kind: kind, record: KeyRecord(event.keyValue), previous: event.previous.map(KeyRecord.init))
   }
 }

@@ -83,7 +83,7 @@ struct OverdueSweeper: Sendable {
   }
 
   private func followSharedLeases(from revision: Int64) async throws {
-    for try await batch in store.watch(prefix: layout.allSharedLeases, from: revision, deletesOnly: false) {
+    for try await batch in store.watch(prefix: layout.allSharedLeases, from: revision, telling: .changes) {
       for event in batch.events {
         switch event.kind {
         case .put: learn(event.record)

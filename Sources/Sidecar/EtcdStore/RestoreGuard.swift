@@ -159,9 +159,9 @@ package final class RestoreGuard: EtcdBackend {
   }
 
   package func watch(
-    _ range: KeyRange, from revision: Int64, deletesOnly: Bool
+    _ range: KeyRange, from revision: Int64, telling kind: WatchKind
   ) -> AsyncThrowingStream<WatchBatch, any Error> {
-    backend.watch(range, from: revision, deletesOnly: deletesOnly)
+    backend.watch(range, from: revision, telling: kind)
   }
 
   private func intactBackend() throws(EtcdFailure) -> any EtcdBackend {

@@ -56,7 +56,9 @@ final class WatchedWrites: EtcdBackend {
   func keys(of lease: LeaseID) async throws(EtcdFailure) -> [Bytes]? { try await backend.keys(of: lease) }
   func keepAlive(_ lease: LeaseID) async throws(EtcdFailure) -> Bool { try await backend.keepAlive(lease) }
 
-  func watch(_ range: KeyRange, from revision: Int64, deletesOnly: Bool) -> AsyncThrowingStream<WatchBatch, any Error> {
-    backend.watch(range, from: revision, deletesOnly: deletesOnly)
+  func watch(_ range: KeyRange, from revision: Int64, telling kind: WatchKind) -> AsyncThrowingStream<
+    WatchBatch, any Error
+  > {
+    backend.watch(range, from: revision, telling: kind)
   }
 }

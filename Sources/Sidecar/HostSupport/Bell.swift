@@ -27,6 +27,11 @@ package final class Bell: Sendable {
       ring()
     }
     defer { timer.cancel() }
+    await wait()
+  }
+
+  /// Returns after a ring, or when the task is cancelled.
+  package func wait() async {
     await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in
         let isRung = state.withLock { state in

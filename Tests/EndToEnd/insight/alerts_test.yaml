@@ -233,8 +233,8 @@ tests:
           - exp_labels: {severity: warning, job: cache, cache: c}
             exp_annotations:
               summary: >-
-                The cache c is larger than its policy permits, although entries are evicted. See whether its janitor keeps up
-                and whether pins hold too much, or raise the limit.
+                The cache c is larger than its policy permits, although entries are evicted. See whether its subscribers keep up,
+                and whether pins or the server keep too much, or raise the limit.
 
   - interval: 1m
     input_series:

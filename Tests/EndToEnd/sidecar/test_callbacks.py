@@ -150,7 +150,8 @@ class OnANode(Everywhere, unittest.TestCase):
     def test_only_a_unix_socket_is_taken_and_not_through_the_api(self):
         wrong = {
             "http://127.0.0.1:1/": "only a Unix socket", "/run/a.sock": "unix:PATH", "unix:": "name the server's socket",
-            "unix:/a;kinds=service": "is none of", "unix:/a;kind=evict": "socket and kinds", f"unix:/{'a' * 107}": "107 bytes"}
+            "unix:/a;kinds=service": "is none of", "unix:/a;kind=evict": "socket, kinds and disk",
+            "unix:/a;disk=": "name the folder", f"unix:/{'a' * 107}": "107 bytes"}
         for callback, words in wrong.items():
             self.write(self.caches(callback))
             done = run(leasehold(), "check-config", "node", "--config-file", self.space / "config.yaml")

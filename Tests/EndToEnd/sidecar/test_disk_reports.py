@@ -128,30 +128,20 @@ class Reports(unittest.TestCase):
         self.assertLessEqual(server.free, 17)
         self.assertEqual([], self.faults())
 
-    def test_a_second_server_still_counts_while_it_is_away(self):
+    def test_of_those_that_are_away_only_a_server_with_a_disk_is_spared(self):
         self.start("c")
-        second = self.space.own(self.node.subscribe("second", cache="c"))
-        second.expect("hello")
-        server = Server(self.node, "a", free=0)
-        server.counts_deletions = True
-        wait_until(lambda: '"former"' not in json.dumps(self.node.call("GET", "/v1/doctor")[1]), "the sign of life")
+        reporting, other = Server(self.node, "reporting", free=50), Server(self.node, "other", free=50)
+        reporting.store(20)
+        reporting.step()
+        wait_until(lambda: self.node.etcdctl("get", "/leasehold/sd/reporting").stdout, "the mark")
         self.node.kill()
         self.node.start()
-        server.store(80)
-        server.blobs["c"].clear()
-        self.serve([server], lambda: "need a cache each" in str(self.faults()), "the fault")
-        self.assertGreater(self.node.totals("c")["live"], 72)
-
-    def test_a_server_that_the_policy_names_counts_although_it_has_left_before_the_other_came(self):
-        self.start("c")
-        self.assertEqual(200, self.node.call("PUT", "/v1/caches/c", {"subscribers": ["a", "away"]})[0])
-        Server(self.node, "away", free=50).store(80)
-        self.node.kill()
-        self.node.start()
-        server = Server(self.node, "a", free=10)
-        server.counts_deletions = True
-        self.serve([server], lambda: "need a cache each" in str(self.faults()), "the fault")
-        self.assertGreater(self.node.totals("c")["live"], 72)
+        full = Server(self.node, "full", free=0)
+        self.serve([full], lambda: not self.node.totals("c")["live"], "the evictions")
+        full.free = 50
+        self.assertEqual([], reporting.poll())
+        self.serve([full, reporting, other], lambda: not self.node.entries("c") and not self.faults(), "the other's answers")
+        self.assertEqual(20, len(reporting.blobs["c"]))
 
     def test_the_caches_of_one_disk_have_one_order(self):
         self.start("c", "d")

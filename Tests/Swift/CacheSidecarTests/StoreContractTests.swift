@@ -96,7 +96,7 @@ import Testing
       let revision = try await subject.put(["k", "other"])[0]
       _ = try await subject.store.commit([Transition(operations: [.delete(DeleteRequest(.single("k")))])])
       var events: [KeyspaceEvent] = []
-      for try await batch in subject.store.watch(prefix: "k", from: revision, deletesOnly: false) {
+      for try await batch in subject.store.watch(prefix: "k", from: revision, telling: .changes) {
         events += batch.events
         if events.count == 2 { break }
       }

@@ -55,7 +55,7 @@ import TextFormats
     for key in keys.prefix(250) { state.hit(key) }
     #expect(state.unreportedUses <= 11)
     var hits: Set<Bytes> = []
-    state.beginListing()
+    state.beginListing(atMilliseconds: 0)
     for key in keys {
       var round = state.beginRound(atMilliseconds: 0)
       hits.formUnion(round.reports.filter { $0.use == .hit }.map(\.key))

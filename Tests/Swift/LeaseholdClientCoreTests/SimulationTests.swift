@@ -131,7 +131,7 @@ private final class World {
     } else if let rest = listing.take() {
       state.endListing(isComplete: rest.isEmpty)
     } else if state.needsListing, readers.isEmpty {
-      state.beginListing()
+      state.beginListing(atMilliseconds: 0)
       listing = Self.keys.compactMap { key in disk[key].map { (key, $0.version) } }
     }
   }

@@ -131,10 +131,7 @@ import TextFormats
     let shortages = book.shortages(floors, at: 0)
     let first = try #require(shortages.first)
     #expect(first == shortage(["c": 80], slack: ["c": 20], mostUnsized: 8), "an eighth beyond the floor")
-    let victims = try plan(["c": 80], [("c", entry("a", 1, size: 80))]).victims
-    book.note(
-      RoundLimit(victims, for: first, live: EntryAmount()), for: first, through: first.neededBytes.mapValues { _ in 20 }
-    )
+    book.note(["c": EntryAmount(entries: 1, bytes: 80)], for: first, through: 20)
     #expect(book.shortages(floors, at: 1) == [])
     book.take(report(free: 100), from: "j", workedThrough: 19, at: 2)
     #expect(book.shortages(floors, at: 2) == [], "one is still to be deleted")

@@ -13,27 +13,21 @@ struct BlobAdopter {
 
   func run() async {
     var pauses = Self.retryPauses
-    var areSizesChecked = false
     while await context.state.wait(until: { $0.isSubscribed }) {
-      let newest = await list()
-      context.state.change { $0.endListing(isComplete: newest != nil) }
-      if let newest {
-        pauses.reset()
-        if !areSizesChecked { areSizesChecked = await reportOverwritten(among: newest) }
-      }
+      let isComplete = await list()
+      context.state.change { $0.endListing(isComplete: isComplete) }
+      if isComplete { pauses.reset() }
       await pause(for: .milliseconds(pauses.nextMilliseconds()))
       await context.state.wait(atMost: .seconds(Self.intervalSeconds)) { $0.needsListing }
     }
   }
 
-  /// Returns the newest blobs, or nil if the listing is incomplete.
-  private func list() async -> [StoredBlob]? {
-    context.state.change { $0.beginListing() }
-    let newest = Mutex(NewestBlobs())
+  /// Returns whether the listing is complete.
+  private func list() async -> Bool {
+    context.state.change { $0.beginListing(atMilliseconds: context.nowMilliseconds) }
     let hasAdvanced = Atomic(false)
     let listing = context.store.list { blob in
       try await adopt(blob)
-      newest.withLock { $0.consider(blob) }
       hasAdvanced.store(true, ordering: .relaxed)
     }
     while await !listing.wait(atMost: .seconds(Self.stallSeconds), until: { $0 != nil }), !Task.isCancelled {
@@ -42,24 +36,7 @@ struct BlobAdopter {
       context.problems.note(
         "the store is slow to list its blobs", reason: "no blob for \(Self.stallSeconds) s", level: .warning)
     }
-    guard !Task.isCancelled, case .success? = listing.change({ $0 }) else { return nil }
-    return newest.withLock { $0.blobs }
-  }
-
-  /// A server that was killed has not reported its last uploads, and an adoption leaves the size of a known entry as it is.
-  /// Returns whether all blobs were checked.
-  private func reportOverwritten(among blobs: [StoredBlob]) async -> Bool {
-    for blob in blobs {
-      let key = Bytes(blob.key)
-      guard CacheState.isValid(key) else { continue }
-      do {
-        guard let size = try await context.calls.registeredSize(of: key), size != blob.size else { continue }
-        context.state.change { $0.note(.upload, of: key) }
-      } catch {
-        context.problems.note(error)
-        return false
-      }
-    }
+    guard !Task.isCancelled, case .success? = listing.change({ $0 }) else { return false }
     return true
   }
 

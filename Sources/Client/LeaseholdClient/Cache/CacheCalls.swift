@@ -31,13 +31,6 @@ struct CacheCalls: Sendable {
     try await sidecar.send("GET", cachePath)["policy"] ?? .null
   }
 
-  /// Nil unless the entry is live, and has a size.
-  func registeredSize(of key: Bytes) async throws(LeaseholdError) -> Int? {
-    guard let entry = try await send("GET", toEntry: key), entry.text("state") == "live" else { return nil }
-    guard let size = entry.integer("size"), size > 0 else { return nil }
-    return Int(size)
-  }
-
   func refs(of key: Bytes) async throws(LeaseholdError) -> [Bytes] {
     try await send("GET", toEntry: key)?.texts("refs").map { Bytes($0) } ?? []
   }

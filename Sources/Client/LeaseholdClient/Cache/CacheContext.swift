@@ -6,4 +6,7 @@ struct CacheContext: Sendable {
   let calls: CacheCalls
   let store: StoreCalls
   let problems: ProblemLog
+  let start = ContinuousClock.now
+
+  var nowMilliseconds: Int64 { Int64(start.duration(to: .now) / .milliseconds(1)) }
 }

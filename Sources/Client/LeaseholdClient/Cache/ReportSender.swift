@@ -10,9 +10,8 @@ struct ReportSender {
   private static let flushSeconds = 5
 
   let context: CacheContext
-  let start = ContinuousClock.now
 
-  private var nowMilliseconds: Int64 { Int64(start.duration(to: .now) / .milliseconds(1)) }
+  private var nowMilliseconds: Int64 { context.nowMilliseconds }
 
   func run() async {
     var pauses = SidecarCalls.retryPauses

@@ -193,7 +193,7 @@ package final class AcknowledgementCommitter: Sendable {
   ) async {
     do throws(SidecarStoreError) {
       let before = directory.records[name]
-      if let before, before.owner != owner || directory.needsSignOfLife(name) {
+      if let before, before.owner != owner {
         var batch = AcknowledgementBatch(directory)
         batch.claim(name, for: owner)
         _ = try await carryOut(batch)

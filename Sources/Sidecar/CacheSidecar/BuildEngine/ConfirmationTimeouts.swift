@@ -19,7 +19,7 @@ struct ConfirmationTimeouts: Sendable {
     defer { for timer in timers.values { timer.cancel() } }
     for (id, remaining) in found.remainingMilliseconds { timers[id] = startTimer(of: id, remaining: remaining) }
     let prefix = context.layout.allConfirmationMarkers
-    for try await batch in context.store.watch(prefix: prefix, from: found.revision + 1, deletesOnly: false) {
+    for try await batch in context.store.watch(prefix: prefix, from: found.revision + 1, telling: .changes) {
       for event in batch.events {
         guard let id = event.record.name(behind: prefix) else { continue }
         timers.removeValue(forKey: id)?.cancel()

@@ -137,7 +137,7 @@ package struct Locks: Sendable {
   /// Without a key, any change below the prefix counts. Returns the failure of the watch.
   private func untilChange(of key: Bytes?, below prefix: Bytes, after revision: Int64) async -> SidecarStoreError? {
     do {
-      for try await batch in store.watch(prefix: prefix, from: revision + 1, deletesOnly: false) {
+      for try await batch in store.watch(prefix: prefix, from: revision + 1, telling: .changes) {
         if batch.events.contains(where: { key == nil || $0.record.key == key }) { return nil }
       }
       return .unavailable("the watch on \(prefix) has ended")

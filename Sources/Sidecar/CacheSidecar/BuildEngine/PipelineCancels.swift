@@ -95,7 +95,7 @@ package final class PipelineCancels: Sendable {
   /// Scans, and then watches from the revision of the scan on, until something fails.
   func follow() async throws {
     let revision = try await scan()
-    for try await batch in context.store.watch(prefix: prefix, from: revision + 1, deletesOnly: false) {
+    for try await batch in context.store.watch(prefix: prefix, from: revision + 1, telling: .changes) {
       for event in batch.events {
         if event.kind == .put { try await deliver(event.record) }
       }

@@ -79,7 +79,7 @@ package final class RecordWaits: Sendable {
 
   /// Passes each record that is written to `body`, with its ID.
   func follow(after revision: Int64, _ body: (String, KeyRecord) async throws -> Void) async throws {
-    for try await batch in hub.context.store.watch(prefix: prefix, from: revision + 1, deletesOnly: false) {
+    for try await batch in hub.context.store.watch(prefix: prefix, from: revision + 1, telling: .changes) {
       for event in batch.events where event.kind == .put {
         if let id = event.record.name(behind: prefix) { try await body(id, event.record) }
       }

@@ -26,7 +26,7 @@ final class ServiceChanges: Sendable {
   /// Scans, and then watches from the revision of the scan on, until something fails.
   func follow() async throws {
     let revision = try await scan()
-    for try await batch in context.store.watch(prefix: Self.prefix, from: revision + 1, deletesOnly: false) {
+    for try await batch in context.store.watch(prefix: Self.prefix, from: revision + 1, telling: .changes) {
       for event in batch.events { try await look(at: Self.rest(of: event.record.key, behind: Self.prefix)) }
     }
     throw SidecarStoreError.unavailable("the watch on services has ended")

@@ -6,6 +6,8 @@ import Synchronization
 package final class CacheTable: Sendable, Sequence {
   /// The entries and bytes of all caches.
   let totals = Mutex(TotalsBook())
+  /// The shares at the last count of `totals`, by cache.
+  let countedShares = Mutex<[String: KeyShare]>([:])
   private let first: [String: SidecarCache]
   /// The caches that were added later.
   private let rest = AtomicLazyReference<CacheTable>()
@@ -34,9 +36,17 @@ package final class CacheTable: Sendable, Sequence {
 
   func note(_ change: EntryChange, revision: Int64) {
     if change.isUnread { self[change.entry.cache]?.unreadActions.ring() }
-    totals.withLock {
-      $0.note(cache: change.entry.cache, before: change.before, after: change.after, revision: revision)
+    note(change.entry, before: change.before, after: change.after, revision: revision)
+  }
+
+  func note(_ entry: EntryName, before: EntryRecord?, after: EntryRecord?, revision: Int64) {
+    // A limit that sees the new size must see the entry too.
+    if let after, let cache = self[entry.cache] {
+      cache.limitNews.withLock {
+        $0.note(entry.key, before: before, after: after, at: cache.clock.monotonicMilliseconds())
+      }
     }
+    totals.withLock { $0.note(cache: entry.cache, before: before, after: after, revision: revision) }
   }
 
   /// A live entry has ended without an eviction.

@@ -17,6 +17,9 @@ package final class SidecarCache: Sendable {
   /// Rung when an action waits to be read.
   let unreadActions = Bell()
   package let earlyEnds = Mutex(EarlyEnds())
+  let limitNews = Mutex(LimitNews())
+  /// Only the sidecar that keeps a limit knows its trouble.
+  package let limitTrouble = Mutex(LimitTrouble())
   /// Whether a key that begins with `./` has been seen, and when to search the store for one next.
   let hasDottedKeys = Atomic(false)
   let nextDotSearchMilliseconds = Atomic(Int64.min)

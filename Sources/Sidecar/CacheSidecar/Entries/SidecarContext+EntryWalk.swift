@@ -7,11 +7,11 @@ extension SidecarContext {
   /// records that cannot be decoded, which the scan reports, and those that belong to another share.
   /// - Parameter isPatient: wait for a store that does not answer for a while.
   package func walk(
-    _ cache: SidecarCache, _ aging: Aging, isPatient: Bool = false,
+    _ cache: SidecarCache, _ aging: Aging, at now: Int64? = nil, isPatient: Bool = false,
     evicting: (Bytes, EntryRecord) -> Void = { _, _ in },
     _ body: (AgedEntry) -> Void
   ) async throws(SidecarStoreError) {
-    let begun = clock.monotonicMilliseconds()
+    let begun = now ?? clock.monotonicMilliseconds()
     var pages = StorePages(.prefix(layout.records(of: cache.name)), of: store)
     func step() async throws(SidecarStoreError) -> Bool {
       var rest = pages

@@ -5,7 +5,8 @@ import SidecarCore
 
 extension SidecarContext {
   /// Reads the live entries that refer to these, and those that refer to them in turn.
-  func referrerGraph(above keys: [Bytes], in cache: SidecarCache, _ aging: Aging)
+  /// - Parameter countsRegistrations: the order of a limit takes the registration of any entry but a carrier for a use.
+  func referrerGraph(above keys: [Bytes], in cache: SidecarCache, _ aging: Aging, countsRegistrations: Bool = false)
     async throws(SidecarStoreError) -> ReferrerGraph
   {
     var graph = ReferrerGraph()
@@ -27,9 +28,9 @@ extension SidecarContext {
           let use = aging.now.wallMilliseconds - idle
           // The registration of a file of Bazel or Nix may be its adoption. Its janitor knows when it was written.
           let isOfFolder = ReferenceRole(key) != nil || CarriedReferences.isCarrier(key)
-          let isUse =
-            !isOfFolder
-            || Standings.isRealUse(use, registeredAt: record.registeredAtMilliseconds, now: aging.now.wallMilliseconds)
+          let isLater = Standings.isRealUse(
+            use, registeredAt: record.registeredAtMilliseconds, now: aging.now.wallMilliseconds)
+          let isUse = countsRegistrations ? !CarriedReferences.isCarrier(key) : !isOfFolder || isLater
           graph.add(key, refs: record.refs, usedAt: isUse ? use : 0)
           if seen.insert(key).inserted { open.append(key) }
         }

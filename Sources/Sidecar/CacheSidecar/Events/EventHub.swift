@@ -227,6 +227,9 @@ package final class EventHub: Sendable {
     return checked
   }
 
+  /// Nil if the subscriber has not come to this sidecar.
+  func presence(of name: String) async -> SubscriberService.Presence? { await services.withLock { $0[name] }?.presence }
+
   func isConnectedHere(_ name: String) async -> Bool {
     await services.withLock { $0[name] }?.isAttached ?? false
   }
@@ -321,24 +324,11 @@ package final class EventHub: Sendable {
   private func learn(_ stored: KeyRecord) async throws(SidecarStoreError) {
     if stored.key == context.layout.roster { return roster.learnRoster(revision: stored.modRevision) }
     let name = try roster.name(of: stored.key)
-    await learn(try roster.record(stored), of: name, revision: stored.modRevision, createdAt: stored.createRevision)
+    await learn(try roster.record(stored), of: name, revision: stored.modRevision)
   }
 
-  private func learn(_ record: SubscriberRecord?, of name: String, revision: Int64, createdAt: Int64? = nil) async {
-    if roster.learn(record, of: name, revision: revision, createdAt: createdAt) { await tell(name, record) }
-  }
-
-  /// See `SubscriberDirectory.needsSignOfLife`.
-  private func recordSignsOfLife() async {
-    let directory = directory
-    for (name, service) in services.withLock({ $0 }) where directory.needsSignOfLife(name) {
-      guard await service.isAttached else { continue }
-      committer.enqueue(
-        .settle(name: name, CursorAdvance()) { [failures, committer] result in
-          guard case .failure(let error) = result, committer.isRunning else { return }
-          failures.note("a subscriber's record could not be written", metadata: ["error": "\(error)"])
-        })
-    }
+  private func learn(_ record: SubscriberRecord?, of name: String, revision: Int64) async {
+    if roster.learn(record, of: name, revision: revision) { await tell(name, record) }
   }
 
   /// Passes the record to the subscriber's service on this sidecar, or ends the service if another sidecar has taken
@@ -365,9 +355,8 @@ package final class EventHub: Sendable {
   private func followDirectory() async {
     await context.clock.retrying("reading the subscribers from the store failed; trying again", logger) {
       let revision = try await readDirectory()
-      await recordSignsOfLife()
       for try await batch in context.store.watch(
-        prefix: context.layout.allSubscribers, from: revision + 1, deletesOnly: false)
+        prefix: context.layout.allSubscribers, from: revision + 1, telling: .changes)
       {
         for event in batch.events {
           switch event.kind {
@@ -375,7 +364,6 @@ package final class EventHub: Sendable {
           case .delete: await learn(nil, of: try roster.name(of: event.record.key), revision: event.record.modRevision)
           }
         }
-        if batch.events.contains(where: { $0.record.key == context.layout.roster }) { await recordSignsOfLife() }
       }
       throw SidecarStoreError.unavailable("the watch on subscribers has ended")
     }

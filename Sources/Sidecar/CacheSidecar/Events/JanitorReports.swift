@@ -65,7 +65,7 @@ package final class JanitorReports: Sendable {
   @discardableResult
   package func take(
     _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, postponed: EntryAmount = EntryAmount(),
-    otherServerCount: Int = 0, goneAnswerCount: Int = 0
+    server: String? = nil
   ) -> Int64? {
     guard let policy = context.caches[report.cache]?.policy else { return nil }
     let now = context.clock.monotonicMilliseconds()
@@ -76,18 +76,15 @@ package final class JanitorReports: Sendable {
     } else {
       settled.duty = duties.settle(report, from: subscriber)
     }
-    let totals = context.caches.totals.withLock { $0.totals[report.cache] ?? CacheTotals() }
     var facts = DiskBook.CacheFacts()
-    facts.live = EntryAmount(entries: totals.liveEntries, bytes: totals.liveBytes)
     facts.postponed = postponed
-    facts.rescued = context.caches.totals.withLock { $0.rescued[report.cache] ?? EntryAmount() }
-    facts.otherServerCount = otherServerCount
-    facts.goneAnswerCount = goneAnswerCount
+    facts.server = server
     facts.isShort = report.disk?.isShort(under: policy) == true
     disks.withLock { [settled, facts] in
       $0.take(settled, from: subscriber, workedThrough: workedThrough, cache: facts, at: now)
     }
     if facts.isShort { context.clock.gate?.wake() }
+    if facts.isShort, report.isOfServer { context.limitsAreDue.ring() }
     return report.disk.flatMap { policy.freeSpace?.bytes(ofDisk: $0.totalBytes) }
   }
 

@@ -44,12 +44,8 @@ package final class SubscriberRoster: Sendable {
   // MARK: Changes
 
   /// Takes over a record that the store has reported. Returns whether it differs from the known one.
-  func learn(_ record: SubscriberRecord?, of name: String, revision: Int64, createdAt: Int64? = nil) -> Bool {
-    committed.withLock { committed in
-      let isNews = committed.learn(record, of: name, revision: revision)
-      if let createdAt { committed.learnCreation(of: name, revision: createdAt) }
-      return isNews
-    }
+  func learn(_ record: SubscriberRecord?, of name: String, revision: Int64) -> Bool {
+    committed.withLock { $0.learn(record, of: name, revision: revision) }
   }
 
   func learnRoster(revision: Int64) { committed.withLock { $0.learnRoster(revision: revision) } }
@@ -57,9 +53,7 @@ package final class SubscriberRoster: Sendable {
   func note(_ change: AcknowledgementBatch.CursorChange, revision: Int64) {
     committed.withLock { committed in
       for (name, record) in change.records { committed.learn(record, of: name, revision: revision) }
-      guard change.isNew else { return }
-      committed.learnRoster(revision: revision)
-      for name in change.records.keys { committed.learnCreation(of: name, revision: revision) }
+      if change.isNew { committed.learnRoster(revision: revision) }
     }
   }
 
@@ -69,7 +63,7 @@ package final class SubscriberRoster: Sendable {
       let found = try await context.store.range(RangeQuery(.single(context.layout.subscriber(name))))
       let stored = found.records.first
       let revision = stored?.modRevision ?? found.revision
-      _ = learn(try stored.map(record), of: name, revision: revision, createdAt: stored?.createRevision)
+      _ = learn(try stored.map(record), of: name, revision: revision)
     }
   }
 
@@ -85,9 +79,7 @@ package final class SubscriberRoster: Sendable {
       let name = try name(of: stored.key)
       let record = try record(stored)
       names.insert(name)
-      if learn(record, of: name, revision: stored.modRevision, createdAt: stored.createRevision) {
-        await onChange(name, record)
-      }
+      if learn(record, of: name, revision: stored.modRevision) { await onChange(name, record) }
     }
     for name in directory.records.keys where !names.contains(name) {
       if learn(nil, of: name, revision: found.revision) { await onChange(name, nil) }

@@ -9,7 +9,17 @@ import Synchronization
 package actor SubscriberService {
   package typealias Answer = @Sendable (EventMessage) -> Void
 
+  struct Presence {
+    /// It has no connection, and has not called for a while. A callback is away with its server.
+    let isAway: Bool
+    let hasReportedDisk: Bool
+    /// False for a callback whose server does not answer `GET /blobs`.
+    let listsBlobs: Bool
+  }
+
   private static let tickMilliseconds: Int64 = 100
+  /// A server that runs polls again, or reports its disk, within this time.
+  private static let absenceMilliseconds: Int64 = 5_000
 
   package nonisolated let name: String
   private let journal: JournalWriter
@@ -35,7 +45,8 @@ package actor SubscriberService {
   /// The last live entry that was reported to a janitor when it asked for some.
   private var sampledThrough = Bytes()
   private var callback: CallbackReport?
-  private var goneAnswerCount = 0
+  private var hasReportedDisk = false
+  private var heardAtMilliseconds: Int64?
   private let following = Mutex<Task<Void, Never>?>(nil)
 
   init(
@@ -66,6 +77,15 @@ package actor SubscriberService {
     statistics.isConnected = !isRetired && state.isThere(at: committer.context.clock.monotonicMilliseconds())
     statistics.callback = callback
     return statistics
+  }
+
+  var presence: Presence {
+    let now = committer.context.clock.monotonicMilliseconds()
+    let hasCalled = heardAtMilliseconds.map { now - $0 < Self.absenceMilliseconds } ?? false
+    let lacksServer = callback?.calls?.isAbsence == true
+    return Presence(
+      isAway: lacksServer || !(isAttached || hasCalled), hasReportedDisk: hasReportedDisk,
+      listsBlobs: callback?.listing == nil)
   }
 
   /// Whether it has a connection at this very moment.
@@ -115,6 +135,9 @@ package actor SubscriberService {
   package func detach(_ connection: UInt64) {
     // A report outlasts a poll.
     if state.connection == connection, state.hasStream { janitors.forgetReport(from: name) }
+    if state.connection == connection, !state.hasStream {
+      heardAtMilliseconds = committer.context.clock.monotonicMilliseconds()
+    }
     sinks[connection] = nil
     process(.detached(connection: connection))
   }
@@ -128,13 +151,13 @@ package actor SubscriberService {
     if let connection, state.connection != connection {
       return answer(.refused(.fenced, "a newer connection has subscribed as \(name)"))
     }
+    heardAtMilliseconds = committer.context.clock.monotonicMilliseconds()
     if case .terminate(let sequence, let why) = op {
       logger.warning(
         "a subscriber has given up on an event; send `kick` to deliver the event again",
         metadata: ["subscriber": "\(name)", "sequence": "\(sequence)", "why": "\(why.prefix(200))"])
     }
-    if case .callback(let report) = op { callback = report }
-    if case .acknowledge(_, blobIsGone: true) = op { goneAnswerCount += 1 }
+    if case .callback(let report) = op { take(report) }
     if case .report(let report, _) = op, let warning = janitors.warning(about: report, in: state.scope) {
       failures.note("a server's disk report is ignored", metadata: ["subscriber": "\(name)", "why": "\(warning)"])
       var statistics = state.statistics
@@ -142,10 +165,10 @@ package actor SubscriberService {
       return answer(.ok(.statistics(statistics)))
     }
     if case .report(let report, let wantedKeys) = op, state.scope.includes(report.cache) {
+      if report.isOfServer, !exchange(&hasReportedDisk, with: true) { committer.context.limitsAreDue.ring() }
       let floor = janitors.take(
         report, from: name, workedThrough: state.workedThrough, postponed: state.postponed(in: report.cache),
-        otherServerCount: committer.roster.directory.otherServers(beside: name, of: report.cache).count,
-        goneAnswerCount: goneAnswerCount)
+        server: callback?.server(ofSubscriber: name))
       if wantedKeys > 0 {
         Task { await sample(report.cache, wantedKeys, answer) }
         return
@@ -166,6 +189,13 @@ package actor SubscriberService {
     }
     for (request, message) in confirmations.take(overtakenBy: op) { answers.removeValue(forKey: request)?(message) }
     process(.op(op, request: request))
+  }
+
+  private func take(_ report: CallbackReport) {
+    if (report.listing == nil) != (callback?.listing == nil) { committer.context.limitsAreDue.ring() }
+    callback = report
+    // As at the end of a stream.
+    if report.calls?.isAbsence == true { janitors.forgetReport(from: name) }
   }
 
   /// Answers each `wip` from the store. Those that come during one read share the next.

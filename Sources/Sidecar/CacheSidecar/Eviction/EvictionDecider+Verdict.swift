@@ -8,6 +8,8 @@ extension EvictionDecider {
   struct Outcome {
     var done: [(entry: EntryName, revision: Int64)] = []
     var bytes: Int64 = 0
+    /// See `JournalWriter.Appended`.
+    var sequences = SequenceSet()
     /// Entries that have to be read and decided again.
     var lost: [EntryName] = []
   }
@@ -48,9 +50,12 @@ extension EvictionDecider {
     if purpose != .age, let aging = basis?.aging {
       try await addDeadlines(to: &verdict.evictions, aging.withoutOpenGap)
     }
-    let revisions = try await journal.evict(verdict.evictions, guards: verdict.guards)
+    let appended = try await journal.evict(verdict.evictions, guards: verdict.guards)
+    let revisions = appended.revisions
     if purpose != .age { noteCascades(among: verdict.evictions, revisions, after: gone, in: cache) }
-    return outcome(of: verdict.evictions, revisions, cache, deferred: changed + verdict.deferred)
+    var outcome = outcome(of: verdict.evictions, revisions, cache, deferred: changed + verdict.deferred)
+    outcome.sequences = appended.sequences
+    return outcome
   }
 
   private func noteCascades(

@@ -17,8 +17,6 @@ final class EvictionDecider: Sendable {
   private let isBehindNow = Atomic<Bool>(false)
 
   private static let maxRounds = 16
-  /// Two readings of one idle time differ by less, because they come from several clocks.
-  private static let idleSpreadMilliseconds: Int64 = 100
 
   init(context: SidecarContext, journal: JournalWriter, rules: RulesKeeper, hearing: HearingKeeper, logger: Logger) {
     self.context = context
@@ -198,20 +196,10 @@ final class EvictionDecider: Sendable {
   }
 
   /// Evicts these entries of one cache to reduce its size, with all entries that refer to them, except pinned ones.
-  /// An entry stays if it was used after it was chosen for its idle time. Returns what was evicted.
   func shrink(
-    _ victims: [(key: Bytes, idleMilliseconds: Int64)], _ cache: SidecarCache, for limit: EvictionCause?
-  ) async throws(SidecarStoreError) -> EntryAmount {
-    let (aging, now) = (try await context.aging(of: cache), context.clock.monotonicMilliseconds())
-    let entries = try await context.store.readable(victims.map { cache.entry($0.key) }, datedBy: aging)
-    let found = zip(victims, entries).filter { victim, stored in
-      guard let record = stored.record else { return false }
-      let idle = cache.idleMilliseconds(of: record, victim.key, aging, at: now)
-      return idle >= victim.idleMilliseconds - Self.idleSpreadMilliseconds
-    }
-    let basis = EvictionDecision.Basis(rules: cache.rules, aging: aging)
-    let outcome = try await decide(found.map(\.1), .size, cache.name, basis, limit: limit)
-    return EntryAmount(entries: Int64(outcome.done.count), bytes: outcome.bytes)
+    _ entries: [StoredEntry], _ basis: EvictionDecision.Basis, _ cache: SidecarCache, for limit: EvictionCause?
+  ) async throws(SidecarStoreError) -> Outcome {
+    try await decide(entries, .size, cache.name, basis, limit: limit)
   }
 
   /// Groups elements by the cache of their entries. Nearly always there is only one.

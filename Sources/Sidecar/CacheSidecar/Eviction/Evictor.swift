@@ -204,6 +204,9 @@ final class Evictor: Sendable {
       insight.placeCount(at: head)
       let totals = try await walk(at: head.revision, evicting: evicting)
       context.caches.totals.withLock { $0.finishCount(totals, at: head.revision) }
+      let shares = scannedShares.withLock { $0 }
+      context.caches.countedShares.withLock { $0 = shares }
+      context.limitsAreDue.ring()
       insight.finishCount()
     } catch {
       context.caches.totals.withLock { $0.abandonCount() }

@@ -118,7 +118,7 @@ final class EvictorElection: Sendable {
   private func followCandidates(_ publish: @Sendable (Bool) -> Void) async throws {
     var revision = try await look(publish)
     for try await batch in context.store.watch(
-      prefix: context.layout.allCandidates, from: revision + 1, deletesOnly: false)
+      prefix: context.layout.allCandidates, from: revision + 1, telling: .changes)
     where batch.events.contains(where: { $0.record.modRevision > revision }) {
       revision = try await look(publish)
     }

@@ -29,9 +29,7 @@ extension JournalWriter {
   func noteRevived(_ candidates: [RevivalCandidate], _ placements: [MarkerPlacement], revision: Int64) {
     let now = context.clock.monotonicMilliseconds()
     for (index, candidate) in candidates.enumerated() {
-      context.caches.totals.withLock {
-        $0.note(cache: candidate.entry.cache, before: candidate.before, after: candidate.after, revision: revision)
-      }
+      context.caches.note(candidate.entry, before: candidate.before, after: candidate.after, revision: revision)
       let placement = placements.isEmpty ? nil : placements[index]
       let lease = RenewedLease(
         candidate, Revival(revision: revision, placement: placement), issuedAtMilliseconds: now)

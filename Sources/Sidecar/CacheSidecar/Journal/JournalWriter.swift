@@ -1,4 +1,3 @@
-import DequeModule
 import Keyspace
 import Logging
 import Primitives
@@ -11,17 +10,36 @@ import Synchronization
 /// (their records are not EVICTING under their sequence number), and the next scan finds the evictions that are still
 /// due.
 package final class JournalWriter: Sendable {
+  /// The outcome of some evictions.
+  struct Appended {
+    /// One for each; nil if its guard failed because the entry was changed first.
+    var revisions: [Int64?] = []
+    /// The numbers of their items, with the void ones.
+    var sequences = SequenceSet()
+
+    static func += (all: inout Appended, more: Appended) {
+      all.revisions += more.revisions
+      for range in more.sequences.ranges { all.sequences.insert(range) }
+    }
+  }
+
+  struct Revivals {
+    let candidates: [RevivalCandidate]
+    let continuation: CheckedContinuation<Result<[Revival?], SidecarStoreError>, Never>
+  }
+
   enum Job {
     case evict(
-      [EvictionCandidate], guards: [Comparison], CheckedContinuation<Result<[Int64?], SidecarStoreError>, Never>)
-    case revive([RevivalCandidate], CheckedContinuation<Result<[Revival?], SidecarStoreError>, Never>)
+      [EvictionCandidate], guards: [Comparison], CheckedContinuation<Result<Appended, SidecarStoreError>, Never>)
+    /// Requests that are committed together. No entry is in two of them.
+    case revive([Revivals])
     case add(JournalAddition, CheckedContinuation<Result<UInt64?, SidecarStoreError>, Never>)
     case trim(below: UInt64, CheckedContinuation<Result<Void, SidecarStoreError>, Never>)
     case catchUp(JournalHead, CheckedContinuation<Result<Void, SidecarStoreError>, Never>)
   }
 
   struct State {
-    var jobs: Deque<Job> = []
+    var jobs = JournalQueue()
     var isRunning = false
     var index = JournalIndex()
     /// The outcome of the last append is unknown: read the head before the next one.
@@ -37,7 +55,7 @@ package final class JournalWriter: Sendable {
 
   /// The maximum number of revivals in one transaction. Each needs up to three operations, and etcd allows 128 in total. Their
   /// records together have at most `maxChunkBytes`.
-  private static let maxRevivalsPerAppend = 32
+  static let maxRevivalsPerAppend = 32
   /// The size limit of a chunk in the store.
   private static let maxChunkBytes = 512 * 1024
   private static let maxConflictRetries = 32
@@ -75,12 +93,11 @@ package final class JournalWriter: Sendable {
 
   // MARK: Appending
 
-  /// Commits these evictions, which must have their `decidedAtMilliseconds`. Returns the revision of each; nil if its
-  /// guard failed because the entry was changed first. `guards` apply to all of them.
+  /// Commits these evictions, which must have their `decidedAtMilliseconds`. `guards` apply to all of them.
   func evict(
     _ candidates: [EvictionCandidate], guards: [Comparison] = []
-  ) async throws(SidecarStoreError) -> [Int64?] {
-    guard !candidates.isEmpty else { return [] }
+  ) async throws(SidecarStoreError) -> Appended {
+    guard !candidates.isEmpty else { return Appended() }
     return try await withCheckedContinuation { enqueue(.evict(candidates, guards: guards, $0)) }.get()
   }
 
@@ -91,7 +108,9 @@ package final class JournalWriter: Sendable {
     var seen: Set<EntryName> = []
     let isFirst = candidates.map { seen.insert($0.entry).inserted }
     let distinct = zip(candidates, isFirst).compactMap { $1 ? $0 : nil }
-    var done = try await withCheckedContinuation { enqueue(.revive(distinct, $0)) }.get()[...]
+    var done = try await withCheckedContinuation {
+      enqueue(.revive([Revivals(candidates: distinct, continuation: $0)]))
+    }.get()[...]
     return isFirst.map { $0 ? done.removeFirst() : nil }
   }
 
@@ -109,7 +128,7 @@ package final class JournalWriter: Sendable {
   /// Takes over what other sidecars append, and wakes the readers. Runs until the watch ends, which is an error.
   package func follow(from revision: Int64) async throws {
     for try await batch in context.store.watch(
-      prefix: context.layout.journalHead, from: revision, deletesOnly: false)
+      prefix: context.layout.journalHead, from: revision, telling: .changes)
     {
       if let stored = batch.events.last(where: { $0.kind == .put })?.record { try await catchUp(with: stored) }
     }
@@ -146,8 +165,9 @@ package final class JournalWriter: Sendable {
   private func run() async {
     while true {
       let next = state.withLock { state -> Job? in
-        if state.jobs.isEmpty { state.isRunning = false }
-        return state.jobs.popFirst()
+        let job = state.jobs.takeNext()
+        if job == nil { state.isRunning = false }
+        return job
       }
       guard let next else { return }
       await perform(next)
@@ -158,8 +178,7 @@ package final class JournalWriter: Sendable {
     switch job {
     case .evict(let candidates, let guards, let continuation):
       await answer(continuation) { () async throws(SidecarStoreError) in try await self.append(candidates, guards) }
-    case .revive(let candidates, let continuation):
-      await answer(continuation) { () async throws(SidecarStoreError) in try await self.append(candidates) }
+    case .revive(let requests): await perform(requests)
     case .add(let addition, let continuation):
       await answer(continuation) { () async throws(SidecarStoreError) in try await self.append(addition) }
     case .trim(let sequence, let continuation):
@@ -168,6 +187,17 @@ package final class JournalWriter: Sendable {
       await answer(continuation) { () async throws(SidecarStoreError) in
         if self.state.withLock({ $0.index.isBehind(head) }) { try await self.reload() }
       }
+    }
+  }
+
+  private func perform(_ requests: [Revivals]) async {
+    let candidates = requests.flatMap(\.candidates)
+    let all = await result { () async throws(SidecarStoreError) in try await self.append(candidates) }
+    var start = 0
+    for request in requests {
+      let places = start..<start + request.candidates.count
+      request.continuation.resume(returning: all.map { Array($0[places]) })
+      start = places.upperBound
     }
   }
 
@@ -192,8 +222,8 @@ package final class JournalWriter: Sendable {
 
   private func append(
     _ candidates: [EvictionCandidate], _ guards: [Comparison]
-  ) async throws(SidecarStoreError) -> [Int64?] {
-    var done: [Int64?] = []
+  ) async throws(SidecarStoreError) -> Appended {
+    var done = Appended()
     var start = 0
     while start < candidates.count {
       let end = endOfChunk(candidates, from: start)
@@ -223,25 +253,26 @@ package final class JournalWriter: Sendable {
   /// take it for void and skip it.
   private func appendChunk(
     _ candidates: [EvictionCandidate], _ guards: [Comparison]
-  ) async throws(SidecarStoreError) -> [Int64?] {
+  ) async throws(SidecarStoreError) -> Appended {
     for attempt in 0..<Self.maxConflictRetries {
       let head = state.withLock { $0.index.head }
       let plan = planner.evictions(candidates, after: head, appendID: context.clock.random(), guards: guards)
       guard plan.approximateBytes <= Transition.maxCommitBytes || candidates.count == 1 else {
         let half = candidates.count / 2
-        return try await appendChunk(Array(candidates[..<half]), guards)
-          + appendChunk(Array(candidates[half...]), guards)
+        var done = try await appendChunk(Array(candidates[..<half]), guards)
+        done += try await appendChunk(Array(candidates[half...]), guards)
+        return done
       }
       guard let revisions = try await recentAppends.commit(plan, after: head) else {
         try await giveWay(attempt)
         // The journal has not changed, so another guard has failed.
-        if state.withLock({ $0.index.head == head }) { return candidates.map { _ in nil } }
+        if state.withLock({ $0.index.head == head }) { return Appended(revisions: candidates.map { _ in nil }) }
         continue
       }
       noteEvicted(candidates, revisions, from: head.next)
       publish(
         plan.append, revisions: candidates.indices.map { candidates[$0].record.refs.isEmpty ? revisions[$0] ?? 0 : 0 })
-      return revisions
+      return Appended(revisions: revisions, sequences: SequenceSet([head.next...plan.append.head.next - 1]))
     }
     throw .unavailable("another sidecar is writing the journal")
   }

@@ -145,7 +145,8 @@ extension Sidecar {
         text.sample([("cache", cache.name), ("state", state.rawValue)], state == known ? 1 : 0)
       }
     }
-    gauge("leasehold_cache_size_alarm", "1 while a cache is above its hard size limit.") { cache in
+    gauge("leasehold_cache_size_alarm", "1 while a cache is above its hard size limit, or kept blobs defeat a limit.") {
+      cache in
       let reports = janitors.disks.withLock { $0.measurements(of: cache.name) }.map(\.measurement.report)
       return values.sizeAlarms.contains(cache.name) || reports.contains(where: \.isAboveHardMark) ? 1 : 0
     }

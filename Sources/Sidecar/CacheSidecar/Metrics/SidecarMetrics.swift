@@ -188,9 +188,8 @@ package final class SidecarMetrics: Sendable {
 
   func countHeld(_ count: Int) { values.withLock { $0.held += UInt64(count) } }
 
-  /// Returns true if this changes the alarm.
-  func setSizeAlarm(_ cache: String, _ isOn: Bool) -> Bool {
-    values.withLock { isOn ? $0.sizeAlarms.insert(cache).inserted : $0.sizeAlarms.remove(cache) != nil }
+  func setSizeAlarm(_ cache: String, _ isOn: Bool) {
+    values.withLock { if isOn { $0.sizeAlarms.insert(cache) } else { $0.sizeAlarms.remove(cache) } }
   }
 
   func setWaiting(_ cache: String, _ count: Int) { values.withLock { $0.waitingToEmit[cache] = count } }

@@ -171,7 +171,7 @@ package final class NodeBeats: Sendable {
 
   private func follow() async throws {
     var revision = try await look()
-    for try await batch in store.watch(prefix: prefix, from: revision + 1, deletesOnly: false) {
+    for try await batch in store.watch(prefix: prefix, from: revision + 1, telling: .changes) {
       let events = batch.events.filter { $0.record.modRevision > revision }
       revision = max(revision, batch.revision)
       take(events)

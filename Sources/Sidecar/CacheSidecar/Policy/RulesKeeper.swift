@@ -165,7 +165,7 @@ package final class RulesKeeper: Sendable {
       isWatching.store(true, ordering: .relaxed)
       defer { isWatching.store(false, ordering: .relaxed) }
       for try await batch in context.store.watch(
-        prefix: context.layout.allRules, from: revision + 1, deletesOnly: false)
+        prefix: context.layout.allRules, from: revision + 1, telling: .changes)
       where !batch.events.isEmpty {
         let isFollowed = ownChanges.withLock { follow(batch.events, &$0) }
         if !isFollowed { try await load() }

@@ -41,8 +41,8 @@ package protocol SidecarStore: Sendable {
   ) async throws(SidecarStoreError) -> Bool
 
   /// Watches the changes under a prefix from a revision on, in order, without splitting a revision. Ends with an error
-  /// if the start has been compacted: the caller scans and starts again. With `deletesOnly`, puts may be left out.
-  func watch(prefix: Bytes, from revision: Int64, deletesOnly: Bool) -> AsyncThrowingStream<WatchBatch, any Error>
+  /// if the start has been compacted: the caller scans and starts again.
+  func watch(prefix: Bytes, from revision: Int64, telling kind: WatchKind) -> AsyncThrowingStream<WatchBatch, any Error>
 
   /// Whether deletions after this revision may be missing from a watch because they were compacted.
   func mayHaveLostDeletes(since revision: Int64) async throws(SidecarStoreError) -> Bool
@@ -132,6 +132,16 @@ package struct EndedLeases: Sendable {
     self.leases = leases
     revision = events.last?.record.modRevision
   }
+}
+
+/// What a watch has to tell.
+package enum WatchKind: Sendable {
+  /// Puts may be left out.
+  case deletions
+  case changes
+  /// Each event has the previous record too, unless that has been compacted. etcd reads each of them by itself, which costs it
+  /// more than the rest of an entry's life.
+  case changesWithPrevious
 }
 
 package struct WatchBatch: Sendable {

@@ -158,10 +158,12 @@ package struct AcknowledgementBatch: Sendable {
     for name in touched.sorted() {
       let record = directory.records[name]
       let changesUnanswered = record != nil && unanswered[name] != nil
-      guard record != before.records[name] || changesUnanswered || before.needsSignOfLife(name) else { continue }
+      guard record != before.records[name] || changesUnanswered else { continue }
       let key = layout.subscriber(name)
       guard let record else {
-        let keys = [key, layout.nameHolder(name), layout.unansweredEvents(name)]
+        let keys = [
+          key, layout.nameHolder(name), layout.unansweredEvents(name), layout.diskMark(name), layout.absenceMark(name),
+        ]
         let deletions = keys.map { Operation.delete(DeleteRequest(.single($0))) }
         changes.append(CursorChange(records: [name: nil], operations: deletions))
         continue

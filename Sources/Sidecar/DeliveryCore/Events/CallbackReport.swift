@@ -42,6 +42,8 @@ package struct CallbackReport: Hashable, Sendable {
   package var calls: Problem?
   /// Why blobs of the server may have no lease.
   package var listing: Problem?
+  /// Why the folder of `disk` is not measured.
+  package var disk: Problem?
 
   package init(socket: String) { self.socket = socket }
 
@@ -50,12 +52,17 @@ package struct CallbackReport: Hashable, Sendable {
     self.socket = socket
     calls = Problem(fields: fields?["calls"])
     listing = Problem(fields: fields?["listing"])
+    disk = Problem(fields: fields?["disk"])
   }
+
+  /// The same for all caches whose callbacks have one socket on one machine.
+  package func server(ofSubscriber name: String) -> String { "\(socket) \(name.drop { $0 != "@" })" }
 
   package func encode(into writer: inout JSONWriter) {
     writer.member("socket", socket)
     if let calls { writer.object("calls") { calls.encode(into: &$0) } }
     if let listing { writer.object("listing") { listing.encode(into: &$0) } }
+    if let disk { writer.object("disk") { disk.encode(into: &$0) } }
   }
 
   /// The subscriber's request. An earlier release takes it for a plain `stat`.

@@ -12,9 +12,6 @@ package struct SubscriberDirectory: Hashable, Sendable {
   package private(set) var records: [String: SubscriberRecord]
   /// The store revision at which each record is known, forgotten ones included.
   package private(set) var revisions: [String: Int64] = [:]
-  /// The revision at which each server has first subscribed. Listeners and janitors are not servers.
-  private var serverRevisions: [String: Int64] = [:]
-  package private(set) var newestServerRevision: Int64 = 0
   /// Revision of the roster. Subscribers that are unknown here were added after it.
   package private(set) var rosterRevision: Int64 = 0
   /// Subscriber names by cache, from the policies. Evictions wait for them even if they have never subscribed.
@@ -36,15 +33,7 @@ package struct SubscriberDirectory: Hashable, Sendable {
     guard revision >= revisions[name] ?? 0 else { return false }
     records[name] = record
     revisions[name] = revision
-    if record == nil { serverRevisions[name] = nil }
     return true
-  }
-
-  /// Takes the revision at which a known record was created.
-  package mutating func learnCreation(of name: String, revision: Int64) {
-    guard getsEvictions(name), !name.hasPrefix(CacheRoots.prefixOfJanitors) else { return }
-    serverRevisions[name] = max(revision, serverRevisions[name] ?? 0)
-    newestServerRevision = max(newestServerRevision, revision)
   }
 
   package mutating func learnRoster(revision: Int64) { rosterRevision = max(rosterRevision, revision) }
@@ -67,33 +56,6 @@ package struct SubscriberDirectory: Hashable, Sendable {
     var names = policyNames[cache] ?? []
     for (name, record) in records where record.scope.includes(cache) { names.insert(name) }
     return names.filter { records[$0].map { $0.start <= sequence } ?? true }
-  }
-
-  private func getsEvictions(_ name: String) -> Bool { records[name].map { $0.scope != .noCache } ?? false }
-
-  /// Whether a server has first subscribed after the last write of this record. The record of a connected subscriber is then
-  /// written again, so that each sidecar can tell from the revisions that both have been there together.
-  package func needsSignOfLife(_ name: String) -> Bool {
-    getsEvictions(name) && revision(of: name) < newestServerRevision
-  }
-
-  /// Whether a subscriber has been connected since this revision, or the cache's policy says that it is still wanted.
-  private func isCurrent(_ name: String, in cache: String, since first: Int64) -> Bool {
-    let isRequired = records[name] != nil && policyNames[cache]?.contains(name) == true
-    return isRequired || revision(of: name) >= first
-  }
-
-  /// The cache's other subscribers, without those that this server has replaced.
-  package func otherServers(beside server: String, of cache: String) -> Set<String> {
-    let first = serverRevisions[server] ?? 0
-    return waiters(for: .max, cache: cache).filter { $0 != server && isCurrent($0, in: cache, since: first) }
-  }
-
-  /// The cache's subscribers that its newest server has replaced.
-  package func formerServers(of cache: String) -> Set<String> {
-    let names = waiters(for: .max, cache: cache)
-    let newest = names.compactMap { serverRevisions[$0] }.max() ?? 0
-    return names.filter { serverRevisions[$0] != nil && !isCurrent($0, in: cache, since: newest) }
   }
 
   /// Whether every subscriber that the eviction `sequence` of this cache waits for has acknowledged it. False if it

@@ -6,7 +6,7 @@ import SpaceRule
 ///
 /// Never evicts more than needed, however long deletions take. Files in a janitor's trash count as free. After entries
 /// have been evicted for a disk, no more are until its janitors have processed all of them and measured the disk again.
-/// `ServerDisks` has the rule for the disks of users' own servers.
+/// `DiskLimit` has the rule for the disks of users' own servers.
 package struct DiskBook: Sendable {
   struct Source: Hashable, Sendable {
     let subscriber: String
@@ -15,19 +15,38 @@ package struct DiskBook: Sendable {
 
   /// What the sidecar knows about a cache when a server reports its disk.
   package struct CacheFacts: Hashable, Sendable {
-    package var live = EntryAmount()
     /// See `SubscriberState.postponed(in:)`.
     package var postponed = EntryAmount()
-    /// See `TotalsBook.rescued`.
-    package var rescued = EntryAmount()
-    /// See `SubscriberDirectory.otherServers`.
-    package var otherServerCount = 0
-    /// How many of the server's answers have said `gone`.
-    package var goneAnswerCount = 0
+    /// Names the server, if it has several subscribers: the callbacks of one socket.
+    package var server: String?
     /// The reported disk has less free than the policy asks for.
     package var isShort = false
 
     package init() {}
+  }
+
+  /// A cache at this moment.
+  package struct CacheSize: Hashable, Sendable {
+    package var totals = CacheTotals()
+    /// See `TotalsBook.found` and `TotalsBook.rescued`.
+    package var found = EntryAmount()
+    package var rescued = EntryAmount()
+    /// The subscribers that are connected now.
+    package var subscribers: Set<String> = []
+
+    package init() {}
+
+    package init(of cache: String, in book: TotalsBook) {
+      totals = book.totals[cache]?.withoutNegatives ?? CacheTotals()
+      found = book.found[cache] ?? EntryAmount()
+      rescued = book.rescued[cache] ?? EntryAmount()
+    }
+
+    mutating func add(_ other: CacheSize) {
+      totals.add(other.totals)
+      found += other.found
+      rescued += other.rescued
+    }
   }
 
   package struct Measurement: Hashable, Sendable {
@@ -44,8 +63,8 @@ package struct DiskBook: Sendable {
   }
 
   private struct Round {
-    /// Sequence number of its last eviction, by cache.
-    var through: [String: UInt64]
+    /// The sequence number of its last eviction.
+    var through: UInt64
     var mostUnsized: Int
   }
 
@@ -64,9 +83,6 @@ package struct DiskBook: Sendable {
   private var rounds: [DiskResource: [String: Round]] = [:]
 
   package init() {}
-
-  /// See `ServerDisks.isPassingLostBlobs`.
-  package var isPassingLostBlobs: Bool { servers.isPassingLostBlobs }
 
   package mutating func take(
     _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, cache: CacheFacts = CacheFacts(),
@@ -91,6 +107,12 @@ package struct DiskBook: Sendable {
     return found.sorted { $0.key.subscriber < $1.key.subscriber }.map { ($0.key.subscriber, $0.value) }
   }
 
+  /// The recent reports of the disks on which the sidecar keeps this cache's minimum.
+  package func disks(of cache: String, at now: Int64) -> [JanitorReport.Disk] {
+    let recent = measurements.values.filter { $0.report.cache == cache && isFresh($0, now) }
+    return recent.filter { $0.report.duty != .janitor }.compactMap(\.report.disk)
+  }
+
   /// Whether the disk of this cache has been measured recently.
   package func isMeasured(_ cache: String, at now: Int64) -> Bool {
     measurements.values.contains { $0.report.cache == cache && $0.report.disk != nil && isFresh($0, now) }
@@ -101,27 +123,17 @@ package struct DiskBook: Sendable {
   }
 
   /// The space to free now, by disk. `floors` contains only caches that have a floor. The sidecars of a divided cache
-  /// see the same disk, so each frees its part; `shares` says how a cache is divided.
+  /// see the same disk, so each frees its part; `shares` says how a cache is divided. A server's disk waits until
+  /// `sizes` has all its caches.
   package mutating func shortages(
     _ floors: [String: FreeSpaceFloor], of resource: DiskResource = .bytes, shares: [String: KeyShare] = [:],
-    at now: Int64
+    sizes: [String: CacheSize] = [:], at now: Int64
   ) -> [DiskShortage] {
     let fresh = measurements.filter { $0.value.report.disk != nil && isFresh($0.value, now) }
-    let ofServers = servers.shortages(among: fresh.filter(\.value.report.isOfServer), of: resource, at: now) {
-      Self.need(of: $0, besidesComing: $1, floors, resource, shares)
-    }
+    let ofServers = servers.shortages(
+      among: fresh.filter(\.value.report.isOfServer), of: resource, floors: floors, shares: shares, sizes: sizes,
+      at: now)
     return shortages(ofJanitors: fresh.values.filter { !$0.report.isOfServer }, floors, resource, shares) + ofServers
-  }
-
-  /// Postponed evictions are space to come, like a janitor's trash.
-  private static func need(
-    of server: Measurement, besidesComing postponed: EntryAmount, _ floors: [String: FreeSpaceFloor],
-    _ resource: DiskResource, _ shares: [String: KeyShare]
-  ) -> Missing? {
-    var server = server
-    server.report.disk?.trashBytes &+= postponed.bytes
-    server.report.disk?.inodes?.trash &+= postponed.entries
-    return needs(of: [server], floors, resource, shares)?[server.report.cache]
   }
 
   private mutating func shortages(
@@ -140,7 +152,7 @@ package struct DiskBook: Sendable {
       let round = rounds[resource]?[disk]
       if let round,
         measurements.contains(where: {
-          needed[$0.report.cache] != nil && $0.workedThrough < round.through[$0.report.cache] ?? 0
+          needed[$0.report.cache] != nil && $0.workedThrough < round.through
         })
       {
         return nil
@@ -174,8 +186,7 @@ package struct DiskBook: Sendable {
       let amount = ownPart(of: missing.amount)
       needed[report.cache] = Missing(
         amount: amount, slack: amount - ownPart(of: missing.amount - missing.slack),
-        ofHardMark: missing.ofHardMark > 0 ? ownPart(of: missing.ofHardMark) : 0,
-        freePartOfHardMark: missing.freePartOfHardMark)
+        ofHardMark: missing.ofHardMark > 0 ? ownPart(of: missing.ofHardMark) : 0)
     }
     return needed
   }
@@ -185,33 +196,27 @@ package struct DiskBook: Sendable {
     package var amount: Int64 = 0
     package var slack: Int64 = 0
     package var ofHardMark: Int64 = 0
-    /// From 0 on a full disk, to 1 at the hard mark and above it.
-    var freePartOfHardMark = 1.0
-
-    func raised(to least: Int64) -> Missing {
-      var raised = self
-      raised.amount = max(amount, least)
-      if ofHardMark > 0 { raised.ofHardMark = max(ofHardMark, least) }
-      return raised
-    }
   }
+
+  /// The minimum with its margin.
+  static func target(for minimum: Int64, ofDisk total: Int64) -> Int64 { min(minimum + minimum / slackShare, total) }
 
   /// Nothing is missing if the minimum is kept.
   package static func missing(for minimum: FreeSpaceFloor?, available: Int64, total: Int64) -> Missing {
     guard let minimum, case let floor = minimum.bytes(ofDisk: total), available < floor else { return Missing() }
-    let target = min(floor + floor / slackShare, total)
+    let target = target(for: floor, ofDisk: total)
     let hardMark = minimum.hardMark(ofDisk: total)
     var missing = Missing(amount: target - available, slack: max(0, target - floor))
     guard available < hardMark else { return missing }
     missing.ofHardMark = hardMark + hardMark / slackShare - available
-    missing.freePartOfHardMark = Double(max(0, available)) / Double(max(1, hardMark))
     return missing
   }
 
-  /// Records what has been evicted for this shortage, up to these sequence numbers.
-  package mutating func note(_ round: RoundLimit, for shortage: DiskShortage, through: [String: UInt64]) {
-    guard shortage.mostShare == nil else { return servers.note(round, for: shortage, through: through) }
-    guard round.hasVictims else { return }
+  /// Records what has been evicted from each cache for this shortage, up to this sequence number. A cache that had no victims
+  /// is left out.
+  package mutating func note(_ evicted: [String: EntryAmount], for shortage: DiskShortage, through: UInt64) {
+    if !shortage.servers.isEmpty { return servers.note(evicted, for: shortage, through: through) }
+    guard !evicted.isEmpty else { return }
     rounds[shortage.resource, default: [:]][shortage.disk] = Round(through: through, mostUnsized: shortage.mostUnsized)
   }
 }
@@ -231,6 +236,21 @@ extension JanitorReport.Disk {
     DiskResource.allCases.contains { resource in
       guard let room = room(for: resource), let floor = resource.floor(of: policy) else { return false }
       return room.free &+ room.trash < floor.hardMark(ofDisk: room.total)
+    }
+  }
+
+  /// How many bytes are free beyond the minimum; nil if the policy has none.
+  package func spareBytes(under policy: CachePolicy) -> Int64? {
+    policy.freeSpace.map { freeBytes &+ trashBytes &- $0.bytes(ofDisk: totalBytes) }
+  }
+
+  /// Whether a cache of this size will soon need evictions for the disk.
+  package func isNearMinimum(under policy: CachePolicy, _ totals: CacheTotals) -> Bool {
+    DiskResource.allCases.contains { resource in
+      guard let room = room(for: resource), let floor = resource.floor(of: policy) else { return false }
+      let bytes = totals.hasSizes ? totals.liveBytes : room.total - room.free
+      let size = resource == .bytes ? bytes : totals.liveEntries
+      return IdleOrder.isNear(room: Double(room.free - floor.bytes(ofDisk: room.total)), size: Double(size))
     }
   }
 

@@ -15,7 +15,7 @@ struct AgingDiagnosis {
   /// A janitor has reported its disk by this time after the sidecar's start.
   static let reportMilliseconds: Int64 = 10_000
 
-  var findings: [Finding] { [outcome, olderTTL, marks, floor].compactMap(\.self) }
+  var findings: [Finding] { [outcome, olderTTL, marks ?? keptBlobs ?? growth, floor].compactMap(\.self) }
 
   private static func words(_ milliseconds: Int64) -> String { Figures.duration(seconds: Double(milliseconds) / 1_000) }
 
@@ -100,12 +100,38 @@ struct AgingDiagnosis {
       remedy: "unpin some entries, or raise the limit")
   }
 
+  private var keptBlobs: Finding? {
+    cache.limitTrouble.kept.map { kept in
+      Finding(
+        .fault(.impossibleLimit), cache.name, .size,
+        "a limit on space cannot be kept: the server has kept \(Self.words(kept)) that were evicted, by 409 or `keep`",
+        remedy:
+          "let the server delete some of these blobs, or raise the limit; it is asked for them again after a pause")
+    }
+  }
+
+  private var growth: Finding? {
+    // A subscriber that is away, or whose calls fail, has a finding of its own.
+    let areAllAtWork = cache.subscribers.allSatisfy { $0.isConnected && $0.callback?.calls == nil }
+    guard let stored = cache.limitTrouble.storedBytes, !cache.subscribers.isEmpty, areAllAtWork else { return nil }
+    let slowest = cache.subscribers.max { cache.waitedMilliseconds(for: $0) < cache.waitedMilliseconds(for: $1) }
+    return Finding(
+      .fault(.lateEviction), cache.name, .size,
+      "evictions fall behind the uploads: the store has grown to \(Figures.bytes(stored)), above its hard mark",
+      remedy: cache.hasEmitRate
+        ? "raise emit-rate in the cache's policy"
+        : "let \(slowest?.name ?? "the subscriber") answer its evictions faster, or slow the uploads down")
+  }
+
   private var floor: Finding? {
     guard let text = cache.freeSpace, let floor = FreeSpaceFloor(text: text) else { return nil }
     let disks = cache.subscribers.compactMap { $0.janitor?.disk }
     if disks.isEmpty {
-      // An absent subscriber has a finding of its own, and may be the janitor.
-      guard !cache.subscribers.isEmpty, cache.subscribers.allSatisfy(\.isConnected),
+      // An absent subscriber has a finding of its own, and may be the janitor. So has a callback that cannot measure.
+      let areAllAtWork = cache.subscribers.allSatisfy {
+        $0.isConnected && $0.callback?.disk == nil && $0.callback?.calls?.isAbsence != true
+      }
+      guard !cache.subscribers.isEmpty, areAllAtWork,
         checkup.runningMilliseconds > Self.reportMilliseconds
       else { return nil }
       return Finding(

@@ -81,6 +81,8 @@ extension Checkup.Cache {
     freeSpace = value.text("free_space")
     highBytes = value["high"] == nil ? nil : value.whole("high")
     liveBytes = value.whole("bytes")
+    limitTrouble.kept = value["kept"].map { EntryAmount(entries: $0.whole("entries"), bytes: $0.whole("bytes")) }
+    limitTrouble.storedBytes = value["behind_at"] == nil ? nil : value.whole("behind_at")
     unsizedEntries = value.whole("without_size")
     hasEmitRate = value["has_emit_rate"] == .bool(true)
     survey = value["ages"].map(AgeSurvey.init)
@@ -134,7 +136,6 @@ extension Checkup.Subscriber {
     sidecar = value.text("sidecar")
     expires = value["expires"] == .bool(true)
     isRequired = value["required"] == .bool(true)
-    isFormer = value["former"] == .bool(true)
     callback = CallbackReport(fields: value["callback"])
     toldMilliseconds = value.milliseconds("told")
     parked = Int(value.whole("parked"))

@@ -106,6 +106,8 @@ extension Checkup.Cache {
     if let freeSpace { writer.member("free_space", freeSpace) }
     if let highBytes { writer.member("high", highBytes) }
     writer.member("bytes", liveBytes)
+    if let kept = limitTrouble.kept { writer.object("kept") { kept.encode(into: &$0) } }
+    if let stored = limitTrouble.storedBytes { writer.member("behind_at", stored) }
     writer.member("without_size", unsizedEntries)
     writer.member("has_emit_rate", hasEmitRate)
     if let survey {
@@ -161,7 +163,6 @@ extension Checkup.Subscriber {
     if let sidecar { writer.member("sidecar", sidecar) }
     if expires { writer.member("expires", true) }
     if isRequired { writer.member("required", true) }
-    if isFormer { writer.member("former", true) }
     writer.member("parked", parked)
     switch backlog {
     case .unknown: break

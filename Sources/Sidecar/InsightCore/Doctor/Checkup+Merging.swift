@@ -113,6 +113,8 @@ extension Checkup.Cache {
       liveBytes = other.liveBytes
       unsizedEntries = other.unsizedEntries
     }
+    limitTrouble.kept = limitTrouble.kept ?? other.limitTrouble.kept
+    limitTrouble.storedBytes = limitTrouble.storedBytes ?? other.limitTrouble.storedBytes
     keepsEntriesWithoutFile = keepsEntriesWithoutFile || other.keepsEntriesWithoutFile
     hasTemporaryRoots = hasTemporaryRoots || other.hasTemporaryRoots
     if other.actions?.problem != nil, actions?.problem == nil { actions = other.actions }

@@ -58,8 +58,6 @@ package struct Checkup: Hashable, Sendable {
     package var expires = false
     /// The cache's setting `subscribers` names it, so it cannot be forgotten.
     package var isRequired = false
-    /// See `SubscriberDirectory.formerServers`.
-    package var isFormer = false
     package var parked = 0
     package var backlog = Backlog.unknown
     package var callback: CallbackReport?
@@ -105,6 +103,7 @@ package struct Checkup: Hashable, Sendable {
     /// The policy's high mark.
     package var highBytes: Int64?
     package var liveBytes: Int64 = 0
+    package var limitTrouble = LimitTrouble()
     package var unsizedEntries: Int64 = 0
     package var hasEmitRate = false
     /// Nil if the walk over the entries has not ended in time.

@@ -25,7 +25,7 @@ struct JanitorDiagnosis {
     guard hasSubscribers else { return isUnexplained ? [nobody] : waiting }
     let lasting = cache.subscribers.filter { !isExplained($0) && !hasLeft($0) }
     return (lasting.isEmpty && isUnexplained ? [onlyTemporary] : lasting.map(finding)) + waiting + disks + inodes
-      + versions + limitsWithoutMinimum + listings
+      + versions + limitsWithoutMinimum + listings + unmeasuredFolders
   }
 
   private var hasSubscribers: Bool { !cache.subscribers.isEmpty || cache.hasTemporaryRoots }
@@ -57,12 +57,20 @@ struct JanitorDiagnosis {
     }
   }
 
+  private var unmeasuredFolders: [Finding] {
+    cache.subscribers.compactMap { subscriber in
+      guard subscriber.isConnected, let problem = subscriber.callback?.disk else { return nil }
+      let verdict: Finding.Verdict = cache.freeSpace == nil ? .note : .fault(.impossibleLimit)
+      return Finding(verdict, cache.name, .disk, "\(subscriber.name) \(problem.reason)", remedy: problem.remedy)
+    }
+  }
+
   /// How a cache gets a measured disk.
   static func diskReport(of cache: Checkup.Cache) -> String {
     let request = #"{"op":"stat","disk":{"cache":"\#(cache.name)","free":BYTES,"total":BYTES}}"#
     if cache.subscribers.contains(where: { $0.callback != nil }) {
       return
-        "let your server POST \(request) to /v1/ack?name=\(CallbackReport.prefixOfNames)\(cache.name) every few seconds"
+        "add `disk: FOLDER` to the cache's `callback`, or let your server POST \(request) to /v1/ack?name=\(CallbackReport.prefixOfNames)\(cache.name) every few seconds"
     }
     return "let your subscriber send \(request) every few seconds, or run `leasehold janitor` on the cache's folder"
   }
@@ -249,7 +257,9 @@ struct JanitorDiagnosis {
     }
     guard isNeededForDisk(subscriber) else {
       var remedy = "later evictions will wait until it connects again"
-      if subscriber.isFormer { remedy += "; if the newer subscriber has replaced it, remove it \(removal)" }
+      if cache.subscribers.contains(where: \.isConnected) {
+        remedy += "; if another subscriber has replaced it, remove it \(removal)"
+      }
       return Finding(.note, cache.name, .janitor, text, remedy: remedy)
     }
     return Finding(
@@ -264,13 +274,23 @@ struct JanitorDiagnosis {
     return isJanitor || (cache.freeSpace != nil && !isMeasured)
   }
 
-  private func futileEvictions(_ disk: String) -> Finding {
-    Finding(
+  private func futileEvictions(_ disk: String, of server: Checkup.Subscriber) -> Finding {
+    let others = cache.subscribers.filter {
+      $0.isConnected && $0.name != server.name && $0.callback?.calls?.isAbsence != true
+    }
+    let names = others.map(\.name).joined(separator: ", ")
+    let company =
+      others.isEmpty
+      ? ""
+      : "evictions are slow while they may take the blobs of \(names): servers with different blobs need a cache each, and a "
+        + "subscriber without blobs should leave `evict` out of its `kinds`; "
+    return Finding(
       .fault(.fullCacheDisk), cache.name, .disk,
       "\(disk); the last evictions have freed next to nothing there",
-      remedy: "servers with different blobs need a cache each; a database must count its free pages as free; remove "
-        + "snapshots or hard links that hold the blocks; `leasehold evict` removes entries whose blobs are lost; "
-        + "a server that does not report `deleted` should do so; a server must not keep every blob, by 409 or `keep`")
+      remedy:
+        "\(company)a database must count its free pages as free; remove snapshots or hard links that hold the blocks; "
+        + "`leasehold evict` removes entries whose blobs are lost; a server that does not report `deleted` should do so"
+    )
   }
 
   private var disks: [Finding] {
@@ -289,7 +309,7 @@ struct JanitorDiagnosis {
             "no limit is kept meanwhile: check whether the disk or the container engine hangs, and restart the \(program)"
         )
       }
-      if disk.isStalled, janitor.isOfServer { return futileEvictions(text) }
+      if disk.isStalled, janitor.isOfServer { return futileEvictions(text, of: subscriber) }
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
       if disk.isStalled, free < floor?.bytes(ofDisk: disk.totalBytes) ?? 0 {
         return Finding(

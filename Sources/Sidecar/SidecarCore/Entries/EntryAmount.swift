@@ -26,11 +26,6 @@ package struct EntryAmount: Hashable, Sendable {
     EntryAmount(entries: left.entries &- right.entries, bytes: left.bytes &- right.bytes)
   }
 
-  /// By entries or by bytes, whichever is more.
-  package func share(of whole: EntryAmount) -> Double {
-    max(0, Double(entries) / Double(max(1, whole.entries)), Double(bytes) / Double(max(1, whole.bytes)))
-  }
-
   /// Counts that follow changes can be off by a few entries. None of them is shown as less than nothing.
   package var shown: EntryAmount { EntryAmount(entries: max(0, entries), bytes: max(0, bytes)) }
 }

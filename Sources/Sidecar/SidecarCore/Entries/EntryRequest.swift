@@ -62,7 +62,7 @@ package struct EntryRegistration: Hashable, Sendable {
   package var refs: [Bytes]?
   package var labels: [String: String]?
   /// Set when existing contents of a cache are adopted: how long the entry has been unused, 0 or more. Its first lease
-  /// is shorter by this time. A known entry stays unchanged, except that a missing size is added.
+  /// is shorter by this time. A known entry gets only the size, unless it has one from a later report.
   package var idleMilliseconds: Int64?
   /// When an adopted blob was uploaded, since 1970, if its uses are unknown. Limits rank a new entry by this time. It does
   /// not shorten the lease, because the blob may have been read since.
@@ -83,9 +83,10 @@ package struct EntryRegistration: Hashable, Sendable {
     self.labels = labels
   }
 
-  /// How long an adopted entry counts as unused for a limit on space, at this time since 1970.
+  /// How long an adopted entry counts as unused for a limit on space, at this time since 1970. It is above 0, which tells
+  /// an adoption from an upload.
   func rankedIdleMilliseconds(at now: Int64) -> Int64? {
-    guard let writtenMilliseconds else { return idleMilliseconds }
-    return min(max(0, now - writtenMilliseconds), CachePolicy.maxTTLMilliseconds)
+    guard let writtenMilliseconds else { return idleMilliseconds.map { max(1, $0) } }
+    return min(max(1, now - writtenMilliseconds), CachePolicy.maxTTLMilliseconds)
   }
 }

@@ -31,6 +31,8 @@ import Primitives
 /// | `s/` | the roster: written whenever a subscriber is added, so that no eviction is settled without it | none |
 /// | `sr/NAME` | the role or the worker to which a subscriber's name belongs: `NameHolder` | none |
 /// | `su/NAME` | the parked events that come again by themselves: `UnansweredEvents` | none |
+/// | `sd/NAME` | empty: the server has reported a disk, and registers its blobs when it returns | none |
+/// | `sa/NAME` | the `SubscriberRecord.owner` that has found the subscriber away, in hex; only with several sidecars | none |
 /// | `y/NAME` | when a subscriber with `expire=` ends: `NameExpiry` | none |
 /// | `z` | after a restore, the epoch that subscribers are told, in hex | none |
 /// | `format` | the version of this layout, if it is not 1 | none |
@@ -99,6 +101,8 @@ package struct StoreLayout: Hashable, Sendable {
   package var roster: Bytes { allSubscribers }
   package func nameHolder(_ name: String) -> Bytes { prefix + "sr/" + Bytes(name) }
   package func unansweredEvents(_ name: String) -> Bytes { prefix + "su/" + Bytes(name) }
+  package func diskMark(_ name: String) -> Bytes { prefix + "sd/" + Bytes(name) }
+  package func absenceMark(_ name: String) -> Bytes { prefix + "sa/" + Bytes(name) }
   package var allNameExpiries: Bytes { prefix + "y/" }
   package func nameExpiry(_ name: String) -> Bytes { allNameExpiries + Bytes(name) }
   package var shownEpoch: Bytes { prefix + "z" }

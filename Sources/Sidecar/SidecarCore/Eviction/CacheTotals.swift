@@ -61,6 +61,8 @@ package struct TotalsBook: Sendable {
   package private(set) var totals: [String: CacheTotals] = [:]
   /// The evictions for space that this sidecar has cancelled since its start, by cache.
   package private(set) var rescued: [String: EntryAmount] = [:]
+  /// What listings and imports have added or corrected since then, by cache.
+  package private(set) var found: [String: EntryAmount] = [:]
   /// Revision of the count in `totals`; nil before the first count, while `totals` holds only changes since the start.
   private var countedRevision: Int64?
   private var countsUnderWay = 0
@@ -96,6 +98,9 @@ package struct TotalsBook: Sendable {
     if let after { change.add(after) }
     if let before, case .evicting(_, .size) = before.state, after?.state == .live {
       rescued[cache, default: EntryAmount()].add(before)
+    }
+    if after?.isFound(replacing: before) == true {
+      found[cache, default: EntryAmount()] += EntryAmount(entries: change.liveEntries, bytes: change.liveBytes)
     }
     note(cache: cache, change, revision: revision)
   }

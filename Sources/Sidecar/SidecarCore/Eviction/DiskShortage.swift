@@ -15,7 +15,7 @@ package struct DiskShortage: Hashable, Sendable {
   /// `JanitorReport.Disk.id`
   package var disk: String
   package var resource = DiskResource.bytes
-  /// Bytes to free, by cache. If inodes are short, it is the number of entries.
+  /// Bytes to free, by cache. With `countsEntries`, it is the number of entries.
   package var neededBytes: [String: Int64]
   /// The part of that which goes beyond the minimum.
   package var slackBytes: [String: Int64] = [:]
@@ -23,8 +23,12 @@ package struct DiskShortage: Hashable, Sendable {
   package var hardMarkBytes: [String: Int64] = [:]
   /// How many entries without a size may be evicted before the disk is measured again.
   package var mostUnsized: Int
-  /// The part of the caches that may be evicted before that. Only a server's disk has this limit.
-  package var mostShare: Double?
+  /// The subscribers that have reported the disk, if it is a server's.
+  package var servers: Set<String> = []
+  /// The entries of a server have no sizes.
+  package var lacksSizes = false
+
+  package var countsEntries: Bool { resource == .inodes || lacksSizes }
 
   package init(disk: String, neededBytes: [String: Int64], mostUnsized: Int) {
     self.disk = disk

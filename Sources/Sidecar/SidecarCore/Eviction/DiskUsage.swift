@@ -44,8 +44,9 @@ package struct DiskUsage: Sendable {
     if time > 0 { workspaces.insert(key.hashValue) }
   }
 
-  func isHeld(_ key: Bytes, idleMilliseconds: Int64) -> Bool {
-    idleMilliseconds < holdMilliseconds && workspaces.contains(key.hashValue)
+  func isUndeletable(_ key: Bytes, idleMilliseconds: Int64) -> Bool {
+    let isHeld = idleMilliseconds < holdMilliseconds && workspaces.contains(key.hashValue)
+    return isHeld || isStuck(key)
   }
 
   /// For an entry that takes more or less of the disk although its length is the same. The sum follows at once.

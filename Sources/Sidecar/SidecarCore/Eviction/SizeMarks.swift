@@ -46,6 +46,13 @@ extension SizeMarks {
     SizeLimit(highBytes: highBytes, lowBytes: lowBytes, hardBytes: hardBytes, minAgeMilliseconds: minAgeMilliseconds)
   }
 
+  /// Marks with which the evictions go on below `high`, until `low` is reached.
+  package var whileShrinking: SizeMarks {
+    var marks = self
+    marks.highBytes = lowBytes
+    return marks
+  }
+
   /// Marks with which nothing is evicted below `hard`.
   package var onlyHard: SizeMarks {
     var marks = self

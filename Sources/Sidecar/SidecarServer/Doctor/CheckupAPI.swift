@@ -191,6 +191,7 @@ package struct CheckupAPI: Sendable {
     result.freeSpace = policy.freeSpace?.text
     result.highBytes = policy.ownSize?.highBytes
     result.liveBytes = totals.liveBytes
+    result.limitTrouble = cache.limitTrouble.withLock { $0 }
     result.unsizedEntries = totals.neverSizedEntries
     result.hasEmitRate = policy.emitRate != nil
     result.keepsEntriesWithoutFile = sidecar.hasSeveralPlaces(cache, with: nil)
@@ -225,7 +226,6 @@ package struct CheckupAPI: Sendable {
     let directory = sidecar.hub.directory
     let reports = sidecar.janitors.disks.withLock { $0.measurements(of: cache.name) }
     let expiring = sidecar.hub.expiringSubscribers
-    let former = directory.formerServers(of: cache.name)
     return directory.waiters(for: .max, cache: cache.name).sorted().map { name in
       let known = statistics.first { $0.name == name }
       var subscriber = Checkup.Subscriber(name: name, isConnected: known?.isConnected ?? false)
@@ -234,7 +234,6 @@ package struct CheckupAPI: Sendable {
       if subscriber.isElsewhere { subscriber.sidecar = directory.records[name].flatMap { nameOfOwner($0.owner) } }
       subscriber.expires = expiring.contains(name)
       subscriber.isRequired = cache.policy.subscribers.contains(name)
-      subscriber.isFormer = former.contains(name)
       subscriber.parked = known?.parked ?? 0
       subscriber.callback = known?.callback
       var last = reports.first { $0.subscriber == name }?.measurement

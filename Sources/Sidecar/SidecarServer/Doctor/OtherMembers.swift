@@ -29,8 +29,13 @@ package struct OtherMembers: Sendable {
   private static let waitingPatience = Duration.milliseconds(500)
 
   private let ask: Ask
+  /// It does not wait for a member that has left its last question unanswered.
+  private let askPromptly: Ask
 
-  package init(_ ask: @escaping Ask = { _, _ in [:] }) { self.ask = ask }
+  package init(_ ask: @escaping Ask = { _, _ in [:] }, promptly: Ask? = nil) {
+    self.ask = ask
+    askPromptly = promptly ?? ask
+  }
 
   // MARK: Asking
 
@@ -87,7 +92,7 @@ package struct OtherMembers: Sendable {
   }
 
   package func coalescedHits(of cache: String) async -> CoalescedHits {
-    let answers = await ask("\(Topic.hits) \(cache)", Self.waitingPatience)
+    let answers = await askPromptly("\(Topic.hits) \(cache)", Self.waitingPatience)
     return answers.values.compactMap { try? CoalescedHits(decoding: $0) }.reduce(into: CoalescedHits()) { $0.add($1) }
   }
 

@@ -93,17 +93,17 @@ enum APISchemas {
     (
       "Consumer",
       object(
-        "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? former:b? caught_up:b? owed_for:n? parked:i told:n? "
+        "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? caught_up:b? owed_for:n? parked:i told:n? "
           + "janitor:JanitorReport? callback:CallbackFacts?")
     ),
-    ("CallbackFacts", object("socket:s calls:Fault? listing:Fault?")),
+    ("CallbackFacts", object("socket:s calls:Fault? listing:Fault? disk:Fault?")),
     ("WaitingCallback", object("name:s callback:CallbackFacts")),
     ("JanitorReport", object(janitorReport)),
     (
       "CacheFacts",
       object(
         "cache:s state:\(hearings) deaf_sidecars:[s gone_sidecars:[s ttl:n silence:n? keeps_when_deaf:b counted:b live:i hooks:[Hook "
-          + "told:n? heard:n? unreported:i? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i without_size:i has_emit_rate:b "
+          + "told:n? heard:n? unreported:i? subscribers:[Consumer owed:i owed_for:n? free_space:s? high:i? bytes:i kept:Amount? behind_at:i? without_size:i has_emit_rate:b "
           + "ages:AgeFacts? actions:ActionFacts? folders:[FolderFacts keeps_without_file:b? temporary_roots:b? settings:m "
           + "hidden_settings:m? warnings:[s? lacking_members:[s disagreements:[Disagreement waiting_callbacks:[WaitingCallback?"
       )

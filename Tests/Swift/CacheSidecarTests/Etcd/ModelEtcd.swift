@@ -35,8 +35,15 @@ final class ModelEtcd: EtcdBackend {
 
   struct Watcher {
     var range: KeyRange
-    var deletesOnly: Bool
+    var kind: WatchKind
     var continuation: AsyncThrowingStream<WatchBatch, any Error>.Continuation
+
+    /// etcd tells the previous records, and so their leases, only on request.
+    func view(of events: [KeyspaceEvent]) -> [KeyspaceEvent] {
+      events.filter { range.contains($0.record.key) && !($0.kind == .put && kind == .deletions) }.map {
+        KeyspaceEvent(kind: $0.kind, record: $0.record, previous: kind == .changesWithPrevious ? $0.previous : nil)
+      }
+    }
   }
 
   static let minSeconds: Int64 = 2
@@ -157,17 +164,11 @@ final class ModelEtcd: EtcdBackend {
     state.machine.apply(
       CommandBatch(clock: LeaseClock(milliseconds: 1), commands: [command]), index: state.machine.appliedIndex + 1,
       term: 1, results: &results, events: &events)
-    // etcd tells neither the previous records nor their leases.
-    events = events.map { KeyspaceEvent(kind: $0.kind, record: $0.record, previous: nil) }
     state.history += events
     state.puts += events.count { $0.kind == .put }
     let revision = state.machine.keyspace.revision
     for watcher in state.watchers {
-      let seen = events.filter { event in
-        let isPut = event.kind == .put
-        return watcher.range.contains(event.record.key) && !(isPut && watcher.deletesOnly)
-          && !(!isPut && state.losesDeletes)
-      }
+      let seen = watcher.view(of: events).filter { $0.kind == .put || !state.losesDeletes }
       if !seen.isEmpty { watcher.continuation.yield(WatchBatch(events: seen, revision: revision)) }
     }
     return results[0]
@@ -265,14 +266,15 @@ final class ModelEtcd: EtcdBackend {
     }
   }
 
-  func watch(_ range: KeyRange, from revision: Int64, deletesOnly: Bool) -> AsyncThrowingStream<WatchBatch, any Error> {
+  func watch(_ range: KeyRange, from revision: Int64, telling kind: WatchKind) -> AsyncThrowingStream<
+    WatchBatch, any Error
+  > {
     let (stream, continuation) = AsyncThrowingStream<WatchBatch, any Error>.makeStream()
     state.withLock { state in
-      let past = state.history.filter {
-        $0.record.modRevision >= revision && range.contains($0.record.key) && !($0.kind == .put && deletesOnly)
-      }
+      let watcher = Watcher(range: range, kind: kind, continuation: continuation)
+      let past = watcher.view(of: state.history.filter { $0.record.modRevision >= revision })
       if !past.isEmpty { continuation.yield(WatchBatch(events: past, revision: state.machine.keyspace.revision)) }
-      state.watchers.append(Watcher(range: range, deletesOnly: deletesOnly, continuation: continuation))
+      state.watchers.append(watcher)
     }
     return stream
   }

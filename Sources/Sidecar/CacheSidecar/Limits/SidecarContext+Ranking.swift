@@ -7,9 +7,21 @@ extension SidecarContext {
   package func walkByUse(_ cache: SidecarCache, isPatient: Bool = false, _ body: (AgedEntry) -> Void)
     async throws(SidecarStoreError)
   {
-    let ask = hitsElsewhere.withLock { $0 }
-    let elsewhere = await ask?(cache.name) ?? CoalescedHits()
+    let elsewhere = await hits(elsewhereIn: cache)
     let aging = try await aging(of: cache)
+    try await walkByUse(cache, aging, elsewhere, at: clock.monotonicMilliseconds(), isPatient: isPatient, body)
+  }
+
+  func hits(elsewhereIn cache: SidecarCache) async -> CoalescedHits {
+    let ask = hitsElsewhere.withLock { $0 }
+    return await ask?(cache.name) ?? CoalescedHits()
+  }
+
+  /// The idle times are those at `now`, which is the moment of `aging` on the monotonic clock.
+  func walkByUse(
+    _ cache: SidecarCache, _ aging: Aging, _ elsewhere: CoalescedHits, at now: Int64, isPatient: Bool = false,
+    _ body: (AgedEntry) -> Void
+  ) async throws(SidecarStoreError) {
     var referred = ReferredUses()
     func ranked(_ entry: AgedEntry) -> AgedEntry {
       var entry = entry
@@ -23,10 +35,10 @@ extension SidecarContext {
     }
     if try await store.hasReferences(in: cache.name) {
       var uses = ReferredUses()
-      try await walk(cache, aging, isPatient: isPatient) { uses.add(ranked($0)) }
+      try await walk(cache, aging, at: now, isPatient: isPatient) { uses.add(ranked($0)) }
       uses.finish()
       referred = uses
     }
-    try await walk(cache, aging, isPatient: isPatient) { body(ranked($0)) }
+    try await walk(cache, aging, at: now, isPatient: isPatient) { body(ranked($0)) }
   }
 }

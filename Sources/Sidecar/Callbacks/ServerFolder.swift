@@ -1,0 +1,84 @@
+import DeliveryCore
+import Glibc
+import HostSupport
+import Primitives
+import Synchronization
+import TextFormats
+
+/// Measures the disk of a callback's `disk`, and words the result as a server's own report.
+final class ServerFolder: Sendable {
+  private static let patience = Duration.seconds(1)
+  /// Rounds follow each other much faster while evictions run.
+  private static let minPauseMilliseconds: Int64 = 200
+
+  private let path: String
+  private let cache: String
+  private let isMeasuring = Atomic(false)
+  private let nextMilliseconds = Atomic(Int64.min)
+
+  init(path: String, cache: String) {
+    self.path = path
+    self.cache = cache
+  }
+
+  /// Returns the subscriber's request. Nil if the last measurement is recent, or still hangs.
+  func measure() async -> Result<String, CallbackReport.Problem>? {
+    let now = SidecarClock.system.monotonicMilliseconds()
+    guard now >= nextMilliseconds.load(ordering: .relaxed), !isMeasuring.exchange(true, ordering: .relaxed) else {
+      return nil
+    }
+    nextMilliseconds.store(now + Self.minPauseMilliseconds, ordering: .relaxed)
+    let result = await within(Self.patience) { [self] in
+      await BlockingThreads.run {
+        defer { self.isMeasuring.store(false, ordering: .relaxed) }
+        return self.report()
+      }
+    }
+    return result
+      ?? .failure(problem("its file system does not answer", remedy: "check whether the disk or its server hangs"))
+  }
+
+  private func report() -> Result<String, CallbackReport.Problem> {
+    var space = statvfs()
+    let code = statvfs(path, &space) == 0 ? 0 : errno
+    if code == ENOENT || code == EACCES, let folder = ServerSocket.hiddenFolder(above: path + "/") {
+      return .failure(
+        problem("the service's unit hides \(folder)", remedy: "let the server report its disk, or move the blobs"))
+    }
+    guard code == 0 else { return .failure(problem(code)) }
+    guard space.f_blocks > 0 else {
+      return .failure(problem("its file system tells no size", remedy: "name the folder with the blobs in `disk`"))
+    }
+    var writer = JSONWriter()
+    writer.object { writer in
+      writer.member("op", "stat")
+      writer.object("disk") { encode(space, into: &$0) }
+    }
+    return .success(String(decoding: writer.bytes, as: UTF8.self))
+  }
+
+  private func encode(_ space: statvfs, into writer: inout JSONWriter) {
+    writer.member("cache", cache)
+    writer.member("root", path)
+    writer.member("free", Int64(clamping: min(space.f_bavail, space.f_blocks) &* space.f_frsize))
+    writer.member("total", Int64(clamping: space.f_blocks &* space.f_frsize))
+    guard space.f_files > 0 else { return }
+    writer.member("free_inodes", Int64(clamping: space.f_favail))
+    writer.member("total_inodes", Int64(clamping: space.f_files))
+  }
+
+  private func problem(_ code: Int32) -> CallbackReport.Problem {
+    switch code {
+    case ENOENT, ENOTDIR:
+      problem(
+        "there is no such folder", remedy: "correct `disk` in `callback`; in containers, the sidecar must mount it too")
+    case EACCES:
+      problem("it has no permission for that path", remedy: "let the user \(geteuid()) enter the folders above it")
+    default: problem(describe(code), remedy: "check the disk, and the path of `disk` in `callback`")
+    }
+  }
+
+  private func problem(_ reason: String, remedy: String) -> CallbackReport.Problem {
+    CallbackReport.Problem("cannot measure \(path): \(reason)", remedy: remedy)
+  }
+}

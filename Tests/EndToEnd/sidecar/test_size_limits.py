@@ -1,0 +1,197 @@
+"""A size limit with a callback: its order between walks, blobs that are kept, sizes from listings, and several sidecars."""
+
+import json
+import threading
+import time
+import unittest
+
+from called_server import CalledServer, listing
+from cluster import Cluster
+from full_caches import DAY_SECONDS, Every, Site
+from harness import Etcd, Node, Sidecar, leasehold, run, total
+from subscriber_rows import names
+
+BLOB_BYTES = 10_000
+
+
+class Limited(Site):
+    def start(self, policy, **handlers):
+        self.socket = self.space / "server.sock"
+        caches = [f"blobs:{policy},callback=unix:{self.socket}"]
+        self.node = self.space.own(Node(self.space, None, tls=False, caches=caches)).start()
+        self.server = CalledServer(self.space, self.socket, **handlers)
+
+    def register(self, keys, sidecar=None, **fields):
+        """With `idle`, the first key is the oldest."""
+        entries = [{"key": key, "size": BLOB_BYTES, **fields} for key in keys]
+        for place, entry in enumerate(entries if "idle" in fields else []):
+            entry["idle"] -= place
+        self.assertEqual(200, (sidecar or self.node).call("POST", "/v1/caches/blobs/entries", entries)[0])
+
+    def hit(self, key, sidecar=None):
+        self.assertEqual(200, (sidecar or self.node).call("POST", "/v1/caches/blobs/hits", [key])[0])
+
+    def expect_victims(self, *keys):
+        """The next ones."""
+        self.wait(lambda: len(self.server.keys()) >= len(keys), lambda: f"{keys} in {self.server.keys()}")
+        self.wait(lambda: not self.node.entries("blobs", "evicting"), "the deletions")
+        self.assertEqual(sorted(keys), sorted(self.server.keys()))
+        self.server.calls.clear()
+
+
+class TheOrder(Limited):
+    def test_it_follows_all_that_happens_after_the_walk(self):
+        self.start("size=high=1000000;low=1000000,refs=keep")
+        keys = names("k", 99)
+        self.register(keys, idle=DAY_SECONDS)
+        self.register(["referrer"], idle=DAY_SECONDS - 3.5, refs=[keys[3]])
+        self.assertEqual(0, run(leasehold(), "pin", keys[6], "--api", f"unix:{self.node.api_path}").returncode)
+        self.register(["new0"])
+        self.expect_victims(keys[0])
+
+        self.hit(keys[1])
+        self.hit("referrer")
+        self.register(["new1", "new2"])
+        self.expect_victims(keys[2], keys[4])
+
+        self.register(["ancient"], idle=5 * DAY_SECONDS)
+        self.expect_victims("ancient")
+
+        self.register(["huge"], size=2_000_000)
+        self.expect_victims("huge")
+
+        self.register(["new3", "new4"])
+        self.expect_victims(keys[5], keys[7])
+        self.assertEqual(0, run(leasehold(), "unpin", keys[6], "--api", f"unix:{self.node.api_path}").returncode)
+        self.register(["new5"])
+        self.expect_victims(keys[6])
+        self.expect_doctor(0)
+
+
+class KeptBlobs(Limited):
+    def test_they_count_like_pins(self):
+        kept = set(names("kept", 150))
+        self.start("size=1MB,window=1s", on_event=lambda event: 409 if event["key"] in kept else 204)
+        self.register(sorted(kept))
+        self.expect_doctor(1, "the server has kept", "by 409 or `keep`")
+        begin = time.monotonic()
+        while time.monotonic() < begin + 12:
+            self.assertEqual(1, self.alarm())
+            time.sleep(0.5)
+        seconds = time.monotonic() - begin
+        self.assertLessEqual(len(self.server.keys()), len(kept) * (2 + seconds // 16))
+        self.assertIn("the server keeps the evicted blobs", self.node.log.read_text())
+        kept.clear()
+        self.expect_doctor(0, seconds=90)
+        self.assertEqual(0, self.alarm())
+        self.assertIn(self.node.totals("blobs")["live"], range(87, 101))
+
+
+class ManyVetoes(Limited):
+    def test_they_share_commits_and_delay_no_cancel(self):
+        count = 3_000
+        self.start("ttl=7d", on_event=lambda event: 409)
+        self.register(names("k", count))
+        before = self.node.status()["raftIndex"]
+        self.assertEqual(200, self.node.call("PUT", "/v1/caches/blobs", {"size": "1MB"})[0])
+        self.wait(lambda: len(self.server.calls) > count // 4, "the first vetoes")
+        self.assertEqual(202, self.node.call("POST", "/v1/pipelines/p/cancel", {"by": "ada"})[0])
+        self.wait(lambda: len(self.server.calls) >= count and self.alarm(), "all vetoes", 90)
+        self.assertLess(self.node.status()["raftIndex"] - before, len(self.server.calls) // 2)
+        self.expect_doctor(1, "by 409 or `keep`")
+
+
+class Listings(Limited):
+    def test_a_listing_corrects_a_size_unless_a_report_is_newer(self):
+        self.start("size=1MB")
+        self.wait(lambda: self.server.listings, "the first listing")
+        keys = names("k", 30)
+        self.register([*keys, "reported", "unlisted"], size=77)
+        self.server.stop()
+
+        def blobs():
+            yield b'"unlisted"\n'
+            self.register(["reported"], size=5)
+            for key in ["reported", *keys]:
+                yield json.dumps({"key": key, "size": 100_000}).encode() + b"\n"
+
+        self.server = CalledServer(self.space, self.socket, on_list=lambda cache: listing(blobs()))
+        self.wait(lambda: len(self.server.keys()) >= 20, "the evictions")
+        self.expect_doctor(0, "nothing waits")
+        sizes = {key: entry["size"] for key, entry in self.node.entries("blobs").items()}
+        self.assertEqual(5, sizes.pop("reported"))
+        self.assertEqual(77, sizes.pop("unlisted", 77))
+        self.assertEqual({100_000}, set(sizes.values()))
+        self.assertIn(len(sizes), range(8, 11))
+
+
+class SlowDeletions(Limited):
+    def test_a_store_that_grows_above_its_hard_mark_is_a_fault(self):
+        is_fast = threading.Event()
+
+        def delete(event):
+            is_fast.wait(2)
+            return 204
+
+        self.start("size=1MB", on_event=delete)
+        batches = iter(range(1_000_000))
+        uploads = Every(self.space, 0.5, lambda: self.register(names(f"k{next(batches)}-", 50)))
+        self.expect_doctor(1, "evictions fall behind the uploads", "callback-blobs")
+        self.assertEqual(1, self.alarm())
+        uploads.stop()
+        is_fast.set()
+        self.expect_doctor(0)
+        self.assertEqual(0, self.alarm())
+
+
+class SeveralSidecars:
+    """`sidecars` have the limit. `node` has the server too."""
+
+    POLICY = "blobs:size=high=1000000;low=1000000,window=1h"
+
+    def evictor(self):
+        return next((one for one in self.sidecars if total(one.sidecar_metrics(), "leasehold_evictor_leader")), None)
+
+    def test_the_evictor_counts_what_the_others_register(self):
+        self.server = CalledServer(self.space, self.space / "server.sock")
+        evictor = self.wait(self.evictor, "the election")
+        other = next(one for one in self.sidecars if one is not evictor)
+        keys = names("k", 100)
+        self.register(keys, other, idle=DAY_SECONDS)
+        self.register(["new0"], other)
+        self.expect_victims(keys[0])
+        self.hit(keys[1], other)
+        self.register([keys[2]], other, size=3 * BLOB_BYTES)
+        self.expect_victims(keys[3], keys[4])
+
+        evictor.stop()
+        evictor.start()
+        self.wait(lambda: self.node.call("GET", "/v1/subscribers")[1]["subscribers"][0]["connected"], "the callback")
+        self.register(["new1"], evictor)
+        self.expect_victims(keys[5])
+        self.expect_doctor(0)
+
+
+class Members(SeveralSidecars, Limited):
+    def setUp(self):
+        super().setUp()
+        cluster = Cluster(self.space, None, tls=False)
+        self.node = cluster["m0"]
+        self.sidecars = list(cluster.members.values())
+        for member in self.sidecars:
+            member.caches = [self.POLICY + (f",callback=unix:{self.space}/server.sock" if member is self.node else "")]
+        cluster.start()
+
+
+class OnEtcd(SeveralSidecars, Limited):
+    def setUp(self):
+        super().setUp()
+        etcd = self.space.own(Etcd(self.space, None, tls=False)).start()
+        policies = {"a": f"{self.POLICY},callback=unix:{self.space}/server.sock", "b": self.POLICY}
+        self.sidecars = [
+            self.space.own(Sidecar(self.space, None, [etcd.endpoint], name, [policy])).start() for name, policy in policies.items()]
+        self.node = self.sidecars[0]
+
+
+if __name__ == "__main__":
+    unittest.main()
