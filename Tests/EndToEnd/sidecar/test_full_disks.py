@@ -63,6 +63,22 @@ class ALateStore(Disk):
 
 
 @needs_namespaces
+class ANewVolume(Disk):
+    def test_doctor_has_a_fault_until_the_lost_blobs_are_passed(self):
+        self.start(f"blobs:{POLICY},{{socket}};disk={{folder}}")
+        lost = [{"key": f"lost{number}", "size": DISK_BYTES // 300, "idle": 2 * DAY_SECONDS} for number in range(250)]
+        self.node.call("POST", "/v1/caches/blobs/entries", lost)
+        self.node.call("POST", "/v1/caches/blobs/hits", ["lost0"])
+        seed(self.folder, FULL_BLOBS)
+        leave_free(self.folder, 0)
+        self.serve()
+        self.expect_doctor(1, "nearly full")
+        self.wait(lambda: shutil.disk_usage(self.folder).free >= 0.15 * DISK_BYTES, "the minimum")
+        self.assertGreater(len(stored(self.folder)), FULL_BLOBS / 2)
+        self.expect_doctor(0)
+
+
+@needs_namespaces
 class AMeasuredFolder(Disk):
     def test_doctor_names_a_missing_folder_and_the_caches_of_one_socket_have_one_order(self):
         self.start(*(f"{cache}:{POLICY},{{socket}};disk={{folder}}/sub" for cache in ("old", "young")))
@@ -80,6 +96,13 @@ class AMeasuredFolder(Disk):
         self.expect_doctor(0, f"{self.folder}/sub: ")
         self.expect_full(self.folder)
         self.assertLess(set(young), stored(self.folder, "young"))
+
+    def test_doctor_doubts_a_disk_that_cannot_hold_the_blobs(self):
+        other = volume(self.space, "roomy")
+        self.start(f"blobs:{POLICY},{{socket}};disk={other}")
+        seed(self.folder, 100)
+        self.assertTrue(self.serve().upload())
+        self.expect_doctor(0, "which are not there", "check that this is the disk with the blobs")
 
     def test_kept_blobs_that_fill_the_disk_are_a_fault_until_they_go(self):
         self.start(f"blobs:{POLICY},{{socket}};disk={{folder}}")

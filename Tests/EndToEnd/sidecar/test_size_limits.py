@@ -81,10 +81,27 @@ class KeptBlobs(Limited):
         seconds = time.monotonic() - begin
         self.assertLessEqual(len(self.server.keys()), len(kept) * (2 + seconds // 16))
         self.assertIn("the server keeps the evicted blobs", self.node.log.read_text())
+        why = run(leasehold(), "why", min(kept), "--api", f"unix:{self.node.api_path}").stdout
+        self.assertNotRegex(why, r"used .*over HTTP")
         kept.clear()
         self.expect_doctor(0, seconds=90)
         self.assertEqual(0, self.alarm())
         self.assertIn(self.node.totals("blobs")["live"], range(87, 101))
+
+
+class APassingRefusal(Limited):
+    def test_it_costs_no_blob_in_use(self):
+        is_refusing = True
+        self.start("size=1MB,window=1s", on_event=lambda event: 409 if is_refusing else 204)
+        used = names("used", 20)
+        self.register(used)
+        Every(self.space, 0.5, lambda: self.node.call("POST", "/v1/caches/blobs/hits", used))
+        self.register(names("old", 90), idle=DAY_SECONDS)
+        self.wait(lambda: len(set(self.server.keys())) >= 90, "the refusal of all old blobs")
+        is_refusing = False
+        self.wait(lambda: self.node.totals("blobs")["live"] <= 100 and len(self.server.keys()) > 90, "the deletions")
+        self.expect_doctor(0, "nothing waits")
+        self.assertEqual(set(), set(used) & set(self.server.keys()))
 
 
 class ManyVetoes(Limited):

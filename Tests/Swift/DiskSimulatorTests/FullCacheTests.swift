@@ -248,7 +248,7 @@ import Testing
 
   @Test("A store that frees its space ten seconds late loses at most twice what was needed", arguments: seeds)
   func late(seed: UInt64) throws {
-    for (percent, left, without) in [(12, 0.8, 0.8), (18, 0.75, 0.3)] as [(Int64, Double, Double)] {
+    for (percent, left, without) in [(12, 0.8, 0.8), (18, 0.75, 0.15)] as [(Int64, Double, Double)] {
       try check(seed, left: left, without: without, mayStall: true) { setup in
         setup.uploadSharePerSecond = 0
         setup.prepare = { world in

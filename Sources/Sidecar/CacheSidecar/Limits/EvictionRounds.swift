@@ -73,8 +73,12 @@ final class EvictionRounds: Sendable {
   }
 
   private func plan(for goal: SpaceGoal, in caches: [SidecarCache]) -> SpaceSelection.Plan? {
-    let sources = caches.compactMap { cache in
-      orders.order(of: cache, for: goal).map { SpaceGoal.Source($0, rules: cache.rules, usage: cache.usage) }
+    let now = context.clock.monotonicMilliseconds()
+    let sources = caches.compactMap { cache -> SpaceGoal.Source? in
+      guard let order = orders.order(of: cache, for: goal) else { return nil }
+      var source = SpaceGoal.Source(order, rules: cache.rules, usage: cache.usage)
+      source.doubtfulBytes = cache.limitNews.withLock { $0.kept.doubtfulBytes(at: now) }
+      return source
     }
     return sources.count == caches.count ? goal.plan(from: sources, mostVictims: Self.maxVictims, at: orders.now) : nil
   }

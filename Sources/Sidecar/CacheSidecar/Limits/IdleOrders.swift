@@ -7,8 +7,6 @@ import Synchronization
 final class IdleOrders: Sendable {
   private struct State {
     var order: IdleOrder?
-    /// The `SidecarCache.policyNumber` of the order, and of the walk that is under way.
-    var policyNumber = 0
     /// Nil while no walk is asked for.
     var need: IdleOrder.Need?
     /// Nil while no walk is under way, or if it has missed some.
@@ -76,13 +74,12 @@ final class IdleOrders: Sendable {
   private func update(_ state: inout State, of cache: SidecarCache) {
     guard state.order != nil || state.isWalking else { return cache.limitNews.withLock { $0.stopCollecting() } }
     let policy = cache.policy
-    guard let arrivals = cache.limitNews.withLock({ $0.takeArrivals(under: policy) }),
-      state.policyNumber == cache.policyNumber
-    else {
+    guard let arrivals = cache.limitNews.withLock({ $0.takeArrivals(under: policy) }) else {
       state.order = nil
       state.arrivalsOfWalk = nil
       return
     }
+    if state.order?.serves(policy) == false { state.order = nil }
     state.order?.admit(arrivals)
     state.arrivalsOfWalk?.append(contentsOf: arrivals)
   }
@@ -91,14 +88,14 @@ final class IdleOrders: Sendable {
 
   /// Nil if the round has to wait for a walk.
   func order(of cache: SidecarCache, for goal: SpaceGoal) -> IdleOrder? {
-    let revision = cache.rules.revision
+    let rules = cache.rules
     let (order, needsWalk) = states.withLock { states -> (IdleOrder?, Bool) in
       var state = states.removeValue(forKey: cache.name) ?? State()
       defer { states[cache.name] = state }
       update(&state, of: cache)
       state.isAwaited = true
       guard let order = state.order else { return (nil, true) }
-      guard order.rules.revision != revision else { return (order, false) }
+      guard order.isOlder(than: rules) else { return (order, false) }
       // An entry that has lost its pin is missing. In a large cache, the others do not wait for it.
       return (exchange(&state.hasWaitedForPins, with: true) ? order : nil, true)
     }
@@ -196,7 +193,7 @@ final class IdleOrders: Sendable {
     states.withLock { states in
       guard var state = states.removeValue(forKey: cache.name) else { return }
       update(&state, of: cache)
-      let followsPins = state.order.map { $0.rules.revision != order.rules.revision } ?? false
+      let followsPins = state.order.map { $0.isOlder(than: order.rules) } ?? false
       state.last = Walk(
         endMilliseconds: end, tookMilliseconds: end - begun, totals: totals, pinned: order.pinned,
         needsRest: order.isWhole || followsPins || cache.janitor != nil)
@@ -217,7 +214,6 @@ final class IdleOrders: Sendable {
       guard var need = state.need.take() else { return nil }
       state.isWalking = true
       update(&state, of: cache)
-      state.policyNumber = cache.policyNumber
       state.arrivalsOfWalk = []
       need.amount += state.order?.stayed ?? EntryAmount()
       return need

@@ -25,6 +25,7 @@ final class LimitKeeper: Sendable {
   let janitors: JanitorReports
   let hearing: HearingKeeper
   let decider: EvictionDecider
+  let roster: SubscriberRoster
   let counts: CacheCounts
   let orders: IdleOrders
   let rounds: EvictionRounds
@@ -40,6 +41,7 @@ final class LimitKeeper: Sendable {
   ) {
     context = committer.context
     decider = committer.decider
+    roster = committer.roster
     self.janitors = janitors
     self.hearing = hearing
     self.logger = logger
@@ -98,7 +100,7 @@ final class LimitKeeper: Sendable {
     try await servers.spareAbsentServers()
     let sizedNames = Set(sized.map(\.name))
     for cache in context.caches.values {
-      judge(cache, keepsSize: sizedNames.contains(cache.name))
+      try await judge(cache, keepsSize: sizedNames.contains(cache.name))
       remindOfDisk(of: cache)
     }
   }
@@ -109,7 +111,7 @@ final class LimitKeeper: Sendable {
 
   // MARK: Alarms
 
-  private func judge(_ cache: SidecarCache, keepsSize: Bool) {
+  private func judge(_ cache: SidecarCache, keepsSize: Bool) async throws(SidecarStoreError) {
     let now = context.clock.monotonicMilliseconds()
     let kept = cache.limitNews.withLock { $0.kept.amount(at: now) }
     guard let totals = counts.size(of: cache)?.totals else { return }
@@ -119,10 +121,19 @@ final class LimitKeeper: Sendable {
       if !keepsSize { memory = Memory(reminderMilliseconds: memory.reminderMilliseconds) }
       return memory
     }
-    if memory.growth.isBehind { trouble.storedBytes = totals.liveBytes &+ totals.evictingBytes }
+    if memory.growth.isBehind, trouble.kept == nil, try await mayKeepUp(cache) {
+      trouble.storedBytes = totals.liveBytes &+ totals.evictingBytes
+    }
     // A store that is above its limit may shrink without a call to this process.
     if trouble != LimitTrouble() { context.clock.gate?.wake() }
     show(trouble, isAboveHardMark: memory.isAboveHardMark, of: cache)
+  }
+
+  /// False if pins fill the cache, or if evictions wait for a subscriber that is away, and that may have no blobs left.
+  private func mayKeepUp(_ cache: SidecarCache) async throws(SidecarStoreError) -> Bool {
+    guard orders.pinned(in: cache).bytes <= cache.policy.ownSize?.highBytes ?? 0 else { return false }
+    let awaited = roster.directory.waiters(for: .max, cache: cache.name)
+    return try await servers.connectedSubscribers(of: cache) == awaited && !awaited.isEmpty
   }
 
   private func isDefeated(_ cache: SidecarCache, by kept: EntryAmount, _ totals: CacheTotals, keepsSize: Bool) -> Bool {

@@ -103,7 +103,7 @@ struct DiskLimit: Sendable {
   private static let patienceMilliseconds = 15_000.0
   /// Long enough for a store that frees space ten seconds late. The shipped server lets an upload wait for twenty.
   private static let shortPatienceMilliseconds = 12_000.0
-  private static let blindPatienceMilliseconds = 1_500.0
+  private static let blindPatienceMilliseconds = 500.0
   /// Longer than one wait, because the noise of a measurement can make a single step look futile.
   private static let stalledMilliseconds: Int64 = 20_000
   private static let hourMilliseconds: Int64 = 3_600_000

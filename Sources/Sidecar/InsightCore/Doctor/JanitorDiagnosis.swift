@@ -13,6 +13,11 @@ struct JanitorDiagnosis {
   /// A disk with less free space counts as full.
   private static let fullPercent: Int64 = 2
 
+  /// A busy cache stays near the hard mark of its disk, but not below this part of it.
+  private static let nearlyFullDivisor: Int64 = 4
+  /// No compression explains entries that are so many times what their disk holds.
+  private static let misplacedFactor: Int64 = 8
+
   /// An idle janitor reports three times as often.
   private static let stuckMilliseconds: Int64 = 60_000
   /// How long an eviction may wait while a server's disk is below its hard mark.
@@ -274,10 +279,16 @@ struct JanitorDiagnosis {
     return isJanitor || (cache.freeSpace != nil && !isMeasured)
   }
 
+  /// See `DiskLimit.Reading.hasCompany`.
+  private func isCompany(_ subscriber: Checkup.Subscriber) -> Bool {
+    guard subscriber.isConnected, subscriber.callback?.calls?.isAbsence != true else { return false }
+    guard let disk = subscriber.janitor?.disk, !subscriber.isElsewhere else { return true }
+    let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
+    return disk.freeBytes >= floor?.bytes(ofDisk: disk.totalBytes) ?? 0
+  }
+
   private func futileEvictions(_ disk: String, of server: Checkup.Subscriber) -> Finding {
-    let others = cache.subscribers.filter {
-      $0.isConnected && $0.name != server.name && $0.callback?.calls?.isAbsence != true
-    }
+    let others = cache.subscribers.filter { $0.name != server.name && isCompany($0) }
     let names = others.map(\.name).joined(separator: ", ")
     let company =
       others.isEmpty
@@ -288,7 +299,8 @@ struct JanitorDiagnosis {
       .fault(.fullCacheDisk), cache.name, .disk,
       "\(disk); the last evictions have freed next to nothing there",
       remedy:
-        "\(company)a database must count its free pages as free; remove snapshots or hard links that hold the blocks; "
+        "\(company)the measured disk must be the one with the blobs; a database must count its free pages as free; "
+        + "remove snapshots or hard links that hold the blocks; "
         + "`leasehold evict` removes entries whose blobs are lost; a server that does not report `deleted` should do so"
     )
   }
@@ -320,8 +332,16 @@ struct JanitorDiagnosis {
       let hasLateEvictions = cache.waitedMilliseconds(for: subscriber) > Self.urgentMilliseconds
       if janitor.isOfServer, isBelowHardMark, hasLateEvictions {
         return Finding(
-          .fault(.fullCacheDisk), cache.name, .disk, "\(text); the evictions that should free it are still waiting",
+          .fault(.fullCacheDisk), cache.name, .disk,
+          "\(text); the evictions that should free it are still waiting for \(subscriber.name)",
           remedy: "see the server's log. A database may need some free space even to delete")
+      }
+      if janitor.isOfServer, let floor, free < floor.hardMark(ofDisk: disk.totalBytes) / Self.nearlyFullDivisor {
+        return Finding(
+          .fault(.fullCacheDisk), cache.name, .disk, "\(text); the disk is nearly full, so uploads may fail",
+          remedy:
+            "evictions are under way; if this comes again, raise size=free=\(floor.shortText), or let uploads wait for room"
+        )
       }
       if let floor, free < floor.bytes(ofDisk: disk.totalBytes) {
         text += ", less than size=free=\(floor.shortText)"
@@ -329,6 +349,13 @@ struct JanitorDiagnosis {
           .note, cache.name, .disk, text,
           remedy: "the least recently used entries are evicted, but \(SpacePlan.ruleForRecentEntries); check whether "
             + "other files fill the disk")
+      }
+      if janitor.isOfServer, disk.totalBytes - disk.freeBytes < cache.liveBytes / Self.misplacedFactor {
+        return Finding(
+          .note, cache.name, .disk,
+          "\(text); the cache's entries have \(Figures.bytes(cache.liveBytes)), which are not there",
+          remedy:
+            "check that this is the disk with the blobs; after a loss of the blobs, their entries go when it is short")
       }
       guard percent < Self.fullPercent else { return Finding(.well, cache.name, .disk, text) }
       return Finding(

@@ -102,6 +102,8 @@ package struct EntryStory: Sendable {
       cancelledRequest = if case .caller? = end?.cause { end } else { nil }
       end = nil
       self.generation = generation
+      // A hit has its own record after this one. A veto has no reporter.
+      used?.by = nil
     case .acknowledged: break
     }
   }

@@ -45,6 +45,8 @@ package struct IdleOrder: Sendable {
 
   /// A walk chooses this part of the cache beyond what is needed. So a victim costs the same share of a walk at any size.
   private static let reserveDivisor: Int64 = 16
+  /// The next walk begins when this part of the reserve is left.
+  private static let lowDivisor: Int64 = 4
   private static let minReserveEntries: Int64 = 1_024
 
   /// The rules under which the walk began.
@@ -96,9 +98,19 @@ package struct IdleOrder: Sendable {
   /// Whether the next walk should begin, so that it ends before this order does.
   package func isLow(in totals: CacheTotals) -> Bool {
     let reserve = Self.reserve(of: totals)
-    let lacksEntries = amount.entries < reserve.entries / 2
-    let lacksBytes = amount.bytes < reserve.bytes / 2
+    let lacksEntries = amount.entries < reserve.entries / Self.lowDivisor
+    let lacksBytes = amount.bytes < reserve.bytes / Self.lowDivisor
     return !isWhole && (lacksEntries || lacksBytes)
+  }
+
+  /// Whether it has the right entries for this policy. Entries of another share, or oversized ones, would be missing.
+  package func serves(_ policy: CachePolicy) -> Bool {
+    policy.share == rules.policy.share && policy.ownSize?.highBytes ?? .max >= highBytes
+  }
+
+  /// Whether entries may be missing that have lost their pins.
+  package func isOlder(than present: CacheRules) -> Bool {
+    present.revision != rules.revision || present.policy != rules.policy
   }
 
   // MARK: Making it

@@ -17,6 +17,8 @@ package struct KeptBlobs: Sendable {
   private static let urgentPauseMilliseconds: Int64 = 20_000
   /// A blob that is asked for again counts as kept for this long, until the server has answered.
   private static let answerMilliseconds: Int64 = 10_000
+  /// A server that refuses a blob this often is taken to mean it. That takes about a minute.
+  private static let lastingCancelCount = 4
   private static let memoryMilliseconds: Int64 = 3_600_000
 
   /// A disk of the cache is below its hard mark.
@@ -48,6 +50,18 @@ package struct KeptBlobs: Sendable {
 
   package func isPaused(_ key: Bytes, at now: Int64) -> Bool {
     guard !blobs.isEmpty, let blob = blobs[key.hashValue] else { return false }
+    return isPaused(blob, at: now)
+  }
+
+  /// The paused blobs whose refusal may be a passing one.
+  package func doubtfulBytes(at now: Int64) -> Int64 {
+    let doubtful = blobs.values.lazy.filter {
+      $0.earlierCancelCount + 1 < Self.lastingCancelCount && isPaused($0, at: now)
+    }
+    return doubtful.reduce(0) { $0 &+ $1.sizeBytes }
+  }
+
+  private func isPaused(_ blob: Blob, at now: Int64) -> Bool {
     let pause = Self.pauses.milliseconds(after: blob.earlierCancelCount)
     return now - blob.keptAtMilliseconds < min(pause, isUrgent ? Self.urgentPauseMilliseconds : .max)
   }

@@ -8,6 +8,8 @@ extension SpaceGoal {
     var order: IdleOrder
     let rules: CacheRules
     let usage: DiskUsage
+    /// See `KeptBlobs.doubtfulBytes`. A size limit waits for these blobs before it takes recent entries in their place.
+    package var doubtfulBytes: Int64 = 0
 
     package init(_ order: IdleOrder, rules: CacheRules, usage: DiskUsage) {
       self.order = order
@@ -96,6 +98,10 @@ extension SpaceGoal {
     var isEnough: Bool { lacking <= 0 || unsizedCount >= shortage?.mostUnsized ?? .max }
     for entry in source.order.entries(at: now) {
       if isEnough { break }
+      if shortage == nil, entry.idleMilliseconds < FreeSpaceFloor.sparedMilliseconds, lacking <= source.doubtfulBytes {
+        front.hasRecentRest = true
+        return front
+      }
       // A folder's janitor reports whether the minimum is out of reach, which takes all entries to tell.
       if entry.idleMilliseconds < recent.idleMilliseconds, lacking <= recent.spared, !source.usage.isOfFolder {
         front.hasRecentRest = true
