@@ -9,6 +9,7 @@ Sections, in their order:
              --only names it
   engine     `leasehold watch --engine` beside `docker system df`, on a thousand images; only where --only names it
   handler    calls to the Go handler of the manual, beside a plain HTTP client; only where --only names it
+  full-cache a cache that its callback keeps full, beside Redis and the builds of --against; only where --only names it
   library    Examples/SwiftCache with and without the library LeaseholdClient; only where --only names it
   requests   put, txn, range, lease grant, keepalive
   callers    put by 100, 1,000 and 10,000 callers
@@ -50,6 +51,7 @@ import entries
 import fleet
 import folder as folder_job
 import footprint
+import full_cache
 import goals
 import handler
 import library
@@ -72,7 +74,7 @@ GOAL_COUNT = 10_000_000
 # Sections without etcd, which do not need the tools that take minutes to build.
 ALONE = {
     "clean", "decisions", "engine", "entries", "fleet", "folder", "handler", "library", "releases", "scale", "space", "hits",
-    "callbacks"}
+    "callbacks", "full-cache"}
 
 
 def options():
@@ -80,7 +82,7 @@ def options():
     parser.add_argument("--leasehold", required=True, help="the executable (Tests/Benchmarks/run builds it)")
     parser.add_argument("--etcd", help="another etcd, or a server with its flags; default: the newest packaged one")
     parser.add_argument("--against", action="append", default=[], metavar="PROGRAM",
-                        help="another build, for releases, requests and entries")
+                        help="another build, for releases, requests, entries and full-cache")
     parser.add_argument("--quick", action="store_true", help="one short round, a tenth of the leases")
     parser.add_argument("--rounds", type=int, help="default 3, with --quick 1")
     parser.add_argument("--seconds", type=float, help=f"of each measurement; default about {ROUND_SECONDS}")
@@ -91,7 +93,7 @@ def options():
     parser.add_argument("--leases", type=int, help="live leases of the footprint; default 1,000,000. With more, such as "
                         "10,000,000, both are measured. In goals: the leases of the restart; default 10,000,000")
     parser.add_argument("--entries", type=int, help="the files of folder; default 1,000,000. In goals and scale: the "
-                        "cache entries; default 10,000,000")
+                        "cache entries; default 10,000,000. In full-cache: the larger cache; default 1,000,000")
     parser.add_argument("--history", metavar="FOLDER", help="the git repository of decisions; default this one")
     parser.add_argument("--dir", help="where the data directories are made; default the temporary folder")
     return parser.parse_args()
@@ -278,6 +280,7 @@ SECTIONS = {
     "callbacks": whole("callbacks", callbacks), "cluster": when_named("cluster", cluster),
     "scale": when_named("scale", whole("scale", scale)), "fleet": when_named("fleet", whole("fleet", fleet)),
     "handler": when_named("handler", whole("handler", handler)),
+    "full-cache": when_named("full-cache", whole("full-cache", full_cache)),
     "library": when_named("library", whole("library", library)),
     "space": when_named("space", whole("space", space)), "goals": when_named("goals", whole("goals", goals))}
 

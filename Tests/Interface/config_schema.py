@@ -19,7 +19,7 @@ SIZE_PARTS = ["high", "low", "hard", "min-age", "free", "free-inodes"]
 RULE = mapping({"prefix": TEXT, "ttl": TEXT, "pin": BY_KIND["flag"]}) | {"required": ["prefix"]}
 OF_CACHES = BY_KIND | {
     "text": TEXT, "size": mapping(dict.fromkeys(SIZE_PARTS, TEXT), ["object", "string", "number"]),
-    "callback": mapping({"socket": TEXT, "kinds": LIST}, ["object", "string", "null"]),
+    "callback": mapping({"socket": TEXT, "kinds": LIST, "disk": TEXT}, ["object", "string", "null"]),
     "rules": {"type": ["array", "string"], "items": RULE}}
 
 

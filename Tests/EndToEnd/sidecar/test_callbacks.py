@@ -200,7 +200,7 @@ class Calls(Site, unittest.TestCase):
         def report(free):
             self.call("POST", "/v1/ack?name=callback-c", {"op": "stat", "disk": {"cache": "c", "free": free, "total": 1_000}})
 
-        self.expect_doctor(1, "must not keep every blob", before=lambda: report(0))
+        self.expect_doctor(1, "the server has kept .* by 409", before=lambda: report(0))
         self.expect_doctor(0, "900 B of", before=lambda: report(900))
 
     def test_doctor_names_a_cancel_that_fails(self):
