@@ -123,7 +123,7 @@ class FullRedis(Site):
 
 
 def measure(sites, limit, seconds):
-    """All sites take their load at the same time, so that a change in the machine's speed meets each of them."""
+    """These sites take their load at the same time, so that a change in the machine's speed meets each of them."""
     for site in sites:
         site.limit(limit)
     # A real cache has its limit before it is full. Then come the first evictions.
@@ -186,8 +186,11 @@ def run(context):
         print("| program | entries | limit | CPU for a stored upload and a read | failed uploads | above the limit "
               "| misses, over an exact LRU's | memory for an entry |\n|---|---|---|---|---|---|---|---|")
         found = {}
-        for limit in LIMITS:
-            for site, figures in zip(sites, measure(sites, limit, seconds)):
+        # Another build gets a turn of its own: on a busy machine its walks fall behind, and it does only a part of the work.
+        turns = [[site for site in sites if site.title not in context.other_builds]]
+        turns += [[site for site in sites if site.title == build] for build in context.other_builds]
+        for limit, turn in itertools.product(LIMITS, turns):
+            for site, figures in zip(turn, measure(turn, limit, seconds)):
                 found[site.title, site.count, limit] = figures
                 print_row(site, limit, figures)
         print_goals(found, context.other_builds, small, large)

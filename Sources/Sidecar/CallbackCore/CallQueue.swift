@@ -27,6 +27,8 @@ package struct CallQueue: Sendable {
   static let slowMilliseconds: Int64 = 10_000
   /// An event that has failed comes again within this time, unless it has ended elsewhere.
   private static let failureMemoryMilliseconds: Int64 = 1_000_000
+  /// A question costs more than a call. So the free places gather for as long as calls have run for less than this time.
+  private static let youngMilliseconds: Int64 = 10
   private static let filterBytes = 1 << 20
 
   var rules: CacheState
@@ -81,8 +83,12 @@ package struct CallQueue: Sendable {
   // MARK: Calls
 
   /// Claims as many calls as can begin at once. Returns the lines that ask whether they are due.
-  mutating func beginConfirmation() -> [String] {
+  mutating func beginConfirmation(atMilliseconds now: Int64) -> [String] {
     guard rules.isSubscribed, !isHeld, !waitsForSidecar, confirming.isEmpty else { return [] }
+    // If those calls hang, the end of the round brings the next turn.
+    if round != nil, running.values.contains(where: { now - $0.startMilliseconds < Self.youngMilliseconds }) {
+      return []
+    }
     while let call = rules.claimOrder() { confirming.append(call) }
     return confirming.map { EventAnswer.working($0.sequence).line }
   }

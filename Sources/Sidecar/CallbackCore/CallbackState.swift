@@ -90,7 +90,7 @@ package struct CallbackState: Sendable {
 
   private mutating func askServer(at now: Int64, into actions: inout [CallbackAction]) {
     for lane in CallbackLane.allCases {
-      let lines = queues[lane.rawValue].beginConfirmation()
+      let lines = queues[lane.rawValue].beginConfirmation(atMilliseconds: now)
       if !lines.isEmpty { actions.append(.confirm(lane, lines: lines)) }
       // A server may take only a few connections at a time, and the next one belongs to the notice.
       if queues[lane.rawValue].isConfirming { break }

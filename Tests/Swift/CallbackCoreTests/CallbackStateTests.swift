@@ -11,6 +11,9 @@ private struct Bench {
   var socket = SocketLook.listening(identity: "first")
   var staleLines: Set<String> = []
   var refusesAdoptions = false
+  /// The test ends the rounds itself.
+  var holdsRounds = false
+  var questions: [[String]] = []
   var open: [ServerCall] = []
   var lines: [String] = []
   var adopted: [Bytes] = []
@@ -52,11 +55,14 @@ private struct Bench {
     state.step(event, atMilliseconds: seconds * 1_000, into: &actions)
     for action in actions {
       switch action {
-      case .confirm(let lane, let asked): step(.confirmed(lane, areDue: asked.map { !staleLines.contains($0) }))
+      case .confirm(let lane, let asked):
+        questions.append(asked)
+        step(.confirmed(lane, areDue: asked.map { !staleLines.contains($0) }))
       case .call(_, let call): open.append(call)
       case .send(let lane, let sent, let adoptions):
         lines += sent
         adopted += adoptions.map(\.key)
+        if holdsRounds { continue }
         step(.sent(lane, refusesAdoptions && !adoptions.isEmpty ? .adoptionsFailed(reason: "quota") : .complete))
       default: others.append(action)
       }
@@ -92,6 +98,21 @@ struct CallbackStateTests {
     bench.endCalls(.unanswered)
     #expect(bench.open.map(\.sequence) == [17])
     #expect(bench.lines.count { $0.hasPrefix("nak") } == 16)
+  }
+
+  @Test("Quick calls share their confirmations, and one that hangs delays the others by a round at most")
+  func sharedConfirmations() throws {
+    var bench = try Bench()
+    try bench.evict(1...60)
+    bench.holdsRounds = true
+    bench.questions = []
+    for _ in 0..<2 { bench.endCalls(.answered(status: 200)) }
+    #expect(bench.questions.map(\.count) == [1, 16])
+    bench.open.removeFirst()
+    bench.endCalls(.answered(status: 200))
+    #expect(bench.open.isEmpty)
+    bench.step(.sent(.evictions, .complete))
+    #expect(bench.open.count == 15)
   }
 
   @Test("A call whose connection was refused is confirmed again, and uses up no try")

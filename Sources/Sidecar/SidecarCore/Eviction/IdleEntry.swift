@@ -38,6 +38,6 @@ struct IdleEntry: Sendable {
   }
 
   static func isBefore(_ one: IdleEntry, _ other: IdleEntry) -> Bool {
-    (other.idleMilliseconds, one.key) < (one.idleMilliseconds, other.key)
+    one.idleMilliseconds == other.idleMilliseconds ? one.key < other.key : one.idleMilliseconds > other.idleMilliseconds
   }
 }

@@ -47,6 +47,8 @@ package struct IdleOrder: Sendable {
   private static let reserveDivisor: Int64 = 16
   /// The next walk begins when this part of the reserve is left.
   private static let lowDivisor: Int64 = 4
+  /// During a walk, this part of the order may be entries that the next sort drops.
+  private static let unsortedDivisor = 6
   private static let minReserveEntries: Int64 = 1_024
 
   /// The rules under which the walk began.
@@ -71,7 +73,8 @@ package struct IdleOrder: Sendable {
   /// The idle times are those at `start`. The entries exceed the size limit by themselves, and are in `sorted` too.
   private var oversized: Deque<IdleEntry> = []
   private var sorted: Deque<IdleEntry> = []
-  private var unsorted: [IdleEntry] = []
+  /// So many at the end of `sorted` wait for `sort`.
+  private var unsortedCount = 0
   private var amount = EntryAmount()
   /// Entries with a shorter idle time are missing.
   private var leastIdleMilliseconds: Int64 = 0
@@ -145,30 +148,28 @@ package struct IdleOrder: Sendable {
   private mutating func add(_ entry: IdleEntry, countedBytes: Int64) {
     if countedBytes > highBytes { oversized.append(entry) }
     guard entry.idleMilliseconds >= leastIdleMilliseconds else { return }
-    unsorted.append(entry)
-    if unsorted.count > sorted.count / 2 + Int(Self.minReserveEntries) { sort() }
+    sorted.append(entry)
+    unsortedCount += 1
+    if unsortedCount > sorted.count / Self.unsortedDivisor + Int(Self.minReserveEntries) { sort() }
   }
 
   /// Also drops the entries beyond the wanted amount.
   private mutating func sort() {
-    guard !unsorted.isEmpty else { return }
+    guard exchange(&unsortedCount, with: 0) > 0 else { return }
     // The standard sort merges the runs that it finds, so the sorted part costs one pass.
-    var entries = Array(exchange(&sorted, with: []))
-    entries += exchange(&unsorted, with: [])
-    entries.sort(by: IdleEntry.isBefore)
+    sorted.sort(by: IdleEntry.isBefore)
     amount = EntryAmount()
     var unsizedCount: Int64 = 0
-    for entry in entries {
+    for entry in sorted {
       let wantsMore = amount.entries < wanted.entries || amount.bytes < wanted.bytes
-      guard wantsMore, unsizedCount < mostUnsized else {
-        isWhole = false
-        leastIdleMilliseconds = sorted.last?.idleMilliseconds ?? 0
-        return
-      }
-      sorted.append(entry)
+      guard wantsMore, unsizedCount < mostUnsized else { break }
       amount += entry.amount
       if entry.sizeBytes == 0 { unsizedCount += 1 }
     }
+    guard amount.entries < sorted.count else { return }
+    sorted.removeLast(sorted.count - Int(amount.entries))
+    isWhole = false
+    leastIdleMilliseconds = sorted.last?.idleMilliseconds ?? 0
   }
 
   // MARK: Using it
