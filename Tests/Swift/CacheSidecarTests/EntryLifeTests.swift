@@ -343,8 +343,8 @@ import Testing
     #expect(counted.totals == followed.totals && counted.isExact)
   }
 
-  /// Hits do not include sizes. An import of the files adds them, and changes nothing else.
-  @Test("An import adds the sizes of known entries")
+  /// Hits do not include sizes. An import of the files adds or corrects them, and changes nothing else.
+  @Test("An import gives known entries their sizes, unless a report is newer")
   func importedSizes() async throws {
     let fixture = try await EntryFixture()
     _ = await fixture.hit("k")
@@ -354,10 +354,13 @@ import Testing
     #expect(!fixture.sidecar.totals(of: fixture.cache).totals.hasSizes)
     fixture.node.advance(milliseconds: 6_000)
     let adopted = EntryRequest.register(EntryRegistration(sizeBytes: 5, idleMilliseconds: 1_000))
-    #expect(await fixture.perform([("k", adopted), ("sized", adopted)]) == [.known, .known])
+    _ = await fixture.register("newer", size: 7)
+    let answers = await fixture.perform([("k", adopted), ("sized", adopted), ("newer", adopted)])
+    #expect(answers == [.known, .known, .known])
     #expect(try await fixture.record("k")?.sizeBytes == 5)
-    #expect(try await fixture.record("sized")?.sizeBytes == 7)
-    #expect(fixture.sidecar.totals(of: fixture.cache).totals.liveBytes == 12)
+    #expect(try await fixture.record("sized")?.sizeBytes == 5)
+    #expect(try await fixture.record("newer")?.sizeBytes == 7)
+    #expect(fixture.sidecar.totals(of: fixture.cache).totals.liveBytes == 17)
     #expect(fixture.sidecar.totals(of: fixture.cache).totals.hasSizes)
     // The import was not a use. The entry's time goes on, and the next hit renews it.
     fixture.node.advance(milliseconds: 4_000)

@@ -29,7 +29,7 @@ package struct DiskEvictions: Sendable {
     while let first = rounds.first, now - first.atMilliseconds > Self.memoryMilliseconds { rounds.removeFirst() }
   }
 
-  /// Those for other disks that still wait for this server.
+  /// The evictions for other disks that still wait for this server.
   package func waiting(for server: String, at cursor: SubscriberCursor) -> SequenceSet {
     var waiting = SequenceSet()
     guard cursor.above.ranges.count < Self.maxCursorRanges else { return waiting }

@@ -95,6 +95,9 @@ extension SpaceGoal {
       offer(entry)
     }
     let recent = recentEntries(of: source.rules.policy.name)
+    let horizon = source.order.horizonMilliseconds(at: now)
+    // Only all entries together tell whether the minimum is out of reach. A folder's janitor reports that.
+    let countsRecent = horizon == nil || source.usage.isOfFolder
     var isEnough: Bool { lacking <= 0 || unsizedCount >= shortage?.mostUnsized ?? .max }
     for entry in source.order.entries(at: now) {
       if isEnough { break }
@@ -102,8 +105,7 @@ extension SpaceGoal {
         front.hasRecentRest = true
         return front
       }
-      // A folder's janitor reports whether the minimum is out of reach, which takes all entries to tell.
-      if entry.idleMilliseconds < recent.idleMilliseconds, lacking <= recent.spared, !source.usage.isOfFolder {
+      if entry.idleMilliseconds < recent.idleMilliseconds, lacking <= recent.spared, !countsRecent {
         front.hasRecentRest = true
         return front
       }
@@ -113,7 +115,7 @@ extension SpaceGoal {
       }
       offer(entry)
     }
-    if !isEnough, let horizon = source.order.horizonMilliseconds(at: now) {
+    if !isEnough, let horizon {
       front.end = (horizon, .order(of: source.rules.policy.name))
     }
     return front
