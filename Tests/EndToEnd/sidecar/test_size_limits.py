@@ -12,6 +12,8 @@ from harness import Etcd, Node, Sidecar, leasehold, run, total
 from subscriber_rows import names
 
 BLOB_BYTES = 10_000
+# Uses that are so far apart have a certain order.
+TICK_SECONDS = 0.3
 
 
 class Limited(Site):
@@ -40,6 +42,16 @@ class Limited(Site):
 
 
 class TheOrder(Limited):
+    def test_a_new_limit_knows_the_hits_within_the_window(self):
+        self.start("ttl=7d")
+        self.register(["read"])
+        time.sleep(TICK_SECONDS)
+        self.register(["unread"])
+        time.sleep(TICK_SECONDS)
+        self.hit("read")
+        self.assertEqual(200, self.node.call("PUT", "/v1/caches/blobs", {"size": "high=15000;low=15000"})[0])
+        self.expect_victims("unread")
+
     def test_it_follows_all_that_happens_after_the_walk(self):
         self.start("size=high=1000000;low=1000000,refs=keep")
         keys = names("k", 99)

@@ -135,18 +135,19 @@ package final class SidecarCache: Sendable {
   /// changed.
   @discardableResult
   package func take(_ rules: CacheRules) -> Bool {
-    let changesLeases = currentRules.withLock { current -> Bool in
-      guard rules.revision >= current.revision else { return false }
+    let former = currentRules.withLock { current -> CachePolicy? in
+      guard rules.revision >= current.revision else { return nil }
       defer { current = rules }
       packedShare.store(Self.packed(rules.policy.share), ordering: .relaxed)
       insight.update { $0.take(rules, at: $1) }
-      return rules.policy != current.policy
+      return current.policy
     }
-    guard changesLeases else { return false }
+    guard let former, former != rules.policy else { return false }
     clock.gate?.wake()
     janitor?.wakeup.signal()
-    // The next hit on each entry looks it up, and grants a new lease if the policy requires it.
-    forgetAll()
+    // The next hit on each entry looks it up, and grants a new lease if the policy requires it. A new limit on space needs the
+    // remembered hits for its order.
+    if !former.differsOnlyInSize(from: rules.policy) { forgetAll() }
     return true
   }
 

@@ -140,4 +140,8 @@ extension CachePolicy {
   package var leavesSpaceToRoots: Bool { share == nil }
 
   package var hasLimitOnSpace: Bool { size != nil || freeSpace != nil || freeInodes != nil }
+
+  package func differsOnlyInSize(from other: CachePolicy) -> Bool {
+    given.filter { $0.key != "size" } == other.given.filter { $0.key != "size" }
+  }
 }
