@@ -206,10 +206,21 @@ groups:
             Prometheus gets no metrics from {{ $labels.instance }} ({{ $labels.job }}). See whether the process runs and
             whether its port can be reached.
 
+      - alert: LeaseholdCallbackFails
+        expr: >-
+          max by (job, cache, machine) (leasehold_callback_failing) == 1
+          unless on (job) leasehold:repeated_job
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            The calls to {{ if $labels.cache }}the server of the cache {{ $labels.cache }}{{ else }}the CI engine{{ end }} on
+            {{ $labels.machine }} fail. Run leasehold doctor, which names the cause and the remedy.
+
       - alert: LeaseholdFault
         # A refused certificate, setting or write, a member's filling disk, or a name that two machines share.
         expr: >-
-          leasehold_faults > 0
+          leasehold_faults{kind!="failing-callback"} > 0
           unless on (job) leasehold:repeated_job
         for: 2m
         labels: {severity: critical}

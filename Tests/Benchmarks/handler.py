@@ -1,4 +1,4 @@
-"""The setting `callback`, with the Go handler of docs/cache-server.md: evictions beside a plain HTTP client, and long lists."""
+"""The setting `callback`, with a handler in Go: evictions beside a plain HTTP client, long lists, and many caches."""
 
 import contextlib
 import os
@@ -9,6 +9,7 @@ import time
 from pathlib import Path
 
 import goals
+import servers
 
 sys.path.append(str(Path(__file__).resolve().parents[1] / "Harness"))
 
@@ -22,6 +23,48 @@ LISTED_BLOBS = 1_000_000
 QUICK_DIVISOR = 10
 PATIENCE_SECONDS = 1_800
 POLL_SECONDS = 0.05
+FEW_CACHES = 10
+BLOBS_OF_A_CACHE = 300
+# Takes SOCKET and FOLDER. DELAY makes each deletion slower, and LISTED adds blobs that have no files.
+HANDLER = """package main
+import ("encoding/json"; "fmt"; "log"; "net"; "net/http"; "os"; "strconv"; "strings"; "time")
+
+type blob struct {
+    Key  string `json:"key"`
+    Size int64  `json:"size"`
+}
+
+func main() {
+    delay, _ := time.ParseDuration(os.Getenv("DELAY"))
+    listed, _ := strconv.Atoi(os.Getenv("LISTED"))
+    http.HandleFunc("/evict", func(answer http.ResponseWriter, request *http.Request) {
+        var event struct{ Key string }
+        json.NewDecoder(request.Body).Decode(&event)
+        time.Sleep(delay)
+        if err := os.Remove(os.Args[2] + "/" + event.Key + ".cached-blob"); err != nil && !os.IsNotExist(err) {
+            answer.WriteHeader(500)
+        }
+    })
+    http.HandleFunc("/blobs", func(answer http.ResponseWriter, _ *http.Request) {
+        var blobs []blob
+        files, _ := os.ReadDir(os.Args[2])
+        for _, file := range files {
+            if facts, err := file.Info(); err == nil {
+                blobs = append(blobs, blob{strings.TrimSuffix(file.Name(), ".cached-blob"), facts.Size()})
+            }
+        }
+        for number := 0; number < listed; number++ {
+            blobs = append(blobs, blob{fmt.Sprintf("%040x", number), 4096})
+        }
+        json.NewEncoder(answer).Encode(blobs)
+    })
+    socket, err := net.Listen("unix", os.Args[1])
+    if err != nil {
+        log.Fatal(err)
+    }
+    log.Fatal(http.Serve(socket, nil))
+}
+"""
 # Sends the evictions of keys 0 to COUNT - 1 to SOCKET, over as many connections as Leasehold has.
 PLAIN_CLIENT = """package main
 import ("fmt"; "log"; "net"; "net/http"; "os"; "strconv"; "strings"; "sync")
@@ -55,16 +98,16 @@ func main() {
 
 
 class Site:
-    def __init__(self, context):
+    def __init__(self, context, caches=("blobs",)):
         self.space = Workspace()
         self.root = self.space / "blobs"
         self.root.mkdir()
         self.socket = self.space / "server.sock"
-        self.node = Node(self.space, None, tls=False, caches=[f"blobs:ttl=7d,callback=unix:{self.socket}"])
+        self.node = Node(self.space, None, tls=False, caches=[f"{name}:ttl=7d,callback=unix:{self.socket}" for name in caches])
         flags = self.node.command()[1:]
         self.node.command = lambda: [context.leasehold, *flags]
         self.space.own(self.node)
-        self.handler = page_handlers.command("go", self.root, self.socket, self.node.api_path)
+        self.handler = [page_handlers.built_with_go(self.space / "handler", HANDLER), self.socket, self.root]
 
     def close(self):
         self.space.close()
@@ -143,6 +186,28 @@ def listing(context, count):
         return seconds, max(sample - min(samples[:place + 1]) for place, sample in enumerate(samples))
 
 
+def cpu_seconds_for(context, cache_count):
+    """The node's time from the first registration until each cache has lost its blobs."""
+    caches = [f"team{number}" for number in range(cache_count)]
+    with contextlib.closing(Site(context, caches)) as site:
+        site.serve()
+        node = site.node.start()
+        wait_until(lambda: sum(one["connected"] for one in node.call("GET", "/v1/subscribers")[1]["subscribers"]) == cache_count,
+                   "the subscriptions", log=node.log)
+        before = servers.Server.cpu_seconds(node)
+        entries = [{"key": f"{number:040x}", "size": BLOB_BYTES, "ttl": "2s"} for number in range(BLOBS_OF_A_CACHE)]
+        for cache in caches:
+            node.call("POST", f"/v1/caches/{cache}/entries", entries)
+        for cache in caches:
+            wait_until(lambda cache=cache: not any(node.totals(cache).values()), "the deletions", PATIENCE_SECONDS, 0.5)
+        return servers.Server.cpu_seconds(node) - before
+
+
+def many_caches(context):
+    few, many = (cpu_seconds_for(context, count) for count in (FEW_CACHES, 10 * FEW_CACHES))
+    return [goals.Found(many / few, note=f"{many:.2f} and {few:.2f} s")]
+
+
 def run(context):
     divisor = QUICK_DIVISOR if context.quick else 1
     listed = LISTED_BLOBS // divisor
@@ -154,7 +219,9 @@ def run(context):
         ("evictions a second, if each takes 60 ms", ("≥", 100, ""), slow_deletions(context)),
         (f"list of {listed:,} blobs, time over that of a tenth", ("≤", 12, " ×"),
          goals.Found(long / short, note=f"{long:.1f} and {short:.1f} s")),
-        ("rise of the node's memory while it reads that list again", ("≤", 30, " MiB"), goals.Found(mebibytes))]
+        ("rise of the node's memory while it reads that list again", ("≤", 30, " MiB"), goals.Found(mebibytes)),
+        (f"CPU for {10 * FEW_CACHES} caches, over that for {FEW_CACHES}", ("≤", 12, " ×"),
+         *goals.in_rounds(context, lambda: many_caches(context)))]
     print("| what | measured | goal | reached |\n|---|---|---|---|")
     for title, limit, found in rows:
         print(goals.Goal(title, goals.Limit(*limit)).row(found))

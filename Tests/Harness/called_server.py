@@ -12,7 +12,9 @@ class CalledServer(socketserver.ThreadingUnixStreamServer):
 
     daemon_threads = True
 
-    def __init__(self, space, path, on_event=lambda event: 204, on_list=lambda cache: listing([b"[]"])):
+    def __init__(self, space, path, on_event=lambda event: 204, on_list=lambda cache: listing([b"[]"]), has_one_worker=False):
+        if has_one_worker:
+            self.process_request = lambda *request: socketserver.BaseServer.process_request(self, *request)
         self.on_event = on_event
         self.on_list = on_list
         self.calls = []

@@ -262,7 +262,6 @@ class ExecJanitor(Files):
 class Handler(Files):
     """A handler of docs/cache-server.md, which only deletes. A second server gets an attached sidecar."""
 
-    language = "python"
     settings = ",callback=unix:{space}/mine.sock"
     compares_times = False
     keys_at_once = 16
@@ -275,7 +274,7 @@ class Handler(Files):
         if self.name != "mine":
             flag = f"{self.cache}:callback=unix:{self.socket}"
             self.caller = self.space.own(Sidecar(self.space, None, [self.node.endpoint], caches=[flag]).start())
-        self.executable = page_handlers.command(self.language, self.folder, self.socket, self.caller.api_path)
+        self.executable = page_handlers.command(self.folder, self.socket, self.caller.api_path)
 
     @property
     def subscriber(self):

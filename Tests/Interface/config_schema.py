@@ -50,6 +50,8 @@ def schema(said):
         flag = meaning[0].removeprefix("means --")
         if last == "caches":
             shape = {"type": "object", "additionalProperties": {"$ref": "#/$defs/cache"}}
+        elif flag == "sidecar-callback" and sections:
+            shape = mapping({"socket": TEXT, "kinds": LIST}, ["object", "string", "null"])
         else:
             # A refused setting has no kind. A key without a value counts as absent.
             shape = BY_KIND[flags.get(f"{owner} --{flag}", ["flag"])[0]]

@@ -61,7 +61,7 @@ class Containers(unittest.TestCase):
         self.assertEqual("0", self.docker("inspect", "--format", "{{.RestartCount}}", SIDECAR))
 
     def test_leasehold_calls_a_server_in_another_container_also_after_both_were_replaced(self):
-        (file,) = fenced("docs/cache-server.md", "Between two containers", "yaml")
+        (file,) = fenced("docs/reference/servers.md", "Between two containers", "yaml")
         self.docker.space.path.joinpath("called.yaml").write_text(file)
         compose = "docker compose --file called.yaml"
         ask = "docker exec called-cache-leasehold-1 leasehold"

@@ -17,6 +17,10 @@ package struct MetricsText: Sendable {
   /// Writes a sample of the last family.
   package mutating func sample(_ labels: Labels, _ value: Int64) { line(name, Self.list(labels), "\(value)") }
 
+  package mutating func sample(_ labels: Labels, secondsOfMilliseconds time: Int64) {
+    line(name, Self.list(labels), Self.number(Double(time) / 1_000))
+  }
+
   package mutating func histogram(_ name: String, _ labels: Labels, _ histogram: Histogram) {
     self.histogram(name, Self.list(labels), histogram)
   }

@@ -39,6 +39,8 @@ package struct NodeSettings: Sendable {
     package var contents: [String: ContentPlace]
     package var access: Access
     package var beatIntervalMilliseconds: Int64
+    /// The callback for a CI engine, in flag form.
+    package var callback: String?
   }
 
   /// `CACHE=PATH`, as given by flags.
@@ -171,12 +173,12 @@ package struct NodeSettings: Sendable {
     }
   }
 
-  /// Nil if neither a cache nor the API is configured. A CI engine needs only the API.
+  /// Nil without a cache, the API and a callback. A CI engine needs only the API.
   static func sidecar(_ values: SettingValues, dataDirectory: String) throws(SettingsError) -> Sidecar? {
     let caches = values.all("cache")
     let names = SettingDefinition.node.map(\.name).filter { $0.hasPrefix("sidecar-") && values.given($0) != nil }
     if caches.isEmpty {
-      let hasAPI = names.contains("sidecar-api")
+      let hasAPI = names.contains("sidecar-api") || names.contains("sidecar-callback")
       let onlyForCaches = ["syslog", "tail", "strip", "format", "content", "share"].map { "sidecar-\($0)" }
       if let useless = names.first(where: { !hasAPI || onlyForCaches.contains($0) }) {
         throw SettingsError("--\(useless) needs a cache to serve: give --cache NAME:ttl=7d")
@@ -215,7 +217,7 @@ extension NodeSettings.Sidecar {
       prefix: values.text("sidecar-prefix"), cancelPrefix: values.text("sidecar-cancel-prefix"),
       formats: try Sidecar.formats(values), contents: try Sidecar.contents(values),
       access: try Sidecar.Access(values, api: api),
-      beatIntervalMilliseconds: try Sidecar.beatInterval(values))
+      beatIntervalMilliseconds: try Sidecar.beatInterval(values), callback: values.given("sidecar-callback"))
   }
 
   static func beatInterval(_ values: SettingValues) throws(SettingsError) -> Int64 {

@@ -272,6 +272,12 @@ extension SettingDefinition {
       "When the caches' keys are divided into shares, the address of the sidecar that serves another share. "
         + "Write SHARE=ADDRESS, such as 2/8=https://host:port; the address may also be host:port or unix:/path "
         + "(repeatable)."),
+    .init(
+      "sidecar-callback", .text,
+      """
+      The Unix socket on which a CI engine takes POST /pipeline-cancel, /confirm-timeout and /confirm-resolved, as \
+      unix:PATH. With socket=unix:PATH;kinds=pipeline-cancel+confirm-timeout, it gets only these kinds.
+      """),
     .init("sidecar-prefix", .text, standard: "/leasehold/", "Prefix of the sidecar's keys in the store."),
     .init(
       "sidecar-beat", .duration, standard: "30s",

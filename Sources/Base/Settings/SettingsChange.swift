@@ -11,7 +11,7 @@ package struct SettingsChange: Sendable, Equatable {
   package static let changeable: Set<String> = [
     "log-level", "debug", "sidecar-share", "quota-backend-bytes", "quota-alarm-manual", "auto-compaction-mode",
     "auto-compaction-retention", "snapshot-count", "strict-reconfig-check", "promote-learners", "cache", "sidecar-tail",
-    "sidecar-strip", "sidecar-format", "sidecar-content",
+    "sidecar-strip", "sidecar-format", "sidecar-content", "sidecar-callback",
   ]
 
   package init(from current: [String: [String]], to next: [String: [String]], _ definitions: [SettingDefinition]) {
@@ -22,13 +22,17 @@ package struct SettingsChange: Sendable, Equatable {
     let mayBeAttached = definitions.contains { $0.name == "endpoints" }
     let hasCallback = (current["cache"] ?? next["cache"] ?? []).contains { Self.withoutCallback($0) != $0 }
     let keepsSidecar = hasCaches || (mayBeAttached && hasCallback)
+    let hasSidecars = [current, next].allSatisfy { values in
+      mayBeAttached || ["cache", "sidecar-api", "sidecar-callback"].contains { values[$0] != nil }
+    }
     for definition in definitions where definition.standing == .works {
       let name = definition.name
       if name == "cache", keepsSidecar {
         compareCaches(current["cache"] ?? [], next["cache"] ?? [])
       } else if Self.meaning(current[name], definition) != Self.meaning(next[name], definition) {
         let isSidecar = name == "cache" || name.hasPrefix("sidecar-")
-        if Self.changeable.contains(name), keepsSidecar || !isSidecar {
+        let hasItsPart = name == "sidecar-callback" ? hasSidecars : keepsSidecar || !isSidecar
+        if Self.changeable.contains(name), hasItsPart {
           taken.append(name)
           result[name] = next[name]
         } else {

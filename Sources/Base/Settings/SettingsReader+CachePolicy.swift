@@ -31,14 +31,17 @@ extension SettingsReader {
   }
 
   /// The long form has a list in its mapping: `{socket: unix:/a.sock, kinds: [a, b]}`.
-  private func callbackText(of node: YAMLNode, place: String) throws(SettingsError) -> String {
+  func callbackText(of node: YAMLNode, place: String) throws(SettingsError) -> String {
     guard let mapping = node.mapping else {
-      guard node.sequence == nil else { throw SettingsError("\(place): a cache has one callback, not a list") }
+      guard node.sequence == nil else { throw SettingsError("\(place): write one callback, not a list") }
       return node.isNull ? "none" : node.text ?? ""
     }
     var parts: [String] = []
     for (key, value) in mapping {
-      parts.append("\(key.text ?? "")=\(try texts(of: value, place: place).joined(separator: "+"))")
+      let name = key.text ?? ""
+      let text = try texts(of: value, place: place).joined(separator: "+")
+      // A subscriber writes its kinds with commas.
+      parts.append("\(name)=\(name == "kinds" ? text.replacing(",", with: "+") : text)")
     }
     return parts.joined(separator: ";")
   }

@@ -105,6 +105,8 @@ extension SettingsReader {
       do throws(SettingsError) {
         if name == "caches" {
           try readCaches(value, place: place, file: file, into: &settings)
+        } else if name == "callback" {
+          settings.values[flag] = [try callbackText(of: value, place: "\(place), key 'sidecar.callback'")]
         } else if let definition = byName[flag] {
           // For text settings a missing value means an empty text, which is a valid prefix.
           let standard = definition.kind == .text ? [""] : nil

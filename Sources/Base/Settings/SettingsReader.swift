@@ -141,9 +141,10 @@ package struct SettingsReader {
 
   func unknown(_ shown: String, _ name: String) -> SettingsError {
     if definitions.contains(where: { $0.name == "cache" }), Self.usualCacheSettings.contains(name) {
+      let forEngine = name == "callback" ? "; for a CI engine, write --sidecar-callback, or sidecar.callback" : ""
       return SettingsError(
         "unknown setting '\(shown)': it belongs to a cache, as in --cache NAME:\(name)=VALUE, or below sidecar.caches.NAME"
-      )
+          + forEngine)
     }
     if editDistance(shown, "sidecar.caches") <= 2 {
       return SettingsError("unknown setting '\(shown)': did you mean 'sidecar.caches'?")

@@ -46,6 +46,11 @@ extension ClusterCommand {
       guard name != ClusterFolder.memberName else {
         throw MemberPlace.usage("a certificate with the name '\(name)' could act as a member: choose another name")
       }
+      guard role != .engine || cache.isEmpty else {
+        throw MemberPlace.usage(
+          "a machine with the role engine has no cache: leave out --cache. For cancels and confirmations, write "
+            + "`callback: unix:PATH` directly below `sidecar` in its \(ClusterFolder.sidecarFile)")
+      }
       if let former = try retiredCertificate(in: cluster) {
         try readmit(after: former, in: cluster)
       } else {
@@ -111,7 +116,13 @@ extension ClusterCommand {
         "  api: unix:\(sockets)/api.sock", "  events: \(sockets)/events.sock",
       ]
       if let prefix = cluster.prefix { lines.append("  prefix: \(JSONValue.text(prefix).jsonText)") }
-      lines += ["  # For a cache server that sends its access log:", "  # syslog: \(sockets)/hits.sock"]
+      if role == .engine {
+        lines += [
+          "  # For an engine that takes cancels and confirmations:", "  # callback: unix:\(sockets)/engine.sock",
+        ]
+      } else {
+        lines += ["  # For a cache server that sends its access log:", "  # syslog: \(sockets)/hits.sock"]
+      }
       if !cache.isEmpty { lines.append("  caches:") }
       let known = cluster.members.flatMap { $0.values["cache"] ?? [] }.map { String($0.prefix { $0 != ":" }) }
       for flag in cache {

@@ -88,8 +88,8 @@ final class AttachedProgram: Sendable {
       isTemporary: settings.isTemporary, logger: logger)
   }
 
-  /// Waits for the cluster, and starts everything. Returns false if the sidecar has caches of its own, and the cluster has
-  /// no sidecar to attach to. `stop` must follow in every case.
+  /// Waits for the cluster, and starts everything. Returns false if the sidecar has caches or a callback of its own,
+  /// and the cluster has no sidecar to attach to. `stop` must follow in every case.
   func start() async throws -> Bool {
     let mustAttach = host.plan.policies.isEmpty
     await certificates.read()
@@ -106,7 +106,7 @@ final class AttachedProgram: Sendable {
     switch try await firstAnswer() {
     case .attached: break
     case .nothingToAttachTo(let reasons):
-      guard mustAttach else { return false }
+      guard mustAttach, host.plan.callbacks.engine == nil else { return false }
       throw SettingsError("no cache is given: --cache NAME:ttl=7d. The cluster has no cache to attach to (\(reasons))")
     case .refused(let reasons):
       let refusal = "the cluster does not let this sidecar attach (\(reasons))"
@@ -246,7 +246,8 @@ final class AttachedProgram: Sendable {
   private func lack(of cache: String, in plan: SidecarPlan) -> String {
     if plan.policies.isEmpty {
       let refusal = CertificateRole.engine.refusal(to: "report the use of the cache \(cache)")
-      return "the cluster offers this sidecar no cache: add \(cache) to the members. If they have it, \(refusal)"
+      return "the cluster offers this sidecar no cache: add \(cache) to the members. If they have it, \(refusal). "
+        + "A CI engine needs no cache: write its `callback` directly below `sidecar`"
     }
     return "the cluster has no cache \(cache), only \(plan.summary): correct the name, or add the cache to the members"
   }

@@ -18,6 +18,8 @@ struct CacheSetup {
   ]
   static let forms = "Write them as --cache NAME:ttl=7d,size=100GB, or below sidecar.caches.NAME in the config file."
 
+  private static let namesOfStores = [CallbackSettings.name] + FolderSettings.names + EngineSettings.names
+
   private(set) var policy: CachePolicy
   /// Nil if no janitor of this process keeps the cache.
   let store: HostedStore?
@@ -33,14 +35,14 @@ struct CacheSetup {
 
   /// Divides the settings between the policy and the folder. `base` has the values that the folder begins with.
   init(_ name: String, _ settings: [CachePolicy.Setting], base: FolderSettings? = nil) throws(SidecarPlan.Fault) {
+    try Self.checkNames(of: settings, in: name)
     let engine = try Self.engine(among: settings, of: name)
     var folder: FolderSettings?
     do { folder = engine == nil ? try Self.folder(among: settings, base) : nil } catch {
       throw SidecarPlan.Fault(cache: name, field: error.field, error.detail)
     }
     do {
-      let ofStore = FolderSettings.names + EngineSettings.names + [CallbackSettings.name]
-      policy = try CachePolicy(name: name, settings: settings.filter { !ofStore.contains($0.key) })
+      policy = try CachePolicy(name: name, settings: settings.filter { !Self.namesOfStores.contains($0.key) })
       // Otherwise another subscriber could end an eviction before the janitor has first connected.
       let janitor = JanitorProgram.subscriber(of: name)
       if (engine?.isDryRun ?? folder?.isDryRun) == false, !policy.subscribers.contains(janitor) {
@@ -62,20 +64,23 @@ struct CacheSetup {
     callback = try Self.callback(among: settings, of: name, isDryRun: store?.isDryRun == true)
   }
 
+  private static func checkNames(of settings: [CachePolicy.Setting], in cache: String) throws(SidecarPlan.Fault) {
+    var seen: Set<String> = []
+    let known = (CachePolicy.knownSettings + namesOfStores).filter { seen.insert($0).inserted }
+    guard let unknown = settings.first(where: { !seen.contains($0.key) }) else { return }
+    throw .init(cache: cache, field: unknown.key, "unknown setting; known are \(known.joined(separator: ", "))")
+  }
+
   private static func callback(
     among settings: [CachePolicy.Setting], of cache: String, isDryRun: Bool
   ) throws(SidecarPlan.Fault) -> CallbackSettings? {
     func fault(_ detail: String) -> SidecarPlan.Fault { .init(cache: cache, field: CallbackSettings.name, detail) }
     let given = settings.filter { $0.key == CallbackSettings.name }
     guard given.count <= 1 else { throw fault("given twice; keep only one") }
-    let parsed: CallbackSettings?
-    do { parsed = try CallbackSettings(given.first?.value ?? "none") } catch { throw fault(error.detail) }
-    guard var callback = parsed else { return nil }
-    guard !isDryRun else { throw fault("the server would delete in spite of dry-run: leave out one of the two") }
-    callback.socketPath = FileAccess.absolute(callback.socketPath)
-    callback.diskPath = callback.diskPath.map(FileAccess.absolute)
-    guard callback.socketPath.utf8.count <= UnixSocketFile.maxPathBytes else {
-      throw fault("\(callback.socketPath) has more than \(UnixSocketFile.maxPathBytes) bytes: choose a shorter path")
+    let callback: CallbackSettings?
+    do { callback = try CallbackSettings(given.first?.value ?? "none")?.located() } catch { throw fault(error.detail) }
+    if callback != nil, isDryRun {
+      throw fault("the server would delete in spite of dry-run: leave out one of the two")
     }
     return callback
   }
@@ -117,5 +122,19 @@ struct CacheSetup {
       throw .init("layout", "nginx keeps its files open, so uses must come from its log: set kernel=off")
     }
     return folder
+  }
+}
+
+extension CallbackSettings {
+  /// The same with absolute paths.
+  func located() throws(Problem) -> CallbackSettings {
+    var located = self
+    located.socketPath = FileAccess.absolute(socketPath)
+    located.diskPath = diskPath.map(FileAccess.absolute)
+    guard located.socketPath.utf8.count <= UnixSocketFile.maxPathBytes else {
+      throw Problem(
+        detail: "\(located.socketPath) has more than \(UnixSocketFile.maxPathBytes) bytes: choose a shorter path")
+    }
+    return located
   }
 }

@@ -11,6 +11,7 @@ import SidecarCore
 actor SidecarOnEtcd {
   private struct Run {
     let parts: SidecarHost.Running
+    let store: ClusterStore
     let restoreGuard: RestoreGuard
     let status: SidecarStatus
   }
@@ -52,13 +53,25 @@ actor SidecarOnEtcd {
     let store = ClusterStore(
       backend: restoreGuard, layout: host.layout,
       shortestWindowMilliseconds: host.plan.policies.map(\.shortestWindowMilliseconds).min() ?? 0, logger: logger)
+    try await refuseEntriesOfOthers(in: store)
     let status = SidecarStatus(store, host.layout, reporter)
     let parts = try await host.start(
       on: store, name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
       logger: logger, reporter: reporter)
-    run = Run(parts: parts, restoreGuard: restoreGuard, status: status)
+    run = Run(parts: parts, store: store, restoreGuard: restoreGuard, status: status)
     logger.info("ready", metadata: ["sidecar": "\(settings.name)"])
     status.report(host.plan)
+  }
+
+  /// A sidecar without caches may become the evictor, and would know neither the pins nor the limits of these entries.
+  private func refuseEntriesOfOthers(in store: ClusterStore) async throws(SettingsError) {
+    guard host.plan.policies.isEmpty else { return }
+    do { guard try await store.hasEntries() else { return } } catch {
+      return logger.debug("cannot check whether the store has entries", metadata: ["error": "\(error)"])
+    }
+    throw SettingsError(
+      "other sidecars keep caches under \(settings.sidecar.prefix), and this one has none: give it the same caches, "
+        + "or give all sidecars of the CI engine another --sidecar-prefix")
   }
 
   private static func restoredRevision(since former: RestoreGuard?, _ logger: Logger, _ reporter: ServiceReporter)
@@ -83,6 +96,7 @@ actor SidecarOnEtcd {
         await stop()
         try await start(after: present.restoreGuard)
       } else {
+        try await refuseEntriesOfOthers(in: present.store)
         file.store(present.restoreGuard.marks)
         await present.restoreGuard.endings.wait(atMostMilliseconds: Self.lookMilliseconds, on: .system)
       }

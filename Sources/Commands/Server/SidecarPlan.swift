@@ -16,8 +16,7 @@ struct SidecarPlan {
   private(set) var policies: [CachePolicy]
   /// The caches that have a root or an engine.
   private(set) var stores: [String: HostedStore]
-  /// The caches whose server is called.
-  let callbacks: [String: CallbackSettings]
+  let callbacks: CallbackPlan
   /// The access logs to follow.
   private(set) var tails: [NodeSettings.CachePath]
   /// Where the caches can be read if they have `refs=bazel` or `nix`, now or after `leasehold set`.
@@ -78,7 +77,7 @@ struct SidecarPlan {
       }
       shares.append(address)
     }
-    callbacks = Self.callbacks(of: caches)
+    callbacks = try Self.callbacks(of: caches, engine: settings.callback)
     self.shares = shares
     self.policies = policies
     self.stores = stores
@@ -87,12 +86,15 @@ struct SidecarPlan {
     stripped = settings.stripped
   }
 
-  private static func callbacks(of caches: [CacheSetup]) -> [String: CallbackSettings] {
-    var callbacks: [String: CallbackSettings] = [:]
+  private static func callbacks(of caches: [CacheSetup], engine: String?) throws(Fault) -> CallbackPlan {
+    var callbacks = CallbackPlan()
+    do { callbacks.engine = try CallbackSettings.forEngine(engine ?? "none")?.located() } catch {
+      throw Fault(description: "--sidecar-callback: \(error.detail)", places: ["sidecar-callback"])
+    }
     for cache in caches {
       guard var callback = cache.callback else { continue }
       callback.sharesSocket = caches.count { $0.callback?.socketPath == callback.socketPath } > 1
-      callbacks[cache.policy.name] = callback
+      callbacks.caches[cache.policy.name] = callback
     }
     return callbacks
   }

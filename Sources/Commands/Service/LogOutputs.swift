@@ -158,7 +158,9 @@ struct NodeLogHandler: LogHandler {
 
   /// Quotes a value whose end would be unclear, so that text from others cannot look like a further field.
   private static func oneWord(_ text: String) -> String {
-    let needsQuotes: Bool = text.unicodeScalars.contains { $0 == "\"" || $0.properties.isWhitespace || isControl($0) }
+    let needsQuotes: Bool = text.unicodeScalars.contains {
+      $0 == "\"" || $0 == "=" || $0.properties.isWhitespace || isControl($0)
+    }
     return needsQuotes || text.isEmpty ? quoted(text) : text
   }
 

@@ -3,7 +3,8 @@ import LeaseholdClientCore
 import Primitives
 import TextFormats
 
-/// Reads one answer to `GET /blobs` as it arrives. An element that cannot be used costs only its own blob.
+/// Reads one answer to `GET /blobs` as it arrives. An element without a usable key costs only its own blob, and an optional field
+/// that cannot be read costs only that field.
 package struct BlobListReader: Sendable {
   package struct Blob: Hashable, Sendable {
     package let key: Bytes
@@ -11,28 +12,55 @@ package struct BlobListReader: Sendable {
     package let writtenMilliseconds: Int64?
   }
 
+  /// What the sidecar knows just before it asks for the list.
+  package struct Start: Hashable, Sendable {
+    let wallMilliseconds: Int64
+    let hasEntries: Bool
+
+    package init(wallMilliseconds: Int64, hasEntries: Bool) {
+      self.wallMilliseconds = wallMilliseconds
+      self.hasEntries = hasEntries
+    }
+  }
+
   private struct Flaw: Error {
     let text: String
   }
 
+  /// Something that is passed over in the elements of a list.
+  private enum Omission: Hashable {
+    case null
+    case otherCase(field: String)
+    case size
+    case unreadableTime
+    case impossibleTime
+  }
+
   private static let maxElements = 20_000_000
   private static let maxFlawsInARow = 10_000
-  /// Later times count as this one, which is far in the future.
-  private static let maxWrittenSeconds = 1e12
+  /// A blob may be uploaded during the list, and the store may have a clock of its own.
+  private static let futureMilliseconds: Int64 = 3_600_000
+  private static let fields = ["key", "size", "written", "cache"]
   private static let form =
     #"answer with a JSON array of objects such as {"key":"ab/cd","size":4096}, or with one on each line"#
 
   private let cache: String
   private let needsCache: Bool
+  private let start: Start
   private var elements = JSONElements()
   private var count = 0
+  private var ownCount = 0
+  private var otherCache: String?
   private var flaws: (count: Int, first: String)?
   private var flawsInARow = 0
+  /// In the order of their first elements.
+  private var omissions: [(kind: Omission, count: Int, example: String)] = []
 
   /// With `needsCache`, each element has to name its cache.
-  package init(cache: String, needsCache: Bool) {
+  package init(cache: String, needsCache: Bool, _ start: Start) {
     self.cache = cache
     self.needsCache = needsCache
+    self.start = start
   }
 
   /// The blobs before an error are valid.
@@ -40,6 +68,96 @@ package struct BlobListReader: Sendable {
     var found: [[UInt8]] = []
     var failure: JSONElements.Failure?
     do { try elements.take(bytes, into: &found) } catch { failure = error }
+    take(elements: found, into: &blobs)
+    if let failure { throw problem(failure) }
+    if flawsInARow >= Self.maxFlawsInARow, let unusableElements { throw unusableElements }
+    guard count <= Self.maxElements else {
+      throw .init(
+        "GET /blobs has more than \(Figures.count(Self.maxElements, "element"))",
+        remedy: "end the list; the blobs beyond that number get leases only from their reports")
+    }
+  }
+
+  /// Throws if the list is cut off.
+  package mutating func finish() throws(CallbackReport.Problem) {
+    var found: [[UInt8]] = []
+    do { try elements.finish(into: &found) } catch { throw problem(error) }
+    // Only a number or a word ends with the list, and neither is a blob.
+    var blobs: [Blob] = []
+    take(elements: found, into: &blobs)
+  }
+
+  // MARK: What was passed over
+
+  package var unusableElements: CallbackReport.Problem? {
+    flaws.map { flaws in
+      .init(
+        "GET /blobs has \(Figures.count(flaws.count, "element")) that cannot be used: \(flaws.first)",
+        remedy: needsCache
+          ? #"several caches have this socket, so write {"cache":"\#(cache)","key":"ab/cd"}"# : Self.form)
+    }
+  }
+
+  /// For a whole list, apart from `unusableElements`.
+  package var remarks: [CallbackReport.Problem] {
+    // Go writes `null` for an empty list.
+    let named = omissions.filter { $0.kind != .null || count > 1 }.map(Self.remark)
+    guard ownCount == 0, flaws == nil else { return named }
+    if let otherCache, !needsCache || start.hasEntries {
+      let reason = "GET /blobs has no blob of \(cache), only of other caches such as \(otherCache.quotedStart)"
+      return named + [.init(reason, remedy: #"write "cache":"\#(cache)" for this cache's blobs"#)]
+    }
+    guard start.hasEntries else { return named }
+    let remedy = "check that the server has this route, and still has its blobs"
+    return named + [.init("GET /blobs is empty, although the cache had entries", remedy: remedy)]
+  }
+
+  private static func remark(_ omission: (kind: Omission, count: Int, example: String)) -> CallbackReport.Problem {
+    func problem(_ text: String, _ remedy: String) -> CallbackReport.Problem {
+      .init("GET /blobs has \(text) in \(Figures.count(omission.count, "element"))", remedy: remedy)
+    }
+    let times = "write seconds since 1970, or RFC 3339 with a zone; until then a limit takes these blobs for new ones"
+    let example = omission.example
+    switch omission.kind {
+    case .null: return problem("null", "leave these elements out")
+    case .otherCase(let field):
+      return problem("the unknown field \(example)", #"write "\#(field)"; until then it is passed over"#)
+    case .size:
+      return problem(
+        #"a "size" that is not a number of bytes, such as \#(example),"#,
+        "write a whole number; until then a size limit does not count these blobs")
+    case .unreadableTime: return problem(#"a "written" that cannot be read, such as \#(example),"#, times)
+    case .impossibleTime: return problem(#"a "written" in the future or before 1970, such as \#(example),"#, times)
+    }
+  }
+
+  private mutating func omit(_ kind: Omission, _ value: JSONValue) {
+    if let place = omissions.firstIndex(where: { $0.kind == kind }) {
+      omissions[place].count += 1
+    } else if case .text(let text) = value {
+      omissions.append((kind, 1, text.quotedStart))
+    } else {
+      omissions.append((kind, 1, value.jsonText.start))
+    }
+  }
+
+  private func problem(_ failure: JSONElements.Failure) -> CallbackReport.Problem {
+    let text: String
+    switch failure {
+    case .markup:
+      return .init(
+        "GET /blobs is answered with HTML",
+        remedy: "add the routes /blobs and /evict; if another route answers for them, no blob is deleted")
+    case .notAList: text = "is neither a JSON object nor a string"
+    case .tooLong: text = "has more than \(Figures.count(JSONElements.maxElementBytes, "byte"))"
+    case .cutOff: text = "is cut off"
+    }
+    return .init("GET /blobs cannot be read: element \(count + 1) \(text)", remedy: Self.form)
+  }
+
+  // MARK: Elements
+
+  private mutating func take(elements found: [[UInt8]], into blobs: inout [Blob]) {
     for element in found {
       count += 1
       do {
@@ -50,65 +168,66 @@ package struct BlobListReader: Sendable {
         flawsInARow += 1
       }
     }
-    if let failure { throw problem(failure) }
-    if flawsInARow >= Self.maxFlawsInARow { try checkFlaws() }
-    guard count <= Self.maxElements else {
-      throw .init(
-        "GET /blobs has more than \(Figures.count(Self.maxElements, "element"))",
-        remedy: "end the list; the blobs beyond that number get leases only from their reports")
-    }
   }
 
-  package func finish() throws(CallbackReport.Problem) {
-    do { try elements.finish() } catch { throw problem(error) }
-    try checkFlaws()
-  }
-
-  private func checkFlaws() throws(CallbackReport.Problem) {
-    guard let flaws else { return }
-    throw .init(
-      "GET /blobs has \(Figures.count(flaws.count, "element")) that cannot be used: \(flaws.first)",
-      remedy: needsCache ? #"several caches have this socket, so write {"cache":"\#(cache)","key":"ab/cd"}"# : Self.form
-    )
-  }
-
-  private func problem(_ failure: JSONElements.Failure) -> CallbackReport.Problem {
-    let text =
-      switch failure {
-      case .notAList: "is neither a JSON object nor a string"
-      case .tooLong: "has more than \(Figures.count(JSONElements.maxElementBytes, "byte"))"
-      case .cutOff: "is cut off"
-      }
-    return .init("GET /blobs cannot be read: element \(count + 1) \(text)", remedy: Self.form)
-  }
-
-  /// Nil for a blob of another cache.
-  private func blob(in element: [UInt8]) throws(Flaw) -> Blob? {
+  /// Nil for `null`, and for a blob of another cache.
+  private mutating func blob(in element: [UInt8]) throws(Flaw) -> Blob? {
     var fields: JSONValue
     do { fields = try JSONValue(parsing: element).withoutNulls } catch { throw Flaw(text: "is not valid: \(error)") }
-    if case .text = fields { fields = .object([JSONMember("key", fields)]) }
+    switch fields {
+    case .null:
+      omit(.null, fields)
+      return nil
+    case .text: fields = .object([JSONMember("key", fields)])
+    case .object(let members): noteOtherCases(among: members)
+    default: break
+    }
     guard let key = fields.text("key").map({ Bytes($0) }) else { throw Flaw(text: #"has no text "key""#) }
     guard CacheState.isValid(key) else {
       throw Flaw(text: "has a key that is empty or longer than \(Limits.maxCacheKeyBytes) bytes")
     }
-    guard let owner = fields.text("cache") ?? (needsCache ? nil : cache) else { throw Flaw(text: #"has no "cache""#) }
-    guard owner == cache else { return nil }
-    guard case .integer(let size) = fields["size"] ?? .integer(0), (0...Limits.maxEntrySizeBytes).contains(size) else {
-      throw Flaw(text: #"has a "size" that is not a number of bytes"#)
+    // Go writes an empty text for a field that is not set.
+    let named = fields.text("cache").flatMap { $0.isEmpty ? nil : $0 }
+    guard let owner = named ?? (needsCache ? nil : cache) else { throw Flaw(text: #"has no "cache""#) }
+    guard owner == cache else {
+      otherCache = otherCache ?? owner
+      return nil
     }
-    return Blob(key: key, sizeBytes: Int(size), writtenMilliseconds: try milliseconds(fields["written"]))
+    ownCount += 1
+    let size = fields["size"].flatMap { bytes($0) } ?? 0
+    return Blob(key: key, sizeBytes: size, writtenMilliseconds: fields["written"].flatMap { milliseconds($0) })
   }
 
-  private func milliseconds(_ written: JSONValue?) throws(Flaw) -> Int64? {
-    let seconds: Double?
-    switch written {
-    case nil: return nil
-    case .integer(let whole): seconds = Double(whole)
-    case .number(let number): seconds = number
-    case .text(let text): seconds = TimestampText.milliseconds(inAnyZone: text).map { Double($0) / 1_000 }
-    default: seconds = nil
+  private mutating func noteOtherCases(among members: [JSONMember]) {
+    for member in members where !Self.fields.contains(member.name) {
+      let field = member.name.lowercased()
+      if Self.fields.contains(field) { omit(.otherCase(field: field), .text(member.name)) }
     }
-    guard let seconds else { throw Flaw(text: #"has a "written" that is neither seconds since 1970 nor RFC 3339"#) }
-    return Int64(min(max(0, seconds), Self.maxWrittenSeconds) * 1_000)
+  }
+
+  private mutating func bytes(_ size: JSONValue) -> Int? {
+    let bytes: Int64? =
+      switch size {
+      case .integer(let whole): whole
+      case .number(let number): Int64(exactly: number)
+      case .text(let text): Int64(text)
+      default: nil
+      }
+    if let bytes, (0...Limits.maxEntrySizeBytes).contains(bytes) { return Int(bytes) }
+    omit(.size, size)
+    return nil
+  }
+
+  private mutating func milliseconds(_ written: JSONValue) -> Int64? {
+    let time: Double? =
+      switch written {
+      case .integer(let seconds): Double(seconds) * 1_000
+      case .number(let seconds): seconds * 1_000
+      case .text(let text): TimestampText.milliseconds(inAnyZone: text).map { Double($0) }
+      default: nil
+      }
+    if let time, time >= 0, time <= Double(start.wallMilliseconds + Self.futureMilliseconds) { return Int64(time) }
+    omit(time == nil ? .unreadableTime : .impossibleTime, written)
+    return nil
   }
 }

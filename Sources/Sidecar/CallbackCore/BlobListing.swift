@@ -9,11 +9,22 @@ package struct BlobListing: Sendable {
     /// The server or the sidecar could not be asked. Other findings cover that.
     case notBegun
     case broken(reason: String)
+    /// The status was not 2xx.
+    case refused(ServerAnswer)
+    case compressed(encoding: String)
+
+    var isAnswer: Bool {
+      switch self {
+      case .complete, .refused, .compressed: true
+      case .notBegun, .broken: false
+      }
+    }
   }
 
   private enum Phase {
     case idle
-    case reading(BlobListReader, startMilliseconds: Int64)
+    case asked
+    case reading(BlobListReader)
     /// The outcome is known, and the rest of the answer is not wanted.
     case givenUp
   }
@@ -27,7 +38,9 @@ package struct BlobListing: Sendable {
   private static let statusesWithoutRoute = [404, 405, 501]
   private static let retryRemedy = "see the server's log; the sidecar tries again by itself"
 
-  private let emptyReader: BlobListReader
+  private let cache: String
+  private let needsCache: Bool
+  private var startMilliseconds: Int64 = 0
   private var phase = Phase.idle
   private var unadopted: ArraySlice<BlobListReader.Blob> = []
   private var isReaderWaiting = false
@@ -37,8 +50,13 @@ package struct BlobListing: Sendable {
   private var heardMilliseconds: Int64 = 0
   private var lastProblem: CallbackReport.Problem?
   private var hasLastFailed = false
+  /// See `BlobListReader.remarks`.
+  private(set) var remarks: [CallbackReport.Problem] = []
 
-  init(_ reader: BlobListReader) { emptyReader = reader }
+  init(cache: String, needsCache: Bool) {
+    self.cache = cache
+    self.needsCache = needsCache
+  }
 
   func problem(atMilliseconds now: Int64) -> CallbackReport.Problem? {
     let silence = now - heardMilliseconds
@@ -54,7 +72,8 @@ package struct BlobListing: Sendable {
     guard rules.needsListing || now >= dueMilliseconds, unadopted.isEmpty, !rules.hasAdoptions else { return false }
     rules.forgetDeletions()
     rules.beginListing(atMilliseconds: now)
-    phase = .reading(emptyReader, startMilliseconds: now)
+    phase = .asked
+    startMilliseconds = now
     dueMilliseconds = now + Self.intervalMilliseconds
     heardMilliseconds = now
     if !hasLastFailed { pauses.reset() }
@@ -62,23 +81,20 @@ package struct BlobListing: Sendable {
     return true
   }
 
-  mutating func take(status: Int, _ bytes: [UInt8], atMilliseconds now: Int64) {
+  mutating func open(_ start: BlobListReader.Start) {
+    if case .asked = phase { phase = .reading(BlobListReader(cache: cache, needsCache: needsCache, start)) }
+  }
+
+  mutating func take(_ bytes: [UInt8], atMilliseconds now: Int64) {
     isReaderWaiting = true
-    guard case .reading(var reader, let start) = phase else { return }
-    if Self.statusesWithoutRoute.contains(status) {
-      let reason = "the server has no route GET /blobs (status \(status))"
-      return giveUp(.init(reason, remedy: "add it, or a blob whose upload was not reported never expires"))
-    }
-    guard (200..<300).contains(status) else {
-      return fail("the server has answered GET /blobs with the status \(status)", atMilliseconds: now)
-    }
-    guard now - start < Self.maxMinutes * 60_000 else {
+    guard case .reading(var reader) = phase else { return }
+    guard now - startMilliseconds < Self.maxMinutes * 60_000 else {
       return giveUp(.init("GET /blobs has not ended within \(Self.maxMinutes) minutes", remedy: Self.retryRemedy))
     }
     var blobs: [BlobListReader.Blob] = []
     do {
       try reader.take(bytes, into: &blobs)
-      phase = .reading(reader, startMilliseconds: start)
+      phase = .reading(reader)
     } catch {
       giveUp(error)
     }
@@ -103,19 +119,30 @@ package struct BlobListing: Sendable {
   mutating func end(_ ending: Ending, atMilliseconds now: Int64) {
     defer { phase = .idle }
     notBeforeMilliseconds = now + pauses.firstMilliseconds
-    guard case .reading(let reader, _) = phase else { return }
+    guard case .reading(var reader) = phase else { return }
     switch ending {
     case .notBegun: request()
-    case .broken(let reason): fail("GET /blobs has failed: \(reason)", atMilliseconds: now)
+    case .broken(let reason):
+      fail(.init("GET /blobs has failed: \(reason)", remedy: Self.retryRemedy), atMilliseconds: now)
+    case .refused(let answer) where Self.statusesWithoutRoute.contains(answer.status):
+      let reason = "the server has no route GET /blobs (status \(answer.status))"
+      giveUp(.init(reason, remedy: "add it, or a blob whose upload was not reported never expires"))
+    case .refused(let answer):
+      let reason = CallOutcome.answered(answer).sentence(about: "GET /blobs")
+      fail(.init(reason, remedy: Self.retryRemedy), atMilliseconds: now)
+    case .compressed(let encoding):
+      let reason = "the answer to GET /blobs is compressed with \(encoding.quotedStart)"
+      giveUp(.init(reason, remedy: "send it as it is, as the header Accept-Encoding asks"))
     case .complete:
-      lastProblem = nil
-      do { try reader.finish() } catch { giveUp(error) }
+      do { try reader.finish() } catch { return fail(error, atMilliseconds: now) }
+      lastProblem = reader.unusableElements
+      remarks = reader.remarks
     }
   }
 
   /// For trouble that may pass: the listing is repeated soon.
-  mutating func fail(_ reason: String, remedy: String = retryRemedy, atMilliseconds now: Int64) {
-    giveUp(.init(reason, remedy: remedy))
+  mutating func fail(_ problem: CallbackReport.Problem, atMilliseconds now: Int64) {
+    giveUp(problem)
     unadopted = []
     if !hasLastFailed { dueMilliseconds = min(dueMilliseconds, now + pauses.nextMilliseconds()) }
     hasLastFailed = true
@@ -123,6 +150,7 @@ package struct BlobListing: Sendable {
 
   private mutating func giveUp(_ problem: CallbackReport.Problem) {
     lastProblem = problem
+    remarks = []
     if case .reading = phase { phase = .givenUp }
   }
 }

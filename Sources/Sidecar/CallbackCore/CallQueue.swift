@@ -1,37 +1,29 @@
+import DeliveryCore
 import LeaseholdClientCore
 import Primitives
 
-package typealias ServerCall = DeletionOrder
+package typealias ServerCall = LeaseholdClientCore.DeletionOrder
 
-package enum CallOutcome: Hashable, Sendable {
-  case answered(status: Int)
-  /// The server has not taken the connection, so it knows nothing of the call.
-  case refused(reason: String)
-  case unanswered
-  case broken(reason: String)
-}
-
-/// The calls for the events of one subscription. `CacheState` decides their order, and the answers to the sidecar.
+/// The calls for the evictions of one cache. `CacheState` decides their order, and the answers to the sidecar.
 package struct CallQueue: Sendable {
-  private struct Failure {
-    let text: String
-    let atMilliseconds: Int64
+  private struct Running {
+    let order: ServerCall
+    let startMilliseconds: Int64
+    /// See `CallWindow.note`.
+    let place: Int
   }
 
-  package static let callsAtOnce = CacheState.Bounds().deletionsAtOnce
-  package static let callSeconds: Int64 = 60
-  /// Postponed events count too, so many blobs that cannot be deleted still leave room for the others.
+  package static let callsAtOnce = CallWindow.most
+  /// The sidecar parks failing events beyond half of this number, so they leave room for the others.
   package static let maxHeldEvents = 4_096
   package static let acknowledgeWaitMilliseconds: Int64 = 60_000
-  /// `doctor` reports a server that lets a call wait for longer.
-  static let slowMilliseconds: Int64 = 10_000
-  /// An event that has failed comes again within this time, unless it has ended elsewhere.
-  private static let failureMemoryMilliseconds: Int64 = 1_000_000
   /// A question costs more than a call. So the free places gather for as long as calls have run for less than this time.
   private static let youngMilliseconds: Int64 = 10
   private static let filterBytes = 1 << 20
 
   var rules: CacheState
+  var record = CallRecord()
+  var window = CallWindow()
   /// The server has refused a connection. The next call waits until another one ends, or for the next look at the socket.
   var isHeld = false
   /// The sidecar has failed. The next question waits for the next look at the socket.
@@ -40,8 +32,8 @@ package struct CallQueue: Sendable {
   private var epoch: String?
   private var confirming: [ServerCall] = []
   /// By sequence number.
-  private var running: [UInt64: (call: ServerCall, startMilliseconds: Int64)] = [:]
-  private var failures: [UInt64: Failure] = [:]
+  private var running: [UInt64: Running] = [:]
+  private var parked = ParkedCalls()
 
   init() {
     var bounds = CacheState.Bounds()
@@ -50,13 +42,14 @@ package struct CallQueue: Sendable {
     rules = CacheState(bounds)
   }
 
-  var hasFailures: Bool { !failures.isEmpty }
-  var isFull: Bool { running.count + confirming.count == Self.callsAtOnce }
-  var isConfirming: Bool { !confirming.isEmpty }
+  var isFull: Bool { running.count + confirming.count >= window.size }
   var isIdle: Bool {
     let hasOpenRequests = !running.isEmpty || round != nil
     let hasNewsToSend = rules.isSubscribed && rules.hasNews
     return !hasOpenRequests && !hasNewsToSend
+  }
+  var oldestCall: (call: String, startMilliseconds: Int64)? {
+    running.values.min { $0.startMilliseconds < $1.startMilliseconds }.map { ($0.order.text, $0.startMilliseconds) }
   }
 
   mutating func receive(_ messages: [StreamMessage]) {
@@ -65,19 +58,26 @@ package struct CallQueue: Sendable {
       switch message {
       case .hello(let present):
         // After a restore, the old numbers belong to other events.
-        if epoch != present { self = CallQueue() }
+        if epoch != present { restart() }
         epoch = present
       case .event(let event, let cancelled):
-        if let cancelled { failures[cancelled] = nil }
+        if let cancelled { record.forgetFailure(of: cancelled) }
         events.append(event)
       }
     }
     rules.receive(events)
   }
 
+  private mutating func restart() {
+    var fresh = CallQueue()
+    fresh.record = record
+    fresh.record.forgetFailures()
+    self = fresh
+  }
+
   mutating func loseSubscription() {
     rules.loseSubscription()
-    failures = [:]
+    record.forgetFailures()
   }
 
   // MARK: Calls
@@ -85,11 +85,10 @@ package struct CallQueue: Sendable {
   /// Claims as many calls as can begin at once. Returns the lines that ask whether they are due.
   mutating func beginConfirmation(atMilliseconds now: Int64) -> [String] {
     guard rules.isSubscribed, !isHeld, !waitsForSidecar, confirming.isEmpty else { return [] }
+    let hasYoungCalls = running.values.contains { now - $0.startMilliseconds < Self.youngMilliseconds }
     // If those calls hang, the end of the round brings the next turn.
-    if round != nil, running.values.contains(where: { now - $0.startMilliseconds < Self.youngMilliseconds }) {
-      return []
-    }
-    while let call = rules.claimOrder() { confirming.append(call) }
+    if hasYoungCalls, round != nil { return [] }
+    while !isFull, let order = rules.claimOrder() { confirming.append(order) }
     return confirming.map { EventAnswer.working($0.sequence).line }
   }
 
@@ -97,58 +96,50 @@ package struct CallQueue: Sendable {
   mutating func endConfirmation(areDue: [Bool]?, atMilliseconds now: Int64) -> [ServerCall] {
     let asked = exchange(&confirming, with: [])
     guard let areDue, areDue.count == asked.count else {
-      for call in asked.reversed() { rules.finish(call, .handedBack) }
+      for order in asked.reversed() { rules.finish(order, .handedBack) }
       waitsForSidecar = true
       return []
     }
     var calls: [ServerCall] = []
-    for (call, isDue) in zip(asked, areDue) {
+    for (order, isDue) in zip(asked, areDue) {
       if !isDue {
-        failures[call.sequence] = nil
-        rules.finish(call, .stale)
-      } else if rules.decide(call, writtenSeconds: .min) {
-        running[call.sequence] = (call, now)
-        calls.append(call)
+        record.forgetFailure(of: order.sequence)
+        rules.finish(order, .stale)
+      } else if rules.decide(order, writtenSeconds: .min) {
+        running[order.sequence] = Running(order: order, startMilliseconds: now, place: running.count + 1)
+        calls.append(order)
       }
     }
     return calls
   }
 
-  /// `lastAnswer` is when the server has last answered anything.
-  mutating func end(_ call: ServerCall, _ outcome: CallOutcome, lastAnswer: Int64, atMilliseconds now: Int64) {
-    guard let (known, start) = running[call.sequence], known.key == call.key else { return }
-    running[call.sequence] = nil
-    func fail(_ text: String, _ ending: CacheState.Ending = .failed) {
-      failures[call.sequence] = Failure(text: text, atMilliseconds: now)
-      rules.finish(call, ending)
-    }
+  mutating func end(_ order: ServerCall, _ outcome: CallOutcome, atMilliseconds now: Int64) {
+    guard let call = running[order.sequence], call.order.key == order.key else { return }
+    running[order.sequence] = nil
+    record.note(outcome, of: .evict, since: call.startMilliseconds, at: now)
+    window.note(outcome, place: call.place, tookMilliseconds: now - call.startMilliseconds)
     switch outcome {
-    case .answered(200..<300):
-      failures[call.sequence] = nil
-      rules.finish(call, .deleted(bytes: 0))
-    case .answered(409) where call.callPath == "/evict":
-      failures[call.sequence] = nil
-      rules.finish(call, .kept)
-    case .answered(let status): fail("the server has answered \(call.text) with the status \(status)")
-    case .broken(let reason): fail("\(call.text) has failed: \(reason)")
+    case .answered(let answer) where answer.isSuccess || answer.status == 409:
+      isHeld = false
+      if record.forgetFailure(of: order.sequence) { parked.noteRecovery() }
+      rules.finish(order, answer.isSuccess ? .deleted(bytes: 0) : .kept)
+    case .answered, .broken:
+      isHeld = false
+      fail(order, outcome, .failed, at: now)
     case .refused:
       isHeld = true
-      rules.finish(call, .handedBack)
+      rules.finish(order, .handedBack)
     case .unanswered:
       // A server that hangs as a whole may carry out all its calls when it wakes. So it gets the same keys again, and no more.
-      let isAlive = lastAnswer > start
-      fail("the server has not answered \(call.text) within \(Self.callSeconds) s", isAlive ? .failed : .handedBack)
+      let isAlive = record.lastAnswerMilliseconds > call.startMilliseconds
+      fail(order, outcome, isAlive ? .failed : .handedBack, at: now)
     }
   }
 
-  /// The last failure that has not been made good, or the call that waits longest.
-  mutating func problem(atMilliseconds now: Int64) -> String? {
-    failures = failures.filter { now - $0.value.atMilliseconds < Self.failureMemoryMilliseconds }
-    if let last = failures.values.max(by: { $0.atMilliseconds < $1.atMilliseconds }) { return last.text }
-    guard let oldest = running.values.min(by: { $0.startMilliseconds < $1.startMilliseconds }) else { return nil }
-    let waited = now - oldest.startMilliseconds
-    return waited > Self.slowMilliseconds
-      ? "the server has not answered \(oldest.call.text) for \(waited / 1_000) s" : nil
+  private mutating func fail(_ order: ServerCall, _ outcome: CallOutcome, _ ending: CacheState.Ending, at now: Int64) {
+    record.noteFailure(outcome, of: order.text, sequence: order.sequence, at: now)
+    parked.note(failureCount: record.failureCount)
+    rules.finish(order, ending)
   }
 
   // MARK: Answers to the sidecar
@@ -157,6 +148,7 @@ package struct CallQueue: Sendable {
   mutating func beginRound(isDue: Bool, atMilliseconds now: Int64) -> CacheState.Round? {
     guard round == nil, rules.isSubscribed, !waitsForSidecar, isDue || rules.hasNews else { return nil }
     round = rules.beginRound(atMilliseconds: now)
+    if parked.takeKick(at: now) { round?.answers.append(.kick) }
     // These blobs may have been deleted since they were listed. If not, the next listing has them.
     round?.reports.removeAll(where: \.needsLook)
     return round
@@ -175,10 +167,29 @@ package struct CallQueue: Sendable {
   }
 }
 
-extension ServerCall {
-  private static let maxShownCharacters = 100
+/// Asks for the events that the sidecar has parked because too many calls failed, once the server takes those again.
+struct ParkedCalls: Sendable {
+  private static let pauseMilliseconds: Int64 = 30_000
 
-  fileprivate var text: String {
-    "POST \(callPath) for \(String((key.text ?? "").prefix(Self.maxShownCharacters)).debugDescription)"
+  private var mayHaveSome = false
+  private var hasRecovered = false
+  private var pause = Interval()
+
+  mutating func note(failureCount: Int) {
+    if failureCount >= CallQueue.maxHeldEvents / 2 { mayHaveSome = true }
   }
+
+  /// A call that had failed has succeeded.
+  mutating func noteRecovery() { hasRecovered = mayHaveSome }
+
+  mutating func takeKick(at now: Int64) -> Bool {
+    guard hasRecovered, pause.restart(after: Self.pauseMilliseconds, at: now) else { return false }
+    mayHaveSome = false
+    hasRecovered = false
+    return true
+  }
+}
+
+extension ServerCall {
+  fileprivate var text: String { "POST /evict for \((key.text ?? "").quotedStart)" }
 }

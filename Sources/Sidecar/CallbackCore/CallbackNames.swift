@@ -4,6 +4,15 @@ import Primitives
 /// The subscribers' names that the callbacks of one data directory have. They are stored there, so that they outlive a
 /// container's host name, and can be forgotten after their settings have gone.
 package struct CallbackNames: Hashable, Sendable {
+  /// A socket that gets the events of a CI engine.
+  package struct Engine: Hashable, Sendable {
+    package let socketPath: String
+    package let name: String
+    package var kinds: Set<EventKind> = []
+    /// Events may still wait under these names.
+    package var formerNames: Set<String> = []
+  }
+
   /// With the longest name of a cache, a subscriber's name still fits its limit.
   private static let maxMachineCharacters = 40
   private static let checksumCharacters = 9
@@ -21,11 +30,30 @@ package struct CallbackNames: Hashable, Sendable {
 
   package var text: String { ([machine] + taken.sorted()).joined(separator: "\n") + "\n" }
 
-  /// The name under which a server reports its disk, on whichever machine it is.
-  package static func shortName(in cache: String) -> String { CallbackReport.prefixOfNames + cache }
+  package func name(ofEvictionsIn cache: String) -> String {
+    CallbackName(cache: cache, isForEngine: false, machine: machine).text
+  }
 
-  package func name(of lane: CallbackLane, in cache: String) -> String {
-    "\(Self.shortName(in: cache))\(lane == .notices ? ":pipelines" : "")@\(machine)"
+  /// One for each socket, which has the name of its first setting. The events under a name without a setting go to the first
+  /// socket, because that setting may have moved.
+  package func engines(of plan: CallbackPlan) -> [Engine] {
+    let ofCaches = plan.caches.sorted { $0.key < $1.key }.map { (cache: Optional($0.key), settings: $0.value) }
+    let all = (plan.engine.map { [(cache: nil, settings: $0)] } ?? []) + ofCaches
+    var unclaimed = taken.filter { CallbackName($0)?.isForEngine == true }
+    var engines: [Engine] = []
+    for (cache, settings) in all where !settings.kinds.isEmpty {
+      let name = CallbackName(cache: cache, isForEngine: true, machine: machine).text
+      let isTaken = unclaimed.remove(name) != nil
+      let place = engines.firstIndex { $0.socketPath == settings.socketPath } ?? engines.count
+      if place == engines.count {
+        engines.append(Engine(socketPath: settings.socketPath, name: name))
+      } else if isTaken {
+        engines[place].formerNames.insert(name)
+      }
+      engines[place].kinds.formUnion(settings.kinds)
+    }
+    if !engines.isEmpty { engines[0].formerNames.formUnion(unclaimed) }
+    return engines
   }
 
   private static func usable(_ name: String) -> String {

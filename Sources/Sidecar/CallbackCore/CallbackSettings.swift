@@ -1,10 +1,21 @@
 import DeliveryCore
 import Primitives
 
-/// The setting `callback` of a cache. It belongs to the process beside the server, so it is not part of the policy.
+/// All settings `callback` of one process.
+package struct CallbackPlan: Hashable, Sendable {
+  package var caches: [String: CallbackSettings] = [:]
+  /// The sidecar's own, for a CI engine.
+  package var engine: CallbackSettings?
+
+  package init() {}
+}
+
+/// The setting `callback` of a cache, or of the sidecar. It belongs to the process beside the server, so it is not part of a policy.
 package struct CallbackSettings: Hashable, Sendable {
   package struct Problem: Error, Hashable, Sendable {
     package let detail: String
+
+    package init(detail: String) { self.detail = detail }
   }
 
   package static let name = "callback"
@@ -26,8 +37,6 @@ package struct CallbackSettings: Hashable, Sendable {
   package var diskPath: String?
   /// Another cache has the same socket, so each listed blob has to name its cache.
   package var sharesSocket = false
-
-  package var lanes: [CallbackLane] { kinds.isEmpty ? [.evictions] : CallbackLane.allCases }
 
   /// Nil for `none`.
   package init?(_ text: String) throws(Problem) {
@@ -51,15 +60,34 @@ package struct CallbackSettings: Hashable, Sendable {
     if socketPath.isEmpty { throw Problem(detail: "name the server's socket, as in unix:/run/my-cache/callback.sock") }
   }
 
+  /// The sidecar's own setting has all kinds unless it names some.
+  package static func forEngine(_ text: String) throws(Problem) -> CallbackSettings? {
+    guard var settings = try CallbackSettings(text) else { return nil }
+    let namesEvictions = text.split(separator: ";").contains { $0.after("kinds=")?.contains("evict") == true }
+    guard settings.diskPath == nil, !namesEvictions else {
+      throw Problem(detail: "evictions and `disk` belong to a cache: give that cache a `callback` of its own")
+    }
+    if settings.kinds.isEmpty { settings.kinds = noticeKinds }
+    return settings
+  }
+
   private static func path(of address: Substring) throws(Problem) -> String {
     guard let path = address.after("unix://") ?? address.after("unix:"), !path.contains("\0") else {
       throw Problem(detail: "\"\(address)\" is not valid; a callback takes only a Unix socket, written as unix:PATH")
+    }
+    guard !path.hasPrefix("@") else {
+      throw Problem(detail: "\"\(address)\" is an abstract socket, which has no permissions: use a file")
+    }
+    guard !path.contains(":/"), !path.hasSuffix(":") else {
+      throw Problem(
+        detail: "\"\(address)\" has a prefix after the socket: name only the socket, because the calls have fixed paths"
+      )
     }
     return String(path)
   }
 
   private static func kinds(_ text: Substring) throws(Problem) -> [EventKind] {
-    let words = text.split(separator: "+").map(String.init)
+    let words = text.split(whereSeparator: { "+, ".contains($0) }).map(String.init)
     let known = ([.evict] + noticeKinds).map(\.rawValue)
     if let unknown = words.first(where: { !known.contains($0) }) {
       throw Problem(detail: "kinds: \"\(unknown)\" is none of \(known.joined(separator: ", "))")

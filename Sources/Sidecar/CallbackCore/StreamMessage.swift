@@ -2,7 +2,7 @@ import LeaseholdClientCore
 import Primitives
 import TextFormats
 
-/// A line of the event stream, as far as it matters to a callback.
+/// A line of the event stream, as far as it matters to a cache's callback.
 package enum StreamMessage: Hashable, Sendable {
   case hello(epoch: String)
   /// `cancelled` is the number of the eviction that this event takes back.
@@ -17,20 +17,9 @@ package enum StreamMessage: Hashable, Sendable {
       return
     }
     guard var event = CacheEvent(message) else { return nil }
-    switch event {
-    case .delete(var order):
-      order.callPath = "/evict"
+    if case .delete(var order) = event {
       order.callBody = kind == "evict" ? line : Self.asEviction(message)
       event = .delete(order)
-    case .notice(let sequence, _) where CallbackSettings.noticeKinds.contains { $0.rawValue == kind }:
-      // It takes the way of an order, so the calls about one ID follow each other.
-      let id = Bytes(message.text("id") ?? "")
-      var order = DeletionOrder(sequence: sequence, eviction: sequence, key: id, isExplicit: true, usedSeconds: .max)
-      order.refs = []
-      order.callPath = "/\(kind)"
-      order.callBody = line
-      event = .delete(order)
-    case .notice, .gap: break
     }
     self = .event(event, cancelled: message.integer("of").flatMap(UInt64.init(exactly:)))
   }

@@ -1,3 +1,4 @@
+import DeliveryCore
 import HostSupport
 import LeaseholdCallbackCore
 import Logging
@@ -10,6 +11,11 @@ package final class HostedCallbacks: Sendable {
   private struct State {
     /// By cache.
     var running: [String: RunningCallback] = [:]
+    var engines: [RunningEngineCalls] = []
+    /// The names that have to stay.
+    var wanted: Set<String> = []
+    /// The former names of `engines` that have no events left.
+    var retired: Set<String> = []
     /// Nil until the file has been read.
     var names: CallbackNames?
     var storedNames: Set<String> = []
@@ -20,20 +26,19 @@ package final class HostedCallbacks: Sendable {
 
   private static let retryPauses = Backoff(firstMilliseconds: 100, longestMilliseconds: 5_000)
 
-  private let api: LocalAPI
+  private let site: CallbackSite
   private let machine: String
   /// A temporary sidecar has none: its folder may be a copy of another's, and its names end by themselves.
   private let file: String?
-  private let isTemporary: Bool
   private let logger: Logger
   private let failures: FailureLog
   private let state = Mutex(State())
+  private let retirements = Bell()
 
   /// `machine` tells this process from the others on the store.
   package init(_ api: LocalAPI, machine: String, dataDirectory: String, isTemporary: Bool = false, logger: Logger) {
-    self.api = api
+    site = CallbackSite(api: api, dataDirectory: dataDirectory, isTemporary: isTemporary)
     self.machine = machine
-    self.isTemporary = isTemporary
     self.logger = logger
     file = isTemporary ? nil : "\(dataDirectory)/callbacks"
     failures = FailureLog(logger)
@@ -51,40 +56,67 @@ package final class HostedCallbacks: Sendable {
     }
   }
 
-  /// `callbacks` has the settings by cache. Do not call it concurrently.
-  package func take(_ callbacks: [String: CallbackSettings]) async {
-    await stop { cache, settings in callbacks[cache] != settings }
+  /// Do not call it concurrently.
+  package func take(_ plan: CallbackPlan) async {
+    await endUpkeep()
     var names = await knownNames()
-    let wanted = Set(callbacks.flatMap { cache, settings in settings.lanes.map { names.name(of: $0, in: cache) } })
+    let engines = names.engines(of: plan)
+    await stop(except: plan.caches, engines)
+    let ofEvictions = plan.caches.keys.map { (CallbackName.short(in: $0), names.name(ofEvictionsIn: $0)) }
+    let wanted = Set(ofEvictions.map(\.1) + engines.flatMap { $0.formerNames.union([$0.name]) })
     names.taken.formUnion(wanted)
-    let fullNames = callbacks.keys.map { (CallbackNames.shortName(in: $0), names.name(of: .evictions, in: $0)) }
     state.withLock { state in
       state.names = names
-      state.fullNames = Dictionary(uniqueKeysWithValues: fullNames)
+      state.wanted = wanted
+      state.fullNames = Dictionary(uniqueKeysWithValues: ofEvictions)
     }
     // A full disk needs its evictions most, so the callbacks start even if this fails.
     await storeNames()
-    for (cache, settings) in callbacks where state.withLock({ $0.running[cache] == nil }) {
+    for (cache, settings) in plan.caches where state.withLock({ $0.running[cache] == nil }) {
       let one = RunningCallback(
-        cache: cache, settings, names: names, api: api, isTemporary: isTemporary, logger: logger)
+        cache: cache, settings, name: names.name(ofEvictionsIn: cache), site: site, logger: logger)
       state.withLock { $0.running[cache] = one }
       await one.start()
     }
-    let upkeep = Task { await keepOnly(wanted) }
+    for engine in engines where !state.withLock({ $0.engines.contains { $0.engine == engine } }) { await start(engine) }
+    let upkeep = Task { await forgetOtherNames() }
     state.withLock { $0.upkeep = upkeep }
   }
 
-  package func stop() async { await stop { _, _ in true } }
+  private func start(_ engine: CallbackNames.Engine) async {
+    let one = RunningEngineCalls(engine, site: site, logger: logger) { [self] name in
+      state.withLock { _ = $0.retired.insert(name) }
+      retirements.ring()
+    }
+    state.withLock { state in
+      state.engines.append(one)
+      state.retired.subtract(engine.formerNames.union([engine.name]))
+    }
+    await one.start()
+  }
 
-  private func stop(where isEnded: (String, CallbackSettings) -> Bool) async {
+  package func stop() async {
+    await endUpkeep()
+    await stop(except: [:], [])
+  }
+
+  private func endUpkeep() async {
     let upkeep = state.withLock { $0.upkeep.take() }
     upkeep?.cancel()
     await upkeep?.value
-    let ended = state.withLock { $0.running }.filter { isEnded($0.key, $0.value.settings) }
+  }
+
+  private func stop(except caches: [String: CallbackSettings], _ engines: [CallbackNames.Engine]) async {
+    let ended = state.withLock { $0.running }.filter { caches[$0.key] != $0.value.settings }
+    let endedEngines = state.withLock { $0.engines }.filter { !engines.contains($0.engine) }
     // These tasks do not inherit a cancellation, which would cut their wait short.
-    let stops = ended.values.map { one in Task { await one.stop() } }
+    let stops =
+      ended.values.map { one in Task { await one.stop() } } + endedEngines.map { one in Task { await one.stop() } }
     for task in stops { await task.value }
-    for cache in ended.keys { state.withLock { $0.running[cache] = nil } }
+    state.withLock { state in
+      for cache in ended.keys { state.running[cache] = nil }
+      state.engines.removeAll { !engines.contains($0.engine) }
+    }
   }
 
   // MARK: Names
@@ -114,11 +146,17 @@ package final class HostedCallbacks: Sendable {
     failures.note("the names of the callbacks cannot be stored; trying again", metadata: ["reason": "\(failure)"])
   }
 
-  /// Goes on until the store and the file have no other names.
-  private func keepOnly(_ wanted: Set<String>) async {
+  /// Runs until cancelled, and sees to it that the store and the file have only the names that are needed.
+  private func forgetOtherNames() async {
     var pauses = Self.retryPauses
-    while state.withLock({ $0.names?.taken != wanted || $0.storedNames != wanted }) {
-      do { try await SidecarClock.system.pause(pauses.nextMilliseconds()) } catch { return }
+    while !Task.isCancelled {
+      let wanted = state.withLock { $0.wanted.subtracting($0.retired) }
+      guard state.withLock({ $0.names?.taken != wanted || $0.storedNames != wanted }) else {
+        await retirements.wait()
+        pauses.reset()
+        continue
+      }
+      guard await site.pause(pauses.nextMilliseconds()) else { return }
       for name in await knownNames().taken.subtracting(wanted) where !Task.isCancelled { await forget(name) }
       await storeNames()
     }
@@ -127,9 +165,9 @@ package final class HostedCallbacks: Sendable {
   private func forget(_ name: String) async {
     let request = HTTPRequest(method: "DELETE", path: "/v1/subscribers/\(name)")
     let patience = Duration.milliseconds(Self.retryPauses.longestMilliseconds)
-    guard let response = await within(patience, { [api] in await api.answer(to: request) }) else { return }
+    guard let response = await within(patience, { [api = site.api] in await api.answer(to: request) }) else { return }
     do {
-      if response.status != 404 { _ = try SubscriberCalls.body(of: response) }
+      if response.status != 404 { _ = try response.successfulBody() }
       state.withLock { _ = $0.names?.taken.remove(name) }
       logger.info("a callback has been removed, so no event waits for it", metadata: ["subscriber": "\(name)"])
     } catch {

@@ -3,188 +3,160 @@ import HostSupport
 import LeaseholdCallbackCore
 import LeaseholdClientCore
 import Logging
-import NIOCore
 import Primitives
+import Synchronization
 import Wire
 
 /// Carries out the actions of one `CallbackState`.
 actor RunningCallback {
-  private static let lookMilliseconds: Int64 = 1_000
-  /// After a round, answers gather for this time, because each round is a write to the store.
-  private static let gatherMilliseconds: Int64 = 20
-  private static let stopMilliseconds: Int64 = 2_000
-  private static let retryPauses = Backoff(firstMilliseconds: 50, longestMilliseconds: 1_000)
-
   let settings: CallbackSettings
   private let cache: String
-  private let api: LocalAPI
-  /// By the lane's raw value.
-  private let subscribers: [SubscriberCalls]
-  private let isTemporary: Bool
+  private let site: CallbackSite
+  private let subscriber: SubscriberCalls
+  private let entries: EntryCalls
   private let logger: Logger
   private let failures: FailureLog
-  private let clock = SidecarClock.system
 
   private var state: CallbackState
   private var server: ServerCalls
   private let disk: ServerFolder?
-  private var streams: [CallbackLane: AsyncStream<HTTPResponse>.Continuation] = [:]
+  private var stream: AsyncStream<HTTPResponse>.Continuation?
   private var loops: [Task<Void, Never>] = []
   private var listing: Task<Void, Never>?
   private var waitingReader: CheckedContinuation<Bool, Never>?
+  private var isFollowing = false
   private var isStopped = false
 
-  init(
-    cache: String, _ settings: CallbackSettings, names: CallbackNames, api: LocalAPI, isTemporary: Bool, logger: Logger
-  ) {
+  init(cache: String, _ settings: CallbackSettings, name: String, site: CallbackSite, logger: Logger) {
     var logger = logger
     logger[metadataKey: "cache"] = "\(cache)"
     logger[metadataKey: "callback"] = "\(settings.socketPath)"
     self.cache = cache
     self.settings = settings
-    self.api = api
-    self.isTemporary = isTemporary
+    self.site = site
     self.logger = logger
     failures = FailureLog(logger)
-    subscribers = CallbackLane.allCases.map {
-      SubscriberCalls(api: api, name: names.name(of: $0, in: cache), cache: cache)
-    }
+    subscriber = SubscriberCalls(site: site, name: name)
+    entries = EntryCalls(api: site.api, cache: cache)
     state = CallbackState(cache: cache, settings)
-    server = ServerCalls(socketPath: settings.socketPath, cache: cache)
+    server = ServerCalls(socketPath: settings.socketPath)
     disk = settings.diskPath.map { ServerFolder(path: $0, cache: cache) }
   }
 
   func start() {
-    loops = [spawn { await $0.watchSocket() }]
-    if settings.lanes.contains(.notices) { loops.append(spawn { await $0.follow(.notices) }) }
+    loops = [spawn { own in await own.site.watchSocket(own.settings.socketPath) { await own.take($0) } }]
   }
 
-  /// Gives the calls that are under way a moment, so that their deletions are acknowledged.
   func stop() async {
     step(.stopping)
-    let end = clock.monotonicMilliseconds() + Self.stopMilliseconds
-    while !state.isIdle, clock.monotonicMilliseconds() < end, await pause(Self.gatherMilliseconds) {}
+    await site.waitForStop { await self.state.isIdle }
     isStopped = true
     for task in loops { task.cancel() }
     listing?.cancel()
-    for stream in streams.values { stream.finish() }
+    stream?.finish()
     waitingReader.take()?.resume(returning: false)
   }
 
-  /// Returns false if the task is cancelled.
-  @discardableResult
-  private func pause(_ milliseconds: Int64) async -> Bool { (try? await clock.pause(milliseconds)) != nil }
-
   @discardableResult
   private func spawn(_ body: @escaping @Sendable (RunningCallback) async -> Void) -> Task<Void, Never> {
-    Task.detached(executorPreference: api) { await body(self) }
+    Task.detached(executorPreference: site.api) { await body(self) }
   }
 
   private func step(_ event: CallbackEvent) {
     guard !isStopped else { return }
     var actions: [CallbackAction] = []
-    state.step(event, atMilliseconds: clock.monotonicMilliseconds(), into: &actions)
+    state.step(event, atMilliseconds: site.clock.monotonicMilliseconds(), into: &actions)
     for action in actions { carryOut(action) }
   }
 
   private func carryOut(_ action: CallbackAction) {
     switch action {
-    case .confirm(let lane, let lines): spawn { await $0.confirm(lines, in: lane) }
-    case .call(let lane, let call): spawn { [server] in await $0.step(.called(lane, call, await server.make(call))) }
-    case .send(let lane, let lines, let adoptions): spawn { await $0.sendRound(lines, adoptions, in: lane) }
+    case .confirm(let lines): spawn { await $0.confirm(lines) }
+    case .call(let order):
+      spawn { [server] in await $0.step(.called(order, await server.post(order.callBody, to: "/evict"))) }
+    case .send(let lines, let adoptions): spawn { await $0.sendRound(lines, adoptions) }
     case .list: listing = spawn { await $0.list() }
     case .readOn(let goesOn): waitingReader.take()?.resume(returning: goesOn)
-    case .resubscribe(let lane): streams[lane]?.finish()
-    case .dropConnections: server = ServerCalls(socketPath: settings.socketPath, cache: cache)
-    case .warn(let problem): logger.warning("the sidecar calls the server, but \(problem.reason): \(problem.remedy)")
-    case .warnOfDisk(let problem): logger.warning("the sidecar \(problem.reason): \(problem.remedy)")
-    case .tellRecovery: logger.info("the calls to the server work now")
+    case .resubscribe: stream?.finish()
+    case .dropConnections: server = ServerCalls(socketPath: settings.socketPath)
+    case .log(let news): logger.log(news)
     }
   }
 
   // MARK: The server
 
-  private func watchSocket() async {
-    let socket = ServerSocket(path: settings.socketPath)
-    var followsEvictions = false
-    repeat {
-      let look = await BlockingThreads.run { socket.look() }
-      step(.looked(look))
-      if !followsEvictions, await deservesEvictions(after: look), !isStopped {
-        followsEvictions = true
-        loops.append(spawn { await $0.follow(.evictions) })
-      }
-    } while await pause(Self.lookMilliseconds)
+  private func take(_ look: SocketLook) async {
+    step(.looked(look))
+    guard !isFollowing, await deservesEvictions(after: look), !isStopped else { return }
+    isFollowing = true
+    loops.append(spawn { own in await own.site.keepSubscribed { await own.follow() } })
   }
 
   /// All evictions wait for a name from its first subscription on. So a machine that has never had the server does not subscribe.
   private func deservesEvictions(after look: SocketLook) async -> Bool {
-    if case .listening = look { return true }
-    do { return try await subscribers[CallbackLane.evictions.rawValue].announce(state.report) } catch {
+    if look.isListening { return true }
+    do { return try await subscriber.announce(state.report) } catch {
       note(error)
       return false
     }
   }
 
   private func list() async {
-    step(.listingEnded(await server.list { await self.take($0) }))
+    var hasEntries = false
+    do { hasEntries = try await entries.hasBlobs() } catch { note(error) }
+    step(.listingBegan(.init(wallMilliseconds: site.clock.wallMilliseconds(), hasEntries: hasEntries)))
+    let spool = ListSpool(folder: site.dataDirectory)
+    step(.listingEnded(await spool.list(cache, at: server) { await self.take(listed: $0) }))
   }
 
-  private func take(_ part: WebAnswer) async -> Bool {
+  private func take(listed bytes: [UInt8]) async -> Bool {
     guard !isStopped else { return false }
     return await withCheckedContinuation { continuation in
       waitingReader = continuation
-      step(.listed(status: part.status, Array(buffer: part.body)))
+      step(.listed(bytes))
     }
   }
 
   // MARK: The sidecar
 
-  private func follow(_ lane: CallbackLane) async {
-    var pauses = Self.retryPauses
-    repeat {
-      let (parts, stream) = AsyncStream.makeStream(of: HTTPResponse.self)
-      streams[lane] = stream
-      let kinds = lane == .evictions ? [.evict] : settings.kinds
-      subscribers[lane.rawValue].subscribe(to: kinds, isTemporary: isTemporary, into: stream)
-      let start = clock.monotonicMilliseconds()
-      do {
-        for await part in parts { try await receive(try SubscriberCalls.body(of: part), in: lane) }
-      } catch {
-        note(error)
-      }
-      stream.finish()
-      step(.streamEnded(lane))
-      if clock.monotonicMilliseconds() - start > 2 * pauses.longestMilliseconds { pauses.reset() }
-    } while await pause(pauses.nextMilliseconds())
+  private func follow() async {
+    let (parts, stream) = AsyncStream.makeStream(of: HTTPResponse.self)
+    self.stream = stream
+    subscriber.subscribe(toEvictionsIn: cache, into: stream)
+    do {
+      for await part in parts { try await receive(try part.lines()) }
+    } catch {
+      note(error)
+    }
+    stream.finish()
+    step(.streamEnded)
   }
 
-  /// The sidecar writes whole lines.
-  private func receive(_ lines: [UInt8], in lane: CallbackLane) async throws {
-    var messages = try lines.split(separator: UInt8(ascii: "\n")).compactMap { try StreamMessage(line: Array($0)) }
+  private func receive(_ lines: [[UInt8]]) async throws {
+    var messages = try lines.compactMap { try StreamMessage(line: $0) }
     guard !messages.isEmpty else { return }
-    do { try await subscribers[lane.rawValue].addRefs(to: &messages) } catch { note(error) }
-    step(.received(lane, messages))
+    do { try await entries.addRefs(to: &messages) } catch { note(error) }
+    step(.received(messages))
   }
 
-  private func confirm(_ lines: [String], in lane: CallbackLane) async {
+  private func confirm(_ lines: [String]) async {
+    while !isStopped, site.reservedSockets.withLock({ $0.contains(settings.socketPath) }) {
+      await site.pause(CallbackSite.gatherMilliseconds)
+    }
     var areDue: [Bool]?
-    do { areDue = try await subscribers[lane.rawValue].send(lines) } catch { note(error) }
-    step(.confirmed(lane, areDue: areDue))
+    do { areDue = try await subscriber.send(lines).map { $0 != nil } } catch { note(error) }
+    step(.confirmed(areDue: areDue))
   }
 
-  private func sendRound(_ lines: [String], _ adoptions: [CacheState.Report], in lane: CallbackLane) async {
-    let subscriber = subscribers[lane.rawValue]
-    let report = lane == .evictions ? await diskReport() : []
+  private func sendRound(_ lines: [String], _ adoptions: [CacheState.Report]) async {
+    let report = await diskReport()
     do { try await subscriber.send(lines + report) } catch {
       note(error)
-      return step(.sent(lane, .answersFailed(reason: error.description)))
+      return step(.sent(.answersFailed(reason: error.description)))
     }
-    do { try await subscriber.adopt(adoptions) } catch {
-      return step(.sent(lane, .adoptionsFailed(reason: error.description)))
-    }
-    if adoptions.isEmpty { await pause(Self.gatherMilliseconds) }
-    step(.sent(lane, .complete))
+    do { try await entries.adopt(adoptions) } catch { return step(.sent(.adoptionsFailed(reason: error.description))) }
+    if adoptions.isEmpty { await site.pause(CallbackSite.gatherMilliseconds) }
+    step(.sent(.complete))
   }
 
   /// The disk is measured after the deletions that the round acknowledges.

@@ -1,9 +1,9 @@
 import LeaseholdCallbackCore
-import LeaseholdClientCore
 import NIOCore
+import Synchronization
 import Wire
 
-/// The requests to a cache's server.
+/// The requests to a server.
 struct ServerCalls: Sendable {
   /// It is room for a framework's error page.
   private static let maxAnswerBytes = 1 << 20
@@ -12,27 +12,25 @@ struct ServerCalls: Sendable {
 
   private let events: WebClient
   private let listings: WebClient
-  private let cacheHeader: (name: String, value: String)
 
-  init(socketPath: String, cache: String) {
+  init(socketPath: String) {
     var limits = WebClient.Limits()
     limits.answerTimeout = .seconds(BlobListing.partSeconds)
     listings = WebClient(.unix(path: socketPath), limits: limits)
-    limits.answerTimeout = .seconds(CallQueue.callSeconds)
+    limits.answerTimeout = .seconds(CallOutcome.callSeconds)
     limits.maxAnswerBytes = Self.maxAnswerBytes
     limits.idleTimeout = .milliseconds(Self.idleMilliseconds)
-    limits.maxConnections = CallbackLane.allCases.count * CallQueue.callsAtOnce
+    limits.maxConnections = CallQueue.callsAtOnce
     events = WebClient(.unix(path: socketPath), limits: limits)
-    cacheHeader = ("Leasehold-Cache", cache)
   }
 
   /// It is sent only once, because a second try needs a new confirmation.
-  func make(_ call: ServerCall) async -> CallOutcome {
+  func post(_ body: [UInt8], to path: String) async -> CallOutcome {
     do {
       let answer = try await events.send(
-        "POST", call.callPath, headers: [("Content-Type", "application/json")], body: ByteBuffer(bytes: call.callBody),
+        "POST", path, headers: [("Content-Type", "application/json")], body: ByteBuffer(bytes: body),
         isIdempotent: false)
-      return .answered(status: answer.status)
+      return .answered(ServerAnswer(answer))
     } catch {
       switch error {
       case .unreachable(let reason, _): return .refused(reason: reason)
@@ -42,14 +40,36 @@ struct ServerCalls: Sendable {
     }
   }
 
-  /// `take` returns whether to read on.
-  func list(take: @Sendable (WebAnswer) async -> Bool) async -> BlobListing.Ending {
+  /// `take` gets the parts of a list, and returns whether to read on.
+  func list(_ cache: String, take: @Sendable (ByteBuffer) async -> Bool) async -> BlobListing.Ending {
+    let other = Mutex<WebAnswer?>(nil)
+    var ending = BlobListing.Ending.complete
     do {
-      try await listings.download("/blobs", headers: [cacheHeader], take: take)
-      return .complete
+      try await listings.download("/blobs", headers: [("Leasehold-Cache", cache), ("Accept-Encoding", "identity")]) {
+        part in
+        if (200..<300).contains(part.status), part.encoding == nil { return await take(part.body) }
+        return other.withLock { other in
+          if other == nil { other = part } else { other?.body.writeImmutableBuffer(part.body) }
+          return other?.body.readableBytes ?? 0 < ServerAnswer.maxReadBytes
+        }
+      }
     } catch {
-      if case .unreachable = error { return .notBegun }
-      return .broken(reason: error.description)
+      ending = if case .unreachable = error { .notBegun } else { .broken(reason: error.description) }
     }
+    guard let answer = other.withLock({ $0 }) else { return ending }
+    if (200..<300).contains(answer.status), let encoding = answer.encoding { return .compressed(encoding: encoding) }
+    return .refused(ServerAnswer(answer))
+  }
+}
+
+extension WebAnswer {
+  /// Nil unless the body is compressed.
+  fileprivate var encoding: String? { header("Content-Encoding").flatMap { $0.lowercased() == "identity" ? nil : $0 } }
+}
+
+extension ServerAnswer {
+  fileprivate init(_ answer: WebAnswer) {
+    let body = answer.encoding == nil ? answer.body : ByteBuffer()
+    self.init(status: answer.status, location: answer.header("Location"), body: body.readableBytesView)
   }
 }

@@ -23,10 +23,10 @@ struct ServerSocket {
   }
 
   /// Connects with the wrong type of socket. The kernel refuses that only after it has checked the permissions, and has found
-  /// the server.
+  /// the server. To a datagram socket, gVisor would say that no server listens.
   private func errorOfKnock() -> Int32? {
     guard let address = try? SocketAddress.unixSocket(path: path) else { return ENAMETOOLONG }
-    let descriptor = socket(AF_UNIX, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+    let descriptor = socket(AF_UNIX, Int32(SOCK_SEQPACKET.rawValue | SOCK_CLOEXEC.rawValue), 0)
     guard descriptor >= 0 else { return errno }
     defer { close(descriptor) }
     let code = address.withSockAddr { connect(descriptor, $0, socklen_t($1)) == 0 ? ENOTSOCK : errno }

@@ -64,6 +64,7 @@ tests:
       - {eval_time: 2h, alertname: LeaseholdStoreSilent}
       - {eval_time: 2h, alertname: LeaseholdStoreSlow}
       - {eval_time: 2h, alertname: LeaseholdDown}
+      - {eval_time: 2h, alertname: LeaseholdCallbackFails}
       - {eval_time: 2h, alertname: LeaseholdFault}
       - {eval_time: 2h, alertname: LeaseholdMemoryLimitLow}
       - {eval_time: 2h, alertname: LeaseholdClockWrong}
@@ -528,3 +529,22 @@ tests:
               summary: >-
                 The clocks of a:7379 and Prometheus differ by 3h 0m 0s, so approvals and certificates may be refused.
                 Synchronise both with NTP.
+
+  - interval: 1m
+    input_series:
+      - {series: 'leasehold_faults{job="cache", instance="a:7379", kind="failing-callback"}', values: '2x20'}
+      - {series: 'leasehold_callback_failing{job="cache", instance="a:7379", cache="c", machine="east"}', values: '1x20'}
+      - {series: 'leasehold_callback_failing{job="cache", instance="a:7379", cache="d", machine="east"}', values: '0x20'}
+      - {series: 'leasehold_callback_failing{job="cache", instance="a:7379", machine="ci"}', values: '1x20'}
+    alert_rule_test:
+      - {eval_time: 10m, alertname: LeaseholdFault}
+      - eval_time: 10m
+        alertname: LeaseholdCallbackFails
+        exp_alerts:
+          - exp_labels: {severity: critical, job: cache, cache: c, machine: east}
+            exp_annotations:
+              summary: >-
+                The calls to the server of the cache c on east fail. Run leasehold doctor, which names the cause and the remedy.
+          - exp_labels: {severity: critical, job: cache, machine: ci}
+            exp_annotations:
+              summary: The calls to the CI engine on ci fail. Run leasehold doctor, which names the cause and the remedy.

@@ -269,7 +269,7 @@ class Servers(Site):
         self.command(leasehold(), "set", re.search(r"size=free=\S+", remedy)[0], "--cache", "c")
         wait_until(lambda: upload() == "PUT 201", "room for an upload")
 
-    @fault("failing-callback", "there is no such socket.* → start the server", alert="Fault")
+    @fault("failing-callback", "there is no such socket.* → start the server", alert="CallbackFails")
     def test_the_server_of_a_callback_has_not_started(self):
         self.begin(f"ttl=7d,callback=unix:{self.space}/server.sock")
         self.hit("k")

@@ -64,7 +64,7 @@ class WithoutTheServer:
 
         self.wait(lambda: f"callback-c:pipelines@{self.other.name}" in self.subscribers(), "the name for cancels")
         self.cancel("before")
-        self.expect_doctor(1, "and events of the CI engine wait for the server", self.node, self.other)
+        self.expect_doctor(1, "there is no such socket; 1 cancel waits", self.node, self.other)
         late = self.serve("other")
         self.wait(lambda: late.events("/pipeline-cancel"), "the cancel at the late server")
         self.expect_doctor(0, "other.sock; nothing waits", self.node, self.other)

@@ -1,5 +1,6 @@
 """The setting `callback`: where it works, what the server gets, and how trouble ends. test_subscriber_table has the races."""
 
+import contextlib
 import itertools
 import json
 import re
@@ -208,7 +209,7 @@ class Calls(Site, unittest.TestCase):
         self.serve(on_event=lambda event: 500)
         self.expect_subscribers(2)
         self.call("POST", "/v1/pipelines/p/cancel", {"by": "ada"})
-        self.expect_doctor(1, "POST /pipeline-cancel .*? with the status 500 →")
+        self.expect_doctor(1, "POST /pipeline-cancel .*? with the status 500; 1 cancel waits")
 
     def test_a_cancel_passes_evictions_that_hang(self):
         self.start(f"{self.address};kinds=pipeline-cancel")
@@ -231,6 +232,47 @@ class Calls(Site, unittest.TestCase):
         self.wait(lambda: self.entry("c", "good") is None, "the eviction", 3 * CALL_SECONDS)
         server.released.set()
         self.expect()
+
+    def test_thousands_of_failing_calls_hold_up_no_others_and_end_with_their_cause(self):
+        self.check_failing_calls(4_200)
+
+    @only_in_soak
+    def test_more_failing_calls_than_another_subscriber_may_park(self):
+        self.check_failing_calls(30_000)
+
+    def check_failing_calls(self, count):
+        self.start(self.address)
+        self.is_locked = True
+        server = self.serve(on_event=lambda event: 500 if self.is_locked and event["key"].startswith("bad") else 204)
+        self.expect_subscribers(1)
+        bad = names("bad", count)
+        # Evictions that succeed come between them.
+        self.post("entries", [{"key": key, "ttl": "1s"} for name in bad for key in (name, f"fine-{name}")])
+        self.wait(lambda: len(set(server.keys())) == 2 * count, lambda: f"more than {len(set(server.keys()))} calls", 120)
+        self.evict(*names("good", 100))
+        self.wait(lambda: self.totals("c")["evicting"] == len(bad), "the other evictions", 60)
+        self.expect_doctor(1, "with the status 500")
+        self.is_locked = False
+        self.expect(seconds=120)
+
+    def test_a_cancel_gets_a_connection_at_a_server_with_one_worker(self):
+        self.start(f"{self.address};kinds=pipeline-cancel")
+        server = self.serve(on_event=lambda event: time.sleep(0.2) or 204, has_one_worker=True)
+        self.expect_subscribers(2)
+        self.post("entries", [{"key": key, "ttl": "1s"} for key in names("k", 2_000)])
+        self.wait(lambda: len(server.keys()) > 3, "the calls")
+        self.call("POST", "/v1/pipelines/p/cancel", {"by": "ada"})
+        self.wait(lambda: server.events("/pipeline-cancel"), "the cancel", 10)
+
+    @only_in_soak
+    def test_a_server_with_one_slow_worker_drains(self):
+        self.start(self.address)
+        server = self.serve(on_event=lambda event: time.sleep(5) or 204, has_one_worker=True)
+        server.socket.listen(2_048)
+        self.expect_subscribers(1)
+        self.evict(*names("k", 30))
+        self.expect(seconds=200)
+        self.assertLessEqual(len(server.keys()), 30 + 5, "only the first calls may time out")
 
     def test_doctor_names_each_cause_and_a_new_server_gets_the_eviction(self):
         self.start(self.address)
@@ -278,7 +320,7 @@ class Lists(Site, unittest.TestCase):
         self.start(self.address)
         answers = {
             "has no route GET /blobs": lambda cache: 404, "with the status 500": lambda cache: 500,
-            "element 1 is neither": lambda cache: listing([b"<html>"]),
+            "element 1 is neither": lambda cache: listing([b"Hello"]),
             "element 1 has more than": lambda cache: listing(itertools.repeat(b" " * 4_096)),
             'element 1 has no text "key"': lambda cache: listing(itertools.repeat(b"{}" * 1_000)),
             "element 2 is cut off": lambda cache: listing([b'["first", {"key":"sec'])}
@@ -289,6 +331,27 @@ class Lists(Site, unittest.TestCase):
         self.evict("k")
         self.expect("first")
 
+    def test_a_list_that_is_cut_off_is_asked_for_again_soon(self):
+        self.start(self.address)
+        answers = iter([b'["first", {"key":"sec', b'["first", "second"'])
+        self.serve(on_list=lambda cache: listing([next(answers, b'["first", "second", "third"]')]))
+        self.expect("first", "second", "third")
+
+    def test_a_long_list_does_not_wait_for_its_leases(self):
+        self.start(self.address)
+        count = 100_000
+        text = b"".join(listing(f'{{"key":"{number}","etag":"{"x" * 150}"}}\n'.encode() for number in range(count)))
+        live_at_the_end = []
+
+        def at_once(cache):
+            yield text
+            live_at_the_end.append(self.totals("c")["live"])
+
+        self.serve(on_list=at_once)
+        self.wait(lambda: self.totals("c")["live"] == count + 1, "the leases", 180)
+        self.assertLess(live_at_the_end[0], count * 0.8)
+        self.assertEqual([], list((self.space / "data").glob("list-*")))
+
     def test_two_caches_on_one_socket_do_not_get_each_others_blobs(self):
         self.caches = lambda callback: {"caches": dict.fromkeys("cd", {"callback": callback})}
         self.start(self.address)
@@ -296,6 +359,28 @@ class Lists(Site, unittest.TestCase):
         self.expect("own")
         self.wait(lambda: set(self.entries("d")) == {"other"}, "the second list")
         self.expect_doctor(0, 'element 3 has no "cache"')
+
+
+class Hits(Site, unittest.TestCase):
+    def send(self, body, content_type, path="hits"):
+        with contextlib.closing(self.api()) as api:
+            api.request("POST", f"/v1/caches/c/{path}", body, {"Content-Type": content_type})
+            return api.getresponse().status
+
+    def test_a_json_string_on_a_line_is_its_key_only_under_a_json_type(self):
+        self.start(None)
+        for content_type in ("application/x-ndjson", "application/jsonl", "application/json; charset=utf-8"):
+            self.assertEqual(200, self.send(b'"ab/cd"\r\n "e\\u00fc"\nplain\n', content_type))
+        self.assertEqual(200, self.send(b'"registered"\n', "application/x-ndjson", "entries"))
+        self.assertEqual(200, self.send(b'"quoted"\n', "text/plain"))
+        self.assertEqual(200, self.send(b'{\n  "key": "spread",\n  "size": 4096\n}\n', "application/json", "entries"))
+        self.assertEqual({"used", "ab/cd", "eü", "plain", "registered", '"quoted"', "spread"}, set(self.entries("c")))
+
+    def test_one_bad_key_voids_no_batch(self):
+        self.start(None)
+        self.assertEqual(400, self.send(b'["a", "\xff", {"key": "\\ud800"}, "b"]', "application/json"))
+        self.assertEqual(400, self.send(b'"c"\n"open\n"d"\n', "application/x-ndjson"))
+        self.assertEqual({"used", "a", "b", "c", "d"}, set(self.entries("c")))
 
 
 if __name__ == "__main__":

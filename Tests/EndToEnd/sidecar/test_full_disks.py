@@ -15,7 +15,7 @@ from privileges import needs_namespaces
 from task_pages import fenced, filled
 
 POLICY = "ttl=7d,size=free=15%"
-PAGE = "docs/cache-server.md"
+PAGE = "docs/reference/servers.md"
 FULL_BLOBS = int(DISK_BLOBS * 0.84)
 
 

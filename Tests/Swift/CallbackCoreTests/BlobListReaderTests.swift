@@ -11,12 +11,13 @@ struct BlobListReaderTests {
   ]
 
   private func read(_ bytes: [UInt8], partBytes: Int = .max / 2) -> (blobs: [BlobListReader.Blob], problem: String?) {
-    var reader = BlobListReader(cache: "c", needsCache: false)
+    var reader = BlobListReader(
+      cache: "c", needsCache: false, .init(wallMilliseconds: 1_800_000_000_000, hasEntries: false))
     var blobs: [BlobListReader.Blob] = []
     do {
       for part in bytes.parts(of: partBytes) { try reader.take(Array(part), into: &blobs) }
       try reader.finish()
-      return (blobs, nil)
+      return (blobs, (reader.unusableElements ?? reader.remarks.first)?.reason)
     } catch {
       return (blobs, error.reason)
     }
@@ -41,11 +42,37 @@ struct BlobListReaderTests {
 
   @Test(
     "An element of a list that cannot be used costs only itself",
-    arguments: [#""""#, #"{"Key":"k"}"#, #"{"key":"k","size":-1}"#, #"{"key":"k","written":true}"#, #""\ud800""#])
+    arguments: [#""""#, #"{"Key":"k"}"#, "-1.5", "true", #""\ud800""#])
   func flaws(element: String) {
     let (blobs, problem) = read(Array(#"["a",\#(element),{"key":"z","written":1e300}]"#.utf8))
     #expect(blobs.map(\.key) == ["a", "z"])
     #expect(problem?.contains("element 2") == true)
+  }
+
+  @Test(
+    "An optional field that cannot be used costs only itself, and is named",
+    arguments: [
+      (#""size":-1"#, "size"), (#""size":1.5"#, "size"), (#""written":true"#, "cannot be read"),
+      (#""written":"2026-01-02T03:04:05.500000""#, "cannot be read"), (#""written":1796407200000"#, "future"),
+      (#""written":"0001-01-01T00:00:00Z""#, "before 1970"), (#""SIZE":1"#, "SIZE"),
+    ])
+  func omissions(field: String, words: String) {
+    let (blobs, problem) = read(Array(#"[{"key":"k",\#(field)},null,"z"]"#.utf8))
+    #expect(blobs.map(\.key) == ["k", "z"])
+    #expect(blobs.allSatisfy { $0.sizeBytes == 0 && $0.writtenMilliseconds == nil })
+    #expect(problem?.contains(words) == true)
+  }
+
+  @Test(
+    "The times that frameworks write with a zone are read",
+    arguments: [
+      "Fri, 02 Jan 2026 03:04:05 GMT", "2026-01-02 04:04:05 +0100", "2026-01-02t03:04:05z", "2026-01-02 03:04:05+00:00",
+      "2026-01-01T22:04:05.000-05:00", "2026-01-02 03:04:05 UTC",
+    ])
+  func times(text: String) {
+    let (blobs, problem) = read(Array(#"{"key":"k","written":"\#(text)"}"#.utf8))
+    #expect(blobs.map(\.writtenMilliseconds) == [1_767_323_045_000])
+    #expect(problem == nil)
   }
 
   @Test("A damaged list has the same result in parts as in one piece")

@@ -24,7 +24,7 @@ private struct Bench {
   init() throws {
     state = CallbackState(cache: "c", try #require(try CallbackSettings("unix:/s")))
     pass(seconds: 0)
-    step(.received(.evictions, [.hello(epoch: "1")]))
+    step(.received([.hello(epoch: "1")]))
   }
 
   mutating func pass(seconds: Int64) {
@@ -37,16 +37,16 @@ private struct Bench {
       let line = #"{"t":"evict","seq":\#(number),"key":"k\#(number)","why":"expired"}"#
       var message = try #require(try StreamMessage(line: Array(line.utf8)))
       message.set(refs: [])
-      step(.received(.evictions, [message]))
+      step(.received([message]))
     }
   }
 
   mutating func endCalls(_ outcome: CallOutcome) {
-    for call in exchange(&open, with: []) { step(.called(.evictions, call, outcome)) }
+    for call in exchange(&open, with: []) { step(.called(call, outcome)) }
   }
 
   mutating func list(_ text: String) {
-    step(.listed(status: 200, Array(text.utf8)))
+    step(.listed(Array(text.utf8)))
     step(.listingEnded(.complete))
   }
 
@@ -55,15 +55,18 @@ private struct Bench {
     state.step(event, atMilliseconds: seconds * 1_000, into: &actions)
     for action in actions {
       switch action {
-      case .confirm(let lane, let asked):
+      case .confirm(let asked):
         questions.append(asked)
-        step(.confirmed(lane, areDue: asked.map { !staleLines.contains($0) }))
-      case .call(_, let call): open.append(call)
-      case .send(let lane, let sent, let adoptions):
+        step(.confirmed(areDue: asked.map { !staleLines.contains($0) }))
+      case .call(let call): open.append(call)
+      case .send(let sent, let adoptions):
         lines += sent
         adopted += adoptions.map(\.key)
         if holdsRounds { continue }
-        step(.sent(lane, refusesAdoptions && !adoptions.isEmpty ? .adoptionsFailed(reason: "quota") : .complete))
+        step(.sent(refusesAdoptions && !adoptions.isEmpty ? .adoptionsFailed(reason: "quota") : .complete))
+      case .list:
+        others.append(action)
+        step(.listingBegan(.init(wallMilliseconds: 0, hasEntries: false)))
       default: others.append(action)
       }
     }
@@ -77,13 +80,13 @@ struct CallbackStateTests {
     var bench = try Bench()
     try bench.evict(1...20)
     for _ in 0..<24 * 60 {
-      bench.pass(seconds: CallQueue.callSeconds)
+      bench.pass(seconds: CallOutcome.callSeconds)
       bench.endCalls(.unanswered)
       try #require(bench.open.map(\.sequence).sorted() == Array(1...16))
     }
     #expect(bench.state.report.calls?.reason.contains("has not answered") == true)
     bench.staleLines = ["wip 18"]
-    bench.endCalls(.answered(status: 200))
+    bench.endCalls(.answered(.init(status: 200)))
     #expect(bench.open.map(\.sequence) == [17, 19, 20])
     bench.pass(seconds: 1)
     #expect(bench.state.report.calls == nil)
@@ -93,7 +96,7 @@ struct CallbackStateTests {
   func hangingKeys() throws {
     var bench = try Bench()
     try bench.evict(1...17)
-    bench.pass(seconds: CallQueue.callSeconds)
+    bench.pass(seconds: CallOutcome.callSeconds)
     bench.list("[]")
     bench.endCalls(.unanswered)
     #expect(bench.open.map(\.sequence) == [17])
@@ -106,13 +109,35 @@ struct CallbackStateTests {
     try bench.evict(1...60)
     bench.holdsRounds = true
     bench.questions = []
-    for _ in 0..<2 { bench.endCalls(.answered(status: 200)) }
+    for _ in 0..<2 { bench.endCalls(.answered(.init(status: 200))) }
     #expect(bench.questions.map(\.count) == [1, 16])
     bench.open.removeFirst()
-    bench.endCalls(.answered(status: 200))
+    bench.endCalls(.answered(.init(status: 200)))
     #expect(bench.open.isEmpty)
-    bench.step(.sent(.evictions, .complete))
+    bench.step(.sent(.complete))
     #expect(bench.open.count == 15)
+  }
+
+  @Test(
+    "A server with one slow worker gets no more calls than it answers in time", arguments: [4, 5, 12, 25] as [Int64])
+  func slowWorker(callSeconds: Int64) throws {
+    var bench = try Bench()
+    try bench.evict(1...100)
+    // The worker also carries out the calls that have timed out.
+    var queue: [(call: ServerCall, deadline: Int64)] = []
+    var workedCount = 0
+    while !bench.open.isEmpty || !queue.isEmpty {
+      queue += exchange(&bench.open, with: []).map { ($0, bench.seconds + CallOutcome.callSeconds) }
+      bench.pass(seconds: 1)
+      if bench.seconds.isMultiple(of: callSeconds) {
+        let (call, deadline) = queue.removeFirst()
+        workedCount += 1
+        if deadline >= bench.seconds { bench.step(.called(call, .answered(.init(status: 204)))) }
+      }
+      for one in queue where one.deadline == bench.seconds { bench.step(.called(one.call, .unanswered)) }
+      try #require(workedCount < 140)
+    }
+    #expect(bench.lines.count { $0.hasSuffix("gone") } >= 80)
   }
 
   @Test("A call whose connection was refused is confirmed again, and uses up no try")
@@ -132,12 +157,12 @@ struct CallbackStateTests {
     var bench = try Bench()
     try bench.evict(1...1)
     bench.lines = []
-    bench.endCalls(.answered(status: 500))
+    bench.endCalls(.answered(.init(status: 500)))
     bench.pass(seconds: 600)
     #expect(bench.lines.filter { !$0.hasPrefix("{") } == ["nak 1", "kick"])
     bench.socket = .listening(identity: "second")
     bench.pass(seconds: 1)
-    #expect(bench.others.contains(.resubscribe(.evictions)))
+    #expect(bench.others.contains(.resubscribe))
   }
 
   @Test("The log gets each new cause of failing calls once")
@@ -148,9 +173,9 @@ struct CallbackStateTests {
     bench.socket = .listening(identity: "second")
     bench.pass(seconds: 1)
     try bench.evict(1...2)
-    bench.endCalls(.answered(status: 500))
+    bench.endCalls(.answered(.init(status: 500)))
     for _ in 0..<3 { bench.pass(seconds: 1) }
-    let reasons = bench.others.compactMap { if case .warn(let problem) = $0 { problem.reason } else { nil } }
+    let reasons = bench.others.compactMap { if case .log(.calls(let problem)) = $0 { problem.reason } else { nil } }
     #expect(reasons.map { $0.contains("status 500") } == [false, true])
   }
 
@@ -158,9 +183,9 @@ struct CallbackStateTests {
   func restore() throws {
     var bench = try Bench()
     try bench.evict(1...1)
-    bench.step(.streamEnded(.evictions))
-    bench.step(.received(.evictions, [.hello(epoch: "2")]))
-    bench.endCalls(.answered(status: 200))
+    bench.step(.streamEnded)
+    bench.step(.received([.hello(epoch: "2")]))
+    bench.endCalls(.answered(.init(status: 200)))
     #expect(!bench.lines.contains { $0.hasPrefix("ack") })
   }
 
@@ -168,7 +193,7 @@ struct CallbackStateTests {
   func deletedMeanwhile() throws {
     var bench = try Bench()
     try bench.evict(1...1)
-    bench.endCalls(.answered(status: 200))
+    bench.endCalls(.answered(.init(status: 200)))
     bench.list(#"["k1","k2"]"#)
     bench.pass(seconds: 3_599)
     #expect(bench.listings == 1)
@@ -183,7 +208,7 @@ struct CallbackStateTests {
     bench.refusesAdoptions = true
     bench.list(#"["new"]"#)
     try bench.evict(1...1)
-    bench.endCalls(.answered(status: 200))
+    bench.endCalls(.answered(.init(status: 200)))
     bench.pass(seconds: 1)
     #expect(bench.lines.contains("ack 1 gone"))
     #expect(bench.state.report.listing?.reason.contains("quota") == true)
@@ -195,7 +220,7 @@ struct CallbackStateTests {
     var bench = try Bench()
     for _ in 0..<30 {
       bench.pass(seconds: 60)
-      bench.step(.listed(status: 200, Array(#""k""#.utf8)))
+      bench.step(.listed(Array(#""k""#.utf8)))
     }
     #expect(bench.others.suffix(2) == [.readOn(true), .readOn(false)])
   }
@@ -204,7 +229,7 @@ struct CallbackStateTests {
   func names() {
     let cache = String(repeating: "c", count: 64)
     let names = CallbackNames(stored: "", machine: String(repeating: "my höst ", count: 20))
-    #expect(Subscription.isValidName(names.name(of: .notices, in: cache)))
+    #expect(Subscription.isValidName(names.name(ofEvictionsIn: cache) + ":pipelines"))
     #expect(CallbackNames(stored: names.text, machine: "other") == names)
   }
 }

@@ -13,7 +13,7 @@ extension EventHub {
   package func takeFromWaitingCallback(
     _ ops: [SubscriberOp], name: String, at sidecar: String?
   ) throws(OpFailure) -> Bool {
-    guard name.hasPrefix(CallbackReport.prefixOfNames), !hasSubscribed(name, at: sidecar) else { return false }
+    guard CallbackName(name)?.isForEngine == false, !hasSubscribed(name, at: sidecar) else { return false }
     let now = context.clock.monotonicMilliseconds()
     if ops.count == 1, case .callback(let report) = ops[0] {
       waitingCallbacks.withLock { $0.note(report, of: name, at: now) }

@@ -230,6 +230,9 @@ package final class EventHub: Sendable {
   /// Nil if the subscriber has not come to this sidecar.
   func presence(of name: String) async -> SubscriberService.Presence? { await services.withLock { $0[name] }?.presence }
 
+  /// Nil if the subscriber has not connected to this sidecar.
+  func kinds(of name: String) async -> Set<EventKind>? { await services.withLock { $0[name] }?.chosenKinds }
+
   func isConnectedHere(_ name: String) async -> Bool {
     await services.withLock { $0[name] }?.isAttached ?? false
   }

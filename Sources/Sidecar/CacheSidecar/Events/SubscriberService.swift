@@ -45,6 +45,7 @@ package actor SubscriberService {
   /// The last live entry that was reported to a janitor when it asked for some.
   private var sampledThrough = Bytes()
   private var callback: CallbackReport?
+  private var callbackAtMilliseconds: Int64?
   private var hasReportedDisk = false
   private var heardAtMilliseconds: Int64?
   private let following = Mutex<Task<Void, Never>?>(nil)
@@ -74,8 +75,10 @@ package actor SubscriberService {
 
   package var statistics: SubscriberStatistics {
     var statistics = state.statistics
-    statistics.isConnected = !isRetired && state.isThere(at: committer.context.clock.monotonicMilliseconds())
+    let now = committer.context.clock.monotonicMilliseconds()
+    statistics.isConnected = !isRetired && state.isThere(at: now)
     statistics.callback = callback
+    statistics.callbackAgeMilliseconds = callbackAtMilliseconds.map { now - $0 }
     return statistics
   }
 
@@ -92,6 +95,7 @@ package actor SubscriberService {
   package var isAttached: Bool { state.connection != nil }
   /// Unlike an open stream, an open poll may be one that its client has given up behind a proxy.
   var hasStream: Bool { state.hasStream }
+  var chosenKinds: Set<EventKind>? { state.chosenKinds }
   var parkings: [UInt64: SubscriberState.Parking] { state.parkings }
 
   /// Call it before `attach`.
@@ -115,6 +119,7 @@ package actor SubscriberService {
       return sink.close(after: bytes)
     }
     sinks[connection] = sink
+    if callback != nil { callbackAtMilliseconds = committer.context.clock.monotonicMilliseconds() }
     let node = subscription.attachedSidecar ?? committer.roster.node
     process(.attached(connection: connection, subscription, kind, node: node, journal.bounds))
   }
@@ -194,6 +199,7 @@ package actor SubscriberService {
   private func take(_ report: CallbackReport) {
     if (report.listing == nil) != (callback?.listing == nil) { committer.context.limitsAreDue.ring() }
     callback = report
+    callbackAtMilliseconds = committer.context.clock.monotonicMilliseconds()
     // As at the end of a stream.
     if report.calls?.isAbsence == true { janitors.forgetReport(from: name) }
   }

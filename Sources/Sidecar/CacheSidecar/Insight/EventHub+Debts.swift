@@ -13,6 +13,7 @@ package struct OwedEvent: Sendable {
 
 package struct SubscriberDebt: Sendable {
   package var statistics: SubscriberStatistics
+  package var backlog = EventBacklog()
   package var oldest: OwedEvent?
   package var parked: [OwedEvent] = []
 }
@@ -21,14 +22,16 @@ extension EventHub {
   private static let maxParkedShown = 20
   private static let maxItemsRead = 100
 
-  /// What each subscriber has not acknowledged, sorted by name. Reads a few items of the journal for each that is
-  /// behind.
+  /// What each subscriber has not acknowledged, sorted by name. Those that are behind share one budget of journal items.
   package func debts() async throws(SidecarStoreError) -> [SubscriberDebt] {
     var debts: [SubscriberDebt] = []
     let directory = directory
-    for statistics in await statistics() {
+    let all = await statistics()
+    let mostItems = Self.maxBacklogItems / max(1, all.count { $0.lag > UInt64(Limits.maxJournalChunkItems) })
+    for statistics in all {
       var debt = SubscriberDebt(statistics: statistics)
       if let record = directory.records[statistics.name], statistics.lag > 0 {
+        debt.backlog = try await backlog(of: statistics.name, mostItems: mostItems)
         debt.oldest = try await oldest(record)
         debt.parked = try await parked(record, statistics.name)
       }

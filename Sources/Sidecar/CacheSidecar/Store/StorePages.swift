@@ -42,6 +42,11 @@ extension SidecarStore {
     try await range(RangeQuery(.single(layout.format))).revision
   }
 
+  /// Whether any cache has an entry.
+  package func hasEntries() async throws(SidecarStoreError) -> Bool {
+    try await !range(RangeQuery(.prefix(layout.allRecords), limit: 1)).records.isEmpty
+  }
+
   /// Reads every record of a range at the revision of the first page. Also returns that revision.
   package func all(
     _ range: KeyRange, keysOnly: Bool = false

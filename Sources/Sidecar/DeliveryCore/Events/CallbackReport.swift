@@ -1,6 +1,6 @@
 import TextFormats
 
-/// How the calls to a cache's server fare. The process that makes them sends it with `stat`, so that `doctor` finds it at
+/// How the calls to a server fare. The process that makes them sends it with `stat`, so that `doctor` finds it at
 /// any member.
 package struct CallbackReport: Hashable, Sendable {
   package struct Problem: Error, Hashable, Sendable {
@@ -31,11 +31,34 @@ package struct CallbackReport: Hashable, Sendable {
     }
   }
 
-  /// The name of a callback's subscriber begins like this.
-  package static let prefixOfNames = "callback-"
+  /// The calls of one kind that have ended in one way, since the start of the process.
+  package struct Tally: Hashable, Sendable {
+    package let kind: String
+    package let status: String
+    package var count: Int64 = 0
+    package var milliseconds: Int64 = 0
 
-  /// The names under which callbacks get this cache's evictions begin like this.
-  package static func prefixOfNames(in cache: String) -> String { "\(prefixOfNames)\(cache)@" }
+    package init(kind: String, status: String) {
+      self.kind = kind
+      self.status = status
+    }
+  }
+
+  /// An event whose last call has failed.
+  package struct Failure: Hashable, Sendable {
+    package let sequence: UInt64
+    package let tries: Int
+    package let reason: String
+
+    package init(sequence: UInt64, tries: Int, reason: String) {
+      self.sequence = sequence
+      self.tries = tries
+      self.reason = reason
+    }
+  }
+
+  /// A callback reports at least this often, because a member that has taken over its subscription lacks the last report.
+  package static let intervalMilliseconds: Int64 = 3_000
 
   package let socket: String
   /// Why events do not reach the server.
@@ -44,6 +67,11 @@ package struct CallbackReport: Hashable, Sendable {
   package var listing: Problem?
   /// Why the folder of `disk` is not measured.
   package var disk: Problem?
+  /// What the last list had that was passed over, although its blobs have their leases.
+  package var remarks: [Problem] = []
+  package var tallies: [Tally] = []
+  /// The oldest ones.
+  package var failures: [Failure] = []
 
   package init(socket: String) { self.socket = socket }
 
@@ -53,6 +81,21 @@ package struct CallbackReport: Hashable, Sendable {
     calls = Problem(fields: fields?["calls"])
     listing = Problem(fields: fields?["listing"])
     disk = Problem(fields: fields?["disk"])
+    func elements(_ name: String) -> [JSONValue] { if case .array(let all)? = fields?[name] { all } else { [] } }
+    remarks = elements("remarks").compactMap { Problem(fields: $0) }
+    for one in elements("tallies") {
+      guard case .text(let kind)? = one["kind"], case .text(let status)? = one["status"] else { continue }
+      guard case .integer(let count)? = one["count"], case .integer(let time)? = one["milliseconds"] else { continue }
+      var tally = Tally(kind: kind, status: status)
+      tally.count = count
+      tally.milliseconds = time
+      tallies.append(tally)
+    }
+    for one in elements("failures") {
+      guard case .integer(let sequence)? = one["seq"], case .integer(let tries)? = one["tries"] else { continue }
+      guard case .text(let reason)? = one["reason"] else { continue }
+      failures.append(Failure(sequence: UInt64(clamping: sequence), tries: Int(clamping: tries), reason: reason))
+    }
   }
 
   /// The same for all caches whose callbacks have one socket on one machine.
@@ -63,9 +106,29 @@ package struct CallbackReport: Hashable, Sendable {
     if let calls { writer.object("calls") { calls.encode(into: &$0) } }
     if let listing { writer.object("listing") { listing.encode(into: &$0) } }
     if let disk { writer.object("disk") { disk.encode(into: &$0) } }
+    writer.array("remarks") { writer in for remark in remarks { writer.object { remark.encode(into: &$0) } } }
+    writer.array("tallies") { writer in
+      for tally in tallies {
+        writer.object { writer in
+          writer.member("kind", tally.kind)
+          writer.member("status", tally.status)
+          writer.member("count", tally.count)
+          writer.member("milliseconds", tally.milliseconds)
+        }
+      }
+    }
+    writer.array("failures") { writer in
+      for failure in failures {
+        writer.object { writer in
+          writer.member("seq", failure.sequence)
+          writer.member("tries", failure.tries)
+          writer.member("reason", failure.reason)
+        }
+      }
+    }
   }
 
-  /// The subscriber's request. An earlier release takes it for a plain `stat`.
+  /// The subscriber's request.
   package var line: String {
     var writer = JSONWriter()
     writer.object { writer in

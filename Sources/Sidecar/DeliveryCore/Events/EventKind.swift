@@ -10,9 +10,9 @@ package enum EventKind: String, Hashable, Sendable, CaseIterable {
   case service
 
   /// What a subscriber gets that names neither kinds nor a cache.
-  static let usual: Set<EventKind> = [.evict, .pipelineCancel, .confirmTimeout, .confirmResolved]
+  package static let usual: Set<EventKind> = [.evict, .pipelineCancel, .confirmTimeout, .confirmResolved]
 
-  init(_ notice: EngineNotice) {
+  package init(_ notice: EngineNotice) {
     switch notice {
     case .pipelineCancel: self = .pipelineCancel
     case .confirmTimeout: self = .confirmTimeout

@@ -136,6 +136,8 @@ package struct SubscriberStatistics: Hashable, Sendable {
   package var warnings: [String] = []
   /// The last report, if the subscriber calls a server.
   package var callback: CallbackReport?
+  /// The time since that report.
+  package var callbackAgeMilliseconds: Int64?
 
   package init(
     name: String, isConnected: Bool, isPaused: Bool, head: UInt64, acknowledged: UInt64, unacknowledged: Int,

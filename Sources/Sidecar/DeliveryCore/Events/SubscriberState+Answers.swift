@@ -20,7 +20,9 @@ extension SubscriberState {
       actions.append(.answer(request: request, extendWait(of: sequence, at: now)))
     case .keep(let sequence, let ttl): keep(sequence, ttl, request: request, into: &actions)
     case .terminate(let sequence, let why): terminate(sequence, why, request: request, into: &actions)
-    case .stat, .report, .callback: actions.append(.answer(request: request, .ok(.statistics(statistics))))
+    case .stat, .report, .callback:
+      if case .callback = op { isCallback = true }
+      actions.append(.answer(request: request, .ok(.statistics(statistics))))
     case .pause:
       attachment?.isPaused = true
       actions.append(.answer(request: request, .ok(.plain(op: "pause"))))
@@ -178,6 +180,7 @@ extension SubscriberState {
     note(.refused, to: sequence)
     // It is parked again at once, so that it does not take the room of another event.
     if retried.contains(sequence) { makeReady(sequence) }
+    if isCallback { parkIfTooManyFail(sequence, at: now) }
     return .ok(.one(op: "nak", sequence: sequence, afterMilliseconds: wait))
   }
 

@@ -19,7 +19,7 @@ extension SubscriberState {
 
   private mutating func readNew(_ attachment: Attachment, into actions: inout [SubscriberAction]) {
     let room = min(attachment.inflight - tracked.count, attachment.allowance)
-    guard room > 0, parked.count < Self.maxParked else { return }
+    guard room > 0, !hasStoppedReading else { return }
     readPosition = cursor.firstMissing(from: readPosition)
     guard readPosition <= bounds.head else { return }
     isReading = true
@@ -87,6 +87,7 @@ extension SubscriberState {
     let inflight = attachment?.inflight ?? Subscription.inflightRange.lowerBound
     let mostNew = attachment?.allowance ?? inflight
     var fresh: [UInt64] = []
+    var skipped = SequenceSet()
     for reading in readings where reading.sequence >= readPosition {
       let isKnown =
         cursor.contains(reading.sequence) || isTracked(reading.sequence) || parked.contains(reading.sequence)
@@ -103,11 +104,12 @@ extension SubscriberState {
           fresh.append(reading.sequence)
           noteCancel(reading.item, at: now)
         } else {
-          pass(reading.sequence...reading.sequence, at: now)
+          skipped.insert(reading.sequence)
         }
       }
       readPosition = reading.sequence + 1
     }
+    for range in skipped.ranges { pass(range, at: now) }
     calledBack.removeAll(through: readPosition - 1)
     guard let attachment, !attachment.isPaused, !attachment.isCongested else { return }
     deliver(fresh, at: now, into: &actions)

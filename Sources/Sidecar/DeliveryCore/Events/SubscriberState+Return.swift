@@ -1,4 +1,5 @@
 import Primitives
+import SidecarCore
 
 /// Brings back the events that were parked after too many tries. Only those of `term` wait for `kick`.
 ///
@@ -52,7 +53,6 @@ extension SubscriberState {
   mutating func retryIfDue(at now: Int64) {
     guard let moment = retryAt, now >= moment else { return }
     let isCaughtUp = cursor.firstMissing(from: readPosition) > bounds.head
-    let hasStoppedReading = parked.count >= Self.maxParked
     guard ready.isEmpty, isCaughtUp || hasStoppedReading else { return }
     retryAt = nil
     retried.removeAll(through: cursor.floor)
@@ -74,6 +74,7 @@ extension SubscriberState {
   }
 
   private mutating func unpark(_ sequences: SequenceSet) {
+    overflow = EntryAmount()
     guard !sequences.isEmpty else { return }
     var rest = UnansweredEvents()
     rest.sequences = returnable.subtracting(sequences)

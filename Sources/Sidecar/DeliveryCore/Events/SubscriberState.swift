@@ -95,6 +95,8 @@ package struct SubscriberState: Sendable {
   static let minItemsPerRead = 32
   /// Reading stops at this number of parked events, because each of them leaves a hole in the cursor.
   package static let maxParked = 10_000
+  /// The same for a callback, whose parked events count as one where they follow each other.
+  static let maxParkedRanges = 50_000
   static let retryMilliseconds: Int64 = 1_000
   /// How long the cursor's progress over skipped items may stay uncommitted.
   static let persistDelayMilliseconds: Int64 = 1_000
@@ -121,6 +123,12 @@ package struct SubscriberState: Sendable {
   var retryAt: Int64?
   /// Events that were called back for one more try.
   var retried = SequenceSet()
+  /// The subscriber has sent a `CallbackReport`. Its failing events must leave room for the others, however many they are.
+  var isCallback = false
+  /// The tracked events of a callback that have had a `nak`.
+  var failing: Set<UInt64> = []
+  /// The evictions that were parked because too many were failing.
+  var overflow = EntryAmount()
   var bounds: JournalBounds
   /// The next sequence number to read.
   var readPosition: UInt64
@@ -172,6 +180,11 @@ package struct SubscriberState: Sendable {
     generator = SeededGenerator(seed: seed)
   }
 
+  var hasStoppedReading: Bool {
+    isCallback ? parked.ranges.count >= Self.maxParkedRanges : parked.count >= Self.maxParked
+  }
+  /// Nil before the first connection.
+  package var chosenKinds: Set<EventKind>? { lastKind == nil ? nil : kinds }
   package var connection: UInt64? { attachment?.connection }
   package var hasStream: Bool { attachment != nil && lastKind == .stream }
   package var unacknowledgedCount: Int { tracked.count }
@@ -358,6 +371,7 @@ package struct SubscriberState: Sendable {
   mutating func untrack(_ sequence: UInt64) { untrackAll(in: sequence...sequence) }
 
   mutating func untrackAll(in range: ClosedRange<UInt64>) {
+    if !failing.isEmpty { failing.subtract(trackedSequences.intersection(range).sequences) }
     tracked.remove(range)
     ready.remove(range)
     trackedSequences.remove(range)

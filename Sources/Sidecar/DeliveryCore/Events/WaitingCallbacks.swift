@@ -25,7 +25,6 @@ package struct WaitingCallbacks: Sendable {
 
   /// By name.
   package func reports(of cache: String, at now: Int64) -> [String: CallbackReport] {
-    let prefix = CallbackReport.prefixOfNames(in: cache)
-    return reports.filter { $0.key.hasPrefix(prefix) && contains($0.key, at: now) }.mapValues(\.report)
+    reports.filter { CallbackName($0.key)?.cache == cache && contains($0.key, at: now) }.mapValues(\.report)
   }
 }

@@ -49,6 +49,7 @@ extension Checkup {
     self.store.memoryLimitBytes = store["memory_limit"] == nil ? nil : store.whole("memory_limit")
     isInImage = value["image"] == .bool(true)
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
+    for one in value.elements("engine_callbacks") { listeners.callbacks.append(try Subscriber(one)) }
     guard let found = value["listeners"] else { return }
     listeners.count = found.whole("count")
     listeners.connectedHere = found.whole("connected_here")
@@ -137,6 +138,15 @@ extension Checkup.Subscriber {
     expires = value["expires"] == .bool(true)
     isRequired = value["required"] == .bool(true)
     callback = CallbackReport(fields: value["callback"])
+    callbackAgeMilliseconds = value.milliseconds("callback_age")
+    events = value["events"].map { fields in
+      var events = EventBacklog()
+      events.cancels = fields.whole("cancels")
+      events.others = fields.whole("confirmations")
+      events.oldestMilliseconds = fields.timestamp("oldest")
+      events.isWhole = fields["complete"] != .bool(false)
+      return events
+    }
     toldMilliseconds = value.milliseconds("told")
     parked = Int(value.whole("parked"))
     if value["caught_up"] == .bool(true) { backlog = .caughtUp }

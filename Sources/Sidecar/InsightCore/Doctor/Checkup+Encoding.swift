@@ -53,6 +53,11 @@ extension Checkup {
     configDifference?.encode(asMemberOf: &writer)
     if isInImage { writer.member("image", true) }
     if let shortQueue { writer.member("short_queue", shortQueue) }
+    if !listeners.callbacks.isEmpty {
+      writer.array("engine_callbacks") { writer in
+        for one in listeners.callbacks { writer.object { one.encode(into: &$0) } }
+      }
+    }
     guard listeners.count > 0 else { return }
     writer.object("listeners") { writer in
       writer.member("count", listeners.count)
@@ -171,6 +176,15 @@ extension Checkup.Subscriber {
     }
     if let toldMilliseconds { writer.member("told", secondsOfMilliseconds: toldMilliseconds) }
     if let callback { writer.object("callback") { callback.encode(into: &$0) } }
+    if let callbackAgeMilliseconds { writer.member("callback_age", secondsOfMilliseconds: callbackAgeMilliseconds) }
+    if let events {
+      writer.object("events") { writer in
+        writer.member("cancels", events.cancels)
+        writer.member("confirmations", events.others)
+        if let oldest = events.oldestMilliseconds { writer.member("oldest", timestamp: oldest) }
+        writer.member("complete", events.isWhole)
+      }
+    }
     if let janitor { writer.object("janitor") { janitor.encode(into: &$0) } }
   }
 }

@@ -12,6 +12,8 @@ extension Checkup {
     package var farBehind: Int64 = 0
     /// The one that is farthest behind, if any is far behind.
     package var slowest: String?
+    /// The callbacks for the events of a CI engine, which the figures above leave out.
+    package var callbacks: [Subscriber] = []
 
     package init() {}
 

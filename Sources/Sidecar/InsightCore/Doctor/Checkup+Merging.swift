@@ -26,8 +26,9 @@ extension Checkup {
     for place in caches.indices {
       let name = caches[place].name
       caches[place].compare(all.mapValues { $0.caches.first { $0.name == name } })
-      if hasAllAnswers { caches[place].settleAbsences() }
+      if hasAllAnswers { caches[place].subscribers.settleAbsences() }
     }
+    if hasAllAnswers { listeners.callbacks.settleAbsences() }
   }
 
   /// Turns a member's checkup into that of a sidecar that is attached to it, which then adds its own facts.
@@ -60,6 +61,7 @@ extension Checkup {
       revocationFiles.append(file)
     }
     attached += part.attached
+    listeners.callbacks.takeConnected(among: part.listeners.callbacks, of: member)
     sharedNames.merge(part.sharedNames) { own, others in own == others ? own : "\(own), \(others)" }
     store.isAPIWider = store.isAPIWider || part.store.isAPIWider
     refusedClients += part.refusedClients.filter { !refusedClients.contains($0) }
@@ -118,14 +120,7 @@ extension Checkup.Cache {
     keepsEntriesWithoutFile = keepsEntriesWithoutFile || other.keepsEntriesWithoutFile
     hasTemporaryRoots = hasTemporaryRoots || other.hasTemporaryRoots
     if other.actions?.problem != nil, actions?.problem == nil { actions = other.actions }
-    for var subscriber in other.subscribers where subscriber.isConnected {
-      guard let place = subscribers.firstIndex(where: { $0.name == subscriber.name }), !subscribers[place].isConnected
-      else { continue }
-      subscriber.isElsewhere = true
-      subscriber.sidecar = member
-      subscriber.backlog = subscribers[place].backlog
-      subscribers[place] = subscriber
-    }
+    subscribers.takeConnected(among: other.subscribers, of: member)
     waitingCallbacks.merge(other.waitingCallbacks) { own, _ in own }
     for folder in other.folders {
       add(folder, isCurrent: other.subscribers.contains { $0.janitor?.root == folder.root })
@@ -150,12 +145,24 @@ extension Checkup.Cache {
       return Set(values.values).count > 1 ? Checkup.Disagreement(setting: setting, values: values) : nil
     }
   }
+}
+
+extension [Checkup.Subscriber] {
+  fileprivate mutating func takeConnected(among others: [Checkup.Subscriber], of member: String) {
+    for var subscriber in others where subscriber.isConnected {
+      guard let place = firstIndex(where: { $0.name == subscriber.name }), !self[place].isConnected else { continue }
+      subscriber.isElsewhere = true
+      subscriber.sidecar = member
+      subscriber.backlog = self[place].backlog
+      self[place] = subscriber
+    }
+  }
 
   /// All running members have answered, so a subscriber that none of them has is away.
   fileprivate mutating func settleAbsences() {
-    for place in subscribers.indices where !subscribers[place].isConnected {
-      subscribers[place].isElsewhere = false
-      subscribers[place].sidecar = nil
+    for place in indices where !self[place].isConnected {
+      self[place].isElsewhere = false
+      self[place].sidecar = nil
     }
   }
 }

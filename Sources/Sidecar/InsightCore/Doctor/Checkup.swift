@@ -61,6 +61,10 @@ package struct Checkup: Hashable, Sendable {
     package var parked = 0
     package var backlog = Backlog.unknown
     package var callback: CallbackReport?
+    /// The time since that report.
+    package var callbackAgeMilliseconds: Int64?
+    /// Only for a callback of a CI engine, and only if the store has answered.
+    package var events: EventBacklog?
     package var janitor: JanitorReport?
     /// The time since that report.
     package var toldMilliseconds: Int64?

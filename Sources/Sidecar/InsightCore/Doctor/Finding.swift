@@ -23,6 +23,8 @@ package struct Finding: Hashable, Sendable {
   package var text: String
   /// Advice for the operator.
   package var remedy: String?
+  /// Set if it judges whether events reach this subscriber.
+  package var subscriber: String?
 
   package init(_ verdict: Verdict, _ cache: String?, _ topic: Topic, _ text: String, remedy: String? = nil) {
     self.verdict = verdict
@@ -34,6 +36,12 @@ package struct Finding: Hashable, Sendable {
 
   init(_ verdict: Verdict, _ topic: Topic, _ text: String, remedy: String? = nil) {
     self.init(verdict, nil, topic, text, remedy: remedy)
+  }
+
+  func about(_ subscriber: String) -> Finding {
+    var finding = self
+    finding.subscriber = subscriber
+    return finding
   }
 
   /// One note for each of these configured values.
@@ -85,6 +93,9 @@ package struct Diagnosis: Hashable, Sendable {
     }
     if checkup.caches.contains(where: { $0.hooks.contains { $0.kind == .socket } }) {
       findings += HearingDiagnosis.strays(checkup.strayLines) + HearingDiagnosis.queue(checkup)
+    }
+    findings += checkup.listeners.callbacks.compactMap {
+      EngineCallbackDiagnosis(checkup: checkup, subscriber: $0).finding
     }
     if let listeners = checkup.listeners.finding { findings.append(listeners) }
     if let fault = checkup.refusedReload { findings.append(Self.refusedReload(fault)) }

@@ -29,7 +29,8 @@ struct JanitorDiagnosis {
     let isUnexplained = stoppedFolders.isEmpty && waiting.isEmpty
     guard hasSubscribers else { return isUnexplained ? [nobody] : waiting }
     let lasting = cache.subscribers.filter { !isExplained($0) && !hasLeft($0) }
-    return (lasting.isEmpty && isUnexplained ? [onlyTemporary] : lasting.map(finding)) + waiting + disks + inodes
+    let own = lasting.map { finding($0).about($0.name) }
+    return (lasting.isEmpty && isUnexplained ? [onlyTemporary] : own) + waiting + disks + inodes
       + versions + limitsWithoutMinimum + listings + unmeasuredFolders
   }
 
@@ -44,7 +45,8 @@ struct JanitorDiagnosis {
         let backlog = cache.owed > 0 && !hasSubscribers ? "; \(owed)" : ""
         return Finding(
           .fault(.failingCallback), cache.name, .janitor,
-          "\(name) calls \(report.socket), but \(problem.reason)\(backlog)", remedy: problem.remedy)
+          "\(name) calls \(report.socket), but \(problem.reason)\(backlog)", remedy: problem.remedy
+        ).about(name)
       }
       return Finding(
         .note, cache.name, .janitor,
@@ -54,9 +56,9 @@ struct JanitorDiagnosis {
   }
 
   private var listings: [Finding] {
-    cache.subscribers.compactMap { subscriber in
-      guard subscriber.isConnected, let callback = subscriber.callback, callback.calls == nil else { return nil }
-      return callback.listing.map {
+    cache.subscribers.flatMap { subscriber -> [Finding] in
+      guard subscriber.isConnected, let callback = subscriber.callback, callback.calls == nil else { return [] }
+      return ([callback.listing].compactMap(\.self) + callback.remarks).map {
         Finding(.note, cache.name, .janitor, "\(subscriber.name): \($0.reason)", remedy: $0.remedy)
       }
     }
@@ -75,7 +77,7 @@ struct JanitorDiagnosis {
     let request = #"{"op":"stat","disk":{"cache":"\#(cache.name)","free":BYTES,"total":BYTES}}"#
     if cache.subscribers.contains(where: { $0.callback != nil }) {
       return
-        "add `disk: FOLDER` to the cache's `callback`, or let your server POST \(request) to /v1/ack?name=\(CallbackReport.prefixOfNames)\(cache.name) every few seconds"
+        "add `disk: FOLDER` to the cache's `callback`, or let your server POST \(request) to /v1/ack?name=\(CallbackName.short(in: cache.name)) every few seconds"
     }
     return "let your subscriber send \(request) every few seconds, or run `leasehold janitor` on the cache's folder"
   }
@@ -126,11 +128,6 @@ struct JanitorDiagnosis {
 
   private func sidecar(ofJanitor subscriber: Checkup.Subscriber) -> String? {
     let prefix = CacheRoots.prefixOfAttachedJanitors(of: cache.name)
-    return subscriber.name.hasPrefix(prefix) ? String(subscriber.name.dropFirst(prefix.count)) : nil
-  }
-
-  private func sidecar(ofCallback subscriber: Checkup.Subscriber) -> String? {
-    let prefix = CallbackReport.prefixOfNames(in: cache.name)
     return subscriber.name.hasPrefix(prefix) ? String(subscriber.name.dropFirst(prefix.count)) : nil
   }
 
@@ -209,8 +206,14 @@ struct JanitorDiagnosis {
       )
     }
     let state = subscriber.callback.map { "calls \($0.socket)" } ?? "is connected"
+    if let silence = subscriber.silence {
+      let hasEvictions = cache.owed > 0 && subscriber.backlog != .caughtUp
+      return Finding(
+        hasEvictions ? .fault(.failingCallback) : .note, cache.name, .janitor,
+        "\(silence.text); \(owed(by: subscriber))",
+        remedy: silence.remedy)
+    }
     if let problem = subscriber.callback?.calls {
-      // Only evictions are counted, and the failing call may be a cancel.
       let backlog = cache.owed > 0 ? "; \(owed(by: subscriber))" : ""
       return Finding(
         .fault(.failingCallback), cache.name, .janitor, "\(subscriber.name) \(state), but \(problem.reason)\(backlog)",
@@ -250,7 +253,7 @@ struct JanitorDiagnosis {
       if subscriber.sidecar != nil, !isSlow(subscriber) { return Finding(.well, cache.name, .janitor, text) }
       return Finding(.note, cache.name, .janitor, text, remedy: "run `leasehold doctor` on that sidecar's machine")
     }
-    let host = sidecar(ofJanitor: subscriber) ?? sidecar(ofCallback: subscriber)
+    let host = sidecar(ofJanitor: subscriber) ?? CallbackName(subscriber.name)?.machine
     let start = host.map { "start the sidecar \($0) again" } ?? "start it again (a janitor: \(command))"
     let removal =
       subscriber.isRequired ? "from the cache's setting `subscribers`" : "with `leasehold forget \(subscriber.name)`"

@@ -149,6 +149,11 @@ package struct CachePolicy: Hashable, Sendable {
       for pair in parts[1].split(separator: ",", omittingEmptySubsequences: false) {
         let sides = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
         guard sides.count == 2 else {
+          if settings.last?.key == "callback" {
+            let detail =
+              "a comma ends this setting, so \"\(pair)\" is left over: write kinds=pipeline-cancel+confirm-timeout"
+            throw CachePolicyError(cache: name, field: "callback", detail: detail)
+          }
           throw CachePolicyError(
             cache: name, field: String(pair), detail: "expected key=value, as in 'bazel:ttl=7d,window=1h'")
         }

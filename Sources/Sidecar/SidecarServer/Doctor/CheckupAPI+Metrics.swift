@@ -13,7 +13,8 @@ extension CheckupAPI {
     Checkup.RevocationFile.show(checkup.revocationFiles, in: registry)
     showAttachedCertificates(refused: checkup.refusedClients, in: registry)
     showExpiringSubscribers(in: registry)
-    showFaults(of: checkup, in: registry)
+    let findings = Diagnosis(checkup).findings
+    showFaults(among: findings, in: registry)
     registry.gauge("leasehold_clock_seconds", "This machine's time at the scrape, in seconds since 1970.")
       .set(Double(checkup.wallMilliseconds) / 1_000)
     registry.gauge("leasehold_store_answers", "1 if the store answered the test read that was made for this scrape.")
@@ -29,7 +30,7 @@ extension CheckupAPI {
       "How much more memory than its limit the node needs if many entries expire at once; 0 if the limit is enough."
     )
     .set(Double(MemoryNeed(checkup)?.lackingBytes ?? 0))
-    return registry.exposition()
+    return registry.exposition() + CallbackMetrics(checkup, findings).text
   }
 
   /// A machine that is refused because its certificate has expired stays in them, so that the alert goes on.
@@ -50,8 +51,8 @@ extension CheckupAPI {
       validities.map { (labels: [("machine", $0.key)], milliseconds: $0.value.ends) })
   }
 
-  private func showFaults(of checkup: Checkup, in registry: MetricsRegistry) {
-    let found = Diagnosis(checkup).findings.compactMap(\.kind)
+  private func showFaults(among findings: [Finding], in registry: MetricsRegistry) {
+    let found = findings.compactMap(\.kind)
     let help = "Faults of this `kind` that `leasehold doctor` finds in this process and its attached sidecars."
     for kind in Finding.Kind.inMetrics {
       registry.gauge("leasehold_faults", help, labels: [("kind", kind.rawValue)]).set(

@@ -96,8 +96,9 @@ package struct CheckupAPI: Sendable {
     for cache in sidecar.caches.values.sorted(by: { $0.name < $1.name }) {
       caches.append(look(at: cache, subscribers))
     }
-    if store.problem == nil { await addTimes(of: &caches, bySubscriber: surveys) }
+    if store.problem == nil { await addTimes(of: &caches, forAllSubscribers: surveys) }
     if store.problem == nil, surveys { await addSurveys(of: &caches) }
+    let engineCallbacks = await engineCallbacks(among: subscribers, counts: store.problem == nil)
     let foreignKeys = store.problem == nil && surveys ? await foreignKeys() : []
     let running = clock.monotonicMilliseconds() - begunAtMilliseconds
     let (members, theirs) = await others
@@ -114,6 +115,7 @@ package struct CheckupAPI: Sendable {
     checkup.shortQueue = shortQueue
     checkup.isInImage = isInImage
     checkup.listeners = listeners(among: subscribers)
+    checkup.listeners.callbacks = engineCallbacks
     checkup.refusedReload = refusedReload()
     checkup.configDifference = configDifference()
     checkup.certificates = certificates
@@ -131,7 +133,7 @@ package struct CheckupAPI: Sendable {
 
   private func listeners(among subscribers: [SubscriberStatistics]) -> Checkup.Listeners {
     let records = sidecar.hub.directory.records
-    let all = subscribers.filter { records[$0.name]?.scope == .noCache }
+    let all = subscribers.filter { records[$0.name]?.scope == .noCache && CallbackName($0.name)?.isForEngine != true }
     let farBehind = all.filter { $0.lag > Checkup.Listeners.farBehindEvents }
     var listeners = Checkup.Listeners()
     listeners.count = Int64(all.count)
@@ -139,6 +141,33 @@ package struct CheckupAPI: Sendable {
     listeners.farBehind = Int64(farBehind.count)
     listeners.slowest = farBehind.max { $0.lag < $1.lag }?.name
     return listeners
+  }
+
+  /// `counts`: also count the events that wait, for as long as the store's patience lasts.
+  private func engineCallbacks(among statistics: [SubscriberStatistics], counts: Bool) async -> [Checkup.Subscriber] {
+    let deadline = ContinuousClock.now + storePatience
+    var callbacks: [Checkup.Subscriber] = []
+    for known in statistics where CallbackName(known.name)?.isForEngine == true {
+      var one = subscriber(known.name, known, hasOtherSidecars: true)
+      if counts {
+        let patience = max(deadline - .now, Self.leastPatience)
+        one.events = await within(patience) { [hub = sidecar.hub] in try? await hub.backlog(of: known.name) } ?? nil
+      }
+      callbacks.append(one)
+    }
+    return callbacks
+  }
+
+  private func subscriber(_ name: String, _ known: SubscriberStatistics?, hasOtherSidecars: Bool) -> Checkup.Subscriber {
+    let record = sidecar.hub.directory.records[name]
+    var subscriber = Checkup.Subscriber(name: name, isConnected: known?.isConnected ?? false)
+    subscriber.isElsewhere = hasOtherSidecars && record.map(sidecar.hub.isServedElsewhere) ?? false
+    if subscriber.isElsewhere { subscriber.sidecar = record.flatMap { nameOfOwner($0.owner) } }
+    subscriber.expires = sidecar.hub.expiringSubscribers.contains(name)
+    subscriber.parked = known?.parked ?? 0
+    subscriber.callback = known?.callback
+    subscriber.callbackAgeMilliseconds = known?.callbackAgeMilliseconds
+    return subscriber
   }
 
   /// A linearizable read: only a leader with a quorum answers it.
@@ -225,17 +254,9 @@ package struct CheckupAPI: Sendable {
   ) -> [Checkup.Subscriber] {
     let directory = sidecar.hub.directory
     let reports = sidecar.janitors.disks.withLock { $0.measurements(of: cache.name) }
-    let expiring = sidecar.hub.expiringSubscribers
     return directory.waiters(for: .max, cache: cache.name).sorted().map { name in
-      let known = statistics.first { $0.name == name }
-      var subscriber = Checkup.Subscriber(name: name, isConnected: known?.isConnected ?? false)
-      subscriber.isElsewhere =
-        hasOtherSidecars && directory.records[name].map(sidecar.hub.isServedElsewhere) ?? false
-      if subscriber.isElsewhere { subscriber.sidecar = directory.records[name].flatMap { nameOfOwner($0.owner) } }
-      subscriber.expires = expiring.contains(name)
+      var subscriber = subscriber(name, statistics.first { $0.name == name }, hasOtherSidecars: hasOtherSidecars)
       subscriber.isRequired = cache.policy.subscribers.contains(name)
-      subscriber.parked = known?.parked ?? 0
-      subscriber.callback = known?.callback
       var last = reports.first { $0.subscriber == name }?.measurement
       if last?.report.isOfServer == true, !subscriber.isConnected { last = nil }
       subscriber.janitor = last?.report
@@ -271,10 +292,12 @@ package struct CheckupAPI: Sendable {
   // MARK: Pending evictions
 
   /// If the store fails or is too slow meanwhile, the times stay unknown. The next checkup reports such a store.
-  private func addTimes(of caches: inout [Checkup.Cache], bySubscriber: Bool) async {
+  private func addTimes(of caches: inout [Checkup.Cache], forAllSubscribers: Bool) async {
     let deadline = ContinuousClock.now + storePatience
     var patience: Duration { max(deadline - .now, Self.leastPatience) }
     for (index, cache) in caches.enumerated() {
+      // The metrics judge each callback.
+      let bySubscriber = forAllSubscribers || cache.subscribers.contains(where: Self.isLostCallback)
       // The count may lack what another sidecar has just evicted.
       let hasAbsentSubscriber = bySubscriber && !cache.subscribers.allSatisfy(\.isConnected)
       guard cache.owed > 0 || hasAbsentSubscriber else { continue }
@@ -288,6 +311,11 @@ package struct CheckupAPI: Sendable {
       let subscribers = await within(patience) { try? await withBacklogs(cache, from: first, at: now) }
       if case let subscribers?? = subscribers { caches[index].subscribers = subscribers }
     }
+  }
+
+  private static func isLostCallback(_ subscriber: Checkup.Subscriber) -> Bool {
+    let isAway = !subscriber.isConnected && subscriber.sidecar == nil
+    return CallbackName(subscriber.name) != nil && (isAway || subscriber.silence != nil)
   }
 
   /// `first` is the cache's oldest pending eviction.

@@ -10,7 +10,8 @@ struct KeyBatch: Sendable {
   typealias Requests = [(key: Bytes, request: EntryRequest)]
 
   enum Kind {
-    /// A line is a key as it is (UTF-8, not percent-encoded), or a JSON object if it begins with `{`.
+    /// A line is a key as it is (UTF-8, not percent-encoded), or a JSON object if it begins with `{`. Under a JSON content type,
+    /// it may also be a JSON string.
     case hits
     case registrations
   }
@@ -48,7 +49,9 @@ struct KeyBatch: Sendable {
     let body = Array(received.body.readableBytesView)
     var start: Int
     do { start = try ByteOrderMark.count(in: body) } catch { throw Problem(line: 1, detail: error.description) }
-    if let elements = try Self.elements(of: body[start...], contentType: received.header("content-type")) {
+    // That includes application/x-ndjson and application/jsonl.
+    let isCalledJSON = received.header("content-type")?.lowercased().prefix { $0 != ";" }.contains("json") == true
+    if let elements = try Self.elements(of: body[start...], isCalledJSON: isCalledJSON) {
       for (place, line) in elements.enumerated() { try add(line[...], place + 1) }
       return
     }
@@ -67,6 +70,7 @@ struct KeyBatch: Sendable {
         throw Problem(
           status: 413, line: number, detail: "at most \(Limits.maxBatchHitLines) lines are allowed in one request")
       }
+      if isCalledJSON, let object = Self.object(ofString: line) { line = object[...] }
       try add(line, number)
     }
   }
@@ -87,33 +91,6 @@ struct KeyBatch: Sendable {
     members.append(JSONMember("refused", .array(named)))
     problem.body = ByteBuffer(string: JSONValue.object(members).jsonText + "\n")
     return problem
-  }
-
-  /// The elements of a JSON array, each as an object on one line; nil if the body is a list of lines. A key may begin
-  /// with `[`, but what looks like JSON is never taken for a key.
-  private static func elements(of body: ArraySlice<UInt8>, contentType: String?) throws(Problem) -> [[UInt8]]? {
-    let start = String(decoding: body.lazy.filter { !" \t\r\n".utf8.contains($0) }.prefix(2), as: UTF8.self)
-    let isCalledJSON = contentType?.lowercased().hasPrefix("application/json") == true
-    if isCalledJSON, start.hasPrefix("\"") {
-      throw Problem(line: 1, detail: "a JSON string is not a list of keys: send an array, or one key per line")
-    }
-    if isCalledJSON, start == "nu", (try? JSONValue(parsing: body)) == JSONValue.null {
-      throw Problem(line: 1, detail: "null is not a list of keys: send an array, or one key per line")
-    }
-    guard start.hasPrefix("[") else { return nil }
-    let value: JSONValue
-    do { value = try JSONValue(parsing: body, maxBytes: Limits.maxHTTPBodyBytes) } catch {
-      guard isCalledJSON || ["[\"", "[{", "['"].contains(start) else { return nil }
-      throw Problem(line: 1, detail: "not a valid JSON array: \(error.description)")
-    }
-    guard case .array(let elements) = value else { return nil }
-    guard elements.count <= Limits.maxBatchHitLines else {
-      throw Problem(
-        status: 413, line: 1, detail: "at most \(Limits.maxBatchHitLines) keys are allowed in one request")
-    }
-    return elements.map { element in
-      if case .object = element { Array(element.jsonText.utf8) } else { Array(#"{"key":\#(element.jsonText)}"#.utf8) }
-    }
   }
 
   private mutating func add(_ line: ArraySlice<UInt8>, _ number: Int) throws(Problem) {

@@ -67,6 +67,9 @@ struct WhyAPI: Sendable {
     let decision = await cache.janitor?.explain(name, lastUseMilliseconds: lastUse) ?? []
     var text = story.state == .unknown && !decision.isEmpty ? [] : story.sentences(at: now, rememberedSince: since)
     text = text.map { Self.namingEngine(in: $0, of: cache, sidecar) }
+    if case .evicting(let sequence, _)? = entry?.record.state {
+      text += await sentences(aboutWaitersOf: sequence, in: cache.name)
+    }
     text += story.sentences(
       aboutSpace: sidecar.janitors.lastDeletion(of: key, in: cache.name), sidecar.janitors.folders(of: cache.name))
     let first = story.state == .unknown && decision.isEmpty ? cache.janitor?.firstPass : nil

@@ -94,9 +94,18 @@ enum APISchemas {
       "Consumer",
       object(
         "name:s connected:b elsewhere:b sidecar:s? expires:b? required:b? caught_up:b? owed_for:n? parked:i told:n? "
-          + "janitor:JanitorReport? callback:CallbackFacts?")
+          + "janitor:JanitorReport? callback:CallbackFacts? callback_age:n? events:WaitingEvents?")
     ),
-    ("CallbackFacts", object("socket:s calls:Fault? listing:Fault? disk:Fault?")),
+    (
+      "CallbackFacts",
+      object(
+        "socket:s calls:CallbackProblem? listing:CallbackProblem? disk:CallbackProblem? remarks:[CallbackProblem? "
+          + "tallies:[CallTally? failures:[FailedCall?")
+    ),
+    ("CallbackProblem", object("reason:s remedy:s")),
+    ("CallTally", object("kind:s status:s count:i milliseconds:i")),
+    ("FailedCall", object("seq:i tries:i reason:s")),
+    ("WaitingEvents", object("cancels:i confirmations:i oldest:s? complete:b")),
     ("WaitingCallback", object("name:s callback:CallbackFacts")),
     ("JanitorReport", object(janitorReport)),
     (
@@ -158,7 +167,7 @@ enum APISchemas {
       "Checkup",
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
-          + "stray_lines:Lines short_queue:i? image:b? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? name:s? "
+          + "stray_lines:Lines short_queue:i? image:b? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? engine_callbacks:[Consumer? name:s? "
           + "attached:[Attached shared_names:m? foreign_keys:[s? revocation_lists:[RevocationList refused_clients:[RefusedClient"
       )
     ),
@@ -166,7 +175,7 @@ enum APISchemas {
       "Finding",
       object(
         "mark:well|note|fault kind:\(words(Finding.Kind.allCases.map(\.rawValue)))? cache:s? "
-          + "topic:\(words(Finding.Topic.allCases.map(\.rawValue))) text:s remedy:s?")
+          + "topic:\(words(Finding.Topic.allCases.map(\.rawValue))) text:s remedy:s? subscriber:s?")
     ),
     ("Findings", object("well:b findings:[Finding")),
     ("Health", object("health:true|false reason:s")),

@@ -148,7 +148,8 @@ extension APISchemas {
     (
       "Debtor",
       object(
-        "name:s connected:b paused:b lag:i unacked:i parked:i redelivered:i oldest:Owed? parked_events:[Owed")
+        "name:s connected:b paused:b lag:i waiting:i? waiting_events:i? complete:b? unacked:i parked:i redelivered:i "
+          + "oldest:Owed? parked_events:[Owed")
     ),
     ("Eviction", object("seq:i cache:s key:s? key64:s? time:s why:\(reasons) size:i idle:n gen:i cancelled:b?")),
     ("Deliveries", object("time:s head:i subscribers:[Debtor evictions:[Eviction")),

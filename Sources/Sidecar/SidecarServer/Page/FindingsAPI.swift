@@ -31,6 +31,7 @@ struct FindingsAPI: Sendable {
             writer.member("topic", finding.topic.rawValue)
             writer.member("text", finding.text)
             if let cache = finding.cache { writer.member("cache", cache) }
+            if let subscriber = finding.subscriber { writer.member("subscriber", subscriber) }
             if let remedy = finding.remedy { writer.member("remedy", remedy) }
           }
         }

@@ -19,8 +19,10 @@ async function getUnlessRefused(path) {
   }
 }
 
-function showCancels({ pipelines }) {
-  say('cancels-title', pipelines.length ? 'Recent cancels' : 'No pipeline is cancelled');
+function showCancels({ pipelines }, findings) {
+  const title = pipelines.length ? 'Recent cancels' : 'No pipeline is cancelled';
+  const fault = findings.find((one) => one.mark === 'fault' && one.topic === 'listeners');
+  say('cancels-title', fault ? `${title}. Events do not reach the engine: ${fault.text}` : title);
   fillFirst('cancels', pipelines, (one) => [
     cell(usersText(one.id), 'head wrap name'), number(`${duration(Date.now() / 1000 - timeOf(one.time))} ago`),
     cell(usersText(one.by), 'wrap name'), cell(usersLines(one.note), 'wrap')], (one) => one.id);
@@ -46,13 +48,13 @@ function showServices({ instances = [], refusal }) {
 }
 
 export async function showEngine() {
-  const [showConfirmations, cancels, locks, services] = await Promise.all([
+  const [showConfirmations, cancels, locks, services, doctor] = await Promise.all([
     askForConfirmations(), api.get(`v1/pipelines?order=recent&limit=${CANCELS_SHOWN}`), getUnlessRefused('v1/locks'),
-    getUnlessRefused('v1/services')]);
+    getUnlessRefused('v1/services'), api.getIfKnown('v1/findings')]);
   return () => {
     showConfirmations();
     $('engine-rest').hidden = route.confirmation !== null;
-    showCancels(cancels);
+    showCancels(cancels, doctor?.findings ?? []);
     showLocks(locks);
     showServices(services);
   };

@@ -12,8 +12,9 @@ export async function showEvictions() {
   return () => {
     const { subscribers } = deliveries;
     const now = timeOf(deliveries.time);
-    say('evictions-fact', backlogFact(subscribers, doctor?.findings ?? []));
-    fill('subscribers', subscribers, subscriberRow, (one) => one.name);
+    const findings = doctor?.findings ?? [];
+    say('evictions-fact', backlogFact(subscribers, findings));
+    fill('subscribers', subscribers, (one) => subscriberRow(one, findings), (one) => one.name);
     const parked = subscribers.flatMap((one) => one.parked_events.map((event) => ({ ...event, subscriber: one.name })));
     fill('parked', parked, (event) => [
       cell(event.subscriber), cell(keyLink(event, event.cache), 'head wrap'), number(count(event.tries), 'tries'),
@@ -32,10 +33,11 @@ export async function showEvictions() {
 function backlogFact(subscribers, findings) {
   if (subscribers.length === 0) return 'Nobody has subscribed, so nothing deletes what is evicted';
   const age = (one) => one.oldest?.age ?? 0;
-  const [worst] = subscribers.filter((one) => one.lag > 0).sort((one, other) => age(other) - age(one));
+  const [worst] = subscribers.filter((one) => one.waiting > 0).sort((one, other) => age(other) - age(one));
   if (worst) {
     const since = worst.oldest ? `, the oldest for ${duration(age(worst))}` : '';
-    return `${many(worst.lag, 'eviction')} ${worst.lag === 1 ? 'waits' : 'wait'} for ${worst.name}${since}`;
+    const evictions = `${worst.complete ? '' : 'At least '}${many(worst.waiting, 'eviction')}`;
+    return `${evictions} ${worst.waiting === 1 ? 'waits' : 'wait'} for ${worst.name}${since}`;
   }
   const fault = findings.find((one) => one.mark === 'fault' && one.topic === 'janitor' && one.cache === route.cache);
   if (fault) return `${route.cache}: ${fault.text}`;
@@ -43,10 +45,17 @@ function backlogFact(subscribers, findings) {
   return away ? `${away.name} is not connected` : 'Nothing waits to be deleted';
 }
 
-function subscriberRow(one) {
+function subscriberState(one, findings) {
+  if (findings.some((finding) => finding.kind === 'failing-callback' && finding.subscriber === one.name)) return 'calls fail';
+  if (!one.connected) return 'not connected';
+  return one.paused ? 'paused' : 'connected';
+}
+
+function subscriberRow(one, findings) {
+  const backlog = one.waiting === undefined ? '–' : count(one.waiting + one.waiting_events) + (one.complete ? '' : '+');
   return [
-    cell(one.name, 'head wrap'), cell(!one.connected ? 'not connected' : one.paused ? 'paused' : 'connected'),
-    number(count(one.lag), 'backlog'), number(one.oldest ? duration(one.oldest.age) : '–', 'oldest'),
+    cell(one.name, 'head wrap'), cell(subscriberState(one, findings)),
+    number(backlog, 'backlog'), number(one.oldest ? duration(one.oldest.age) : '–', 'oldest'),
     number(count(one.parked), 'parked'), number(count(one.redelivered), null, 'extra'),
     cell(one.oldest ? keyLink(one.oldest, one.oldest.cache) : '', 'extra wrap')];
 }

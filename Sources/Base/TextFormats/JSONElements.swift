@@ -1,9 +1,11 @@
 import Primitives
 
-/// Finds the strings and objects of a list that arrives in parts: a JSON array, or one value on each line.
+/// Finds the elements of a list that arrives in parts: a JSON array, or one value on each line. It does not check them, so one
+/// that is not valid costs no other.
 package struct JSONElements: Sendable {
   package enum Failure: Error, Hashable, Sendable {
     case notAList
+    case markup
     case tooLong
     case cutOff
   }
@@ -13,13 +15,14 @@ package struct JSONElements: Sendable {
     case inObject
     case inText
     case afterBackslash
+    /// A number, `null`, `true` or `false`.
+    case inWord
   }
 
   /// It includes what stands before the element, so that endless space ends too.
   package static let maxElementBytes = Limits.maxEventLineBytes
   private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
-  /// Go writes `null` for an empty list.
-  private static let framings = ["", "[]", "null"].map { Array($0.utf8) }
+  private static let brackets = Array("[]".utf8)
 
   private var place = Place.between
   private var depth = 0
@@ -30,36 +33,47 @@ package struct JSONElements: Sendable {
 
   package init() {}
 
-  package mutating func take(_ bytes: [UInt8], into elements: inout [[UInt8]]) throws(Failure) {
+  package mutating func take(_ bytes: some Sequence<UInt8>, into elements: inout [[UInt8]]) throws(Failure) {
     for byte in bytes {
       bytesSinceElement += 1
       guard bytesSinceElement <= Self.maxElementBytes else { throw .tooLong }
+      if place == .inWord, Self.isSeparator(byte) || byte == UInt8(ascii: "]") { endElement(into: &elements) }
       if place == .between, byte != UInt8(ascii: "{"), byte != UInt8(ascii: "\"") {
-        try takeFraming(byte)
-        continue
+        guard "-0123456789ntf".utf8.contains(byte) else {
+          try takeFraming(byte)
+          continue
+        }
+        place = .inWord
       }
       element.append(byte)
       advance(over: byte)
-      guard place == .inObject, depth == 0 else { continue }
-      elements.append(element)
-      element.removeAll(keepingCapacity: true)
-      bytesSinceElement = 0
-      place = .between
+      if place == .inObject, depth == 0 { endElement(into: &elements) }
     }
   }
 
-  package func finish() throws(Failure) {
-    guard place == .between, Self.framings.contains(framing) else { throw .cutOff }
+  package mutating func finish(into elements: inout [[UInt8]]) throws(Failure) {
+    if place == .inWord, framing.isEmpty { endElement(into: &elements) }
+    guard place == .between, framing.isEmpty || framing == Self.brackets else { throw .cutOff }
+  }
+
+  private static func isSeparator(_ byte: UInt8) -> Bool { " \t\r\n,".utf8.contains(byte) }
+
+  private mutating func endElement(into elements: inout [[UInt8]]) {
+    elements.append(element)
+    element.removeAll(keepingCapacity: true)
+    bytesSinceElement = 0
+    place = .between
   }
 
   private mutating func takeFraming(_ byte: UInt8) throws(Failure) {
-    if " \t\r\n,".utf8.contains(byte) || Self.byteOrderMark.contains(byte) { return }
+    if Self.isSeparator(byte) || Self.byteOrderMark.contains(byte) { return }
     framing.append(byte)
-    guard Self.framings.contains(where: { $0.starts(with: framing) }) else { throw .notAList }
+    guard Self.brackets.starts(with: framing) else { throw byte == UInt8(ascii: "<") ? .markup : .notAList }
   }
 
   private mutating func advance(over byte: UInt8) {
     switch (place, byte) {
+    case (.inWord, _): break
     case (.afterBackslash, _): place = .inText
     case (.inText, UInt8(ascii: "\\")): place = .afterBackslash
     case (.inText, UInt8(ascii: "\"")): place = .inObject

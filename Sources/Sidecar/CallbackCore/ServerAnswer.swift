@@ -1,0 +1,68 @@
+import DeliveryCore
+
+/// What a server has answered, as far as people need to see it.
+package struct ServerAnswer: Hashable, Sendable {
+  package static let maxReadBytes = 1_024
+
+  let status: Int
+  /// For "the server has answered a call with …".
+  package let text: String
+
+  var isSuccess: Bool { (200..<300).contains(status) }
+
+  package init(status: Int, location: String? = nil, body: some Collection<UInt8> = [UInt8]()) {
+    self.status = status
+    var text = "the status \(status)"
+    if (300..<400).contains(status), let location {
+      text += " and a redirect to \(location.quotedStart), which is not followed"
+    } else if !(200..<300).contains(status) {
+      let words = String(decoding: body.prefix(Self.maxReadBytes), as: UTF8.self).split(whereSeparator: \.isWhitespace)
+      if !words.isEmpty { text += " and the text \(words.joined(separator: " ").quotedStart)" }
+    }
+    self.text = text
+  }
+}
+
+package enum CallOutcome: Hashable, Sendable {
+  case answered(ServerAnswer)
+  /// The server has not taken the connection, so it knows nothing of the call.
+  case refused(reason: String)
+  case unanswered
+  case broken(reason: String)
+
+  package static let callSeconds: Int64 = 60
+
+  /// The label in metrics.
+  var status: String {
+    switch self {
+    case .answered(let answer): String(answer.status)
+    case .refused: "refused"
+    case .unanswered: "timeout"
+    case .broken: "broken"
+    }
+  }
+
+  /// For a call that has failed.
+  func sentence(about call: String) -> String {
+    switch self {
+    case .answered(let answer): "the server has answered \(call) with \(answer.text)"
+    case .refused(let reason), .broken(let reason): "\(call) has failed: \(reason)"
+    case .unanswered: "the server has not answered \(call) within \(Self.callSeconds) s"
+    }
+  }
+}
+
+extension String {
+  private static let maxShownScalars = 160
+
+  /// The beginning of a text from others, without the characters that control a terminal or the direction of text.
+  var start: String {
+    let shown = unicodeScalars.prefix(Self.maxShownScalars).map { scalar -> Unicode.Scalar in
+      scalar.properties.generalCategory == .control || scalar.properties.isBidiControl ? "\u{fffd}" : scalar
+    }
+    let isCut = !unicodeScalars.dropFirst(Self.maxShownScalars).isEmpty
+    return String(UnicodeScalarView(shown)) + (isCut ? "…" : "")
+  }
+
+  var quotedStart: String { "\"\(start.replacing("\\", with: "\\\\").replacing("\"", with: "\\\""))\"" }
+}
