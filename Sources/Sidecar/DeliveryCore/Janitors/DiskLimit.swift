@@ -171,7 +171,9 @@ struct DiskLimit: Sendable {
     let unfreed = step.before.fits - new.fits
     // It includes what uploads have pushed out since.
     let due = new.due - step.before.due
-    if unfreed < max(step.amount, due) / 2 { return .helped }
+    // Uploads to another server's disk push out as much, and would pass for space that was freed here.
+    let expected = new.hasCompany ? step.amount : max(step.amount, due)
+    if unfreed < expected / 2 { return .helped }
     // The count begins anew when the server restarts.
     guard let earlier = step.before.deletedBytes, let later = new.deletedBytes, later >= earlier else { return .futile }
     let deletedBytes = later - earlier
