@@ -172,8 +172,8 @@ struct DiskLimit: Sendable {
     // It includes what uploads have pushed out since.
     let due = new.due - step.before.due
     // Uploads to another server's disk push out as much, and would pass for space that was freed here.
-    let expected = new.hasCompany ? step.amount : max(step.amount, due)
-    if unfreed < expected / 2 { return .helped }
+    let toleranceOfUploads = due * (new.hasCompany ? noiseShare : 1 / 2)
+    if unfreed < max(step.amount / 2, toleranceOfUploads) { return .helped }
     // The count begins anew when the server restarts.
     guard let earlier = step.before.deletedBytes, let later = new.deletedBytes, later >= earlier else { return .futile }
     let deletedBytes = later - earlier
