@@ -70,8 +70,7 @@ actor SidecarOnEtcd {
       return logger.debug("cannot check whether the store has entries", metadata: ["error": "\(error)"])
     }
     throw SettingsError(
-      "other sidecars keep caches under \(settings.sidecar.prefix), and this one has none: give it the same caches, "
-        + "or give all sidecars of the CI engine another --sidecar-prefix")
+      "other sidecars keep caches under \(settings.sidecar.prefix), and this one has none: give it the same caches")
   }
 
   private static func restoredRevision(since former: RestoreGuard?, _ logger: Logger, _ reporter: ServiceReporter)

@@ -127,7 +127,8 @@ package struct BlobListReader: Sendable {
         #"a "size" that is not a number of bytes, such as \#(example),"#,
         "write a whole number; until then a size limit does not count these blobs")
     case .unreadableTime: return problem(#"a "written" that cannot be read, such as \#(example),"#, times)
-    case .impossibleTime: return problem(#"a "written" in the future or before 1970, such as \#(example),"#, times)
+    case .impossibleTime:
+      return problem(#"a "written" in the future, or not after the start of 1970, such as \#(example),"#, times)
     }
   }
 
@@ -226,7 +227,7 @@ package struct BlobListReader: Sendable {
       case .text(let text): TimestampText.milliseconds(inAnyZone: text).map { Double($0) }
       default: nil
       }
-    if let time, time >= 0, time <= Double(start.wallMilliseconds + Self.futureMilliseconds) { return Int64(time) }
+    if let time, time > 0, time <= Double(start.wallMilliseconds + Self.futureMilliseconds) { return Int64(time) }
     omit(time == nil ? .unreadableTime : .impossibleTime, written)
     return nil
   }

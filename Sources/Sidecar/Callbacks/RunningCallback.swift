@@ -161,7 +161,8 @@ actor RunningCallback {
 
   /// The disk is measured after the deletions that the round acknowledges.
   private func diskReport() async -> [String] {
-    guard state.hasServer, let measurement = await disk?.measure() else { return [] }
+    let now = site.clock.monotonicMilliseconds()
+    guard state.mayReportDisk(atMilliseconds: now), let measurement = await disk?.measure() else { return [] }
     switch measurement {
     case .success(let line):
       step(.measured(nil))

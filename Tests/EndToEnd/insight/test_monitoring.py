@@ -8,6 +8,7 @@ import re
 import unittest
 
 import yaml
+from called_server import CalledServer
 from fault_rows import hasty_rules
 from harness import PKI, REPOSITORY, Background, Node, Workspace, free_port, leasehold, run, wait_until
 from prometheus_server import METRIC, RULES, Prometheus, alerts, numbers, with_certificates
@@ -64,7 +65,7 @@ class Files(unittest.TestCase):
 
 
 class Monitored(unittest.TestCase):
-    """One cache in use with a janitor, and one whose evictions nobody handles."""
+    """One cache in use with a janitor and a callback, and one whose evictions nobody handles."""
 
     @classmethod
     def setUpClass(cls):
@@ -76,8 +77,10 @@ class Monitored(unittest.TestCase):
         root.mkdir()
         cls.root, cls.port, cls.count = root, free_port(), 0
         policy = "ttl=1h,register=on-hit"
+        CalledServer(space, space / "server.sock")
         cls.node = space.own(Node(space, pki, extra=[
-            "--cache", f"used:{policy}", "--cache", f"alone:{policy}", "--sidecar-api", f"127.0.0.1:{cls.port}",
+            "--cache", f"used:{policy},callback=unix:{space}/server.sock", "--cache", f"alone:{policy}",
+            "--sidecar-api", f"127.0.0.1:{cls.port}",
             "--sidecar-events", events, "--sidecar-tail", f"used={cls.log}", "--sidecar-strip", "/cache/"]).start())
         space.own(Background(space, "janitor", [
             leasehold(), "janitor", "--cache", "used", "--root", root, "--events", events, "--grace", "0s"]))

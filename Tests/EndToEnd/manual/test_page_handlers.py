@@ -16,7 +16,9 @@ class PageHandlers(Oracle, unittest.TestCase):
     kind = Handler
 
     def test_they_report_list_and_delete(self):
-        lines = (page_handlers.reporter() + page_handlers.handler()).splitlines()
+        (reporter,) = fenced("docs/cache-server.md", "Report uploads and hits", "python")
+        (handler,) = fenced("docs/cache-server.md", "Write the handler", "python")
+        lines = (reporter + handler).splitlines()
         self.assertLessEqual(len([line for line in lines if line]), MAX_LINES)
         self.begin()
         idle = self.seed([*names("k", 40), "../x", "ü"])

@@ -13,7 +13,6 @@ from harness import Background, Etcd, Node, Sidecar, Workspace, leasehold, run, 
 from subscriber_rows import names
 from task_pages import fenced, filled
 
-SECTION = "Get calls for cancels and timeouts"
 MAX_ENGINE_LINES = 15
 
 
@@ -144,7 +143,7 @@ class AsPrinted(unittest.TestCase):
         self.engines = []
 
     def start_engine(self):
-        (source,) = fenced("docs/ci-engine.md", SECTION, "python")
+        (source,) = fenced("docs/ci-engine.md", "Get calls for cancels and timeouts", "python")
         self.assertLessEqual(len(source.splitlines()), MAX_ENGINE_LINES)
         source = filled(source, {"/run/my-engine": self.space.path})
         self.engines.append(self.space.own(Background(self.space, f"engine-{len(self.engines)}", [sys.executable, "-c", source])))
@@ -170,7 +169,7 @@ class AsPrinted(unittest.TestCase):
         self.fleet.start(*MEMBERS)
         self.fleet.attach("other", "--role", "engine")
         self.fleet.cluster("attach", "ci", "--role", "engine")
-        (setting,) = fenced("docs/ci-engine.md", SECTION, "yaml")
+        (setting,) = fenced("docs/ci-engine.md", "Get calls for cancels and timeouts", "yaml")
         with open(self.fleet.folder / "ci/sidecar.yaml", "a") as file:
             file.write(filled(setting, {"sidecar:\n": "", "/run/my-engine": self.space.path}))
         self.fleet.start("ci")

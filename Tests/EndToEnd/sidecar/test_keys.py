@@ -104,7 +104,7 @@ class Keys(Site):
         self.assertEqual(414, self.send("c/hits", LONG)[0])
 
     def test_a_body_that_is_no_batch_registers_nothing(self):
-        for body in ("null", '{\n  "key": "x"\n}'):
+        for body in ("null", '{\n  "key": "x"\n'):
             self.assertEqual(400, self.send("c/hits", body, "-H", "content-type: application/json")[0])
         self.assertEqual(set(), self.live())
 

@@ -54,7 +54,7 @@ struct BlobListReaderTests {
     arguments: [
       (#""size":-1"#, "size"), (#""size":1.5"#, "size"), (#""written":true"#, "cannot be read"),
       (#""written":"2026-01-02T03:04:05.500000""#, "cannot be read"), (#""written":1796407200000"#, "future"),
-      (#""written":"0001-01-01T00:00:00Z""#, "before 1970"), (#""SIZE":1"#, "SIZE"),
+      (#""written":"0001-01-01T00:00:00Z""#, "1970"), (#""written":0"#, "1970"), (#""SIZE":1"#, "SIZE"),
     ])
   func omissions(field: String, words: String) {
     let (blobs, problem) = read(Array(#"[{"key":"k",\#(field)},null,"z"]"#.utf8))

@@ -91,7 +91,7 @@ struct EngineCallsTests {
     #expect(bench.others.suffix(2) == [.retire(name: "b"), .retire(name: "a")])
   }
 
-  @Test("A call from before a restore acknowledges no event after it")
+  @Test("A cancel from before a restore acknowledges no event after it")
   func restore() throws {
     var bench = Bench()
     try bench.receive(1...1)

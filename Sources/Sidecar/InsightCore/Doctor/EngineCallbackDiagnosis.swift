@@ -7,7 +7,9 @@ struct EngineCallbackDiagnosis {
   let subscriber: Checkup.Subscriber
 
   /// Events that wait for longer without a known cause get a note.
-  private static let slowMilliseconds: Int64 = 60_000
+  private static let slowMilliseconds: Int64 = 2_000
+  /// Another sidecar of an etcd does not tell how its calls fare. Events that wait for longer there count as a fault.
+  private static let stuckMilliseconds: Int64 = 15_000
 
   /// Nil for a temporary sidecar that has gone, whose name ends by itself.
   var finding: Finding? {
@@ -53,7 +55,10 @@ struct EngineCallbackDiagnosis {
     if subscriber.isElsewhere, let sidecar = subscriber.sidecar {
       let text = "\(subscriber.name) has connected to \(sidecar); \(owed)"
       guard isSlow else { return Finding(.well, .listeners, text) }
-      return Finding(.note, .listeners, text, remedy: "run `leasehold doctor` on that sidecar's machine")
+      let isStuck = waitedMilliseconds ?? 0 > Self.stuckMilliseconds
+      return Finding(
+        isStuck ? .fault(.failingCallback) : .note, .listeners, text,
+        remedy: "run `leasehold doctor` on that sidecar's machine")
     }
     return Finding(
       hasEvents ? .fault(.absentSubscriber) : .note, .listeners, "\(subscriber.name) is not connected; \(owed)",

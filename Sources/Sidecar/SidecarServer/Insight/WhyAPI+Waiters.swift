@@ -21,8 +21,8 @@ extension WhyAPI {
         let tries = failure.tries == 1 ? "1 try" : "\(failure.tries) tries"
         return "It waits for \(name), which has made \(tries). At the last one, \(failure.reason)."
       }
-      return reports[name]?.calls.map { "It waits for \(name), whose calls fail: \($0.reason)." }
-        ?? "It waits for \(name)."
+      if let problem = reports[name]?.calls { return "It waits for \(name), whose calls fail: \(problem.reason)." }
+      return "It waits for \(name). If that lasts, `leasehold doctor` names the cause."
     }
   }
 }
