@@ -171,9 +171,12 @@ struct DiskLimit: Sendable {
     let unfreed = step.before.fits - new.fits
     // It includes what uploads have pushed out since.
     let due = new.due - step.before.due
-    // Uploads to another server's disk push out as much, and would pass for space that was freed here.
-    let toleranceOfUploads = due * (new.hasCompany ? noiseShare : 1 / 2)
-    if unfreed < max(step.amount / 2, toleranceOfUploads) { return .helped }
+    if unfreed < step.amount / 2 { return .helped }
+    // Uploads to another server's disk push out as much, and would pass for space that was freed here. So with company they count
+    // only for a step that is lost in their noise.
+    let isTiny = step.amount < new.size.whole * firstShare * noiseShare
+    let shareOfUploads = new.hasCompany ? (isTiny ? noiseShare : 0) : 1 / 2
+    if unfreed < due * shareOfUploads { return .helped }
     // The count begins anew when the server restarts.
     guard let earlier = step.before.deletedBytes, let later = new.deletedBytes, later >= earlier else { return .futile }
     let deletedBytes = later - earlier
