@@ -99,9 +99,9 @@ class Manifests(unittest.TestCase):
         self.upload(f"{self.url('build-cache')}/cache/ab/unused")
         self.wait_until_well("build-cache-0")
         self.wait("kubectl exec build-cache-0 -c nginx -- find /var/cache/leasehold/ccache -name unused", r"\A\Z")
-        # The pod has neither certificates nor a log.
+        # The pod has no certificates, no log and no callback.
         lacking = {name for name in self.lacking_alerts("build-cache-0") if "Certificate" not in name}
-        self.assertLessEqual(lacking, {"ReportsLost", "RevocationListExpires"})
+        self.assertLessEqual(lacking, {"ReportsLost", "CallbackFails", "RevocationListExpires"})
 
     def test_a_sidecar_with_tls_a_new_secret_and_a_restore(self):
         self.follow(blocks("docs/containers.md", "In a pod, with TLS"), "pod.yaml")

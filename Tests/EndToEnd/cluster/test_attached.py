@@ -86,7 +86,8 @@ class Hits(Attached):
             self.assertIn('"registered":1', post(f"[not json {place}"))
             for body in ('["x", "y"', "[1]", '[["x"]]', '{"keys": ["x"]}', "['x']"):
                 self.assertIn('"status":400', post(body), body)
-            self.assertIn('"status":400', post('"x"', "-H", "content-type: application/json"))
+            self.assertIn('"registered":1', post(f'"quoted{place}"', "-H", "content-type: application/json"))
+            self.assertEqual("live", self.state(f"quoted{place}"))
 
     @needs_optimized_program
     @again_after_a_stall

@@ -113,8 +113,8 @@ class OnePod(Pods):
         job = {"static_configs": [{"targets": [f"{self.pod.address}:{notes['prometheus.io/port']}"]}]}
         prometheus = self.space.own(Prometheus(self.space, {"pods": job}, prefix=self.manifest.network.inside))
         self.assertEqual(0, self.pod.leasehold("evict", "first").returncode)
-        # The pod has no log, no attached machine and no revocation list.
-        others = {"ReportsLost", "AttachedCertificateExpires", "RevocationListExpires"}
+        # The pod has no log, no callback, no attached machine and no revocation list.
+        others = {"ReportsLost", "CallbackFails", "AttachedCertificateExpires", "RevocationListExpires"}
         wait_until(lambda: lacking_alerts(prometheus) <= others, lambda: f"data for {lacking_alerts(prometheus) - others}", 30, 0.5)
 
 

@@ -359,6 +359,7 @@ class Guides(unittest.TestCase):
         wait_until(lambda: not self.machine.check("ls ~ada/blobs"), lambda: f"the deletion ({self.ask('doctor')})")
         self.look("calls /run/my-cache/callback.sock; nothing waits")
         self.open("reference/servers.md", "Report your disk")
+        self.take("yaml")
         self.assertIn('"t":"ok"', self.follow())
         self.machine.check("chmod 600 /run/my-cache/callback.sock")
         self.wait_for("doctor", "no permission for that socket")

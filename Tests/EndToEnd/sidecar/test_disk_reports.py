@@ -136,6 +136,8 @@ class Reports(unittest.TestCase):
         wait_until(lambda: self.node.etcdctl("get", "/leasehold/sd/reporting").stdout, "the mark")
         self.node.kill()
         self.node.start()
+        # The record of the last hit is written a moment after it, so the kill may have come first.
+        self.node.call("POST", "/v1/caches/c/hits", ["reporting0"])
         full = Server(self.node, "full", free=0)
         self.serve([full], lambda: not self.node.totals("c")["live"], "the evictions")
         full.free = 50

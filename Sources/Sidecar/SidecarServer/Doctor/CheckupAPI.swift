@@ -158,7 +158,9 @@ package struct CheckupAPI: Sendable {
     return callbacks
   }
 
-  private func subscriber(_ name: String, _ known: SubscriberStatistics?, hasOtherSidecars: Bool) -> Checkup.Subscriber {
+  private func subscriber(
+    _ name: String, _ known: SubscriberStatistics?, hasOtherSidecars: Bool
+  ) -> Checkup.Subscriber {
     let record = sidecar.hub.directory.records[name]
     var subscriber = Checkup.Subscriber(name: name, isConnected: known?.isConnected ?? false)
     subscriber.isElsewhere = hasOtherSidecars && record.map(sidecar.hub.isServedElsewhere) ?? false
