@@ -17,7 +17,8 @@ package struct CallQueue: Sendable {
   /// The sidecar parks failing events beyond half of this number, so they leave room for the others.
   package static let maxHeldEvents = 4_096
   package static let acknowledgeWaitMilliseconds: Int64 = 60_000
-  /// A question costs more than a call. So the free places gather for as long as calls have run for less than this time.
+  /// A question costs more than a quick call. So if a server answers within this time, the free places gather for as long as
+  /// calls have run for less.
   private static let youngMilliseconds: Int64 = 10
   private static let filterBytes = 1 << 20
 
@@ -34,6 +35,7 @@ package struct CallQueue: Sendable {
   /// By sequence number.
   private var running: [UInt64: Running] = [:]
   private var parked = ParkedCalls()
+  private var wasLastCallQuick = true
 
   init() {
     var bounds = CacheState.Bounds()
@@ -87,7 +89,7 @@ package struct CallQueue: Sendable {
     guard rules.isSubscribed, !isHeld, !waitsForSidecar, confirming.isEmpty else { return [] }
     let hasYoungCalls = running.values.contains { now - $0.startMilliseconds < Self.youngMilliseconds }
     // If those calls hang, the end of the round brings the next turn.
-    if hasYoungCalls, round != nil { return [] }
+    if wasLastCallQuick, hasYoungCalls, round != nil { return [] }
     while !isFull, let order = rules.claimOrder() { confirming.append(order) }
     return confirming.map { EventAnswer.working($0.sequence).line }
   }
@@ -117,7 +119,9 @@ package struct CallQueue: Sendable {
     guard let call = running[order.sequence], call.order.key == order.key else { return }
     running[order.sequence] = nil
     record.note(outcome, of: .evict, since: call.startMilliseconds, at: now)
-    window.note(outcome, place: call.place, tookMilliseconds: now - call.startMilliseconds)
+    let tookMilliseconds = now - call.startMilliseconds
+    window.note(outcome, place: call.place, tookMilliseconds: tookMilliseconds)
+    wasLastCallQuick = tookMilliseconds < Self.youngMilliseconds
     switch outcome {
     case .answered(let answer) where answer.isSuccess || answer.status == 409:
       isHeld = false

@@ -118,6 +118,16 @@ struct CallbackStateTests {
     #expect(bench.open.count == 15)
   }
 
+  @Test("The place of a slow call is taken at once")
+  func slowCalls() throws {
+    var bench = try Bench()
+    try bench.evict(1...60)
+    bench.holdsRounds = true
+    bench.pass(seconds: 1)
+    bench.endCalls(.answered(.init(status: 200)))
+    #expect(bench.open.count == 16)
+  }
+
   @Test(
     "A server with one slow worker gets no more calls than it answers in time", arguments: [4, 5, 12, 25] as [Int64])
   func slowWorker(callSeconds: Int64) throws {
