@@ -246,9 +246,21 @@ import Testing
     }
   }
 
+  @Test("Without `deleted`, lost blobs are passed sooner if the disk cannot hold them", arguments: seeds)
+  func provenLoss(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed, blobCounts: 200...400)
+    world.addServer(onDisk: 0, freePercent: 100)
+    world.servers[0].countsDeletions = false
+    world.servers[0].reportSeconds = 1
+    world.fill { _ in ServerWorld.nobody }
+    while world.upload(to: 0) {}
+    world.run(seconds: 12)
+    #expect(world.upload(to: 0))
+  }
+
   @Test("A store that frees its space ten seconds late loses at most twice what was needed", arguments: seeds)
   func late(seed: UInt64) throws {
-    for (percent, left, without) in [(12, 0.8, 0.8), (18, 0.75, 0.15)] as [(Int64, Double, Double)] {
+    for (percent, left, without) in [(12, 0.8, 0.8), (18, 0.75, 0.46)] as [(Int64, Double, Double)] {
       try check(seed, left: left, without: without, mayStall: true) { setup in
         setup.uploadSharePerSecond = 0
         setup.prepare = { world in

@@ -28,6 +28,7 @@ struct DiskLimit: Sendable {
     var atMilliseconds: Int64
     var size: Size
     var free: Double
+    var used: Double
     /// Evictions that the server has put off, and those that it has not answered yet. Both are space to come.
     var postponed: Double
     var unanswered: Double
@@ -44,6 +45,8 @@ struct DiskLimit: Sendable {
     var hasCompany: Bool
 
     var fits: Double { size.counted + free + postponed + unanswered - target }
+    /// The entries are more than the disk holds, so not all of their blobs can be there.
+    fileprivate var showsLostBlobs: Bool { size.whole > used + size.meanEntry }
     fileprivate var hardMark: Double { minimum / 2 }
     fileprivate var isBelowHardMark: Bool { free + postponed < hardMark }
   }
@@ -99,11 +102,13 @@ struct DiskLimit: Sendable {
   private static let noiseShare = 1.0 / 8
   /// Recent entries go until this much more than the hard mark is free.
   private static let hardMarginShare = 1.0 / 8
-  /// The wait after a step that has not helped. Below the hard mark it shrinks with the free space, to one of the other two.
+  /// The wait after a step that has not helped. Below the hard mark it shrinks with the free space, to one of the next three.
   private static let patienceMilliseconds = 15_000.0
   /// Long enough for a store that frees space ten seconds late. The shipped server lets an upload wait for twenty.
   private static let shortPatienceMilliseconds = 12_000.0
-  private static let blindPatienceMilliseconds = 500.0
+  private static let blindPatienceMilliseconds = 1_500.0
+  /// The next report of a server that reports every second.
+  private static let lostPatienceMilliseconds = 500.0
   /// Longer than one wait, because the noise of a measurement can make a single step look futile.
   private static let stalledMilliseconds: Int64 = 20_000
   private static let hourMilliseconds: Int64 = 3_600_000
@@ -233,7 +238,8 @@ struct DiskLimit: Sendable {
     if verdict == .helped || isPassingLostBlobs { return 0 }
     // Without `deleted`, the blobs may be lost, and then only further steps can free the disk.
     let mayHaveLostBlobs = reading.deletedBytes == nil && !reading.hasCompany
-    let least = mayHaveLostBlobs ? Self.blindPatienceMilliseconds : Self.shortPatienceMilliseconds
+    let blind = reading.showsLostBlobs ? Self.lostPatienceMilliseconds : Self.blindPatienceMilliseconds
+    let least = mayHaveLostBlobs ? blind : Self.shortPatienceMilliseconds
     let freeShare = min(1, (reading.free + reading.postponed) / reading.hardMark)
     return least + (Self.patienceMilliseconds - least) * freeShare
   }

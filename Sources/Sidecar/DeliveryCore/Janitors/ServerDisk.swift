@@ -79,7 +79,8 @@ struct ServerDisk: Sendable {
     let due = evicted - unanswered - postponed - sizes.rescued
     return DiskLimit.Reading(
       atMilliseconds: latest.toldAtMilliseconds, size: size, free: amount(ofRoom: room.free &+ room.trash),
-      postponed: amount(of: postponed), unanswered: amount(of: unanswered), minimum: amount(ofRoom: minimum),
+      used: amount(ofRoom: room.total &- room.free), postponed: amount(of: postponed),
+      unanswered: amount(of: unanswered), minimum: amount(ofRoom: minimum),
       target: target(for: minimum), workedThrough: workedThrough,
       deletedBytes: counts.count == measurements.count ? counts.reduce(0) { $0 + Double($1) } : nil,
       dueBytes: Double(due.bytes), due: amount(of: due),
