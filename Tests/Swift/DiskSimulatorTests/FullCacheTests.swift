@@ -229,7 +229,15 @@ import Testing
   @Test("A new volume, or blobs that were removed by hand, cost no upload", arguments: seeds)
   func lostBlobs(seed: UInt64) throws {
     let scenes: [(percent: Int, change: (inout FullCache.Setup) -> Void)] = [
-      (100, { $0.seconds = 1_100 }), (25, { $0.minimumPercent = 1 }),
+      (100, { $0.seconds = 1_100 }),
+      (
+        25,
+        { setup in
+          setup.minimumPercent = 1
+          // The last step for the lost blobs may take an eighth of the others, and uploads need time to replace those.
+          setup.seconds = 450
+        }
+      ),
       (
         100,
         { setup in
