@@ -7,11 +7,7 @@ package struct CallbackState: Sendable {
   /// A round also reports the disk. This lets one follow each look at the socket.
   private static let diskMilliseconds: Int64 = 500
 
-  /// A member that has just started does not know the recent hits. A server repeats its reports within this time.
-  private static let settlingMilliseconds: Int64 = 2_000
-
   private var queue = CallQueue()
-  private var subscribedAtMilliseconds: Int64?
   private var rounds = Interval()
   private var listing: BlobListing
   private var socket: SocketLook?
@@ -32,9 +28,7 @@ package struct CallbackState: Sendable {
   private var hasServer: Bool { socket?.isListening == true }
 
   /// A disk is reported only for a server that is there to delete.
-  package func mayReportDisk(atMilliseconds now: Int64) -> Bool {
-    hasServer && now - (subscribedAtMilliseconds ?? now) >= Self.settlingMilliseconds
-  }
+  package var mayReportDisk: Bool { hasServer }
 
   /// `now` is the time on any monotonic clock.
   package mutating func step(_ event: CallbackEvent, atMilliseconds now: Int64, into actions: inout [CallbackAction]) {
@@ -42,11 +36,8 @@ package struct CallbackState: Sendable {
     case .looked(let look):
       take(look, into: &actions)
       updateReport(at: now, into: &actions)
-    case .received(let messages):
-      queue.receive(messages)
-      subscribedAtMilliseconds = subscribedAtMilliseconds ?? now
+    case .received(let messages): queue.receive(messages)
     case .streamEnded:
-      subscribedAtMilliseconds = nil
       queue.loseSubscription()
       rounds = Interval()
     case .confirmed(let areDue):

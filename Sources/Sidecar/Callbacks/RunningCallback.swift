@@ -161,8 +161,7 @@ actor RunningCallback {
 
   /// The disk is measured after the deletions that the round acknowledges.
   private func diskReport() async -> [String] {
-    let now = site.clock.monotonicMilliseconds()
-    guard state.mayReportDisk(atMilliseconds: now), let measurement = await disk?.measure() else { return [] }
+    guard state.mayReportDisk, let measurement = await disk?.measure() else { return [] }
     switch measurement {
     case .success(let line):
       step(.measured(nil))

@@ -80,6 +80,24 @@ class TheOrder(Limited):
         self.expect_doctor(0)
 
 
+class AQuickTurnover(Limited):
+    def test_a_blob_in_use_outlasts_a_restart(self):
+        count = 60
+        self.start(f"size=high={count * BLOB_BYTES};low={count * BLOB_BYTES}")
+        self.register(["used"])
+        uploads = names("k", 2 * count + count // 4)
+        for key in uploads[:2 * count]:
+            self.hit("used")
+            self.register([key])
+            time.sleep(TICK_SECONDS / 3)
+        self.node.kill()
+        self.node.start()
+        self.register(uploads[2 * count:])
+        self.wait(lambda: self.node.totals("blobs")["live"] <= count and not self.node.entries("blobs", "evicting"), "the deletions")
+        self.assertNotIn("used", self.server.keys())
+        self.expect_doctor(0)
+
+
 class KeptBlobs(Limited):
     def test_they_count_like_pins(self):
         kept = set(names("kept", 150))

@@ -225,16 +225,6 @@ struct CallbackStateTests {
     #expect(bench.listings == 2)
   }
 
-  @Test("After an outage, the disk is reported only when the server has had time to repeat its hits")
-  func diskAfterOutage() throws {
-    var bench = try Bench()
-    bench.pass(seconds: 60)
-    #expect(bench.state.mayReportDisk(atMilliseconds: 60_000))
-    bench.step(.streamEnded)
-    bench.step(.received([.hello(epoch: "1")]))
-    #expect([61_500, 62_000].map { bench.state.mayReportDisk(atMilliseconds: $0) } == [false, true])
-  }
-
   @Test("A list that trickles for ever is ended")
   func trickle() throws {
     var bench = try Bench()

@@ -22,6 +22,18 @@ extension KeyMark: ExpressibleByStringLiteral {
     #expect(coalescer.hit("k", at: 101) == .renew(lease(issuedAt: 0), number: 0))
   }
 
+  @Test("Beside a limit, a renewal covers hits for a quarter of the victims' age, which grows until the next ones go")
+  func quickTurnover() {
+    var coalescer = HitCoalescer(memoryMilliseconds: 3_600_000, now: 0)
+    let renewal = lease(issuedAt: 60_000, window: 3_600_000)
+    coalescer.remember("k", renewal, at: 60_000)
+    coalescer.noteVictims(usedAt: 0)
+    #expect(coalescer.hit("k", at: 80_000) == .coalesced)
+    let isFresh = coalescer.isFresh("k", markerRevision: 1, at: 81_000)
+    #expect(!isFresh)
+    #expect(coalescer.hit("k", at: 81_000) == .renew(renewal, number: 0))
+  }
+
   @Test("A hit with a size is looked up if the entry has none")
   func sizes() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)

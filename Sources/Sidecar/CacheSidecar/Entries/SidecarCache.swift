@@ -241,6 +241,11 @@ package final class SidecarCache: Sendable {
     if wasCovered { revocations.load()?.tell(key) }
   }
 
+  /// See `HitCoalescer.noteVictims`.
+  func noteVictims(usedAt time: Int64) {
+    for shard in shards { shard.state.withLock { $0.coalescer.noteVictims(usedAt: time) } }
+  }
+
   /// Frees the memory of old renewals, also in a cache that is not hit.
   package func forgetOld(at now: Int64) {
     for shard in shards { shard.state.withLock { $0.coalescer.forgetOld(at: now) } }

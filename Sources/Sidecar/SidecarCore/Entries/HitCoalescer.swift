@@ -59,6 +59,11 @@ package struct HitCoalescer: Sendable {
     case renew(RenewedLease?, number: Int)
   }
 
+  private static let renewalsPerTurnover: Int64 = 4
+  private static let minCoverMilliseconds: Int64 = 1_000
+
+  /// When the entries that a limit on space has taken last were used.
+  private var victimsUseMilliseconds: Int64?
   private var memoryMilliseconds: Int64
   private var current = RenewalTable()
   private var previous = RenewalTable()
@@ -99,7 +104,7 @@ package struct HitCoalescer: Sendable {
     if case .renewed(let lease) = current.hit(key, at: now) ?? previous.hit(key, at: now),
       !(tellsSize && lease.lacksSize)
     {
-      if now <= lease.freshUntilMilliseconds {
+      if isCovered(by: lease, at: now) {
         noteWrite(at: now)
         return .coalesced
       }
@@ -107,6 +112,17 @@ package struct HitCoalescer: Sendable {
     }
     if let number = inFlight.number(of: key) { return .join(number: number) }
     return .renew(known, number: inFlight.open(key))
+  }
+
+  /// A full cache may replace its entries within a window. Coalesced hits are lost at a restart, so the entries in use would
+  /// then look like the oldest. From now on, a renewal covers hits for only a part of the victims' age.
+  package mutating func noteVictims(usedAt time: Int64) { victimsUseMilliseconds = time }
+
+  private func isCovered(by lease: RenewedLease, at now: Int64) -> Bool {
+    guard lease.covers(hitAtMilliseconds: now) else { return false }
+    guard let victimsUseMilliseconds else { return true }
+    let renewedAt = lease.freshUntilMilliseconds - lease.windowMilliseconds
+    return now - renewedAt <= max(Self.minCoverMilliseconds, (now - victimsUseMilliseconds) / Self.renewalsPerTurnover)
   }
 
   /// Call this when the renewal requested by `hit` has ended, successfully or not. Returns its number.
@@ -146,7 +162,7 @@ package struct HitCoalescer: Sendable {
   package mutating func isFresh(_ key: KeyMark, markerRevision: Int64, at now: Int64) -> Bool {
     guard case .renewed(let known) = current.hit(key, at: now) ?? previous.hit(key, at: now) else { return false }
     noteWrite(at: now)
-    return known.markerRevision == markerRevision && now <= known.freshUntilMilliseconds
+    return known.markerRevision == markerRevision && isCovered(by: known, at: now)
   }
 
   /// The renewal that covers a hit on this key now. Asking is not a hit.
