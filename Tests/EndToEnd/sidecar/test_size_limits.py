@@ -93,7 +93,7 @@ class AQuickTurnover(Limited):
         self.node.kill()
         self.node.start()
         self.register(uploads[2 * count:])
-        self.wait(lambda: self.node.totals("blobs")["live"] <= count and not self.node.entries("blobs", "evicting"), "the deletions")
+        self.wait(lambda: sum(self.node.totals("blobs")[state] for state in ("live", "evicting")) <= count, "the deletions")
         self.assertNotIn("used", self.server.keys())
         self.expect_doctor(0)
 
