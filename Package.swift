@@ -103,7 +103,7 @@ let package = Package(
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/FreedMemory", []),
     shell("Base/CommandSupport", ["CLinux", "Primitives", "SystemCalls"]),
-    shell("Base/PKI", ["CLibcrypt", "CLibcrypto"]),
+    shell("Base/PKI", ["CLibcrypt", "CLibcrypto", "Primitives"]),
     shell(
       "Base/Wire", ["CNghttp2", "CZlib", "PKI", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
     // swift-metrics has a module Metrics, and a program may use both packages.

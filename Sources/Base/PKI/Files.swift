@@ -1,4 +1,5 @@
 import Glibc
+import Primitives
 
 /// File operations for this target.
 enum Files {
@@ -30,13 +31,12 @@ enum Files {
   /// one. Joined files may also contain them in the middle. A file in DER is returned as it is.
   static func readPEM(_ path: String) throws(PKIError) -> [UInt8] {
     let bytes = try read(path)
-    guard !bytes.starts(with: [0xff, 0xfe]), !bytes.starts(with: [0xfe, 0xff]) else {
-      throw .malformed(source: path, reason: "the text is encoded in UTF-16: save it as UTF-8")
+    guard !isDER(bytes) else { return bytes }
+    do throws(UTF8Text.Failure) { _ = try UTF8Text.read(bytes) } catch {
+      throw .malformed(source: path, reason: "\(error), in the format PEM")
     }
-    let mark: [UInt8] = [0xef, 0xbb, 0xbf]
-    guard bytes.contains(mark[0]), !isDER(bytes) else { return bytes }
     let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-    return Array(lines.map { $0.starts(with: mark) ? $0.dropFirst(mark.count) : $0 }.joined(separator: [0x0a]))
+    return Array(lines.map(UTF8Text.withoutMark).joined(separator: [0x0a]))
   }
 
   /// Whether the bytes begin like a certificate or a revocation list in DER: with a sequence of 128 bytes or more. No

@@ -11,11 +11,10 @@ package enum WholeFile {
     package var description: String { reason }
   }
 
-  /// Reads a text that a user has written, without its byte-order mark. Encodings other than UTF-8 are refused with an
-  /// error that names them.
+  /// Reads a text that a user has written, without its byte-order mark. Encodings other than UTF-8 are refused.
   package static func text(_ path: String, maxBytes: Int) throws(Failure) -> String {
     let bytes = try read(path, maxBytes: maxBytes).get()
-    do throws(ByteOrderMark.ForeignEncoding) { return try ByteOrderMark.text(of: bytes) } catch {
+    do throws(UTF8Text.Failure) { return try UTF8Text.read(bytes) } catch {
       throw Failure(isAbsent: false, reason: error.description)
     }
   }

@@ -21,7 +21,6 @@ package struct JSONElements: Sendable {
 
   /// It includes what stands before the element, so that endless space ends too.
   package static let maxElementBytes = Limits.maxEventLineBytes
-  private static let byteOrderMark: [UInt8] = [0xef, 0xbb, 0xbf]
   private static let brackets = Array("[]".utf8)
 
   private var place = Place.between
@@ -66,7 +65,7 @@ package struct JSONElements: Sendable {
   }
 
   private mutating func takeFraming(_ byte: UInt8) throws(Failure) {
-    if Self.isSeparator(byte) || Self.byteOrderMark.contains(byte) { return }
+    if Self.isSeparator(byte) || UTF8Text.mark.contains(byte) { return }
     framing.append(byte)
     guard Self.brackets.starts(with: framing) else { throw byte == UInt8(ascii: "<") ? .markup : .notAList }
   }

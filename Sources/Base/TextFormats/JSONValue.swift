@@ -53,7 +53,10 @@ extension JSONValue {
       throw JSONFailure(offset: maxBytes, reason: "more than \(maxBytes) bytes")
     }
     var reader = JSONReader(bytes: Array(bytes), maxDepth: maxDepth)
-    self = try reader.readDocument()
+    do throws(JSONFailure) { self = try reader.readDocument() } catch {
+      let isText = (try? UTF8Text.read(reader.bytes)) != nil
+      throw isText ? error : JSONFailure(offset: error.offset, reason: UTF8Text.refusal)
+    }
   }
 }
 
@@ -89,9 +92,7 @@ private struct JSONReader {
   }
 
   mutating func readDocument() throws(JSONFailure) -> JSONValue {
-    do throws(ByteOrderMark.ForeignEncoding) { position = try ByteOrderMark.count(in: bytes) } catch {
-      throw failure(error.description)
-    }
+    position = UTF8Text.withoutMark(bytes[...]).startIndex
     skipSpace()
     let value = try readValue(depth: 0)
     skipSpace()

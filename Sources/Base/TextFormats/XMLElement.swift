@@ -1,3 +1,5 @@
+import Primitives
+
 /// An element of the XML that object stores send: names without prefixes, text, and children. Attributes are skipped.
 /// Documents with a DTD are refused, so entities cannot be defined.
 package struct XMLElement: Hashable, Sendable {
@@ -36,7 +38,7 @@ private struct XMLReader {
   }
 
   mutating func document() throws(XMLElement.Fault) -> XMLElement {
-    if bytes.starts(with: [0xef, 0xbb, 0xbf]) { place = 3 }
+    place = UTF8Text.withoutMark(bytes[...]).startIndex
     var root: XMLElement?
     while true {
       skipSpace()

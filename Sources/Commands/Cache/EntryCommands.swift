@@ -65,10 +65,6 @@ struct HitCommand: AsyncParsableCommand {
     while let line = try lines.next() {
       let key = try names.listedKey(line)
       Self.warnOfPattern(in: key)
-      if key.contains(0) {
-        SidecarClient.warnOnce(
-          "a zero byte is part of a key, and does not end it: give one key per line, without -print0")
-      }
       // `find ./` begins with the folder itself.
       if key.isEmpty || key.elementsEqual("./".utf8) { continue }
       try await failures.attempt {

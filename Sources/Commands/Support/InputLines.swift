@@ -1,10 +1,11 @@
 import Glibc
 import Primitives
 
-/// The lines of standard input, without line ends and without a byte-order mark at the beginning.
+/// The lines of standard input, without line ends and without a byte-order mark at the beginning. They are bytes,
+/// because the name of a file need not be UTF-8.
 struct InputLines {
   private let input = fdopen(STDIN_FILENO, "r")
-  private var isAtStart = true
+  private var number = 0
 
   /// Nil at the end.
   mutating func next() throws(CommandFailure) -> [UInt8]? {
@@ -15,11 +16,11 @@ struct InputLines {
     let count = getline(&line, &capacity, input)
     guard count > 0, let line else { return nil }
     var bytes = Array(UnsafeRawBufferPointer(start: line, count: count))
-    if isAtStart {
-      isAtStart = false
-      do throws(ByteOrderMark.ForeignEncoding) { bytes.removeFirst(try ByteOrderMark.count(in: bytes)) } catch {
-        throw CommandFailure("standard input: \(error.description)", code: .usage)
-      }
+    number += 1
+    if number == 1 { bytes = Array(UTF8Text.withoutMark(bytes[...])) }
+    guard !bytes.contains(0) else {
+      throw CommandFailure(
+        "standard input: line \(number): \(UTF8Text.refusal), with one key per line and without -print0", code: .usage)
     }
     if bytes.last == UInt8(ascii: "\n") { bytes.removeLast() }
     if bytes.last == UInt8(ascii: "\r") { bytes.removeLast() }

@@ -81,14 +81,13 @@ package final class BearerTokens: Sendable, CustomStringConvertible {
     return String(decoding: token, as: UTF8.self)
   }
 
-  /// Returns the first word of each line that is neither empty nor a comment. Comments may have any ASCII-compatible
-  /// encoding.
+  /// Returns the first word of each line that is neither empty nor a comment.
   private static func words(
     _ bytes: [UInt8], _ path: String
   ) throws(Failure) -> [(line: Int, token: ArraySlice<UInt8>)] {
-    let content: ArraySlice<UInt8>
-    do throws(ByteOrderMark.ForeignEncoding) { content = bytes[try ByteOrderMark.count(in: bytes)...] } catch {
-      throw Failure(description: "the token file \(path): \(error.description)")
+    let content: [UInt8]
+    do throws(UTF8Text.Failure) { content = Array(try UTF8Text.read(bytes).utf8) } catch {
+      throw Failure(description: "the token file \(path), \(error)")
     }
     let isSpace = { (byte: UInt8) in byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t") || byte == 13 }
     let lines = content.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)

@@ -1,5 +1,5 @@
-"""Files as saved on other systems: byte-order marks, UTF-16, Latin-1, CR LF. Each is accepted, or rejected with the name of its
-encoding."""
+"""Files as saved on other systems: byte-order marks, UTF-16, Latin-1, CR LF. Each is accepted, or rejected with the advice to
+save it as UTF-8."""
 
 import json
 import os
@@ -11,7 +11,8 @@ from processes import run_to_end
 
 MARK = b"\xef\xbb\xbf"
 TOKEN = "0123456789abcdef"
-UTF16 = "the text is encoded in UTF-16: save it as UTF-8"
+REFUSAL = "line 1: the text is not UTF-8, or has a zero byte: save it as UTF-8"
+WIDE = ("utf-16", "utf-16-le", "utf-16-be")
 
 
 class Texts(unittest.TestCase):
@@ -55,8 +56,15 @@ class Texts(unittest.TestCase):
         answer = subprocess.run(curl, input=marked, capture_output=True, timeout=60).stdout
         self.assertEqual(json.loads(answer)["registered"], 0, answer)
         self.assertEqual(self.keys(), {"ab/cd", "{odd", "base64:YWIvZvxy"})
-        refused = self.hit("ab/cd\r\n".encode("utf-16"))
-        self.assertEqual((refused.returncode, one_line(refused.stderr.decode())), (64, f"Error: standard input: {UTF16}"))
+        for encoding in WIDE:
+            wide = "ab/cd\r\nef\r\n".encode(encoding)
+            refused = self.hit(wide)
+            self.assertEqual(refused.returncode, 64)
+            self.assertIn(f"Error: standard input: {REFUSAL}", one_line(refused.stderr.decode()))
+            answer = subprocess.run(curl, input=wide, capture_output=True, timeout=60).stdout
+            self.assertIn(REFUSAL, json.loads(answer)["detail"])
+        self.assertIn("a CR does not end a line", one_line(self.hit(b"e\rf\r").stderr.decode()))
+        self.assertEqual(self.keys(), {"ab/cd", "{odd", "base64:YWIvZvxy"})
 
     def test_json_bodies(self):
         for path, body in (
@@ -80,27 +88,26 @@ class Texts(unittest.TestCase):
         path = self.file("node.yaml", MARK + text.encode())
         node.extra = ["--config-file", path]
         self.space.own(node.start())
-        for encoding, reason in (
-                ("utf-16", UTF16), ("utf-16-le", UTF16),
-                ("latin-1", "line 1 is encoded in Latin-1 or the like: save the text as UTF-8")):
+        for encoding in (*WIDE, "latin-1"):
             path.write_bytes(text.encode(encoding))
-            self.assertIn(f"cannot read the config file {path}: {reason}", self.refused_start("--config-file", path))
+            self.assertIn(f"cannot read the config file {path}: {REFUSAL}", self.refused_start("--config-file", path))
         path.unlink()
         self.assertIn(f"{path}: No such file or directory", self.refused_start("--config-file", path))
 
     def test_token_files(self):
-        tokens = self.file("tokens", MARK + f"# the farm\r\n{TOKEN}  für alle\r\n".encode("latin-1"))
+        tokens = self.file("tokens", MARK + f"# the farm\r\n{TOKEN}  für alle\r\n".encode())
         node = Node(self.space, None, name="guarded", tls=False)
         api = f"127.0.0.1:{free_port()}"
         node.extra = ["--cache", "c:ttl=1h", "--sidecar-api", api, "--sidecar-token-file", tokens]
         self.space.own(node.start())
         hit = [leasehold(), "hit", "k", "--cache", "c", "--api", api, "--token-file", tokens]
         wait_until(lambda: run(*hit).returncode == 0, lambda: f"a hit ({run(*hit).stderr})", log=node.log)
-        tokens.write_bytes(TOKEN.encode("utf-16"))
-        self.assertIn(f"the token file {tokens}: {UTF16}", one_line(run(*hit).stderr))
-        self.assertIn(
-            f"the token file {tokens}: {UTF16}",
-            self.refused_start("--cache", "c", "--sidecar-api", api, "--sidecar-token-file", tokens))
+        for encoding in (*WIDE, "latin-1"):
+            tokens.write_bytes(f"{TOKEN}  für alle".encode(encoding))
+            self.assertIn(f"the token file {tokens}, {REFUSAL}", one_line(run(*hit).stderr))
+            self.assertIn(
+                f"the token file {tokens}, {REFUSAL}",
+                self.refused_start("--cache", "c", "--sidecar-api", api, "--sidecar-token-file", tokens))
 
     def test_a_bundle_of_authorities(self):
         """libcrypto silently ignores a certificate after a byte-order mark."""

@@ -133,11 +133,12 @@ class Words(Folder):
             file.write_text(f"sidecar:\n  caches:\n    c:\n      root: {self.root}\n{line}\n")
             self.assertIn(said, self.run_as_user(leasehold(), "check-config", file, check=False).stdout)
 
-    def test_a_list_of_keys_may_have_blank_lines_and_any_line_ends(self):
+    def test_a_list_of_keys_may_have_blank_lines_and_the_line_ends_of_windows(self):
         self.node(ttl="1h")
-        for text in ("a\n \t \nb\n", "c\r\n  \r\nd", "e\rf\r"):
+        for text in ("a\n \t \nb\n", "c\r\n  \r\nd"):
             self.assertEqual(200, self.server.call("POST", "/v1/caches/c/hits", text)[0])
-        self.assertEqual(set("abcdef"), self.known())
+        self.assertEqual(400, self.server.call("POST", "/v1/caches/c/hits", "e\rf\r")[0])
+        self.assertEqual(set("abcd"), self.known())
 
 
 if __name__ == "__main__":

@@ -111,6 +111,7 @@ struct FilesAndInspectionTests {
     let wide = try #require(texts[0].data(using: .utf16))
     try wide.write(to: URL(fileURLWithPath: shop.file("wide.pem")))
     let refusal = #expect(throws: PKIError.self) { try Certificate.load(shop.file("wide.pem")) }
-    #expect("\(refusal!)" == "\(shop.file("wide.pem")): the text is encoded in UTF-16: save it as UTF-8")
+    let advice = "the text is not UTF-8, or has a zero byte: save it as UTF-8, in the format PEM"
+    #expect("\(refusal!)" == "\(shop.file("wide.pem")): line 1: \(advice)")
   }
 }

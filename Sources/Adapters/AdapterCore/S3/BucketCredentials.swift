@@ -20,9 +20,7 @@ package struct BucketCredentials: Hashable, Sendable {
 
   /// Reads what a `credential_process` has printed. Messages never repeat it.
   package init(processOutput output: [UInt8]) throws(BucketFault) {
-    let value = (try? ByteOrderMark.text(of: output)).flatMap {
-      try? JSONValue(parsing: Array($0.utf8), maxBytes: Self.maxAnswerBytes)
-    }
+    let value = try? JSONValue(parsing: output, maxBytes: Self.maxAnswerBytes)
     guard let value, value["Version"] == .integer(1) else {
       throw .settings("credential_process: the output is not a JSON object with \"Version\": 1")
     }

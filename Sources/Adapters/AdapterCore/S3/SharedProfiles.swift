@@ -13,7 +13,7 @@ package struct SharedProfiles: Hashable, Sendable {
   package init(parsing content: [UInt8], path: String) throws(BucketFault) {
     self.path = path
     let text: String
-    do throws(ByteOrderMark.ForeignEncoding) { text = try ByteOrderMark.text(of: content) } catch {
+    do throws(UTF8Text.Failure) { text = try UTF8Text.read(content) } catch {
       throw .settings("\(path): \(error)")
     }
     var section: String?

@@ -6,8 +6,7 @@ extension SubscriberOp {
   /// Parses one line without its LF: a JSON object, or the short form that a person types. Nil for an empty line (a
   /// heartbeat).
   package init?(parsingLine line: some Collection<UInt8>) throws(OpFailure) {
-    var bytes = Array(line)
-    if bytes.first == 0xef { bytes.removeFirst((try? ByteOrderMark.count(in: bytes)) ?? 0) }
+    var bytes = UTF8Text.withoutMark(Array(line)[...])
     while let last = bytes.last, last == 0x0d || last == 0x20 || last == 0x09 { bytes.removeLast() }
     let start = bytes.firstIndex { $0 != 0x20 && $0 != 0x09 } ?? bytes.endIndex
     let content = bytes[start...]

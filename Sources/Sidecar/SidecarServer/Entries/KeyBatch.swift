@@ -47,20 +47,17 @@ struct KeyBatch: Sendable {
     share = cache.share
     role = received.role
     let body = Array(received.body.readableBytesView)
-    var start: Int
-    do { start = try ByteOrderMark.count(in: body) } catch { throw Problem(line: 1, detail: error.description) }
+    var start = UTF8Text.withoutMark(body[...]).startIndex
     // That includes application/x-ndjson and application/jsonl.
     let isCalledJSON = received.header("content-type")?.lowercased().prefix { $0 != ";" }.contains("json") == true
     if let elements = try Self.elements(of: body[start...], isCalledJSON: isCalledJSON) {
       for (place, line) in elements.enumerated() { try add(line[...], place + 1) }
       return
     }
-    // A list without any LF may have the line ends of old Macs.
-    let lineEnd = UInt8(ascii: body.dropLast().contains(UInt8(ascii: "\n")) ? "\n" : "\r")
     var number = 0
     while start < body.count {
       var end = start
-      while end < body.count, body[end] != UInt8(ascii: "\n"), body[end] != lineEnd { end += 1 }
+      while end < body.count, body[end] != UInt8(ascii: "\n") { end += 1 }
       number += 1
       var line = body[start..<end]
       start = end + 1
@@ -69,6 +66,9 @@ struct KeyBatch: Sendable {
       guard requests.count + refused.count < Limits.maxBatchHitLines else {
         throw Problem(
           status: 413, line: number, detail: "at most \(Limits.maxBatchHitLines) lines are allowed in one request")
+      }
+      if number == 1, start >= body.count, line.contains(UInt8(ascii: "\r")) {
+        throw Problem(line: 1, detail: "a CR does not end a line: save the list with LF or CR LF after each key")
       }
       if isCalledJSON, let object = Self.object(ofString: line) { line = object[...] }
       try add(line, number)
@@ -108,6 +108,9 @@ struct KeyBatch: Sendable {
   }
 
   private mutating func addKey(_ line: ArraySlice<UInt8>, _ number: Int) throws(Problem) {
+    guard !line.contains(0) else {
+      throw Problem(line: number, detail: "\(UTF8Text.refusal), or send such a key as JSON")
+    }
     do throws(KeyEncoding.Problem) {
       let literal = Bytes(Array(line))
       let key = try KeyEncoding.key(listed: literal)

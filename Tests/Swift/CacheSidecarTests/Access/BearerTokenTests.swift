@@ -61,7 +61,7 @@ import Testing
   func otherSystems() throws {
     let directory = TemporaryDirectory()
     let path = directory.file("tokens")
-    let lines = Array("# f".utf8) + [0xfc] + Array("r alle\r\n\(first)  the farm\r\n\(second)\r\n".utf8)
+    let lines = Array("# für alle\r\n\(first)  the farm\r\n\(second)\r\n".utf8)
     try TemporaryDirectory.write([0xef, 0xbb, 0xbf] + lines, to: path)
     #expect(try BearerTokens(path: path).admit(authorization: "Bearer \(first)"))
     #expect(try BearerTokens.first(in: path) == first)
@@ -70,7 +70,8 @@ import Testing
     try TemporaryDirectory.write([0xff, 0xfe] + Array(first.utf8).flatMap { [$0, 0] }, to: path)
     for read in [{ _ = try BearerTokens(path: path) }, { _ = try BearerTokens.first(in: path) }] {
       let failure = #expect(throws: BearerTokens.Failure.self) { try read() }
-      #expect(failure?.description == "the token file \(path): the text is encoded in UTF-16: save it as UTF-8")
+      let advice = "the text is not UTF-8, or has a zero byte: save it as UTF-8"
+      #expect(failure?.description == "the token file \(path), line 1: \(advice)")
     }
   }
 }
