@@ -16,7 +16,8 @@ func shell(
     plugins: plugins)
 }
 
-/// A target that imports only the standard library, Collections and other pure targets. `PurityTests` see to that.
+/// A target that imports only the standard library, Collections, other pure targets, and FoundationEssentials for its pure
+/// functions. `PurityTests` see to that.
 func pure(_ path: String, _ dependencies: [Target.Dependency]) -> Target { shell(path, dependencies) }
 
 func system(_ name: String, pkgConfig: String? = nil, apt: String? = nil) -> Target {

@@ -27,10 +27,10 @@ struct PurityTests {
     SourceTree.swift.filter { $0.isSource && allowedImports[$0.target] != nil }
   }
 
-  @Test("A pure target imports the standard library, Collections and other pure targets")
+  @Test("A pure target imports the standard library, FoundationEssentials, Collections and other pure targets")
   func imports() {
     for file in Self.files {
-      var allowed = Self.allowedImports[file.target] ?? []
+      var allowed = (Self.allowedImports[file.target] ?? []).union(["FoundationEssentials"])
       if Self.memoryFiles.contains(file.path) { allowed.insert("Glibc") }
       for line in SwiftText(file.text).lines where line.has("import ") {
         guard let match = line.firstMatch(of: /^\s*(?:@\w+ )?(?:package |private |public )?import (?:\w+ )?([\w.]+)/)
@@ -56,6 +56,24 @@ struct PurityTests {
         }
         guard line.has(anyOf: ["random", "shuffle"]), line.contains(random) else { continue }
         #expect(line.contains("using:"), "\(file.path):\(number + 1): \(line)")
+      }
+    }
+  }
+
+  @Test("A pure target uses only those parts of FoundationEssentials that compute")
+  func pureFoundation() {
+    let names = [
+      "FileManager", "ProcessInfo", "Bundle", "UUID", "URL", "Locale", "TimeZone", "Calendar", "NotificationCenter",
+      "timeIntervalSinceNow", "autoupdatingCurrent", "contentsOfFile", "toFile",
+    ]
+    // `Date` is only the home of the parser: a value of it could come from the clock.
+    let calls =
+      /\bDate\b(?!\.ISO8601FormatStyle\(\))|\b(Data|String)\(contentsOf:|\bformat\(\.now\b/.wordBoundaryKind(.simple)
+    for file in Self.files {
+      for (number, line) in SwiftText(file.text).lines.enumerated() {
+        let hasCall = line.has(anyOf: ["Date", "(contentsOf:", ".now"]) && line.contains(calls)
+        guard hasCall || names.contains(where: { line.containsWord($0) }) else { continue }
+        Issue.record("\(file.path):\(number + 1): \(line)")
       }
     }
   }
