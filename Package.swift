@@ -330,7 +330,7 @@ let package = Package(
     tests(
       "PeerTransportTests",
       ["PKI", "PeerProtocol", "PeerTransport", "Primitives", "Raft", "TestSupport", "Wire", logging, nioCore, nioPosix]),
-    tests("PrimitivesTests", ["Primitives"]),
+    tests("PrimitivesTests", ["Primitives", "TextFormats"]),
     computingTests("RaftTests", ["Primitives", "Raft"], exclude: ["Traces"]),
     tests("SettingsTests", ["Primitives", "LeaseholdSettings"]),
     tests(

@@ -36,32 +36,6 @@ package enum TimestampText {
     }
   }
 
-  /// Parses that format, with or without a fraction of a second; nil for anything else.
-  package static func milliseconds(_ text: some StringProtocol) -> Int64? {
-    let bytes = Array(text.utf8)
-    guard bytes.count >= 20, bytes.count <= 32, bytes.last == UInt8(ascii: "Z") else { return nil }
-    for (index, sign) in [(4, "-"), (7, "-"), (10, "T"), (13, ":"), (16, ":")] as [(Int, Unicode.Scalar)] {
-      guard bytes[index] == UInt8(ascii: sign) else { return nil }
-    }
-    func number(_ range: Range<Int>) -> Int64? {
-      guard bytes[range].allSatisfy({ (UInt8(ascii: "0")...UInt8(ascii: "9")).contains($0) }) else { return nil }
-      return bytes[range].reduce(0) { $0 * 10 + Int64($1 - UInt8(ascii: "0")) }
-    }
-    guard let year = number(0..<4), let month = number(5..<7), let day = number(8..<10),
-      let hour = number(11..<13), let minute = number(14..<16), let second = number(17..<19),
-      (1...12).contains(month), (1...31).contains(day), hour < 24, minute < 60, second <= 60
-    else { return nil }
-    var fraction: Int64 = 0
-    if bytes.count > 20 {
-      guard bytes[19] == UInt8(ascii: "."), bytes.count > 21, number(20..<bytes.count - 1) != nil else { return nil }
-      let digits = bytes[20..<bytes.count - 1].prefix(3)
-      fraction = digits.reduce(0) { $0 * 10 + Int64($1 - UInt8(ascii: "0")) }
-      for _ in digits.count..<3 { fraction *= 10 }
-    }
-    let days = dayNumber(year: year, month: month, day: day)
-    return days * millisecondsPerDay + (hour * 3_600 + minute * 60 + second) * 1_000 + fraction
-  }
-
   private static func floorDivide(_ value: Int64, _ divisor: Int64) -> Int64 {
     value >= 0 ? value / divisor : -((divisor - 1 - value) / divisor)
   }
@@ -81,13 +55,5 @@ package enum TimestampText {
       year: era * 400 + yearOfEra + (month <= 2 ? 1 : 0), month: month,
       day: dayOfYear - (153 * marchMonth + 2) / 5 + 1
     )
-  }
-
-  private static func dayNumber(year: Int64, month: Int64, day: Int64) -> Int64 {
-    let marchYear = month <= 2 ? year - 1 : year
-    let era = floorDivide(marchYear, 400)
-    let yearOfEra = marchYear - era * 400
-    let dayOfYear = (153 * (month > 2 ? month - 3 : month + 9) + 2) / 5 + day - 1
-    return era * 146_097 + yearOfEra * 365 + yearOfEra / 4 - yearOfEra / 100 + dayOfYear - 719_468
   }
 }

@@ -75,13 +75,5 @@ package struct EngineUsage: Sendable {
   private static func text(_ value: JSONValue?) -> String { if case .text(let text)? = value { text } else { "" } }
 
   /// Reads a time such as `2026-01-02T03:04:05.678+01:00`.
-  package static func milliseconds(_ value: JSONValue?) -> Int64? {
-    let time = text(value)
-    if time.hasSuffix("Z") { return TimestampText.milliseconds(time) }
-    let zone = time.suffix("+01:00".count)
-    let parts = zone.dropFirst().split(separator: ":").compactMap { Int64($0) }
-    guard parts.count == 2, let local = TimestampText.milliseconds(time.dropLast(zone.count) + "Z") else { return nil }
-    let offset = (parts[0] * 60 + parts[1]) * 60_000
-    return zone.hasPrefix("-") ? local + offset : local - offset
-  }
+  package static func milliseconds(_ value: JSONValue?) -> Int64? { TimestampText.milliseconds(text(value)) }
 }

@@ -1,6 +1,7 @@
 import AdapterCore
 import Primitives
 import Testing
+import TextFormats
 
 /// What stores answer, as XML.
 @Suite struct AnswerTests {
@@ -124,7 +125,7 @@ import Testing
 
   @Test("Times in headers are read")
   func dates() {
-    #expect(HTTPDate.milliseconds("Fri, 24 May 2013 00:00:00 GMT") == 1_369_353_600_000)
-    #expect(HTTPDate.milliseconds("Friday, 24-May-13 00:00:00 GMT") == nil)
+    #expect(TimestampText.milliseconds(inAnyZone: "Fri, 24 May 2013 00:00:00 GMT") == 1_369_353_600_000)
+    #expect(TimestampText.milliseconds(inAnyZone: "Friday, 24-May-13 00:00:00 GMT") == nil)
   }
 }

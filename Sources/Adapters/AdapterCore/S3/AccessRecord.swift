@@ -69,8 +69,8 @@ package struct AccessRecord: Hashable, Sendable {
     }
     let text = Array(field) + zone
     func part(_ range: Range<Int>) -> String { String(decoding: text[range], as: UTF8.self) }
-    guard let month = HTTPDate.month(part(4..<7)) else { return nil }
-    return zonedMilliseconds(
+    guard let month = TimestampText.month(part(4..<7)) else { return nil }
+    return TimestampText.milliseconds(
       "\(part(8..<12))-\(month)-\(part(1..<3))T\(part(13..<21))\(part(21..<24)):\(part(24..<26))")
   }
 

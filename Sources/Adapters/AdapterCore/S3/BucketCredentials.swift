@@ -53,7 +53,7 @@ package struct BucketCredentials: Hashable, Sendable {
       throw .answer("\(source): AccessKeyId or SessionToken has a character that cannot be sent")
     }
     guard let expiration = field("Expiration") else { return }
-    guard let time = zonedMilliseconds(expiration) else {
+    guard let time = TimestampText.milliseconds(inAnyZone: expiration) else {
       throw .answer("\(source): Expiration is not a valid time (example: 2030-01-31T12:00:00Z)")
     }
     expiresAtMilliseconds = time

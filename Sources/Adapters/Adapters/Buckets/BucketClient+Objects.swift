@@ -70,7 +70,7 @@ extension BucketClient {
   ) async throws(BucketFailure) -> (object: StoredObject?, clockAhead: ClockOffset?) {
     let sentAt = wallMilliseconds()
     guard let answer = try await find(StoreRequest("HEAD", key: key)) else { return (nil, nil) }
-    guard let modified = answer.header("last-modified").flatMap({ HTTPDate.milliseconds($0) }) else {
+    guard let modified = answer.header("last-modified").flatMap({ TimestampText.milliseconds(inAnyZone: $0) }) else {
       throw .fault(.answer("the store does not say when \(key) was written"))
     }
     let object = StoredObject(
@@ -204,7 +204,7 @@ private struct ClockOffset: Sendable {
   let aheadMilliseconds: Int64
 
   init?(_ answer: WebAnswer, sentAt: Int64) {
-    guard let date = answer.header("date").flatMap({ HTTPDate.milliseconds($0) }) else { return nil }
+    guard let date = answer.header("date").flatMap({ TimestampText.milliseconds(inAnyZone: $0) }) else { return nil }
     let least = date - wallMilliseconds()
     let most = date + Self.precisionMilliseconds - sentAt
     aheadMilliseconds = least > 0 ? least : min(most, 0)

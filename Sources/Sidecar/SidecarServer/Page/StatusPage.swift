@@ -42,7 +42,6 @@ package enum StatusPage {
     guard let start = page.firstRange(of: "<\(tag)>".utf8)?.upperBound,
       let end = page[start...].firstRange(of: "</\(tag)>".utf8)?.lowerBound
     else { preconditionFailure("the page has no \(tag)") }
-    // 32 bytes end with one sign of padding, which `Base64` leaves out and browsers compare.
-    return "'sha256-\(Base64.text(of: Bytes(SHA256.digest(of: Array(page[start..<end])))))='"
+    return "'sha256-\(Base64.padded(Bytes(SHA256.digest(of: Array(page[start..<end])))))'"
   }
 }
