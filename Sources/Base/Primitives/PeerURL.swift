@@ -1,3 +1,5 @@
+import FoundationEssentials
+
 /// A URL under which members reach each other: `http://host:port`, `https://[::1]:2380`. All members compare and hash
 /// its `description`, the normalized form.
 package struct PeerURL: Hashable, Sendable, CustomStringConvertible {
@@ -12,7 +14,8 @@ package struct PeerURL: Hashable, Sendable, CustomStringConvertible {
   package var port: Int
 
   /// etcd's rules (`types.NewURLs`): http or https, host and port, no path but a slash.
-  package init(_ text: String) throws(Fault) {
+  /// - Parameter needsPort: if false, a missing port is that of the scheme.
+  package init(_ text: String, needsPort: Bool = true) throws(Fault) {
     if text.hasPrefix("https://") {
       isSecure = true
     } else if text.hasPrefix("http://") {
@@ -23,7 +26,10 @@ package struct PeerURL: Hashable, Sendable, CustomStringConvertible {
     var authority = text.dropFirst(isSecure ? 8 : 7)
     if authority.last == "/" { authority.removeLast() }
     guard !authority.contains("/") else { throw .path }
-    guard let (host, port) = Self.split(authority) else { throw .authority }
+    let standardPort = isSecure ? 443 : 80
+    guard let (host, port) = Self.split(authority, standardPort: needsPort ? nil : standardPort) else {
+      throw .authority
+    }
     self.host = host
     self.port = port
   }
@@ -58,17 +64,18 @@ package struct PeerURL: Hashable, Sendable, CustomStringConvertible {
     }
   }
 
-  /// `host:port` or `[v6]:port`; nil for anything else.
-  package static func split(_ authority: some StringProtocol) -> (host: String, port: Int)? {
-    guard let colon = authority.lastIndex(of: ":"), let port = Int(authority[authority.index(after: colon)...]),
-      (0...65_535).contains(port)
+  /// `host:port` or `[v6]:port`; nil for anything else. With a `standardPort`, the port may be missing. The host stays as
+  /// it is written, also the `%` before the zone of an IPv6 address.
+  package static func split(_ authority: some StringProtocol, standardPort: Int? = nil) -> (host: String, port: Int)? {
+    guard !authority.contains(where: { "@/?#".contains($0) }), authority.last != ":",
+      let parts = URLComponents(string: "//" + String(authority).replacing("%", with: "%25")),
+      let port = parts.rangeOfPort == nil ? standardPort : parts.port, (0...65_535).contains(port)
     else { return nil }
-    var host = String(authority[..<colon])
-    if host.hasPrefix("["), host.hasSuffix("]") {
-      host = String(host.dropFirst().dropLast())
-    } else if host.contains(":") {
-      return nil
-    }
+    // In a program that links all of Foundation, `parts.host` turns `xn--tda.de` into `ü.de`.
+    let colon = parts.rangeOfPort == nil ? nil : authority.lastIndex(of: ":")
+    let written = String(authority[..<(colon ?? authority.endIndex)])
+    guard written.hasPrefix("[") == written.hasSuffix("]") else { return nil }
+    let host = written.hasPrefix("[") ? String(written.dropFirst().dropLast()) : written
     return host.isEmpty ? nil : (host, port)
   }
 }

@@ -36,12 +36,7 @@ extension NodeSettings.Browsers {
 
   /// Checks an origin such as `https://tool.example` or `http://tool.example:8080`, as in the Origin header.
   private static func check(origin: String, _ setting: String) throws(SettingsError) {
-    for scheme in ["http://", "https://"] where origin.hasPrefix(scheme) {
-      let host = origin.dropFirst(scheme.count)
-      let isHost = !host.isEmpty && !host.contains("/")
-      // The port is optional.
-      if isHost, PeerURL.split(host.contains(":") ? host : host + ":1") != nil { return }
-    }
+    if !origin.hasSuffix("/"), (try? PeerURL(origin, needsPort: false)) != nil { return }
     throw SettingsError(
       "\(setting): '\(origin)' is not a valid origin (example: https://tool.example)")
   }

@@ -47,10 +47,8 @@ extension NodeSettings.Sidecar {
         rest = rest[..<query.lowerBound]
       }
       let authority = rest.prefix { $0 != "/" }
-      // A port may be missing. The colons of an IPv6 address are in brackets.
-      let hasPort = authority.last != "]" && authority.contains(":")
       guard !rest.contains("?"), !rest.contains("#"),
-        let (host, port) = PeerURL.split(hasPort ? String(authority) : "\(authority):\(standardPort)")
+        let (host, port) = PeerURL.split(authority, standardPort: standardPort)
       else {
         throw SettingsError(
           "\(setting): the URL must have the form http://HOST:PORT/PATH/ or "

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The client address of a member.
 public struct EtcdEndpoint: Hashable, Sendable, CustomStringConvertible {
   public enum Target: Hashable, Sendable {
@@ -40,31 +42,10 @@ public struct EtcdEndpoint: Hashable, Sendable, CustomStringConvertible {
       rest = rest[scheme.upperBound...]
     }
     if rest.hasSuffix("/") { rest = rest.dropLast() }
-    guard let (host, port) = Self.split(rest), !host.isEmpty, !host.contains("/") else {
+    guard let (host, port) = PeerURL.split(rest, standardPort: 2379), port > 0 else {
       throw .configuration("the endpoint \(text) is not of the form https://host:port")
     }
     self.init(host: host, port: port, isSecure: isSecure)
-  }
-
-  /// Splits host and port. An IPv6 address must be in brackets.
-  private static func split(_ text: Substring) -> (host: String, port: Int)? {
-    var host = text
-    var portText: Substring = "2379"
-    if text.hasPrefix("[") {
-      guard let end = text.firstIndex(of: "]") else { return nil }
-      host = text[text.index(after: text.startIndex)..<end]
-      let rest = text[text.index(after: end)...]
-      if !rest.isEmpty {
-        guard rest.hasPrefix(":") else { return nil }
-        portText = rest.dropFirst()
-      }
-    } else if let colon = text.firstIndex(of: ":") {
-      host = text[..<colon]
-      portText = text[text.index(after: colon)...]
-    }
-    guard portText.allSatisfy({ $0.isASCII && $0.isNumber }), let port = Int(portText), (1...65_535).contains(port)
-    else { return nil }
-    return (String(host), port)
   }
 
   public var description: String {

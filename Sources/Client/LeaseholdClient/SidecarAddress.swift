@@ -29,9 +29,6 @@ public struct SidecarAddress: Sendable, CustomStringConvertible {
     var tls: ClientTLSFiles?
   }
 
-  private static let httpPort = 80
-  private static let httpsPort = 443
-
   let members: [Member]
   let token: String?
 
@@ -55,7 +52,7 @@ public struct SidecarAddress: Sendable, CustomStringConvertible {
       authoritiesFile: authoritiesFile, certificateFile: credentials?.certificateFile, keyFile: credentials?.keyFile)
     var members: [Member] = []
     for text in urls {
-      guard let url = url(text) else {
+      guard let url = try? PeerURL(text, needsPort: false) else {
         throw LeaseholdError(.invalidArgument, "\(text) is not a valid URL of a member (example: https://host:7379)")
       }
       guard url.isSecure || credentials == nil else {
@@ -69,14 +66,6 @@ public struct SidecarAddress: Sendable, CustomStringConvertible {
       }
     }
     return SidecarAddress(members: members, token: credentials?.token)
-  }
-
-  /// Nil if the text is not a valid URL, with or without a port.
-  private static func url(_ text: String) -> PeerURL? {
-    if let url = try? PeerURL(text) { return url }
-    let origin = text.hasSuffix("/") ? String(text.dropLast()) : text
-    let port = text.hasPrefix("https:") ? httpsPort : httpPort
-    return try? PeerURL("\(origin):\(port)")
   }
 
   /// The path or the URLs, without secrets.

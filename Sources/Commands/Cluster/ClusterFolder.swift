@@ -71,10 +71,10 @@ struct ClusterFolder {
     if let fault = raw.faults.first { throw fault }
     func address(_ flag: String) throws -> (host: String, port: Int) {
       let url = raw.values[flag]?.first?.prefix { $0 != "," }.replacing("https://", with: "") ?? ""
-      guard let colon = url.lastIndex(of: ":"), let port = Int(url[colon...].dropFirst()) else {
+      guard let address = PeerURL.split(url.replacing("http://", with: "")) else {
         throw CommandFailure("\(file) has no host and port in \(flag), as `leasehold cluster init` writes them")
       }
-      return (url[..<colon].filter { !"[]".contains($0) }, port)
+      return address
     }
     let client = try address("advertise-client-urls")
     let api = try? address("sidecar-api")

@@ -46,9 +46,7 @@ package struct BucketAddress: Hashable, Sendable {
     var path = rest.dropFirst(3 + authority.count)
     while path.hasSuffix("/") { path.removeLast() }
     isSecure = scheme == "https"
-    let tail = authority.first == "[" ? authority.drop { $0 != "]" } : authority
-    let named = tail.contains(":") ? String(authority) : "\(authority):\(isSecure ? 443 : 80)"
-    guard let place = PeerURL.split(named), place.port > 0
+    guard let place = PeerURL.split(authority, standardPort: isSecure ? 443 : 80), place.port > 0
     else { throw wrong("it must name a host, perhaps with a port") }
     (host, port, base) = (place.host, place.port, String(path))
   }
