@@ -106,7 +106,8 @@ let package = Package(
     shell("Base/CommandSupport", ["CLinux", "Primitives", "SystemCalls"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto", "Primitives"]),
     shell(
-      "Base/Wire", ["CNghttp2", "CZlib", "PKI", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
+      "Base/Wire",
+      ["CNghttp2", "CZlib", "PKI", "TextFormats", logging, nioCore, nioHTTP1, nioPosix, nioSSL, nioTLS, nioWebSocket]),
     // swift-metrics has a module Metrics, and a program may use both packages.
     shell("Base/ServerMetrics", []),
     shell("Base/Settings", ["CLibyaml", "Primitives"]),

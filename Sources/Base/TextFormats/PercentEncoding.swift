@@ -21,23 +21,23 @@ package enum PercentEncoding {
       as: UTF8.self)
   }
 
-  /// Nil if a `%` is not followed by two hex digits.
-  package static func decoded(_ text: ArraySlice<UInt8>) -> [UInt8]? {
+  /// Nil if a `%` is not followed by two hex digits, unless such a `%` is kept.
+  package static func decoded(_ text: ArraySlice<UInt8>, keepsBrokenEscapes: Bool = false) -> [UInt8]? {
     guard text.contains(UInt8(ascii: "%")) else { return Array(text) }
     var decoded: [UInt8] = []
     decoded.reserveCapacity(text.count)
     var index = text.startIndex
     while index < text.endIndex {
-      if text[index] != UInt8(ascii: "%") {
-        decoded.append(text[index])
-        index += 1
+      let isEscape = text[index] == UInt8(ascii: "%")
+      if isEscape, index + 2 < text.endIndex, let high = hexValue(text[index + 1]), let low = hexValue(text[index + 2])
+      {
+        decoded.append(high << 4 | low)
+        index += 3
         continue
       }
-      guard index + 2 < text.endIndex, let high = hexValue(text[index + 1]), let low = hexValue(text[index + 2]) else {
-        return nil
-      }
-      decoded.append(high << 4 | low)
-      index += 3
+      guard !isEscape || keepsBrokenEscapes else { return nil }
+      decoded.append(text[index])
+      index += 1
     }
     return decoded
   }

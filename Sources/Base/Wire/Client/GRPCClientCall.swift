@@ -1,5 +1,6 @@
 import CNghttp2
 import NIOCore
+import TextFormats
 
 /// Receives the answers of one call, on the connection's event loop.
 package protocol GRPCCallReceiver: AnyObject {
@@ -156,29 +157,7 @@ private struct AnswerHeaders {
 extension GRPCStatus {
   /// Decodes a message from the `grpc-message` trailer. Invalid percent-encoding is kept as it is.
   package init(_ code: GRPCCode, percentDecoded text: [UInt8]) {
-    var bytes: [UInt8] = []
-    bytes.reserveCapacity(text.count)
-    var index = 0
-    while index < text.count {
-      if text[index] == UInt8(ascii: "%"), index + 2 < text.count, let high = Self.digit(text[index + 1]),
-        let low = Self.digit(text[index + 2])
-      {
-        bytes.append(high << 4 | low)
-        index += 3
-      } else {
-        bytes.append(text[index])
-        index += 1
-      }
-    }
+    let bytes = PercentEncoding.decoded(text[...], keepsBrokenEscapes: true) ?? text
     self.init(code, String(decoding: bytes, as: UTF8.self))
-  }
-
-  private static func digit(_ byte: UInt8) -> UInt8? {
-    switch byte {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): byte - UInt8(ascii: "0")
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): byte - UInt8(ascii: "a") + 10
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): byte - UInt8(ascii: "A") + 10
-    default: nil
-    }
   }
 }

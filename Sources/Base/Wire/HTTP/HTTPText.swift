@@ -1,3 +1,5 @@
+import TextFormats
+
 /// Text rules that HTTP/1.1 and HTTP/2 share.
 
 /// Compares header names without regard to ASCII case.
@@ -13,29 +15,8 @@ func asciiLowercased(_ byte: UInt8) -> UInt8 {
 
 /// Decodes percent-encoding; nil if an escape is broken or the result is not UTF-8.
 package func percentDecoded(_ bytes: some Sequence<UInt8>, plusIsSpace: Bool) -> String? {
-  var decoded: [UInt8] = []
-  var iterator = bytes.makeIterator()
-  while let byte = iterator.next() {
-    switch byte {
-    case UInt8(ascii: "%"):
-      guard let high = iterator.next().flatMap(hexDigit), let low = iterator.next().flatMap(hexDigit) else {
-        return nil
-      }
-      decoded.append(high << 4 | low)
-    case UInt8(ascii: "+") where plusIsSpace: decoded.append(UInt8(ascii: " "))
-    default: decoded.append(byte)
-    }
-  }
-  return String(validating: decoded, as: UTF8.self)
-}
-
-private func hexDigit(_ byte: UInt8) -> UInt8? {
-  switch byte {
-  case 0x30...0x39: byte - 0x30
-  case 0x41...0x46: byte - 0x41 + 10
-  case 0x61...0x66: byte - 0x61 + 10
-  default: nil
-  }
+  let text = bytes.map { plusIsSpace && $0 == UInt8(ascii: "+") ? UInt8(ascii: " ") : $0 }
+  return PercentEncoding.decoded(text[...]).flatMap { String(validating: $0, as: UTF8.self) }
 }
 
 /// A JSON string literal.
