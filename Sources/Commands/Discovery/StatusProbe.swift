@@ -1,5 +1,6 @@
-import Glibc
 import HostSupport
+import LogStorage
+import NIOCore
 import NodeChoice
 import SidecarServer
 import TextFormats
@@ -7,23 +8,37 @@ import Wire
 
 /// What a port or a socket answers to `GET /v1/status` in plain HTTP.
 struct StatusProbe {
-  private static let patienceSeconds = 2
+  private typealias Outcome = (port: MachineFacts.Port, answer: String)
 
-  private(set) var port = MachineFacts.Port.closed
-  private var answer: [UInt8] = []
+  private static let patienceSeconds: Int64 = 2
+  /// A port with TLS does not answer a request with exactly these headers (`PlainHTTPNotice`).
+  private static let headers = [(name: "host", value: "localhost"), (name: "connection", value: "close")]
+  /// The caller blocks its own thread, which may be the only one of Swift's pool.
+  private static let thread = CommandThread()
 
-  init(port number: UInt16) {
-    if let connection = Self.connected(to: number) { ask(connection) }
-  }
+  let port: MachineFacts.Port
+  private let answer: String
 
-  init(socket path: String) {
-    if let connection = try? LocalSocket.connected(to: path) { ask(connection) }
+  init(port number: UInt16) { self.init(.tcp(host: "127.0.0.1", port: Int(number))) }
+
+  init(socket path: String) { self.init(.unix(path: path)) }
+
+  private init(_ server: WebClient.Server) {
+    let outcome = Monitor<Outcome?>(nil)
+    Task(executorPreference: Self.thread) {
+      let result = await Self.ask(server)
+      outcome.change {
+        $0 = result
+        return true
+      }
+    }
+    (port, answer) = outcome.wait { $0 }
   }
 
   /// For a socket that has just accepted a connection. `WaitingAPI` answers there until it makes way for the sidecar.
   var isStarting: Bool {
     let hasMadeWay = port == .closed || port == .secure
-    return hasMadeWay || answer.firstRange(of: WaitingAPI.reason.utf8) != nil
+    return hasMadeWay || answer.contains(WaitingAPI.reason)
   }
 
   /// A random number of the store's journal, which tells two nodes apart. Nil without a status, as at a port that wants a token.
@@ -35,39 +50,25 @@ struct StatusProbe {
     return !caches.contains { $0["cache"]?.plainText == cache }
   }
 
-  private var status: JSONValue? {
-    guard let headEnd = answer.firstRange(of: "\r\n\r\n".utf8)?.upperBound else { return .none }
-    return try? JSONValue.answer(String(decoding: answer[headEnd...], as: UTF8.self))
-  }
+  private var status: JSONValue? { try? JSONValue.answer(answer) }
 
-  private mutating func ask(_ connection: borrowing LocalSocket) {
-    do {
-      try connection.send(Array(PlainHTTPNotice.probe.utf8))
-      answer = try connection.receive(patienceSeconds: Self.patienceSeconds)
-      // A server with TLS closes the connection, or sends an alert.
-      port = answer.starts(with: "HTTP/".utf8) ? .plain : .secure
+  private static func ask(_ server: WebClient.Server) async -> Outcome {
+    var limits = WebClient.Limits()
+    limits.answerTimeout = .seconds(patienceSeconds)
+    do throws(WebFailure) {
+      let answer = try await WebClient(server, limits: limits).send("GET", "/v1/status", headers: headers)
+      return (.plain, String(buffer: answer.body))
     } catch {
-      port = error.code == EAGAIN ? .silent : .secure
+      switch error {
+      case .unreachable: return (.closed, "")
+      case .unanswered, .cancelled: return (.silent, "")
+      case .tooLong: return (.plain, "")
+      // A server with TLS closes the connection, or sends an alert.
+      case .interrupted, .malformed: return (.secure, "")
+      }
     }
   }
 
   /// Whether a program listens on this Unix socket.
   static func accepts(_ path: String) -> Bool { (try? LocalSocket.connected(to: path).descriptor) != nil }
-
-  private static func connected(to port: UInt16) -> LocalSocket? {
-    var address = sockaddr_in()
-    address.sin_family = sa_family_t(AF_INET)
-    address.sin_port = port.bigEndian
-    address.sin_addr.s_addr = INADDR_LOOPBACK.bigEndian
-    let descriptor = Glibc.socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-    guard descriptor >= 0 else { return nil }
-    let opened = LocalSocket(descriptor: descriptor)
-    let isConnected = withUnsafePointer(to: address) {
-      $0.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-        connect(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size)) == 0
-      }
-    }
-    guard isConnected else { return nil }
-    return opened
-  }
 }

@@ -7,7 +7,7 @@ package final class PlainHTTPNotice: ChannelInboundHandler, RemovableChannelHand
   package typealias OutboundOut = ByteBuffer
 
   /// The request by which commands learn whether a port has TLS.
-  package static let probe = "GET /v1/status HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"
+  private static let probe = "GET /v1/status HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n"
   private static let hostOfCommands = "\r\nhost: leasehold\r\n"
 
   private let detail: String
