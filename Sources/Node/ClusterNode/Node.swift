@@ -300,8 +300,6 @@ package final class Node: NodeHandle {
 
   package func onDueKeys(_ action: @escaping @Sendable () -> Void) { applied.withLock { $0.onDueKeys = action } }
 
-  package var canLetKeysLast: Bool { peers.allSupport(PeerVersion.lastingKeys) }
-
   package func openWatchSession(on eventLoop: any EventLoop, sink: any WatchSink) -> any WatchSession {
     applied.openWatchSession(on: eventLoop, sink: sink)
   }

@@ -123,9 +123,6 @@ package protocol NodeHandle: Sendable {
   /// The last commit of the state has failed for lack of space. Only the log takes writes.
   var isStateBlocked: Bool { get }
 
-  /// Whether all other members are connected and can read commands and states with lasting keys.
-  var canLetKeysLast: Bool { get }
-
   /// Calls `action` after each entry that leaves a lasting key due, or nearly so, in place of an earlier action. It
   /// runs on an internal thread, so it must not block.
   func onDueKeys(_ action: @escaping @Sendable () -> Void)
@@ -151,7 +148,6 @@ extension NodeHandle {
   package var takesPart: Bool { true }
   package var backgroundUnits: Int { Limits.maxJournalChunkItems }
   package var isServingCallers: Bool { false }
-  package var canLetKeysLast: Bool { true }
   package func onDueKeys(_ action: @escaping @Sendable () -> Void) {}
 }
 

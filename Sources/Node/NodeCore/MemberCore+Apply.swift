@@ -81,8 +81,6 @@ extension MemberCore {
     case .alarm(.activate, let alarm) where alarm == Alarm(memberID: memberID, kind: .noSpace):
       chores.wantsAlarm = false
     case .alarm(.deactivate, _): output.alarmIsSettled = true
-    // From now on, members must support them.
-    case .lastingKeys: output.membersChanged = true
     case .member:
       output.membersChanged = true
       if machine.cluster.removedMembers.contains(memberID) { output.notices.append(.removed) }

@@ -11,12 +11,10 @@ import Raft
 // These three frames keep their layout in every version; later versions may append fields. All other frames have the
 // version that the welcome states.
 
-/// Versions of the protocol after the handshake that this build supports. Version 2 has the frames of version 1.
+/// Versions of the protocol after the handshake that this build supports.
 package enum PeerVersion {
-  package static let oldest: UInt64 = 1
+  package static let oldest: UInt64 = 2
   package static let newest: UInt64 = 2
-  /// Members that support this version can read commands and states with lasting keys.
-  package static let lastingKeys: UInt64 = 2
 
   /// The newest version that both sides support; nil if there is none.
   package static func common(with hello: PeerHello) -> UInt64? {
@@ -50,7 +48,7 @@ package struct PeerHello: Hashable, Sendable {
   package var senderURLs: [String]
   /// With `describe`: the sender has found that its data is wrong, and is about to end.
   package var hasLostData = false
-  /// With `describe`: a question to the member's sidecar. Releases before 0.6 describe their cluster instead.
+  /// With `describe`: a question to the member's sidecar.
   package var question: String?
 
   package init(

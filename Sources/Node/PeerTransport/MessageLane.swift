@@ -7,19 +7,13 @@ import Synchronization
 /// The context of a connection to a peer.
 struct PeerSurroundings: Sendable {
   var dialer: PeerDialer
-  /// The hello of a new connection. The needed version may have risen since the last one.
-  var hello: @Sendable () -> PeerHello
+  var hello: PeerHello
   var counters: PeerCounters
   var logger: Logger
   /// Called when messages have been lost.
   var lost: @Sendable () -> Void
   /// Called when the peer says that this member has been removed.
   var expelled: @Sendable () -> Void
-}
-
-/// Peers must support this version of the protocol, or a later one.
-final class NeededVersion: Sendable {
-  let oldest = Atomic<UInt64>(PeerVersion.oldest)
 }
 
 /// One of the two connections on which this member sends messages to a peer. It reconnects whenever the connection is
@@ -121,7 +115,7 @@ final class MessageLane: PeerConversation, @unchecked Sendable {
     phase = .dialling(url)
     // Messages that are sent from now on wait for the connection.
     queue.withLock { $0.open() }
-    surroundings.dialer.dial(url, surroundings.hello(), on: eventLoop, self)
+    surroundings.dialer.dial(url, surroundings.hello, on: eventLoop, self)
   }
 
   func began(_ connection: PeerConnection) {

@@ -30,8 +30,6 @@ struct PeerLanes: Sendable {
 /// A connection that a peer has dialled.
 struct IncomingConnection: Sendable {
   var purpose: PeerPurpose
-  /// The newest version of the protocol that the peer supports.
-  var newestVersion: UInt64
   var close: @Sendable (PeerConnectionEnd) -> Void
 }
 
@@ -68,13 +66,6 @@ struct PeerRoster: Sendable {
     var link: PeerLanes
     var upload: SnapshotUpload?
     var actions: [Action]
-  }
-
-  /// Whether every peer in the list of members is connected and supports this version of the protocol.
-  func allSupport(_ version: UInt64) -> Bool {
-    peers.values.allSatisfy { peer in
-      peer.isGuest || !peer.incoming.isEmpty && peer.incoming.values.allSatisfy { $0.newestVersion >= version }
-    }
   }
 
   private(set) var peers: [UInt64: Peer] = [:]

@@ -33,7 +33,6 @@ package final class PeerTransport: Sendable {
   private let receptions: SnapshotReceptions
   private let state = Mutex(State())
   private let refused = Atomic<UInt64>(0)
-  private let needed = NeededVersion()
 
   /// - Parameters:
   ///   - threadPool: checks certificates, and reads and writes snapshots.
@@ -100,10 +99,6 @@ package final class PeerTransport: Sendable {
       }
       return .description { self.receiver.describe(to: hello.senderID, hasLostData: hello.hasLostData, $0) }
     }
-    let oldest = needed.oldest.load(ordering: .relaxed)
-    guard hello.newestVersion >= oldest else {
-      return .refused(.unknownVersion(oldest: oldest, newest: PeerVersion.newest))
-    }
     guard hello.clusterID == configuration.clusterID else {
       return .refused(.wrongCluster(actual: configuration.clusterID))
     }
@@ -111,8 +106,7 @@ package final class PeerTransport: Sendable {
       return .refused(.wrongMember(actual: configuration.memberID))
     }
     let bound = NIOLoopBound(connection, eventLoop: connection.eventLoop)
-    let incoming = IncomingConnection(purpose: hello.purpose, newestVersion: hello.newestVersion) {
-      [eventLoop = connection.eventLoop] end in
+    let incoming = IncomingConnection(purpose: hello.purpose) { [eventLoop = connection.eventLoop] end in
       eventLoop.execute { bound.value.close(end) }
     }
     let urls = usable(hello.senderURLs, of: hello.senderID)
@@ -155,10 +149,7 @@ package final class PeerTransport: Sendable {
   /// are closed.
   /// - Parameter removed: members that have left the cluster and are refused. Any other sender that knows the cluster
   ///   ID is admitted, even if this member does not know it yet.
-  package func setPeers(
-    _ peers: [PeerAddress], removed: Set<UInt64> = [], oldestVersion: UInt64 = PeerVersion.oldest
-  ) {
-    needed.oldest.store(oldestVersion, ordering: .relaxed)
+  package func setPeers(_ peers: [PeerAddress], removed: Set<UInt64> = []) {
     let addresses = peers.filter { $0.id != configuration.memberID }.map { ($0.id, usable($0.urls, of: $0.id)) }
     let actions = state.withLock { state in
       state.isClosed ? [] : state.roster.set(addresses, removed: removed, makeLink: makeLink)
@@ -197,12 +188,8 @@ package final class PeerTransport: Sendable {
       purpose: purpose, clusterID: configuration.clusterID, senderID: configuration.memberID, addresseeID: id,
       senderURLs: configuration.advertisedURLs)
     return PeerSurroundings(
-      dialer: dialer,
-      hello: { [needed] in
-        var hello = hello
-        hello.oldestVersion = needed.oldest.load(ordering: .relaxed)
-        return hello
-      }, counters: counters, logger: logger, lost: lost, expelled: { [receiver] in receiver.expelled(by: id) })
+      dialer: dialer, hello: hello, counters: counters, logger: logger, lost: lost,
+      expelled: { [receiver] in receiver.expelled(by: id) })
   }
 
   /// - Parameter failure: the result of snapshots to peers that are dropped.
@@ -265,9 +252,6 @@ package final class PeerTransport: Sendable {
   }
 
   // MARK: Status and end
-
-  /// Whether every peer in the list of members is connected to this one and supports this version of the protocol.
-  package func allPeersSupport(_ version: UInt64) -> Bool { state.withLock { $0.roster.allSupport(version) } }
 
   package var status: [PeerStatus] {
     state.withLock { $0.roster.peers }.values.map { peer in

@@ -60,7 +60,7 @@ final class SnapshotUpload: PeerConversation, @unchecked Sendable {
   private func dial() {
     guard !isOver else { return }
     guard !urls.isEmpty else { return finish(.failure(.unreachable("it has no usable URL"))) }
-    surroundings.dialer.dial(urls[attempts % urls.count], surroundings.hello(), on: eventLoop, self)
+    surroundings.dialer.dial(urls[attempts % urls.count], surroundings.hello, on: eventLoop, self)
   }
 
   func began(_ connection: PeerConnection) {

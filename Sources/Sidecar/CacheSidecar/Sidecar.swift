@@ -78,7 +78,7 @@ package final class Sidecar: Sendable {
     roster = SubscriberRoster(context: context, journal: journal, node: setup.nodeName)
     rules = RulesKeeper(context: context, roster: roster, logger: logger)
     hearing = HearingKeeper(context: context, hearer: setup.hearer, downtime: setup.downtime, logger: logger)
-    format = FormatKeeper(context: context, hearing: hearing)
+    format = FormatKeeper(context: context)
     surveys = AgeSurveys(context: context)
     decider = EvictionDecider(context: context, journal: journal, rules: rules, hearing: hearing, logger: logger)
     ttlChanges = TTLChanges(context: context, journal: journal, hearing: hearing, logger: logger)
@@ -141,9 +141,9 @@ package final class Sidecar: Sendable {
     for cache in caches.values { await insight.remember(cache) }
     try await rules.load()
     try await hearing.open()
-    try await format.beginIfNew()
     try await evictor.open()
     try await roster.readAll()
+    try await format.begin()
     try await journal.openEpoch(restoredRevision: setup.restoredRevision) { () async throws(SidecarStoreError) in
       let evictions = RestoredEvictions(context: context, journal: journal, logger: logger)
       for cache in caches.values { try await evictions.takeBack(in: cache) }
@@ -161,7 +161,7 @@ package final class Sidecar: Sendable {
       }
       group.addTask {
         await context.clock.retrying(
-          "the stored data cannot be upgraded to the newer format yet", logger, self.format.run)
+          "the stored data cannot be upgraded to the newer format yet", logger, self.format.raise)
       }
       group.addTask { await self.hearing.run() }
       group.addTask { await self.quiet.run() }
@@ -229,11 +229,8 @@ package final class Sidecar: Sendable {
   /// Counts the entries, and evicts those without a lease. `run` does so at its start and hourly.
   package func recount() async throws(SidecarStoreError) { try await evictor.scan() }
 
-  /// Raises the format and keeps the size limits. `run` does so every second.
-  package func tend() async throws(SidecarStoreError) {
-    try await format.look()
-    try await limits.tend()
-  }
+  /// Keeps the size limits. `run` does so every second.
+  package func tend() async throws(SidecarStoreError) { try await limits.tend() }
 
   /// Reads the policies and pins again. `run` does so whenever a sidecar has changed them.
   package func loadRules() async throws(SidecarStoreError) { try await rules.load() }

@@ -11,8 +11,6 @@ package final class SidecarContext: Sendable {
   let metrics = SidecarMetrics()
   package let caches: CacheTable
   package let foreignValues = ForeignValues()
-  /// Set by `FormatKeeper`: see `EntryPlanner.storesUse`.
-  let hasPresentFormat = Atomic(false)
   /// Asks the other members of the cluster about a cache.
   package let hitsElsewhere = Mutex<(@Sendable (String) async -> CoalescedHits)?>(nil)
   /// Whether the sidecar with this `EventHub.owner` is running.
@@ -29,14 +27,12 @@ package final class SidecarContext: Sendable {
       Dictionary(uniqueKeysWithValues: policies.map { ($0.name, SidecarCache(policy: $0, clock: clock)) }))
   }
 
-  var storesUse: Bool { hasPresentFormat.load(ordering: .relaxed) }
-
   package func now() async throws(SidecarStoreError) -> StoreMoment {
     StoreMoment(store: try await store.leaseTime(), wall: clock.wallMilliseconds())
   }
 
   func planner(of cache: SidecarCache, at now: StoreMoment) -> EntryPlanner {
-    EntryPlanner(layout: layout, policy: cache.policy, now: now, storesUse: storesUse)
+    EntryPlanner(layout: layout, policy: cache.policy, now: now)
   }
 
   func planner(of cache: SidecarCache) async throws(SidecarStoreError) -> EntryPlanner {

@@ -12,6 +12,7 @@ extension NodeStore {
 
   /// Runs until cancelled, or until something fails.
   package func convertEntries() async throws {
+    // A record that does not last would end with the marker's lease.
     while form == .pair { try await clock.pause(Self.formPauseMilliseconds) }
     while true {
       var pages = StorePages(.prefix(layout.allMarkers), of: self, limit: limits.maxEvictions)

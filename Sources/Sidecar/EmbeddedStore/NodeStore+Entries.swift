@@ -5,13 +5,10 @@ import SidecarCore
 import StateMachine
 
 // Entries on the node itself are single records (`EntryForm`). Those that an earlier version has stored are pairs until
-// `convertEntries` has reached them. During an upgrade all entries stay pairs, as long as one member cannot read the
-// other form.
+// `convertEntries` has reached them.
 
 extension NodeStore {
   private static let entriesPerRead = 128
-  /// How long all members must have been able to read single records. By then no request of an older one is under way.
-  private static let agreementMilliseconds: Int64 = 30_000
   private static let lookMilliseconds: Int64 = 250
 
   package func readEntries(
@@ -66,58 +63,37 @@ extension NodeStore {
   /// The form in which new entries are stored.
   var form: EntryForm { node.read { $0.form(of: layout) } }
 
-  package var canStoreUse: Bool { form == .single }
-
   package func prepare() async throws(SidecarStoreError) {
-    let found = try await get([layout.format, layout.journalHead, layout.clock])
-    guard found[2] == nil else {
+    let found = try await get([layout.format, layout.clock])
+    guard found[1] == nil else {
       throw .refused(
         """
         the entries under \(layout.prefix) share leases, as a sidecar on an etcd cluster keeps them: use another \
         --sidecar-prefix
         """)
     }
-    let (format, isNew) = (found[0], found[1] == nil)
-    prefix.withLock { $0 = Prefix(formatRevision: format?.modRevision ?? 0, isNew: isNew) }
     // Both begin in one log entry. The key alone has come from another node.
-    if let format, format.value != StoreLayout.pairsVersion, form == .pair { try await grantAgain() }
-    if isNew, node.members.count == 1 { try await beginSingles() }
-  }
-
-  /// Compacts near the quota, and lets new entries be single records as soon as all members can read them. `prepare` does
-  /// not do that to existing data: a sidecar that refuses to start leaves it as it is.
-  package func maintain() async throws {
-    let isNew = prefix.withLock { $0?.isNew } ?? false
-    var agreedMilliseconds: Int64 = 0
-    while true {
-      try await compactIfNeeded()
-      // A member that is alone need not wait for others, and no older sidecar has sent requests for a new prefix.
-      let isAgreed = node.members.count == 1 || agreedMilliseconds >= (isNew ? 1 : Self.agreementMilliseconds)
-      if isAgreed, form == .pair { try await beginSingles() }
-      try await clock.pauseBetweenPolls(Self.lookMilliseconds)
-      agreedMilliseconds = form == .pair && node.canLetKeysLast ? agreedMilliseconds + Self.lookMilliseconds : 0
-    }
+    if let format = found[0], format.value != StoreLayout.pairsVersion, form == .pair { try await grantAgain() }
   }
 
   /// Lets records outlast their leases, and tells sidecars that no marker may be created any more, in one log entry.
-  private func beginSingles() async throws(SidecarStoreError) {
+  package func beginEntries() async throws(SidecarStoreError) {
+    guard form == .pair else { return }
     let raising = TransactionRequest(
       comparisons: [Comparison(.single(layout.format), .equal, .value(StoreLayout.formatVersion))], success: [],
       failure: [.put(PutRequest(layout.format, StoreLayout.singlesVersion))])
     let results = try await propose([.lastingKeys(below: layout.allRecords), .transaction(raising)])
+    // `propose` lifts only the alarms that it knows, and one may have been raised since.
     guard case .keysLast? = results.first, case .transaction? = results.last else {
-      throw .refused("the node does not take records with leases: \(results)")
+      throw .unavailable("the node does not take records with leases: \(results)")
     }
   }
 
-  func withMarkerGuards(_ transitions: [Transition]) -> [Transition] {
-    guard let prefix = prefix.withLock({ $0 }) else { return transitions }
-    var guarded = transitions
-    for place in transitions.indices {
-      let markerGuard = layout.markerGuard(
-        transitions[place].operations, transitions[place].comparisons, formatRevision: prefix.formatRevision)
-      if let markerGuard { guarded[place].comparisons.append(markerGuard) }
+  /// Compacts near the quota.
+  package func maintain() async throws {
+    while true {
+      try await compactIfNeeded()
+      try await clock.pauseBetweenPolls(Self.lookMilliseconds)
     }
-    return guarded
   }
 }

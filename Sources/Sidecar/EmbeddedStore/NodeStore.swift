@@ -16,17 +16,8 @@ package final class NodeStore: SidecarStore, KeyIndexStore {
   let eventLoop: any EventLoop
   let clock: SidecarClock
   let leaseNumbers: LeaseNumbers
-  let prefix = Mutex<Prefix?>(nil)
   let compaction = Mutex(QuotaCompaction())
   let refusedCount = Atomic<Int64>(0)
-
-  /// What the store knows of its sidecar's keys after `prepare`.
-  struct Prefix {
-    /// See `StoreLayout.markerGuard`.
-    var formatRevision: Int64
-    /// No sidecar has used the prefix before.
-    var isNew: Bool
-  }
 
   /// `eventLoop` delivers the results of read barriers and the watches.
   package init(
@@ -96,7 +87,7 @@ package final class NodeStore: SidecarStore, KeyIndexStore {
   package func commit(_ transitions: [Transition]) async throws(SidecarStoreError) -> [TransitionOutcome] {
     var outcomes: [TransitionOutcome] = []
     outcomes.reserveCapacity(transitions.count)
-    var rest = withMarkerGuards(transitions)[...]
+    var rest = transitions[...]
     while !rest.isEmpty {
       let part = rest.prefixOfOneEntry(\.approximateBytes)
       rest = rest.dropFirst(part.count)

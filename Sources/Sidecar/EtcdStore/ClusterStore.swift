@@ -45,8 +45,6 @@ package final class ClusterStore: SidecarStore {
     tickMilliseconds = StoreClockKeeper.tick(shortestWindowMilliseconds: shortestWindowMilliseconds)
   }
 
-  package var canStoreUse: Bool { true }
-
   package var limits: StoreLimits {
     var limits = StoreLimits()
     limits.maxEvictions = min(NestedRequests.maxChanges, limits.maxEvictions)
@@ -199,12 +197,14 @@ package final class ClusterStore: SidecarStore {
       throw .refused(
         """
         the entries under \(layout.prefix) have leases of their own, as the sidecar in a node keeps them: to \
-        attach to these nodes, upgrade them to 0.5 or later, and use a user that may write there; otherwise use \
-        another --sidecar-prefix
+        attach to these nodes, use a user that may write there; otherwise use another --sidecar-prefix
         """)
     }
     _ = try await storeClock()
   }
+
+  /// Entries on etcd are always pairs.
+  package func beginEntries() {}
 
   package var figures: StoreFigures {
     var figures = StoreFigures(gauges: gauges)

@@ -653,6 +653,31 @@ class SeveralHostingMembers(SeveralSidecars):
     kind = HostingCluster
 
 
+class EarlierFormat(unittest.TestCase):
+    def test_a_sidecar_starts_on_a_full_etcd_and_raises_the_format_when_there_is_room(self):
+        def ask(*words):
+            done = etcd.etcdctl(*words)
+            self.assertEqual(0, done.returncode, done.stderr)
+            return done.stdout.strip()
+
+        space = Workspace()
+        self.addCleanup(space.close)
+        etcd = space.own(harness.Etcd(space, None, tls=False, extra=["--quota-backend-bytes", str(4 << 20)])).start()
+        sidecar = space.own(harness.Sidecar(space, None, [etcd.endpoint], caches=["c:ttl=1h"])).start()
+        self.assertEqual("3", ask("get", "--print-value-only", "/leasehold/format"))
+        self.assertEqual(201, sidecar.call("POST", "/v1/caches/c/hit/k")[0])
+        sidecar.stop()
+        ask("del", "/leasehold/format")
+        wait_until(lambda: "space exceeded" in etcd.etcdctl("put", "history", input="x" * 500_000).stderr, "the quota")
+        sidecar.spawn()
+        wait_until(lambda: sidecar.api_path.exists() and sidecar.events_path.exists(), "the second start", log=sidecar.log)
+        self.assertEqual("live", sidecar.entry("c", "k")["state"])
+        ask("compact", re.search(r'"Revision" : (\d+)', ask("endpoint", "status", "-w", "fields"))[1])
+        ask("defrag")
+        ask("alarm", "disarm")
+        wait_until(lambda: ask("get", "--print-value-only", "/leasehold/format") == "3", "the format", 60)
+
+
 class Command(unittest.TestCase):
     """The messages of `leasehold sidecar` when it cannot start."""
 

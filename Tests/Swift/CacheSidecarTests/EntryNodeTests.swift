@@ -2,6 +2,7 @@ import CacheSidecar
 import ClusterNode
 import EmbeddedStore
 import Glibc
+import HostSupport
 import Keyspace
 import LogStorage
 import Logging
@@ -59,28 +60,34 @@ import Testing
     try await store.range(RangeQuery(.prefix(prefix))).records
   }
 
-  /// On a prefix that no sidecar has used, entries are single records from the start.
-  private func useByEarlierVersion(_ store: NodeStore) async throws {
-    _ = try await store.commit([
-      Transition(operations: [.put(PutRequest(layout.journalHead, JournalHead(epoch: 1).encoded()))])
-    ])
+  /// Stores entries as release 0.1 has done, each with a lease of its own.
+  private func storePairs(_ names: [EntryName], _ record: EntryRecord, firstLease: LeaseID, in store: NodeStore)
+    async throws
+  {
+    let marker = EntryMarker(generation: 1, grantedMilliseconds: record.ttlMilliseconds)
+    let pairs = zip(names, firstLease...).map { name, lease in
+      Transition(
+        grants: [EntryLease(id: lease, ttlMilliseconds: record.ttlMilliseconds)],
+        operations: [
+          .put(PutRequest(layout.record(name), record.encoded())),
+          .put(PutRequest(layout.marker(name), marker.encoded(), lease: lease)),
+        ])
+    }
+    _ = try await store.commit(pairs)
   }
 
   @Test("Pairs of an earlier version become single records, on the same leases")
   func conversion() async throws {
     let folder = TemporaryDirectory()
     try await withNode(in: folder.path) { store in
-      try await useByEarlierVersion(store)
-      let policies = ["long:ttl=1h,jitter=0", "short:ttl=3s,window=0s,jitter=0"]
-      let sidecar = try await Sidecar.open(policies, on: store)
-      // A sidecar that does not run yet leaves everything as it is.
       let keys = (0..<300).map { Bytes("k\($0)") }
-      for cache in sidecar.caches.values {
-        for result in await sidecar.perform(keys.map { ($0, .register(EntryRegistration())) }, in: cache, hook: .batch)
-        {
-          #expect(try result.get() == .registered)
-        }
+      let now = SidecarClock.system.wallMilliseconds()
+      for (cache, ttl, lease) in [("long", 3_600_000, 1), ("short", 3_000, 1_001)] as [(String, Int64, LeaseID)] {
+        let record = EntryRecord(registeredAtMilliseconds: now, ttlMilliseconds: ttl)
+        try await storePairs(keys.map { EntryName(cache: cache, key: $0) }, record, firstLease: lease, in: store)
       }
+      let sidecar = try await Sidecar.open(["long:ttl=1h,jitter=0", "short:ttl=3s,window=0s,jitter=0"], on: store)
+      // A sidecar that does not run yet leaves the entries as they are.
       let markers = try await records(store, layout.markers(of: "long"))
       #expect(markers.count == keys.count)
       let before = try await store.timeLeft(of: markers.map(\.lease))
@@ -109,25 +116,15 @@ import Testing
   func largePairs() async throws {
     let folder = TemporaryDirectory()
     try await withNode(in: folder.path) { store in
-      try await useByEarlierVersion(store)
-      let sidecar = try await Sidecar.open(["c:ttl=1h"], on: store)
       let record = EntryRecord(
         labels: ["l": String(repeating: "x", count: 400_000)], registeredAtMilliseconds: 1, ttlMilliseconds: 3_600_000)
-      let marker = EntryMarker(generation: 1, grantedMilliseconds: 3_700_000)
       // No page of the conversion has fewer.
-      let pairs = (1...100).map { number in
-        let name = EntryName(cache: "c", key: Bytes("k\(number)"))
-        return Transition(
-          grants: [EntryLease(id: LeaseID(number), ttlMilliseconds: 3_700_000)],
-          operations: [
-            .put(PutRequest(layout.record(name), record.encoded())),
-            .put(PutRequest(layout.marker(name), marker.encoded(), lease: LeaseID(number))),
-          ])
-      }
-      _ = try await store.commit(pairs)
+      let names = (1...100).map { EntryName(cache: "c", key: Bytes("k\($0)")) }
+      try await storePairs(names, record, firstLease: 1, in: store)
+      let sidecar = try await Sidecar.open(["c:ttl=1h"], on: store)
       let running = Task { await sidecar.run() }
       try await eventually("all pairs are single records") { try await records(store, layout.allMarkers).isEmpty }
-      #expect(try await records(store, layout.allRecords).count { $0.lease != 0 } == pairs.count)
+      #expect(try await records(store, layout.allRecords).count { $0.lease != 0 } == names.count)
       running.cancel()
       await running.value
     }
@@ -157,35 +154,17 @@ import Testing
     }
   }
 
-  @Test("No marker is created once entries are single records")
-  func lateMarker() async throws {
-    let folder = TemporaryDirectory()
-    try await withNode(in: folder.path) { store in
-      try await useByEarlierVersion(store)
-      let sidecar = try await Sidecar.open(["c:ttl=1h"], on: store)
-      let marker = layout.marker(EntryName(cache: "c", key: "k"))
-      func place(_ lease: LeaseID) async throws -> TransitionOutcome {
-        let value = EntryMarker(generation: 1, grantedMilliseconds: 60_000).encoded()
-        return try await store.commit([
-          Transition(
-            comparisons: [.isAt(marker, revision: 0)], grants: [EntryLease(id: lease, ttlMilliseconds: 60_000)],
-            operations: [.put(PutRequest(marker, value, lease: lease))])
-        ])[0]
-      }
-      guard case .done = try await place(1) else {
-        Issue.record("entries are still pairs")
-        return
-      }
-      _ = try await store.commit([Transition(operations: [.delete(DeleteRequest(.single(marker)))], revokes: [1])])
-      let running = Task { await sidecar.run() }
-      try await eventually("entries are single records") { try await store.get([layout.format])[0] != nil }
-      guard case .conflict = try await place(2) else {
-        Issue.record("a late marker is created")
-        return
-      }
-      running.cancel()
-      await running.value
-    }
+  @Test("A sidecar gives a full node the present format before its first request, and the alarm stays")
+  func fullNode() async throws {
+    let node = VirtualNode(quotaBytes: 1_000)
+    node.put("filler", Bytes([UInt8](repeating: 0, count: 2_000)))
+    node.propose([.put(PutRequest("more", "v"))]) { _ in }
+    let fixture = try await EntryFixture(node: node)
+    #expect(try await fixture.store.get([layout.format])[0]?.value == StoreLayout.formatVersion)
+    let form = node.read { $0.form(of: layout) }
+    let hasAlarm = node.read { $0.isActive(.noSpace) }
+    #expect(form == .single)
+    #expect(hasAlarm)
   }
 
   @Test("A key among the records that names no entry loses its lease and stays")
@@ -194,7 +173,6 @@ import Testing
     try await withNode(in: folder.path) { store in
       let sidecar = try await Sidecar.open(["c:ttl=1h"], on: store)
       let running = Task { await sidecar.run() }
-      try await eventually("entries are single records") { try await store.get([layout.format])[0] != nil }
       let key = layout.allRecords + "odd"
       _ = try await store.commit([
         Transition(

@@ -27,7 +27,7 @@ import Testing
   private func evictions(_ keys: [Bytes], _ fixture: EntryFixture) async throws -> [EvictionCandidate] {
     var walk = ReferrerWalk(
       try await read(keys.map { fixture.entry($0) }, fixture), purpose: .age, layout: fixture.layout,
-      rules: ["c": fixture.cache.rules], storesUse: fixture.store.canStoreUse)
+      rules: ["c": fixture.cache.rules])
     while let need = walk.need {
       switch need {
       case .referrers(let names):

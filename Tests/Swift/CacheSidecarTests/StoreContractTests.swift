@@ -50,6 +50,7 @@ import Testing
       let folder = TemporaryDirectory()
       try await withNode(in: folder.path) { store in
         try await store.prepare()
+        try await store.beginEntries()
         try await body(Subject(store: store, now: SidecarClock.system.monotonicMilliseconds) {})
       }
     case .etcd:
@@ -151,8 +152,7 @@ import Testing
       let (late, head) = (try await renewal(), JournalHead(epoch: 1))
       _ = try await store.commit([Transition(operations: [.put(PutRequest(layout.journalHead, head.encoded()))])])
       let verdict = EvictionDecision(
-        [try await subject.entry("k")], of: "c", purpose: .removal(.deleted), basis: nil, layout: layout,
-        storesUse: true
+        [try await subject.entry("k")], of: "c", purpose: .removal(.deleted), basis: nil, layout: layout
       ).verdict(at: 1) { 7 }
       let plan = JournalPlanner(layout: layout).evictions(verdict.evictions, after: head, appendID: 1)
       let revision = try #require(try await store.commit(plan)?[0])

@@ -56,7 +56,7 @@ final class VirtualNode: StandInNode {
   private let quota: SpaceQuota
   private let fault: Fault?
 
-  /// With `.pair`, the node has a second member that cannot read single records, as during an upgrade.
+  /// With `.pair`, the records never become lasting keys, so all entries are pairs, as on etcd.
   init(_ form: EntryForm = .single, quotaBytes: Int64? = nil, fault: Fault? = nil) {
     self.form = form
     quota = SpaceQuota(setting: quotaBytes ?? -1)
@@ -133,8 +133,7 @@ final class VirtualNode: StandInNode {
 
   var leaseClock: LeaseClock { LeaseClock(milliseconds: now) }
   var spaceQuota: SpaceQuota? { quota }
-  var members: [ClusterMember] { (form == .single ? [1] : [1, 2]).map { ClusterMember(id: $0, peerURLs: []) } }
-  var canLetKeysLast: Bool { form == .single }
+  var members: [ClusterMember] { [ClusterMember(id: 1, peerURLs: [])] }
   var isServingCallers: Bool { state.withLock { $0.hasCallers } }
 
   func onDueKeys(_ action: @escaping @Sendable () -> Void) { state.withLock { $0.onDueKeys = action } }
@@ -169,6 +168,7 @@ final class VirtualNode: StandInNode {
 
   private func withFault(_ command: Command) -> Command {
     switch (fault, command) {
+    case (_, .lastingKeys) where form == .pair: return .lastingKeys(below: "unused/")
     case (.neverCompacts, .compact): return .tick
     case (.forgetsGaps, .transaction(var request)):
       request.success.removeAll { if case .put(let put) = $0 { put.key == "/leasehold/w/c/" } else { false } }

@@ -28,7 +28,7 @@ import Testing
     heard.missingSinceMilliseconds = missingSince
     let basis = EvictionDecision.Basis(
       rules: rules, aging: Aging(rules.policy, heard, at: now), hearingGuard: .isAbsent("gap"))
-    var decision = EvictionDecision(entries, of: "c", purpose: purpose, basis: basis, layout: layout, storesUse: true)
+    var decision = EvictionDecision(entries, of: "c", purpose: purpose, basis: basis, layout: layout)
     let all = entries + others
     while let need = decision.need {
       switch need {

@@ -312,16 +312,4 @@ import Testing
     #expect(PairConversion(record: record(live.encoded()), marker: pairMarker(0)) == nil)
     #expect(PairConversion(record: record(live.encoded(with: marker), lease: 3), marker: pairMarker()) == nil)
   }
-
-  @Test("A transition that creates a marker is guarded, and one that moves it is not")
-  func lateMarkers() {
-    func comparison(_ operation: Operation, _ comparisons: [Comparison]) -> Comparison? {
-      layout.markerGuard([operation], comparisons, formatRevision: 3)
-    }
-    let put = Operation.put(PutRequest(layout.marker(entry), marker.encoded(), lease: 3))
-    let absent = Comparison.isAt(layout.marker(entry), revision: 0)
-    #expect(comparison(put, [absent]) == .isUnchanged(.single(layout.format), since: 3))
-    #expect(comparison(put, [.isAt(layout.marker(entry), revision: 4)]) == nil)
-    #expect(comparison(.put(PutRequest(key, "", lease: 3)), []) == nil)
-  }
 }

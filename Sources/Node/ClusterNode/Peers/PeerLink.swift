@@ -8,15 +8,12 @@ import StateMachine
 package protocol PeerLink: AnyObject, Sendable {
   /// Messages that cannot be delivered now are dropped, because Raft repeats them.
   func send(_ messages: [(to: NodeID, message: PeerMessage)])
-  /// Sets the current members, including this one, and the members that have left the cluster. Members that only support
-  /// versions of the peer protocol before `oldestVersion` are refused.
-  func setMembers(_ members: [ClusterMember], removed: [UInt64], oldestVersion: UInt64)
+  /// Sets the current members, including this one, and the members that have left the cluster.
+  func setMembers(_ members: [ClusterMember], removed: [UInt64])
   /// Sends a complete state to the addressee of `message`, the Raft message that names it. `completion` receives nil
   /// when the other member has the state, otherwise the reason why not.
   func sendState(
     _ state: StateMachine, _ message: Message, completion: @escaping @Sendable (_ failure: String?) -> Void)
-  /// Whether all other members are connected and support this version of the peer protocol.
-  func allSupport(_ version: UInt64) -> Bool
 }
 
 /// Connects a member once its identity is known.
@@ -26,11 +23,10 @@ package typealias PeerConnector = (MemberIdentity, any PeerReceiver) -> any Peer
 package final class NoPeers: PeerLink {
   package init() {}
   package func send(_ messages: [(to: NodeID, message: PeerMessage)]) {}
-  package func setMembers(_ members: [ClusterMember], removed: [UInt64], oldestVersion: UInt64) {}
+  package func setMembers(_ members: [ClusterMember], removed: [UInt64]) {}
   package func sendState(
     _ state: StateMachine, _ message: Message, completion: @escaping @Sendable (_ failure: String?) -> Void
   ) { completion("this member has no peers") }
-  package func allSupport(_ version: UInt64) -> Bool { true }
 }
 
 /// A member's connections over the network.
@@ -41,12 +37,9 @@ package final class TransportLink: PeerLink {
 
   package func send(_ messages: [(to: NodeID, message: PeerMessage)]) { transport.send(messages) }
 
-  package func setMembers(_ members: [ClusterMember], removed: [UInt64], oldestVersion: UInt64) {
-    transport.setPeers(
-      members.map { PeerAddress(id: $0.id, urls: $0.peerURLs) }, removed: Set(removed), oldestVersion: oldestVersion)
+  package func setMembers(_ members: [ClusterMember], removed: [UInt64]) {
+    transport.setPeers(members.map { PeerAddress(id: $0.id, urls: $0.peerURLs) }, removed: Set(removed))
   }
-
-  package func allSupport(_ version: UInt64) -> Bool { transport.allPeersSupport(version) }
 
   package func sendState(
     _ state: StateMachine, _ message: Message, completion: @escaping @Sendable (_ failure: String?) -> Void

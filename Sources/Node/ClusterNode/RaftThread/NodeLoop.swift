@@ -308,13 +308,11 @@ final class NodeLoop {
   // MARK: Other members
 
   private func followMembers() {
-    let (cluster, hasLastingKeys) = applied.withLock { ($0.machine.cluster, !$0.machine.lastingPrefixes.isEmpty) }
+    let cluster = applied.withLock { $0.machine.cluster }
     let own = cluster.member(core.memberID)
     published.note(isLearner: own?.isLearner ?? false)
     isListed = own?.name == configuration.name && own?.clientURLs == configuration.clientURLs
-    peers.setMembers(
-      cluster.members, removed: cluster.removedMembers,
-      oldestVersion: hasLastingKeys ? PeerVersion.lastingKeys : PeerVersion.oldest)
+    peers.setMembers(cluster.members, removed: cluster.removedMembers)
     members = cluster.members
   }
 

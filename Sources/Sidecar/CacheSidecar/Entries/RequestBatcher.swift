@@ -175,7 +175,7 @@ package final class RequestBatcher: Sendable {
     var plans = Plans()
     var lookups: [EntryWork] = []
     // With shared leases, a renewal writes the record as well.
-    let needsRecords = context.storesUse && !context.store.limits.leasesKeepUse
+    let needsRecords = !context.store.limits.leasesKeepUse
     if batch.indices.allSatisfy({ batch[$0].known == nil }) {
       // Many new keys, probably. Requests are large, so growing arrays of them are expensive.
       lookups = batch

@@ -23,8 +23,7 @@ extension EvictionDecider {
   ) async throws(SidecarStoreError) -> Outcome {
     let store = context.store
     let isReported = causes.values.contains(where: \.isProgram)
-    var decision = EvictionDecision(
-      entries, of: cache, purpose: purpose, basis: basis, layout: context.layout, storesUse: context.storesUse)
+    var decision = EvictionDecision(entries, of: cache, purpose: purpose, basis: basis, layout: context.layout)
     while let need = decision.need {
       switch need {
       case .actionsAreRead: decision.take(actionsAreRead: try await actions.areRead(in: cache))

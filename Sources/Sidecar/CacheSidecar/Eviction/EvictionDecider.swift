@@ -51,7 +51,7 @@ final class EvictionDecider: Sendable {
       }
       // The others may stay, and would be in the way on their leases. A cache without a policy grants no leases, so
       // what others refer to waits for the next scan.
-      if context.storesUse, let cache { try await context.store.date(&entries, by: context.aging(of: cache)) }
+      if let cache { try await context.store.date(&entries, by: context.aging(of: cache)) }
       let now = context.clock.monotonicMilliseconds()
       try await ended(entries.map { EndedEntry($0.entry, at: $0.endedAtMilliseconds ?? now) })
       waiting += entries

@@ -10,7 +10,7 @@ import Synchronization
 final class EvictorElection: Sendable {
   private let context: SidecarContext
   private let key: Bytes
-  /// The sidecar's name in the records of hearing, for `FormatKeeper`.
+  /// The sidecar's name in the records of hearing. Release 0.11 raises the format only if all candidates have one.
   private let hearer: Bytes
   private let logger: Logger
 

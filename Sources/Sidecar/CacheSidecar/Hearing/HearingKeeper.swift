@@ -217,17 +217,6 @@ package final class HearingKeeper: HookEars {
     return reading
   }
 
-  /// The names of the other sidecars that have had one of the caches lately.
-  func otherSidecars(aliveWithinMilliseconds time: Int64) async throws(SidecarStoreError) -> Set<String> {
-    let now = try await context.store.leaseTime()
-    var names: Set<String> = []
-    for cache in context.caches.keys {
-      let records = try await reading(of: cache, at: now).hearing.withoutAttached.records
-      names.formUnion(records.filter { now - $0.value.aliveAtMilliseconds <= time }.keys)
-    }
-    return names.subtracting([name])
-  }
-
   // MARK: Background work
 
   /// Must be called before the first hook listens.
@@ -299,7 +288,7 @@ package final class HearingKeeper: HookEars {
     let due = states.withLock { states -> Cache? in
       guard var own = states[cache.name] else { return nil }
       defer { states[cache.name] = own }
-      if context.storesUse, reading.history == nil { own.hasNews = true }
+      if reading.history == nil { own.hasNews = true }
       let isDue = update(&own, reading.hearing, cache.policy, reportCount: count, toldCount: told, at: now)
       own.unreported.update(
         adoptedCount: adopted, reportedAtMilliseconds: own.hearing.quietSinceMilliseconds, at: now.storeMilliseconds)
@@ -333,7 +322,7 @@ package final class HearingKeeper: HookEars {
     if let checksum = checksum(own.ears, isTold: isTold), state.heard(settingsChecksum: checksum) {
       own.hasNews = true
     }
-    if context.storesUse, !state.unsaved.isEmpty { own.hasNews = true }
+    if !state.unsaved.isEmpty { own.hasNews = true }
     state.live(at: now)
     (own.state, own.reportCount, own.isCutOff, own.lookedAt) = (state, reportCount, false, (time, monotonic))
     own.hearing = known
@@ -356,16 +345,16 @@ package final class HearingKeeper: HookEars {
     // The first history takes over what sidecars of format version 2 have noted.
     var history = reading.history ?? own.hearing.heardTime(nil, cache.policy, at: time).history
     history.add(state.unsaved)
-    let (savesHistory, isNews) = (context.storesUse, history != reading.history)
+    let isNews = history != reading.history
     var isWritten = false
     defer {
       states.withLock { states in
         if isWritten { states[cache.name]?.hasNews = false } else { states[cache.name]?.writtenAt = nil }
-        if isWritten, savesHistory { states[cache.name]?.state?.saved(state.unsaved) }
+        if isWritten { states[cache.name]?.state?.saved(state.unsaved) }
       }
     }
     isWritten = try await records.write(
-      state.record, history: savesHistory && isNews ? history : nil, isNews: own.hasNews, cache.name, over: reading)
+      state.record, history: isNews ? history : nil, isNews: own.hasNews, cache.name, over: reading)
   }
 
   /// `isTold`: programs have reported uses over the HTTP API, or attached sidecars have. Returns nil if

@@ -7,13 +7,14 @@ import SidecarCore
 package protocol SidecarStore: Sendable {
   var layout: StoreLayout { get }
   var limits: StoreLimits { get }
-  /// Whether entries are in the form in which their records can have the last use.
-  var canStoreUse: Bool { get }
   /// For `/metrics` and `doctor`.
   var figures: StoreFigures { get }
 
   /// Refuses a prefix whose contents this kind of store does not understand. Must be called before anything else.
   func prepare() async throws(SidecarStoreError)
+  /// Lets new entries have this store's `EntryForm`. Must be called before the first of them, and after all that may refuse the
+  /// stored data.
+  func beginEntries() async throws(SidecarStoreError)
   /// Does the store's background work on every sidecar, until cancelled or until something fails.
   func maintain() async throws
   /// Whether this process is in contact with a leader. It answers within two seconds.

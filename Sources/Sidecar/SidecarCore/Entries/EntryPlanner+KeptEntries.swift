@@ -38,7 +38,7 @@ extension EntryPlanner {
     after.ttlMilliseconds = life.ttlMilliseconds
     return RevivalCandidate(
       entry: stored.entry, before: record, recordRevision: stored.recordRevision, evictionSequence: sequence,
-      after: storable(after), terms: policy.terms(for: stored.entry.key, after), lease: newLease,
+      after: after, terms: policy.terms(for: stored.entry.key, after), lease: newLease,
       restMarker: marker(of: after, granted: max(1, life.remainingMilliseconds)), form: stored.form,
       preparation: referring(stored.entry, to: after.refs))
   }
@@ -60,23 +60,15 @@ extension EntryPlanner {
   ) -> EntryChange {
     var marker = marker(of: record, granted: lease.ttlMilliseconds)
     marker.isHold = isHold
-    let after = storable(record)
-    let writesRecord = storesUse || after.ttlMilliseconds != stored.record?.ttlMilliseconds
     return EntryChange(
-      entry: stored.entry, before: stored.record, after: after, comparisons: stored.isUnchanged(layout),
+      entry: stored.entry, before: stored.record, after: record, comparisons: stored.isUnchanged(layout),
       grants: [lease],
-      operations: stored.placing(after, marker, on: lease.id, writesRecord: writesRecord, layout),
+      operations: stored.placing(record, marker, on: lease.id, writesRecord: true, layout),
       revokes: stored.leftLeases)
   }
 
   private func marker(of record: EntryRecord, granted: Int64) -> EntryMarker {
     let idle = record.lastUse.map { now.storeMilliseconds - $0.at.storeMilliseconds } ?? 0
     return EntryMarker(generation: record.generation, grantedMilliseconds: granted, idleMilliseconds: max(1, idle))
-  }
-
-  private func storable(_ record: EntryRecord) -> EntryRecord {
-    var storable = record
-    if !storesUse { storable.lastUse = nil }
-    return storable
   }
 }

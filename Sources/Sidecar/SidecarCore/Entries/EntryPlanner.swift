@@ -66,12 +66,11 @@ package struct EvictionCandidate: Hashable, Sendable {
 
   /// Notes the time of the decision, and how long the entry has been unused by then. The record must be dated. A deletion
   /// on request covers all that was written before it.
-  package mutating func decide(at wallMilliseconds: Int64, storesUse: Bool) {
+  package mutating func decide(at wallMilliseconds: Int64) {
     decidedAtMilliseconds = wallMilliseconds
     guard let use = record.lastUse else { return }
     idleMilliseconds = max(0, wallMilliseconds - use.at.wallMilliseconds)
     if reason == .expired || reason == .size { unusedMilliseconds = max(0, idleMilliseconds - use.windowMilliseconds) }
-    if !storesUse { record.lastUse = nil }
   }
 
   /// The only conditions are an unchanged record and, for a pair, an absent marker.
@@ -176,14 +175,11 @@ package struct EntryPlanner: Sendable {
 
   /// The time of the uses that are planned.
   package var now: StoreMoment
-  /// Whether records get their last use. They do not while a sidecar of an older version has to read them.
-  package var storesUse: Bool
 
-  package init(layout: StoreLayout, policy: CachePolicy, now: StoreMoment, storesUse: Bool = true) {
+  package init(layout: StoreLayout, policy: CachePolicy, now: StoreMoment) {
     self.layout = layout
     self.policy = policy
     self.now = now
-    self.storesUse = storesUse
   }
 
   /// `newLease` is a fresh ID, used if the step grants a lease.
@@ -316,7 +312,7 @@ package struct EntryPlanner: Sendable {
     let at = StoreMoment(
       store: now.storeMilliseconds - terms.idleMilliseconds, wall: now.wallMilliseconds - (idle ?? 0))
     let window = terms.idleMilliseconds == 0 ? terms.windowMilliseconds : 0
-    after.lastUse = storesUse ? LastUse(at: at, windowMilliseconds: window) : nil
+    after.lastUse = LastUse(at: at, windowMilliseconds: window)
     return after
   }
 

@@ -178,8 +178,8 @@ extension EntryRecord {
 extension Comparison {
   /// Hold if the record under this key is that of an entry that is being evicted. A revision cannot tell that: a hit may
   /// have written the record, too. Evictions that were written in another version do not count.
-  static func isEvicting(_ record: Bytes, hasLastUse: Bool) -> [Comparison] {
-    let version = EntryRecord.plainVersion + (hasLastUse ? EntryRecord.useVersions : 0)
+  static func isEvicting(_ record: Bytes) -> [Comparison] {
+    let version = EntryRecord.plainVersion + EntryRecord.useVersions
     func bound(_ tag: UInt8) -> CompareTarget { .value(Bytes([version, tag])) }
     return [
       Comparison(.single(record), .greater, bound(StateTag.evicting)),

@@ -21,26 +21,3 @@ package struct PairConversion: Sendable {
     ]
   }
 }
-
-extension StoreLayout {
-  /// What a transition that creates a marker must compare as well: it fails once entries have become single records.
-  /// Otherwise a hit that was planned before could renew a lease on which the entry no longer depends. Nil if the
-  /// transition creates no marker.
-  /// - Parameter formatRevision: that of the key `format` when the sidecar began; 0 if it was absent.
-  package func markerGuard(
-    _ operations: [Operation], _ comparisons: [Comparison], formatRevision: Int64
-  ) -> Comparison? {
-    let createsMarker = operations.contains { operation in
-      guard case .put(let put) = operation, put.lease != 0, put.key.hasPrefix(allMarkers) else { return false }
-      return !comparisons.contains { $0.requiresPresence(of: put.key) }
-    }
-    return createsMarker ? .isUnchanged(.single(format), since: formatRevision) : nil
-  }
-}
-
-extension Comparison {
-  fileprivate func requiresPresence(of key: Bytes) -> Bool {
-    guard case .modRevision(let revision) = target, revision > 0 else { return false }
-    return result == .equal && range == .single(key)
-  }
-}

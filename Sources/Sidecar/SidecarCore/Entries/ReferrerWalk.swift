@@ -67,8 +67,6 @@ package struct ReferrerWalk: Sendable {
   private let layout: StoreLayout
   private let purpose: Purpose
   private let rules: [String: CacheRules]
-  /// See `EntryPlanner.storesUse`.
-  private let storesUse: Bool
   private var nodes: [EntryName: Node] = [:]
   /// The entries that the walk was started for, in their order.
   private var asked: [EntryName] = []
@@ -83,10 +81,7 @@ package struct ReferrerWalk: Sendable {
   private var hasReferrers = false
 
   /// `entries` that are not LIVE are ignored.
-  package init(
-    _ entries: [StoredEntry], purpose: Purpose, layout: StoreLayout, rules: [String: CacheRules], storesUse: Bool = true
-  ) {
-    self.storesUse = storesUse
+  package init(_ entries: [StoredEntry], purpose: Purpose, layout: StoreLayout, rules: [String: CacheRules]) {
     self.layout = layout
     self.purpose = purpose
     self.rules = rules
@@ -286,9 +281,7 @@ extension ReferrerWalk {
     var known: Set = [name]
     for referrer in referrers.sorted(by: { $0.path < $1.path }) {
       guard let stored = nodes[referrer]?.stored, let other = places[referrer] else { continue }
-      guards +=
-        other < place
-        ? Comparison.isEvicting(layout.record(referrer), hasLastUse: storesUse) : stored.isUnchanged(layout)
+      guards += other < place ? Comparison.isEvicting(layout.record(referrer)) : stored.isUnchanged(layout)
       known.insert(referrer)
     }
     for referrer in nodes[name]?.readBefore ?? [] where !known.contains(referrer) {

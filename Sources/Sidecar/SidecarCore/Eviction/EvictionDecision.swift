@@ -62,8 +62,6 @@ package struct EvictionDecision: Sendable {
   private let purpose: ReferrerWalk.Purpose
   private let basis: Basis?
   private let layout: StoreLayout
-  /// See `EntryPlanner.storesUse`.
-  private let storesUse: Bool
   /// The entries that no rule has kept so far. They are read by their places: an entry is large, and so expensive to
   /// copy.
   private var open: [StoredEntry]
@@ -80,10 +78,12 @@ package struct EvictionDecision: Sendable {
   ///     whose lease is not over.
   ///   - basis: nil for a cache without a policy, which grants no leases.
   package init(
-    _ entries: [StoredEntry], of cache: String, purpose: ReferrerWalk.Purpose, basis: Basis?, layout: StoreLayout,
-    storesUse: Bool
+    _ entries: [StoredEntry], of cache: String, purpose: ReferrerWalk.Purpose, basis: Basis?, layout: StoreLayout
   ) {
-    (self.cache, self.purpose, self.basis, self.layout, self.storesUse) = (cache, purpose, basis, layout, storesUse)
+    self.cache = cache
+    self.purpose = purpose
+    self.basis = basis
+    self.layout = layout
     var keptPlaces: Set<Int> = []
     for place in entries.indices {
       if purpose == .age ? entries[place].isOver : entries[place].record?.state == .live {
@@ -125,7 +125,7 @@ package struct EvictionDecision: Sendable {
 
   package mutating func take(hasReferences: Bool) {
     let rules = basis.map { [cache: $0.rules] } ?? [:]
-    if hasReferences { walk = ReferrerWalk(open, purpose: purpose, layout: layout, rules: rules, storesUse: storesUse) }
+    if hasReferences { walk = ReferrerWalk(open, purpose: purpose, layout: layout, rules: rules) }
     need = walk?.need.map(Need.walk)
   }
 
@@ -160,13 +160,13 @@ package struct EvictionDecision: Sendable {
     var verdict = Verdict(stale: judged.stale, deferred: judged.deferred)
     swap(&verdict.evictions, &judged.evictions)
     for place in verdict.evictions.indices {
-      verdict.evictions[place].decide(at: wallMilliseconds, storesUse: storesUse)
+      verdict.evictions[place].decide(at: wallMilliseconds)
     }
     if walk == nil, !ignoresReferrers { verdict.guards.append(.isEmpty(.prefix(layout.referrers(of: cache)))) }
     guard let basis else { return verdict }
     verdict.guards.append(.isAt(layout.rulesVersion(of: cache), revision: basis.rules.revision))
     if let heard = basis.hearingGuard { verdict.guards.append(heard) }
-    let planner = EntryPlanner(layout: layout, policy: basis.aging.policy, now: basis.aging.now, storesUse: storesUse)
+    let planner = EntryPlanner(layout: layout, policy: basis.aging.policy, now: basis.aging.now)
     verdict.departures = departing.compactMap { stored in stored.record.map { planner.removal(of: stored, $0) } }
     verdict.rests = resting.compactMap { stored, life in
       stored.record.map { planner.planRest(stored, $0, life, newLease: newLease()) }

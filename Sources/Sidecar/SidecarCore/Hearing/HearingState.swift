@@ -12,7 +12,7 @@ package struct HearingState: Hashable, Sendable {
 
   private typealias Span = HearingHistory.Span
 
-  /// Sidecars of format version 2 take an absence up to this length for none.
+  /// After an absence up to this length, the quiet time of `QuietCache` does not begin again.
   static let restartGraceMilliseconds: Int64 = 2 * CacheHearing.beatMilliseconds
   /// The store's clock counts as stopped when it has fallen behind the process's by this much.
   private static let leastStopMilliseconds: Int64 = 2_000

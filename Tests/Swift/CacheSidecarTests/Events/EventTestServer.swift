@@ -18,6 +18,7 @@ struct EventTestBackend {
   init() async throws {
     store = node.makeStore()
     try await store.prepare()
+    try await store.beginEntries()
     node.put(layout.journalHead, JournalHead(epoch: 0x7f3a, appendID: 1).encoded())
   }
 

@@ -14,7 +14,7 @@ final class Year {
     var highBytes: Int64?
     var diskBytes: Int64?
     var quotaBytes: Int64?
-    /// The year begins beside a sidecar of format version 2.
+    /// After some days, the records are those of format version 2.
     var beginsOld = false
     var fault: VirtualNode.Fault?
   }
@@ -30,6 +30,7 @@ final class Year {
   private let site: YearSite
   private var random: SeededGenerator
   private var holidays: [Range<Int64>] = []
+  private var isUpgraded = false
   /// The hours at which troubles end.
   private var (deafUntil, absentUntil, janitorAwayUntil): (Int64, Int64, Int64) = (0, 0, 0)
   private var (nextFile, nextSequence): (Int, UInt64) = (0, 1)
@@ -54,8 +55,6 @@ final class Year {
   private var isDeaf: Bool { site.isDeaf || site.running.count < site.sidecars.count }
 
   func run(days: Int64 = 365) async throws {
-    model.isUpgrading = setup.beginsOld
-    if setup.beginsOld { try await site.setOlderSidecar(true) }
     try await site.start()
     site.caughtUp()
     while hourOfYear < days * 24 {
@@ -191,10 +190,9 @@ final class Year {
   }
 
   private func change() async throws {
-    if model.isUpgrading, hourOfYear >= Self.upgradeHour {
-      try await site.setOlderSidecar(false)
-      try await site.tend()
-      try await readJournal()
+    if setup.beginsOld, !isUpgraded, hourOfYear >= Self.upgradeHour {
+      isUpgraded = true
+      try await site.forgetLastUses()
       model.upgraded()
     }
     // The log is rotated to a file that the sidecar may not read.
@@ -209,7 +207,8 @@ final class Year {
         absentUntil = hourOfYear + draw(1...20)
       }
     }
-    if !model.isUpgrading, happens(every: hourOfYear < janitorAwayUntil ? 60 : 900) { try await setPolicy() }
+    let awaitsUpgrade = setup.beginsOld && !isUpgraded
+    if !awaitsUpgrade, happens(every: hourOfYear < janitorAwayUntil ? 60 : 900) { try await setPolicy() }
   }
 
   private func setPolicy() async throws {

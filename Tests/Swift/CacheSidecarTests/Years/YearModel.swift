@@ -33,8 +33,6 @@ struct YearModel {
   private(set) var files: [Bytes: File] = [:]
   private(set) var counts: [String: Int] = [:]
   private(set) var ttls = (usual: 7 * day, temporary: day)
-  /// An older sidecar runs, which knows of no upper bound.
-  var isUpgrading = false
   private var quiet: Int64 = 0
   /// The heard time at which a TTL was last applied to all entries.
   private var appliedAt = Int64.min / 2
@@ -66,7 +64,6 @@ struct YearModel {
 
   /// The upgrade counts as a long gap.
   mutating func upgraded() {
-    isUpgrading = false
     for key in files.keys { files[key]?.bounded = Times(real: now.real, heard: now.heard, gaps: now.gaps - ttls.usual) }
   }
 
@@ -101,7 +98,7 @@ struct YearModel {
           try checkNotEarly(entry.key, file, ttl: max(file.ttl, ttl(of: entry.key)))
         }
         // An older sidecar's records have only an estimate.
-        guard file.bounded.real == file.used.real, !isUpgrading else { continue }
+        guard file.bounded.real == file.used.real else { continue }
         let errors = [now.real - idle - file.used.real, used - wall - file.used.real]
         try require(
           errors.allSatisfy { abs($0) <= Self.window } && errors[1] >= 0, "\(entry.key) has a wrong last use: \(errors)"
@@ -134,7 +131,7 @@ struct YearModel {
   func checkNotLate() throws {
     // If that was in a gap, entries that had long been due go a little after its end.
     guard now.heard - appliedAt > ttls.usual / 64 + Self.precision else { return }
-    for (key, file) in files where file.eviction == nil && !isUpgrading {
+    for (key, file) in files where file.eviction == nil {
       let allowance = min(now.gaps - file.bounded.gaps, file.longestTTL)
       let bound = file.longestTTL * 5 / 4 + Self.window + allowance + Self.precision
       let unused = now.heard - file.bounded.heard

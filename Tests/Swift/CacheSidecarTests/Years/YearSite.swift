@@ -87,12 +87,18 @@ final class YearSite {
 
   private func noteFault() { sidecars.last??.hearing.noteLog("c", source: Self.source, isDeaf ? .notPermitted : nil) }
 
-  /// While an older sidecar is a candidate for evictor, the format stays as it is. Call it before `start` to begin so.
-  func setOlderSidecar(_ runs: Bool) async throws {
-    let key = Self.layout.candidate("older")
-    let operation: Operation = runs ? .put(PutRequest(key, Bytes())) : .delete(DeleteRequest(.single(key)))
-    if let node { return node.propose([.transaction(TransactionRequest(success: [operation]))]) { _ in } }
-    _ = try await etcd?.transact(TransactionRequest(success: [operation]))
+  /// Stores the live entries of a node without their last use, as format version 2 has them.
+  func forgetLastUses() async throws {
+    guard let store else { return }
+    for stored in try await store.range(RangeQuery(.prefix(Self.layout.allRecords))).records where stored.lease != 0 {
+      let decoded = try EntryRecord.decode(stored.value)
+      guard let held = decoded.marker else { continue }
+      var record = decoded.record
+      record.lastUse = nil
+      var put = PutRequest(stored.key, record.encoded(with: held))
+      put.ignoresLease = true
+      _ = try await store.commit([Transition(operations: [.put(put)])])
+    }
   }
 
   // MARK: Time

@@ -94,7 +94,7 @@ private final class RawHandler: ChannelInboundHandler {
   private func greet(_ hello: PeerHello, _ context: ChannelHandlerContext) throws {
     let answer = answer(hello.purpose)
     if case .nothing = answer { return }
-    try write(.welcome(PeerWelcome(version: 1, clusterID: hello.clusterID, memberID: id)), context)
+    try write(.welcome(PeerWelcome(version: PeerVersion.newest, clusterID: hello.clusterID, memberID: id)), context)
     if case .welcomeAndStop = answer { _ = context.channel.setOption(.autoRead, value: false) }
     if case .welcomeAndClose = answer { context.close(promise: nil) }
   }

@@ -4,6 +4,7 @@ import NIOCore
 import NodeCore
 import NodeTestSupport
 import Primitives
+import SidecarCore
 import StateMachine
 
 /// A simulated member as `NodeStore` sees a node. Everything runs on the world's thread.
@@ -12,6 +13,8 @@ final class SimulatedNode: StandInNode, @unchecked Sendable {
 
   /// Tickets from this number on belong to sidecars.
   static let firstTicket: Ticket = 1 << 32
+  /// Written when the single records begin in a world that has had pairs.
+  static let upgradeKey = StoreLayout().prefix + "upgraded"
 
   let auth = AuthGate(AuthState())
   /// So few that a handful of entries needs several commits.
@@ -69,7 +72,6 @@ final class SimulatedNode: StandInNode, @unchecked Sendable {
   var leaseClock: LeaseClock {
     max(member.life!.core.clock.read(at: member.time(world.now)), member.life!.machine.clock)
   }
-  var canLetKeysLast: Bool { world.now >= world.singlesFrom }
   var isServingCallers: Bool { sidecar.random(0, 1) == 0 }
 
   func read<R>(_ body: (borrowing StateMachine) throws -> R) rethrows -> R { try body(member.life!.machine) }
@@ -81,15 +83,38 @@ final class SimulatedNode: StandInNode, @unchecked Sendable {
   }
 
   func propose(_ commands: [Command], completion: @escaping Answer) {
-    ask(completion) { .proposal(commands, bytes: commands.reduce(0) { $0 + $1.approximateBytes }, ticket: $0) }
+    let guarded = commands.map(Self.guardingNewMarkers)
+    ask(completion) { .proposal(guarded, bytes: guarded.reduce(0) { $0 + $1.approximateBytes }, ticket: $0) }
   }
 
   func proposeBeyondQuota(_ commands: [Command], inBackground: Bool, completion: @escaping Answer) {
     if makesMistake(commands, completion) { return }
-    guard inBackground else { return propose(commands, completion: completion) }
+    let kept = commands.map(keepingPairs)
+    guard inBackground else { return propose(kept, completion: completion) }
+    let guarded = kept.map(Self.guardingNewMarkers)
     ask(completion) {
-      .backgroundProposal(commands, bytes: commands.reduce(0) { $0 + $1.approximateBytes }, ticket: $0)
+      .backgroundProposal(guarded, bytes: guarded.reduce(0) { $0 + $1.approximateBytes }, ticket: $0)
     }
+  }
+
+  /// In a world with pairs, only `SimulatedSidecar.upgrade` begins the single records.
+  private func keepingPairs(_ command: Command) -> Command {
+    guard case .lastingKeys = command, world.singlesFrom > 0 else { return command }
+    return .lastingKeys(below: "unused/")
+  }
+
+  /// A real sidecar begins the single records before its first request, so no new marker can come after them.
+  private static func guardingNewMarkers(_ command: Command) -> Command {
+    guard case .grantAndTransact(let grants, var request, let revokes) = command else { return command }
+    let createsMarker = request.success.contains { operation in
+      guard case .put(let put) = operation, put.key.hasPrefix(StoreLayout().allMarkers) else { return false }
+      return !request.comparisons.contains { comparison in
+        guard case .modRevision(let revision) = comparison.target else { return false }
+        return revision > 0 && comparison.result == .equal && comparison.range == .single(put.key)
+      }
+    }
+    if createsMarker { request.comparisons.append(.isAbsent(upgradeKey)) }
+    return .grantAndTransact(grants: grants, request: request, revokes: revokes)
   }
 
   func openWatchSession(on eventLoop: any EventLoop, sink: any WatchSink) -> any WatchSession {

@@ -93,15 +93,14 @@ final class SimulatedSidecar: @unchecked Sendable {
     }
   }
 
-  /// Begins the single records, as a sidecar does long after the last member was upgraded.
+  /// Ends the time of pairs. The sidecars then convert those that are stored.
   private func upgrade() {
-    guard world.singlesFrom != .max, !member.life!.machine.isLasting(Self.layout.allRecords) else { return }
+    guard (1..<Int64.max).contains(world.singlesFrom) else { return }
+    guard !member.life!.machine.isLasting(Self.layout.allRecords) else { return }
     after(microseconds: 1_000_000) { [self] in upgrade() }
-    guard node.canLetKeysLast else { return }
-    let format = TransactionRequest(
-      comparisons: [.isAbsent(Self.layout.format)],
-      success: [.put(PutRequest(Self.layout.format, StoreLayout.singlesVersion))])
-    wake { node.propose([.lastingKeys(below: Self.layout.allRecords), .transaction(format)]) { _ in } }
+    guard world.now >= world.singlesFrom else { return }
+    let mark = TransactionRequest(success: [.put(PutRequest(SimulatedNode.upgradeKey, Bytes()))])
+    wake { node.propose([.lastingKeys(below: Self.layout.allRecords), .transaction(mark)]) { _ in } }
   }
 
   /// Ends the sidecar with its process. Nothing that its tasks still do reaches the world.
