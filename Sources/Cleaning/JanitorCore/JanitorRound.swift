@@ -34,8 +34,6 @@ struct JanitorRound: Sendable {
   private var flow: VictimFlow
   private var news = Interval()
   private var log = SpaceLog()
-  /// The sidecar of a separate janitor is of release 0.5 or earlier, and evicts for space itself.
-  private var hasEarlierSidecar = false
   private var skipsTrash = false
   /// A batch or a listing has ended in this round, so the next one may have a plan to make.
   private var hasEndedBatch = false
@@ -49,7 +47,7 @@ struct JanitorRound: Sendable {
 
   private var duty: SpaceDuty {
     let isShare = view?.rules.policy.leavesSpaceToRoots == false
-    let sidecarDecides = setup.isDryRun || isShare || hasEarlierSidecar
+    let sidecarDecides = setup.isDryRun || isShare
     return sidecarDecides ? .sidecar : .janitor
   }
 
@@ -101,9 +99,6 @@ struct JanitorRound: Sendable {
     case .measured(let situation): take(situation, at: now.steady)
     case .viewsRead: serve(mayRest: true, at: now.steady)
     case .answered(let number, let standings): take(standings, answering: number, at: now.steady)
-    case .refused(let number):
-      take(Standings(.earlierMember, keys: contact.keys(ofQuestion: number)), answering: number, at: now.steady)
-      hasEarlierSidecar = true
     case .storeWasSlow: contact.noteSlowness(at: now.steady)
     case .listed(let files, let isLast):
       upkeep.listing.note(files, isLast: isLast, at: now.steady)
@@ -282,7 +277,6 @@ struct JanitorRound: Sendable {
 
   private mutating func take(_ standings: Standings, answering number: Int, at now: MonotonicTime) {
     guard let purpose = contact.close(number, with: standings) else { return }
-    if contact.isAnswered { hasEarlierSidecar = false }
     switch purpose {
     case .victims: flow.take(standings)
     case .news: store?.take(standings)

@@ -6,15 +6,13 @@ import SpaceRule
 
 /// What one janitor tells the `SpaceLoop`.
 package enum SpaceEvent: Sendable {
-  /// The view is nil until a separate janitor has heard its policy.
+  /// The view is nil until a separate janitor has heard its policy, and while its sidecar lacks the cache.
   case roundBegan(SidecarView?)
   case measured(Situation)
   /// By cache.
   case viewsRead([String: SidecarView])
   /// From the store, or from the sidecar's memory.
   case answered(Int, Standings)
-  /// The sidecar does not know the question.
-  case refused(Int)
   /// Another request than a `Question` has had no answer in time.
   case storeWasSlow
   case listed([ListedFile], isLast: Bool)

@@ -67,10 +67,6 @@ package struct StoreContact: Sendable {
 
   mutating func noteSlowness(at now: MonotonicTime) { slowStore.begin(milliseconds: Self.slowMilliseconds, at: now) }
 
-  func keys(ofQuestion number: Int) -> [Bytes] {
-    open.values.first { $0.question.number == number }?.question.keys ?? []
-  }
-
   /// Returns what the question was for; nil if it is not open.
   mutating func close(_ number: Int, with standings: Standings) -> Purpose? {
     guard let purpose = open.first(where: { $0.value.question.number == number })?.key else { return nil }

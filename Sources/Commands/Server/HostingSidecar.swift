@@ -107,10 +107,6 @@ struct AttachedHosting: HostingSidecar {
       return await api.standings(of: keys, in: cache, withReferrers: withReferrers)
     }
     let response = await api.answer(to: post(JanitorRequest.path, "cache", cache.name, request.encoded()))
-    if response.status == 400, case .deletedForSpace(let keys, _, _) = request {
-      // A member of release 0.5 knows only that the files are gone.
-      return try await answer(.report(keys.map { JanitorNews($0, .removed) }), about: cache)
-    }
     if response.status == 400, request.isAboutReferences { throw .refused("the member is of an earlier release") }
     guard response.status == 200 else { throw .unavailable(String(buffer: response.body).trimmed) }
     do { return try JanitorAnswer(decoding: Array(response.body.readableBytesView)) } catch {

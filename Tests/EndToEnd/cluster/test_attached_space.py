@@ -17,11 +17,11 @@ FILE_BYTES = 256 << 10
 
 @needs_root
 class Disks(unittest.TestCase):
-    def begin(self, *caches, program=None):
+    def begin(self, *caches):
         self.space = Workspace()
         self.addCleanup(self.space.close)
-        self.fleet = Fleet(self.space, caches, program=program)
-        self.fleet.start(*MEMBERS, program=program)
+        self.fleet = Fleet(self.space, caches)
+        self.fleet.start(*MEMBERS)
 
     def disk(self, name, mebibytes):
         """Under `noatime`, only the kernel tells of a read."""
@@ -33,12 +33,12 @@ class Disks(unittest.TestCase):
         self.addCleanup(run, "umount", "--lazy", path)
         return path
 
-    def attach(self, name, disk, caches=("c",), program=None, flags=()):
+    def attach(self, name, disk, caches=("c",), flags=()):
         """Returns the root of the first cache."""
         for cache in caches:
             (disk / cache).mkdir()
         self.fleet.cluster("attach", name, *flags, *(f"--cache={cache}:root={disk / cache}" for cache in caches))
-        self.fleet.start(name, program=program)
+        self.fleet.start(name)
         for cache in caches:
             self.wait(lambda cache=cache: f"as janitor-{cache}@" in self.fleet.processes[name].text(), "the janitor", name)
         return disk / caches[0]
@@ -215,23 +215,6 @@ class References(Disks):
         checked(leasehold(), "set", "refs=bazel", "--api", f"unix:{self.fleet.folder}/m1/api.sock")
         self.upload(root, "used")
         self.wait(lambda: "✗" not in self.fleet.doctor("a"), lambda: self.fleet.doctor("a"))
-
-
-@unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "needs the program of release 0.5: Tests/run --soak")
-class Upgrade(Disks):
-    released = os.environ.get("LEASEHOLD_RELEASED")
-
-    def test_a_new_sidecar_keeps_its_limit_under_the_members_of_the_release(self):
-        self.begin("c:ttl=7d,size=5MiB", program=self.released)
-        root = self.attach("a", self.disk("a", 50))
-        gone = set(self.check_used_files_stay(root)) - self.files(root)
-        self.wait(lambda: not any(map(self.is_live, gone)), "the end of the deleted entries")
-
-    def test_new_members_keep_the_limit_of_a_sidecar_of_the_release(self):
-        self.begin("c:ttl=7d,size=5MiB")
-        root = self.attach("a", self.disk("a", 50), program=self.released)
-        self.write(root, "blob", 40)
-        self.wait(lambda: len(self.files(root)) <= 20, "the size limit")
 
 
 if __name__ == "__main__":

@@ -33,7 +33,7 @@ struct CacheRootsTests {
   @Test("The member beside the only root keeps the size, also with a listener and a command")
   func onlyRoot() throws {
     let others = (log: Subscriber("log", server: .other), command: Subscriber("janitor-c-exec", server: .other))
-    let beside = try roots(janitor("janitor-c", at: .this, .janitorIfShared), others.log, others.command)
+    let beside = try roots(janitor("janitor-c", at: .this, .janitor), others.log, others.command)
     #expect(beside.needsSizeKept(isEvictor: false))
     #expect(!beside.isShared)
     #expect(!beside.mayHaveCopies)
@@ -49,14 +49,14 @@ struct CacheRootsTests {
 
   @Test("The entries of a machine whose janitor has not subscribed yet cost no other root its files")
   func newRoot() throws {
-    let roots = try roots(janitor("janitor-c", at: .this, .janitorIfShared), mayGainRoots: true)
-    #expect(roots.isLeftToJanitor(.janitorIfShared))
+    let roots = try roots(janitor("janitor-c", at: .this, .janitor), mayGainRoots: true)
+    #expect(roots.isShared)
     #expect(!roots.needsSizeKept(isEvictor: true))
   }
 
   @Test("Among several roots, the sum is kept only for one that cannot keep its own size")
   func severalRoots() throws {
-    let own = janitor("janitor-c", at: .this, .janitorIfShared)
+    let own = janitor("janitor-c", at: .this, .janitor)
     #expect(try !roots(own, janitor("janitor-c@new", at: .this, nil)).needsSizeKept(isEvictor: true))
     #expect(try roots(own, janitor("janitor-c@old", at: .this, .sidecar)).needsSizeKept(isEvictor: false))
     #expect(try roots(janitor("east", at: .this, .janitor), Subscriber("west", server: .other)).mayHaveCopies)

@@ -11,7 +11,6 @@ import Wire
 package final class IndexClient {
   package enum Failure: Error, CustomStringConvertible {
     case away(String)
-    /// The sidecar is of an earlier version.
     case refused(String)
     case unknownCache(String)
     /// The answer may still come.
@@ -54,8 +53,8 @@ package final class IndexClient {
     target = "\(JanitorRequest.path)?cache=\(PercentEncoding.encoded(cache.utf8))"
   }
 
-  /// The sidecar's message if it lacks this cache. Nil if it has it, does not answer, or is of a version that cannot tell. The
-  /// event stream itself takes subscriptions to any name.
+  /// The sidecar's message if it lacks this cache. Nil if it has it, or does not answer. The event stream itself
+  /// takes subscriptions to any name.
   package static func refusal(of cache: String, at socketPath: String) -> String? {
     do throws(Failure) {
       let index = IndexClient(socketPath: socketPath, cache: cache, answerTimeout: checkTimeout)
@@ -124,6 +123,9 @@ package final class IndexClient {
       return .failure(error as? Failure ?? .away("\(error)"))
     }
   }
+
+  /// Until the next answer.
+  func forgetPolicy() { policy = nil }
 
   private func keep(_ answer: JanitorAnswer) -> JanitorAnswer {
     (policy, isReported) = (answer.policy, answer.isReported)

@@ -277,11 +277,7 @@ final class FolderScan {
   /// entry stays while the folder has an action that names it.
   private func forgetUnneededBlobs() throws(IndexClient.Failure) {
     let keys = Array(absentBlobs.suffix(Self.namesPerStep))
-    let standings: Standings?
-    do { standings = try monitor.index.poll(.standings(keys), &sent).standings } catch .refused {
-      // A sidecar of release 0.5 does not know the question. The entries expire in their time.
-      standings = nil
-    }
+    let standings = try monitor.index.poll(.standings(keys), &sent).standings
     absentBlobs.removeLast(keys.count)
     guard let standings, standings.source == .store else { return }
     let actions = monitor.actions

@@ -66,7 +66,7 @@ package final class SpaceKeeper {
     while let action = actions.popFirst() {
       switch action {
       case .place(let action): return action
-      case .ask(let question): send(question, withReferrers: question.needsReferrers)
+      case .ask(let question): send(question)
       case .recall(let question): recall(question)
       case .rest(let number): takeAnswer(to: number, withinMilliseconds: Self.restMilliseconds)
       case .log(let line): report(line)
@@ -93,8 +93,9 @@ package final class SpaceKeeper {
 
   // MARK: The store
 
-  private func send(_ question: Question, withReferrers: Bool) {
-    asked[question.number] = (question, index.send(.standings(question.keys, withReferrers: withReferrers)))
+  private func send(_ question: Question) {
+    let request = JanitorRequest.standings(question.keys, withReferrers: question.needsReferrers)
+    asked[question.number] = (question, index.send(request))
   }
 
   private func takeAnswer(to number: Int, withinMilliseconds time: Int64) {
@@ -105,11 +106,10 @@ package final class SpaceKeeper {
       answer(question, with: standings)
     } catch {
       if case .pending = error { return }
+      // The limits of a cache end with it.
+      if case .unknownCache = error { index.forgetPolicy() }
       // The janitor's connection reports a sidecar that is away.
-      if case .away = error { return recall(question) }
-      if case .standings(_, withReferrers: false) = request.request { return send(question, withReferrers: true) }
-      asked[number] = nil
-      take(.refused(number))
+      recall(question)
     }
   }
 

@@ -33,7 +33,7 @@ final class RootDuties: Sendable {
   func settle(_ report: JanitorReport, from subscriber: String) -> SpaceDuty {
     guard let cache = context.caches[report.cache] else { return .sidecar }
     known.withLock { $0[cache.name, default: [:]][subscriber] = .reported(report.duty) }
-    return roots(of: cache).isLeftToJanitor(report.duty) ? .janitor : .sidecar
+    return report.duty
   }
 
   func roots(of cache: SidecarCache) -> CacheRoots {

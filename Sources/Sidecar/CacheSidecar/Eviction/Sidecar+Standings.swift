@@ -23,9 +23,7 @@ extension Sidecar {
           try? await self.storedStandings(of: keys, in: cache, withReferrers)
         } ?? nil
     }
-    var standings = cache.completed(stored ?? Standings(.memory, keys: keys))
-    standings.isLeftToJanitor = leavesSpaceToJanitors(of: cache)
-    return standings
+    return cache.completed(stored ?? Standings(.memory, keys: keys))
   }
 
   private func storedStandings(of keys: [Bytes], in cache: SidecarCache, _ withReferrers: Bool)

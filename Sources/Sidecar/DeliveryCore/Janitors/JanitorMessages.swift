@@ -65,14 +65,13 @@ package enum JanitorRequest: Hashable, Sendable {
   /// The entries that have these keys. Only a janitor in the sidecar's process asks this.
   case entriesWithKeys([Bytes])
   /// The janitor has deleted the blobs of these entries for space by itself. See `JanitorCensus.place`.
-  /// Janitors up to release 0.8 name no limit.
   case deletedForSpace([Bytes], place: String, limit: SpaceLimit?)
-  /// Asks for `Standings`. A sidecar of release 0.9 or earlier answers only `withReferrers`.
+  /// Asks for `Standings`.
   case standings([Bytes], withReferrers: Bool = true)
   /// Asks which of these keys have live entries whose references are not known.
   case unreadActions([Bytes])
   case references([ReferenceNews])
-  /// Asks what these actions name. A sidecar of release 0.9 or earlier refuses it.
+  /// Asks what these actions name.
   case storedReferences([Bytes])
 
   package static let path = "/v1/folder"
@@ -80,7 +79,6 @@ package enum JanitorRequest: Hashable, Sendable {
   package static let maxKeys = 4_096
   fileprivate static let version: UInt8 = 1
 
-  /// A sidecar of release 0.7 or earlier refuses these requests.
   package var isAboutReferences: Bool {
     switch self {
     case .unreadActions, .references, .storedReferences: true
@@ -165,7 +163,7 @@ package enum JanitorRequest: Hashable, Sendable {
     try reader.finish()
   }
 
-  /// The limit is sent at the end of the place, which a sidecar of an earlier release only prints.
+  /// The limit is sent at the end of the place.
   private static func suffix(naming limit: SpaceLimit?) -> String {
     limit.map { ", by the limit `\($0.rawValue)`" } ?? ""
   }

@@ -102,7 +102,6 @@ package struct JanitorReport: Hashable, Sendable {
     if isAboveHardMark { writer.member("above_hard", true) }
     if isOfServer { writer.member("server", true) }
     if duty == .janitor { writer.member("keeps_space", true) }
-    if duty == .janitorIfShared { writer.member("can_keep_space", true) }
     guard let disk else { return }
     writer.member("disk", disk.id)
     writer.member("free", disk.freeBytes)
@@ -149,7 +148,6 @@ package struct JanitorReport: Hashable, Sendable {
     deletedBytes = try number("deleted")
     hidden = try number("hidden") ?? 0
     undeletable = try number("undeletable") ?? 0
-    if fields["can_keep_space"] == .bool(true) { duty = .janitorIfShared }
     isAboveHardMark = fields["above_hard"] == .bool(true)
     isOfServer = fields["server"] == .bool(true)
     if fields["keeps_space"] == .bool(true) { duty = .janitor }

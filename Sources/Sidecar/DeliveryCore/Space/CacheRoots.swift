@@ -2,10 +2,8 @@ import SidecarCore
 
 /// The process that keeps the limits on space of one root, as its janitor says in each report.
 package enum SpaceDuty: Hashable, Sendable {
-  /// The sidecar evicts entries for it. That is so for a bucket, a share, a user's own program and an earlier release.
+  /// The sidecar evicts entries for it. That is so for a bucket, a share and a user's own program.
   case sidecar
-  /// A janitor of release 0.6, which deletes by itself as soon as other machines have a part in the cache.
-  case janitorIfShared
   case janitor
 }
 
@@ -37,7 +35,7 @@ package struct CacheRoots: Sendable {
     }
   }
 
-  /// Whether the janitors with `janitorIfShared` decide. Otherwise the sidecar beside the only root knows its order of use.
+  /// Whether several roots have a part in the cache, or soon may.
   package let isShared: Bool
   private let policy: CachePolicy
   private let roots: [Subscriber]
@@ -72,19 +70,17 @@ package struct CacheRoots: Sendable {
   /// Whether a disk may keep its limits although no janitor reports to this sidecar.
   package var mayBeKeptElsewhere: Bool { hasSubscriberElsewhere || isShared && !roots.isEmpty }
 
-  package func isLeftToJanitor(_ duty: SpaceDuty) -> Bool { duty == .janitor || duty == .janitorIfShared && isShared }
-
   /// Whether this sidecar has to keep the sum of all entries within the size limit.
   package func needsSizeKept(isEvictor: Bool) -> Bool {
     guard policy.leavesSpaceToRoots, let first = roots.first else { return isEvictor }
     guard roots.count == 1 else {
-      return roots.contains { root in root.server == .this && root.duty.map(isLeftToJanitor) == false }
+      return roots.contains { root in root.server == .this && root.duty == .sidecar }
     }
     guard first.server == .this || first.server == .none && isEvictor else { return false }
     let isAttached = first.name.hasPrefix(Self.prefixOfAttachedJanitors(of: policy.name))
     // A janitor may delete before its first report has arrived. Two that choose victims would free twice as much.
     let mayKeepItself = first.server == .this || isAttached && policy.scope != .node
-    let keepsItself = first.duty.map(isLeftToJanitor) ?? mayKeepItself
+    let keepsItself = first.duty.map { $0 == .janitor } ?? mayKeepItself
     // Another subscriber may be a cache server with blobs of its own. The root reports its deletions, so the sum of the
     // root's entries stays below the limit anyway.
     return !keepsItself || hasOtherSubscribers

@@ -5,11 +5,9 @@ import SpaceRule
 /// What the sidecar knows about entries that a janitor is about to delete for space.
 package struct Standings: Hashable, Sendable {
   package enum Source: UInt8, Hashable, Sendable {
-    case store
-    /// The member is of release 0.5. It does not answer this question, and evicts for space itself.
-    case earlierMember
+    case store = 0
     /// The cluster does not answer, so this is only what the sidecar has in memory.
-    case memory
+    case memory = 2
   }
 
   /// Times are wall times in milliseconds, and 0 if they are not known.
@@ -46,8 +44,6 @@ package struct Standings: Hashable, Sendable {
   }
 
   package var source: Source
-  /// Whether the janitor has to keep its limits on space itself.
-  package var isLeftToJanitor = false
   package var hasReferences = false
   /// No report of use is known to be missing.
   package var hearsAllUses = false
@@ -63,7 +59,9 @@ package struct Standings: Hashable, Sendable {
 
   func encode(into writer: inout ByteWriter) {
     writer.writeByte(source.rawValue)
-    for flag in [isLeftToJanitor, hasReferences, hearsAllUses, knowsReferences] { writer.writeBool(flag) }
+    // Unused, but release 0.11 expects this byte.
+    writer.writeBool(false)
+    for flag in [hasReferences, hearsAllUses, knowsReferences] { writer.writeBool(flag) }
     writer.writeCount(entries.count)
     for entry in entries {
       writer.writeBytes(entry.key)
@@ -79,7 +77,7 @@ package struct Standings: Hashable, Sendable {
       throw .malformed(offset: reader.offset, "an unknown source")
     }
     self.init(source, keys: [])
-    isLeftToJanitor = try reader.readBool()
+    _ = try reader.readBool()
     hasReferences = try reader.readBool()
     hearsAllUses = try reader.readBool()
     knowsReferences = try reader.readBool()

@@ -115,15 +115,12 @@ package struct AttachedAPI: Sendable {
       let body = ByteBuffer(bytes: JanitorRequest.standings(keys, withReferrers: withReferrers).encoded())
       let request = HTTPRequest(method: "POST", path: JanitorRequest.path, query: query, body: body)
       let response = await within(SidecarCache.standingsPatience) { await self.answer(to: request) }
-      if response?.status == 400, !withReferrers { return await self.standings(of: keys, in: cache) }
-      if response?.status == 400 { standings.source = .earlierMember }
       if let response, response.status == 200 {
         standings = (try? JanitorAnswer(decoding: Array(response.body.readableBytesView)))?.standings ?? standings
       }
     }
     var answer = JanitorAnswer(cache.policy, isReported: true)
     answer.standings = cache.completed(standings)
-    answer.standings?.isLeftToJanitor = cache.policy.leavesSpaceToRoots
     return answer
   }
 

@@ -5,7 +5,7 @@ import TextFormats
 /// The types of bodies, as JSON Schema. An object may have more members than are named here.
 enum APISchemas {
   private static let janitorReport =
-    "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? undeletable:i? keeps_space:b? can_keep_space:b? "
+    "cache:s root:s layout:s found:i absent:i waiting:i fits:b? hidden:i? undeletable:i? keeps_space:b? "
     + "above_hard:b? server:b? disk:s? free:i? total:i? trash:i? unreleased:i? stalled:b? "
     + "free_inodes:i? total_inodes:i? trash_inodes:i? entry_inodes:i?"
 
