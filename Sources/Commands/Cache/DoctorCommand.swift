@@ -154,8 +154,7 @@ struct DoctorCommand: AsyncParsableCommand {
     for (watch, examination) in watches {
       guard let cache = examination.checkup.caches.first else { continue }
       let answer = try await connection.client(at: watch.address).send(.GET, "/v1/caches/\(watch.cache)/disk")
-      // A watch of an earlier release does not know the request.
-      let account = answer.status == 200 ? try JSONValue.answer(answer.body) : .null
+      let account = try JSONValue.answer(try SidecarClient.checked(answer).body)
       overview.add(cache, root: watch.root ?? watch.cache, account: account)
     }
     return overview

@@ -94,8 +94,8 @@ struct Revocation {
     guard models.isEmpty else {
       return lines + [
         """
-        \(lack) Members from release 0.6 on refuse all earlier certificates with the same name and hosts. Older \
-        members, and other programs that read ca.crl, accept them until they expire.
+        \(lack) The members refuse all earlier certificates with the same name and hosts. Other programs \
+        that read ca.crl accept them until they expire.
         """
       ]
     }

@@ -144,8 +144,7 @@ struct ConfirmCommand: AsyncParsableCommand {
 
     func run() async throws {
       if all { return try await listAll() }
-      // A member up to release 0.7 lists all.
-      let open = try await options.list("confirmations", query: ["state=open"]).filter { $0.word("state") == "open" }
+      let open = try await options.list("confirmations", query: ["state=open"])
       options.show(open, columns: ["CONFIRMATION", "TIME LEFT", "PIPELINE", "NOTE"]) { confirmation in
         let left = Figures.duration(seconds: confirmation["remaining"]?.seconds ?? 0)
         return [confirmation.word("id"), left, confirmation.word("pipeline"), Self.oneLine(confirmation.word("note"))]

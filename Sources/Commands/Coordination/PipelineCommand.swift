@@ -65,7 +65,7 @@ struct PipelineCommand: AsyncParsableCommand {
       if let warning = waiters?.warning { SidecarClient.warnOnce(warning) }
     }
 
-    /// Nil if the sidecar does not tell, like one up to release 0.8. That must not prevent the cancel.
+    /// Nil if the sidecar does not tell. That must not prevent the cancel.
     private func findWaiters() async throws -> PipelineWaiters? {
       // Without an ID, the path would be that of a pipeline called `waiting`.
       guard !id.isEmpty else { return nil }

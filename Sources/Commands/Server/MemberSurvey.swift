@@ -16,18 +16,9 @@ struct MemberSurvey: Sendable {
 
   private enum Reply {
     case tested(TestWrite)
-    /// Early releases do not say how far they are.
-    case withoutPosition
     case failure(String?)
 
     var test: TestWrite? { if case .tested(let test) = self { test } else { nil } }
-
-    var isAnswer: Bool {
-      switch self {
-      case .tested, .withoutPosition: true
-      case .failure: false
-      }
-    }
   }
 
   let node: Node
@@ -55,8 +46,7 @@ struct MemberSurvey: Sendable {
       case .tested(let test):
         // This member's index is from before all answers, so a slow answer makes no other member seem behind.
         surveyed.lag = max(0, Int64(before.appliedIndex) - Int64(test.latest.applied))
-        surveyed.testWrite = test.outcome(committed: committed, takesProposals: tookProposals)
-      case .withoutPosition: surveyed.lag = 0
+        surveyed.testWrite = test.outcome(takesProposals: tookProposals)
       case .failure(let problem):
         surveyed.problem = problem
         surveyed.testWrite = .unconfirmed
@@ -74,7 +64,7 @@ struct MemberSurvey: Sendable {
         for url in member.peerURLs { group.addTask { (member.id, await reply(of: member.id, at: url)) } }
       }
       var replies: [NodeID: Reply] = [:]
-      for await (id, reply) in group where replies[id]?.isAnswer != true { replies[id] = reply }
+      for await (id, reply) in group where replies[id]?.test == nil { replies[id] = reply }
       return replies
     }
   }
@@ -92,8 +82,7 @@ struct MemberSurvey: Sendable {
       return .failure(delay ?? "\(url) does not answer")
     case .failure(let failure)?: return .failure(failure.description)
     case .success(let testimony)?:
-      guard let log = testimony.log else { return .withoutPosition }
-      guard log.witness == id else { return .failure(nil) }
+      guard let log = testimony.log, log.witness == id else { return .failure(nil) }
       return .tested(await testWrite(from: log) { try? await ask(url).get().log })
     }
   }

@@ -17,7 +17,7 @@ final class SidecarQuestions: Sendable {
     case running(CheckupAPI)
   }
 
-  /// Begins each answer. A member of an earlier release describes its cluster instead.
+  /// Begins each answer. A member that does not answer questions yet describes its cluster instead.
   private static let magic = Array("LHSA".utf8)
 
   private let node: Node

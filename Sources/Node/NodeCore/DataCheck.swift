@@ -68,10 +68,10 @@ package struct DataCheck: Sendable {
   /// The time at which the verdict changes without a further testimony.
   var deadline: MonotonicTime? { origin == .own ? patienceEnd : nil }
 
-  /// - Parameter testimony: nil if the witness could not be reached.
+  /// - Parameter testimony: nil if the witness could not be reached. One without a log counts the same.
   package mutating func note(_ testimony: Testimony?, from witness: NodeID) {
     tried.insert(witness)
-    if let testimony { testimonies[witness] = testimony }
+    if let testimony, testimony.log != nil { testimonies[witness] = testimony }
   }
 
   package func verdict(at now: MonotonicTime) -> Verdict {
@@ -122,17 +122,17 @@ package struct DataCheck: Sendable {
   }
 
   /// A quorum without this member shares a witness with every other quorum. The leader must be among them, because it
-  /// may still count an acknowledgement from before this start. Earlier releases do not say whether they lead.
+  /// may still count an acknowledgement from before this start.
   private func hasQuorumWithLeader(_ membership: Membership) -> Bool {
     guard membership.hasQuorum({ testimonies[$0] != nil }) else { return false }
     let latestTerm = logs.map(\.term).max()
-    return logs.count < testimonies.count || logs.contains { $0.leads && $0.term == latestTerm }
+    return logs.contains { $0.leads && $0.term == latestTerm }
   }
 
   /// As in etcd, a quorum of members without entries forms a cluster, unless a witness has entries.
   private func isNewCluster(_ membership: Membership) -> Bool {
     own.last.isGenesis && membership.hasQuorum { $0 == id || testimonies[$0] != nil }
-      && testimonies.values.allSatisfy { $0.log?.last.isGenesis ?? !$0.cluster.members.contains(where: \.hasServed) }
+      && logs.allSatisfy(\.last.isGenesis)
   }
 }
 

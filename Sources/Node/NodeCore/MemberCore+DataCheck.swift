@@ -37,10 +37,10 @@ extension MemberCore {
 
   /// This member's answer to another one that starts.
   package func testimony(about member: NodeID, _ machine: borrowing StateMachine) -> Testimony {
-    var log = Testimony.Log(
+    let log = Testimony.Log(
       witness: memberID, term: raft.term, leads: isLeader && takesPart, last: raft.lastEntry,
-      appliedIndex: machine.appliedIndex, acknowledged: raft.acknowledged(by: member) ?? EntryID(index: 0, term: 0))
-    log.durableIndex = raft.durableIndex
+      appliedIndex: machine.appliedIndex, acknowledged: raft.acknowledged(by: member) ?? EntryID(index: 0, term: 0),
+      durableIndex: raft.durableIndex)
     return Testimony(cluster: machine.cluster, log: log)
   }
 

@@ -5,10 +5,10 @@ import StateMachine
 // The content of a description frame:
 //
 //   cluster, as in a state · optionally: witness u64 · term varint · leads u8 · last entry ·
-//   applied index varint · acknowledged entry · optionally: durable index varint
+//   applied index varint · acknowledged entry · durable index varint
 //   entry    index varint · term varint
 //
-// The optional part follows only if the hello names its sender. Releases up to 5c15c3d8 never send it.
+// The optional part follows only if the hello names its sender.
 
 /// What a member, the witness, tells another one that starts and asks whether it has lost data.
 package struct Testimony: Hashable, Sendable {
@@ -20,11 +20,12 @@ package struct Testimony: Hashable, Sendable {
     package var appliedIndex: LogIndex
     /// The newest committed entry that the asking member has acknowledged to the witness; index 0 if there is none.
     package var acknowledged: EntryID
-    /// The last entry that the witness's disk has. Releases up to 0.9 do not send it.
-    package var durableIndex: LogIndex?
+    /// The last entry that the witness's disk has.
+    package var durableIndex: LogIndex
 
     package init(
-      witness: NodeID, term: Term, leads: Bool, last: EntryID, appliedIndex: LogIndex, acknowledged: EntryID
+      witness: NodeID, term: Term, leads: Bool, last: EntryID, appliedIndex: LogIndex, acknowledged: EntryID,
+      durableIndex: LogIndex
     ) {
       self.witness = witness
       self.term = term
@@ -32,12 +33,13 @@ package struct Testimony: Hashable, Sendable {
       self.last = last
       self.appliedIndex = appliedIndex
       self.acknowledged = acknowledged
+      self.durableIndex = durableIndex
     }
   }
 
   /// The cluster as the witness has applied it.
   package var cluster: ClusterState
-  /// nil from a release that does not know the question.
+  /// Nil in the answer to a stranger.
   package var log: Log?
 
   package init(cluster: ClusterState, log: Log?) {
@@ -55,7 +57,7 @@ package struct Testimony: Hashable, Sendable {
     for number in [log.last.index, log.last.term, log.appliedIndex, log.acknowledged.index, log.acknowledged.term] {
       writer.writeVarint(number)
     }
-    if let index = log.durableIndex { writer.writeVarint(index) }
+    writer.writeVarint(log.durableIndex)
     return writer.bytes
   }
 
@@ -68,7 +70,7 @@ package struct Testimony: Hashable, Sendable {
       witness: try reader.readFixed(), term: try reader.readVarint(), leads: try reader.readBool(),
       last: EntryID(index: try reader.readVarint(), term: try reader.readVarint()),
       appliedIndex: try reader.readVarint(),
-      acknowledged: EntryID(index: try reader.readVarint(), term: try reader.readVarint()))
-    if !reader.isAtEnd { log?.durableIndex = try reader.readVarint() }
+      acknowledged: EntryID(index: try reader.readVarint(), term: try reader.readVarint()),
+      durableIndex: try reader.readVarint())
   }
 }

@@ -8,7 +8,7 @@ package struct RelayedHead: Sendable {
   package var query = ""
   /// The name in the certificate of the sidecar's own client; empty without one.
   package var clientName = ""
-  /// Describes the sidecar's own client; empty if unknown. Releases up to 0.8 neither send nor read it.
+  /// Describes the sidecar's own client; empty if unknown.
   package var caller = ""
   /// A response has this.
   package var status = 0

@@ -1,7 +1,6 @@
 """`doctor` counts a member only if it can write."""
 
 import json
-import os
 import unittest
 
 from fleet import MEMBERS, Fleet, Repeater
@@ -12,17 +11,16 @@ from preloads import compiled
 from privileges import needs_namespaces
 
 WELL = "all 3 members answer; 1 may fail"
-RELEASED = os.environ.get("LEASEHOLD_RELEASED")
 
 
 class Site(FleetSite):
-    def begin(self, of_release=()):
+    def begin(self):
         """A cluster without caches, which has nothing to write."""
         self.fleet = Fleet(self.space, [])
         self.disks = {name: HangingDisk(self.space / f"{name}.img", self.fleet.folder / name / "data") for name in MEMBERS}
         for name in MEMBERS:
             self.fleet.network.prefixes[name] = self.disks[name].prefix
-            self.fleet.spawn(name, RELEASED if name in of_release else None)
+            self.fleet.spawn(name)
         self.expect_health(MEMBERS)
 
     def expect_health(self, places):
@@ -110,23 +108,6 @@ class BusyMembers(Site):
             self.assertNotIn("cannot write", str(self.findings(member, "fault")))
         self.expect_health(MEMBERS)
         load.finish()
-
-
-@needs_namespaces
-@unittest.skipUnless(RELEASED, "it needs the program of a release")
-class BesideTheRelease(Site):
-    def test_members_of_the_release_are_tested_too(self):
-        self.begin(of_release=["m2", "m3"])
-        for name in MEMBERS:
-            with self.frozen(name):
-                self.expect_hang(name, ["m1"])
-            self.expect_health(MEMBERS)
-        with self.frozen("m2"), self.frozen("m3"):
-            # If an election begins, it cannot end, because votes need the disk too.
-            done = self.command("m1", "doctor")
-            self.assertNotIn("may fail", done.stdout)
-            self.assertEqual(1, done.returncode, done.stdout)
-        self.expect_health(MEMBERS)
 
 
 if __name__ == "__main__":

@@ -1,6 +1,5 @@
 """A revoked machine is shut out with all its certificates, and a certificate's end is seen before it comes."""
 
-import os
 import re
 import shutil
 import time
@@ -203,37 +202,6 @@ class EarlierAuthority(FleetSite):
         self.assertIn("no record", self.fleet.cluster("replace", "m3"))
         self.fleet.start("m3")
         self.expect_shut_out(self.space / "m3", "member")
-
-
-@unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "it needs the program of release 0.5, which `Tests/run --soak` builds")
-class Upgrade(FleetSite):
-    def test_a_cluster_is_upgraded_with_its_authority_and_a_runner_is_revoked_afterwards(self):
-        released = os.environ["LEASEHOLD_RELEASED"]
-        self.form(program=released)
-        self.fleet.start(*MEMBERS, program=released)
-        for name in ("runner", "other"):
-            checked(released, "cluster", "attach", name, "--role", "runner", "--dir", self.fleet.folder)
-            self.copy(name)
-        self.start("runner", "other", program=released)
-        checked(released, "cluster", "renew", "--dir", self.fleet.folder)
-        for name in MEMBERS:
-            self.fleet.processes[name].stop()
-            self.fleet.start(name)
-            self.hit("runner", name)
-            if name == "m1":
-                self.expect_finding(["m1"], "note", "the sidecars and subscribers at m2, m3 are not examined here")
-        self.expect_finding(MEMBERS, "note", "sidecars of release 0.5 do not learn of new members: other, runner")
-        wait_until(lambda: total(self.metrics(*MEMBERS), ATTACHED_END, machine="runner") > time.time(), "the end in the metrics")
-        self.assertIn("no record", self.revoke(self.fleet.folder / "runner/client.crt"))
-        self.expect_shut_out(self.space / "runner")
-        wait_until(lambda: self.http("runner", "POST", "/v1/caches/c/hit/late")[0] == 503, "the end of the session")
-        self.hit("other", "late")
-        self.expect_finding(MEMBERS, "note", "runner is refused: its certificate has been revoked")
-        # The released program keeps the entries of the list when it signs it again.
-        checked(released, "pki", "revoke", "--dir", self.fleet.folder / "authority")
-        self.fleet.processes["m1"].stop()
-        self.fleet.start("m1")
-        self.expect_shut_out(self.space / "runner")
 
 
 if __name__ == "__main__":

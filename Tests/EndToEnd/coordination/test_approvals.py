@@ -214,26 +214,6 @@ class OtherSetUps(unittest.TestCase):
             fleet.start(member)
         wait_until(lambda: fleet.call("builder", "POST", "/v1/caches/blobs/hit/a")[0] in (201, 204), "a hit")
 
-    @unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "it needs the program of a release")
-    def test_a_member_of_the_release_reads_a_decision_and_its_own_gets_no_earlier_caller(self):
-        fleet = Fleet(self.space, ["c"])
-        fleet.spawn("m2", os.environ["LEASEHOLD_RELEASED"])
-        fleet.start("m1", "m3")
-        path = "/v1/confirmations/d"
-        wait_until(lambda: fleet.call("m2", "PUT", path, {"timeout": "1h"})[0] in (200, 201), "the question")
-        self.assertEqual(USER, fleet.call("m1", "POST", f"{path}/approve", {"by": "ada"})[1]["caller"])
-        self.assertEqual("ada", fleet.call("m2", "GET", path)[1]["by"])
-        fleet.call("m2", "DELETE", path)
-        fleet.call("m2", "PUT", path, {"timeout": "1h"})
-        fleet.curl("m2", "POST", f"{path}/reject")
-        record = fleet.call("m1", "GET", path)[1]
-        self.assertEqual("rejected", record["state"])
-        self.assertNotEqual(USER, record.get("caller"))
-        for member, warning in (("m1", "at the sidecars that could be asked"), ("m2", "^$")):
-            done = run(leasehold(), "pipeline", "cancel", member, f"--api=unix:{fleet.folder / member / 'api.sock'}")
-            self.assertEqual(f"{member} is cancelled\n", done.stdout)
-            self.assertRegex(done.stderr, warning)
-
 
 if __name__ == "__main__":
     unittest.main()

@@ -1,15 +1,14 @@
-"""A cancel stays true and a confirmation is safe, on a node and on etcd, and beside members of the last release."""
+"""A cancel stays true and a confirmation is safe, on a node and on etcd."""
 
 import calendar
 import contextlib
 import json
-import os
 import signal
 import socket
 import time
 import unittest
 
-from fleet import MEMBERS, Fleet, Subscriber
+from fleet import MEMBERS, Fleet
 from harness import PKI, Background, Node, Workspace, wait_until
 from preloads import days_ahead, faketime_library
 from stores import STORES
@@ -207,32 +206,6 @@ class Outages(unittest.TestCase):
         self.assertEqual(202, settled(fleet, "m2", "POST", "/v1/pipelines/p/cancel")[0])
         self.assertEqual(0, waiting.process.wait(30))
         self.assertTrue(json.loads(waiting.text())["cancelled"])
-
-    @unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "it needs the program of a release")
-    def test_members_of_the_release_deliver_and_decide_what_an_upgraded_member_writes(self):
-        released = os.environ["LEASEHOLD_RELEASED"]
-        fleet = Fleet(self.space, ["c:ttl=1h"], program=released)
-        fleet.start(*MEMBERS, program=released)
-        fleet.cluster("attach", "engine", "--role", "engine")
-        fleet.cluster("attach", "runner", "--role", "runner")
-        poll = "/v1/events?name=engine&kinds=service&limit=1"
-        self.assertEqual(204, settled(fleet, "m1", "GET", poll, holder="engine")[0])
-        self.assertEqual(201, settled(fleet, "m1", "PUT", "/v1/confirmations/old", '{"timeout":"1h"}')[0])
-        fleet.processes["m1"].stop()
-        fleet.start("m1")
-        self.assertEqual([204, 403], [settled(fleet, "m1", "GET", poll, holder=role)[0] for role in ("engine", "runner")])
-        subscribers = [Subscriber(self.space, fleet.events(name), f"sub at-{name}") for name in ("m1", "m2")]
-        wait_until(lambda: all(one.connections for one in subscribers), "the subscriptions")
-        for name, timeout in (("approved", "1h"), ("rejected", "1h"), ("ignored", "1s")):
-            body = json.dumps({"timeout": timeout, "pipeline": name})
-            self.assertIn(settled(fleet, "m1", "PUT", f"/v1/confirmations/{name}", body)[0], (200, 201))
-        for member, path in (("m2", "confirmations/approved/approve"), ("m1", "confirmations/old/approve"),
-                             ("m1", "pipelines/rejected/cancel"), ("m2", "pipelines/other/cancel")):
-            self.assertIn(settled(fleet, member, "POST", f"/v1/{path}")[0], (200, 202))
-        expected = {("confirm-resolved", "approved"), ("confirm-resolved", "old"), ("confirm-resolved", "rejected"),
-                    ("confirm-timeout", "ignored"), ("pipeline-cancel", "rejected"), ("pipeline-cancel", "other")}
-        for one in subscribers:
-            wait_until(lambda: {(event["t"], event["id"]) for event in one.events} == expected, lambda: f"more than {one.events}")
 
 
 def settled(fleet, member, *request, **options):

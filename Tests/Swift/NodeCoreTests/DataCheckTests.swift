@@ -22,10 +22,10 @@ struct DataCheckTests {
   ) -> Testimony.Log? {
     Testimony.Log(
       witness: id, term: entry(last).term, leads: leads, last: entry(last), appliedIndex: last,
-      acknowledged: entry(acknowledged))
+      acknowledged: entry(acknowledged), durableIndex: last)
   }
 
-  /// - Parameter answers: nil for a release that does not know the question.
+  /// - Parameter answers: nil for an answer without a log.
   private func verdict(
     _ origin: DataOrigin, last: LogIndex, size: NodeID = 3, isListed: Bool = true, _ answers: [NodeID: Testimony.Log?],
     unreachable: [NodeID] = [], at now: MonotonicTime = start
@@ -44,10 +44,9 @@ struct DataCheckTests {
     return check.verdict(at: now)
   }
 
-  @Test("One witness proves that an empty member has run before, also one of an earlier release")
+  @Test("One witness proves that an empty member has run before")
   func emptied() throws {
     #expect(try verdict(.unconfirmed, last: 1, [2: witness(2, last: 9)]) == .lost(.emptied))
-    #expect(try verdict(.unconfirmed, last: 1, [2: nil]) == .lost(.emptied))
   }
 
   @Test("A remembered acknowledgement proves an older directory", arguments: [DataOrigin.own, .unconfirmed])
@@ -90,7 +89,7 @@ struct DataCheckTests {
     #expect(try first([:], unreachable: [2, 3]) == .open)
     #expect(try first([2: witness(2, last: 1)], unreachable: []) == .open, "the third one may remember")
     #expect(try first([2: witness(2, last: 1)], unreachable: [3]) == .bounded(latestTerm: 1, newest: entry(1)))
-    #expect(try first([2: nil], unreachable: [3]) == .bounded(latestTerm: 0, newest: entry(1)))
+    #expect(try first([2: nil], unreachable: [3]) == .open, "an answer without a log is no testimony")
     #expect(try first([2: witness(2, last: 2)], unreachable: [3]) == .open)
   }
 }

@@ -87,20 +87,16 @@ import TextFormats
 
   @Test("A disk hangs only if entries wait for it, and it stores none of them")
   func testWrite() {
-    func outcome(last: UInt64, durable: UInt64?, applied: UInt64, committed: UInt64, from arrival: Int64 = 10)
-      -> TestWrite.Outcome?
-    {
-      var test = TestWrite(from: .init(last: 5, durable: durable.map { _ in 5 }, applied: 5), at: 0)
+    func outcome(last: UInt64, durable: UInt64, applied: UInt64, from arrival: Int64 = 10) -> TestWrite.Outcome? {
+      var test = TestWrite(from: .init(last: 5, durable: 5, applied: 5), at: 0)
       for now in [arrival, 4_000] { test.note(.init(last: last, durable: durable, applied: applied), at: now) }
-      return test.outcome(committed: committed, takesProposals: true)
+      return test.outcome(takesProposals: true)
     }
-    #expect(outcome(last: 9_000, durable: 6, applied: 6, committed: 9_000) == .applied)
-    #expect(outcome(last: 6, durable: 6, applied: 5, committed: 5) == .stored)
-    #expect(outcome(last: 6, durable: 5, applied: 5, committed: 5) == .hangs)
-    #expect(outcome(last: 6, durable: 5, applied: 5, committed: 6, from: 3_900) == .unconfirmed)
-    #expect(outcome(last: 5, durable: 5, applied: 5, committed: 6) == .unconfirmed)
-    #expect(outcome(last: 6, durable: nil, applied: 5, committed: 6) == .hangs)
-    #expect(outcome(last: 6, durable: nil, applied: 5, committed: 5) == .unconfirmed)
+    #expect(outcome(last: 9_000, durable: 6, applied: 6) == .applied)
+    #expect(outcome(last: 6, durable: 6, applied: 5) == .stored)
+    #expect(outcome(last: 6, durable: 5, applied: 5) == .hangs)
+    #expect(outcome(last: 6, durable: 5, applied: 5, from: 3_900) == .unconfirmed)
+    #expect(outcome(last: 5, durable: 5, applied: 5) == .unconfirmed)
   }
 
   @Test("A subscriber that has caught up is not called slow, and hides no late eviction", arguments: [false, true])

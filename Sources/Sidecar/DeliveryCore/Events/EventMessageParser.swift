@@ -96,8 +96,7 @@ extension EvictEvent {
       throw OpFailure(.badjson, "why: an unknown reason")
     }
     let registered = try fields.time("registered")
-    // Older servers do not send `used`.
-    let used = fields["used"] == nil ? registered : try fields.time("used")
+    let used = try fields.time("used")
     let idle = try fields.integer("idle")
     let attempt = try fields.integer("try")
     guard (0...Int64.max / 1_000).contains(idle), let attempt = Int(exactly: attempt) else {

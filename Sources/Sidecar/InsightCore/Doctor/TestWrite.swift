@@ -15,19 +15,16 @@ package struct TestWrite: Sendable {
   /// How far a member's log is, in indexes of entries.
   package struct Position: Hashable, Sendable {
     let last: UInt64
-    /// Nil for a member of release 0.9 or earlier.
-    let durable: UInt64?
+    let durable: UInt64
     package let applied: UInt64
 
-    package init(last: UInt64, durable: UInt64?, applied: UInt64) {
+    package init(last: UInt64, durable: UInt64, applied: UInt64) {
       self.last = last
       self.durable = durable
       self.applied = applied
     }
 
-    /// A member applies only what its own disk has.
-    var stored: UInt64 { durable ?? applied }
-    package var hasWaitingEntries: Bool { last > stored }
+    package var hasWaitingEntries: Bool { last > durable }
   }
 
   package static let patienceMilliseconds: Int64 = 4_000
@@ -53,14 +50,11 @@ package struct TestWrite: Sendable {
     waitedMilliseconds = now - (waitingSinceMilliseconds ?? now)
   }
 
-  /// `committed` is the last index that any member has applied. Nil if there was nothing to store, because the cluster
-  /// takes no proposals.
-  package func outcome(committed: UInt64, takesProposals: Bool) -> Outcome? {
+  /// Nil if there was nothing to store, because the cluster takes no proposals.
+  package func outcome(takesProposals: Bool) -> Outcome? {
     if hasPassed { return .applied }
-    if latest.stored > first.stored { return .stored }
-    // Without the durable index, the entries may also wait for the disks of the others.
-    let waitsForOwnDisk = latest.durable != nil || committed > latest.applied
-    if waitsForOwnDisk, waitedMilliseconds >= Self.hangMilliseconds { return .hangs }
+    if latest.durable > first.durable { return .stored }
+    if waitedMilliseconds >= Self.hangMilliseconds { return .hangs }
     return takesProposals ? .unconfirmed : nil
   }
 }

@@ -133,12 +133,6 @@ import TextFormats
     #expect(
       try ReceivedMessage(parsingLine: #"{"t":"pipeline-cancel","seq":4,"id":"b"}"#.utf8)
         == .other(kind: "pipeline-cancel", sequence: 4))
-    let older = #"{"t":"evict","seq":1,"cache":"c","key":"k","gen":1,"why":"size","size":0,"idle":0,"#
-    guard
-      case .evict(let events)? = try ReceivedMessage(
-        parsingLine: (older + #""registered":"2026-11-15T16:30:00Z","try":1}"#).utf8)
-    else { preconditionFailure("no eviction") }
-    #expect(events[0].lastUseMilliseconds == events[0].registeredAtMilliseconds)
   }
 
   @Test("No batch makes a line too long")
@@ -184,7 +178,7 @@ import TextFormats
     let seeds: [[UInt8]] = [
       #"{"op":"sub","name":"blobd-1","cache":"bazel","inflight":256,"batch":100,"ackwait":"60s"}"#,
       #"{"op":"ack","seqs":[1185,1190],"gone":true}"#, "ack to 1181 gone", "sub me inflight=3 from=now", "nak 1184 30s",
-      #"{"t":"evict","items":[{"seq":1,"cache":"b","key":"k\u00e4\ud83d\ude00","gen":3,"why":"expired","size":8,"idle":6,"registered":"2026-11-15T16:30:00Z","try":1}]}"#,
+      #"{"t":"evict","items":[{"seq":1,"cache":"b","key":"k\u00e4\ud83d\ude00","gen":3,"why":"expired","size":8,"idle":6,"registered":"2026-11-15T16:30:00Z","used":"2026-11-15T16:30:00Z","try":1}]}"#,
       #"{"t":"hello","v":1,"node":"n1","epoch":"7f3a","first":1002,"head":1234,"acked":1180,"caps":["batch"]}"#,
       #"{"t":"cancel","seq":1282,"of":1181,"cache":"bazel","key64":"_wA","gen":4}"#, "[[[[[[[[[[[[[[[[[[[[1e5,-0.5E-2]",
     ].map { Array($0.utf8) }
