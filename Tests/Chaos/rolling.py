@@ -39,15 +39,14 @@ class Rolling:
         self.absences = []      # (start, end): the sidecar's member was down
         self.violations = []
 
-    def replace(self, member, program=lambda: None):
+    def replace(self, member, program=None):
         """Replaces a member like an operator: SIGTERM, start with the same flags on the same data, wait until it serves.
-        `program` is called while the member is stopped; if it returns a path, that executable is used from then on. Returns a
-        description."""
+        `program` is another executable to use from then on. Returns a description."""
         time.sleep(LOAD_SECONDS)
         start = time.monotonic()
         member.terminate()
         ended = time.monotonic()
-        member.start(program())
+        member.start(program)
         wait_until(lambda: self.cluster.serves(member), f"an answer of {member}", SERVED_SECONDS, log=member.log)
         served = time.monotonic()
         if self.cache and member is self.cache.host:

@@ -7,7 +7,7 @@ import Primitives
 //
 // `ProposalOrigin` describes the parts. A command is one tag byte and its fields: see `RequestCodec` for the keyspace,
 // `ClusterCodec` for members, `AuthCodec` for users. Tags are never reused. A change of any layout raises the version,
-// and members write the version that the whole cluster can read: 3 only for a batch with commands that 2 does not have.
+// and members write a version that the whole cluster can read.
 
 extension CommandBatch {
   /// The newest format that this build writes and can read.
@@ -21,7 +21,7 @@ extension CommandBatch {
   /// - Parameter approximateBytes: the size of the commands, if it is known: see `Command.approximateBytes`.
   package func encoded(approximateBytes: Int = 0) -> [UInt8] {
     var writer = ByteWriter(reserving: 16 + max(approximateBytes + origins.count * 24, commands.count * 32))
-    writer.writeByte(commands.contains(where: \.isOfLatestFormat) ? Self.formatVersion : Self.plainVersion)
+    writer.writeByte(Self.formatVersion)
     writer.writeSigned(clock.milliseconds)
     writer.write(origins)
     writer.write(commands)
@@ -50,17 +50,6 @@ extension [ForwardedPart] {
       rest -= part.commandCount
     }
     return true
-  }
-}
-
-extension Command {
-  /// Whether members that know only the former format cannot read it.
-  fileprivate var isOfLatestFormat: Bool {
-    switch self {
-    case .lastingKeys: true
-    case .authored(_, let inner): inner.isOfLatestFormat
-    default: false
-    }
   }
 }
 

@@ -22,7 +22,7 @@ import Primitives
 enum SnapshotFormat {
   static let magic: [UInt8] = Array("LHSM".utf8)
   static let version: UInt8 = 5
-  /// The format without lasting keys. It is written while there are none.
+  /// The format without lasting keys.
   static let versionWithoutLastingKeys: UInt8 = 4
   /// The format before users and roles were added.
   static let versionBeforeAuth: UInt8 = 3
@@ -53,11 +53,7 @@ extension StateMachine {
 
 extension StateMachine {
   /// The encoded state without leases and keyspace, after its format version.
-  package var versionedHead: [UInt8] { [snapshotVersion] + encodedHead }
-
-  var snapshotVersion: UInt8 {
-    lastingPrefixes.isEmpty ? SnapshotFormat.versionWithoutLastingKeys : SnapshotFormat.version
-  }
+  package var versionedHead: [UInt8] { [SnapshotFormat.version] + encodedHead }
 
   /// The same without the version.
   var encodedHead: [UInt8] {
@@ -70,7 +66,7 @@ extension StateMachine {
     writer.write(cluster)
     writer.write(hash)
     writer.write(auth)
-    if !lastingPrefixes.isEmpty { writer.write(prefixes: lastingPrefixes) }
+    writer.write(prefixes: lastingPrefixes)
     return writer.bytes
   }
 

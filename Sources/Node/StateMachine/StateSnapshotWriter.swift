@@ -23,7 +23,7 @@ package struct StateSnapshotWriter: Sendable {
     head = machine.encodedHead
     leases = LeaseEncoder(machine.leases)
     keyspace = KeyspaceEncoder(machine.keyspace)
-    framed = SnapshotFormat.magic + [machine.snapshotVersion]
+    framed = SnapshotFormat.magic + [SnapshotFormat.version]
     checksum = CRC32C.checksum(framed)
   }
 

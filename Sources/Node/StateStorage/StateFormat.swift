@@ -41,8 +41,6 @@ enum StateFormat {
   static let version: UInt32 = 5
   /// The format with a single run of keys. It is written while there is only one.
   static let versionWithOneRun: UInt32 = 4
-  /// That format without lasting keys. It is written while there are none.
-  static let versionWithoutLastingKeys: UInt32 = 3
   /// The format before users and roles were added.
   static let versionBeforeAuth: UInt32 = 2
   static let fileName = "data.mdb"
@@ -137,11 +135,7 @@ package struct MetaRecord: Hashable, Sendable {
 
   private static let magic: [UInt8] = Array("LHST".utf8)
 
-  /// The earliest format that can hold the state, so that earlier programs read it for as long as possible.
-  private var version: UInt32 {
-    if hasSeveralRuns { return StateFormat.version }
-    return head.lastingPrefixes.isEmpty ? StateFormat.versionWithoutLastingKeys : StateFormat.versionWithOneRun
-  }
+  private var version: UInt32 { hasSeveralRuns ? StateFormat.version : StateFormat.versionWithOneRun }
 
   package func encoded() -> [UInt8] {
     var writer = ByteWriter(reserving: 192 + head.alarms.count * 9)
@@ -166,7 +160,7 @@ package struct MetaRecord: Hashable, Sendable {
     writer.write(head.cluster)
     writer.write(head.hash)
     writer.writeFixed(authChecksum ?? Self.checksum(of: head.auth))
-    if version >= StateFormat.versionWithOneRun { writer.write(prefixes: head.lastingPrefixes) }
+    writer.write(prefixes: head.lastingPrefixes)
     writer.writeFixed(CRC32C.checksum(writer.bytes))
     return writer.bytes
   }

@@ -1,6 +1,5 @@
 """What a new user types without reading: no address, no cache name, sizes and durations as people write them."""
 
-import json
 import re
 import unittest
 
@@ -55,18 +54,6 @@ class TwoCaches(unittest.TestCase):
     def test_sizes_are_shown_as_they_are_typed(self):
         self.assertRegex(self.command("show", "--cache", "c").stdout, r"high +100GB\n.* low +87.5GB\n.* hard +112.5GB\n")
         self.assertRegex(self.command("show", "--cache", "d").stdout, r"hard +1.5TB\n")
-
-    def test_overrides_are_stored_in_forms_that_every_release_reads(self):
-        def stored(policy):
-            status, answer = self.node.call("PUT", "/v1/caches/c", json.dumps(policy))
-            self.assertEqual(200, status, answer)
-            return answer["overrides"]
-
-        self.assertEqual(
-            {"ttl": "14d", "silence": "1d12h", "rules": "a/;ttl=7d", "size": "high=8GiB;low=7GiB;hard=9GiB;min-age=0s"},
-            stored({"ttl": "2 weeks", "silence": "1.5d", "rules": "a/;ttl=1w", "size": "8G"}))
-        plain = {"ttl": "90m", "size": "high=100GB;min-age=1h30m", "rules": "a/;ttl=48h"}
-        self.assertEqual(plain, stored(plain))
 
     def test_setting_the_configured_ttl_in_other_words_makes_no_override(self):
         self.assertEqual(0, self.command("set", "ttl=1w", "--cache", "c").returncode)

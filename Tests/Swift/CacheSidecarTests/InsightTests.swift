@@ -132,7 +132,7 @@ import TextFormats
     #expect(try await ask(second, "why/k")["state"] == .text("live"))
   }
 
-  @Test("The memory belongs to the configuration, so that older sidecars understand all overrides")
+  @Test("The memory belongs to the configuration, and does not become an override")
   func memorySetting() async throws {
     let fixture = try await EntryFixture("c:ttl=10s,memory=7d")
     let client = APIClient(fixture)

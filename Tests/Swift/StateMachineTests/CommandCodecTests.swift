@@ -29,7 +29,7 @@ struct CommandCodecTests {
       commands: [.put(PutRequest("key", "v", lease: 258)), .leaseRenew(ids: [1]), .tick])
     #expect(
       batch.encoded() == [
-        2, 200, 1, 0, 3,
+        3, 200, 1, 0, 3,
         1, 8, 3, 0x6b, 0x65, 0x79, 1, 0x76, 2, 1, 0, 0, 0, 0, 0, 0,
         7, 1, 1, 0, 0, 0, 0, 0, 0, 0,
         10,
@@ -46,12 +46,11 @@ struct CommandCodecTests {
     }
   }
 
-  @Test("has a newer format only for commands that need it, because members of both versions read the log")
-  func formats() {
+  @Test("writes the format with lasting keys, and reads the one before it")
+  func formats() throws {
     let lasting = Command.lastingKeys(below: "r/")
     #expect(CommandBatch(clock: .zero, commands: [.tick, lasting]).encoded() == [3, 0, 0, 2, 10, 19, 2, 0x72, 0x2f])
-    #expect(CommandBatch(clock: .zero, commands: [.authored(.member, lasting)]).encoded().first == 3)
-    #expect(CommandBatch(clock: .zero, commands: [.tick]).encoded().first == 2)
+    #expect(try CommandBatch(decoding: [2, 0, 0, 1, 10]) == CommandBatch(clock: .zero, commands: [.tick]))
   }
 
   @Test("names the origins of forwarded commands in a format that does not change by accident")
@@ -61,7 +60,7 @@ struct CommandCodecTests {
       clock: .zero, commands: [.tick, .tick, .tick], origins: [ForwardedPart(origin: origin, commandCount: 2)])
     #expect(
       batch.encoded() == [
-        2, 0,
+        3, 0,
         1, 2, 1, 0, 0, 0, 0, 0, 0, 3, 0, 0, 0, 0, 0, 0, 0, 0xac, 2, 2,
         3, 10, 10, 10,
       ])

@@ -168,7 +168,7 @@ import Testing
   func oldHead() throws {
     var old = Self.head.encoded()
     old[4] = 2
-    old.removeLast(8)
+    old.removeLast(9)
     withUnsafeBytes(of: CRC32C.checksum(old).littleEndian) { old += $0 }
     var record = try MetaRecord(decoding: old)
     #expect(record.authChecksum == nil)
@@ -176,10 +176,18 @@ import Testing
     #expect(record.head == Self.head.head && record.head.auth == AuthState())
   }
 
-  @Test("A head has the newer format only if keys last")
+  @Test("A head without lasting keys can be read")
+  func headOfFormat3() throws {
+    var old = Self.head.encoded()
+    old[4] = 3
+    old.removeLast(5)
+    withUnsafeBytes(of: CRC32C.checksum(old).littleEndian) { old += $0 }
+    #expect(try MetaRecord(decoding: old) == Self.head)
+  }
+
+  @Test("A head with lasting keys decodes to its value")
   func lastingPrefixes() throws {
     var record = Self.head
-    #expect(record.encoded()[4] == 3)
     record.head.lastingPrefixes = ["/a/", "/b/"]
     #expect(record.encoded()[4] == 4)
     var decoded = try MetaRecord(decoding: record.encoded())

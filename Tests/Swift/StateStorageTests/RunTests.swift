@@ -74,7 +74,7 @@ import Testing
       world.machine.advanceCompaction(maxKeys: .max)
       try world.commit()
     }
-    #expect(try Self.format(world) == 3)
+    #expect(try Self.format(world) == 4)
     #expect(try firstDifference(world.stateAfterKill(), world.machine.encoded()) == nil)
   }
 

@@ -14,17 +14,16 @@ import Primitives
 /// | 24 to 27 | time of its first record, in seconds since 1970 |
 /// | 28 to 31 | number of blocks in the ring |
 /// | from 32 on | records |
-/// | after them | the key and the cause of each eviction among them. Releases up to 0.8 write zeros, and do not read it |
+/// | after them | the key and the cause of each eviction among them. Releases up to 0.8 have written zeros |
 package struct ChronicleBlock: Sendable {
   package static let byteCount = 4_096
   static let headCount = 32
   /// 64 MiB
   package static let standardRingCount: UInt32 = 16_384
   private static let magic: UInt32 = 0x5243_484c
+  /// Version 2 adds the reporters of a folder.
   private static let formatVersions: ClosedRange<UInt16> = 1...2
 
-  /// The lowest that has all records of the block, so that a release can read a chronicle without a folder.
-  private var formatVersion: UInt16 = 1
   package var number: UInt64
   package var epoch: UInt32
   package var begunAtSeconds: UInt32
@@ -58,7 +57,6 @@ package struct ChronicleBlock: Sendable {
       records.removeSubrange(count...)
       return false
     }
-    formatVersion = max(formatVersion, record.formatVersion)
     return true
   }
 
@@ -66,7 +64,7 @@ package struct ChronicleBlock: Sendable {
     var writer = ByteWriter(reserving: Self.byteCount)
     writer.writeFixed(UInt32(0))
     writer.writeFixed(Self.magic)
-    writer.writeFixed(formatVersion)
+    writer.writeFixed(Self.formatVersions.upperBound)
     writer.writeFixed(UInt16(records.count))
     writer.writeFixed(epoch)
     writer.writeFixed(number)
@@ -108,7 +106,6 @@ package struct ChronicleBlock: Sendable {
     guard head.magic == Self.magic else { throw .damaged }
     // The version comes first: another one may have another checksum.
     guard Self.formatVersions.contains(head.version) else { throw .unknownVersion(head.version) }
-    formatVersion = head.version
     guard CRC32C.checksum(bytes.dropFirst(4)) == head.checksum else { throw .damaged }
     do {
       epoch = try reader.readFixed()

@@ -43,14 +43,6 @@ package struct ChronicleRecord: Hashable, Sendable {
   /// More references than these are not stored.
   package static let maxRefs = 64
 
-  /// Version 2 adds the reporters of a folder.
-  var formatVersion: UInt16 {
-    switch event {
-    case .registered(let reporter, _, _, _), .used(let reporter): reporter == .kernel || reporter == .comparison ? 2 : 1
-    case .evicted, .revived, .acknowledged: 1
-    }
-  }
-
   /// The lower four bits of the first byte are the kind, the upper ones a reporter or a reason.
   func encode(into writer: inout ByteWriter) {
     func begin(_ kind: UInt8, _ detail: UInt8 = 0) {

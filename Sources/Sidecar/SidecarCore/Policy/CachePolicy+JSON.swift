@@ -58,7 +58,7 @@ extension CachePolicy {
   }
 
   /// The settings that override this policy on all sidecars. `memory`, `max-silence` and `share` belong to
-  /// each sidecar, and older sidecars, which do not know them, would ignore all the others with them.
+  /// each sidecar.
   package func overrides(in settings: [String: String]) throws(CachePolicyError) -> [String: String] {
     try Self.check(refs: settings["refs"], with: share, cache: name)
     let wanted = try overlaid(by: settings)
@@ -75,28 +75,7 @@ extension CachePolicy {
     // Nor has it chosen the default pause. As an override, that pause would lose its limit.
     let repeatsDefaultPause = given["silence"] == nil && wanted.silenceMilliseconds == silenceMilliseconds
     if isWholePolicy, repeatsDefaultPause, settings["silence"] != "off" { overrides["silence"] = nil }
-    // Releases before 0.11 cannot read a word such as `off`, so it is stored only where it hides a configured value.
-    overrides = overrides.filter { Self.defaultsInWords[$0.key] != $0.value || given[$0.key] != nil }
-    for (name, plain) in wanted.settings {
-      if let text = overrides[name], !Self.isPlain(text, of: name) { overrides[name] = plain }
-    }
     return overrides
-  }
-
-  /// Whether every release reads this value. Overrides are stored, and a sidecar that cannot read one would go by its
-  /// own TTL, which may be shorter.
-  private static func isPlain(_ text: String, of name: String) -> Bool {
-    guard ["ttl", "window", "unclaimed-after", "silence", "rules", "size"].contains(name) else { return true }
-    if name == "size", !text.contains("high="), text.contains("hard=") || text.first?.isNumber == true { return false }
-    let pins = text.split { ";|".contains($0) }.filter { name == "rules" && $0.lowercased().hasPrefix("pin") }
-    guard pins.allSatisfy({ $0 == "pin" || $0 == "pin=true" || $0 == "pin=false" }) else { return false }
-    let units: Set<Substring> = [
-      "ms", "s", "m", "h", "d", "B", "kB", "KB", "MB", "GB", "TB", "KiB", "MiB", "GiB", "TiB",
-    ]
-    return text.split { "=;|".contains($0) }.allSatisfy { word in
-      let isAmount = DurationText.milliseconds(word) != nil || ByteSizeText.bytes(word) != nil
-      return !isAmount || word.split(whereSeparator: \.isNumber).allSatisfy(units.contains)
-    }
   }
 
   private static func text(

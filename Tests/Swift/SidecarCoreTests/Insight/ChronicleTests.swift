@@ -125,13 +125,18 @@ import Testing
     #expect(count <= block.count)
   }
 
-  @Test("Only a block with a folder's reporter has version 2", arguments: Reporter.allCases)
+  @Test("A block has version 2, and one of version 1 is read", arguments: Reporter.allCases)
   func version(reporter: Reporter) throws {
     var pages = ChroniclePages(epoch: 1, ringCount: 8)
     for one in [reporter, .http] { pages.append(ChronicleRecord(7, at: 1, .used(one))) }
     let bytes = try #require(pages.takeChanged().first).encoded()
-    #expect(bytes[8] == (reporter == .kernel || reporter == .comparison ? 2 : 1))
+    #expect(bytes[8] == 2)
     #expect(try ChronicleBlock(decoding: bytes[...]).encoded() == bytes)
+    var old = bytes
+    old[8] = 1
+    let checksum = CRC32C.checksum(old[4...])
+    for place in 0..<4 { old[place] = UInt8(truncatingIfNeeded: checksum >> (8 * place)) }
+    #expect(try ChronicleBlock(decoding: old[...]).encoded() == bytes)
   }
 
   @Test("A block of a later version is refused by its number")
