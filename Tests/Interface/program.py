@@ -38,8 +38,7 @@ def add_commands(lists):
             names = [("--" if each["kind"] == "long" else "-") + each["name"] for each in argument.get("names", [])]
             # The settings of `node` and `sidecar` are in separate tables.
             is_known = argument["parsingStrategy"] == "allRemainingInput" or (name and names[-1:] in EVERYWHERE)
-            # A hidden flag is an older spelling, which is still promised.
-            if is_known or not (argument["shouldDisplay"] or names == ["--ignore-atime"]):
+            if is_known or not argument["shouldDisplay"]:
                 continue
             for each in names or [f"argument {next(positions)}"]:
                 flags[f"{name} {each}".strip()] = promises_of(argument)

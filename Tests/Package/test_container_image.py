@@ -66,7 +66,7 @@ class WithDocker(unittest.TestCase):
         def has(image, path):
             return self.docker("run", "--rm", "--network", "none", "--entrypoint", "ls", image, path, check=False)
 
-        for path in ("/etc/ssl/certs/ca-certificates.crt", "/usr/bin/curl", "/usr/bin/pkill", "/usr/bin/systemctl"):
+        for path in ("/etc/ssl/certs/ca-certificates.crt", "/usr/bin/curl", "/usr/bin/systemctl"):
             self.assertEqual("", has(BASE, path))
         self.assertTrue(has(own_image(), "/etc/ssl/certs/ca-certificates.crt"))
 

@@ -32,13 +32,10 @@ package struct FolderOptions: ParsableArguments, Sendable {
       "Also delete files with this name, even if they look like settings or temporary files (repeatable).",
       valueName: "glob"))
   package var include: [String] = []
-  @Flag(help: "Treat a file's last write as its last use. Access times, change times and hard links are ignored.")
-  private var ignoreTimes = false
-  /// The older spelling.
-  @Flag(help: .hidden)
-  private var ignoreAtime = false
-
-  package var ignoresTimes: Bool { ignoreTimes || ignoreAtime }
+  @Flag(
+    name: .customLong("ignore-times"),
+    help: "Treat a file's last write as its last use. Access times, change times and hard links are ignored.")
+  package var ignoresTimes = false
 
   package init() {}
 

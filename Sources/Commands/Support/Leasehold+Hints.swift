@@ -29,6 +29,7 @@ extension Leasehold {
       ["--config", "--config-file", "-c"],
       "`leasehold node --config-file FILE` runs a node with a config file. Other commands find it, or take --api."
     ),
+    (["--ignore-atime"], "`--ignore-times` treats a file's last write as its last use."),
     (["pipeline list"], "`leasehold pipeline ls` lists the cancelled pipelines."),
     (["confirm list"], "`leasehold confirm ls` lists the confirmations."),
     (["service list"], "`leasehold service ls` lists the services."),

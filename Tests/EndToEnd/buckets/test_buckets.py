@@ -72,7 +72,7 @@ class Buckets(BucketCase):
         self.put("adopted", f"cc/{odd}")
         shown = json.loads(self.adopt("adopted", "adopted/cc", "--dry-run").splitlines()[0])
         self.assertEqual((shown["key"], shown["size"]), ("ab/abcd", 7))
-        said = self.adopt("adopted", "s3://adopted/cc/", "--ignore-atime")
+        said = self.adopt("adopted", "s3://adopted/cc/", "--ignore-times")
         self.assertRegex(said, r"2 files registered of 2, .*1 left out, not blobs \(such as cc/.sccache_check\)")
         entries = self.node.entries("adopted")
         self.assertEqual(set(entries), {"ab/abcd", odd})
@@ -87,7 +87,7 @@ class Buckets(BucketCase):
         self.assertNotIn("evicted at once", self.adopt("old", "old/read"))
         self.assertGreater(self.node.entries("old")["daily"]["remaining"], 3_000)
         self.assertIn(
-            "up to 1 have been unused for their TTL, and are evicted at once", self.adopt("old", "old/written", "--ignore-atime"))
+            "up to 1 have been unused for their TTL, and are evicted at once", self.adopt("old", "old/written", "--ignore-times"))
         self.assertLess(self.node.entries("old")["long-ago"].get("remaining", 0), 60)
 
     def test_an_interrupted_import_goes_on_where_it_stopped(self):

@@ -183,7 +183,7 @@ class AgeOnDisks(Once):
             self.read(key)
         self.assertIn("leaves no trace", self.clean("--yes"))
         self.assertEqual(kept, self.present(kept + going))
-        self.clean("--yes", "--ignore-atime")
+        self.clean("--yes", "--ignore-times")
         self.assertEqual([], self.present(kept))
 
     def layers(self, hidden):

@@ -154,10 +154,9 @@ class Views(unittest.TestCase):
         self.turn(page, "store")
         self.assertIn(self.node.name, page.text("#members"))
 
-    def test_old_addresses_lead_to_their_views(self):
+    def test_addresses_lead_to_their_views(self):
         page = self.open()
-        for fragment, view in (("c/horizon", "forecast"), ("c/right", "advice"), ("c/owed", "evictions"), ("/store", "store"),
-                               ("c", "forecast"), ("c/why/a", "why"), ("c/why64/_w", "why")):
+        for fragment, view in (("/store", "store"), ("c", "forecast"), ("c/why/a", "why"), ("c/why64/_w", "why")):
             turn(page, fragment, view)
 
     def test_why(self):

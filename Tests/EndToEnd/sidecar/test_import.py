@@ -47,7 +47,7 @@ class Import(unittest.TestCase):
     def adopt(self, cache, root, *flags, code=0):
         # The tests set the access times themselves, so the file system need not record them.
         if os.statvfs(root.parent).f_flag & os.ST_NOATIME:
-            flags = [*flags, "--ignore-atime"]
+            flags = [*flags, "--ignore-times"]
         result = run(*self.command(cache, root, *flags))
         self.assertEqual(result.returncode, code, result.stderr + result.stdout)
         return result.stdout if code == 0 else result.stderr
@@ -236,7 +236,7 @@ http {{
         mount = ["mount", "-t", "tmpfs", "-o", "noatime", "none", root]
         require_namespaces()
         script = f'{" ".join(map(str, mount))} && touch -d "10 days ago" {root}/old && exec "$@"'
-        for flags, days in ([], 0), (["--ignore-atime"], 10):
+        for flags, days in ([], 0), (["--ignore-times"], 10):
             result = run(
                 "unshare", "--mount", "sh", "-c", script, "sh", *self.command("c", root, "--dry-run", "--json", *flags))
             self.assertEqual(json.loads(result.stdout.splitlines()[0])["idle"] // 86_400, days, result.stderr)

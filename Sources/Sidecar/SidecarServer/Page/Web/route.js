@@ -1,8 +1,6 @@
 // The open view: #/CACHE/VIEW, #/CACHE/why/KEY, #/CACHE/why64/KEY or #confirm=ID.
 
 const VIEWS = ['disks', 'caches', 'forecast', 'history', 'advice', 'evictions', 'engine', 'health', 'store'];
-/** Other names of views, which bookmarks may have. */
-const ALIASES = new Map([['horizon', 'forecast'], ['right', 'advice'], ['owed', 'evictions']]);
 
 /** The cache and the view are null until the caches are known, if the address does not name them. */
 export const route = { cache: null, view: null, entry: null, confirmation: null };
@@ -38,5 +36,5 @@ export function readRoute() {
   const [, cache, view, key] = parts;
   route.cache = cache || null;
   route.entry = view === 'why' ? { key } : view === 'why64' ? { key64: key } : null;
-  route.view = route.entry ? 'why' : VIEWS.includes(view) ? view : ALIASES.get(view) ?? (cache ? 'forecast' : null);
+  route.view = route.entry ? 'why' : VIEWS.includes(view) ? view : cache ? 'forecast' : null;
 }
