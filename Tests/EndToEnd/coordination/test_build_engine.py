@@ -300,14 +300,11 @@ class Approvals(unittest.TestCase):
 
 
 class BesideACache(unittest.TestCase):
-    def test_it_neither_acknowledges_nor_delays_an_eviction_although_its_name_was_stored_for_all_events(self):
+    def test_it_neither_acknowledges_nor_delays_an_eviction(self):
         space = Workspace()
         self.addCleanup(space.close)
         engine = Engine(space, EmbeddedStore, ttl=30)
         sidecar = engine.sidecar
-        former = sidecar.subscribe("build-engine")
-        former.expect("hello")
-        former.stop()
         engine.start("scheduler-0").start("master-0")
         self.assertEqual(200, sidecar.call("POST", "/v1/caches/objects/entries", [{"key": "k"}])[0])
         self.assertEqual(202, sidecar.call("DELETE", "/v1/caches/objects/entries/k")[0])

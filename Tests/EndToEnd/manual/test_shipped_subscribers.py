@@ -177,23 +177,17 @@ class RedisWithoutReports(unittest.TestCase):
         self.assertGreater(len(stored), 400)
         self.assertEqual(0, self.doctor().returncode, self.doctor().stdout)
 
-    def test_the_name_belongs_to_the_store_and_the_former_one_is_taken_only_if_it_waits_for_this_cache(self):
+    def test_the_name_belongs_to_the_store(self):
         def names():
             return sorted(one["name"] for one in self.node.call("GET", "/v1/subscribers")[1]["subscribers"] if one["connected"])
 
-        own = "redis-[0-9a-f]{8}"
-        for blobs, former_cache, pattern in (
-                ([], "ccache", own), (["ccache:k"], None, own), (["ccache:k"], "other", own), (["ccache:k"], "ccache", "redis")):
+        for blobs in ([], ["ccache:k"]):
             self.begin("ttl=1h")
-            if former_cache:
-                with contextlib.closing(self.node.subscribe("redis", cache=former_cache)) as former:
-                    former.expect("hello")
-                wait_until(lambda: not names(), "the end of the former subscription")
             for name in blobs:
                 self.redis("SET", name, "x")
             self.start()
             (first,) = wait_until(names, "the subscription")
-            self.assertRegex(first, f"^{pattern}$")
+            self.assertRegex(first, "^redis-[0-9a-f]{8}$")
             wait_until(lambda blobs=blobs: len(self.node.entries("ccache")) == len(blobs), "the adoption")
             self.consumer.stop()
             wait_until(lambda: not names(), "the end of the subscription")

@@ -15,13 +15,6 @@ struct Lines: Sendable {
       .connect(host: host, port: port) { channel in channel.eventLoop.makeCompletedFuture { try wrap(channel) } }
   }
 
-  static func connect(socketPath: String) async throws -> Channel {
-    try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-      .connect(unixDomainSocketPath: socketPath) { channel in
-        channel.eventLoop.makeCompletedFuture { try wrap(channel) }
-      }
-  }
-
   static func listen(host: String) async throws -> NIOAsyncChannel<Channel, Never> {
     try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
       .bind(host: host, port: 0) { channel in channel.eventLoop.makeCompletedFuture { try wrap(channel) } }

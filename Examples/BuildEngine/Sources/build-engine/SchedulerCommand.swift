@@ -21,9 +21,8 @@ struct SchedulerCommand: AsyncParsableCommand {
     let masters = ServiceDirectory(service: BuildEngine.service, client: client, logger: logger)
     let leadership = Leadership(common, masters: masters, timeline: timeline, logger: logger)
     let elected = ElectedService(election, value: common.name, logger: logger) { try await leadership.lead($0) }
-    let former = FormerSubscriber(socketPath: common.api, logger: logger)
     let group = ServiceGroup(
-      services: [former, masters, Following(election: election, name: common.name, timeline: timeline), elected],
+      services: [masters, Following(election: election, name: common.name, timeline: timeline), elected],
       gracefulShutdownSignals: [.sigterm, .sigint], logger: logger)
     try await group.run()
     await client.close()
