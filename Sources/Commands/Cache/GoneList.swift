@@ -49,7 +49,7 @@ struct GoneList: ParsableArguments {
     let path = try names.options.path("/gone?limit=\(size)&prefix=\(prefix.percentEncodedPath)\(position)")
     let answer = try await names.client.send(.GET, path)
     if answer.status == 404, names.mayRead {
-      Console.warn("the sidecar cannot list what has gone: that needs release 0.9")
+      Console.warn("what has gone cannot be listed: \(OldestRelease.refusal(of: "the sidecar"))")
       return nil
     }
     return try JSONValue.answer(SidecarClient.checked(answer).body)

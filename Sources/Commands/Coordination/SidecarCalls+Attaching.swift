@@ -23,7 +23,7 @@ extension SidecarCalls {
       CertificateRole(commonName: certificate.commonName) != nil
     else { return nil }
     let logger = Logger(label: "command") { _ in SwiftLogNoOpLogHandler() }
-    var hello = Uplink.Hello(name: "command-\(getpid())", prefix: StoreLayout().prefix)
+    var hello = Uplink.Hello(name: Uplink.Hello.prefixOfCommands + "\(getpid())", prefix: StoreLayout().prefix)
     hello.isTemporary = true
     let sidecar = AttachedSidecar(hello, clock: .system, logger: logger)
     let eventLoop = MultiThreadedEventLoopGroup.singleton.any()

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The calls of `/v1/locks/NAME`.
 struct SidecarLock: Sendable {
   struct Place: Decodable {
@@ -41,8 +43,7 @@ struct SidecarLock: Sendable {
     let waiting = revision.map { SidecarCalls.Request(waitingAt: path, query: ["revision=\($0)"]) }
     let answer = try await calls.persistently(waiting ?? SidecarCalls.Request(.GET, path), until: nil, notice)
     guard answer.status != 404 else {
-      throw CommandFailure(
-        "the sidecar at \(calls.shown) has no locks: upgrade its cluster, or name etcd's API with --endpoints")
+      throw CommandFailure(OldestRelease.refusal(of: "the sidecar at \(calls.shown)"))
     }
     return try SidecarClient.checked(answer).decoded()
   }

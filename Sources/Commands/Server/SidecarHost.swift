@@ -155,6 +155,7 @@ struct SidecarHost {
       checkup.isAPIWiderThanClientPort = isAPIWiderThanClientPort
       checkup.dataDisks = { [dataFolders] in dataFolders.compactMap(Checkup.DataDisk.init(measuring:)) }
       if hasStoreInMemory { checkup.memoryLimitBytes = { MemoryLimit.bytes } }
+      checkup.oldReleases = { beats.oldReleases }
       checkup.nameOfOwner = { beats.name(ofOwner: $0) }
       sidecar.context.isSidecarRunning.withLock { $0 = { beats.name(ofOwner: $0) != nil } }
       checkup.revocationFiles = { await certificates.readRevocations() }
@@ -222,7 +223,7 @@ struct SidecarHost {
     return NodeBeats(
       store: sidecar.context.store, layout: layout, name: name, address: address,
       metadata: [
-        "process": ElectCommand.ownName, "version": Version.own, "prefix": settings.prefix,
+        NodeBeats.processName: ElectCommand.ownName, NodeBeats.versionName: Version.own, "prefix": settings.prefix,
         NodeBeats.ownerName: String(sidecar.hub.owner, radix: 16),
       ],
       intervalMilliseconds: settings.beatIntervalMilliseconds, clock: clock, logger: logger,

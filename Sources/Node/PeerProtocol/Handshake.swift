@@ -94,6 +94,7 @@ package enum PeerRefusal: Error, Hashable, Sendable, CustomStringConvertible {
 
   package var description: String {
     switch self {
+    case .unknownVersion(_, let newest) where newest < PeerVersion.oldest: OldestRelease.complaint()
     case .unknownVersion(let oldest, let newest): "speaks only versions \(oldest) to \(newest) of the peer protocol"
     case .wrongCluster(let actual): "belongs to the cluster \(hexadecimal(actual))"
     case .wrongMember(let actual): "is the member \(hexadecimal(actual)), not the one that was meant"

@@ -132,7 +132,7 @@ package final class Attachment: Sendable {
   /// The name of a temporary sidecar does not last, and that in its certificate does.
   var lastingName: String { hello.isTemporary ? credentials.holder ?? hello.name : hello.name }
 
-  /// The sidecar's files, which may be newer than the certificate of its session. Release 0.5 does not tell them.
+  /// The sidecar's files, which may be newer than the certificate of its session.
   var certificates: [Checkup.Certificate] {
     var all = state.withLock { $0.condition?.certificates } ?? [credentials.certificate].compactMap(\.self)
     for place in all.indices { all[place].machine = hello.name }

@@ -50,12 +50,22 @@ package enum Uplink: Hashable, Sendable {
     package var roots: [String] = []
     /// The sidecar has just started, or has refused reports since its last session.
     package var hasMissedUses = true
-    /// Nil from a sidecar of release 0.5.
+    /// Nil from a command, and from a sidecar that is too old to tell it.
     package var process: Process?
 
     package init(name: String, prefix: Bytes) {
       self.name = name
       self.prefix = prefix
+    }
+
+    /// Begins the name of a command that attaches to make its calls.
+    package static let prefixOfCommands = "command-"
+
+    /// Nil unless the sidecar's release is too old.
+    package var refusal: String? {
+      let isCommand = isTemporary && name.hasPrefix(Self.prefixOfCommands)
+      let isTooOld = process.map { OldestRelease.excludes($0.version) } ?? !isCommand
+      return isTooOld ? OldestRelease.refusal(of: name, version: process?.version) : nil
     }
   }
 

@@ -8,6 +8,7 @@ import socket
 import time
 import unittest
 
+from etcd_client import grpc
 from fleet import MEMBERS, Fleet, Repeater, Subscriber, checked
 from harness import (
     Background, LineClient, UnixHTTP, Workspace, leasehold, needs_optimized_program, parse_metrics, run, total, wait_until)
@@ -360,6 +361,27 @@ class Members(Attached):
         self.assertIn("has no member typo", run(leasehold(), "cluster", "remove", "typo", "--dir", self.fleet.folder).stderr)
 
 
+class OldSidecars(unittest.TestCase):
+    def test_a_sidecar_before_the_last_release_is_refused_with_the_step_to_take(self):
+        def texts(*parts):
+            return b"".join(bytes([len(part)]) + part for part in parts)
+
+        space = Workspace()
+        self.addCleanup(space.close)
+        fleet = Fleet(space, ["c:ttl=1h"])
+        fleet.start(*MEMBERS)
+        files = [(fleet.folder / "client" / name).read_bytes() for name in ("ca.crt", "client.key", "client.crt")]
+        channel = grpc.secure_channel(fleet.url("m1", port=0).removeprefix("https://"), grpc.ssl_channel_credentials(*files))
+        self.addCleanup(channel.close)
+        hello = b"\0" + texts(b"old", b"/leasehold/") + b"\0\0\1"
+        for process, release in ((b"", "a release before 0.11"), (texts(b"1", b"0.10.0"), "release 0.10.0")):
+            with self.assertRaises(grpc.RpcError) as raised:
+                list(channel.stream_stream("/leasehold.Attachment/Session")(iter([hello + process]), timeout=30))
+            self.assertEqual(grpc.StatusCode.INVALID_ARGUMENT, raised.exception.code())
+            self.assertEqual(f"old runs {release}. Upgrade it to 0.11 first, or stop all processes and upgrade them together.",
+                             raised.exception.details())
+
+
 @unittest.skipUnless(os.environ.get("LEASEHOLD_RELEASED"), "it needs the program of a release, which `Tests/run --soak` builds")
 class Upgrade(unittest.TestCase):
     def test_a_cluster_of_a_release_is_upgraded_member_by_member_with_its_subscribers_connected(self):
@@ -382,10 +404,12 @@ class Upgrade(unittest.TestCase):
             for kind, field, receivers in (("pipeline-cancel", "id", subscribers), ("evict", "key", subscribers[:3])):
                 for one in receivers:
                     wait_until(lambda: name in [event[field] for event in one.of_kind(kind)], f"{kind} of {name}", 60)
-        # The config files of release 0.4 name no revocation list.
-        has_revocation_list = any("crl-file" in path.read_text() for path in (fleet.folder / "m1").glob("*.yaml"))
-        advice = "Copy the new ca.crl from the folders of m1, m2, m3" if has_revocation_list else "has no effect on m1, m2, m3"
-        self.assertIn(advice, checked(
+        fleet.cluster("attach", "b", "--role", "engine")
+        fleet.start("b", program=released)
+        wait_until(lambda: fleet.call("b", "POST", "/v1/pipelines/b/cancel", {})[0] == 202, "a cancel at a released sidecar")
+        # With a role, a command attaches too, and tells no release.
+        checked(released, "lock", "l", *fleet.tls("b"), "--endpoints", fleet.url("m1", port=0), "--", "true")
+        self.assertIn("Copy the new ca.crl from the folders of m1, m2, m3", checked(
             leasehold(), "pki", "revoke", "--dir", fleet.folder / "authority", "--cert", fleet.folder / "a/client.crt"))
         fleet.kill("m2")
         fleet.cluster("replace", "m2")

@@ -117,6 +117,19 @@ import Testing
     await one.transport.close()
   }
 
+  @Test("A member of release 0.1 is refused, and its own refusal names the step to take")
+  func oldRelease() async throws {
+    let one = try await TestMember.start(1)
+    let old = PeerHello(
+      purpose: .bulk, clusterID: TestMember.clusterID, senderID: 2, addresseeID: 1, senderURLs: [], oldestVersion: 1,
+      newestVersion: 1)
+    let (_, seen) = try await RawPeer.dial(one.port, try PeerFrame.hello(old).encoded().bytes)
+    #expect(await seen.until { $0.closed == 1 })
+    #expect(seen.now.frames == [.refusal(.unknownVersion(oldest: 2, newest: PeerVersion.newest))])
+    #expect("\(PeerRefusal.unknownVersion(oldest: 1, newest: 1))".contains("Upgrade it to 0.11 first"))
+    await one.transport.close()
+  }
+
   @Test("Unknown protocol versions and invalid frames are refused")
   func strangers() async throws {
     let one = try await TestMember.start(1)

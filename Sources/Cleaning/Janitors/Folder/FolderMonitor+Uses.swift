@@ -175,7 +175,6 @@ extension FolderMonitor {
   private func noteRefusedReport(_ reason: String) {
     guard let key = space.reports.noteRefusal() else { return }
     status.sayOnce(
-      "the sidecar has refused the report about \(key): \(reason); the other reports go on. "
-        + "Check that the sidecar is not of an earlier release than this janitor", topic: "refused report")
+      "the sidecar has refused the report about \(key): \(reason); the other reports go on", topic: "refused report")
   }
 }

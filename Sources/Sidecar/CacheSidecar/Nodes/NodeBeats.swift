@@ -21,6 +21,9 @@ package final class NodeBeats: Sendable {
   private static let certificateName = "certificate"
   /// In the metadata: the process's `EventHub.owner`, in hex.
   package static let ownerName = "hub"
+  /// In the metadata of every release. A user's program may be a node too, with a version of its own.
+  package static let processName = "process"
+  package static let versionName = "version"
   private static let retryDelay: Int64 = 500
   private static let farewell = Duration.seconds(1)
 
@@ -269,6 +272,15 @@ package final class NodeBeats: Sendable {
       (certificate.beginsMilliseconds, certificate.endsMilliseconds) = (begins, ends)
       return certificate
     }
+  }
+
+  /// See `Checkup.oldReleases`.
+  package var oldReleases: [String: String] {
+    var versions: [String: String] = [:]
+    for (name, node, record) in view.nodes where node.state != .down && record.metadata[Self.processName] != nil {
+      if let version = record.metadata[Self.versionName], OldestRelease.excludes(version) { versions[name] = version }
+    }
+    return versions
   }
 
   /// The name of the running sidecar that has this `EventHub.owner`.

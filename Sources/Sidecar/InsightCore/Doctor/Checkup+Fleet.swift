@@ -7,7 +7,7 @@ extension Checkup {
     /// The role in its certificate.
     package var role: String?
     package var isTemporary = false
-    /// Tells two processes with one name apart. Nil for a sidecar of release 0.5, and so is `version`.
+    /// Tells two processes with one name apart. Nil for a command, and so is `version`.
     package var process: String?
     package var version: String?
     package var refusedReload: String?

@@ -6,6 +6,7 @@ extension Checkup {
   func encodeFleet(into writer: inout JSONWriter) {
     Attached.encode(attached, into: &writer)
     writer.member("shared_names", texts: sharedNames)
+    if !oldReleases.isEmpty { writer.member("old_releases", texts: oldReleases) }
     if !foreignKeys.isEmpty { writer.member("foreign_keys", texts: foreignKeys) }
     writer.array("revocation_lists") { writer in
       for file in revocationFiles { writer.object { file.encode(into: &$0) } }
@@ -18,6 +19,7 @@ extension Checkup {
   mutating func decodeFleet(_ value: JSONValue) {
     attached = Attached.list(in: value)
     sharedNames = value.textsByName("shared_names")
+    oldReleases = value.textsByName("old_releases")
     foreignKeys = value.texts("foreign_keys")
     revocationFiles = value.elements("revocation_lists").map(RevocationFile.init(json:))
     refusedClients = value.elements("refused_clients").compactMap(RefusedClient.init(json:))

@@ -251,6 +251,8 @@ package struct Checkup: Hashable, Sendable {
   package var members: [Member] = []
   package var caches: [Cache] = []
   package var attached: [Attached] = []
+  /// The versions of the running members and sidecars that `OldestRelease` excludes, by name.
+  package var oldReleases: [String: String] = [:]
   package var certificates: [Certificate] = []
   package var revocationFiles: [RevocationFile] = []
   package var refusedClients: [RefusedClient] = []

@@ -30,6 +30,7 @@ extension Finding {
     case wrongClock = "wrong-clock"
     case foreignValue = "foreign-value"
     case failingCallback = "failing-callback"
+    case oldRelease = "old-release"
 
     /// The kinds that one process can judge without asking others, and that have no metric of their own.
     package static let inMetrics: [Kind] = [

@@ -6,7 +6,7 @@ struct FleetDiagnosis {
 
   private static let maxListedNames = 12
 
-  var findings: [Finding] { [attached, earlierSidecars, silentMembers].compactMap(\.self) + clones + otherProcesses }
+  var findings: [Finding] { [attached, silentMembers].compactMap(\.self) + oldReleases + clones + otherProcesses }
 
   /// The first few of a list.
   static func list(_ names: [String]) -> String {
@@ -26,12 +26,16 @@ struct FleetDiagnosis {
     return Finding(.well, .cluster, "\(count) attached: \(Self.list(names))")
   }
 
-  private var earlierSidecars: Finding? {
-    let names = Set(checkup.attached.filter { $0.version == nil }.map(\.name)).sorted()
-    guard !names.isEmpty else { return nil }
-    return Finding(
-      .note, .cluster, "sidecars of release 0.5 do not learn of new members: \(Self.list(names))",
-      remedy: "upgrade them; until then, copy sidecar.yaml there and restart them after each change of members")
+  /// A member of 0.11 still lets older sidecars attach.
+  private var oldReleases: [Finding] {
+    var versions = checkup.oldReleases
+    for sidecar in checkup.attached {
+      if let version = sidecar.version, OldestRelease.excludes(version) { versions[sidecar.name] = version }
+    }
+    return versions.sorted { $0.key < $1.key }.map { name, version in
+      let text = OldestRelease.finding(about: name, version: version)
+      return Finding(.fault(.oldRelease), .cluster, text, remedy: OldestRelease.remedy)
+    }
   }
 
   private var silentMembers: Finding? {
@@ -40,7 +44,7 @@ struct FleetDiagnosis {
     guard !names.isEmpty else { return nil }
     return Finding(
       .note, .cluster, "the sidecars and subscribers at \(Self.list(names)) are not examined here",
-      remedy: "such a member is starting, is too busy, or runs an earlier release: run `leasehold doctor` there too")
+      remedy: "such a member is starting or too busy: run `leasehold doctor` there too")
   }
 
   private var clones: [Finding] {

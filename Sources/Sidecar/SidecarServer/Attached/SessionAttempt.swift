@@ -147,8 +147,8 @@ final class SessionAttempt: GRPCCallReceiver {
     guard end.reach == .answered else { return self.end(.unreachable, message) }
     switch end.status.code {
     case .unimplemented:
-      let isUnknown = message.hasPrefix("unknown")
-      self.end(.noSidecar, isUnknown ? "it is etcd, has no cache, or is a member of a release before 0.5" : message)
+      let guess = "it is etcd, it has no cache, or \(OldestRelease.finding(about: "it"))"
+      self.end(.noSidecar, message.hasPrefix("unknown") ? guess : message)
     case .permissionDenied, .unauthenticated, .invalidArgument: self.end(.refused, message)
     default: self.end(.notNow, message)
     }

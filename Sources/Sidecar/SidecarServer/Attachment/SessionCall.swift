@@ -52,6 +52,7 @@ final class SessionCall: GRPCHandler {
     guard Subscription.isValidName(hello.name) else {
       return end(GRPCStatus(.invalidArgument, "its --name may have only letters, digits and . _ - : @"))
     }
+    if let refusal = hello.refusal { return end(GRPCStatus(.invalidArgument, refusal)) }
     guard let sidecar = service.current?.sidecar else {
       return end(GRPCStatus(.unavailable, "its sidecar is not running"))
     }

@@ -35,6 +35,8 @@ package struct CheckupAPI: Sendable {
   package var cluster: @Sendable () async -> ([Checkup.Member], [Checkup.Certificate]) = { ([], []) }
   /// See `NodeBeats.name(ofOwner:)`.
   package var nameOfOwner: @Sendable (UInt64) -> String? = { _ in nil }
+  /// See `Checkup.oldReleases`.
+  package var oldReleases: @Sendable () -> [String: String] = { [:] }
   package var attachments = Attachments()
   /// See `Checkup.name`.
   package var name: String?
@@ -123,6 +125,7 @@ package struct CheckupAPI: Sendable {
       sidecar.metrics.snapshot.lines[SidecarMetrics.LineLabels(cache: "", hook: .syslog)] ?? LineTally()
     checkup.name = name
     checkup.attached = attachments.facts
+    checkup.oldReleases = oldReleases()
     checkup.revocationFiles = revocationFiles
     checkup.refusedClients = refusedClients()
     checkup.sharedNames = sidecar.hub.sharedNames

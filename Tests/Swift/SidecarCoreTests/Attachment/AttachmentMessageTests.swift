@@ -48,8 +48,24 @@ struct AttachmentMessageTests {
     #expect(try Uplink(decoding: [200]) == nil && Downlink(decoding: [200]) == nil)
   }
 
-  @Test("The hello of release 0.5 names no process")
-  func earlierHello() throws {
+  @Test("A sidecar before 0.11 is refused with its release, but not a command, which tells none")
+  func oldRelease() {
+    var hello = Uplink.Hello(name: "a", prefix: "/")
+    #expect(hello.refusal?.hasPrefix("a runs a release before 0.11. Upgrade it") == true)
+    hello.process = Uplink.Process(id: "1", version: "0.9.0")
+    let step = "Upgrade it to 0.11 first, or stop all processes and upgrade them together."
+    #expect(hello.refusal == "a runs release 0.9.0. \(step)")
+    for version in ["0.11.0", "0.100.0", "1.0.0", "next"] {
+      hello.process?.version = version
+      #expect(hello.refusal == nil, "\(version)")
+    }
+    var command = Uplink.Hello(name: "command-7", prefix: "/")
+    command.isTemporary = true
+    #expect(command.refusal == nil)
+  }
+
+  @Test("A hello may name no process")
+  func helloWithoutProcess() throws {
     let hello = Uplink.hello(Uplink.Hello(name: "a", prefix: "/"))
     #expect(try Uplink(decoding: [0, 1, 0x61, 1, 0x2f, 0, 0, 1]) == hello)
   }
