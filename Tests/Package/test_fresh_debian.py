@@ -18,14 +18,12 @@ APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --no-install-recommends --op
 INSTALL_SECONDS = 120
 SITE = "/etc/nginx/sites-available/leasehold"
 SETTINGS = "/etc/leasehold/leasehold.yaml"
-# This release has no package: one copies its units and settings.
-RELEASE = "a8973e8"
-PACKAGED_RELEASE = "5c15c3d8"
+RELEASE = "35b4a173"
 
 
-def commands(page, title, commit=None):
+def commands(page, title):
     """The first block of commands in a section of a page."""
-    text = output("git", "-C", REPOSITORY, "show", f"{commit}:{page}") if commit else (REPOSITORY / page).read_text()
+    text = (REPOSITORY / page).read_text()
     section = text.split(f"# {title}\n")[1].split("\n## ")[0]
     return re.search(r"^```(?:bash)?\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)[1]
 
@@ -54,10 +52,10 @@ class FreshDebian(unittest.TestCase):
         (block,), _ = blocks(page, title)
         self.paste(block)
 
-    def install_cache(self, package="/packages/leasehold_new.deb", manual=None):
-        """The package with nginx, as the manual says, or said in the commit `manual`."""
+    def install_cache(self, package="/packages/leasehold_new.deb"):
+        """The package with nginx, as the manual says."""
         self.install(package, "nginx")
-        self.paste(commands("docs/deploying.md" if manual else "docs/nginx.md", "A cache with nginx", manual))
+        self.paste(commands("docs/nginx.md", "A cache with nginx"))
 
     def doctor(self):
         return self.machine.run(f"leasehold doctor {API}").stdout
@@ -209,8 +207,9 @@ class FreshDebian(unittest.TestCase):
         self.wait_for_entry("short/lived/other/file")
         self.assert_eviction_deletes("short/lived/other/file")
 
-    def test_the_commands_of_the_release_start_no_second_janitor_but_one_for_another_cache_adopts(self):
-        self.install_cache(manual=PACKAGED_RELEASE)
+    def test_no_janitor_starts_for_the_folder_of_the_node_but_one_for_another_cache_adopts(self):
+        self.install_cache()
+        self.machine.check("systemctl enable --now leasehold-janitor@ccache")
         self.assertEqual(1, len(self.programs()))
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
@@ -228,11 +227,12 @@ class FreshDebian(unittest.TestCase):
         wait_until(lambda: "unreported" in self.machine.run(f"leasehold ls {API} --cache other").stdout,
                    lambda: f"the adoption ({self.doctor()})")
 
-    def test_an_upgrade_changes_no_setting_and_the_manual_leads_to_one_service(self):
-        self.install_cache(f"/packages/{released(self.packages, PACKAGED_RELEASE).name}", manual=PACKAGED_RELEASE)
+    def test_an_upgrade_changes_no_setting_and_restarts_all_services(self):
+        self.install_cache(f"/packages/{released(self.packages, RELEASE).name}")
+        self.follow("docs/install.md", "A separate janitor")
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
-        self.machine.check(f"install -o www-data /etc/hostname {FILES}/unreported")
+        policy = json.loads(self.policy())["policy"]
         settings = f"tail -n +1 /etc/leasehold/* /etc/nginx/sites-enabled/leasehold; stat -c '%U %G %a' {FILES}"
         before = self.machine.check(settings), sorted(self.programs())
         processes = self.machine.check("pidof leasehold").split()
@@ -241,21 +241,11 @@ class FreshDebian(unittest.TestCase):
         self.machine.check("systemctl restart nginx")
         self.assertFalse(set(processes) & set(self.machine.check("pidof leasehold").split()), "all of them run the new version")
         self.assertEqual(before, (self.machine.check(settings), sorted(self.programs())))
-        self.assertNotIn('"size"', self.policy(), "an upgrade brings no new way to delete")
+        self.assertEqual(policy, json.loads(self.policy())["policy"], "an upgrade brings no new way to delete")
         self.put("ef/gh")
         self.wait_for_entry("ef/gh")
         self.assertEqual(["ab/cd", "ef/gh"], self.entries())
         self.assert_eviction_deletes("ef/gh")
-
-        self.follow("docs/reference/early-releases.md", "Let the node watch the folder")
-        self.assertEqual(1, len(self.programs()))
-        self.put("ab/new/file")
-        for key in ("unreported", "ab/new/file"):
-            self.wait_for_entry(key)
-        # The release's open port is a note, and no fault.
-        wait_until(lambda: self.machine.run(f"leasehold doctor {API}").returncode == 0, lambda: f"no fault ({self.doctor()})")
-        for key in ("ab/cd", "unreported", "ab/new/file"):
-            self.assert_eviction_deletes(key)
         self.assert_purge_leaves_nothing()
 
     def test_the_manual_leads_from_one_service_to_a_separate_janitor(self):
@@ -272,7 +262,8 @@ class FreshDebian(unittest.TestCase):
 
     def test_a_first_installation_beside_cached_files_leaves_them_alone(self):
         self.machine.check(f"install -d -o www-data -g www-data {FILES} && install -o www-data /etc/hostname {FILES}/unreported")
-        self.install_cache(manual=PACKAGED_RELEASE)
+        self.install_cache()
+        self.machine.check("systemctl enable --now leasehold-janitor@ccache")
         self.paste(quoted("docs/reference/logs-and-janitor.md", "usermod") + "; systemctl restart nginx")
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
@@ -307,51 +298,6 @@ class FreshDebian(unittest.TestCase):
         self.wait_for_entry("ab/cd")
         self.assert_eviction_deletes("ab/cd")
         self.assert_callers_are_named("leasehold-sidecar")
-
-    def test_an_installation_by_hand_goes_on_and_moves_to_the_package(self):
-        self.install("nginx", "adduser", "libnghttp2-14", "liblmdb0", "libmimalloc2.0", "libssl3", "libyaml-0-2")
-        release = self.space / "packages" / "release"
-        release.mkdir()
-        for name in ("node.yaml", "nginx-cache.conf", "systemd/leasehold-node.service", "systemd/leasehold-janitor@.service"):
-            text = output("git", "-C", REPOSITORY, "show", f"{RELEASE}:Config/{name}")
-            (release / name.rpartition("/")[2]).write_text(text)
-        output("dpkg-deb", "--extract", built(), self.space / "extracted")
-        (self.space / "extracted" / "usr" / "bin" / "leasehold").rename(release / "leasehold")
-        self.machine.check("""
-            set -e
-            cd /packages/release
-            useradd --system leasehold
-            usermod -aG leasehold www-data
-            install -d -o www-data /var/cache/build/cache
-            install -D -t /usr/local/bin leasehold
-            cp leasehold-*.service /etc/systemd/system/
-            cp nginx-cache.conf /etc/nginx/conf.d/
-            install -D -m 644 node.yaml /etc/leasehold/node.yaml
-            cd /etc/leasehold
-            echo ROOT=/var/cache/build/cache >janitor-ccache.env
-            leasehold pki init --dir pki
-            leasehold pki issue --dir pki --name node --server --client --host 127.0.0.1
-            chown -R leasehold: pki
-            systemctl daemon-reload
-            systemctl enable --now leasehold-node leasehold-janitor@ccache
-            systemctl restart nginx
-        """)
-        wait_until(lambda: self.machine.run("test -S /run/leasehold/hits.sock").returncode == 0, "the node's start")
-        self.put("ab/cd")
-        self.wait_for_entry("ab/cd")
-
-        self.install("/packages/leasehold_new.deb")
-        program = "readlink /proc/$(systemctl show --property MainPID --value leasehold-node)/exe"
-        self.assertEqual("/usr/local/bin/leasehold", self.machine.check(program).strip())
-        self.assertEqual(["ab/cd"], self.entries())
-
-        self.follow("docs/reference/early-releases.md", "From an installation by hand")
-        self.assertNotIn("--adopt-every", str(self.programs()))
-        self.assertEqual("/usr/bin/leasehold", self.machine.check(program).strip())
-        self.assertEqual(["ab/cd"], self.entries())
-        self.machine.check(f"leasehold evict ab/cd --cache ccache {API}")
-        gone = "test ! -e /var/cache/build/cache/ab/cd"
-        wait_until(lambda: self.machine.run(gone).returncode == 0, "the deletion of the evicted file")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Which node each kind of command asks in each set-up, beside release 0.9. `ChoiceTests` has all combinations."""
+"""Which node each kind of command asks in each set-up. `ChoiceTests` has all combinations."""
 
 import json
 import os
@@ -9,31 +9,31 @@ from pathlib import Path
 import test_store_choice
 from harness import READY, leasehold, patient, run, wait_until
 
-# A cell names the node that gets the command, or has "-" if the command fails or goes on waiting. "a>b": 0.9 has chosen a.
+# A cell names the node that gets the command, or has "-" if the command fails or goes on waiting.
 # An etcd that is starting has not opened its port, so it looks like one that has stopped.
 TABLE = """
-set-up                             | show           | janitor        | snapshot       | pipeline | service | lock
-nothing                            | -              | -              | -              | -        | -       | -
-folder                             | folder         | ->folder       | ->folder       | folder   | folder  | folder
-folder starting                    | ->folder       | ->folder       | ->folder       | folder   | folder  | folder
-folder, package                    | package>folder | package>folder | package>folder | package  | package | package
-folder starting, package           | package>folder | package>folder | package>folder | package  | package | package
-folder, package, watch             | watch          | package>folder | package>folder | package  | package | package
-folder stopped, package            | package        | package        | package        | package  | package | package
-package                            | package        | package        | package        | package  | package | package
-package starting                   | ->package      | package        | ->package      | package  | package | package
-package, watch starting            | package>watch  | package        | package        | package  | package | package
-package, etcd                      | package        | package        | etcd>-         | package  | etcd>-  | etcd>-
-package, etcd stopped              | package        | package        | package        | package  | package | package
-folder, package stopped            | folder         | ->folder       | ->folder       | folder   | folder  | folder
-package stopped                    | -              | -              | -              | -        | -       | -
-package stopped, watch             | watch          | -              | -              | -        | -       | -
-watch                              | watch          | -              | -              | watch    | watch   | watch
-folder stopped, watch              | watch          | -              | -              | -        | -       | -
-watch stopped                      | -              | -              | -              | -        | -       | -
-folder stopped                     | -              | -              | -              | -        | -       | -
-folder stopped, port               | port           | -              | -              | ->port   | ->port  | -
-etcd                               | -              | -              | etcd           | -        | etcd    | etcd
+set-up                   | show    | janitor | snapshot | pipeline | service | lock
+nothing                  | -       | -       | -        | -        | -       | -
+folder                   | folder  | folder  | folder   | folder   | folder  | folder
+folder starting          | folder  | folder  | folder   | folder   | folder  | folder
+folder, package          | folder  | folder  | folder   | package  | package | package
+folder starting, package | folder  | folder  | folder   | package  | package | package
+folder, package, watch   | watch   | folder  | folder   | package  | package | package
+folder stopped, package  | package | package | package  | package  | package | package
+package                  | package | package | package  | package  | package | package
+package starting         | package | package | package  | package  | package | package
+package, watch starting  | watch   | package | package  | package  | package | package
+package, etcd            | package | package | -        | package  | -       | -
+package, etcd stopped    | package | package | package  | package  | package | package
+folder, package stopped  | folder  | folder  | folder   | folder   | folder  | folder
+package stopped          | -       | -       | -        | -        | -       | -
+package stopped, watch   | watch   | -       | -        | -        | -       | -
+watch                    | watch   | -       | -        | watch    | watch   | watch
+folder stopped, watch    | watch   | -       | -        | -        | -       | -
+watch stopped            | -       | -       | -        | -        | -       | -
+folder stopped           | -       | -       | -        | -        | -       | -
+folder stopped, port     | port    | -       | -        | port     | port    | -
+etcd                     | -       | -       | etcd     | -        | etcd    | etcd
 """
 SOCKETS = {"folder": "cluster/m1", "package": "/run/leasehold", "watch": "state/leasehold/blobs", "port": "port-data"}
 # The TTL in days tells `show` which node has answered.
@@ -96,11 +96,6 @@ class Nodes(test_store_choice.Machine):
 
 
 class Table(Nodes):
-    program = None
-
-    def expected(self, cell):
-        return cell.rpartition(">")[2]
-
     def set_up(self, text):
         """Returns the socket folders of the nodes that are starting: their processes run, but their sockets are not there."""
         states = dict((part + " running").split()[:2] for part in text.split(", ") if part != "nothing")
@@ -152,15 +147,15 @@ class Table(Nodes):
             "show": ["--json"], "janitor": ["--cache=blobs", "--exec=cat", "--name", tokens["janitor"]],
             "snapshot": ["save", tokens["snapshot"]], "pipeline": ["cancel", tokens["pipeline"]],
             "service": ["register", "--address=a:1", "--name", tokens["service"]], "lock": [tokens["lock"]]}
-        if self.expected(cells["snapshot"]) == "-":
+        if cells["snapshot"] == "-":
             words["snapshot"].append("--command-timeout=1s")
-        commands = {kind: self.start(kind, *words[kind], program=self.program) for kind in cells}
+        commands = {kind: self.start(kind, *words[kind]) for kind in cells}
         for folder in starting:
             for kind in ("show", "snapshot"):
                 wait_until(lambda: self.is_settled(commands[kind]) or self.is_pausing(commands[kind]), "the first look")
             self.shell(f"cd {folder}; mv later/* .; rmdir later")
         for kind, command in commands.items():
-            wanted = self.expected(cells[kind])
+            wanted = cells[kind]
             if wanted == "-":
                 wait_until(lambda: self.is_settled(command), f"the failure of {kind} with {text}", log=command.log)
             else:
@@ -171,15 +166,6 @@ class Table(Nodes):
     def test_each_command_asks_the_node_of_the_table(self):
         for number, (text, cells) in enumerate(rows()):
             self.check(number, text, cells)
-
-
-@unittest.skipUnless("LEASEHOLD_RELEASED" in os.environ, "needs LEASEHOLD_RELEASED, a build of release 0.9: --soak")
-class OfTheRelease(Table):
-    """The released commands also have to work beside the new nodes."""
-    program = os.environ.get("LEASEHOLD_RELEASED")
-
-    def expected(self, cell):
-        return cell.partition(">")[0]
 
 
 class Messages(Nodes):

@@ -1,18 +1,9 @@
 import NodeChoice
 import Testing
 
-/// Every combination of set-ups, beside release 0.9. `test_node_choice` runs a table of them with real processes.
+/// Every combination of set-ups. `test_node_choice` runs a table of them with real processes.
 @Suite("Choice of the node")
 struct ChoiceTests {
-  private enum Correction: CaseIterable {
-    case folderBeforeService
-    case folderThatWasNotFound
-    case leftoverFolder
-    case waitForStart
-    /// Neither node can be used, but the message differs.
-    case betterRefusal
-  }
-
   private static let member = LocalNode.Place.member(folder: "cluster/m1")
   private static let dataFolder = LocalNode.Place.dataFolder("default.etcd")
 
@@ -55,49 +46,75 @@ struct ChoiceTests {
     }
   }
 
-  /// Whether the released command could work with this node.
-  private static func isUsable(_ place: LocalNode.Place, _ question: NodeQuestion, _ machine: MachineFacts) -> Bool {
-    let usablePorts: [MachineFacts.Port] = [question.hasAPITLS ? .secure : .plain, .silent]
-    if place == .apiPort { return usablePorts.contains(machine.apiPort) }
-    if place == .storePort { return usablePorts.contains(machine.storePort) }
-    if question.hasAPITLS, question.purpose == .cache { return false }
-    return machine.nodes.contains { $0.place == place && [.running, .forbidden].contains($0.state) }
-  }
-
-  private static func correction(
-    from released: LocalNode.Place, to node: LocalNode, _ question: NodeQuestion, _ machine: MachineFacts
-  ) -> Correction? {
-    let wasUsable = isUsable(released, question, machine)
-    switch question.purpose {
-    case .store: return nil
-    case .lock, .pipeline, .registry:
-      guard !wasUsable else { return nil }
-      if node == LocalNode(.watch, .starting), released == .apiPort { return .waitForStart }
-      let isLeftOver = machine.members == [LocalNode(member, .stopped)]
-      let isRunningNode = node.state == .running && node.place != .watch
-      return question.purpose != .lock && isLeftOver && isRunningNode ? .leftoverFolder : nil
-    case .cache, .events, .backup:
-      if node.state == .starting { return .waitForStart }
-      if node.state == .stopped { return wasUsable ? nil : .betterRefusal }
-      guard node.folder != nil else { return nil }
-      if !wasUsable { return .folderThatWasNotFound }
-      return released == .service ? .folderBeforeService : nil
-    }
-  }
-
-  @Test("Each choice that differs from release 0.9 is one of the corrections")
-  func besideRelease() throws {
-    var seen: Set<Correction> = []
-    for question in NodeQuestion.Purpose.allCases.flatMap(Self.questions) {
-      for machine in Self.machines {
-        let released = ReleasedChoice(question: question, machine: machine).place
-        let node = Choice(question, machine).node
-        guard node.place != released else { continue }
-        let correction = Self.correction(from: released, to: node, question, machine)
-        seen.insert(try #require(correction, "\(released) became \(node) for \(question) on \(machine)"))
+  /// Expects that `holds` is true for each combination, unless it is nil. At least one must apply.
+  private static func expect(
+    _ purposes: [NodeQuestion.Purpose], _ holds: (NodeQuestion, MachineFacts, LocalNode) -> Bool?
+  ) throws {
+    for purpose in purposes {
+      var count = 0
+      for question in questions(purpose) {
+        for machine in machines {
+          let node = Choice(question, machine).node
+          guard let isRight = holds(question, machine, node) else { continue }
+          try #require(isRight, "\(node) for \(question) on \(machine)")
+          count += 1
+        }
       }
+      #expect(count > 0, "\(purpose)")
     }
-    #expect(seen == Set(Correction.allCases))
+  }
+
+  private static func isPlain(_ question: NodeQuestion) -> Bool { !question.hasAPITLS && !question.hasAPIVariable }
+
+  @Test("A node that the user has named is taken, whatever runs on the machine")
+  func named() throws {
+    try Self.expect([.cache, .pipeline]) { question, _, node in
+      question.hasAPIVariable ? node.place == .variable : nil
+    }
+    try Self.expect([.backup, .store, .lock, .registry]) { question, _, node in
+      question.hasEndpoints ? node.place == .endpoints : nil
+    }
+  }
+
+  @Test("The commands of a cache take a watch first, and then a node of the working directory before the service")
+  func caches() throws {
+    try Self.expect([.cache]) { question, machine, node in
+      !question.hasAPIVariable && machine.watch?.state == .running ? node.place == .watch : nil
+    }
+    try Self.expect([.cache, .events]) { question, machine, node in
+      // The node at a silent port may be the one that is meant.
+      guard machine.apiPort != .silent else { return nil }
+      let hasOwnNode = (machine.members + machine.dataFolders).contains { $0.state == .running }
+      return Self.isPlain(question) && hasOwnNode ? node.place != .service && node.state != .stopped : nil
+    }
+    try Self.expect([.cache, .events]) { question, machine, node in
+      Self.isPlain(question) && machine.service?.state == .running ? node.state != .stopped : nil
+    }
+  }
+
+  @Test("etcd's API is the service's socket only while the default port is of no use")
+  func store() throws {
+    try Self.expect([.store]) { question, machine, node in
+      guard !question.hasEndpoints else { return nil }
+      let isPortUseless = [.closed, .secure].contains(machine.storePort)
+      let takesService = !question.hasStoreTLS && machine.serviceHasStoreSocket && isPortUseless
+      return node.place == (takesService ? .service : .storePort)
+    }
+  }
+
+  @Test("A lock takes a store at the default port, and otherwise waits for a cluster that has been used")
+  func locks() throws {
+    try Self.expect([.lock, .registry]) { question, machine, node in
+      !question.hasAPIVariable && [.plain, .silent].contains(machine.storePort) ? node.place == .storePort : nil
+    }
+    try Self.expect([.lock]) { question, machine, node in
+      let hasCluster = machine.storePort == .closed && machine.members.contains(where: \.hasData)
+      return Self.isPlain(question) && hasCluster ? [Self.member, .service].contains(node.place) : nil
+    }
+    try Self.expect([.lock, .registry, .pipeline]) { _, machine, node in
+      let isShared = machine.service != nil || !machine.members.isEmpty || machine.apiPort != .closed
+      return isShared ? node.place != .watch : nil
+    }
   }
 
   private static func besideService(_ state: LocalNode.State) -> MachineFacts {
