@@ -63,8 +63,8 @@ class Texts(unittest.TestCase):
             self.assertIn(f"Error: standard input: {REFUSAL}", one_line(refused.stderr.decode()))
             answer = subprocess.run(curl, input=wide, capture_output=True, timeout=60).stdout
             self.assertIn(REFUSAL, json.loads(answer)["detail"])
-        self.assertIn("a CR does not end a line", one_line(self.hit(b"e\rf\r").stderr.decode()))
-        self.assertEqual(self.keys(), {"ab/cd", "{odd", "base64:YWIvZvxy"})
+        self.assertEqual(0, self.hit(b"e\rf\r").returncode)
+        self.assertEqual(self.keys(), {"ab/cd", "{odd", "base64:YWIvZvxy", "e", "f"})
 
     def test_json_bodies(self):
         for path, body in (

@@ -35,7 +35,7 @@ class Debris(Folder):
     def test_clean_takes_only_old_ones(self):
         going, staying = self.scatter(age=9 * DAY)
         staying.append(self.folder(self.root / "new").name)
-        clean = [leasehold(), "clean", self.root, "--exclude", "excluded", "--ignore-atime"]
+        clean = [leasehold(), "clean", self.root, "--exclude", "excluded", "--ignore-times"]
         self.assertIn("dangling links to delete: 2", self.run_as_user(*clean, "--dry-run").stdout)
         self.assertIn("give --yes", self.run_as_user(*clean, check=False).stderr)
         self.assertEqual(64, self.run_as_user(*clean, "--yes", "--", check=False).returncode, "the command is missing")
@@ -60,7 +60,7 @@ class Debris(Folder):
         words = "closed/empty stays because it is an empty folder or a dangling link that cannot be deleted: Permission denied"
         # Without a flag it must not ask, because nothing would go.
         for flags in (["--dry-run"], [], ["--yes"]):
-            output = self.run_as_user(leasehold(), "clean", self.root, "--ignore-atime", *flags).stdout
+            output = self.run_as_user(leasehold(), "clean", self.root, "--ignore-times", *flags).stdout
             self.assertIn(words, output)
             self.assertNotIn("dangling links", output)
         self.watch(adopt_every="1s")
@@ -133,12 +133,11 @@ class Words(Folder):
             file.write_text(f"sidecar:\n  caches:\n    c:\n      root: {self.root}\n{line}\n")
             self.assertIn(said, self.run_as_user(leasehold(), "check-config", file, check=False).stdout)
 
-    def test_a_list_of_keys_may_have_blank_lines_and_the_line_ends_of_windows(self):
+    def test_a_list_of_keys_may_have_blank_lines_and_any_line_ends(self):
         self.node(ttl="1h")
-        for text in ("a\n \t \nb\n", "c\r\n  \r\nd"):
+        for text in ("a\n \t \nb\n", "c\r\n  \r\nd", "e\rf\r"):
             self.assertEqual(200, self.server.call("POST", "/v1/caches/c/hits", text)[0])
-        self.assertEqual(400, self.server.call("POST", "/v1/caches/c/hits", "e\rf\r")[0])
-        self.assertEqual(set("abcd"), self.known())
+        self.assertEqual(set("abcdef"), self.known())
 
 
 if __name__ == "__main__":

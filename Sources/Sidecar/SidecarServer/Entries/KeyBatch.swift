@@ -57,18 +57,14 @@ struct KeyBatch: Sendable {
     var number = 0
     while start < body.count {
       var end = start
-      while end < body.count, body[end] != UInt8(ascii: "\n") { end += 1 }
+      while end < body.count, body[end] != UInt8(ascii: "\n"), body[end] != UInt8(ascii: "\r") { end += 1 }
       number += 1
       var line = body[start..<end]
-      start = end + 1
-      if line.last == UInt8(ascii: "\r") { line = line.dropLast() }
+      start = end + (body[end...].starts(with: "\r\n".utf8) ? 2 : 1)
       if line.allSatisfy({ $0 == UInt8(ascii: " ") || $0 == UInt8(ascii: "\t") }) { continue }
       guard requests.count + refused.count < Limits.maxBatchHitLines else {
         throw Problem(
           status: 413, line: number, detail: "at most \(Limits.maxBatchHitLines) lines are allowed in one request")
-      }
-      if number == 1, start >= body.count, line.contains(UInt8(ascii: "\r")) {
-        throw Problem(line: 1, detail: "a CR does not end a line: save the list with LF or CR LF after each key")
       }
       if isCalledJSON, let object = Self.object(ofString: line) { line = object[...] }
       try add(line, number)
