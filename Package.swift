@@ -20,6 +20,15 @@ func shell(
 /// functions. `PurityTests` see to that.
 func pure(_ path: String, _ dependencies: [Target.Dependency]) -> Target { shell(path, dependencies) }
 
+/// A target below `Sources/Commands`. Its code runs once for each command, so it is optimized for size, to shorten the build.
+func commands(_ folder: String, _ dependencies: [Target.Dependency]) -> Target {
+  .target(
+    name: "Leasehold\(folder)", dependencies: dependencies, path: "Sources/Commands/\(folder)",
+    swiftSettings: optimizedForSize())
+}
+
+func optimizedForSize() -> [SwiftSetting] { [.unsafeFlags(["-Osize"], .when(configuration: .release))] }
+
 func system(_ name: String, pkgConfig: String? = nil, apt: String? = nil) -> Target {
   .systemLibrary(name: name, path: "Sources/C/\(name)", pkgConfig: pkgConfig, providers: apt.map { [.apt([$0])] })
 }
@@ -103,7 +112,7 @@ let package = Package(
     pure("Base/NodeChoice", []),
     shell("Base/SystemCalls", ["CFolders", "CLinux", "Primitives"]),
     shell("Base/FreedMemory", []),
-    shell("Base/CommandSupport", ["CLinux", "Primitives", "SystemCalls"]),
+    shell("Base/CommandSupport", ["CLinux", "Primitives", "SystemCalls", "TextFormats"]),
     shell("Base/PKI", ["CLibcrypt", "CLibcrypto", "Primitives"]),
     shell(
       "Base/Wire",
@@ -167,7 +176,7 @@ let package = Package(
       [
         "CoordinationCore", "DeliveryCore", "FreedMemory", "HostSupport", "InsightCore", "Keyspace", "Primitives",
         "References",
-        "ServerMetrics", "SidecarCore", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
+        "ServerMetrics", "SidecarCore", "SpaceRule", "TextFormats", "Wire", collections, logging, nioCore, nioPosix,
       ]),
     shell(
       "Sidecar/AttachedSidecars",
@@ -224,7 +233,7 @@ let package = Package(
       [
         "DeliveryCore", "FolderCleaner", "FolderCore", "FolderIO", "HostSupport", "JanitorCore", "Primitives",
         "References",
-        "SidecarCore", "SpaceRule", "TextFormats", "Wire", collections, nioCore, nioPosix,
+        "SidecarCore", "SpaceRule", "SystemCalls", "TextFormats", "Wire", collections, nioCore, nioPosix,
       ]),
 
     // S3, container engines, ccache and remote execution
@@ -238,26 +247,83 @@ let package = Package(
         "Primitives", "References", "SidecarCore", "SpaceRule", "TextFormats", "Wire", logging, nioCore, nioPosix,
       ]),
 
-    .executableTarget(name: "leasehold", dependencies: ["LeaseholdCommands"]),
+    // The commands of the core. They reach neither Cleaning nor Adapters
+    commands(
+      "ServiceSupport",
+      [
+        "AccessLogs", "CMimalloc", "CacheSidecar", "ClusterNode", "CommandSupport", "DeliveryCore", "EtcdClient",
+        "HostSupport", "InsightCore", "LeaseholdCallbackCore", "LeaseholdSettings", "LogStorage", "PKI",
+        "PeerTransport", "Primitives", "ServerMetrics", "SidecarCore", "SidecarServer", "SystemCalls", "TextFormats",
+        "Wire", logging, nioCore, nioPosix,
+      ]),
+    commands(
+      "NodeAccess",
+      [
+        "CacheSidecar", "CommandSupport", "Coordination", "EtcdClient", "HostSupport", "LeaseholdServiceSupport",
+        "LeaseholdSettings", "LogStorage", "NodeChoice", "PKI", "Primitives", "SidecarCore", "SidecarServer",
+        "TextFormats", "Wire", arguments, nioCore, nioHTTP1,
+      ]),
+    commands(
+      "ServerCommands",
+      [
+        "AttachedSidecars", "AttachmentCore", "CFolders", "CacheSidecar", "ClusterNode", "CommandSupport",
+        "DeliveryCore", "EmbeddedStore", "EtcdClient", "EtcdStore", "HostSupport", "InsightCore", "LeaseholdCallbacks",
+        "LeaseholdGateway", "LeaseholdServiceSupport", "LeaseholdSettings", "LogStorage", "PKI", "PeerProtocol",
+        "PeerTransport", "Primitives", "Raft", "ServerMetrics", "SidecarCore", "SidecarServer", "StateMachine",
+        "SystemCalls", "TextFormats", "Wire", arguments, logging, nioCore, nioPosix,
+      ]),
+    commands(
+      "ClusterCommands",
+      [
+        "ClusterNode", "CommandSupport", "EtcdAPI", "EtcdClient", "HostSupport", "LeaseholdNodeAccess",
+        "LeaseholdServiceSupport", "LeaseholdSettings", "LogStorage", "NodeChoice", "PKI", "Primitives", "SidecarCore",
+        "StateMachine", "SystemCalls", "TextFormats", arguments, nioCore,
+      ]),
+    commands(
+      "EntryCommands",
+      [
+        "CacheSidecar", "CommandSupport", "DeliveryCore", "HostSupport", "InsightCore", "LeaseholdNodeAccess",
+        "LeaseholdServiceSupport", "LeaseholdSettings", "NodeChoice", "PKI", "Primitives", "SidecarCore",
+        "SidecarServer", "SystemCalls", "TextFormats", "Wire", arguments, logging, nioCore, nioHTTP1, nioPosix,
+      ]),
+    commands(
+      "CoordinationCommands",
+      [
+        "AttachedSidecars", "AttachmentCore", "CLinux", "CacheSidecar", "CommandSupport", "Coordination",
+        "CoordinationCore", "EtcdClient", "HostSupport", "LeaseholdNodeAccess", "LeaseholdServiceSupport",
+        "LeaseholdSettings", "LogStorage", "NodeChoice", "PKI", "Primitives", "SidecarCore", "SidecarServer",
+        "SystemCalls", "TextFormats", "Wire", arguments, logging, nioCore, nioPosix,
+      ]),
+
+    // The commands of the tools, and the program
+    commands(
+      "AdapterCommands",
+      [
+        "AdapterCore", "CacheSidecar", "ClusterNode", "CommandSupport", "EtcdClient", "FolderCommands", "FolderCore",
+        "FolderIO", "HostSupport", "InsightCore", "Janitors", "LeaseholdAdapters", "LeaseholdEntryCommands",
+        "LeaseholdNodeAccess", "LeaseholdServiceSupport", "LeaseholdSettings", "NodeChoice", "PKI", "Primitives",
+        "References", "ServerMetrics", "SidecarCore", "SidecarServer", "SystemCalls", "TextFormats", "Wire", arguments,
+        logging, nioCore, nioHTTP1, nioPosix,
+      ]),
+    commands(
+      "WatchCommands",
+      [
+        "AdapterCore", "CLinux", "CacheSidecar", "ClusterNode", "CommandSupport", "DeliveryCore", "EngineAPI",
+        "FolderCleaner", "FolderCommands", "FolderCore", "FolderIO", "HostSupport", "Janitors", "LeaseholdAdapters",
+        "LeaseholdNodeAccess", "LeaseholdServerCommands", "LeaseholdServiceSupport", "LeaseholdSettings", "LogStorage",
+        "Primitives", "References", "SidecarCore", "SidecarServer", "TextFormats", arguments, logging, nioPosix,
+      ]),
+    commands(
+      "Program",
+      [
+        "AccessLogs", "AdapterCore", "CacheSidecar", "CommandSupport", "DeliveryCore", "FolderCommands", "FolderCore",
+        "HostSupport", "LeaseholdAdapterCommands", "LeaseholdClusterCommands", "LeaseholdCoordinationCommands",
+        "LeaseholdEntryCommands", "LeaseholdGateway", "LeaseholdNodeAccess", "LeaseholdServerCommands",
+        "LeaseholdServiceSupport", "LeaseholdSettings", "LeaseholdWatchCommands", "PKI", "Primitives", "SidecarCore",
+        "SidecarServer", "TextFormats", "ToolProfiles", arguments,
+      ]),
+    .executableTarget(name: "leasehold", dependencies: ["LeaseholdProgram"]),
     .executableTarget(name: "leasehold-lite", dependencies: ["FolderCommands"]),
-    .target(
-      name: "LeaseholdCommands",
-      dependencies: [
-        "AccessLogs", "AdapterCore", "LeaseholdAdapters", "AttachedSidecars", "AttachmentCore", "CLinux", "CMimalloc",
-        "CacheSidecar", "LeaseholdCallbackCore", "LeaseholdCallbacks", "ClusterNode",
-        "CommandSupport", "Coordination", "CoordinationCore", "DeliveryCore", "EmbeddedStore", "EngineAPI", "EtcdAPI",
-        "EtcdClient", "EtcdStore",
-        "FolderCleaner",
-        "FolderCommands", "FolderCore",
-        "FolderIO", "LeaseholdGateway", "HostSupport", "InsightCore", "Janitors", "LogStorage", "NodeChoice", "PKI",
-        "PeerProtocol",
-        "PeerTransport", "Primitives", "Raft", "References", "ServerMetrics",
-        "LeaseholdSettings", "SidecarCore", "SidecarServer", "StateMachine", "SystemCalls", "TextFormats",
-        "ToolProfiles",
-        "Wire", arguments,
-        logging, nioCore,
-        nioHTTP1, nioPosix,
-      ], path: "Sources/Commands"),
 
     // C libraries of the system, and headers of our own
     system("CLibcrypto", pkgConfig: "libcrypto", apt: "libssl-dev"),
@@ -401,9 +467,10 @@ for target in package.targets where hotTargets.contains(target.name) {
   target.swiftSettings = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 }
 
-// These run once for each command. They are optimized for size, to shorten the build.
-for target in package.targets where ["LeaseholdCommands", "FolderCommands", "LeaseholdSettings"].contains(target.name) {
-  target.swiftSettings = [.unsafeFlags(["-Osize"], .when(configuration: .release))]
+// These run once for each command too.
+let coldTargets = ["CommandSupport", "EngineAPI", "FolderCommands", "LeaseholdSettings", "NodeChoice"]
+for target in package.targets where coldTargets.contains(target.name) {
+  target.swiftSettings = optimizedForSize()
 }
 
 // The release build of a program contains Swift's libraries, so it runs on machines without Swift. The linker takes only what

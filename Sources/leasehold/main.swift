@@ -1,3 +1,3 @@
-import LeaseholdCommands
+import LeaseholdProgram
 
 await runCommandLine()

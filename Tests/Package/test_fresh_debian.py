@@ -18,7 +18,7 @@ APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --no-install-recommends --op
 INSTALL_SECONDS = 120
 SITE = "/etc/nginx/sites-available/leasehold"
 SETTINGS = "/etc/leasehold/leasehold.yaml"
-PACKAGED_RELEASE = "5c15c3d8"
+RELEASE = "35b4a173"
 
 
 def commands(page, title):
@@ -227,8 +227,9 @@ class FreshDebian(unittest.TestCase):
         wait_until(lambda: "unreported" in self.machine.run(f"leasehold ls {API} --cache other").stdout,
                    lambda: f"the adoption ({self.doctor()})")
 
-    def test_an_upgrade_changes_no_setting(self):
-        self.install_cache(f"/packages/{released(self.packages, PACKAGED_RELEASE).name}", manual=PACKAGED_RELEASE)
+    def test_an_upgrade_changes_no_setting_and_restarts_all_services(self):
+        self.install_cache(f"/packages/{released(self.packages, RELEASE).name}")
+        self.follow("docs/install.md", "A separate janitor")
         self.put("ab/cd")
         self.wait_for_entry("ab/cd")
         policy = json.loads(self.policy())["policy"]
@@ -245,6 +246,7 @@ class FreshDebian(unittest.TestCase):
         self.wait_for_entry("ef/gh")
         self.assertEqual(["ab/cd", "ef/gh"], self.entries())
         self.assert_eviction_deletes("ef/gh")
+        self.assert_purge_leaves_nothing()
 
     def test_the_manual_leads_from_one_service_to_a_separate_janitor(self):
         self.install_cache()

@@ -172,4 +172,6 @@ package enum Limits {
   package static let minBearerTokenBytes = 16
   package static let maxTokenFileBytes = 256 * 1024
   package static let maxConfigFileBytes = 16 * 1024 * 1024
+  /// The default of the setting `grace`: how long a deleted file stays in the trash.
+  package static let defaultGrace = "2m"
 }

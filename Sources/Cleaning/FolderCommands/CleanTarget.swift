@@ -1,5 +1,6 @@
 import CommandSupport
 import FolderCore
+import Primitives
 
 /// The command that cleans one row of `scan`, and nothing else.
 struct CleanTarget {

@@ -1,6 +1,7 @@
 import CommandSupport
 import FolderCore
 import FolderIO
+import Primitives
 
 /// The `leasehold watch` or the janitor that is in charge of a folder.
 enum FolderKeeper {

@@ -1,5 +1,6 @@
 import CommandSupport
 import FolderCore
+import Primitives
 
 /// Writes a remedy as the user's own command line, with the folder and the flags that the remedy needs.
 package struct RemedyCommand: Sendable {

@@ -2,6 +2,7 @@ import CommandSupport
 import FolderCore
 import FolderIO
 import Glibc
+import Primitives
 import SystemCalls
 
 /// Finds the folders of the CI runners on this machine, and words the command that keeps them clean.

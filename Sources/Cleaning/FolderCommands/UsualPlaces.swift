@@ -1,6 +1,7 @@
 import FolderCore
 import FolderIO
 import Glibc
+import Primitives
 import SystemCalls
 import ToolProfiles
 

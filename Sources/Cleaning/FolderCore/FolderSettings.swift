@@ -55,7 +55,7 @@ package struct FolderSettings: Hashable, Sendable {
     package init(_ field: String, _ detail: String) { (self.field, self.detail) = (field, detail) }
   }
 
-  package static let defaultGrace = "2m"
+  package static let defaultGrace = Limits.defaultGrace
   package static let defaultHoldMilliseconds: Int64 = 600_000
   /// The value of `unit` that sets `takesEveryName`.
   package static let uploadsUnit = "uploads"

@@ -1,3 +1,5 @@
+import Primitives
+
 /// Where a folder lies among the mounts. It tells a bare mount point from an emptied cache: a new disk or a tmpfs takes the
 /// place of the former disk, while a missing disk leaves the folder on a mount further up.
 package struct MountPlace: Equatable, Sendable {

@@ -1,3 +1,5 @@
+import Primitives
+
 /// The folders that nobody can mean when all their files are to be adopted. All paths are absolute and without links.
 package struct ProtectedPlaces: Sendable {
   /// Nothing at or below these is a cache.

@@ -1,5 +1,6 @@
 import FolderCore
 import Glibc
+import Primitives
 import SystemCalls
 import TextFormats
 

@@ -1,4 +1,5 @@
 import FolderCore
+import Primitives
 import SystemCalls
 
 /// Finds out which entries the running jobs of CI runners need, at one moment. An ordinary user cannot see the processes of

@@ -1,5 +1,6 @@
 import FolderCore
 import Glibc
+import Primitives
 import SystemCalls
 
 /// The packages to which the virtual environments of running programs have symbolic links, as with uv's `link-mode=symlink`.

@@ -1,6 +1,7 @@
 import CFolders
 import FolderCore
 import Glibc
+import Primitives
 import SystemCalls
 
 /// Tells the files of an overlay's lower layers from those of its upper layer. Reading a lower file changes none of its times.

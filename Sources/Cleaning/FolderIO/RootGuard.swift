@@ -1,5 +1,6 @@
 import FolderCore
 import Glibc
+import Primitives
 import SystemCalls
 
 /// Refuses the folders that must not be cleaned.

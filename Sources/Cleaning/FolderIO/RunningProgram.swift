@@ -1,5 +1,6 @@
 import FolderCore
 import Glibc
+import Primitives
 import SystemCalls
 
 /// What a process was started with. An interpreter keeps no file of its packages open, but may load one at any time.

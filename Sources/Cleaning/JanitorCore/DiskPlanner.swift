@@ -4,6 +4,7 @@ import SidecarCore
 
 /// Says when the stores on a disk get their next plan, and makes it.
 struct DiskPlanner: Sendable {
+  /// How long a short disk waits for the other folders of a watch to start. Their entries may be the oldest.
   private static let startMilliseconds: Int64 = 20_000
   /// The pause after a plan, as a multiple of the time that it took.
   private static let planShare: Int64 = 4

@@ -1,5 +1,6 @@
 import AdapterCore
 import Testing
+import TextFormats
 
 @Suite("Where a container engine stores its images")
 struct EngineStoreTests {

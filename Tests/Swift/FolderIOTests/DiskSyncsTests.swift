@@ -1,5 +1,6 @@
 import Dispatch
 import FolderIO
+import SystemCalls
 import Testing
 
 @Suite struct DiskSyncsTests {

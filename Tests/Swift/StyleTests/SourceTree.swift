@@ -8,9 +8,9 @@ struct SourceTree {
     var text: String
 
     var lines: [Substring] { text.split(separator: "\n", omittingEmptySubsequences: false) }
-    /// The target's name, from `Sources/PRODUCT/NAME/…` or `Tests/Swift/NAME/…`. The program and its commands have no product.
+    /// The target's name, from `Sources/PRODUCT/NAME/…` or `Tests/Swift/NAME/…`. The two programs have no product.
     var target: String {
-      String(path.split(separator: "/")[["leasehold", "leasehold-lite", "Commands"].contains(product) ? 1 : 2])
+      String(path.split(separator: "/")[["leasehold", "leasehold-lite"].contains(product) ? 1 : 2])
     }
     var product: String { String(path.split(separator: "/")[1]) }
     var isSource: Bool { path.hasPrefix("Sources/") }

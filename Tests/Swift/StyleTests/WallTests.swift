@@ -37,7 +37,8 @@ struct WallTests {
   func products(_ product: String, _ unknown: [String]) {
     #expect(!Self.targets(of: product).isEmpty)
     for target in Self.targets(of: product) {
-      #expect(Self.reached(from: target).intersection(unknown.flatMap(Self.targets)) == [], "\(target)")
+      #expect(
+        Self.reached(from: target).intersection((unknown + ["Commands"]).flatMap(Self.targets)) == [], "\(target)")
     }
   }
 
@@ -105,10 +106,18 @@ struct WallTests {
     #expect(callers.map(\.path) == files.map { "Sources/Cleaning/FolderIO/\($0).swift" })
   }
 
-  @Test("The program only starts the library of commands, which has a folder for each subject")
-  func commands() {
-    #expect(Self.sources["leasehold"]?.count == 1 && Self.imports["leasehold"] == ["Commands"])
-    let loose = Self.sources["Commands"]?.map(\.path).filter { $0.split(separator: "/").count == 3 }
-    #expect(loose == ["Sources/Commands/Leasehold.swift"])
+  @Test("The commands of the core reach neither the folder tools nor the adapters")
+  func coreCommands() {
+    let ofTools: Set = ["AdapterCommands", "Program", "WatchCommands"]
+    let core = Self.targets(of: "Commands").subtracting(ofTools)
+    #expect(core.isSuperset(of: ["ClusterCommands", "CoordinationCommands", "EntryCommands", "ServerCommands"]))
+    let tools = ofTools.union(["Cleaning", "Adapters"].flatMap(Self.targets))
+    for target in core { #expect(Self.reached(from: target).intersection(tools) == [], "\(target)") }
+  }
+
+  @Test("The executable only starts the program, which only puts the commands together")
+  func program() {
+    #expect(Self.sources["leasehold"]?.count == 1 && Self.imports["leasehold"] == ["Program"])
+    #expect(Self.imports.filter { $0.value.contains("Program") }.keys.sorted() == ["leasehold"])
   }
 }

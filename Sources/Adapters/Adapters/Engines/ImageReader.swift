@@ -23,6 +23,7 @@ struct ImageReader {
       } else {
         guard let described = try Self.described(image, by: client) else { continue }
         image = described
+        // The last use of an image is unknown at the first start, so it ranks by when it was tagged or made.
         reading.tagged[.image(id: image.id)] = image.taggedAtMilliseconds
       }
       reading.images.append(image)

@@ -2,6 +2,7 @@ import AdapterCore
 import EngineAPI
 import Glibc
 import HostSupport
+import TextFormats
 
 /// Checks that an engine's images lie on the disk of the data folder that it names. The same path may be another folder here,
 /// if the engine runs in a container or a virtual machine, and containerd may keep the images anywhere.

@@ -1,4 +1,5 @@
 import FolderCore
+import Primitives
 import Synchronization
 
 /// What the container engines of one process tell its folders about running jobs. An ordinary user cannot see the processes

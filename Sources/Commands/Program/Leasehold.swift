@@ -1,0 +1,110 @@
+import ArgumentParser
+import CommandSupport
+import FolderCommands
+import FoundationEssentials
+import Glibc
+import LeaseholdAdapterCommands
+import LeaseholdClusterCommands
+import LeaseholdCoordinationCommands
+import LeaseholdEntryCommands
+import LeaseholdServerCommands
+import LeaseholdServiceSupport
+import LeaseholdWatchCommands
+import PKI
+
+/// Runs the command that the arguments of the process name.
+@MainActor package func runCommandLine() async {
+  Invocation.noteSignals()
+  Allocator.exitWhenMemoryRunsOut()
+  GuardProcess.runIfNamed()
+  ProcessLimits.exitUnlessThreadsCanStart()
+  InstalledTools.install(HostedTools())
+  await Leasehold.main()
+}
+
+struct Leasehold: AsyncParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "leasehold",
+    abstract: "Deletes what your build cache no longer uses.",
+    discussion: """
+      Run it beside a cache, and report each hit. An entry without a hit for seven days becomes an event on a socket. \
+      Here, keys below demo/ get seven seconds:
+
+        leasehold cluster init localhost --cache 'blobs:rules=demo/;ttl=7s'
+        leasehold node --config-file cluster/m1/leasehold.yaml >node.log 2>&1 &
+        leasehold hit demo/a --cache blobs
+        curl --unix-socket cluster/m1/events.sock 's/v1/events?name=me&wait=30s'
+        curl --unix-socket cluster/m1/events.sock 's/v1/ack?name=me' -d 'ack 1'
+        leasehold forget me --cache blobs
+
+      For a folder on this machine, one command is enough: leasehold watch DIR
+      """,
+    version: Version.line,
+    // These are hidden.
+    subcommands: [FreePortCommand.self, InterfaceCommand.self, ManualCommand.self], groupedSubcommands: groups)
+
+  private static let helpColumns = 80
+
+  /// Every command states its name. Deriving one from its type costs each start four milliseconds.
+  private static let groups = [
+    CommandGroup(
+      name: "Sidecar",
+      subcommands: [
+        NodeCommand.self, SidecarCommand.self, DoctorCommand.self, OpenCommand.self, ListCommand.self, ShowCommand.self,
+        WhyCommand.self, SetCommand.self,
+      ]),
+    CommandGroup(
+      name: "Cache",
+      subcommands: [
+        TopCommand.self, AdviseCommand.self, DryRunCommand.self, HitCommand.self, EvictCommand.self, PinCommand.self,
+        UnpinCommand.self, ImportCommand.self, CopyCommand.self, ForgetCommand.self,
+      ]),
+    CommandGroup(
+      name: "CI engine",
+      subcommands: [
+        PipelineCommand.self, ConfirmCommand.self, LockCommand.self, ElectCommand.self, ServiceCommand.self,
+      ]
+    ),
+    CommandGroup(
+      name: "Folder", subcommands: [WatchCommand.self, ScanCommand.self, CleanCommand.self, UndoCommand.self]),
+    CommandGroup(name: "Adapter", subcommands: [JanitorCommand.self, ReapiCommand.self, CcacheStorageCommand.self]),
+    CommandGroup(
+      name: "Administration",
+      subcommands: [
+        ClusterCommand.self, CheckConfigCommand.self, SnapshotCommand.self, VerifyCommand.self, PKICommand.self,
+        CompletionsCommand.self,
+      ]),
+  ]
+
+  /// libdispatch wants a higher priority for its thread of timers (nice -4) than users may give. Where that is refused,
+  /// the thread works as well, but libdispatch writes an error to the system's log at each start. Nothing else in this
+  /// process writes there, except for libdispatch's reports of its own bugs.
+  private static func muteSystemLog() { setlogmask((1 << (LOG_WARNING + 1)) - 1) }
+
+  static func main() async {
+    muteSystemLog()
+    Libcrypto.keepStateAtExit()
+    await withTaskExecutorPreference(CommandThread.shared) { await runNamedCommand() }
+  }
+
+  private static func runNamedCommand() async {
+    do {
+      let environment = ProcessInfo.processInfo.environment
+      let arguments = try Invocation.arguments()
+      if let start = CcacheStart(arguments: arguments, environment: environment) {
+        return try await start.run()
+      }
+      var words = Array(arguments.dropFirst())
+      // These commands list their settings themselves.
+      if words == ["help", "node"] || words == ["help", "sidecar"] { words = [words[1], "--help"] }
+      // In a narrow terminal, the parser would break the commands of the example.
+      if [[], ["--help"], ["-h"], ["help"]].contains(words) { return print(helpMessage(columns: helpColumns)) }
+      var command = try parseSuggesting(words, hints: hints)
+      if var asynchronous = command as? any AsyncParsableCommand {
+        try await asynchronous.run()
+      } else {
+        try command.run()
+      }
+    } catch { exitPrinting(error) }
+  }
+}

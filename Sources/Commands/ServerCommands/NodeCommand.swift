@@ -1,0 +1,24 @@
+import ArgumentParser
+import LeaseholdServiceSupport
+import LeaseholdSettings
+import Primitives
+
+/// `leasehold node`. The settings follow etcd's syntax and precedence (Go's flags, environment, config file). The
+/// argument parser cannot express these, so `Settings` reads them.
+package struct NodeCommand: AsyncParsableCommand {
+  package static let configuration = CommandConfiguration(
+    commandName: "node", abstract: "Run a cluster member, with the sidecar if it has a cache or --sidecar-api.",
+    discussion: "Takes etcd's flags, ETCD_* variables and config keys; `leasehold node --help` lists them.")
+
+  @Argument(parsing: .captureForPassthrough) var arguments: [String] = []
+
+  package init() {}
+
+  package func run() async throws {
+    Allocator.keepFreedMemory()
+    try await ServiceProcess<NodeSettings>.run("node", arguments) { process in
+      process.log.logger.debug("memory", metadata: ["allocator": "\(Allocator.description)"])
+      try await NodeProgram(process: process).run()
+    }
+  }
+}
