@@ -25,7 +25,7 @@ import Wire
     let policy = try #require(values["content-security-policy"])
     #expect(policy.contains("default-src 'none'"))
     #expect(!policy.contains("unsafe"))
-    #expect(policy.matches(of: /'sha256-[A-Za-z0-9_-]{43}='/).count == 2)
+    #expect(policy.matches(of: /'sha256-[A-Za-z0-9+\/]{43}='/).count == 2)
     #expect(values["x-content-type-options"] == "nosniff")
     let tag = try #require(values["etag"])
     let again = try await ask([("If-None-Match", tag)])
