@@ -89,7 +89,7 @@ struct DataCheckTests {
     #expect(try first([:], unreachable: [2, 3]) == .open)
     #expect(try first([2: witness(2, last: 1)], unreachable: []) == .open, "the third one may remember")
     #expect(try first([2: witness(2, last: 1)], unreachable: [3]) == .bounded(latestTerm: 1, newest: entry(1)))
-    #expect(try first([2: nil], unreachable: [3]) == .open, "an answer without a log is no testimony")
+    #expect(try first([2: nil], unreachable: [3]) == .open, "an answer without a log does not count")
     #expect(try first([2: witness(2, last: 2)], unreachable: [3]) == .open)
   }
 }

@@ -109,8 +109,9 @@ struct AuthCommandTests {
     let bytes = log.machine.encoded()
     var writer = ByteWriter()
     writer.write(AuthState())
+    writer.writeCount(0)
     let auth = writer.bytes
-    // Users and roles are the last part of the head, before the leases.
+    // Users and roles, and the list of lasting keys, are the last parts of the head, before the leases.
     var hash = ByteWriter()
     hash.write(log.machine.hash)
     let place = try #require(bytes.firstRange(of: hash.bytes + auth))

@@ -129,7 +129,7 @@ struct LastingKeyTests {
     var log = Self.log()
     log.at(150, .tick)
     let bytes = log.machine.encoded()
-    #expect(bytes[4] == 5 && Log().machine.encoded()[4] == 4)
+    #expect(bytes[4] == 5)
     let restored = try StateMachine(decoding: bytes)
     #expect(restored.lastingPrefixes == ["r/"])
     #expect(restored.dueKeys(limit: 1) == Self.due(log))
