@@ -176,7 +176,9 @@ class WithCurl(PlainNode):
         node.extra = ["--client-cert-auth=false", "--trusted-ca-file="]
         node.start()
         wait_until(lambda: self.status(node, TOOL, *BROWSER, scheme="https") == "200", "an answer without a certificate")
-        self.assertEqual("403", self.status(node, TOOL, *foreign, scheme="https"))
+        # In HTTP/2, an answer before the body ends with a reset (RFC 9113, 8.1), for which curl 7.88 may drop that answer.
+        self.assertEqual("403", self.status(node, TOOL, *foreign, "--http1.1", scheme="https"))
+        self.assertEqual("403", self.status(node, TOOL, *foreign, "--http2", path="/metrics", scheme="https"))
 
 
 if __name__ == "__main__":
