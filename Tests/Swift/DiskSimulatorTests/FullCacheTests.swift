@@ -262,6 +262,8 @@ import Testing
     world.servers[0].reportSeconds = 1
     world.fill { _ in ServerWorld.nobody }
     while world.upload(to: 0) {}
+    // The wait grows with the free space, also with less than a blob's.
+    world.freeBytes[0] = 0
     world.run(seconds: 12)
     // The last blob or two are within the noise of the comparison.
     #expect(world.live.count { $0.owner == ServerWorld.nobody } <= 2)
