@@ -23,6 +23,8 @@ LISTED_BLOBS = 1_000_000
 QUICK_DIVISOR = 10
 PATIENCE_SECONDS = 1_800
 POLL_SECONDS = 0.05
+# The storage commits the new entries within this time. That takes memory of its own, which a list of known blobs does not need.
+SETTLING_SECONDS = 15
 FEW_CACHES = 10
 BLOBS_OF_A_CACHE = 300
 # Takes SOCKET and FOLDER. DELAY makes each deletion slower, and LISTED adds blobs that have no files.
@@ -181,6 +183,7 @@ def listing(context, count):
             samples.append(int(re.search(r"RssAnon:\s*(\d+)", status.read_text())[1]) / 1_024)
             return totals["live"] > count
 
+        time.sleep(SETTLING_SECONDS)
         site.serve(LISTED=str(count + 1))
         site.await_totals(has_last_blob, "the second list")
         return seconds, max(sample - min(samples[:place + 1]) for place, sample in enumerate(samples))
