@@ -27,6 +27,8 @@ package final class RestoreGuard: EtcdBackend {
 
   private static let refusal = EtcdFailure.other(
     .unavailable("the store has been restored, so the sidecar starts afresh; try again"))
+  /// The journal may move faster than it can be checked. The write then relies on the check that has just passed.
+  private static let maxHeadChecks = 2
 
   /// Rung when `isOver` becomes true.
   package let endings = Bell()
@@ -126,22 +128,44 @@ package final class RestoreGuard: EtcdBackend {
   /// Each write holds only if neither the journal nor the store clock has gone back. So one that is sent before the next look
   /// changes nothing in a restored store.
   package func transact(_ request: TransactionRequest) async throws(EtcdFailure) -> EtcdTransactionAnswer {
+    if request.isReadOnly { return try await intactBackend().transact(request) }
+    // Another sidecar may have written a restored journal beyond the mark. The numbers in a subscriber's record would then
+    // acknowledge other events, so that record is written only under a head whose history has been checked.
+    let headCheckCount = request.puts(below: layout.allSubscribers) ? Self.maxHeadChecks : 0
+    for _ in 0..<headCheckCount {
+      let outcome = try await write(request, exactly: layout.journalHead)
+      if !outcome.hasMoved { return outcome.answer }
+      _ = try await range(RangeQuery(.single(layout.journalHead)))
+    }
+    return try await write(request, exactly: nil).answer
+  }
+
+  /// `hasMoved` is true if nothing was written because `exactKey` has been written since its mark.
+  private func write(
+    _ request: TransactionRequest, exactly exactKey: Bytes?
+  ) async throws(EtcdFailure) -> (answer: EtcdTransactionAnswer, hasMoved: Bool) {
     let expected = try expectation(of: nil)
-    if request.isReadOnly { return try await backend.transact(request) }
     let fences = state.withLock { $0.phase == .collecting ? [] : $0.marks.lastingRevisions }
     var fenced = request
-    fenced.comparisons += fences.map { Comparison(.single($0.key), .greater, .modRevision($0.revision - 1)) }
+    fenced.comparisons += fences.map { fence in
+      fence.key == exactKey
+        ? Comparison(.single(fence.key), .equal, .modRevision(fence.revision))
+        : Comparison(.single(fence.key), .greater, .modRevision(fence.revision - 1))
+    }
     fenced.failure += fences.map { .range(RangeQuery(.single($0.key))) }
     var answer = try await backend.transact(fenced)
     guard answer.revision >= expected.revision else { throw end(.hasGoneBack) }
+    var hasMoved = false
     for fence in fences.reversed() where !answer.result.succeeded {
       guard case .range(let found)? = answer.result.results.popLast() else {
         throw .unanswered("the store's answer lacks a read of the transaction")
       }
-      guard found.records.first?.modRevision ?? 0 >= fence.revision else { throw end(.hasGoneBack) }
+      let revision = found.records.first?.modRevision ?? 0
+      guard revision >= fence.revision else { throw end(.hasGoneBack) }
+      if fence.key == exactKey { hasMoved = revision > fence.revision }
     }
     state.withLock { [answer] in $0.marks.note(request, answer.result, at: answer.revision) }
-    return answer
+    return (answer, hasMoved)
   }
 
   package func grant(seconds: Int64) async throws(EtcdFailure) -> (lease: LeaseID, seconds: Int64) {
@@ -167,5 +191,17 @@ package final class RestoreGuard: EtcdBackend {
   private func intactBackend() throws(EtcdFailure) -> any EtcdBackend {
     guard !isOver else { throw Self.refusal }
     return backend
+  }
+}
+
+extension TransactionRequest {
+  fileprivate func puts(below prefix: Bytes) -> Bool {
+    success.contains { operation in
+      switch operation {
+      case .put(let put): put.key.hasPrefix(prefix)
+      case .transaction(let inner): inner.puts(below: prefix)
+      case .range, .delete: false
+      }
+    }
   }
 }

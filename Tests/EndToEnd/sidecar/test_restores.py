@@ -147,8 +147,12 @@ class Events(Site):
 
     def test_a_new_sidecar_has_written_more_events_than_were_lost(self):
         self.save()
-        self.cancel(names("lost", 5))
+        # The sidecar gets the answers for the lost events only after the restore, when their numbers belong to others.
+        server = self.servers["s0"]
+        server.on_event = lambda event: server.released.wait() and 204
+        self.cancel(names("lost", 3))
         self.restore_unseen()
+        server.released.set()
         second = self.add("s1")
         unseen = names("unseen", 10)
         self.cancel(unseen, second, servers=["s1"])
