@@ -32,11 +32,14 @@ enum Files {
   static func readPEM(_ path: String) throws(PKIError) -> [UInt8] {
     let bytes = try read(path)
     guard !isDER(bytes) else { return bytes }
-    do throws(UTF8Text.Failure) { _ = try UTF8Text.read(bytes) } catch {
-      throw .malformed(source: path, reason: "\(error), in the format PEM")
+    let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).map(UTF8Text.withoutMark)
+    // Nobody reads the text around the blocks, and `openssl pkcs12` writes it in Latin-1.
+    if !lines.contains(where: { $0.starts(with: "-----BEGIN".utf8) }) {
+      do throws(UTF8Text.Failure) { _ = try UTF8Text.read(bytes) } catch {
+        throw .malformed(source: path, reason: "\(error), in the format PEM")
+      }
     }
-    let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-    return Array(lines.map(UTF8Text.withoutMark).joined(separator: [0x0a]))
+    return Array(lines.joined(separator: [0x0a]))
   }
 
   /// Whether the bytes begin like a certificate or a revocation list in DER: with a sequence of 128 bytes or more. No

@@ -110,9 +110,10 @@ class Texts(unittest.TestCase):
                 self.refused_start("--cache", "c", "--sidecar-api", api, "--sidecar-token-file", tokens))
 
     def test_a_bundle_of_authorities(self):
-        """libcrypto silently ignores a certificate after a byte-order mark."""
+        """libcrypto silently ignores a certificate after a byte-order mark. `openssl pkcs12` writes names in Latin-1."""
         pki, other = PKI(self.space / "pki"), PKI(self.space / "other")
-        bundle = self.file("bundle.pem", b"".join(MARK + p.authority.read_bytes() for p in (pki, other)))
+        attributes = b"Bag Attributes\n    friendlyName: B\xfcro\n"
+        bundle = self.file("bundle.pem", attributes + b"".join(MARK + p.authority.read_bytes() for p in (pki, other)))
         node = Node(self.space, pki, name="secure")
         api = f"127.0.0.1:{free_port()}"
         node.extra = [
