@@ -8,12 +8,16 @@ import unittest
 from called_server import CalledServer, listing
 from cluster import Cluster
 from full_caches import DAY_SECONDS, Every, Site
-from harness import Etcd, Node, Sidecar, leasehold, run, total
+from harness import Etcd, Node, Sidecar, leasehold, run, total, wait_until
 from subscriber_rows import names
 
 BLOB_BYTES = 10_000
 # Uses that are so far apart have a certain order.
 TICK_SECONDS = 0.3
+
+
+def evictor_among(sidecars):
+    return next((one for one in sidecars if total(one.sidecar_metrics(), "leasehold_evictor_leader")), None)
 
 
 class Limited(Site):
@@ -81,20 +85,67 @@ class TheOrder(Limited):
 
 
 class AQuickTurnover(Limited):
-    def test_a_blob_in_use_outlasts_a_restart(self):
-        count = 60
-        self.start(f"size=high={count * BLOB_BYTES};low={count * BLOB_BYTES}")
-        self.register(["used"])
-        uploads = names("k", 2 * count + count // 4)
-        for key in uploads[:2 * count]:
-            self.hit("used")
+    """The cache replaces its entries within the window."""
+
+    COUNT = 60
+    LIMIT = f"size=high={COUNT * BLOB_BYTES};low={COUNT * BLOB_BYTES}"
+
+    def upload(self, prefix, hit):
+        for key in names(prefix, 3 * self.COUNT // 2):
+            hit()
             self.register([key])
             time.sleep(TICK_SECONDS / 3)
+
+    def fill(self):
+        self.register(names("first", self.COUNT + 1))
+        self.wait(self.server.keys, "the first eviction")
+        self.register(["used"])
+
+    def expect_it_stays(self):
+        self.register(names("last", self.COUNT // 4))
+        self.wait(lambda: "used" in self.server.keys() or len(self.node.entries("blobs")) <= self.COUNT, "the deletions")
+        self.assertNotIn("used", self.server.keys())
+
+    def start_both(self, sidecars):
+        """Returns the one that does not evict. The other has the server."""
+        self.node = wait_until(lambda: evictor_among(sidecars), "the election", 60, log=sidecars[0].log)
+        self.server = CalledServer(self.space, self.space / f"{self.node.name}.sock")
+        return next(one for one in sidecars if one is not self.node)
+
+    def policy(self, name):
+        return [f"blobs:{self.LIMIT},callback=unix:{self.space}/{name}.sock"]
+
+    def test_a_blob_in_use_outlasts_a_restart(self):
+        self.start(self.LIMIT)
+        self.register(["used"])
+        self.upload("k", lambda: self.hit("used"))
         self.node.kill()
         self.node.start()
-        self.register(uploads[2 * count:])
-        self.wait(lambda: sum(self.node.totals("blobs")[state] for state in ("live", "evicting")) <= count, "the deletions")
-        self.assertNotIn("used", self.server.keys())
+        self.expect_it_stays()
+        self.expect_doctor(0)
+
+    def test_hits_at_another_member_outlast_restarts(self):
+        cluster = Cluster(self.space, None, tls=False)
+        for member in cluster.members.values():
+            member.caches = self.policy(member.name)
+        cluster.start()
+        other = self.start_both(list(cluster.members.values()))
+        self.fill()
+        self.upload("k", lambda: self.hit("used", other))
+        # The evictor remembers what the other has told it.
+        for member in (other, self.node):
+            member.kill()
+            member.start()
+        self.expect_it_stays()
+        self.expect_doctor(0)
+
+    def test_hits_at_another_sidecar_on_etcd_keep_it(self):
+        etcd = self.space.own(Etcd(self.space, None, tls=False)).start()
+        other = self.start_both([
+            self.space.own(Sidecar(self.space, None, [etcd.endpoint], name, self.policy(name))).start() for name in "ab"])
+        self.fill()
+        self.upload("k", lambda: self.hit("used", other))
+        self.expect_it_stays()
         self.expect_doctor(0)
 
 
@@ -196,12 +247,9 @@ class SeveralSidecars:
 
     POLICY = "blobs:size=high=1000000;low=1000000,window=1h"
 
-    def evictor(self):
-        return next((one for one in self.sidecars if total(one.sidecar_metrics(), "leasehold_evictor_leader")), None)
-
     def test_the_evictor_counts_what_the_others_register(self):
         self.server = CalledServer(self.space, self.space / "server.sock")
-        evictor = self.wait(self.evictor, "the election")
+        evictor = self.wait(lambda: evictor_among(self.sidecars), "the election")
         other = next(one for one in self.sidecars if one is not evictor)
         keys = names("k", 100)
         self.register(keys, other, idle=DAY_SECONDS)

@@ -12,7 +12,6 @@ import Testing
       markerRevision: .random(in: 0...(1 << 60), using: &random),
       issuedAtMilliseconds: .random(in: -1_000...longest, using: &random),
       windowMilliseconds: .random(in: 0...longest, using: &random),
-      freshMilliseconds: .random(in: 0...longest, using: &random),
       grantedMilliseconds: .random(in: 0...3 * longest, using: &random))
     lease.hasRefs = .random(using: &random)
     lease.lacksSize = .random(using: &random)

@@ -16,10 +16,12 @@ extension RenewedLease {
     _ terms: EntryLease, generation: UInt64, placement: MarkerPlacement?, revision: Int64 = 0,
     issuedAtMilliseconds: Int64
   ) {
+    // A shared lease ends on a grid, so the marker has got only a part of its window.
+    let window = placement?.freshMilliseconds ?? terms.windowMilliseconds
     self.init(
       lease: placement?.lease ?? terms.id, generation: generation, markerRevision: placement?.revision ?? revision,
-      issuedAtMilliseconds: issuedAtMilliseconds, windowMilliseconds: terms.windowMilliseconds,
-      freshMilliseconds: placement?.freshMilliseconds, grantedMilliseconds: terms.ttlMilliseconds)
+      issuedAtMilliseconds: issuedAtMilliseconds, windowMilliseconds: window,
+      grantedMilliseconds: terms.ttlMilliseconds - terms.windowMilliseconds + window)
   }
 
   init(_ candidate: RevivalCandidate, _ revival: Revival, issuedAtMilliseconds: Int64) {

@@ -46,6 +46,7 @@ extension JournalWriter {
   /// Items of the journal that another sidecar has written. They do not say everything: the TTL is taken from the
   /// policy, and the size of a revived entry from its eviction.
   func noteOthers(_ items: [(sequence: UInt64, item: JournalItem)]) {
+    noteVictims(among: items.map(\.item))
     for (sequence, item) in items {
       switch item {
       case .evict(let entry, let generation, let reason, let size, let idle, let registered, let lastUse):
@@ -84,6 +85,15 @@ extension JournalWriter {
       case .notice: break
       }
     }
+  }
+
+  private func noteVictims(among items: [JournalItem]) {
+    var longestIdle: [String: Int64] = [:]
+    for case .evict(let entry, _, .size, _, let idle, _, _) in items {
+      longestIdle[entry.cache] = max(min(idle, CachePolicy.maxTTLMilliseconds), longestIdle[entry.cache] ?? 0)
+    }
+    let now = context.clock.monotonicMilliseconds()
+    for (cache, idle) in longestIdle { context.caches[cache]?.noteVictims(usedAt: now - idle) }
   }
 }
 

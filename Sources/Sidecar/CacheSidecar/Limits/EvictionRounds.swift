@@ -147,8 +147,7 @@ final class EvictionRounds: Sendable {
     let gone = victims.filter { keys.contains($0.key) }
     orders.remove(victims, stayed: Self.amount(of: victims) - Self.amount(of: gone), from: cache)
     if let revision = done.done.map(\.revision).max() { counts.noteEviction(in: cache, revision: revision) }
-    // A shared lease does not tell when its entry was renewed.
-    if context.store.limits.leasesKeepUse, let idle = gone.map(\.idleMilliseconds).max() {
+    if let idle = gone.map(\.idleMilliseconds).max() {
       cache.noteVictims(usedAt: context.clock.monotonicMilliseconds() - idle)
     }
     let evicted = EntryAmount(entries: Int64(done.done.count), bytes: done.bytes)

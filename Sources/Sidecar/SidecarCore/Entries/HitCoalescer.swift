@@ -19,19 +19,19 @@ package struct RenewedLease: Hashable, Sendable {
   package var reporter = Reporter.http
   // These small members share eight bytes.
   package var size = CompactSize()
-  /// The whole time that a renewal under the same terms grants. Renewals of shared leases need it.
+  /// The whole time that the renewal has granted.
   package var grantedMilliseconds: Int64
 
   /// `issuedAtMilliseconds` is a moment before the renewal was sent to the store, so that the lease's end is never
-  /// overestimated. `freshMilliseconds` is how long hits are covered, if not for the window.
+  /// overestimated.
   package init(
     lease: LeaseID, generation: UInt64, markerRevision: Int64, issuedAtMilliseconds: Int64, windowMilliseconds: Int64,
-    freshMilliseconds: Int64? = nil, grantedMilliseconds: Int64 = 0
+    grantedMilliseconds: Int64 = 0
   ) {
     self.lease = lease
     self.generation = generation
     self.markerRevision = markerRevision
-    freshUntilMilliseconds = issuedAtMilliseconds + (freshMilliseconds ?? windowMilliseconds)
+    freshUntilMilliseconds = issuedAtMilliseconds + windowMilliseconds
     self.windowMilliseconds = windowMilliseconds
     self.grantedMilliseconds = grantedMilliseconds
   }
@@ -114,8 +114,9 @@ package struct HitCoalescer: Sendable {
     return .renew(known, number: inFlight.open(key))
   }
 
-  /// A full cache may replace its entries within a window. Coalesced hits are lost at a restart, so the entries in use would
-  /// then look like the oldest. From now on, a renewal covers hits for only a part of the victims' age.
+  /// A full cache may replace its entries within a window. Coalesced hits are lost at a restart, and do not reach the evictor from
+  /// every sidecar, so the entries in use may look like the oldest. From now on, a renewal covers hits for only a part of the
+  /// victims' age.
   package mutating func noteVictims(usedAt time: Int64) { victimsUseMilliseconds = time }
 
   private func isCovered(by lease: RenewedLease, at now: Int64) -> Bool {

@@ -147,8 +147,8 @@ extension RenewalTable.Slot {
     if granted & Self.lostFlag != 0 { return .lost(revision: revision) }
     var known = RenewedLease(
       lease: lease, generation: UInt64(window & Self.generationMask), markerRevision: revision,
-      issuedAtMilliseconds: freshUntilMilliseconds, windowMilliseconds: window >> Self.windowShift,
-      freshMilliseconds: 0, grantedMilliseconds: granted >> Self.grantedShift)
+      issuedAtMilliseconds: windowBegin, windowMilliseconds: window >> Self.windowShift,
+      grantedMilliseconds: granted >> Self.grantedShift)
     known.hasRefs = granted & Self.refsFlag != 0
     known.lacksSize = granted & Self.sizeFlag != 0
     known.hasOwnTTL = granted & Self.ttlFlag != 0
