@@ -74,13 +74,14 @@ class Every(threading.Thread):
 
 
 class Store:
-    """A server with a callback. An upload does not wait for room."""
+    """A server with a callback. An upload does not wait for room. `folders` has those caches that are not in `folder`."""
 
-    def __init__(self, space, sidecar, socket, folder, late_seconds=0):
+    def __init__(self, space, sidecar, socket, folder, late_seconds=0, folders=None):
         self.space = space
         self.sidecar = sidecar
         self.socket = socket
         self.folder = folder
+        self.folders = folders or {}
         self.late_seconds = late_seconds
         self.kept = set()
         self.deleted_bytes = 0
@@ -97,7 +98,7 @@ class Store:
 
     def list(self, cache):
         lines = []
-        for file in self.folder.glob(f"*.{cache}"):
+        for file in self.folders.get(cache, self.folder).glob(f"*.{cache}"):
             with contextlib.suppress(FileNotFoundError):
                 status = file.stat()
                 lines.append(json.dumps({"cache": cache, "key": file.stem, "size": status.st_size, "written": status.st_mtime}))
@@ -106,7 +107,7 @@ class Store:
     def evict(self, event):
         if event["key"] in self.kept:
             return 409
-        file = self.folder / f"{event['key']}.{event['cache']}"
+        file = self.folders.get(event["cache"], self.folder) / f"{event['key']}.{event['cache']}"
         if self.late_seconds:
             with contextlib.suppress(FileNotFoundError):
                 timer = threading.Timer(self.late_seconds, self.release, [file.rename(file.with_suffix(".trash"))])

@@ -97,6 +97,17 @@ class AMeasuredFolder(Disk):
         self.expect_full(self.folder)
         self.assertLess(set(young), stored(self.folder, "young"))
 
+    def test_a_small_cache_is_no_fault_while_a_large_one_can_free_the_disk(self):
+        self.start(*(f"{cache}:{POLICY},{{socket}};disk={{folder}}" for cache in ("small", "large")))
+        seed(self.folder, FULL_BLOBS, "large", 0)
+        store = self.serve()
+        self.await_entries(FULL_BLOBS, "large")
+        for cache in ("small", "large"):
+            self.assertTrue(store.upload(cache))
+        # Recent blobs stay above the hard mark.
+        leave_free(self.folder, 0.1)
+        self.expect_doctor(0, "small disk", "less than size=free=15%")
+
     def test_doctor_doubts_a_disk_that_cannot_hold_the_blobs(self):
         other = volume(self.space, "roomy")
         self.start(f"blobs:{POLICY},{{socket}};disk={other}")
@@ -119,6 +130,32 @@ class AMeasuredFolder(Disk):
         (self.folder / "other").unlink()
         self.expect_doctor(0)
         self.wait(lambda: self.alarm() == 0, "the end of the alarm")
+
+
+@needs_namespaces
+class TwoVolumesOfOneSize(Disk):
+    """One server has a cache on each. The blobs of the quiet cache are the older ones."""
+
+    def upload_beside(self, quiet_count):
+        """Returns how many blobs the quiet cache has lost."""
+        second = volume(self.space, "second")
+        self.start(f"blobs:{POLICY},{{socket}};disk={{folder}}", f"quiet:{POLICY},{{socket}};disk={second}")
+        seed(self.folder, FULL_BLOBS)
+        quiet = seed(second, quiet_count, "quiet", 5 * DAY_SECONDS)
+        store = self.serve(folders={"quiet": second})
+        self.await_entries(FULL_BLOBS)
+        self.await_entries(quiet_count, "quiet")
+        self.node.call("POST", "/v1/caches/quiet/hits", quiet[-1:])
+        self.keep_uploading(lambda _: store.upload(), share=0.25)
+        self.expect_full(self.folder)
+        self.expect_doctor(0)
+        return quiet_count - len(stored(second, "quiet"))
+
+    def test_the_one_with_room_loses_nothing(self):
+        self.assertEqual(0, self.upload_beside(FULL_BLOBS // 2))
+
+    def test_one_that_is_full_too_loses_little(self):
+        self.assertLess(self.upload_beside(FULL_BLOBS), 0.075 * DISK_BLOBS)
 
 
 @needs_namespaces

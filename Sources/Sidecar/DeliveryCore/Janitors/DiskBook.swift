@@ -55,6 +55,8 @@ package struct DiskBook: Sendable {
     package var workedThrough: UInt64
     package var toldAtMilliseconds: Int64
     var cache: CacheFacts
+    /// The disk in the report before this one.
+    var formerDisk: JanitorReport.Disk?
 
     /// A server that polls has no connection whose end would remove its report.
     package func isOfSilentServer(at now: Int64) -> Bool {
@@ -75,7 +77,7 @@ package struct DiskBook: Sendable {
   static let fewUnsized = 8
   static let manyUnsized = 65_536
   /// Evictions free 1/8 of the floor more than required, so that not every upload starts the next round.
-  private static let slackShare: Int64 = 8
+  static let slackShare: Int64 = 8
 
   private var measurements: [Source: Measurement] = [:]
   private var servers = ServerDisks()
@@ -91,7 +93,8 @@ package struct DiskBook: Sendable {
     let source = Source(subscriber: subscriber, cache: report.cache)
     guard let workedThrough = workedThrough ?? measurements[source]?.workedThrough else { return }
     measurements[source] = Measurement(
-      report: report, workedThrough: workedThrough, toldAtMilliseconds: now, cache: cache)
+      report: report, workedThrough: workedThrough, toldAtMilliseconds: now, cache: cache,
+      formerDisk: measurements[source]?.report.disk)
   }
 
   package mutating func forget(_ subscriber: String) {

@@ -5,7 +5,7 @@ import SidecarCore
 struct ServerDisk: Sendable {
   typealias Report = (subscriber: String, measurement: DiskBook.Measurement)
 
-  /// The reports of one server that name a disk of the same size, in the order of their caches.
+  /// The reports of one server about this disk, in the order of their caches.
   let reports: [Report]
   let caches: [String]
   let resource: DiskResource
@@ -17,12 +17,12 @@ struct ServerDisk: Sendable {
   /// The sidecars of a divided cache see the same disk, and each frees its part.
   private let shareCount: Int64
 
-  /// Nil if none of the caches has a minimum, the size of one is not known, or the server does not report this resource.
+  /// Nil if the size of a cache is not known, or the server does not report this resource.
   init?(
-    _ all: [Report], _ resource: DiskResource, floors: [String: FreeSpaceFloor],
+    _ reports: [Report], _ resource: DiskResource, floors: [String: FreeSpaceFloor],
     shares: [String: KeyShare], sizes: [String: DiskBook.CacheSize]
   ) {
-    reports = all.filter { floors[$0.measurement.report.cache] != nil }
+    self.reports = reports
     measurements = reports.map(\.measurement)
     caches = measurements.map(\.report.cache)
     guard measurements.allSatisfy({ sizes[$0.report.cache] != nil }),

@@ -45,7 +45,7 @@ struct ServerDisks: Sendable {
     among measurements: Measurements, of resource: DiskResource,
     floors: [String: FreeSpaceFloor], shares: [String: KeyShare], sizes: [String: DiskBook.CacheSize], at now: Int64
   ) -> [DiskShortage] {
-    let disks = Self.groups(in: measurements).compactMap {
+    let disks = Self.groups(in: measurements, resource, floors).compactMap {
       ServerDisk($0, resource, floors: floors, shares: shares, sizes: sizes)
     }
     limits = limits.filter { now - $0.value.disk.latest.toldAtMilliseconds < Self.memoryMilliseconds }
@@ -117,20 +117,36 @@ struct ServerDisks: Sendable {
     return disk.reading(evicted: evicted, unanswered: unanswered, hasCompany: hasCompany)
   }
 
-  private static func groups(in measurements: Measurements) -> [[ServerDisk.Report]] {
+  private static func groups(
+    in measurements: Measurements, _ resource: DiskResource, _ floors: [String: FreeSpaceFloor]
+  ) -> [[ServerDisk.Report]] {
     func server(_ report: ServerDisk.Report) -> String { report.measurement.cache.server ?? report.subscriber }
     var groups: [[ServerDisk.Report]] = []
-    let sorted = measurements.sorted { ($0.key.cache, $0.key.subscriber) < ($1.key.cache, $1.key.subscriber) }
+    let limited = measurements.filter { floors[$0.key.cache] != nil }
+    let sorted = limited.sorted { ($0.key.cache, $0.key.subscriber) < ($1.key.cache, $1.key.subscriber) }
     for (source, measurement) in sorted {
       let report = (subscriber: source.subscriber, measurement: measurement)
-      let place = groups.firstIndex { server($0[0]) == server(report) && haveSameSize($0[0].measurement, measurement) }
+      let place = groups.firstIndex { group in
+        server(group[0]) == server(report) && areOneDisk([group[0].measurement, measurement], resource, floors)
+      }
       if let place { groups[place].append(report) } else { groups.append([report]) }
     }
     return groups
   }
 
-  private static func haveSameSize(_ one: DiskBook.Measurement, _ other: DiskBook.Measurement) -> Bool {
-    guard let first = one.report.disk?.totalBytes, let second = other.report.disk?.totalBytes else { return false }
-    return abs(first - second) <= first / sameSizeDivisor
+  /// Two volumes often have the same size, so their free space has to agree too, within the margin of the minimum. The caches
+  /// are measured at different moments, so each counts with all values between its last two reports.
+  private static func areOneDisk(
+    _ pair: [DiskBook.Measurement], _ resource: DiskResource, _ floors: [String: FreeSpaceFloor]
+  ) -> Bool {
+    guard let first = pair[0].report.disk, let second = pair[1].report.disk,
+      abs(first.totalBytes - second.totalBytes) <= first.totalBytes / sameSizeDivisor
+    else { return false }
+    let free = pair.map { [$0.formerDisk, $0.report.disk].compactMap { $0?.room(for: resource)?.free } }
+    guard let total = first.room(for: resource)?.total, let upper = free.compactMap({ $0.min() }).max(),
+      let lower = free.compactMap({ $0.max() }).min()
+    else { return true }
+    let minimum = pair.compactMap { floors[$0.report.cache]?.bytes(ofDisk: total) }.max() ?? 0
+    return upper - lower <= minimum / DiskBook.slackShare
   }
 }

@@ -123,6 +123,18 @@ struct AgingDiagnosis {
         : "let \(slowest?.name ?? "the subscriber") answer its evictions faster, or slow the uploads down")
   }
 
+  /// What the caches can give that seem to be short of space on the same disk.
+  private func evictableBytes(ofOtherCachesOn disk: JanitorReport.Disk) -> Int64 {
+    let neighbours = checkup.caches.filter { other in
+      guard other.name != cache.name, let floor = other.freeSpace.flatMap({ FreeSpaceFloor(text: $0) }) else {
+        return false
+      }
+      let disks = other.subscribers.compactMap { $0.janitor?.disk }
+      return disks.contains { $0.totalBytes == disk.totalBytes && $0.freeBytes < floor.bytes(ofDisk: $0.totalBytes) }
+    }
+    return neighbours.reduce(0) { $0 &+ $1.liveBytes &- ($1.survey?.pinned.bytes ?? 0) }
+  }
+
   private var floor: Finding? {
     guard let text = cache.freeSpace, let floor = FreeSpaceFloor(text: text) else { return nil }
     let disks = cache.subscribers.compactMap { $0.janitor?.disk }
@@ -144,8 +156,9 @@ struct AgingDiagnosis {
       return nil
     }
     let evictable = cache.liveBytes &- survey.pinned.bytes
-    let short = disks.first {
-      $0.freeBytes &+ $0.trashBytes &+ $0.unreleasedBytes &+ evictable < floor.bytes(ofDisk: $0.totalBytes)
+    let short = disks.first { disk in
+      let free = disk.freeBytes &+ disk.trashBytes &+ disk.unreleasedBytes
+      return free &+ evictable &+ evictableBytes(ofOtherCachesOn: disk) < floor.bytes(ofDisk: disk.totalBytes)
     }
     guard let short, cache.owed == 0 else { return nil }
     let entries = [

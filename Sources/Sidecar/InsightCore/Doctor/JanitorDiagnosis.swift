@@ -88,8 +88,9 @@ struct JanitorDiagnosis {
     let limit = "the size limit of \(ByteSizeText.shortText(bytes: high))"
     let minimum = "add free=15% to the cache's `size`"
     let reports = cache.subscribers.compactMap(\.janitor)
-    let areAllConnected = !cache.subscribers.isEmpty && cache.subscribers.allSatisfy(\.isConnected)
-    if reports.isEmpty, areAllConnected, checkup.runningMilliseconds > AgingDiagnosis.reportMilliseconds {
+    let areAllThere =
+      !cache.subscribers.isEmpty && cache.subscribers.allSatisfy { $0.isConnected && $0.callback?.calls == nil }
+    if reports.isEmpty, areAllThere, checkup.runningMilliseconds > AgingDiagnosis.reportMilliseconds {
       return [
         Finding(
           .note, cache.name, .disk, "no subscriber reports a disk, so it may be full before \(limit) is reached",
