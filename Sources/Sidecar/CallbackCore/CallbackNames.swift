@@ -9,8 +9,12 @@ package struct CallbackNames: Hashable, Sendable {
     package let socketPath: String
     package let name: String
     package var kinds: Set<EventKind> = []
+    /// Those of the socket's further settings. Each keeps its position, because its setting may get another socket.
+    package var furtherNames: Set<String> = []
     /// Events may still wait under these names.
     package var formerNames: Set<String> = []
+
+    package var allNames: Set<String> { furtherNames.union(formerNames).union([name]) }
   }
 
   /// With the longest name of a cache, a subscriber's name still fits its limit.
@@ -43,12 +47,12 @@ package struct CallbackNames: Hashable, Sendable {
     var engines: [Engine] = []
     for (cache, settings) in all where !settings.kinds.isEmpty {
       let name = CallbackName(cache: cache, isForEngine: true, machine: machine).text
-      let isTaken = unclaimed.remove(name) != nil
+      unclaimed.remove(name)
       let place = engines.firstIndex { $0.socketPath == settings.socketPath } ?? engines.count
       if place == engines.count {
         engines.append(Engine(socketPath: settings.socketPath, name: name))
-      } else if isTaken {
-        engines[place].formerNames.insert(name)
+      } else {
+        engines[place].furtherNames.insert(name)
       }
       engines[place].kinds.formUnion(settings.kinds)
     }

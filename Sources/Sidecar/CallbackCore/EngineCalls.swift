@@ -36,8 +36,8 @@ package enum EngineMessage: Hashable, Sendable {
 /// Decides when one socket gets the events of a CI engine.
 ///
 /// The calls begin in the order of the events, each when the one before has ended or has had its head start. The events come
-/// under one name, and under the former names of this socket until those have none left. An event that several names bring gets
-/// one call.
+/// under the name of each setting, and under the former names of this socket until those have none left. An event that several names
+/// bring gets one call.
 package struct EngineCalls: Sendable {
   package enum Input: Sendable {
     /// It comes once a second.
@@ -87,6 +87,8 @@ package struct EngineCalls: Sendable {
     var isOpen = false
     /// The journal's head at the first connection. Later events come under the present name too.
     var head: UInt64?
+    /// No event up to this number comes again.
+    var floor: UInt64 = 0
     var lines: [String] = []
     /// Nil while no round is under way.
     var sending: [String]?
@@ -103,8 +105,9 @@ package struct EngineCalls: Sendable {
   private static let kickMilliseconds: Int64 = 600_000
 
   private let name: String
+  private let formerNames: Set<String>
   private var subscriptions: [String: Subscription]
-  private var hasOpenedFormerNames = false
+  private var hasOpenedOtherNames = false
   private var epoch: String?
   /// By sequence number.
   private var held: [UInt64: Held] = [:]
@@ -125,9 +128,11 @@ package struct EngineCalls: Sendable {
   /// The server takes only a few connections at a time, and the next one should be for an event of the engine.
   package private(set) var isRefused = false
 
-  package init(socket: String, name: String, formerNames: Set<String>) {
+  package init(socket: String, name: String, furtherNames: Set<String> = [], formerNames: Set<String>) {
     self.name = name
-    subscriptions = Dictionary(uniqueKeysWithValues: formerNames.union([name]).map { ($0, Subscription()) })
+    self.formerNames = formerNames
+    let names = furtherNames.union(formerNames).union([name])
+    subscriptions = Dictionary(uniqueKeysWithValues: names.map { ($0, Subscription()) })
     report = CallbackReport(socket: socket)
   }
 
@@ -170,7 +175,7 @@ package struct EngineCalls: Sendable {
       subscriptions[source]?.isOpen = true
       if subscriptions[source]?.head == nil { subscriptions[source]?.head = head }
       // Only now does every later event wait for the present name.
-      guard !exchange(&hasOpenedFormerNames, with: true) else { return }
+      guard !exchange(&hasOpenedOtherNames, with: true) else { return }
       actions += subscriptions.keys.sorted().filter { $0 != name }.map { .subscribe(name: $0) }
     case .event(let event) where done.contains(event.sequence):
       subscriptions[source]?.lines.append(EventAnswer.acknowledge(event.sequence).line)
@@ -288,7 +293,10 @@ package struct EngineCalls: Sendable {
 
   private mutating func endRound(of source: String, floor: UInt64?, into actions: inout [Action]) {
     subscriptions[source]?.sending = nil
-    guard source != name, let floor, let head = subscriptions[source]?.head, floor >= head else { return }
+    guard let floor else { return }
+    subscriptions[source]?.floor = floor
+    done.removeAll(through: subscriptions.values.map(\.floor).min() ?? 0)
+    guard formerNames.contains(source), let head = subscriptions[source]?.head, floor >= head else { return }
     subscriptions[source] = nil
     actions.append(.retire(name: source))
   }

@@ -63,7 +63,7 @@ package final class HostedCallbacks: Sendable {
     let engines = names.engines(of: plan)
     await stop(except: plan.caches, engines)
     let ofEvictions = plan.caches.keys.map { (CallbackName.short(in: $0), names.name(ofEvictionsIn: $0)) }
-    let wanted = Set(ofEvictions.map(\.1) + engines.flatMap { $0.formerNames.union([$0.name]) })
+    let wanted = Set(ofEvictions.map(\.1) + engines.flatMap(\.allNames))
     names.taken.formUnion(wanted)
     state.withLock { state in
       state.names = names
@@ -90,7 +90,7 @@ package final class HostedCallbacks: Sendable {
     }
     state.withLock { state in
       state.engines.append(one)
-      state.retired.subtract(engine.formerNames.union([engine.name]))
+      state.retired.subtract(engine.allNames)
     }
     await one.start()
   }

@@ -35,7 +35,8 @@ actor RunningEngineCalls {
     self.logger = logger
     self.onRetirement = onRetirement
     failures = FailureLog(logger)
-    state = EngineCalls(socket: engine.socketPath, name: engine.name, formerNames: engine.formerNames)
+    state = EngineCalls(
+      socket: engine.socketPath, name: engine.name, furtherNames: engine.furtherNames, formerNames: engine.formerNames)
     server = ServerCalls(socketPath: engine.socketPath)
   }
 

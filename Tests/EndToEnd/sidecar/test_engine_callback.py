@@ -83,11 +83,21 @@ class OnANode(Everywhere, unittest.TestCase):
         own = {"callback": f"{self.address};kinds=pipeline-cancel"}
         self.start({"callback": self.address, "caches": {"c": own, "d": own}})
         server = self.serve()
-        self.expect_subscribers(3)
+        self.expect_subscribers(5)
         self.cancel("first", "last")
         self.wait(lambda: all(one["acked"] == one["head"] for one in self.call("GET", "/v1/subscribers")[1]["subscribers"]),
                   "the answers")
         self.assertEqual(["first", "last"], sorted(event["id"] for _, event in server.calls))
+
+    def test_waiting_events_reach_both_servers_after_a_socket_is_split(self):
+        shared = {"callback": f"{self.address};kinds=pipeline-cancel"}
+        self.start({"caches": {"c": shared, "d": shared}})
+        self.expect_subscribers(2)
+        self.cancel("both")
+        self.process.stop()
+        self.start({"caches": {"c": {"callback": f"unix:{self.space}/c.sock;kinds=pipeline-cancel"}, "d": shared}})
+        for server in (self.serve(), CalledServer(self.space, self.space / "c.sock")):
+            self.expect_calls(server, ["both"])
 
     def test_waiting_events_follow_a_setting_that_moves(self):
         self.start({"caches": {

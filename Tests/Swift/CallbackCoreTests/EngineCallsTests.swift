@@ -101,7 +101,7 @@ struct EngineCallsTests {
     #expect(bench.lines["new"] == [])
   }
 
-  @Test("Each socket has one name, and the stored names of its other settings are former ones")
+  @Test("Each setting has a name, and a stored name without a setting is a former one")
   func names() throws {
     let stored = "m\ncallback-a:pipelines@m\ncallback-b:pipelines@m\ncallback-gone:pipelines@m\ncallback-a@m\n"
     var plan = CallbackPlan()
@@ -110,7 +110,8 @@ struct EngineCallsTests {
     plan.engine = try CallbackSettings.forEngine("unix:/2")
     let engines = CallbackNames(stored: stored, machine: "other").engines(of: plan)
     #expect(engines.map(\.name) == ["callback:pipelines@m", "callback-a:pipelines@m"])
-    #expect(engines.map(\.formerNames) == [["callback-gone:pipelines@m"], ["callback-b:pipelines@m"]])
+    #expect(engines.map(\.formerNames) == [["callback-gone:pipelines@m"], []])
+    #expect(engines.map(\.furtherNames) == [[], ["callback-b:pipelines@m"]])
     #expect(engines.map(\.kinds.count) == [3, 2])
   }
 }
