@@ -122,6 +122,13 @@ class Holiday(Cache, unittest.TestCase):
         self.assertEqual(("1d", "30d"), (policy["silence"], policy["max-silence"]))
         self.assertEqual(policy, self.call("PUT", "/v1/caches/c", policy)[1]["policy"])
 
+    def test_it_can_be_sent_back_if_an_override_has_brought_the_pause(self):
+        self.begin(ttl="12h")
+        self.assertEqual(0, self.set("ttl=7d").returncode)
+        policy = self.cache()["policy"]
+        self.assertEqual(("1d", "30d"), (policy["silence"], policy["max-silence"]))
+        self.assertEqual(policy, self.call("PUT", "/v1/caches/c", policy)[1]["policy"])
+
 
 class LostReports(Cache, unittest.TestCase):
     def test_listings_of_new_blobs_do_not_end_a_silence_and_are_a_fault(self):

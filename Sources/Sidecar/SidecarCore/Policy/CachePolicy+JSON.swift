@@ -63,6 +63,11 @@ extension CachePolicy {
     try Self.check(refs: settings["refs"], with: share, cache: name)
     let wanted = try overlaid(by: settings)
     var overrides = settings
+    let isWholePolicy = settings["memory"] != nil
+    // The answer has this limit only with the default pause, which an override of the TTL may have brought.
+    let hasDefaultLimit = wanted.maxSilenceMilliseconds == Self.defaultMaxSilenceMilliseconds
+    let showsDefaultPause = isWholePolicy && hasDefaultLimit && given["silence"] == nil && given["max-silence"] == nil
+    if showsDefaultPause { overrides["max-silence"] = nil }
     for own in ["memory", "max-silence", "share"] where overrides.removeValue(forKey: own) != nil {
       if wanted.settings.first(where: { $0.key == own })?.value != self.settings.first(where: { $0.key == own })?.value
       {
@@ -70,10 +75,10 @@ extension CachePolicy {
       }
     }
     // A program that sends the whole policy back has not chosen the rule that the answer shows by default.
-    let isWholePolicy = settings["memory"] != nil
     if isWholePolicy, findsActionsByKey, wanted.refs == refs { overrides["refs"] = nil }
     // Nor has it chosen the default pause. As an override, that pause would lose its limit.
-    let repeatsDefaultPause = given["silence"] == nil && wanted.silenceMilliseconds == silenceMilliseconds
+    let defaultPause = showsDefaultPause ? Self.defaultSilenceMilliseconds : silenceMilliseconds
+    let repeatsDefaultPause = given["silence"] == nil && wanted.silenceMilliseconds == defaultPause
     if isWholePolicy, repeatsDefaultPause, settings["silence"] != "off" { overrides["silence"] = nil }
     return overrides
   }
