@@ -9,7 +9,7 @@ package struct CallbackNames: Hashable, Sendable {
     package let socketPath: String
     package let name: String
     package var kinds: Set<EventKind> = []
-    /// Those of the socket's further settings. Each keeps its position, because its setting may get another socket.
+    /// The names of the socket's further settings. Each keeps its position, because its setting may get another socket.
     package var furtherNames: Set<String> = []
     /// Events may still wait under these names.
     package var formerNames: Set<String> = []
