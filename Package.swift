@@ -467,8 +467,10 @@ for target in package.targets where hotTargets.contains(target.name) {
   target.swiftSettings = [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))]
 }
 
-// These run once for each command too.
-let coldTargets = ["CommandSupport", "EngineAPI", "FolderCommands", "LeaseholdSettings", "NodeChoice"]
+// These run once for each command too, or mostly wait for another program.
+let coldTargets = [
+  "CommandSupport", "EngineAPI", "FolderCommands", "LeaseholdAdapters", "LeaseholdSettings", "NodeChoice",
+]
 for target in package.targets where coldTargets.contains(target.name) {
   target.swiftSettings = optimizedForSize()
 }
