@@ -66,7 +66,8 @@ extension CachePolicy {
     let isWholePolicy = settings["memory"] != nil
     // The answer has this limit only with the default pause, which an override of the TTL may have brought.
     let hasDefaultLimit = wanted.maxSilenceMilliseconds == Self.defaultMaxSilenceMilliseconds
-    let showsDefaultPause = isWholePolicy && hasDefaultLimit && given["silence"] == nil && given["max-silence"] == nil
+    let isPauseConfigured = given["silence"] != nil || given["max-silence"] != nil
+    let showsDefaultPause = isWholePolicy && hasDefaultLimit && !isPauseConfigured
     if showsDefaultPause { overrides["max-silence"] = nil }
     for own in ["memory", "max-silence", "share"] where overrides.removeValue(forKey: own) != nil {
       if wanted.settings.first(where: { $0.key == own })?.value != self.settings.first(where: { $0.key == own })?.value
