@@ -14,6 +14,7 @@ from subscriber_rows import names
 BLOB_BYTES = 10_000
 # Uses that are so far apart have a certain order.
 TICK_SECONDS = 0.3
+TURNOVER_SECONDS = 30
 
 
 def evictor_among(sidecars):
@@ -139,14 +140,35 @@ class AQuickTurnover(Limited):
         self.expect_it_stays()
         self.expect_doctor(0)
 
-    def test_hits_at_another_sidecar_on_etcd_keep_it(self):
+    def start_on_etcd(self):
         etcd = self.space.own(Etcd(self.space, None, tls=False)).start()
-        other = self.start_both([
+        return self.start_both([
             self.space.own(Sidecar(self.space, None, [etcd.endpoint], name, self.policy(name))).start() for name in "ab"])
+
+    def test_hits_at_another_sidecar_on_etcd_keep_it(self):
+        other = self.start_on_etcd()
         self.fill()
         self.upload("k", lambda: self.hit("used", other))
         self.expect_it_stays()
         self.expect_doctor(0)
+
+    def expect_it_outlasts_a_first_turnover(self, other):
+        """No victim is young before it is the turn of the blob in use. The other sidecar counts every ten seconds."""
+        self.register(["used"])
+        for key in names("k", self.COUNT):
+            self.hit("used", other)
+            self.register([key])
+            time.sleep(TURNOVER_SECONDS / self.COUNT)
+        self.expect_it_stays()
+        self.expect_doctor(0)
+
+    def test_such_hits_keep_it_when_the_cache_fills(self):
+        self.expect_it_outlasts_a_first_turnover(self.start_on_etcd())
+
+    def test_such_hits_keep_it_when_the_uploads_of_yesterday_have_gone(self):
+        other = self.start_on_etcd()
+        self.register(names("old", self.COUNT), idle=DAY_SECONDS)
+        self.expect_it_outlasts_a_first_turnover(other)
 
 
 class KeptBlobs(Limited):

@@ -34,6 +34,19 @@ extension KeyMark: ExpressibleByStringLiteral {
     #expect(coalescer.hit("k", at: 81_000) == .renew(renewal, number: 0))
   }
 
+  @Test("After the end of its cover, a key is renewed once, and its last hit is still known")
+  func endedCover() {
+    var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)
+    coalescer.remember("k", lease(issuedAt: 0), at: 0)
+    #expect(coalescer.hit("k", at: 5) == .coalesced)
+    coalescer.endCovers(at: 10)
+    #expect(coalescer.lastHit("k") == 5)
+    #expect(coalescer.hit("k", at: 10) == .renew(lease(issuedAt: 0), number: 0))
+    coalescer.remember("k", lease(revision: 2, issuedAt: 10), at: 11)
+    coalescer.finish("k")
+    #expect(coalescer.hit("k", at: 12) == .coalesced)
+  }
+
   @Test("A hit with a size is looked up if the entry has none")
   func sizes() {
     var coalescer = HitCoalescer(memoryMilliseconds: 100, now: 0)

@@ -246,6 +246,11 @@ package final class SidecarCache: Sendable {
     for shard in shards { shard.state.withLock { $0.coalescer.noteVictims(usedAt: time) } }
   }
 
+  /// See `HitCoalescer.endCovers`.
+  func endCovers(at now: Int64) {
+    for shard in shards { shard.state.withLock { $0.coalescer.endCovers(at: now) } }
+  }
+
   /// Frees the memory of old renewals, also in a cache that is not hit.
   package func forgetOld(at now: Int64) {
     for shard in shards { shard.state.withLock { $0.coalescer.forgetOld(at: now) } }

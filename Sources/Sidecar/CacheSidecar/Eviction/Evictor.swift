@@ -21,6 +21,7 @@ final class Evictor: Sendable {
   private let insight: InsightKeeper
   private let logger: Logger
   private let departures: Departures
+  private let turnovers: Turnovers
   /// The shares of the caches at the last scan.
   private let scannedShares = Mutex<[String: KeyShare]>([:])
   /// The watch has reported all ended markers up to this revision. 0: entries may have ended unseen, so remembered
@@ -43,6 +44,7 @@ final class Evictor: Sendable {
     self.unclaimed = unclaimed
     self.insight = insight
     departures = Departures(context: context, journal: journal)
+    turnovers = Turnovers(context: context)
     self.logger = logger
   }
 
@@ -199,6 +201,7 @@ final class Evictor: Sendable {
   func scan(evicting: Bool = true) async throws(SidecarStoreError) {
     context.caches.totals.withLock { $0.beginCount() }
     insight.beginCount()
+    turnovers.beginCount()
     do throws(SidecarStoreError) {
       let head = try await context.store.range(RangeQuery(.single(context.layout.journalHead)))
       insight.placeCount(at: head)
@@ -208,6 +211,7 @@ final class Evictor: Sendable {
       context.caches.countedShares.withLock { $0 = shares }
       context.limitsAreDue.ring()
       insight.finishCount()
+      turnovers.finishCount()
     } catch {
       context.caches.totals.withLock { $0.abandonCount() }
       insight.abandonCount()
@@ -225,7 +229,9 @@ final class Evictor: Sendable {
     while let records = try await pages.next() {
       let markers = try await markers(for: records, scan, at: revision)
       scan.add(records: records, markerKeys: markers.map(\.key))
-      insight.count(scan.takeLive(), markers, at: try await context.now())
+      let live = scan.takeLive()
+      turnovers.count(live)
+      insight.count(live, markers, at: try await context.now())
       let owed = scan.takeOwed()
       if evicting {
         if !shares.isEmpty { departed.merge(try await departures.end(records), uniquingKeysWith: +) }

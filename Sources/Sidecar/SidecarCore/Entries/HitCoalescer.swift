@@ -64,6 +64,8 @@ package struct HitCoalescer: Sendable {
 
   /// When the entries that a limit on space has taken last were used.
   private var victimsUseMilliseconds: Int64?
+  /// Renewals from before this time cover no further hits.
+  private var coversEndMilliseconds = Int64.min
   private var memoryMilliseconds: Int64
   private var current = RenewalTable()
   private var previous = RenewalTable()
@@ -119,10 +121,13 @@ package struct HitCoalescer: Sendable {
   /// victims' age.
   package mutating func noteVictims(usedAt time: Int64) { victimsUseMilliseconds = time }
 
+  /// The next hit on each key renews it. The times of earlier hits stay known.
+  package mutating func endCovers(at now: Int64) { coversEndMilliseconds = now }
+
   private func isCovered(by lease: RenewedLease, at now: Int64) -> Bool {
-    guard lease.covers(hitAtMilliseconds: now) else { return false }
-    guard let victimsUseMilliseconds else { return true }
     let renewedAt = lease.freshUntilMilliseconds - lease.windowMilliseconds
+    guard lease.covers(hitAtMilliseconds: now), renewedAt >= coversEndMilliseconds else { return false }
+    guard let victimsUseMilliseconds else { return true }
     return now - renewedAt <= max(Self.minCoverMilliseconds, (now - victimsUseMilliseconds) / Self.renewalsPerTurnover)
   }
 
