@@ -166,6 +166,20 @@ import Testing
     #expect(world.freeBytes[0] < ServerWorld.floorBytes * 5 / 4)
   }
 
+  @Test("A cache on another volume of the same size keeps its older blobs", arguments: seeds)
+  func twoVolumes(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed, blobCounts: 200...400, cacheCount: 2)
+    world.addServer(onDisk: 0, freePercent: 14)
+    world.secondVolumeFreeBytes = ServerWorld.diskBytes / 100 * Int64(world.draw(20...90))
+    world.cacheOfUploads = 1
+    for _ in 0..<100 { world.list(bytes: world.meanBlobBytes, owner: ServerWorld.nobody, idleSeconds: 172_800) }
+    world.cacheOfUploads = 0
+    world.fill { _ in 0 }
+    world.run(seconds: 100) { #expect(world.upload(to: 0)) }
+    #expect(world.evicted.count >= 100 && world.evicted.allSatisfy { $0.cache == 0 })
+    #expect(!world.isStalled)
+  }
+
   // MARK: Victims that stay
 
   @Test("Blobs that the server keeps, or that entries refer to, cost no upload", arguments: seeds)

@@ -102,6 +102,7 @@ extension ServerWorld {
     // The blobs are in the order of use, so the later ones cannot be chosen.
     var offered = EntryAmount()
     for blob in [live, hot].joined() where !blob.isNeeded && !news.kept.isPaused(blob.key, at: now) {
+      guard shortage.neededBytes[rules[blob.cache].policy.name] != nil else { continue }
       let isRecent = Int64(second - blob.usedSecond + 1) * 1_000 <= FreeSpaceFloor.sparedMilliseconds
       let needed = (isRecent ? shortage.hardMarkBytes : shortage.neededBytes).values.max() ?? 0
       guard (shortage.countsEntries ? offered.entries : offered.bytes) < needed else { break }

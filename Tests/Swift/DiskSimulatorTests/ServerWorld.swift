@@ -74,6 +74,8 @@ final class ServerWorld {
   var cascadePercent = 0
   /// The cache of the next blobs, by its place in `rules`.
   var cacheOfUploads = 0
+  /// The free space of a volume that only the second cache has, and that has the size of the others. Nil if there is none.
+  var secondVolumeFreeBytes: Int64?
   let blobCount: Int
   /// In the order of use.
   var live: ArraySlice<Blob> = []
@@ -238,6 +240,7 @@ final class ServerWorld {
       take(report, of: cache, from: place)
       // The first cache's report has all deletions.
       report.deletedBytes = report.deletedBytes.map { _ in 0 }
+      if let secondVolumeFreeBytes { report.disk?.freeBytes = secondVolumeFreeBytes }
     }
   }
 }
