@@ -25,7 +25,8 @@ class Bound(Disk):
 
         def start_container():
             (host / inner).mkdir(exist_ok=True)
-            self.mount("--bind", host / inner)
+            # Private, as a container's volume is: where / is shared, the disk would otherwise appear here by itself.
+            self.mount("--bind", "--make-private", host / inner)
 
         self.mount("--mkdir", *source, at=host)
         (host / inner).mkdir(exist_ok=True)
