@@ -166,6 +166,20 @@ import Testing
     #expect(world.freeBytes[0] < ServerWorld.floorBytes * 5 / 4)
   }
 
+  @Test("They keep that order if one of them is measured less often", arguments: seeds)
+  func staleReport(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed, blobCounts: 200...400, cacheCount: 2)
+    world.addServer(onDisk: 0, freePercent: world.draw(2...9))
+    world.servers[0].reportSeconds = 1
+    world.secondCacheReportSeconds = world.draw(3...15)
+    world.fill { _ in 0 }
+    world.cacheOfUploads = 1
+    for _ in 0..<100 { world.list(bytes: world.meanBlobBytes, owner: 0, idleSeconds: 7_200) }
+    world.run(seconds: 120)
+    #expect(world.evicted.allSatisfy { $0.cache == 0 })
+    #expect((ServerWorld.floorBytes..<ServerWorld.floorBytes * 5 / 4).contains(world.freeBytes[0]))
+  }
+
   @Test("A cache on another volume of the same size keeps its older blobs", arguments: seeds)
   func twoVolumes(seed: UInt64) throws {
     let world = try ServerWorld(seed: seed, blobCounts: 200...400, cacheCount: 2)

@@ -76,6 +76,8 @@ final class ServerWorld {
   var cacheOfUploads = 0
   /// The free space of a volume that only the second cache has, and that has the size of the others. Nil if there is none.
   var secondVolumeFreeBytes: Int64?
+  /// The second cache gets only the reports of each such second.
+  var secondCacheReportSeconds = 1
   let blobCount: Int
   /// In the order of use.
   var live: ArraySlice<Blob> = []
@@ -236,7 +238,7 @@ final class ServerWorld {
     report.deletedBytes = server.countsDeletions ? server.deletedBytes : nil
     if second % server.measureSeconds != 0, let last = server.lastReport { report = last }
     servers[place].lastReport = report
-    for cache in rules.indices {
+    for cache in rules.indices where cache == 0 || second == 1 || second.isMultiple(of: secondCacheReportSeconds) {
       take(report, of: cache, from: place)
       // The first cache's report has all deletions.
       report.deletedBytes = report.deletedBytes.map { _ in 0 }

@@ -55,8 +55,8 @@ package struct DiskBook: Sendable {
     package var workedThrough: UInt64
     package var toldAtMilliseconds: Int64
     var cache: CacheFacts
-    /// The disk in the report before this one.
-    var formerDisk: JanitorReport.Disk?
+    /// Empty for a janitor.
+    var history: DiskHistory
 
     /// A server that polls has no connection whose end would remove its report.
     package func isOfSilentServer(at now: Int64) -> Bool {
@@ -92,9 +92,10 @@ package struct DiskBook: Sendable {
   ) {
     let source = Source(subscriber: subscriber, cache: report.cache)
     guard let workedThrough = workedThrough ?? measurements[source]?.workedThrough else { return }
+    var history = measurements.removeValue(forKey: source)?.history ?? DiskHistory()
+    if report.isOfServer, let disk = report.disk { history.add(disk, at: now) }
     measurements[source] = Measurement(
-      report: report, workedThrough: workedThrough, toldAtMilliseconds: now, cache: cache,
-      formerDisk: measurements[source]?.report.disk)
+      report: report, workedThrough: workedThrough, toldAtMilliseconds: now, cache: cache, history: history)
   }
 
   package mutating func forget(_ subscriber: String) {

@@ -24,8 +24,6 @@ struct ServerDisks: Sendable {
     var rounds: [(amount: EntryAmount, through: UInt64)] = []
   }
 
-  /// Some file systems change their total size a little with each write.
-  private static let sameSizeDivisor: Int64 = 100
   private static let memoryMilliseconds: Int64 = 86_400_000
   /// Beyond this number, the oldest rounds count as one.
   private static let maxRounds = 256
@@ -127,26 +125,13 @@ struct ServerDisks: Sendable {
     for (source, measurement) in sorted {
       let report = (subscriber: source.subscriber, measurement: measurement)
       let place = groups.firstIndex { group in
-        server(group[0]) == server(report) && areOneDisk([group[0].measurement, measurement], resource, floors)
+        guard server(group[0]) == server(report) else { return false }
+        let first = group[0].measurement
+        let ofBoth = [first.report.cache, source.cache].compactMap { floors[$0] }
+        return first.history.isOfSameDisk(as: measurement.history, by: resource, floors: ofBoth)
       }
       if let place { groups[place].append(report) } else { groups.append([report]) }
     }
     return groups
-  }
-
-  /// Two volumes often have the same size, so their free space has to agree too, within the margin of the minimum. The caches
-  /// are measured at different moments, so each counts with all values between its last two reports.
-  private static func areOneDisk(
-    _ pair: [DiskBook.Measurement], _ resource: DiskResource, _ floors: [String: FreeSpaceFloor]
-  ) -> Bool {
-    guard let first = pair[0].report.disk, let second = pair[1].report.disk,
-      abs(first.totalBytes - second.totalBytes) <= first.totalBytes / sameSizeDivisor
-    else { return false }
-    let free = pair.map { [$0.formerDisk, $0.report.disk].compactMap { $0?.room(for: resource)?.free } }
-    guard let total = first.room(for: resource)?.total, let upper = free.compactMap({ $0.min() }).max(),
-      let lower = free.compactMap({ $0.max() }).min()
-    else { return true }
-    let minimum = pair.compactMap { floors[$0.report.cache]?.bytes(ofDisk: total) }.max() ?? 0
-    return upper - lower <= minimum / DiskBook.slackShare
   }
 }
