@@ -21,7 +21,7 @@ final class Evictor: Sendable {
   private let insight: InsightKeeper
   private let logger: Logger
   private let departures: Departures
-  private let turnovers: Turnovers
+  private let turnovers: TurnoverWatch
   /// The shares of the caches at the last scan.
   private let scannedShares = Mutex<[String: KeyShare]>([:])
   /// The watch has reported all ended markers up to this revision. 0: entries may have ended unseen, so remembered
@@ -44,7 +44,7 @@ final class Evictor: Sendable {
     self.unclaimed = unclaimed
     self.insight = insight
     departures = Departures(context: context, journal: journal)
-    turnovers = Turnovers(context: context)
+    turnovers = TurnoverWatch(context: context)
     self.logger = logger
   }
 

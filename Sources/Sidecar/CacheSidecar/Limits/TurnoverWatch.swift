@@ -4,7 +4,7 @@ import Synchronization
 
 /// Has a sidecar on etcd write its hits before a limit reaches their entries, because the evictor cannot ask for them there.
 /// The victims' age in the journal comes too late when a cache fills, or suddenly turns over faster.
-final class Turnovers: Sendable {
+final class TurnoverWatch: Sendable {
   private let context: SidecarContext
   private let turnovers = Mutex<[String: Turnover]>([:])
 
