@@ -154,6 +154,25 @@ import Testing
     #expect(world.live.count == world.blobCount)
   }
 
+  @Test("Nor does it if it returns before the other has reported the end of its shortage", arguments: seeds)
+  func earlyReturn(seed: UInt64) throws {
+    let world = try ServerWorld(seed: seed)
+    world.addServer(onDisk: 0, freePercent: 50)
+    world.addServer(onDisk: 1, freePercent: 50)
+    world.servers[0].countsDeletions = true
+    world.fill { _ in 1 }
+    world.run(seconds: 5)
+    world.servers[1].stopSecond = world.second
+    world.freeBytes[0] = ServerWorld.diskBytes / 50
+    world.run(seconds: 200)
+    #expect(world.live.isEmpty)
+    world.servers[0].reportSeconds = nil
+    world.freeBytes[0] = ServerWorld.diskBytes / 2
+    world.start(1)
+    world.run(seconds: 5)
+    #expect(world.live.count == world.blobCount)
+  }
+
   @Test("The caches of one server on one disk have one order", arguments: seeds)
   func twoCaches(seed: UInt64) throws {
     let world = try ServerWorld(seed: seed, blobCounts: 200...400, cacheCount: 2)

@@ -222,6 +222,8 @@ struct DiskLimit: Sendable {
     guard isShort, lack > 0, size.whole > 0, !hasTriedStep else { return nil }
     let first = min(lack, size.whole * Self.firstShare)
     guard let trial else { return Step(amount: first) }
+    // Entries that have come since the steps emptied the caches may be those of a server that has returned.
+    guard reading.size.whole > 0 else { return nil }
     guard let (verdict, answered) = trial.outcome,
       Double(reading.atMilliseconds - answered.atMilliseconds) >= pauseMilliseconds(after: verdict, reading)
     else { return nil }
