@@ -8,6 +8,7 @@ import signal
 import threading
 import time
 import unittest
+from pathlib import Path
 
 from harness import Node, Workspace, leasehold, spawn, wait_until
 from privileges import needs_namespaces
@@ -112,6 +113,25 @@ class Sudo(unittest.TestCase):
         wait_until(self.has_ended, "the end of root's process", TTL, log=self.log)
         lived = self.pulse.stat().st_mtime - stopped
         self.assertLess(lived, TTL + TIMERS * control.stop(), "another may have had the lock by then")
+        child.send_signal(signal.SIGCONT)
+        self.assertEqual(child.wait(30), 75, self.log.read_text())
+
+    def test_a_sudo_that_is_late_still_ends_it(self):
+        """On a busy machine, sudo may take more than its two seconds."""
+        child = self.lock(":")
+        sudo = int(Path(f"/proc/{self.process}/stat").read_text().rpartition(")")[2].split()[1])
+        child.send_signal(signal.SIGSTOP)
+
+        def is_overdue():
+            """The guard resumes sudo when it asks the command to end."""
+            if "killing the processes" in self.log.read_text():
+                return True
+            os.kill(sudo, signal.SIGSTOP)
+            return False
+
+        wait_until(is_overdue, "the deadline", 2 * TTL, log=self.log)
+        os.kill(sudo, signal.SIGCONT)
+        wait_until(self.has_ended, "the end of root's process", log=self.log)
         child.send_signal(signal.SIGCONT)
         self.assertEqual(child.wait(30), 75, self.log.read_text())
 

@@ -5,12 +5,14 @@ import Primitives
 package struct KillRounds: Sendable {
   private enum Sudo {
     case notNeeded
-    case killing(until: MonotonicTime)
+    case killing(since: MonotonicTime)
     case failed
   }
 
   /// The time from SIGALRM until sudo's command has ended.
   private static let sudoMilliseconds: Int64 = 2_300
+  /// The same on a busy machine. Once sudo is killed, nobody can stop its command.
+  private static let lateSudoMilliseconds: Int64 = 10_000
   /// Processes that are forked in the meantime are found in the next round.
   private static let roundMilliseconds: Int64 = 10
   private static let hopelessRoundMilliseconds: Int64 = 250
@@ -40,12 +42,13 @@ package struct KillRounds: Sendable {
   ) {
     // A hidden sudo stands for its command, which is hidden too.
     let foreign = descendants.all.filter { $0.isForeign || ($0.isHidden && $0.isSudo) }
+    let patience = descendants.firstSudos.isEmpty ? Self.sudoMilliseconds : Self.lateSudoMilliseconds
     switch sudo {
     case _ where foreign.isEmpty: sudo = .notNeeded
     case .notNeeded:
-      sudo = .killing(until: now.advanced(byMilliseconds: Self.sudoMilliseconds))
+      sudo = .killing(since: now)
       output += descendants.firstSudos.map { .send(.alarm, to: $0) }
-    case .killing(let end) where now >= end:
+    case .killing(let begin) where now >= begin.advanced(byMilliseconds: patience):
       sudo = .failed
       output.append(.say(.outOfReach(foreign)))
     case .killing, .failed: break
