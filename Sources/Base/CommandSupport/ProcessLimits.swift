@@ -5,13 +5,17 @@ package enum ProcessLimits {
   private static let minDataMiB = 256
   /// With less, no command gets its first threads.
   private static let minStartDataMiB = 64
+  /// With less, that is a matter of chance.
+  private static let minStartAddressSpaceMiB = 256
 
   /// Ends the process with a message. It must run before the first thread starts.
   package static func exitUnlessThreadsCanStart() {
-    guard limit(RLIMIT_DATA).rlim_cur >> 20 < minStartDataMiB else { return }
-    Console.complain(
-      "Error: `ulimit -d` allows less than the \(minStartDataMiB) MiB that every command needs: raise that limit")
-    exit(CommandFailure.Code.failed.rawValue)
+    let needs = [("-d", RLIMIT_DATA, minStartDataMiB), ("-v", RLIMIT_AS, minStartAddressSpaceMiB)]
+    for (flag, resource, neededMiB) in needs where limit(resource).rlim_cur >> 20 < neededMiB {
+      Console.complain(
+        "Error: `ulimit \(flag)` allows less than the \(neededMiB) MiB that every command needs: raise that limit")
+      exit(CommandFailure.Code.failed.rawValue)
+    }
   }
 
   /// Each thread reserves its stack and a heap, and uses little of either.

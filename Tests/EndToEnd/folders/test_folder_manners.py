@@ -327,7 +327,8 @@ class NoDeadEnds(Folder):
 
     def test_low_limits_give_a_message_or_work(self):
         keys = self.write(names("a/", 20), age=30 * DAY)
-        for limits in ("ulimit -v 250000", "ulimit -v 1000000", "ulimit -n 32", "ulimit -d 40000"):
+        scarce = [f"ulimit -v {kilobytes}" for kilobytes in (150_000, 170_000, 210_000, 250_000, 1_000_000)]
+        for limits in (*scarce, "ulimit -n 32", "ulimit -d 40000"):
             code, said = self.said("clean", self.root, "--dry-run", limits=limits)
             self.assertTrue((code == 0 and "20 of 20" in said) or (code == 1 and "ulimit" in said), (limits, code, said))
             code, said = self.said("watch", self.root, limits=limits)
