@@ -11,6 +11,8 @@ class CalledServer(socketserver.ThreadingUnixStreamServer):
     """`on_event(event)` and `on_list(cache)` return a status, or the parts of a raw answer."""
 
     daemon_threads = True
+    # For very many calls: a connection and a thread for each one take most of the time.
+    keeps_connections = False
 
     def __init__(self, space, path, on_event=lambda event: 204, on_list=lambda cache: listing([b"[]"]), has_one_worker=False):
         if has_one_worker:
@@ -54,6 +56,9 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         self.server.listings += 1
 
     def answer(self, result):
+        if isinstance(result, int) and self.server.keeps_connections:
+            self.close_connection = False
+            result = [b"HTTP/1.1 %d X\r\nContent-Length: 0\r\n\r\n" % result]
         # Leasehold ends an answer that it cannot use.
         with contextlib.suppress(ConnectionError):
             for part in [b"HTTP/1.0 %d X\r\n\r\n" % result] if isinstance(result, int) else result:

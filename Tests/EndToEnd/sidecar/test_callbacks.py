@@ -238,12 +238,13 @@ class Calls(Site, unittest.TestCase):
 
     @only_in_soak
     def test_more_failing_calls_than_another_subscriber_may_park(self):
-        self.check_failing_calls(30_000)
+        self.check_failing_calls(30_000, keeps_connections=True)
 
-    def check_failing_calls(self, count):
+    def check_failing_calls(self, count, keeps_connections=False):
         self.start(self.address)
         self.is_locked = True
         server = self.serve(on_event=lambda event: 500 if self.is_locked and event["key"].startswith("bad") else 204)
+        server.keeps_connections = keeps_connections
         self.expect_subscribers(1)
         bad = names("bad", count)
         # Evictions that succeed come between them.
