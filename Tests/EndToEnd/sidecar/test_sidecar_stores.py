@@ -333,7 +333,7 @@ class OnStore:
         used, rounds = self.names(10, "used"), itertools.count()
         wait_until(lambda: self.sweeps(used, f"k{next(rounds)}/"), "an end of leases that is not etcd's doing", 60)
         self.store.lose_leader()
-        self.consumer.wait_for(set(used))
+        self.consumer.wait_for(set(used), reconnects_to=self.sidecar)
 
     def sweeps(self, used, kind):
         """Whether the sidecar itself has ended leases that get their full TTL again at each change of leader. If the changes
@@ -346,7 +346,8 @@ class OnStore:
             self.store.change_leader()
             self.users.try_hit(self.sidecar, *used)
             self.consumer.take()
-        self.consumer.wait_for(set(keys))
+        # The sidecar closes its connections if a change takes some seconds.
+        self.consumer.wait_for(set(keys), reconnects_to=self.sidecar)
         return total(self.sidecar.sidecar_metrics(), "leasehold_sweeper_evictions_total") > swept
 
     def test_a_hit_that_races_an_expiry_has_one_winner(self):
