@@ -209,7 +209,9 @@ import Testing
     world.cacheOfUploads = 0
     world.fill { _ in 0 }
     world.run(seconds: 100) { #expect(world.upload(to: 0)) }
-    #expect(world.evicted.count >= 100 && world.evicted.allSatisfy { $0.cache == 0 })
+    #expect(world.evicted.allSatisfy { $0.cache == 0 })
+    // The last uploads may not have pushed out their blobs yet.
+    #expect(world.freeBytes[0] >= ServerWorld.floorBytes - 2 * world.meanBlobBytes)
     #expect(!world.isStalled)
   }
 
