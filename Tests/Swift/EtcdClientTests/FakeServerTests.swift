@@ -280,14 +280,11 @@ private final class Flapper: GRPCHandler {
     guard isPatient, let request = try? EtcdWatchRequest(wire: message),
       case .createRequest(let create) = request.requestUnion
     else { return call.finish(GRPCStatus(.unavailable, "etcdserver: server stopped")) }
-    call.send(
-      EtcdWatchResponse.with {
-        $0.watchID = create.watchID; $0.created = true
-      }.wireBuffer)
+    call.send(EtcdWatchResponse.with { $0.created = true }.wireBuffer)
     call.send(
       EtcdWatchResponse.with { response in
-        response.watchID = create.watchID
         response.events = [.with { $0.kv.modRevision = create.startRevision }]
+        response.events[0].kv.key = create.key
       }.wireBuffer)
   }
   func halfClosed() { call.finish(.ok) }

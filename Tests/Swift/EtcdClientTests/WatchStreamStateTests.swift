@@ -8,7 +8,7 @@ import Testing
   private typealias Action = WatchStreamState.Action
 
   private func target(_ key: String = "k", from revision: Int64? = nil) -> WatchTarget {
-    WatchTarget(range: .key(key), options: .init(startRevision: revision))
+    WatchTarget(range: .prefix(key), options: .init(startRevision: revision))
   }
 
   private func created(_ id: Int64, at revision: Int64) -> EtcdWatchResponse {
@@ -41,10 +41,10 @@ import Testing
     }
   }
 
-  private func starts(_ actions: [Action]) -> [Int64: Int64] {
-    var starts: [Int64: Int64] = [:]
+  private func starts(_ actions: [Action]) -> [Int64] {
+    var starts: [Int64] = []
     for case .request(let request) in actions {
-      if case .createRequest(let create) = request.requestUnion { starts[create.watchID] = create.startRevision }
+      if case .createRequest(let create) = request.requestUnion { starts.append(create.startRevision) }
     }
     return starts
   }
@@ -62,18 +62,45 @@ import Testing
   func resume() {
     var table = WatchStreamState()
     #expect(table.add(7, target()).isEmpty)
-    #expect(starts(table.opened()) == [1: 0])
+    #expect(starts(table.opened()) == [0])
     #expect(delivered(table.received(created(1, at: 10), bytes: 1)) == ["7: [] up to 10"])
     table.lost()
     // Nothing has happened so far, and later events must not be missed.
-    #expect(starts(table.opened()) == [2: 11])
+    #expect(starts(table.opened()) == [11])
     // The consumer learns only once where the watch begins.
     #expect(table.received(created(2, at: 15), bytes: 1).isEmpty)
     #expect(delivered(table.received(events(2, [12, 12, 14]), bytes: 1)) == ["7: [12, 12, 14] up to 14"])
     table.lost()
-    #expect(starts(table.opened()) == [3: 15])
+    #expect(starts(table.opened()) == [15])
+    _ = table.received(created(3, at: 15), bytes: 1)
     // Repeated events are dropped.
     #expect(delivered(table.received(events(3, [14, 15]), bytes: 1)) == ["7: [15] up to 15"])
+  }
+
+  @Test("Each watch has the ID of its answer, and gets only the events in its range")
+  func identifiers() {
+    var table = WatchStreamState()
+    _ = table.add(1, target("other", from: 3))
+    _ = table.add(2, target(from: 4))
+    #expect(starts(table.opened()) == [3])
+    #expect(starts(table.received(created(0, at: 9), bytes: 1)) == [4])
+    _ = table.received(created(1, at: 9), bytes: 1)
+    #expect(delivered(table.received(events(1, [5]), bytes: 1)) == ["2: [5] up to 5"])
+    #expect(table.received(events(0, [6]), bytes: 1).isEmpty)
+    #expect(cancels(table.remove(1)) == [0])
+  }
+
+  @Test("A watch that is given up before its answer is cancelled by the ID of that answer")
+  func earlyEnd() {
+    var table = WatchStreamState()
+    _ = table.add(1, target(from: 5))
+    _ = table.opened()
+    #expect((table.park(1) + table.unpark(1)).isEmpty)
+    let actions = table.received(created(7, at: 9), bytes: 1)
+    #expect(cancels(actions) == [7])
+    #expect(starts(actions) == [5])
+    #expect(table.remove(1).isEmpty)
+    #expect(cancels(table.received(created(8, at: 9), bytes: 1)) == [8])
   }
 
   @Test("A fragmented revision is delivered once, as a whole, wherever the stream breaks")
@@ -87,10 +114,12 @@ import Testing
       }
       _ = table.add(1, target(from: 5))
       _ = table.opened()
+      _ = table.received(created(1, at: 4), bytes: 1)
       for piece in pieces[..<cut] { note(table.received(events(1, piece.0, isFragment: piece.1), bytes: 1)) }
       if cut < pieces.count {
         table.lost()
-        let start = starts(table.opened())[2]!
+        let start = starts(table.opened())[0]
+        _ = table.received(created(2, at: 8), bytes: 1)
         // The server repeats everything from the first incomplete revision.
         note(table.received(events(2, [5, 6, 6, 6, 6, 7, 7, 8].filter { $0 >= start }), bytes: 1))
       }
@@ -103,6 +132,7 @@ import Testing
     var table = WatchStreamState()
     _ = table.add(1, target(from: 5))
     _ = table.opened()
+    _ = table.received(created(1, at: 20), bytes: 1)
     var progress = EtcdWatchResponse()
     progress.watchID = 1
     progress.header.revision = 20
@@ -115,12 +145,11 @@ import Testing
     progress.watchID = -1
     progress.header.revision = 30
     #expect(table.received(progress, bytes: 1).isEmpty)
-    _ = table.received(created(1, at: 20), bytes: 1)
     #expect(table.requestProgress().count == 1)
     #expect(delivered(table.received(progress, bytes: 1)) == ["1: [] up to 30"])
     table.lost()
     #expect(table.requestProgress().isEmpty)
-    #expect(starts(table.opened()) == [2: 31])
+    #expect(starts(table.opened()) == [31])
   }
 
   @Test("Progress of the whole stream counts if the server answers in order")
@@ -136,6 +165,7 @@ import Testing
     var table = WatchStreamState()
     _ = table.add(1, target(from: 5))
     _ = table.opened()
+    _ = table.received(created(1, at: 9), bytes: 1)
     #expect(delivered(table.received(events(1, [5, 6], isFragment: true), bytes: 1)) == ["1: [5] up to 5"])
     #expect(cancels(table.park(1)) == [1])
     #expect(table.park(1).isEmpty)
@@ -143,7 +173,8 @@ import Testing
     #expect(table.received(events(1, [6, 7]), bytes: 1).isEmpty)
     table.lost()
     #expect(table.opened().isEmpty)
-    #expect(starts(table.unpark(1)) == [2: 6])
+    #expect(starts(table.unpark(1)) == [6])
+    _ = table.received(created(2, at: 9), bytes: 1)
     #expect(cancels(table.remove(1)) == [2])
     #expect(table.isEmpty)
   }
@@ -166,9 +197,8 @@ import Testing
     refused.canceled = true
     refused.cancelReason = "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
     #expect(
-      table.received(refused, bytes: 1) == [
-        .end(3, .refused(.init(code: .permissionDenied, message: "etcdserver: permission denied")))
-      ])
+      table.received(refused, bytes: 1).first
+        == .end(3, .refused(.init(code: .permissionDenied, message: "etcdserver: permission denied"))))
     #expect(table.removeAll() == [1, 4])
   }
 
@@ -185,8 +215,8 @@ import Testing
     refused.cancelReason = "rpc error: code = Unauthenticated desc = etcdserver: invalid auth token"
     #expect(table.received(refused, bytes: 1) == [.renewToken])
     table.lost()
-    #expect(starts(table.opened()) == [3: 4, 4: 0])
-    _ = table.received(created(3, at: 5), bytes: 1)
+    #expect(starts(table.opened()) == [4])
+    #expect(starts(table.received(created(3, at: 5), bytes: 1)) == [0])
     #expect(
       table.received(refused, bytes: 1) == [
         .end(2, .refused(.init(code: .unauthenticated, message: "etcdserver: invalid auth token")))

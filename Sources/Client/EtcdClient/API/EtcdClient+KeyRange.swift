@@ -33,6 +33,12 @@ extension EtcdClient {
     /// Whether this selects a key by name. A range is not a single key, even if it contains only one.
     public var isSingleKey: Bool { rangeEnd.isEmpty }
 
+    func contains(_ other: some Collection<UInt8>) -> Bool {
+      if isSingleKey { return other.elementsEqual(key) }
+      let isBeforeEnd = rangeEnd == [0] || other.lexicographicallyPrecedes(rangeEnd)
+      return isBeforeEnd && !other.lexicographicallyPrecedes(key)
+    }
+
     /// The smallest key after all that begin with `prefix`; a zero byte ("no end") if the prefix consists of 0xff
     /// bytes.
     private static func end(ofPrefix prefix: [UInt8]) -> [UInt8] {

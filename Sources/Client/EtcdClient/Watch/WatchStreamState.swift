@@ -4,6 +4,9 @@ import FoundationEssentials
 
 /// The state of all watches of one stream. Decides what each message from the server means for them. Uses neither a
 /// connection nor a consumer.
+///
+/// The server chooses the ID of each watch, and tells it in its answer. That answer does not name the request, and etcd's
+/// `grpc-proxy` answers in any order, so only one watch is requested at a time.
 package struct WatchStreamState {
   /// The effects of a message, in order.
   package enum Action: Equatable {
@@ -17,9 +20,9 @@ package struct WatchStreamState {
   }
 
   private enum Phase: Equatable {
-    /// Created as soon as there is a stream.
+    /// Requested as soon as there is a stream, and the watches before it are answered.
     case absent
-    case making(Int64)
+    case making
     case standing(Int64)
     /// Cancelled on the server until the consumer has caught up.
     case parked
@@ -37,10 +40,10 @@ package struct WatchStreamState {
 
   private var entries: [WatchKey: Entry] = [:]
   private var keys: [Int64: WatchKey] = [:]
-  /// Requested watches, in order: when the server refuses one, it does not say which.
-  private var asked: Deque<Int64> = []
-  /// The client chooses the watch IDs. None is used twice.
-  private var lastID: Int64 = 0
+  /// The watches that are still to be requested, in order. Some may have been removed or parked since.
+  private var queue: Deque<WatchKey> = []
+  /// The watch whose request the server has yet to answer.
+  private var asked: WatchKey?
   private var isOpen = false
 
   /// Whether progress reports for the whole stream can be trusted.
@@ -94,7 +97,8 @@ package struct WatchStreamState {
     isOpen = false
     believesStreamProgress = false
     keys = [:]
-    asked = []
+    queue = []
+    asked = nil
     for key in entries.keys {
       entries[key]!.progress.interrupted()
       if entries[key]!.phase != .parked { entries[key]!.phase = .absent }
@@ -112,13 +116,23 @@ package struct WatchStreamState {
   }
 
   private mutating func make(_ key: WatchKey) -> [Action] {
-    guard isOpen, let entry = entries[key], entry.phase == .absent else { return [] }
-    lastID += 1
-    keys[lastID] = key
-    asked.append(lastID)
-    entries[key]!.phase = .making(lastID)
+    guard isOpen else { return [] }
+    queue.append(key)
+    return askForNext()
+  }
+
+  private mutating func askForNext() -> [Action] {
+    while asked == nil, let key = queue.popFirst() {
+      guard let entry = entries[key], entry.phase == .absent else { continue }
+      asked = key
+      entries[key]!.phase = .making
+      return [.request(Self.creation(of: entry))]
+    }
+    return []
+  }
+
+  private static func creation(of entry: Entry) -> EtcdWatchRequest {
     var create = EtcdWatchCreateRequest()
-    create.watchID = lastID
     create.key = Data(entry.target.range.key)
     create.rangeEnd = Data(entry.target.range.rangeEnd)
     create.startRevision = entry.progress.nextRevision ?? 0
@@ -130,13 +144,14 @@ package struct WatchStreamState {
     create.fragment = true
     var request = EtcdWatchRequest()
     request.createRequest = create
-    return [.request(request)]
+    return request
   }
 
+  /// A watch without an ID is cancelled when its answer comes.
   private mutating func cancel(_ phase: Phase) -> [Action] {
     switch phase {
-    case .absent, .parked: return []
-    case .making(let id), .standing(let id):
+    case .absent, .making, .parked: return []
+    case .standing(let id):
       keys[id] = nil
       var request = EtcdWatchRequest()
       request.cancelRequest.watchID = id
@@ -148,30 +163,19 @@ package struct WatchStreamState {
 
   /// - Parameter bytes: the message's length.
   package mutating func received(_ response: EtcdWatchResponse, bytes: Int) -> [Action] {
-    var id = response.watchID
-    if response.created {
-      let oldest = asked.popFirst()
-      // A watch that could not be created has the ID -1.
-      if id == -1, let oldest { id = oldest }
-    }
-    if response.canceled { return canceled(id, response) }
+    if response.created { return answered(response) + askForNext() }
+    let id = response.watchID
+    if response.canceled { return keys.removeValue(forKey: id).map { canceled($0, response) } ?? [] }
     if id == -1 { return streamProgress(response) }
     guard let key = keys[id], var entry = entries[key] else { return [] }
     defer { if entries[key] != nil { entries[key] = entry } }
-    if response.created {
-      entry.phase = .standing(id)
-      entry.wasDenied = false
-      entry.progress.made(at: response.header.revision)
-      guard !entry.hasBegun, let next = entry.progress.nextRevision else { return [] }
-      entry.hasBegun = true
-      return [.deliver(key, EtcdClient.WatchBatch(events: [], revision: next - 1), bytes: 0)]
-    }
     guard !response.events.isEmpty else {
       let revision = response.header.revision
       guard !response.fragment, entry.progress.advanced(to: revision) else { return [] }
       return [.deliver(key, EtcdClient.WatchBatch(events: [], revision: revision), bytes: 0)]
     }
-    let whole = entry.progress.take(response.events, bytes: bytes, isFragment: response.fragment)
+    let events = response.events.filter { entry.target.range.contains($0.kv.key) }
+    let whole = entry.progress.take(events, bytes: bytes, isFragment: response.fragment)
     if entry.progress.partialBytes > EtcdClientLimits.maxRevisionBytes {
       return remove(key) + [.end(key, .badAnswer("a revision of more than \(EtcdClientLimits.maxRevisionBytes) bytes"))]
     }
@@ -181,9 +185,25 @@ package struct WatchStreamState {
     return [.deliver(key, batch, bytes: bytes + whole.count * EtcdClientLimits.eventOverheadBytes)]
   }
 
+  /// The server has created the requested watch, or has refused it.
+  private mutating func answered(_ response: EtcdWatchResponse) -> [Action] {
+    guard let key = asked.take() else { return [] }
+    let standing = Phase.standing(response.watchID)
+    guard var entry = entries[key], entry.phase == .making else { return response.canceled ? [] : cancel(standing) }
+    if response.canceled { return canceled(key, response) }
+    defer { entries[key] = entry }
+    keys[response.watchID] = key
+    entry.phase = standing
+    entry.wasDenied = false
+    entry.progress.made(at: response.header.revision)
+    guard !entry.hasBegun, let next = entry.progress.nextRevision else { return [] }
+    entry.hasBegun = true
+    return [.deliver(key, EtcdClient.WatchBatch(events: [], revision: next - 1), bytes: 0)]
+  }
+
   /// All watches of the stream have reached this revision.
   private mutating func streamProgress(_ response: EtcdWatchResponse) -> [Action] {
-    guard believesStreamProgress, !response.created, response.events.isEmpty else { return [] }
+    guard believesStreamProgress, response.events.isEmpty else { return [] }
     let revision = response.header.revision
     return entries.keys.sorted().compactMap { key in
       guard case .standing = entries[key]!.phase, entries[key]!.progress.advanced(to: revision) else { return nil }
@@ -191,8 +211,8 @@ package struct WatchStreamState {
     }
   }
 
-  private mutating func canceled(_ id: Int64, _ response: EtcdWatchResponse) -> [Action] {
-    guard let key = keys.removeValue(forKey: id), entries[key] != nil else { return [] }
+  private mutating func canceled(_ key: WatchKey, _ response: EtcdWatchResponse) -> [Action] {
+    guard entries[key] != nil else { return [] }
     if response.compactRevision != 0 {
       entries[key] = nil
       return [.end(key, .compacted(compactRevision: response.compactRevision))]

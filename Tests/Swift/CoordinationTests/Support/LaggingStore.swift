@@ -65,6 +65,7 @@ final class LaggingStore: Sendable {
 private final class InterruptedWatch: GRPCHandler {
   private let call: any GRPCCall
   private let store: LaggingStore
+  private var lastID: Int64 = 0
 
   init(_ call: any GRPCCall, _ store: LaggingStore) {
     self.call = call
@@ -78,7 +79,8 @@ private final class InterruptedWatch: GRPCHandler {
       return call.finish(GRPCStatus(.unavailable, "interrupted"))
     }
     var response = EtcdWatchResponse()
-    response.watchID = create.watchID
+    lastID += 1
+    response.watchID = lastID
     response.created = true
     call.send(response.wireBuffer)
     response.created = false
