@@ -5,6 +5,7 @@ import json
 import socket
 import unittest
 
+from checkups import wait_for_no_fault
 from harness import PKI, Node, Workspace, free_port, run, tail, wait_until
 
 FIREFOX = ["Accept-Language: en-US,en;q=0.5", "User-Agent: Mozilla/5.0 (X11; Linux x86_64; rv:128.0) Gecko/20100101"]
@@ -72,6 +73,18 @@ class Pages(unittest.TestCase):
         for headers in (FIREFOX, [*FIREFOX, f"Origin: http://evil.example:{self.port}"], FIREFOX[:1], FIREFOX[1:]):
             detail = self.refusal("/v1/caches/c/entries", *headers, host="evil.example")
             self.assertIn("--sidecar-host-whitelist evil.example", detail)
+
+    def test_a_write_without_an_origin_comes_from_a_program(self):
+        node = self.start()
+        deno = ["Accept-Language: *", "User-Agent: Deno/2.9.0"]
+        swift = ["Accept-Language: en-US", "User-Agent: server (unknown version) curl/7.88.1"]
+        for key, headers in (("deno", deno), ("swift", swift), ("powershell", FIREFOX[1:])):
+            self.assertEqual(201, self.ask(f"/v1/caches/c/hit/{key}", *headers, method="POST", host="leasehold")[0])
+        for origin in (f"http://evil.example:{self.port}", "null"):
+            self.refusal("/v1/caches/c/hit/page", *FIREFOX, f"Origin: {origin}", method="POST", host="evil.example")
+        self.assertEqual({"deno", "swift", "powershell"}, set(node.entries("c")))
+        self.space.own(node.subscribe("server")).expect("hello")
+        wait_for_no_fault(node)
 
     def test_programs_and_pages_of_this_machine_notice_nothing(self):
         self.start()

@@ -162,7 +162,10 @@ class WithCurl(PlainNode):
                 for path in ("/v3/kv/range", "/health", "/readyz", "/metrics", "/version"):
                     self.assertEqual("200", self.status(node, host, "-A", agent, path=path), (host, agent, path))
             self.assertEqual("200", self.status(node, host, "-H", f"Origin: http://{host}:{node.port}"))
-            self.assertEqual("403", self.status(node, host, *BROWSER))
+            # Deno and Swift's URLSession send a language too, but a browser's POST has an origin.
+            self.assertEqual("200", self.status(node, host, *BROWSER))
+            self.assertEqual("403", self.status(node, host, *BROWSER, "-H", f"Origin: http://{host}:{node.port}"))
+            self.assertEqual("403", self.status(node, host, *BROWSER, path="/metrics"))
         for host in ("localhost", "127.0.0.1", "192.0.2.7", socket.gethostname(), "cache.corp.example"):
             self.assertEqual("200", self.status(node, host, *BROWSER), host)
 

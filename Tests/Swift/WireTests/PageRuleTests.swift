@@ -6,12 +6,12 @@ import Wire
   private let rule = PageRule(names: ["Build1"])
 
   /// The headers are given as `name: value` lines.
-  private func refusal(_ headers: String..., by rule: PageRule? = nil) -> PageRule.Refusal? {
+  private func refusal(_ headers: String..., method: String = "GET", by rule: PageRule? = nil) -> PageRule.Refusal? {
     let fields = headers.map { line in
       let parts = line.split(separator: ":", maxSplits: 1)
       return (String(parts[0]), String(parts[1].drop { $0 == " " }))
     }
-    return (rule ?? self.rule).refusal(of: HTTPRequest(method: "POST", path: "/", headers: fields).header)
+    return (rule ?? self.rule).refusal(of: HTTPRequest(method: method, path: "/v1/status", headers: fields))
   }
 
   private let firefox = "Accept-Language: en-US,en;q=0.5"
@@ -93,6 +93,15 @@ import Wire
       refusal("Host: sidecar.builds.svc:7379", "Accept-Language: *", "Sec-Fetch-Mode: cors", "User-Agent: node") == nil)
     // HTTP/1.0 requests may have no Host header.
     #expect(refusal(firefox) == nil)
+  }
+
+  @Test("A write without Origin comes from a program", arguments: ["POST", "PUT", "DELETE"])
+  func writes(_ method: String) {
+    let host = "Host: leasehold:2379"
+    #expect(refusal(host, firefox, "User-Agent: Mozilla/5.0", method: method) == nil)
+    #expect(refusal(host, firefox, "Origin: http://leasehold:2379", method: method) == .host("leasehold"))
+    #expect(refusal(host, firefox, "Origin: null", method: method) == .origin("null"))
+    #expect(refusal(host, "Sec-Fetch-Site: same-origin", method: method) == .host("leasehold"))
   }
 
   @Test("Settings allow further origins and hosts")

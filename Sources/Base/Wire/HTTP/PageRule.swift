@@ -26,21 +26,15 @@ package struct PageRule: Sendable, Equatable {
     self.takesAnyHost = takesAnyHost
   }
 
-  /// Any site may link to the page at `/`, as a chat does for an approver. That page holds no data, and acts only at a
-  /// click.
-  func refusal(of request: HTTPRequest) -> Refusal? {
+  /// Returns nil if the request may be served. Any site may link to the page at `/`, as a chat does for an approver. That
+  /// page holds no data, and acts only at a click.
+  package func refusal(of request: HTTPRequest) -> Refusal? {
+    let header = request.header
     let isForPage = request.method == "GET" && request.path == "/"
-    guard isForPage, request.header("sec-fetch-dest") == "document" else { return refusal(of: request.header) }
-    var rule = self
-    rule.origins = nil
-    return rule.refusal(of: request.header)
-  }
-
-  /// Returns nil if the request may be served. `header` returns the value of a header, or nil.
-  package func refusal(of header: (String) -> String?) -> Refusal? {
+    let isLinkToPage = isForPage && header("sec-fetch-dest") == "document"
     let host = (header("host") ?? "").lowercased()
     let site = header("sec-fetch-site")
-    if let origins, site != "same-origin" {
+    if let origins, !isLinkToPage, site != "same-origin" {
       if let origin = header("origin") {
         guard origins.contains(origin) || isOwn(origin, host) else { return .origin(origin) }
       } else if let site, site != "none" {
@@ -49,7 +43,7 @@ package struct PageRule: Sendable, Equatable {
       }
     }
     let name = HTTPAccess.hostName(host)
-    guard !takesAnyHost, !name.isEmpty, Self.isFromBrowser(header) else { return nil }
+    guard !takesAnyHost, !name.isEmpty, Self.isFromBrowser(request) else { return nil }
     return isThisMachine(name) || Self.isAddress(name) ? nil : .host(name)
   }
 
@@ -78,8 +72,12 @@ package struct PageRule: Sendable, Equatable {
   }
 
   /// Recognizes browsers by headers that a page can change but not remove.
-  private static func isFromBrowser(_ header: (String) -> String?) -> Bool {
+  private static func isFromBrowser(_ request: HTTPRequest) -> Bool {
+    let header = request.header
     if header("sec-fetch-site") != nil { return true }
+    // A browser leaves out `Origin` only with these methods, also for a page that has rebound its name.
+    let isRead = ["GET", "HEAD"].contains(request.method)
+    if !isRead, header("origin") == nil { return false }
     // Node.js sends `sec-fetch-mode` and `accept-language`, but not `sec-fetch-site`.
     if header("sec-fetch-mode") != nil { return false }
     return header("accept-language") != nil || header("user-agent")?.hasPrefix("Mozilla/") ?? false
