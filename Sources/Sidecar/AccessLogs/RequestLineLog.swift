@@ -35,9 +35,10 @@ enum RequestLineLog {
 
   /// Parses the request that begins at this quote.
   static func request(_ line: Span<UInt8>, at quote: Int) -> Request? {
-    var place = quote + 1
+    let first = endOfColours(line, from: quote + 1)
+    var place = first
     while place < line.count, line[place].isUpperCaseLetter || line[place] == UInt8(ascii: "-") { place += 1 }
-    let method = quote + 1..<place
+    let method = first..<place
     guard place < line.count, line[place] == UInt8(ascii: " "), line.isMethod(method) else { return nil }
     let start = place + 1
     place = start
@@ -54,6 +55,15 @@ enum RequestLineLog {
     guard end > start else { return nil }
     let isWhole = hasQuery || (end < line.count && line[end] == UInt8(ascii: " "))
     return Request(method: method, target: start..<end, isWhole: isWhole, end: line.endOfQuoted(from: end) + 1)
+  }
+
+  /// Skips a terminal's colour codes, which Flask's own server writes before the method.
+  private static func endOfColours(_ line: Span<UInt8>, from start: Int) -> Int {
+    var place = start
+    while line.hasText("\u{1B}[", at: place), let end = line.firstPlace(of: UInt8(ascii: "m"), from: place) {
+      place = end + 1
+    }
+    return place
   }
 
   private static func read(_ line: Span<UInt8>, _ request: Request, quote: Int) -> AccessLogReading? {
@@ -94,11 +104,12 @@ enum RequestLineLog {
     return start + 5 < quote && line[start + 4].isDigit && line[start + 5] == UInt8(ascii: "-")
   }
 
-  /// `"-" 400` or `"\x16\x03\x01" 400` after the time: a connection that sent no request.
+  /// `"-" 400` or `"\x16\x03\x01" 400` after the time: a connection that sent no request. Such a connection has no success.
   private static func isNoRequest(_ line: Span<UInt8>, quote: Int, end: Int) -> Bool {
     guard quote >= 2, line[quote - 2] == UInt8(ascii: "]") else { return false }
     var place = end + 1
-    return line.status(line.word(&place)) != nil
+    guard let status = line.status(line.word(&place)) else { return false }
+    return !(200..<400).contains(status)
   }
 }
 

@@ -72,6 +72,10 @@ ROWS = [
     ("NginxProxyManager", "/cache/", [
         f'{TIME} - 200 200 - GET https h "/cache/ab/cd" [Client 10.0.0.1] [Length 7] [Gzip -] [Sent-to x] "-" "-"'],
      {"ab/cd": 7}),
+    ("Flask's own server, with colours", "/cache/", [
+        '127.0.0.1 - - [21/Dec/2026 05:44:18] "\x1b[35m\x1b[1mPUT /cache/ab/cd HTTP/1.1\x1b[0m" 201 -',
+        '127.0.0.1 - - [21/Dec/2026 05:44:18] "\x1b[36mGET /cache/ef HTTP/1.1\x1b[0m" 304 -',
+        '127.0.0.1 - - [21/Dec/2026 05:44:18] "\x1b[33mGET /cache/no HTTP/1.1\x1b[0m" 404 -'], {"ab/cd": 0, "ef": 0}),
     ("an upload that broke off", "/cache/", [common("/cache/ab/cd", 499, 0, "PUT")], {}),
     ("somebody else's path", "/cache/", [common("/cache2/ab/cd")], {}),
 ]
@@ -132,6 +136,10 @@ class AccessLines(unittest.TestCase):
         self.assertIn("other_cache", self.node.log.read_text())
         self.assertEqual(self.lines(cache="", meaning="unreadable"), 1)
         self.assertEqual(self.node.totals("c")["evicting"], 0)
+
+    def test_a_success_without_a_readable_request_is_not_understood(self):
+        self.socket.send(f'<190>Dec 21 05:44:18 c: 10.0.0.1 - - {TIME} "**PUT /ab/cd HTTP/1.1**" 201 0'.encode())
+        wait_until(lambda: self.lines(cache="c", meaning="unreadable") == 1, "the count of the line")
 
     def test_patterns(self):
         """Braces that do not start a field are text; errors in a pattern are reported."""
