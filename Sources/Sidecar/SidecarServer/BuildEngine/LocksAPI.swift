@@ -40,7 +40,11 @@ struct LocksAPI: Sendable {
     case (nil, _): EntriesAPI.refuseMethod(request, responder, allow: "GET, HEAD, POST")
     case (let id?, "PUT"): renew(name, try Self.lease(id), worker: worker, responder)
     case (let id?, "DELETE"): leave(name, try Self.lease(id), worker: worker, responder)
-    case (_?, _): EntriesAPI.refuseMethod(request, responder, allow: "DELETE, PUT")
+    case (_?, _):
+      let detail = "\(request.method) is not possible for a candidate; write a / in the name of a lock as %2F"
+      var response = HTTPResponse.problem(405, detail)
+      response.headers.append(("allow", "DELETE, PUT"))
+      responder.respond(response)
     }
   }
 

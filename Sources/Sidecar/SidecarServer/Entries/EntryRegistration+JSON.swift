@@ -110,9 +110,10 @@ extension EntryRegistration {
   }
 
   private static func refs(_ value: JSONValue) throws(RegistrationProblem) -> [Bytes] {
-    guard case .array(let values) = value, values.count <= Limits.maxEntryRefs else {
-      throw RegistrationProblem(
-        field: "refs", detail: "refs: write an array of at most \(Limits.maxEntryRefs) keys")
+    let advice = "refs: write an array of at most \(Limits.maxEntryRefs) keys"
+    guard case .array(let values) = value else { throw RegistrationProblem(field: "refs", detail: advice) }
+    guard values.count <= Limits.maxEntryRefs else {
+      throw RegistrationProblem(status: 413, field: "refs", detail: advice)
     }
     var refs: [Bytes] = []
     for value in values {
@@ -126,9 +127,12 @@ extension EntryRegistration {
   }
 
   private static func labels(_ value: JSONValue) throws(RegistrationProblem) -> [String: String] {
-    guard case .object(let members) = value.withoutNulls, members.count <= Limits.maxEntryLabels else {
-      throw RegistrationProblem(
-        field: "labels", detail: "labels: write an object of at most \(Limits.maxEntryLabels) strings")
+    let advice = "labels: write an object of at most \(Limits.maxEntryLabels) strings"
+    guard case .object(let members) = value.withoutNulls else {
+      throw RegistrationProblem(field: "labels", detail: advice)
+    }
+    guard members.count <= Limits.maxEntryLabels else {
+      throw RegistrationProblem(status: 413, field: "labels", detail: advice)
     }
     var labels: [String: String] = [:]
     for member in members {

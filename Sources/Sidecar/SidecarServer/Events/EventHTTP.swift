@@ -105,8 +105,11 @@ package enum EventHTTP {
       responder.respond(.problem(400, "name a subscriber: /v1/ack?name=NAME", field: "name"))
       return
     }
+    guard let lines = JSONLines.lines(of: request.body).map(parse) else {
+      responder.respond(.problem(413, "at most \(JSONLines.maxLines) operations are allowed in one request"))
+      return
+    }
     let caller = request.eventCaller
-    let lines = parse(request.body)
     let form = JSONLines.Form(acceptedBy: request)
     let loop = responder.eventLoop
     let bound = NIOLoopBound(responder, eventLoop: loop)
@@ -138,8 +141,8 @@ package enum EventHTTP {
     }
   }
 
-  private static func parse(_ body: ByteBuffer) -> [Result<SubscriberOp, OpFailure>] {
-    JSONLines.lines(of: body).compactMap { line in
+  private static func parse(_ lines: [ArraySlice<UInt8>]) -> [Result<SubscriberOp, OpFailure>] {
+    lines.compactMap { line in
       guard line.count <= Limits.maxEventLineBytes else {
         return .failure(OpFailure(.toolong, "a line is longer than \(Limits.maxEventLineBytes) bytes"))
       }

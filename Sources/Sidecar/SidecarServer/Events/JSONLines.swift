@@ -29,13 +29,19 @@ enum JSONLines {
     }
   }
 
-  /// The lines of a body. If it is one JSON document, they are its object, or the elements of its array.
-  static func lines(of body: ByteBuffer) -> [ArraySlice<UInt8>] {
+  /// As many as in a batch of hits.
+  static let maxLines = Limits.maxBatchHitLines
+
+  /// The lines of a body. If it is one JSON document, they are its object, or the elements of its array. Nil for more than
+  /// `maxLines`.
+  static func lines(of body: ByteBuffer) -> [ArraySlice<UInt8>]? {
     let bytes = Array(body.readableBytesView)
     switch try? JSONValue(parsing: bytes, maxBytes: Limits.maxHTTPBodyBytes) {
-    case .array(let elements)?: return elements.map { ArraySlice($0.jsonText.utf8) }
+    case .array(let elements)?: return elements.count > maxLines ? nil : elements.map { ArraySlice($0.jsonText.utf8) }
     case .object(let members)?: return [ArraySlice(JSONValue.object(members).jsonText.utf8)]
-    default: return bytes.split(separator: UInt8(ascii: "\n"))
+    default:
+      let lines = bytes.split(separator: UInt8(ascii: "\n"), maxSplits: maxLines)
+      return lines.count > maxLines ? nil : lines
     }
   }
 }

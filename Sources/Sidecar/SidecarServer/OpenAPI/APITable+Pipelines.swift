@@ -195,6 +195,7 @@ extension APITable {
       [
         .json(200, "The answers, in the order of the operations.", "Answers"),
         .lines("One answer per line.", "Message"), bad, otherRole, .problem(404, "No such subscriber."),
+        .problem(413, "More than 100,000 operations."),
       ],
       examples: [.init(target: "/v1/ack?name=me", body: "ack to 1\n", status: 200)]),
     APIOperation(

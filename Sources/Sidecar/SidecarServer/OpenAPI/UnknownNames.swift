@@ -24,7 +24,7 @@ enum UnknownNames {
     var warnings = unknown("parameter", among: request.parameterNames, known: operation.queryNames)
     guard hasBody else { return warnings }
     if let schema = operation.lenientSchema {
-      let names = JSONLines.lines(of: request.body).flatMap(fieldNames)
+      let names = (JSONLines.lines(of: request.body) ?? []).flatMap(fieldNames)
       warnings += unknown("field", among: names, known: APISchemas.fieldNames(of: schema))
     } else if operation.bodies.isEmpty, !["{}", "null"].contains(String(buffer: request.body)) {
       warnings.append("this call takes no body, so the body is ignored")
