@@ -24,6 +24,19 @@ package final class AcknowledgementCommitter: Sendable {
     /// Assigns the subscriber to this sidecar. Returns its record and whether another sidecar had it; nil if it has
     /// been forgotten.
     case claim(name: String, Completion<(record: SubscriberRecord, wasElsewhere: Bool)?>)
+
+    var name: String {
+      switch self {
+      case .settle(let name, _, _), .create(let name, _, _), .narrow(let name, _, _), .forget(let name, _),
+        .claim(let name, _):
+        name
+      }
+    }
+
+    var settlesEvictions: Bool {
+      guard case .settle(_, let settlement, _) = self else { return false }
+      return !settlement.evictions.isEmpty
+    }
   }
 
   /// The time for which acknowledgements are collected before a commit.
@@ -148,7 +161,9 @@ package final class AcknowledgementCommitter: Sendable {
       return
     }
     if case .claim(let name, let completion) = batch[0] { return await claim(name, completion) }
-    var together = AcknowledgementBatch(directory)
+    // Only an eviction concerns other subscribers: they decide whether an acknowledgement is the last one.
+    let concerned = batch.contains(where: \.settlesEvictions) ? directory : roster.directory(of: batch.map(\.name))
+    var together = AcknowledgementBatch(concerned)
     for request in batch {
       switch request {
       case .settle(let name, let settlement, _): together.add(settlement, by: name)
@@ -194,7 +209,7 @@ package final class AcknowledgementCommitter: Sendable {
     do throws(SidecarStoreError) {
       let before = directory.records[name]
       if let before, before.owner != owner {
-        var batch = AcknowledgementBatch(directory)
+        var batch = AcknowledgementBatch(roster.directory(of: [name]))
         batch.claim(name, for: owner)
         _ = try await carryOut(batch)
       }

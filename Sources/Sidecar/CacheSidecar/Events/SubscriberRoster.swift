@@ -23,6 +23,16 @@ package final class SubscriberRoster: Sendable {
 
   var directory: SubscriberDirectory { committed.withLock { $0 } }
 
+  /// Only these subscribers. A change of a copy of `directory` would copy the records of all.
+  func directory(of names: [String]) -> SubscriberDirectory {
+    committed.withLock { committed in
+      var part = SubscriberDirectory()
+      for name in names { part.learn(committed.records[name], of: name, revision: committed.revision(of: name)) }
+      part.learnRoster(revision: committed.rosterRevision)
+      return part
+    }
+  }
+
   /// Evictions wait for the subscribers that a policy names, even if these have not subscribed yet.
   func takePolicies() {
     committed.withLock { committed in

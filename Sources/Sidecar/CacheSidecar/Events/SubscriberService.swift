@@ -17,7 +17,9 @@ package actor SubscriberService {
     let listsBlobs: Bool
   }
 
-  private static let tickMilliseconds: Int64 = 100
+  /// The next look at the clock: soon after an event, and otherwise at the next deadline. Thousands of listeners may be
+  /// waiting for an answer. The longest pause bounds the life of a timer that an earlier one has replaced.
+  private static let tickMilliseconds: ClosedRange<Int64> = 100...2_000
   /// A server that runs polls again, or reports its disk, within this time.
   private static let absenceMilliseconds: Int64 = 5_000
 
@@ -37,7 +39,9 @@ package actor SubscriberService {
   /// Events that an action has caused. They are processed before any others.
   private var pending: [SubscriberEvent] = []
   private var isProcessing = false
-  private var hasTimer = false
+  /// The pause of the running timer.
+  private var timerMilliseconds: Int64?
+  private var timerCount = 0
   private let onForget: @Sendable (String) -> Void
   /// Another service has taken over, so this one serves no connections any more.
   private var isRetired = false
@@ -250,17 +254,27 @@ package actor SubscriberService {
   private func advanced() { process(.advanced(journal.bounds)) }
 
   /// An idle subscriber has no timer.
-  private func startTimerIfNeeded() {
-    guard state.needsClock, !hasTimer, !isRetired else { return }
-    hasTimer = true
-    Task { [weak self, pause = committer.context.clock.pause] in
-      try await pause(Self.tickMilliseconds)
-      await self?.tick()
+  private func startTimerIfNeeded(isCalm: Bool) {
+    guard state.needsClock, !isRetired else { return }
+    let milliseconds = isCalm ? calmMilliseconds : Self.tickMilliseconds.lowerBound
+    guard milliseconds < timerMilliseconds ?? .max else { return }
+    timerMilliseconds = milliseconds
+    timerCount += 1
+    Task { [weak self, timerCount, pause = committer.context.clock.pause] in
+      try await pause(milliseconds)
+      await self?.tick(timerCount)
     }
   }
 
-  private func tick() {
-    hasTimer = false
+  private var calmMilliseconds: Int64 {
+    let range = Self.tickMilliseconds
+    guard let next = state.nextClockTime else { return range.upperBound }
+    return min(max(next - committer.context.clock.monotonicMilliseconds(), range.lowerBound), range.upperBound)
+  }
+
+  private func tick(_ timer: Int) {
+    guard timer == timerCount else { return }
+    timerMilliseconds = nil
     if !isRetired, committer.isRunning { process(.clock) }
   }
 
@@ -276,18 +290,20 @@ package actor SubscriberService {
     guard !isProcessing else { return }
     isProcessing = true
     var touched: Set<UInt64> = []
+    var isCalm = if case .clock = event { true } else { false }
     var index = 0
     while index < pending.count {
       let event = pending[index]
       index += 1
       var actions: [SubscriberAction] = []
       state.step(event, at: committer.context.clock.monotonicMilliseconds(), into: &actions)
+      if !actions.isEmpty { isCalm = false }
       for action in actions { carryOut(action, touched: &touched) }
       if index == pending.count { flush(&touched) }
     }
     pending.removeAll(keepingCapacity: true)
     isProcessing = false
-    startTimerIfNeeded()
+    startTimerIfNeeded(isCalm: isCalm)
   }
 
   private func flush(_ touched: inout Set<UInt64>) {

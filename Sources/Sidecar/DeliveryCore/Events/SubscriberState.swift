@@ -195,6 +195,14 @@ package struct SubscriberState: Sendable {
     return !tracked.isEmpty || unpersistedSince != nil || isParkedUnpersisted || readAgainAt != nil || awaitsRetry
   }
 
+  /// The earliest time at which `.clock` can have an effect; nil if nothing waits for a time.
+  package var nextClockTime: Int64? {
+    let deadline = nextDeadline == .max ? nil : nextDeadline
+    let persistence = unpersistedSince.map { $0 + Self.persistDelayMilliseconds }
+    let retry = attachment == nil ? nil : retryAt
+    return [deadline, persistence, readAgainAt, retry].compactMap(\.self).min()
+  }
+
   package var statistics: SubscriberStatistics {
     SubscriberStatistics(
       name: name, isConnected: attachment != nil, isPaused: attachment?.isPaused ?? false, head: bounds.head,

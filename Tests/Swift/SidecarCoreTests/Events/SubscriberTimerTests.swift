@@ -13,6 +13,18 @@ import Testing
     #expect(!bench.state.needsClock)
   }
 
+  @Test("An event that waits for its answer needs no look before its deadline")
+  func deadline() throws {
+    var bench = SubscriberBench()
+    bench.connect()
+    #expect(bench.state.nextClockTime == nil)
+    bench.evict()
+    let deadline = try #require(bench.state.nextClockTime)
+    #expect(deadline == bench.now + bench.state.acknowledgeWaitMilliseconds)
+    try bench.say("nak 1")
+    #expect(try #require(bench.state.nextClockTime) < deadline)
+  }
+
   @Test("A read that has failed is repeated, although no event waits")
   func failedRead() {
     var bench = SubscriberBench()
