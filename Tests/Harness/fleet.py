@@ -17,8 +17,8 @@ CURL_TIMEOUT = 28
 
 
 def line_of(message):
-    """A pattern for the log lines with this message and any fields. Releases before 0.11 write the fields first."""
-    return rf"(?m)leasehold: (?:{message} [\w-]+=.*|.* {message})$"
+    """A pattern for the log lines with this message and any fields."""
+    return rf"(?m)leasehold: {message}(?: [\w-]+=.*)?$"
 
 
 def checked(*arguments):

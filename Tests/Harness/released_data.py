@@ -48,6 +48,7 @@ EIGHTH = Release("f1826b13", "2027-01-01T16:29:25Z", compactRevision=33, revisio
 NINTH = Release("c846c910", "2027-01-02T07:31:46Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 TENTH = Release("0cf47428", "2027-01-02T18:15:33Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 ELEVENTH = Release("35b4a173", "2027-01-05T15:06:22Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
+TWELFTH = Release("0a86d5d2", "2027-01-09T20:56:57Z", compactRevision=33, revision=75, totalKey=57, totalLease=9, totalSize=90_144)
 
 
 def plain(answer):

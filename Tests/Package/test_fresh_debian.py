@@ -18,7 +18,7 @@ APT = "DEBIAN_FRONTEND=noninteractive apt-get --yes --no-install-recommends --op
 INSTALL_SECONDS = 120
 SITE = "/etc/nginx/sites-available/leasehold"
 SETTINGS = "/etc/leasehold/leasehold.yaml"
-RELEASE = "35b4a173"
+RELEASE = "0a86d5d2"
 
 
 def commands(page, title):

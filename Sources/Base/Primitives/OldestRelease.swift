@@ -1,6 +1,6 @@
 /// The oldest release whose programs work together with this one, and what the user is told about an older one.
 package enum OldestRelease {
-  private static let number = [0, 11]
+  private static let number = [0, 12]
   private static let text = number.map { String($0) }.joined(separator: ".")
   private static let choice = "to \(text) first, or stop all processes and upgrade them together"
 
@@ -12,10 +12,10 @@ package enum OldestRelease {
     return parts.count == number.count && parts.lexicographicallyPrecedes(number)
   }
 
-  /// `version` is nil for a program that does not tell it.
-  package static func finding(about name: String, version: String? = nil) -> String { "\(name) \(runs(version))" }
+  package static func finding(about name: String, version: String) -> String { "\(name) \(runs(version))" }
 
-  package static func refusal(of name: String, version: String? = nil) -> String { "\(name) \(complaint(version))" }
+  /// `version` is nil for a program that does not tell it.
+  package static func refusal(of name: String, version: String?) -> String { "\(name) \(complaint(version))" }
 
   /// A refusal that begins behind the program's name.
   package static func complaint(_ version: String? = nil) -> String { "\(runs(version)). Upgrade it \(choice)." }

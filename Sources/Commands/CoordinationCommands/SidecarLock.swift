@@ -44,9 +44,6 @@ struct SidecarLock: Sendable {
   func holder(after revision: Int64? = nil) async throws -> Holder {
     let waiting = revision.map { SidecarCalls.Request(waitingAt: path, query: ["revision=\($0)"]) }
     let answer = try await calls.persistently(waiting ?? SidecarCalls.Request(.GET, path), until: nil, notice)
-    guard answer.status != 404 else {
-      throw CommandFailure(OldestRelease.refusal(of: "the sidecar at \(calls.shown)"))
-    }
     return try SidecarClient.checked(answer).decoded()
   }
 

@@ -175,7 +175,6 @@ package struct DoctorCommand: AsyncParsableCommand {
     let begun = wallMilliseconds()
     let answer = try await client.send(.GET, "/v1/doctor")
     let ended = wallMilliseconds()
-    if answer.status == 404 { throw CommandFailure(OldestRelease.refusal(of: "the sidecar")) }
     let facts = try JSONValue.answer(try SidecarClient.checked(answer).body)
     let checkup: Checkup
     do throws(Checkup.Problem) { checkup = try Checkup(facts) } catch {

@@ -25,7 +25,7 @@ struct GoneList: ParsableArguments {
     var since: String?
     repeat {
       let size = min(limit == 0 ? .max : limit - count, Limits.maxListPage)
-      guard let page = try await page(prefix, size: size, before: next, names) else { return false }
+      let page = try await page(prefix, size: size, before: next, names)
       guard case .array(let entries)? = page["entries"] else {
         throw CommandFailure("the answer is not a page of evictions: check --api")
       }
@@ -46,15 +46,10 @@ struct GoneList: ParsableArguments {
     return true
   }
 
-  /// Nil from a sidecar of an earlier release.
-  private func page(_ prefix: String, size: Int, before: String?, _ names: EntryNames) async throws -> JSONValue? {
+  private func page(_ prefix: String, size: Int, before: String?, _ names: EntryNames) async throws -> JSONValue {
     let position = before.map { "&before=\($0.percentEncodedPath)" } ?? ""
     let path = try names.options.path("/gone?limit=\(size)&prefix=\(prefix.percentEncodedPath)\(position)")
     let answer = try await names.client.send(.GET, path)
-    if answer.status == 404, names.mayRead {
-      Console.warn("what has gone cannot be listed: \(OldestRelease.refusal(of: "the sidecar"))")
-      return nil
-    }
     return try JSONValue.answer(SidecarClient.checked(answer).body)
   }
 

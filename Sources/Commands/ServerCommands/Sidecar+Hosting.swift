@@ -87,7 +87,6 @@ package struct AttachedHosting: HostingSidecar {
       return await api.standings(of: keys, in: cache, withReferrers: withReferrers)
     }
     let response = await api.answer(to: post(JanitorRequest.path, "cache", cache.name, request.encoded()))
-    if response.status == 400, request.isAboutReferences { throw .refused(OldestRelease.refusal(of: "the member")) }
     guard response.status == 200 else { throw .unavailable(String(buffer: response.body).trimmed) }
     do { return try JanitorAnswer(decoding: Array(response.body.readableBytesView)) } catch {
       throw .refused("the member's answer cannot be read: \(error)")

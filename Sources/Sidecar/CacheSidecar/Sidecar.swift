@@ -106,7 +106,7 @@ package final class Sidecar: Sendable {
     evictor = Evictor(
       context: context, journal: journal, decider: decider, unclaimed: unclaimed, insight: insight, logger: logger)
     let candidate = setup.candidate ?? String(setup.clock.random(), radix: 16)
-    election = EvictorElection(context: context, name: candidate, hearer: setup.hearer.name, logger: logger)
+    election = EvictorElection(context: context, name: candidate, logger: logger)
   }
 
   /// Returns a sidecar that takes requests. Throws if the store has data that it does not understand.

@@ -28,7 +28,7 @@ package struct CallerRole: Hashable, Sendable {
     self = role
   }
 
-  /// A sidecar up to release 0.7 knows no workers, and takes this for a runner.
+  /// A worker travels as a runner, with its name in a second header.
   var headers: [(name: String, value: String)] {
     guard kind == .worker else { return [(Self.roleHeader, kind.rawValue)] }
     return [(Self.roleHeader, CertificateRole.runner.rawValue), (Self.workerHeader, name)]

@@ -374,11 +374,11 @@ class OldSidecars(unittest.TestCase):
         channel = grpc.secure_channel(fleet.url("m1", port=0).removeprefix("https://"), grpc.ssl_channel_credentials(*files))
         self.addCleanup(channel.close)
         hello = b"\0" + texts(b"old", b"/leasehold/") + b"\0\0\1"
-        for process, release in ((b"", "a release before 0.11"), (texts(b"1", b"0.10.0"), "release 0.10.0")):
+        for process, release in ((b"", "a release before 0.12"), (texts(b"1", b"0.11.0"), "release 0.11.0")):
             with self.assertRaises(grpc.RpcError) as raised:
                 list(channel.stream_stream("/leasehold.Attachment/Session")(iter([hello + process]), timeout=30))
             self.assertEqual(grpc.StatusCode.INVALID_ARGUMENT, raised.exception.code())
-            self.assertEqual(f"old runs {release}. Upgrade it to 0.11 first, or stop all processes and upgrade them together.",
+            self.assertEqual(f"old runs {release}. Upgrade it to 0.12 first, or stop all processes and upgrade them together.",
                              raised.exception.details())
 
 

@@ -46,7 +46,7 @@ class Endpoints(unittest.TestCase):
             self.assertEqual(headers.get_content_type(), "text/plain")
             self.assertIn("\netcd_server_has_leader 1\n", body)
             version = json.loads(ask(port, "/version")[2])
-            self.assertEqual(version, {"etcdserver": "3.5.21", "etcdcluster": "3.5.0"})
+            self.assertEqual(version, {"etcdserver": "3.5.30", "etcdcluster": "3.5.0"})
 
     def test_other_methods_are_refused_as_by_etcd(self):
         etcd = self.space.own(Etcd(self.space, None, tls=False)).start()

@@ -216,7 +216,7 @@ class Parked(Site):
         self.server.start()
         return self.subscribe()
 
-    @fault("old-release", "other runs release 0.10.0 → upgrade it to 0.11 first, or stop all processes and upgrade them together")
+    @fault("old-release", "other runs release 0.11.0 → upgrade it to 0.12 first, or stop all processes and upgrade them together")
     def test_another_sidecar_runs_an_old_release(self):
         def beat(name, **metadata):
             self.server.etcdctl("put", f"/leasehold/nodes/{name}", json.dumps({"address": "a:1", "metadata": metadata}))
@@ -225,9 +225,9 @@ class Parked(Site):
         self.hit("used")
         self.subscribe()
         beat("own-program", version="0.1.0")
-        beat("other", process="host-1", version="0.10.0")
+        beat("other", process="host-1", version="0.11.0")
         yield
-        beat("other", process="host-2", version="0.11.0")
+        beat("other", process="host-2", version="0.12.0")
 
     @fault("foreign-value", "/leasehold/r/c/x cannot be read")
     def test_another_program_has_written_a_record(self):

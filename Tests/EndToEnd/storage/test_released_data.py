@@ -516,6 +516,26 @@ class JobsOfEleventhRelease(JobsOfFourthRelease):
     release = released.ELEVENTH
 
 
+class MemberOfTwelfthRelease(MemberOfSixthRelease):
+    release = released.TWELFTH
+
+
+class SnapshotOfTwelfthRelease(Snapshot):
+    release = released.TWELFTH
+
+
+class ThreeMembersOfTwelfthRelease(ThreeMembers):
+    release = released.TWELFTH
+
+
+class WatchOfTwelfthRelease(WatchOfFourthRelease):
+    release = released.TWELFTH
+
+
+class JobsOfTwelfthRelease(JobsOfFourthRelease):
+    release = released.TWELFTH
+
+
 @unittest.skipUnless("SOAK" in os.environ, "writes more than a million entries for each release: --soak")
 class Growth(Released):
     BATCH, BATCHES = 5_000, 300
@@ -577,6 +597,10 @@ class GrowthOfTenthRelease(Growth):
 
 class GrowthOfEleventhRelease(Growth):
     release = released.ELEVENTH
+
+
+class GrowthOfTwelfthRelease(Growth):
+    release = released.TWELFTH
 
 
 class OneAtATime:

@@ -126,7 +126,7 @@ import Testing
     let (_, seen) = try await RawPeer.dial(one.port, try PeerFrame.hello(old).encoded().bytes)
     #expect(await seen.until { $0.closed == 1 })
     #expect(seen.now.frames == [.refusal(.unknownVersion(oldest: 2, newest: PeerVersion.newest))])
-    #expect("\(PeerRefusal.unknownVersion(oldest: 1, newest: 1))".contains("Upgrade it to 0.11 first"))
+    #expect("\(PeerRefusal.unknownVersion(oldest: 1, newest: 1))".contains("Upgrade it to 0.12 first"))
     await one.transport.close()
   }
 

@@ -17,7 +17,7 @@ package struct EtcdSettings: Sendable {
   /// Interval of progress notifications for an idle watch with `progress_notify`. Up to a tenth is added at random.
   package var watchProgressInterval = TimeAmount.minutes(10)
   /// Plain version numbers: clients parse them and compare them with the versions that introduced a feature.
-  package var serverVersion = "3.5.21"
+  package var serverVersion = "3.5.30"
   package var clusterVersion = "3.5.0"
   package var auth = AuthSettings()
 

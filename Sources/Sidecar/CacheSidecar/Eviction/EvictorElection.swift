@@ -10,8 +10,6 @@ import Synchronization
 final class EvictorElection: Sendable {
   private let context: SidecarContext
   private let key: Bytes
-  /// The sidecar's name in the records of hearing. Release 0.11 raises the format only if all candidates have one.
-  private let hearer: Bytes
   private let logger: Logger
 
   private static let retryMilliseconds: Int64 = 250
@@ -24,8 +22,7 @@ final class EvictorElection: Sendable {
     var description: String { reason }
   }
 
-  init(context: SidecarContext, name: String, hearer: String, logger: Logger) {
-    self.hearer = Bytes(hearer)
+  init(context: SidecarContext, name: String, logger: Logger) {
     self.context = context
     key = context.layout.candidate(name)
     self.logger = logger
@@ -86,7 +83,7 @@ final class EvictorElection: Sendable {
     let lease = try await context.store.openSession(ttlMilliseconds: session.ttlMilliseconds)
     let result: Result<Void, any Error>
     do {
-      _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, hearer, lease: lease))])])
+      _ = try await context.store.commit([Transition(operations: [.put(PutRequest(key, Bytes(), lease: lease))])])
       try await withThrowingTaskGroup(of: Void.self) { group in
         group.addTask { try await self.keep(lease, session) }
         group.addTask { try await self.followCandidates(publish) }

@@ -15,11 +15,11 @@ package struct JanitorCensus: Hashable, Sendable {
   }
 
   package var root: String
-  /// The root with its machine and its disk, for `why`. Empty for a bucket, and from a janitor of an earlier release.
+  /// The root with its machine and its disk, for `why`. Empty for a bucket.
   package var place = ""
   /// Whether `notices` has a fault for each limit on space that is not kept.
   package var accountsForSpace = false
-  /// The folder's `unit`, `layout` and `sweeps`. Empty for a bucket, and from a janitor of an earlier release.
+  /// The folder's `unit`, `layout` and `sweeps`. Empty for a bucket.
   package var settings: [String: String] = [:]
   /// A word that is the same for the janitors of one process, which share their plans for space.
   package var process = ""

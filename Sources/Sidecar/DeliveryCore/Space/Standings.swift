@@ -59,7 +59,7 @@ package struct Standings: Hashable, Sendable {
 
   func encode(into writer: inout ByteWriter) {
     writer.writeByte(source.rawValue)
-    // Unused, but release 0.11 expects this byte.
+    // The protocol reserves this byte.
     writer.writeBool(false)
     for flag in [hasReferences, hearsAllUses, knowsReferences] { writer.writeBool(flag) }
     writer.writeCount(entries.count)

@@ -28,9 +28,7 @@ extension Checkup {
       caches[place].compare(all.mapValues { $0.caches.first { $0.name == name } })
       if hasAllAnswers { caches[place].subscribers.settleAbsences() }
     }
-    // A member of release 0.11 does not list these, although it may serve them.
-    let areListedByAll = parts.allSatisfy { !$0.value.listeners.callbacks.isEmpty }
-    if hasAllAnswers, areListedByAll { listeners.callbacks.settleAbsences() }
+    if hasAllAnswers { listeners.callbacks.settleAbsences() }
   }
 
   /// Turns a member's checkup into that of a sidecar that is attached to it, which then adds its own facts.

@@ -26,13 +26,8 @@ struct FleetDiagnosis {
     return Finding(.well, .cluster, "\(count) attached: \(Self.list(names))")
   }
 
-  /// A member of 0.11 still lets older sidecars attach.
   private var oldReleases: [Finding] {
-    var versions = checkup.oldReleases
-    for sidecar in checkup.attached {
-      if let version = sidecar.version, OldestRelease.excludes(version) { versions[sidecar.name] = version }
-    }
-    return versions.sorted { $0.key < $1.key }.map { name, version in
+    checkup.oldReleases.sorted { $0.key < $1.key }.map { name, version in
       let text = OldestRelease.finding(about: name, version: version)
       return Finding(.fault(.oldRelease), .cluster, text, remedy: OldestRelease.remedy)
     }

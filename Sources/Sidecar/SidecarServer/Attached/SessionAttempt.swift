@@ -9,7 +9,7 @@ final class SessionAttempt: GRPCCallReceiver {
   struct Failure {
     enum Kind {
       case unreachable
-      /// It is etcd, an earlier release, or a member without a sidecar below this prefix.
+      /// It is etcd, or a member without a sidecar below this prefix.
       case noSidecar
       /// The member has a sidecar, but cannot serve now.
       case notNow
@@ -147,7 +147,7 @@ final class SessionAttempt: GRPCCallReceiver {
     guard end.reach == .answered else { return self.end(.unreachable, message) }
     switch end.status.code {
     case .unimplemented:
-      let guess = "it is etcd, it has no cache, or \(OldestRelease.finding(about: "it"))"
+      let guess = "it is etcd, or it has no cache"
       self.end(.noSidecar, message.hasPrefix("unknown") ? guess : message)
     case .permissionDenied, .unauthenticated, .invalidArgument: self.end(.refused, message)
     default: self.end(.notNow, message)

@@ -110,7 +110,7 @@ struct HTTPEndpointTests {
 
   @Test("The version is served, and other methods are refused")
   func version() throws {
-    #expect(try get("/version") == (200, #"{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}"#))
+    #expect(try get("/version") == (200, #"{"etcdserver":"3.5.30","etcdcluster":"3.5.0"}"#))
     #expect(try get("/health", method: "POST").status == 405)
   }
 
@@ -122,7 +122,7 @@ struct HTTPEndpointTests {
     for line in [
       "etcd_server_has_leader 1", "etcd_server_is_leader 1", "etcd_mvcc_put_total 5",
       "etcd_debugging_mvcc_current_revision 1",
-      "etcd_server_version{server_version=\"3.5.21\"} 1", "etcd_disk_wal_fsync_duration_seconds_count 1",
+      "etcd_server_version{server_version=\"3.5.30\"} 1", "etcd_disk_wal_fsync_duration_seconds_count 1",
       "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.002\"} 0",
       "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"0.004\"} 1",
       "etcd_disk_wal_fsync_duration_seconds_bucket{le=\"+Inf\"} 1",

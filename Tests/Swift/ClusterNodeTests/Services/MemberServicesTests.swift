@@ -40,7 +40,7 @@ struct MemberServicesTests {
   func status() throws {
     try client.put("a", "1")
     let status: EtcdStatusResponse = try client.unary("/etcdserverpb.Maintenance/Status", EtcdStatusRequest())
-    #expect(status.version == "3.5.21" && status.leader == 7 && status.raftTerm == 3)
+    #expect(status.version == "3.5.30" && status.leader == 7 && status.raftTerm == 3)
     #expect(status.raftIndex == 2 && status.raftAppliedIndex == 2 && !status.isLearner)
     #expect(status.dbSize == 4_096 && status.dbSizeInUse == 1_024 && status.errors.isEmpty)
     #expect(status.header.revision == 2)

@@ -48,14 +48,14 @@ struct AttachmentMessageTests {
     #expect(try Uplink(decoding: [200]) == nil && Downlink(decoding: [200]) == nil)
   }
 
-  @Test("A sidecar before 0.11 is refused with its release, but not a command, which tells none")
+  @Test("A sidecar before 0.12 is refused with its release, but not a command, which tells none")
   func oldRelease() {
     var hello = Uplink.Hello(name: "a", prefix: "/")
-    #expect(hello.refusal?.hasPrefix("a runs a release before 0.11. Upgrade it") == true)
+    #expect(hello.refusal?.hasPrefix("a runs a release before 0.12. Upgrade it") == true)
     hello.process = Uplink.Process(id: "1", version: "0.9.0")
-    let step = "Upgrade it to 0.11 first, or stop all processes and upgrade them together."
+    let step = "Upgrade it to 0.12 first, or stop all processes and upgrade them together."
     #expect(hello.refusal == "a runs release 0.9.0. \(step)")
-    for version in ["0.11.0", "0.100.0", "1.0.0", "next"] {
+    for version in ["0.12.0", "0.100.0", "1.0.0", "next"] {
       hello.process?.version = version
       #expect(hello.refusal == nil, "\(version)")
     }

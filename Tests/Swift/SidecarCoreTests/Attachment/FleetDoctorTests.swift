@@ -38,7 +38,7 @@ struct FleetDoctorTests {
   private static func sidecar(_ name: String, at member: String, process: String) -> Checkup.Attached {
     var sidecar = Checkup.Attached(name: name, member: member)
     sidecar.process = process
-    sidecar.version = "0.11.0"
+    sidecar.version = "0.12.0"
     return sidecar
   }
 
@@ -78,14 +78,11 @@ struct FleetDoctorTests {
     try expect(.fault, "2 sidecars are attached under the name server")
   }
 
-  @Test("A member or an attached sidecar of a release before 0.11 is a fault")
+  @Test("A member of a release before 0.12 is a fault")
   mutating func oldRelease() throws {
-    parts["m2"]?.attached[0].version = "0.10.0"
-    try expect(.fault, "server runs release 0.10.0")
-    parts["m2"]?.attached[0].version = nil
     try expect(.well, nil)
-    for name in Self.members { parts[name]?.oldReleases = ["m3": "0.9.0"] }
-    try expect(.fault, "m3 runs release 0.9.0")
+    for name in Self.members { parts[name]?.oldReleases = ["m3": "0.11.0"] }
+    try expect(.fault, "m3 runs release 0.11.0")
   }
 
   @Test("Runners with one certificate get one finding")
