@@ -26,7 +26,7 @@ package struct PipelineCommand: AsyncParsableCommand {
         if this process dies. The command does not start if the pipeline is cancelled already. It finds the ID in \
         $LEASEHOLD_PIPELINE.
         The exit code is that of the command. It is 130 after Ctrl-C, 143 after a cancel or another signal that stops \
-        the command, and 69 if the sidecar could not be asked within 30 seconds at the start.
+        the command, 64 for wrong usage, and 69 if the sidecar could not be asked within 30 seconds at the start.
         """)
 
     @OptionGroup var connection: APIOptions

@@ -51,7 +51,8 @@ struct PipelineRun: Sendable {
       let answer = try await calls.persistently(SidecarCalls.Request(.GET, path), until: end, notice)
       return try showsCancel(in: answer) ? nil : calls
     } catch let failure as CommandFailure {
-      throw CommandFailure("the command was not started: \(failure)", code: .unavailable)
+      let code: CommandFailure.Code = failure.code == .usage ? .usage : .unavailable
+      throw CommandFailure("the command was not started: \(failure)", code: code)
     }
   }
 

@@ -13,7 +13,8 @@ from shipped import CONFIG
 SOCKET = "unix:/run/leasehold/api.sock"
 SETTINGS = "/etc/leasehold/leasehold.yaml"
 THROUGH_STORE = [["lock", "l", "--", "true"], ["elect", "e", "--", "true"], ["service", "ls"], ["snapshot", "save", "b.db"]]
-THROUGH_API = [["pipeline", "cancel", "p"], ["confirm", "ls"], ["hit", "k"], ["ls"], ["lock", "l", "--", "true"]]
+THROUGH_API = [["pipeline", "cancel", "p"], ["confirm", "ls"], ["hit", "k"], ["ls"], ["lock", "l", "--", "true"],
+               ["pipeline", "run", "q", "--", "true"]]
 OTHER_SIDECAR = ["--data-dir=/run/other", "--cache=ccache", "--sidecar-api=127.0.0.1:7379"]
 OTHER_STORE = [f"--{kind}-client-urls=http://127.0.0.1:3379" for kind in ("listen", "advertise")]
 CERTIFICATES = ["--cacert=cluster/client/ca.crt", "--cert=cluster/client/client.crt", "--key=cluster/client/client.key"]
