@@ -13,7 +13,7 @@ client-transport-security:          # made by: leasehold pki init|issue
   trusted-ca-file: /etc/leasehold/pki/ca.crt
 
 sidecar:
-  api: unix:/run/leasehold/api.sock       # or 127.0.0.1:7379
+  api: unix:/run/leasehold/api.sock       # 127.0.0.1:7379 would let in every user of this machine
   events: /run/leasehold/events.sock      # evictions; mode 0660
   #syslog: /run/leasehold/hits.sock       # nginx: access_log syslog:server=unix:…,nohostname,tag=ccache leasehold;
   #strip: [ccache=/cache/]                # what log lines carry before the key

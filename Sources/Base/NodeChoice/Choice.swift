@@ -23,7 +23,8 @@ package struct Choice: Hashable, Sendable {
   /// The choice after another look at the machine. If a node in the working directory has failed to start, the command was meant
   /// for that node, and must not change another one.
   package init(_ question: NodeQuestion, _ machine: MachineFacts, after former: Choice) {
-    guard former.node.folder != nil, !(machine.members + machine.dataFolders).contains(where: \.isUp) else {
+    let folders: [LocalNode] = machine.members + machine.dataFolders + machine.storeFolders
+    guard former.node.folder != nil, !folders.contains(where: \.isUp) else {
       self.init(question, machine)
       return
     }
@@ -37,9 +38,10 @@ package struct Choice: Hashable, Sendable {
   /// node that is set up, even if another one runs.
   private static func order(for purpose: NodeQuestion.Purpose) -> [ChoiceRule] {
     let throughEtcd: [ChoiceRule] = [.flag, .endpoints, .storeInPlaceOfVariable, .variable, .usableStorePort]
-    let shared: [ChoiceRule] = [
-      .plainPort, .dataFolderWithoutService, .serviceOrMember, .unclearPort, .watch, .apiPort,
-    ]
+    let running: [ChoiceRule] = [.plainPort, .dataFolderWithoutService]
+    let remaining: [ChoiceRule] = [.serviceOrMember, .unclearPort, .watch, .apiPort]
+    let shared: [ChoiceRule] = running + remaining
+    let sharedOrStore: [ChoiceRule] = running + [.storeInFolderWithoutService] + remaining
     return switch purpose {
     case .cache:
       [
@@ -47,10 +49,10 @@ package struct Choice: Hashable, Sendable {
         .plainPort, .presentService, .folder, .openPort, .service, .absentFolder, .apiPort,
       ]
     case .events: [.folderWithCache, .presentService, .folder, .service, .absentFolder, .serviceSocket]
-    case .backup: [.endpoints, .storeOfMember, .store]
+    case .backup: [.endpoints, .storeInFolder, .storeOfMember, .store]
     case .pipeline: [.flag, .variable, .portWithCertificates, .usedClusterUnlessLeftOver] + shared
-    case .registry: throughEtcd + [.portWithCertificates, .usedClusterUnlessLeftOver] + shared
-    case .lock: throughEtcd + [.portWithCertificates, .usedCluster] + shared
+    case .registry: throughEtcd + [.portWithCertificates, .usedClusterUnlessLeftOver] + sharedOrStore
+    case .lock: throughEtcd + [.portWithCertificates, .usedCluster] + sharedOrStore
     case .store: [.endpoints, .store]
     }
   }
@@ -81,8 +83,9 @@ package struct Choice: Hashable, Sendable {
     if port.place == .apiPort, machine.apiPort == .plain { return machine.apiPortOwner }
     let isPlainStore = port.place == .storePort && !question.hasStoreTLS
     return machine.nodes.first { node in
-      // Members have TLS, and the package's settings give etcd's API only a socket.
-      let hasOnlySocket = node.place == .service && machine.serviceHasStoreSocket
+      // Members have TLS. The package's settings and the defaults give etcd's API only a socket.
+      let isServiceWithSocket = node.place == .service && machine.serviceHasStoreSocket
+      let hasOnlySocket = isServiceWithSocket || machine.storeFolders.contains { $0.place == node.place }
       if isPlainStore, node.place.isMember || hasOnlySocket { return false }
       return node.place != .watch && node.state != .stopped
     }?.place

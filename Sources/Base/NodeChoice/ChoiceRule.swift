@@ -33,15 +33,16 @@ enum ChoiceRule {
   case serviceOrMember
 
   // etcd's API.
-  case usableStorePort, storeOfMember
+  case usableStorePort, storeOfMember, storeInFolder, storeInFolderWithoutService
   /// `LEASEHOLD_API` is set, but the command has a setting that only etcd's API can use.
   case storeInPlaceOfVariable
-  /// The port or the package's socket. Always applies.
+  /// The port or a socket. Always applies.
   case store
 
   var api: Choice.API {
     switch self {
     case .endpoints, .usableStorePort, .storeOfMember, .storeInPlaceOfVariable, .store: .etcd
+    case .storeInFolder, .storeInFolderWithoutService: .etcd
     default: .sidecar
     }
   }
@@ -78,6 +79,8 @@ enum ChoiceRule {
 
     case .usableStorePort: machine.usableStorePort(hasTLS: question.hasStoreTLS)
     case .storeOfMember: question.hasStoreTLS ? nil : machine.memberUnlessPlainStore
+    case .storeInFolder: question.hasStoreTLS ? nil : machine.onlyStoreFolder
+    case .storeInFolderWithoutService: question.hasStoreTLS ? nil : machine.storeFolderWithoutService
     case .storeInPlaceOfVariable:
       question.hasAPIVariable && question.hasEtcdSetting ? machine.store(hasTLS: question.hasStoreTLS) : nil
     case .store: machine.store(hasTLS: question.hasStoreTLS)
@@ -92,9 +95,12 @@ extension MachineFacts {
   fileprivate var nodeAtAPIPort: LocalNode { LocalNode(.apiPort, apiPort == .closed ? stateOfClosedPort : .running) }
 
   /// Nil if several run, because nothing says which one is meant.
-  private var onlyDataFolder: LocalNode? {
-    dataFolders.count { $0.state == .running } > 1 ? nil : Self.firstUp(among: dataFolders)
+  private static func only(among nodes: [LocalNode]) -> LocalNode? {
+    nodes.count { $0.state == .running } > 1 ? nil : firstUp(among: nodes)
   }
+
+  private var onlyDataFolder: LocalNode? { Self.only(among: dataFolders) }
+  fileprivate var onlyStoreFolder: LocalNode? { Self.only(among: storeFolders) }
 
   /// The nodes that are up in the working directory. An open port with TLS is a member's, which then comes first.
   fileprivate var folderNodes: [LocalNode] {
@@ -106,6 +112,10 @@ extension MachineFacts {
 
   fileprivate var dataFolderWithoutService: LocalNode? {
     !serviceHasAPISocket && onlyDataFolder?.state == .running ? onlyDataFolder : nil
+  }
+
+  fileprivate var storeFolderWithoutService: LocalNode? {
+    !serviceHasAPISocket && onlyStoreFolder?.state == .running ? onlyStoreFolder : nil
   }
 
   /// A socket that this user may not open is not passed over, because other users' locks are behind it.
@@ -143,8 +153,10 @@ extension MachineFacts {
   }
 
   fileprivate func store(hasTLS: Bool) -> LocalNode {
+    if !hasTLS, variableHasStoreSocket { return LocalNode(.variable, .running) }
     if let port = usableStorePort(hasTLS: hasTLS) { return port }
     if !hasTLS, serviceHasStoreSocket { return LocalNode(.service, .running) }
+    if !hasTLS, let folder = onlyStoreFolder { return folder }
     return LocalNode(.storePort, stateOfClosedPort)
   }
 }

@@ -3,7 +3,7 @@ package struct LocalNode: Hashable, Sendable {
   package enum Place: Hashable, Sendable {
     /// The sidecar at `--api`.
     case flag
-    /// The sidecar at `LEASEHOLD_API`.
+    /// The sidecar at `LEASEHOLD_API`, or etcd's API beside that socket.
     case variable
     /// The store at `--endpoints` or `ETCDCTL_ENDPOINTS`.
     case endpoints

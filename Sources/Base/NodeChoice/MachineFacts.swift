@@ -25,6 +25,10 @@ package struct MachineFacts: Hashable, Sendable {
   package var members: [LocalNode] = []
   /// Nodes that were started without `--data-dir`.
   package var dataFolders: [LocalNode] = []
+  /// The data folders that have a socket for etcd's API, with the state of that socket.
+  package var storeFolders: [LocalNode] = []
+  /// etcd's API has a socket beside the one that `LEASEHOLD_API` names. The service's does not count.
+  package var variableHasStoreSocket = false
   /// Further nodes that run in the working directory. Messages name them, but no rule chooses them.
   package var otherFolders: [LocalNode] = []
   /// Only watches of the cache count, if the command names one.

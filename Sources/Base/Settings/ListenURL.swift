@@ -47,7 +47,7 @@ package struct ListenURL: Hashable, Sendable, CustomStringConvertible {
     self.init(isSecure: secure, address: .tcp(host: host, port: port))
   }
 
-  private init(isSecure: Bool, address: Address) {
+  init(isSecure: Bool, address: Address) {
     self.isSecure = isSecure
     self.address = address
   }

@@ -26,13 +26,6 @@ extension NodeSettings.Cluster {
   init(
     _ values: SettingValues, name: String, dataDirectory: String, advertised: [ListenURL]
   ) throws(SettingsError) {
-    // etcd would listen on its default port without encryption. A member that has not been told of any others does not
-    // need that port.
-    let isAlone = !values.isGiven("listen-peer-urls") && values.given("initial-cluster") == nil
-    listenPeerURLs = isAlone ? [] : try values.urls("listen-peer-urls")
-    guard isAlone || !listenPeerURLs.isEmpty else {
-      throw SettingsError("--listen-peer-urls must name at least one URL")
-    }
     var own: [String] = []
     for url in advertised {
       own.append(try InitialCluster.peerURL(url.description, setting: "--initial-advertise-peer-urls"))
@@ -43,6 +36,12 @@ extension NodeSettings.Cluster {
     } else {
       initial = InitialCluster(token: token, members: [.init(name: name, peerURLs: own)])
     }
+    // etcd would listen on its default port without encryption. A member that has not been told of any others does not
+    // need that port. Without a sidecar, any list of members opens it, as in etcd.
+    let expectsPeers = values.namesSidecar ? initial.members.count > 1 : values.given("initial-cluster") != nil
+    let listens = expectsPeers || values.isGiven("listen-peer-urls")
+    listenPeerURLs = listens ? try values.urls("listen-peer-urls") : []
+    if listens, listenPeerURLs.isEmpty { throw SettingsError("--listen-peer-urls must name at least one URL") }
     search = values.given("initial-cluster") == nil ? Self.search(values) : nil
     let text = values.text("initial-cluster-state")
     guard let state = State(rawValue: text) else {

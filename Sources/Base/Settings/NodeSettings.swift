@@ -56,6 +56,9 @@ package struct NodeSettings: Sendable {
   /// The folder of the write-ahead log; nil for the data directory.
   package var walDirectory: String?
   package var listenClientURLs: [ListenURL]
+  /// Whether the only client URL is the socket in the data directory, which a node with a sidecar has by default. At etcd's
+  /// default port, every user of the machine could change the leases.
+  package var hasDefaultClientSocket: Bool
   /// URLs that serve only HTTP. If there are any, the client URLs serve only gRPC.
   package var listenClientHTTPURLs: [ListenURL]
   package var advertiseClientURLs: [ListenURL]
@@ -94,10 +97,18 @@ package struct NodeSettings: Sendable {
     guard !name.isEmpty else { throw SettingsError("--name must not be empty") }
     dataDirectory = values.given("data-dir") ?? "\(name).etcd"
     walDirectory = values.given("wal-dir")
-    listenClientURLs = try values.urls("listen-client-urls")
+    hasDefaultClientSocket = values.namesSidecar && !values.isGiven("listen-client-urls")
+    if hasDefaultClientSocket {
+      listenClientURLs = [ListenURL(isSecure: false, address: .unix(path: "\(dataDirectory)/etcd.sock"))]
+    } else {
+      listenClientURLs = try values.urls("listen-client-urls")
+    }
     listenClientHTTPURLs = try values.urls("listen-client-http-urls")
-    advertiseClientURLs = try values.urls(
-      values.given("advertise-client-urls") == nil ? "listen-client-urls" : "advertise-client-urls")
+    if values.given("advertise-client-urls") == nil {
+      advertiseClientURLs = listenClientURLs
+    } else {
+      advertiseClientURLs = try values.urls("advertise-client-urls")
+    }
     advertisePeerURLs = try values.urls("initial-advertise-peer-urls")
     listenMetricsURLs = try values.urls("listen-metrics-urls")
     try Self.checkClientURLs(listenClientURLs, http: listenClientHTTPURLs)
@@ -178,7 +189,7 @@ package struct NodeSettings: Sendable {
     let caches = values.all("cache")
     let names = SettingDefinition.node.map(\.name).filter { $0.hasPrefix("sidecar-") && values.given($0) != nil }
     if caches.isEmpty {
-      let hasAPI = names.contains("sidecar-api") || names.contains("sidecar-callback")
+      let hasAPI = values.namesSidecar
       let onlyForCaches = ["syslog", "tail", "strip", "format", "content", "share"].map { "sidecar-\($0)" }
       if let useless = names.first(where: { !hasAPI || onlyForCaches.contains($0) }) {
         throw SettingsError("--\(useless) needs a cache to serve: give --cache NAME:ttl=7d")
@@ -267,6 +278,9 @@ package struct SettingValues {
   func isGiven(_ name: String) -> Bool { raw.values[name] != nil }
 
   func all(_ name: String) -> [String] { raw.values[name] ?? [] }
+
+  /// Whether a node with these settings has a sidecar.
+  var namesSidecar: Bool { !all("cache").isEmpty || given("sidecar-api") != nil || given("sidecar-callback") != nil }
 
   func text(_ name: String) -> String { raw.values[name]?.last ?? standard(name) }
 

@@ -16,10 +16,12 @@ extension SettingDefinition {
       "wal-dir", .text,
       "Folder of the write-ahead log, if you want the log on a separate disk (default: in the data directory)."),
     .init(
-      "listen-client-urls", .urls, standard: "http://localhost:2379", "URLs to listen on for client traffic."),
+      "listen-client-urls", .urls, standard: "http://localhost:2379",
+      "URLs to listen on for client traffic. With a sidecar, the default is the socket DATA-DIR/etcd.sock, and no port."
+    ),
     .init(
       "advertise-client-urls", .urls, standard: "http://localhost:2379",
-      "This member's client URLs, as other members and clients reach them."
+      "This member's client URLs, as other members and clients reach them. By default, those on which it listens."
     ),
     .init(
       "listen-client-http-urls", .urls,
@@ -32,7 +34,7 @@ extension SettingDefinition {
       "listen-peer-urls", .urls, standard: "http://localhost:2380",
       """
       URLs to listen on for peer traffic. If neither this flag nor --initial-cluster is given, the member does not \
-      listen for peers.
+      listen for peers. With a sidecar, --initial-cluster counts only if it names another member.
       """
     ),
     .init(

@@ -75,6 +75,8 @@ package struct SettingsChange: Sendable, Equatable {
 
   private static func meaning(_ values: [String]?, _ definition: SettingDefinition) -> [String] {
     if definition.kind == .repeated { return values ?? [] }
+    // A node with a sidecar opens etcd's default ports only if they are written.
+    if definition.kind == .urls { return [values?.last ?? ""] }
     return [values?.last ?? definition.standard ?? ""]
   }
 }

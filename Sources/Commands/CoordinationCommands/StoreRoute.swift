@@ -79,7 +79,7 @@ struct RouteOptions: ParsableArguments {
         ? "the server at \(port) does not answer" : "no etcd answers without TLS at \(port) (--endpoints names another)"
       throw CommandFailure(reason, code: .unavailable)
     }
-    let isGuess = hadOtherWay && !question.hasAPIVariable
+    let isGuess = hadOtherWay && !question.hasAPIVariable && search.node.place == .storePort
     if isGuess, let warning = try await warningOfSidecar(on: search.facts, options) {
       SidecarClient.warnOnce(warning)
     } else {

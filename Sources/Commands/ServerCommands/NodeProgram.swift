@@ -231,7 +231,8 @@ package struct NodeProgram {
 
   /// Checks the ports before the state is read. That may take long, and a port in use would be noticed only afterwards.
   private func checkPorts() throws {
-    let clients = settings.listenClientURLs + settings.listenClientHTTPURLs
+    let givenURLs: [ListenURL] = settings.hasDefaultClientSocket ? [] : settings.listenClientURLs
+    let clients = givenURLs + settings.listenClientHTTPURLs
     for url in settings.cluster.listenPeerURLs + clients + settings.listenMetricsURLs {
       switch url.address {
       case .tcp(let host, let port): try WireServer.checkFree(host: host, port: port)
@@ -329,7 +330,12 @@ package struct NodeProgram {
       try await listen(settings.listenClientHTTPURLs, web, on: server, tls: tls)
       services.http = HTTPRouter()
     }
-    try await listen(settings.listenClientURLs, services, on: server, tls: tls)
+    do {
+      try await listen(settings.listenClientURLs, services, on: server, tls: tls)
+    } catch let error as WireError where settings.hasDefaultClientSocket {
+      // The sidecar does not need this socket, and the path of a data directory may be too long for one.
+      logger.warning("etcd's API has no socket: give --listen-client-urls", metadata: ["reason": "\(error)"])
+    }
     if settings.hosted != nil { http = metricsRelay.added(to: http, ofNode: metrics.registry) }
     for url in settings.listenMetricsURLs {
       let router = NodePage(settings).added(to: http, isSecure: url.isSecure)

@@ -3,6 +3,7 @@
 
 import json
 import os
+import shlex
 import time
 import unittest
 
@@ -120,11 +121,13 @@ class MinIO(unittest.TestCase):
         self.space = Workspace()
         self.addCleanup(self.space.close)
         api, self.url = f"127.0.0.1:{free_port()}", f"http://127.0.0.1:{free_port()}"
-        self.cache_url, events = f"http://{api}/v1/caches/c", self.space / "events.sock"
-        own = {"127.0.0.1:7379": api}
-        flags = quoted("docs/buckets.md", "^--sidecar-api", own | {"/ccache/": "/c/"}).split()
+        events, token = self.space / "events.sock", "0123456789abcdef"
+        (self.space / "tokens").write_text(token)
+        own = {"127.0.0.1:7380": api}
+        folders = {"/ccache/": "/c/", "/run/leasehold": self.space, "/etc/leasehold": self.space}
+        flags = quoted("docs/buckets.md", "^--sidecar-api", own | folders).split()
         (variables,) = fenced("docs/buckets.md", "Hits", "ini")
-        variables = filled(variables, own | {"/objects/": "/c/", "/var/lib/minio/audit": self.space / "queue"})
+        variables = filled(variables, own | {"/objects/": "/c/", "SECRET": token, "/var/lib/minio/audit": self.space / "queue"})
         self.node = self.space.own(Node(self.space, None, tls=False, extra=[
             "--cache", f"c:{policy}", "--sidecar-events", events, *flags]).start())
         self.environment = {
@@ -133,7 +136,7 @@ class MinIO(unittest.TestCase):
         store = self.space.own(Background(self.space, "minio", [
             program, "server", "--address", self.url.removeprefix("http://"), self.space / "minio"], env={
                 "HOME": str(self.space), "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_ROOT_USER": self.KEY,
-                "MINIO_ROOT_PASSWORD": self.SECRET, **dict(line.split("=", 1) for line in variables.splitlines())}))
+                "MINIO_ROOT_PASSWORD": self.SECRET, **dict(line.split("=", 1) for line in shlex.split(variables))}))
         wait_until(lambda: self.s3("", "-X", "PUT").returncode == 0, "the bucket", 60, log=store.log)
         self.janitor = self.space.own(Background(self.space, "janitor", [
             leasehold(), "janitor", "--cache", "c", "--s3", "builds/c", "--endpoint", self.url, "--events", events,
@@ -143,6 +146,9 @@ class MinIO(unittest.TestCase):
         return run(
             "curl", "-fsS", "--aws-sigv4", "aws:amz:us-east-1:s3", "-u", f"{self.KEY}:{self.SECRET}", "-H",
             "x-amz-content-sha256: UNSIGNED-PAYLOAD", *arguments, f"{self.url}/builds{path}")
+
+    def entry(self, key):
+        return run("curl", "--fail-with-body", "--unix-socket", self.space / "api.sock", f"http://s/v1/caches/c/entries/{key}")
 
     def objects(self):
         listing = self.s3("?list-type=2")
@@ -197,7 +203,7 @@ class MinIO(unittest.TestCase):
 
     def test_a_copy_uses_its_source(self):
         def idle(key):
-            return json.loads(run("curl", f"{self.cache_url}/entries/{key}").stdout).get("idle", 0)
+            return json.loads(self.entry(key).stdout).get("idle", 0)
 
         self.start("ttl=1h,window=100ms")
         self.assertEqual(0, self.s3("/c/source", "-X", "PUT", "-d", "blob").returncode)
@@ -211,7 +217,7 @@ class MinIO(unittest.TestCase):
         part.write_bytes(bytes(5 << 20))
         for number in range(6):
             self.upload_in_parts(f"c/{number}", part)
-            wait_until(lambda number=number: run("curl", "-f", f"{self.cache_url}/entries/{number}").returncode == 0, "the report")
+            wait_until(lambda number=number: self.entry(number).returncode == 0, "the report")
         upload = between(self.s3("/c/5?uploads=", "-X", "POST").stdout, "UploadId")
         self.assertEqual(0, self.s3(f"/c/5?uploadId={upload}", "-X", "DELETE").returncode)
         wait_until(lambda: len(self.objects()) <= 3, "the limit", 90, log=self.janitor.log)

@@ -138,7 +138,7 @@ class Ranks(Machine):
         self.assertIn("ETCDCTL_DIAL_TIMEOUT is given", self.try_lock())
 
     def test_one_store_gets_none(self):
-        self.start_package("--sidecar-prefix=/other/")
+        self.start_package("--sidecar-prefix=/other/", "--listen-client-urls=http://localhost:2379")
         wait_until(lambda: self.finish(self.start("get", "--prefix", "/other/nodes/", program="etcdctl")), "the first heartbeat")
         self.assertNotIn("Warning", self.try_lock())
         self.variables["LEASEHOLD_API"] = "unix:/run/leasehold/api.sock"

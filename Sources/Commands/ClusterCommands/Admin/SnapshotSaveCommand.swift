@@ -35,7 +35,9 @@ package struct SnapshotSaveCommand: AsyncParsableCommand {
       if SnapshotStream.isOutput(file) { try await stream(from: store) } else { try await save(from: store) }
     } catch let failure as CommandFailure where failure.code == .unavailable {
       let lacksTLS = search.node.place == .storePort && search.facts.storePort == .secure && !store.hasTLS
-      let advice = lacksTLS ? "that port has TLS: give --cacert, --cert and --key" : search.absence
+      let isPortClosed: Bool = search.node.place == .storePort && search.facts.storePort == .closed
+      let absence: String? = search.absence ?? (isPortClosed ? ClusterOptions.socketAdvice : nil)
+      let advice = lacksTLS ? "that port has TLS: give --cacert, --cert and --key" : absence
       throw advice.map { CommandFailure("\(failure); \($0)", code: .unavailable) } ?? failure
     }
   }

@@ -12,6 +12,9 @@ import NodeChoice
 /// etcdctl's flags and variables, for the commands that connect to a cluster.
 package struct ClusterOptions: ParsableArguments {
   package static let standardEndpoint = LocalSidecar.storeAddress
+  /// For a command that has found etcd's API nowhere.
+  package static let socketAdvice: String =
+    "a node with a sidecar has no port by default: give --endpoints unix://DATA-DIR/etcd.sock"
 
   @Option(
     help: ArgumentHelp(
@@ -93,7 +96,8 @@ package struct ClusterOptions: ParsableArguments {
     var options = self
     switch node.place {
     case .endpoints: break
-    case .service: options.endpoints = ["unix://\(LocalSidecar.etcdSocket)"]
+    case .service, .dataFolder: options.endpoints = ["unix://\(node.storeSocket)"]
+    case .variable: options.endpoints = LocalNode.storeSocketBesideVariable.map { ["unix://\($0)"] } ?? []
     case .member(let folder):
       let place = try ClusterFolder.member(in: folder, "").place
       // A member's machine has only that member's folder.

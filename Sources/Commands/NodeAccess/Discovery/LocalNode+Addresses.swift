@@ -8,6 +8,21 @@ extension LocalNode {
   var apiSocket: String { "\(folder ?? LocalSidecar.folder)/api.sock" }
   package var eventSocket: String { "\(folder ?? LocalSidecar.folder)/events.sock" }
 
+  /// The socket of etcd's API, for the service and for a node in a folder.
+  var storeSocket: String {
+    if let folder { return "\(folder)/etcd.sock" }
+    if MachineSurvey.mayExist(LocalSidecar.etcdSocket) { return LocalSidecar.etcdSocket }
+    return ServiceAddresses(of: self)?.storeSocket ?? LocalSidecar.etcdSocket
+  }
+
+  /// Nil unless `LEASEHOLD_API` names a socket that is called `api.sock`.
+  static var storeSocketBesideVariable: String? {
+    guard let address = NodeSearch.variable, address.hasPrefix("unix:") else { return nil }
+    let path: Substring = address.dropFirst("unix:".count)
+    guard let name = path.split(separator: "/").last, name == "api.sock" else { return nil }
+    return "\(path[..<name.startIndex])etcd.sock"
+  }
+
   /// The address as `--api` takes it. Watches have their own.
   package var apiAddress: String { place == .apiPort ? LocalSidecar.address : "unix:\(apiSocket)" }
 

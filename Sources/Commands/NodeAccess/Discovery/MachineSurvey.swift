@@ -24,18 +24,35 @@ struct MachineSurvey {
     self.cache = cache
     facts.watch = watch()
     facts.members = Self.names(in: "cluster").compactMap { member(in: "cluster/\($0)") }
-    facts.dataFolders = dataFolderNames().compactMap(dataFolder)
+    facts.dataFolders = dataFolderNames(withStarting: socketFolders).compactMap(dataFolder)
     facts.serviceHasAPISocket = Self.mayExist(LocalSidecar.socket)
-    facts.serviceHasStoreSocket = Self.mayExist(LocalSidecar.etcdSocket)
     facts.service = service()
     let port = StatusProbe(port: LocalSidecar.port)
     facts.apiPort = port.port
     facts.isPlainPortStarting = port.port == .closed && processes?.hasPlainPort == true
     facts.otherFolders = otherFolders()
     facts.apiPortOwner = port.port == .plain ? owner(of: port) : nil
-    if ![.cache, .events, .pipeline].contains(purpose) {
-      facts.storePort = StatusProbe(port: LocalSidecar.storePort).port
+    if ![.cache, .events, .pipeline].contains(purpose) { surveyStores() }
+  }
+
+  /// Looks for etcd's API. If `LEASEHOLD_API` is set, only the node that it names counts among those in folders.
+  private mutating func surveyStores() {
+    facts.storePort = StatusProbe(port: LocalSidecar.storePort).port
+    facts.serviceHasStoreSocket = Self.mayExist(facts.service?.storeSocket ?? LocalSidecar.etcdSocket)
+    if NodeSearch.variable == nil {
+      let folders: [String] = dataFolderNames(withStarting: processes?.storeFolders ?? [])
+      facts.storeFolders = folders.compactMap(storeFolder)
+    } else if let socket = LocalNode.storeSocketBesideVariable {
+      let isOfService: Bool = resolvedPath(socket) == resolvedPath(LocalSidecar.etcdSocket)
+      facts.variableHasStoreSocket = !isOfService && StatusProbe.accepts(socket)
     }
+  }
+
+  private func storeFolder(_ folder: String) -> LocalNode? {
+    let node = LocalNode(.dataFolder(folder), .running)
+    if StatusProbe.accepts(node.storeSocket) { return node }
+    let isStarting: Bool = processes?.storeFolders.contains(resolvedPath(folder)) ?? false
+    return isStarting ? LocalNode(node.place, .starting) : nil
   }
 
   private func watch() -> LocalNode? {
@@ -64,8 +81,9 @@ struct MachineSurvey {
   }
 
   /// Includes the folder that a starting node has yet to make.
-  private func dataFolderNames() -> [String] {
-    let started = socketFolders.compactMap { $0.split(separator: "/").last.map(String.init) }.filter(isStarted)
+  private func dataFolderNames(withStarting paths: Set<String>) -> [String] {
+    let names: [String] = paths.compactMap { $0.split(separator: "/").last.map(String.init) }
+    let started: [String] = names.filter { paths.contains(resolvedPath($0)) }
     return Set(Self.names(in: ".") + started).filter { $0.hasSuffix(".etcd") || $0 == "sidecar" }.sorted()
   }
 

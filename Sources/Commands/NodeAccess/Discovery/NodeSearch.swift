@@ -70,7 +70,7 @@ package struct NodeSearch: Sendable {
     facts.dataFolders = facts.dataFolders.filter(isMeant)
   }
 
-  private static var variable: String? {
+  static var variable: String? {
     ProcessInfo.processInfo.environment["LEASEHOLD_API"].flatMap { $0.isEmpty ? nil : $0 }
   }
 

@@ -73,7 +73,7 @@ package struct RivalPort {
     let toService: String
     if [.backup, .store].contains(search.question.purpose) {
       let configured = search.facts.serviceHasStoreSocket ? nil : settings?.endpoints
-      toService = naming(endpoints: configured ?? "unix://\(LocalSidecar.etcdSocket)")
+      toService = naming(endpoints: configured ?? "unix://\(service.storeSocket)")
     } else {
       let configured = service.state == .elsewhere ? settings?.apiAddress : nil
       toService = Self.naming(api: configured ?? service.apiAddress)

@@ -20,6 +20,8 @@ struct ServerProcesses {
 
   /// The real paths of the folders in which nodes and sidecars will have their API's socket.
   private(set) var socketFolders: Set<String> = []
+  /// The same for the socket of etcd's API.
+  private(set) var storeFolders: Set<String> = []
   /// One of them will have its API at the usual port, without TLS.
   private(set) var hasPlainPort = false
   /// A watch will have its data where this user's commands look for it.
@@ -54,7 +56,10 @@ struct ServerProcesses {
     if let file = raw.places.file { return addFolder(of: file, ifCalled: ClusterFolder.memberFile) }
     // The image's defaults make it the service, with other paths than its arguments suggest.
     if ContainerImage.isPresent(in: environment), raw.values["data-dir"] == nil { return }
-    guard let sidecar = try? Kind(raw).hosted else { return }
+    guard let settings = try? Kind(raw), let sidecar = settings.hosted else { return }
+    if let node = settings as? NodeSettings, node.hasDefaultClientSocket {
+      storeFolders.insert(resolvedPath(node.dataDirectory))
+    }
     switch sidecar.api {
     case .unix(let path): addFolder(of: path, ifCalled: "api.sock")
     case .tcp(let host, let port):

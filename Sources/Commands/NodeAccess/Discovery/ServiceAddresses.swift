@@ -69,6 +69,12 @@ struct ServiceAddresses {
     }
   }
 
+  /// The socket of etcd's API. A relative path does not count, because it starts in the service's working directory.
+  var storeSocket: String? {
+    guard case .own(let urls) = store, case .unix(let path)? = urls.first?.address else { return nil }
+    return path.hasPrefix("/") ? path : nil
+  }
+
   private var isAtAPIPort: Bool {
     guard !isStopped, case .tcp(let host, let port)? = api else { return false }
     return port == Int(LocalSidecar.port) && Self.servesLoopback(host)
