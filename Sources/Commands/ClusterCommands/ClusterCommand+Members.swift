@@ -118,7 +118,8 @@ extension ClusterCommand {
       commandName: "remove", abstract: "Permanently remove a member or an attached machine.",
       discussion: """
         Expiry no longer pauses while that machine is offline, and evictions no longer wait for its subscribers \
-        (those named …@NAME).
+        (those named …@NAME). A member's certificates are revoked. For those of an attached machine, the command asks \
+        at a terminal, and prints the command otherwise.
         """)
 
     @Argument(help: "The name of the member or the sidecar.")
@@ -169,13 +170,7 @@ extension ClusterCommand {
         Console.say("Forgot the subscribers \(ended.subscribers.joined(separator: ", ")).")
       }
       for line in try rest.updateSidecars(after: cluster) { Console.say(line) }
-      if let file = cluster.certificatePath(of: name) {
-        Console.say(
-          """
-          Its certificate stays valid until you run: leasehold pki revoke --dir \(folder.dir)/authority --cert \
-          \(file)
-          """)
-      }
+      if wasMember || cluster.names.contains(name) { try RemovedMachine(name: name, cluster: rest).shutOut() }
     }
 
     /// The folder may have the member's data, so only its config file gets another name.

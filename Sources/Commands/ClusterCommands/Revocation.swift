@@ -40,6 +40,14 @@ struct Revocation {
     try include([name], like: successor, in: cluster)
   }
 
+  /// All certificates of a machine; `present` is one of them.
+  init(ofMachine name: String, present: Certificate, in cluster: ClusterFolder) throws {
+    authority = try cluster.authority()
+    try include([name], like: present, in: cluster)
+  }
+
+  func covers(_ certificate: Certificate) -> Bool { certificates.contains { $0.serial == certificate.serial } }
+
   private static func machines(with given: Certificate, in cluster: ClusterFolder, _ authority: CertificateAuthority)
     throws -> Set<String>
   {
