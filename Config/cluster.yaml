@@ -41,6 +41,19 @@ kind: PodDisruptionBudget
 metadata: {name: leasehold}
 spec: {maxUnavailable: 1, selector: {matchLabels: {app: leasehold}}}
 ---
+# The server has no password, so each pod that reaches it can replace blobs.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: leasehold}
+spec:
+  podSelector: {matchExpressions: [{key: app, operator: In, values: [leasehold, blobs]}]}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector: {}     # the pods of this namespace
+        # - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: ci}}
+    - ports: [{port: 2381}]   # metrics and health checks, from anywhere
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: leasehold}

@@ -24,11 +24,13 @@ data:
           ttl: 7d
           size: {free: 10%, free-inodes: 5%}
   # Config/nginx-cache.conf without its comments, on all addresses. A test fails when the two differ. It has no password, so every
-  # pod that reaches the Service can replace cached objects: limit that with a NetworkPolicy, or add that file's `limit_except`.
+  # pod that the NetworkPolicy admits can replace cached objects. For a password, add that file's `limit_except`.
   default.conf: |
     server {
       listen 8080;
       client_body_temp_path /var/cache/leasehold/arriving;   # on the cache's disk, so that an upload is written once
+      set $leasehold_call "$request_method $uri";
+      if ($leasehold_call ~ "(?s)^DELETE .*/$") { return 403; }
       location = /healthz { return 204; access_log off; }
       location /cache/.leasehold- { return 403; }
       location /cache/ {
@@ -74,6 +76,21 @@ spec:
   selector: {app: build-cache}
   ports:
     - {name: metrics, port: 2381, targetPort: metrics}
+---
+# Who may reach the cache.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: build-cache
+  labels: {app: build-cache}
+spec:
+  podSelector: {matchLabels: {app: build-cache}}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector: {}     # the pods of this namespace
+        # - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: ci}}
+    - ports: [{port: 2381}]   # metrics and health checks, from anywhere
 ---
 apiVersion: apps/v1
 kind: StatefulSet

@@ -1,4 +1,4 @@
-# A cache server, and Leasehold as its sidecar. Other machines reach Leasehold's API with TLS.
+# A cache server, and Leasehold as its sidecar. Other pods reach Leasehold's API with TLS.
 # docs/containers.md has the commands, which also make the Secret and the ConfigMap cache-server.
 apiVersion: v1
 kind: ConfigMap
@@ -29,6 +29,19 @@ spec:
   ports:
     - {name: http, port: 80, targetPort: 8090}
     - {name: leasehold, port: 7379}
+---
+# The server has no password, so each pod that reaches it can replace blobs.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: cache}
+spec:
+  podSelector: {matchLabels: {app: cache}}
+  policyTypes: [Ingress]
+  ingress:
+    - from:
+        - podSelector: {}     # the pods of this namespace
+        # - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: ci}}
+    - ports: [{port: 2381}]   # metrics and health checks, from anywhere
 ---
 apiVersion: apps/v1
 kind: StatefulSet
