@@ -50,6 +50,15 @@ package enum UnixSocketFile {
     }
   }
 
+  /// Like `publish`, for a path that another process may take at this very moment. Unlike a rename, a link replaces nothing.
+  static func publishUnlessTaken(_ temporary: String, as path: String, mode: UInt16) throws(WireError) {
+    defer { unlink(temporary) }
+    if chmod(temporary, mode_t(mode)) == 0, link(temporary, path) == 0 { return }
+    // There is a stale socket, or the file system has no links.
+    try checkFree(path)
+    try publish(temporary, as: path, mode: mode)
+  }
+
   static func failure(_ code: Int32, at address: String) -> WireError {
     code == ENOSPC || code == EDQUOT ? .noRoom(address) : .cannotListen(address, reason: describe(code))
   }

@@ -21,13 +21,11 @@ package final class WireServer: Sendable {
   private struct State {
     var isStopping = false
     var listeners: [Listener] = []
-    var waitsForRoom: [Task<Void, Never>] = []
+    var sockets: [KeptSocket] = []
     var connections: [ObjectIdentifier: any Channel] = [:]
     /// Set while connections are refused because the limit is reached, so that this is logged once.
     var isFull = false
   }
-
-  private static let roomRetryMilliseconds = 250
 
   private let group: any EventLoopGroup
   private let threadPool: NIOThreadPool
@@ -115,35 +113,30 @@ package final class WireServer: Sendable {
   /// read. A stale socket file is replaced; a socket that another process listens on is an error. When a peer closes
   /// its sending side, `ChannelEvent.inputClosed` is fired.
   ///
-  /// If the disk is full, the socket appears when there is room: this process may be the one that has to make it.
+  /// If the disk is full, the socket appears when there is room: this process may be the one that has to make it. A socket
+  /// that is removed appears again.
   package func listenUnix(
     path: String, mode: UInt16 = 0o660, limits: WireLimits = WireLimits(),
     initialize: @escaping @Sendable (any Channel) throws -> Void
   ) async throws {
-    let open: @Sendable () async throws -> Void = { try await self.openUnix(path, mode, limits, initialize) }
-    do { try await open() } catch WireError.noRoom {
+    var isMade: Bool = true
+    do { try await openUnix(path, mode, limits, initialize, isAtStart: true) } catch WireError.noRoom {
       logger.warning("\(WireError.noRoom(path)); the socket is made as soon as there is room")
-      let task = Task { await self.retryUntilRoom(open) }
-      state.withLock { $0.waitsForRoom.append(task) }
+      isMade = false
     }
-  }
-
-  private func retryUntilRoom(_ open: () async throws -> Void) async {
-    while true {
-      do {
-        try await Task.sleep(for: .milliseconds(Self.roomRetryMilliseconds))
-        return try await open()
-      } catch WireError.noRoom {
-        continue
-      } catch {
-        if !Task.isCancelled { logger.error("\(error); correct that, and restart this process") }
-        return
-      }
+    let socket: KeptSocket = KeptSocket(path, isMade: isMade, logger: logger) {
+      try await self.openUnix(path, mode, limits, initialize, isAtStart: false)
     }
+    let isStopping: Bool = state.withLock { state in
+      if !state.isStopping { state.sockets.append(socket) }
+      return state.isStopping
+    }
+    if isStopping { await socket.remove() }
   }
 
   private func openUnix(
-    _ path: String, _ mode: UInt16, _ limits: WireLimits, _ initialize: @escaping @Sendable (any Channel) throws -> Void
+    _ path: String, _ mode: UInt16, _ limits: WireLimits,
+    _ initialize: @escaping @Sendable (any Channel) throws -> Void, isAtStart: Bool
   ) async throws {
     try UnixSocketFile.checkFree(path)
     let temporary = UnixSocketFile.temporaryPath(beside: path)
@@ -160,7 +153,12 @@ package final class WireServer: Sendable {
       throw failure
     }
     do {
-      try UnixSocketFile.publish(temporary, as: path, mode: mode)
+      if isAtStart {
+        try UnixSocketFile.publish(temporary, as: path, mode: mode)
+      } else {
+        try UnixSocketFile.publishUnlessTaken(temporary, as: path, mode: mode)
+      }
+      closeListeners(at: path)
       _ = try adopt(channel, path: path)
     } catch {
       try? await channel.close().get()
@@ -190,6 +188,15 @@ package final class WireServer: Sendable {
           try initialize(channel)
         }
       }
+  }
+
+  /// The connections that they have accepted stay open.
+  private func closeListeners(at path: String) {
+    let former: [Listener] = state.withLock { state in
+      defer { state.listeners.removeAll { $0.path == path } }
+      return state.listeners.filter { $0.path == path }
+    }
+    for listener in former { listener.channel.close(promise: nil) }
   }
 
   private func adopt(_ channel: any Channel, path: String?) throws(WireError) -> Listener {
@@ -234,17 +241,17 @@ package final class WireServer: Sendable {
   /// Stops listening, lets open requests finish for `grace` (HTTP/2 peers get a GOAWAY), and closes the remaining
   /// connections.
   package func stop(grace: TimeAmount) async {
-    for task in state.withLock({ $0.waitsForRoom }) {
-      task.cancel()
-      await task.value
+    let sockets: [KeptSocket] = state.withLock { state in
+      defer { state.sockets = [] }
+      return state.sockets
     }
+    for socket in sockets { await socket.remove() }
     let (listeners, connections) = state.withLock { state in
       state.isStopping = true
       defer { state.listeners = [] }
       return (state.listeners, Array(state.connections.values))
     }
     for listener in listeners {
-      if let path = listener.path { UnixSocketFile.remove(path) }
       // Fails only if it is closed already.
       _ = try? await listener.channel.close().get()
     }

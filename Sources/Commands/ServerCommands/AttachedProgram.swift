@@ -79,6 +79,7 @@ final class AttachedProgram: Sendable {
       checkup.certificates += await certificates.read()
       checkup.refusedClients += visitors.refusedClients
       checkup.shortQueue = shortQueue
+      checkup.lostSockets = KeptSocket.failures
       checkup.isInImage = ContainerImage.isPresent
       checkup.refusedReload = reporter.refusedReload
       checkup.configDifference = reporter.configDifference

@@ -48,6 +48,7 @@ extension Checkup {
     self.store.isAPIWider = store["api_is_wider"] == .bool(true)
     self.store.memoryLimitBytes = store["memory_limit"] == nil ? nil : store.whole("memory_limit")
     isInImage = value["image"] == .bool(true)
+    lostSockets = value.texts("lost_sockets")
     shortQueue = value["short_queue"] == nil ? nil : Int(value.whole("short_queue"))
     for one in value.elements("engine_callbacks") { listeners.callbacks.append(try Subscriber(one)) }
     guard let found = value["listeners"] else { return }

@@ -52,6 +52,7 @@ extension Checkup {
     if let refusedReload { writer.member("refused_reload", refusedReload) }
     configDifference?.encode(asMemberOf: &writer)
     if isInImage { writer.member("image", true) }
+    if !lostSockets.isEmpty { writer.member("lost_sockets", texts: lostSockets) }
     if let shortQueue { writer.member("short_queue", shortQueue) }
     if !listeners.callbacks.isEmpty {
       writer.array("engine_callbacks") { writer in

@@ -260,6 +260,8 @@ package struct Checkup: Hashable, Sendable {
   package var strayLines = LineTally()
   /// How many datagrams may wait in the syslog socket, if they are fewer than `enoughDatagrams`.
   package var shortQueue: Int?
+  /// Why sockets of this process that were removed cannot be made again.
+  package var lostSockets: [String] = []
   /// In the container image, a remedy can rely neither on systemd nor on the folder of `cluster init`.
   package var isInImage = false
   /// Why the last reload of the configuration was refused.

@@ -110,6 +110,7 @@ package struct Diagnosis: Hashable, Sendable {
     if let need = MemoryNeed(checkup) {
       findings.append(Finding(.note, .store, need.text, remedy: need.remedy(isInImage: checkup.isInImage)))
     }
+    findings += checkup.lostSockets.map(Self.lostSocket)
     findings += checkup.store.openURLs.map(Self.openPort)
     if checkup.store.isAPIWider { findings.append(Self.widerAPI) }
     findings += CertificateDiagnosis.findings(checkup, own: certificates)
@@ -145,6 +146,15 @@ package struct Diagnosis: Hashable, Sendable {
     Finding(
       .fault(.refusedReload), .config, "the last reload\(machine.map { " on \($0)" } ?? "") was refused: \(fault)",
       remedy: "correct the file and reload again: with this file, the next start fails")
+  }
+
+  private static func lostSocket(_ reason: String) -> Finding {
+    Finding(
+      .fault(.failingSource), .port, "a socket was removed, so nobody can report or subscribe there: \(reason)",
+      remedy: """
+        make its folder again, or move what is in its place, and the socket returns by itself. Entries in use may \
+        expire until then
+        """)
   }
 
   static func fullDisk(on member: String? = nil) -> Finding {

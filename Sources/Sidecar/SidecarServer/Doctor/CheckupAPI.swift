@@ -115,6 +115,7 @@ package struct CheckupAPI: Sendable {
       events: eventsPath, store: store)
     (checkup.caches, checkup.members) = (caches, members)
     checkup.shortQueue = shortQueue
+    checkup.lostSockets = KeptSocket.failures
     checkup.isInImage = isInImage
     checkup.listeners = listeners(among: subscribers)
     checkup.listeners.callbacks = engineCallbacks

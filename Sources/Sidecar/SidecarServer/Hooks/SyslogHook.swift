@@ -6,6 +6,7 @@ import NIOPosix
 import Primitives
 import SidecarCore
 import Synchronization
+import Wire
 
 /// Takes access-log lines as syslog datagrams on a Unix socket. For nginx:
 ///
@@ -26,7 +27,9 @@ package final class SyslogHook: Sendable {
   }
 
   private let path: String
+  private let mode: mode_t
   private let descriptor: Int32
+  private let file: Mutex<KeptSocket?> = Mutex(nil)
   private let routes: Mutex<(router: HookRouter, mappings: [HookMapping])>
   private let sidecar: any HookTarget
   private let feeder: HookFeeder
@@ -44,6 +47,7 @@ package final class SyslogHook: Sendable {
   ) throws(Failure) {
     try Self.check(mappings, path, sidecar)
     self.path = path
+    self.mode = mode
     self.sidecar = sidecar
     self.logger = logger
     routes = Mutex((router: HookRouter(mappings), mappings: mappings))
@@ -71,8 +75,10 @@ package final class SyslogHook: Sendable {
 
   deinit { close(descriptor) }
 
-  /// Starts reading.
+  /// Starts reading. From now on, a socket that is removed appears again.
   package func start() {
+    let kept: KeptSocket = KeptSocket(path, logger: logger) { [self] in try bindAgain() }
+    file.withLock { $0 = kept }
     threads.start()
     threads.submit { [self] state in
       guard case .active = state else { return }
@@ -83,7 +89,8 @@ package final class SyslogHook: Sendable {
   /// Stops reading and removes the socket file. Lines that have been read are still processed.
   package func stop() async throws {
     isStopped.store(true, ordering: .releasing)
-    unlink(path)
+    let kept: KeptSocket? = file.withLock { $0.take() }
+    await kept?.remove()
     try await threads.shutdownGracefully()
   }
 
@@ -141,6 +148,15 @@ package final class SyslogHook: Sendable {
   }
 
   // MARK: The socket
+
+  /// The new socket gets the former one's descriptor, so the reader goes on with it after its present wait.
+  private func bindAgain() throws(Failure) {
+    let new: Int32 = try Self.bound(to: path, mode: mode)
+    defer { close(new) }
+    guard dup2(new, descriptor) >= 0, fcntl(descriptor, F_SETFD, FD_CLOEXEC) == 0 else {
+      throw Self.failure("use", path)
+    }
+  }
 
   private static func bound(to path: String, mode: mode_t) throws(Failure) -> Int32 {
     var address = sockaddr_un()

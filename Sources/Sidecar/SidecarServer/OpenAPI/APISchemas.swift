@@ -168,7 +168,7 @@ enum APISchemas {
       object(
         "time:n running:n clock_shift:n events:s store:StoreFacts caches:[CacheFacts certificates:[Certificate "
           + "stray_lines:Lines short_queue:i? image:b? refused_reload:s? config_difference:ConfigDifference? members:[MemberFacts listeners:ListenerFacts? engine_callbacks:[Consumer? name:s? "
-          + "attached:[Attached shared_names:m? old_releases:m? foreign_keys:[s? revocation_lists:[RevocationList refused_clients:[RefusedClient"
+          + "attached:[Attached shared_names:m? old_releases:m? foreign_keys:[s? lost_sockets:[s? revocation_lists:[RevocationList refused_clients:[RefusedClient"
       )
     ),
     (
