@@ -50,7 +50,7 @@ package struct FollowedFiles {
   /// The current files count as used.
   /// - Parameters:
   ///   - patientLooks: the number of checks for which an incomplete set of files is tolerated.
-  ///   - use: reads the files and applies them. If it throws, it must not have changed anything.
+  ///   - use: reads the files and applies them. If it throws, it must not have applied a file that is refused.
   package init(_ paths: [String], patientLooks: Int, use: @escaping @Sendable () throws(PKIError) -> Void) {
     self.paths = paths
     self.patientLooks = patientLooks

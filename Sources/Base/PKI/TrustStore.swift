@@ -63,6 +63,7 @@ package final class TrustStore: @unchecked Sendable {
   /// Only used with the rule `strict`.
   private let strictLists: [RevocationList]
   package let authorities: [Certificate]
+  private let authoritiesPEM: [UInt8]
   /// When the first of the lists expires (seconds since 1970); nil if there are none or their age does not matter.
   package let strictListsEnd: Int64?
   private let verdicts = Mutex(RecentVerdicts())
@@ -80,6 +81,7 @@ package final class TrustStore: @unchecked Sendable {
     crlSource: String = "CRL file"
   ) throws(PKIError) {
     authorities = try Certificate.parse(pem: caPEM, source: caSource)
+    authoritiesPEM = caPEM
     let lists = try crlPEM.map { pem throws(PKIError) in try RevocationList.parse(pem, source: crlSource) }
     self.rule = lists == nil ? nil : rule
     revocationDates = (lists ?? []).reduce(into: [:]) { $0.merge($1.dates, uniquingKeysWith: max) }
@@ -109,6 +111,16 @@ package final class TrustStore: @unchecked Sendable {
   /// Refuses the certificates on these lists.
   package static func load(caPath: String, listed lists: [UInt8]) throws(PKIError) -> TrustStore {
     try TrustStore(caPEM: Files.readPEM(caPath), crlPEM: lists, rule: .listed, caSource: caPath)
+  }
+
+  /// The same authorities with the lists in this file.
+  package func withLists(at path: String, rule: RevocationRule) throws(PKIError) -> TrustStore {
+    try TrustStore(caPEM: authoritiesPEM, crlPEM: Files.readPEM(path), rule: rule, crlSource: path)
+  }
+
+  /// The same authorities. It refuses the certificates on these lists.
+  package func withLists(_ lists: [UInt8]) throws(PKIError) -> TrustStore {
+    try TrustStore(caPEM: authoritiesPEM, crlPEM: lists, rule: .listed)
   }
 
   /// Decides whether to trust a peer. Blocks for some 100 µs to verify signatures, so do not call it on an event loop.

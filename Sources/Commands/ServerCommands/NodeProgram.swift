@@ -58,7 +58,7 @@ package struct NodeProgram {
   package func run() async throws {
     // This must happen before an event loop is used.
     Self.chooseEventLoops
-    let tls = try ClientTLS.load(settings.clientTLS, settings.tls, visitors: visitors, logger: logger)
+    let tls = try ClientTLS.load(settings, visitors: visitors, logger: logger)
     let auth = try Credentials.load(settings)
     let isNew = !DataDirectory.isEstablished(at: settings.dataDirectory)
     if isNew { try await checkFirstStart() }

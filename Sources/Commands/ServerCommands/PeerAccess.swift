@@ -26,7 +26,9 @@ struct PeerAccess {
     self.settings = settings
     self.group = group
     self.logger = logger
-    trust = try settings.cluster.peerTLS.map { try PeerTrust($0, settings.tls, logger: logger) }
+    trust = try settings.cluster.peerTLS.map {
+      try PeerTrust($0, settings.tls, members: MemberFiles(of: settings), logger: logger)
+    }
   }
 
   func transport(_ identity: MemberIdentity, _ receiver: any PeerReceiver) -> PeerTransport {

@@ -19,7 +19,7 @@ struct SidecarAccess {
 
   /// Throws an error that names the invalid file.
   init(
-    _ settings: NodeSettings.Sidecar.Access, choices: NodeSettings.TLSChoices, logger: Logger
+    _ settings: NodeSettings.Sidecar.Access, choices: NodeSettings.TLSChoices, members: MemberFiles?, logger: Logger
   ) throws {
     let tokens = try settings.tokenFile.map { path throws(BearerTokens.Failure) in try BearerTokens(path: path) }
     self.tokens = tokens
@@ -34,7 +34,7 @@ struct SidecarAccess {
       trust: .init(
         authorities: settings.trustedCAFile, revocations: settings.revocationListFile,
         check: settings.revocationCheck),
-      choices: choices, logger: logger
+      choices: choices, members: members, logger: logger
     ) { [visitors] trust in
       guard let trust else { return .ignored }
       let judge: TrustCheck = { question in

@@ -104,8 +104,9 @@ struct SidecarHost {
     _ configuration: Configuration<Settings>, _ choices: NodeSettings.TLSChoices, logger: Logger
   ) throws -> SidecarHost? {
     guard let settings = configuration.settings.hosted, let plan = configuration.plan else { return nil }
-    return SidecarHost(
-      settings: settings, plan: plan, access: try SidecarAccess(settings.access, choices: choices, logger: logger))
+    let members: MemberFiles? = (configuration.settings as? NodeSettings).flatMap(MemberFiles.init(of:))
+    let access: SidecarAccess = try SidecarAccess(settings.access, choices: choices, members: members, logger: logger)
+    return SidecarHost(settings: settings, plan: plan, access: access)
   }
 
   var layout: StoreLayout { StoreLayout(prefix: Bytes(settings.prefix)) }

@@ -1,6 +1,7 @@
 import NIOCore
 import PeerProtocol
 import Primitives
+import Wire
 
 /// The protocol of two members on one connection. Bound to its event loop.
 protocol PeerConversation: AnyObject {
@@ -273,7 +274,7 @@ final class PeerConnection: ChannelInboundHandler {
     if !hasEnded { finish(.closedByPeer) }
   }
 
-  func errorCaught(context: ChannelHandlerContext, error: any Error) { close(.failed("\(error)")) }
+  func errorCaught(context: ChannelHandlerContext, error: any Error) { close(.failed(FailureText.of(error))) }
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if event is ChannelShouldQuiesceEvent { close(.released) }

@@ -58,6 +58,10 @@ class Nodes(test_store_choice.Machine):
         self.assertEqual(0, done.returncode, done.stderr)
         return done.stdout
 
+    def hide_sockets(self, folder):
+        """Moves them to the subfolder `later`. A link to nothing keeps the node from making each one again."""
+        self.shell(f"cd {folder}; mkdir later; for one in *.sock; do ln $one later; ln -s nothing link; mv link $one; done")
+
     def typed(self, *words):
         return run(*self.inside, os.path.abspath(leasehold()), *words, environment=self.variables)
 
@@ -109,7 +113,7 @@ class Table(Nodes):
                 self.stop(name)
         starting = [SOCKETS[name] for name, state in states.items() if state == "starting"]
         for folder in starting:
-            self.shell(f"cd {folder}; mkdir later; mv *.sock later")
+            self.hide_sockets(folder)
         return starting
 
     @staticmethod
@@ -210,7 +214,7 @@ class Messages(Nodes):
     def test_a_process_that_opens_no_socket_hides_no_node_for_good(self):
         self.launch("package")
         self.launch("folder")
-        self.shell("rm cluster/m1/*.sock")
+        self.hide_sockets("cluster/m1")
         done = self.typed("show", "--json")
         self.assertIn('"ttl":"2d"', done.stdout, done.stderr)
         self.assertIn("this uses the package's service", done.stderr)

@@ -3,7 +3,7 @@ import PKI
 import Synchronization
 
 /// The TLS settings of every client that dials a server. Their files are read again when they have changed. If they cannot
-/// be used then, the last valid settings stay in use.
+/// be used then, the last valid settings stay in use, with the present revocation lists.
 package final class ClientTLSFiles: Sendable {
   package struct Choices: Hashable, Sendable {
     /// Nil for the system's authorities.
@@ -69,8 +69,20 @@ package final class ClientTLSFiles: Sendable {
       guard let former else { throw error }
       logger?.warning(
         "TLS files cannot be used; the files that were loaded earlier remain in use", metadata: ["reason": "\(error)"])
-      return former
+      let kept: Loaded = withPresentLists(former)
+      last.withLock { $0 = kept }
+      return kept
     }
+  }
+
+  private func withPresentLists(_ former: Loaded) -> Loaded {
+    guard choices.authoritiesFile != nil, let lists = revocations(), lists != former.revocations else { return former }
+    // If the lists are what cannot be used, the caller has logged that.
+    guard let trust = try? former.trust?.withLists(lists) else { return former }
+    var loaded: Loaded = former
+    loaded.revocations = lists
+    loaded.trust = trust
+    return loaded
   }
 
   private func read(unlessLike former: Loaded?) throws -> Loaded {

@@ -56,13 +56,10 @@ package struct CheckConfigCommand: ParsableCommand {
     }
   }
 
-  /// A node starts with such a certificate, and takes other changes at a reload, so only this command asks.
+  /// A node starts with such a certificate, and a reload of its config file takes other changes.
   private static func refusalsByPeers(of node: NodeSettings) -> [String] {
-    guard let tls = node.cluster.peerTLS else { return [] }
-    let hosts = node.advertisePeerURLs.compactMap { url -> String? in
-      if url.isSecure, case .tcp(let host, _) = url.address { host } else { nil }
-    }
-    do { return try PeerTrust.refusals(of: tls, hosts: hosts) } catch { return ["\(error)"] }
+    guard let members = MemberFiles(of: node) else { return [] }
+    do { return try members.refusals().map { "--peer-cert-file: \($0)" } } catch { return ["\(error)"] }
   }
 
   private static func check<Settings: ServiceSettings>(_ kind: Settings.Type, _ arguments: [String]) throws {

@@ -108,7 +108,8 @@ package struct APIOptions: ParsableArguments {
       tls: isSecure ? try tls() : nil, token: try (tokenFile ?? environment["LEASEHOLD_TOKEN_FILE"]).map(Self.token),
       limits: limits)
     if let cert, let own = try Certificate.load(cert).first {
-      client.certificate = ClientCertificate(path: cert, notBefore: own.notBefore, notAfter: own.notAfter)
+      client.certificate = ClientCertificate(
+        path: cert, notBefore: own.notBefore, notAfter: own.notAfter, isForClients: own.isForClients)
     }
     return client
   }

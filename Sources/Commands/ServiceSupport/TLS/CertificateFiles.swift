@@ -18,6 +18,7 @@ package struct CertificateFiles: Sendable {
 
   private var files: [File] = []
   private var lists: [Checkup.RevocationFile] = []
+  private var members: MemberFiles?
 
   var paths: [String] { files.map(\.path) + files.compactMap(\.diallingKey) }
 
@@ -25,6 +26,7 @@ package struct CertificateFiles: Sendable {
 
   /// The certificates of a node and its sidecar.
   package init(_ settings: NodeSettings) {
+    members = MemberFiles(of: settings)
     add(settings.clientTLS?.certificateFile, "certificate of the client port")
     add(authorities: settings.clientTLS?.trustedCAFile, "CA of the clients' certificates")
     let peers = settings.cluster.peerTLS
@@ -67,7 +69,7 @@ package struct CertificateFiles: Sendable {
 
   /// Reads the files on the thread pool, since that blocks.
   package func read() async -> [Checkup.Certificate] {
-    do { return try await NIOThreadPool.singleton.runIfActive { files.flatMap(Self.describe) } } catch {
+    do { return try await NIOThreadPool.singleton.runIfActive { describeAll() } } catch {
       // The thread pool is shut down, so the process is ending.
       return []
     }
@@ -94,8 +96,14 @@ package struct CertificateFiles: Sendable {
     return result
   }
 
-  /// A refused change is a second item, with a `problem`.
-  private static func describe(_ file: File) -> [Checkup.Certificate] {
+  private func describeAll() -> [Checkup.Certificate] {
+    // A file that cannot be read has a problem of its own.
+    let refusals: [MemberFiles.Refusal] = (try? members?.refusals()) ?? []
+    return files.flatMap { file in Self.describe(file, refusal: refusals.first { $0.file == file.path }) }
+  }
+
+  /// A refused change is a second item, with a `problem`. So is a certificate that the other members would refuse.
+  private static func describe(_ file: File, refusal: MemberFiles.Refusal?) -> [Checkup.Certificate] {
     // A connection may last for longer than its certificate. The outcome is that of the next one.
     if let key = file.diallingKey { _ = try? ClientTLSFiles.identity(certificatePath: file.path, keyPath: key) }
     var refused = Checkup.Certificate(file: file.path, use: file.use)
@@ -108,6 +116,7 @@ package struct CertificateFiles: Sendable {
       validities = standing.validities
       refused.problem = standing.refusal
     }
+    if let refusal { refused.problem = refusal.problem }
     validities.sort { $0.notAfter < $1.notAfter }
     guard let decisive = file.isBundle ? validities.last : validities.first else { return [refused] }
     var loaded = Checkup.Certificate(file: file.path, use: file.use)

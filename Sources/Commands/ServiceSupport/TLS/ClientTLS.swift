@@ -6,17 +6,14 @@ import Wire
 /// TLS of the client and metrics ports. libcrypto decides whom to trust; `Wire` handles the connections.
 package enum ClientTLS {
   /// Nil without TLS.
-  package static func load(
-    _ settings: NodeSettings.ClientTLS?, _ choices: NodeSettings.TLSChoices, visitors: ClientPortVisitors,
-    logger: Logger
-  ) throws -> TLSMaterial? {
-    guard let settings else { return nil }
+  package static func load(_ node: NodeSettings, visitors: ClientPortVisitors, logger: Logger) throws -> TLSMaterial? {
+    guard let settings = node.clientTLS else { return nil }
     return try TLSMaterial(
       certificate: settings.certificateFile, key: settings.keyFile, selfSigned: settings.selfSigned, purpose: .server,
       trust: .init(
         authorities: settings.trustedCAFile, revocations: settings.revocationListFile,
         check: settings.revocationCheck),
-      choices: choices, logger: logger
+      choices: node.tls, members: MemberFiles(of: node), logger: logger
     ) { trust in
       guard let trust else { return .ignored }
       visitors.follow(trust)

@@ -13,6 +13,7 @@ package final class OwnCertificates: Sendable {
   private let files: CertificateFiles
   private let clientFile: String?
   private let certificates = Mutex<[Checkup.Certificate]>([])
+  private let isForClients: Atomic<Bool> = Atomic(true)
 
   package init(_ settings: SidecarSettings) {
     files = CertificateFiles(settings)
@@ -25,13 +26,19 @@ package final class OwnCertificates: Sendable {
   package func fault(isRefused: Bool) -> String? {
     guard let own = current.first(where: { $0.file == clientFile }), own.problem == nil else { return nil }
     let client = ClientCertificate(
-      path: own.file, notBefore: own.beginsMilliseconds / 1_000, notAfter: own.endsMilliseconds / 1_000)
+      path: own.file, notBefore: own.beginsMilliseconds / 1_000, notAfter: own.endsMilliseconds / 1_000,
+      isForClients: isForClients.load(ordering: .relaxed))
     return client.fault(isRefused: isRefused)
   }
 
   @discardableResult
   package func read() async -> [Checkup.Certificate] {
     let found = await files.read()
+    if let clientFile {
+      // A file that cannot be read has its `problem` in `found`.
+      let leaf: Certificate? = await BlockingThreads.run { try? Certificate.load(clientFile).first }
+      isForClients.store(leaf?.isForClients ?? true, ordering: .relaxed)
+    }
     certificates.withLock { $0 = found }
     return found
   }

@@ -11,7 +11,9 @@ package struct PeerTrust {
   package let materials: [TLSMaterial]
 
   /// Throws a one-line `PKIError` or `WireError`.
-  package init(_ settings: NodeSettings.PeerTLS, _ choices: NodeSettings.TLSChoices, logger: Logger) throws {
+  package init(
+    _ settings: NodeSettings.PeerTLS, _ choices: NodeSettings.TLSChoices, members: MemberFiles?, logger: Logger
+  ) throws {
     let trust = TLSMaterial.Trust(
       authorities: settings.trustedCAFile, revocations: settings.revocationListFile, check: settings.revocationCheck)
     // Dialled members are judged by the trust that belongs to the certificate shown to them. When its files change, the
@@ -19,7 +21,7 @@ package struct PeerTrust {
     var live: LiveTrust?
     let port = try TLSMaterial(
       certificate: settings.certificateFile, key: settings.keyFile, selfSigned: settings.selfSigned, purpose: .peer,
-      trust: trust, choices: choices, logger: logger
+      trust: trust, choices: choices, members: members, logger: logger
     ) { trust in
       live = trust
       guard let trust else { return .ignored }
@@ -28,11 +30,15 @@ package struct PeerTrust {
     let dialling = try settings.dialling.map { files in
       try TLSMaterial(
         certificate: files.certificateFile, key: files.keyFile, selfSigned: nil, purpose: .peer, trust: trust,
-        choices: choices, logger: logger
+        choices: choices, members: members, logger: logger
       ) { trust in
         live = trust
         return .ignored
       }
+    }
+    // The member starts all the same: the others may have other settings.
+    for refusal in try members?.refusals() ?? [] {
+      logger.error("\(refusal); replace that file, which needs no restart")
     }
     materials = [port] + (dialling.map { [$0] } ?? [])
     tls = PeerTLS(settings: port.settings, diallingSettings: dialling?.settings) { [live] question in
@@ -42,33 +48,14 @@ package struct PeerTrust {
     }
   }
 
-  /// Why a member with the same settings would refuse this one's certificate. Its validity in time is left to `doctor`.
-  package static func refusals(of settings: NodeSettings.PeerTLS, hosts: [String]) throws -> [String] {
-    guard settings.selfSigned == nil, let authorities = settings.trustedCAFile else { return [] }
-    let store = try TrustStore.load(caPath: authorities)
-    func question(_ file: String, host: String? = nil) throws -> TrustQuestion {
-      TrustQuestion(chain: try Certificate.load(file).map(\.der), host: host, occasion: .review)
-    }
-    let shown = settings.dialling?.certificateFile ?? settings.certificateFile
-    var verdicts = [(shown, judgeDialler(try question(shown), store, settings))]
-    for host in hosts {
-      verdicts.append(
-        (settings.certificateFile, judgeServer(try question(settings.certificateFile, host: host), store)))
-    }
-    return verdicts.compactMap { file, verdict in
-      guard case .failure(let error) = verdict else { return nil }
-      return "--peer-cert-file: the other members would refuse \(file): \(error)"
-    }
-  }
-
-  private static func judgeServer(_ question: TrustQuestion, _ store: TrustStore) -> Result<PeerIdentity, any Error> {
+  static func judgeServer(_ question: TrustQuestion, _ store: TrustStore) -> Result<PeerIdentity, any Error> {
     store.verify(
       chainDER: question.chain, purpose: .server, hostName: question.host.map { PeerName($0) },
       occasion: question.trustOccasion
     ).map { PeerIdentity(commonName: $0.commonName) }.mapError { $0 }
   }
 
-  private static func judgeDialler(
+  static func judgeDialler(
     _ question: TrustQuestion, _ store: TrustStore, _ settings: NodeSettings.PeerTLS
   ) -> Result<PeerIdentity, any Error> {
     var hosts: [String] = []

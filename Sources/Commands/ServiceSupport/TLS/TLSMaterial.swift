@@ -22,6 +22,11 @@ package struct TLSMaterial {
     fileprivate func load() throws(PKIError) -> TrustStore {
       try TrustStore.load(caPath: authoritiesPath, crlPath: revocationsPath, rule: rule)
     }
+
+    /// The former authorities with the present lists. Nil if there are none, or they cannot be read.
+    fileprivate func renewingLists(of former: TrustStore) -> TrustStore? {
+      revocationsPath.flatMap { try? former.withLists(at: $0, rule: rule) }
+    }
   }
 
   package let settings: TLSSettings
@@ -32,11 +37,13 @@ package struct TLSMaterial {
   private static let patientLooks = 60
 
   /// Checks the files before anything listens. Throws a one-line `PKIError` or `WireError`.
-  /// - Parameter clients: returns the rule for client certificates. Its argument is the current trust, or nil without
-  ///   `trust`.
+  /// - Parameters:
+  ///   - members: a file that is also one of these is reloaded only with the whole set, whichever port it serves.
+  ///   - clients: returns the rule for client certificates. Its argument is the current trust, or nil without `trust`.
   package init(
     certificate: String, key: String, selfSigned: NodeSettings.SelfSigned?, purpose: CertificatePurpose, trust: Trust?,
-    choices: NodeSettings.TLSChoices, logger: Logger, clients: (LiveTrust?) -> ClientCertificates
+    choices: NodeSettings.TLSChoices, members: MemberFiles? = nil, logger: Logger,
+    clients: (LiveTrust?) -> ClientCertificates
   ) throws {
     if let selfSigned {
       try SelfSignedPair.prepare(
@@ -55,24 +62,52 @@ package struct TLSMaterial {
         cipherSuites: choices.cipherSuites?.joined(separator: ":"))
     }
     self.settings = settings
-    let own = FollowedFiles([certificate, key], patientLooks: Self.patientLooks) { () throws(PKIError) in
-      try CertificatesInUse.load(certificatePath: certificate, keyPath: key) { pair in
-        try settings.replace(certificateChain: .bytes(pair.chainPEM), privateKey: .bytes(pair.key.pem))
-        Self.warn(pair, certificate, logger)
-      }
-    }
+    let own: FollowedFiles = Self.following(certificate, key: key, for: settings, members, logger)
     guard let trust, let live else {
       followed = [own]
       return
     }
-    let paths = [trust.authoritiesPath] + (trust.revocationsPath.map { [$0] } ?? [])
-    let others = FollowedFiles(paths, patientLooks: Self.patientLooks) { () throws(PKIError) in
-      let store = try trust.load()
+    followed = [own, Self.following(trust, live, for: settings, members, logger)]
+  }
+
+  private static func following(
+    _ certificate: String, key: String, for settings: TLSSettings, _ members: MemberFiles?, _ logger: Logger
+  ) -> FollowedFiles {
+    let set: MemberFiles? = members?.including(certificate)
+    let paths: [String] = joined([certificate, key], set)
+    return FollowedFiles(paths, patientLooks: patientLooks) { () throws(PKIError) in
+      try CertificatesInUse.load(certificatePath: certificate, keyPath: key) { pair in
+        try set?.check()
+        try settings.replace(certificateChain: .bytes(pair.chainPEM), privateKey: .bytes(pair.key.pem))
+        Self.warn(pair, certificate, logger)
+      }
+    }
+  }
+
+  private static func following(
+    _ trust: Trust, _ live: LiveTrust, for settings: TLSSettings, _ members: MemberFiles?, _ logger: Logger
+  ) -> FollowedFiles {
+    let set: MemberFiles? = members?.including(trust.authoritiesPath)
+    let paths: [String] = joined([trust.authoritiesPath] + (trust.revocationsPath.map { [$0] } ?? []), set)
+    let take: @Sendable (TrustStore) -> Void = { store in
       live.replace(store)
       Self.warn(store, logger)
       settings.judgeAgain(logger: logger)
     }
-    followed = [own, others]
+    return FollowedFiles(paths, patientLooks: patientLooks) { () throws(PKIError) in
+      do throws(PKIError) {
+        try set?.check()
+        take(try trust.load())
+      } catch {
+        // No other file may hold up a revocation.
+        if let store = trust.renewingLists(of: live.current) { take(store) }
+        throw error
+      }
+    }
+  }
+
+  private static func joined(_ paths: [String], _ set: MemberFiles?) -> [String] {
+    paths + (set?.paths.filter { !paths.contains($0) } ?? [])
   }
 
   private static func warn(_ pair: CertifiedKey, _ path: String, _ logger: Logger) {
