@@ -77,7 +77,7 @@ spec:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {app: leasehold}}}
       containers:
         - name: leasehold
-          image: leasehold:0.12.0
+          image: leasehold:0.13.0
           args: [node, --config-file=/config/member.yaml]
           startupProbe: {httpGet: {path: /livez, port: 2381}, periodSeconds: 2, failureThreshold: 150}
           readinessProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, timeoutSeconds: 5}
@@ -133,7 +133,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: leasehold     # not an init container: if that fails, the server never starts
-          image: leasehold:0.12.0
+          image: leasehold:0.13.0
           args:
             - sidecar
             - --temporary         # expiry must not wait for a pod that a roll-out has ended

@@ -2,7 +2,7 @@
 name: build-cache
 services:
   leasehold:
-    image: leasehold:0.12.0
+    image: leasehold:0.13.0
     environment:
       # The volumes share the host's disk, where other files could take a large minimum and so empty the cache.
       LEASEHOLD_CACHE: blobs:ttl=${TTL:-7d},size=high=100GB;free=25MB;free-inodes=1%

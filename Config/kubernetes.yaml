@@ -131,7 +131,7 @@ spec:
             - {name: data, mountPath: /data}
       containers:
         - name: leasehold
-          image: leasehold:0.12.0
+          image: leasehold:0.13.0
           imagePullPolicy: IfNotPresent
           command: [leasehold, node, --config-file, /etc/leasehold/config/node.yaml]
           ports:

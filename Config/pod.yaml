@@ -62,7 +62,7 @@ spec:
         seccompProfile: {type: RuntimeDefault}
       containers:
         - name: leasehold     # not an init container: if that fails, the server never starts
-          image: leasehold:0.12.0
+          image: leasehold:0.13.0
           args: [node, --config-file=/config/leasehold.yaml]
           startupProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, failureThreshold: 150}
           readinessProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 5, timeoutSeconds: 5}
