@@ -16,9 +16,9 @@ package struct CleanCommand: ParsableCommand {
       shows what it would delete, and asks for confirmation. A deletion cannot be undone. The exit code is 5 if a \
       limit was not reached, and 1 if something could not be read or deleted.
 
-      With a command after --, `clean` runs that command, and then deletes what the command has not used, without \
-      asking. It exits with the command's exit code. For a job of many steps, give --begin before the steps and \
-      --end after them.
+      With a command after --, `clean` runs that command, and then deletes what no such job has used within the TTL, \
+      without asking. With --ttl 0, it deletes all that this job has not used. It exits with the command's exit \
+      code. For a job of many steps, give --begin before the steps and --end after them.
       """)
 
   @Argument(help: ArgumentHelp("The caches' folders.", valueName: "dir"))
@@ -27,7 +27,7 @@ package struct CleanCommand: ParsableCommand {
   var all = false
   @Option(
     help: ArgumentHelp(
-      "Delete what has been unused for this long (default: 7d, unless there is a limit or a command).",
+      "Delete what has been unused for this long (default: 7d, unless there is a limit). A job may give 0.",
       valueName: "duration"))
   var ttl: String?
   @OptionGroup var space: SpaceOptions
@@ -46,7 +46,7 @@ package struct CleanCommand: ParsableCommand {
   var quiet = false
   @Flag(help: "Record in the background what the next steps of a job use.")
   var begin = false
-  @Flag(help: "Delete what has not been used since --begin, without asking.")
+  @Flag(help: "End the job that --begin has recorded, and delete what is unused, without asking.")
   var end = false
   @Option(
     help: ArgumentHelp("With --begin: stop recording if no --end has come after this time.", valueName: "duration"))
@@ -61,7 +61,7 @@ package struct CleanCommand: ParsableCommand {
     @Argument(
       parsing: .postTerminator,
       help: ArgumentHelp(
-        "The command to run, after --. Entries that the command does not use are deleted.", valueName: "command"))
+        "The command to run, after --. The entries that it opens count as used.", valueName: "command"))
     var commandWords: [String] = []
     var folders: [String] { arguments }
   #endif
@@ -103,8 +103,8 @@ package struct CleanCommand: ParsableCommand {
   }
 
   package func run() throws {
-    let ttl = try ttlMilliseconds()
     guard !isJob else { return try runJob() }
+    let ttl = try Self.value("--ttl", self.ttl, "7d", Self.positiveDuration)
     try Self.checkProcessLimits()
     let maxBytes = try Self.value("--max-size", space.maxSize, "100GB") { ByteSizeText.bytes($0) }
     let minFree = try Self.value("--min-free", space.minFree, "10% or 50GB", FreeSpaceFloor.init(text:))
@@ -127,10 +127,11 @@ package struct CleanCommand: ParsableCommand {
 
   private func runJob() throws {
     // A mistake in the flags is not a problem of one folder.
+    _ = try jobTTLMilliseconds()
     _ = try rules.settings(root: "/")
     let job = CleanJob(options: self)
     if begin { return try job.begin() }
-    if end { return try job.end() }
+    if end { return job.end() }
     guard record else { return try job.wrapCommand() }
     var recorder = JobRecorder(self)
     try recorder.run()
@@ -170,7 +171,11 @@ package struct CleanCommand: ParsableCommand {
     return rules.flagsOfEntries + values + (ttl.map { ["--ttl=\($0)"] } ?? []) + (dryRun ? ["--dry-run"] : [])
   }
 
-  func ttlMilliseconds() throws -> Int64? { try Self.value("--ttl", ttl, "7d", Self.positiveDuration) }
+  /// Nil for `--ttl 0`: only the uses of this job count, and none are saved.
+  func jobTTLMilliseconds() throws -> Int64? {
+    let given: Int64? = try Self.value("--ttl", ttl, "7d") { $0 == "0" ? 0 : DurationText.milliseconds($0) }
+    return given == 0 ? nil : given ?? Limits.defaultTTLMilliseconds
+  }
 
   func timeoutMilliseconds() throws -> Int64 {
     try Self.value("--timeout", timeout.defaultValueDescription, "6h", Self.positiveDuration) ?? 0

@@ -22,10 +22,7 @@ extension CleanJob {
     }
   }
 
-  func end() throws {
-    _ = try options.ttlMilliseconds()
-    deleteUnused(forEachFolder(outcome(in:)))
-  }
+  func end() { deleteUnused(forEachFolder(outcome(in:))) }
 
   /// The flags of `--begin` hold, because they have decided what the entries are. Those of `--end` can only protect more.
   private func outcome(in root: String) throws -> Outcome {
@@ -43,7 +40,7 @@ extension CleanJob {
     merged.dryRun = merged.dryRun || options.dryRun
     merged.list = options.list
     merged.json = options.json
-    return Outcome(
-      cleaner: try merged.cleaner(of: root), record: recording.record, ttlMilliseconds: try merged.ttlMilliseconds())
+    let ttl: Int64? = try merged.jobTTLMilliseconds()
+    return Outcome(cleaner: try merged.cleaner(of: root), record: recording.record, ttlMilliseconds: ttl)
   }
 }

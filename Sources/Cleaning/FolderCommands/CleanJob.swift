@@ -18,7 +18,7 @@ struct CleanJob {
 
   /// `clean DIR… -- COMMAND`
   func wrapCommand() throws {
-    let ttl = try options.ttlMilliseconds()
+    let ttl = try options.jobTTLMilliseconds()
     let watches = forEachFolder { root in try JobWatch(options.cleaner(of: root)) }
     let end: WrappedCommand.End
     do {

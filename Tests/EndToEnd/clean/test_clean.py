@@ -218,8 +218,8 @@ class AroundAJob(Once):
         super().setUp()
         self.keys = self.write(["a", "b", "c"])
 
-    def job(self, script, *flags, code=0):
-        return self.clean(*flags, "--", "sh", "-c", script, code=code, cwd=self.root)
+    def job(self, script, *flags, ttl="0", code=0):
+        return self.clean(*flags, "--ttl", ttl, "--", "sh", "-c", script, code=code, cwd=self.root)
 
     def test_what_it_opens_links_or_writes_stays_and_a_cache_that_it_ignores_too(self):
         other = self.write([f"cargo/{path}" for path in [".package-cache", *crate("a")]])
@@ -228,18 +228,18 @@ class AroundAJob(Once):
 
     def test_streams_and_the_exit_code_pass_and_a_failure_deletes_nothing(self):
         script = ": <a; cat; echo error >&2; exit 7"
-        done = subprocess.run([*ORDINARY, leasehold(), "clean", ".", "--", "sh", "-c", script], input="text",
+        done = subprocess.run([*ORDINARY, leasehold(), "clean", ".", "--ttl", "0", "--", "sh", "-c", script], input="text",
                               cwd=self.root, env=self.environment, text=True, capture_output=True, timeout=patient(60))
         self.assertEqual((7, "text", "error"), (done.returncode, done.stdout, done.stderr.split()[0]))
         self.job(": <a; kill -9 $$", code=-signal.SIGKILL)
         self.job("true")
         self.job(": <a", "--dry-run")
-        self.clean("--", "no-such-command", code=127, environment={"PATH": "/usr/bin"})
+        self.clean("--ttl", "0", "--", "no-such-command", code=127, environment={"PATH": "/usr/bin"})
         self.assertEqual(self.keys, self.present(self.keys))
 
     def test_a_signal_reaches_the_command_and_nothing_is_deleted_after_it(self):
         script = ": <a; trap 'kill $!; echo ended; exit 0' TERM; sleep infinity & echo ready; wait"
-        job = self.background(leasehold(), "clean", ".", "--", "sh", "-c", script, cwd=self.root)
+        job = self.background(leasehold(), "clean", ".", "--ttl", "0", "--", "sh", "-c", script, cwd=self.root)
         wait_until(lambda: "ready" in job.text(), "the command's start")
         job.process.terminate()
         self.assertEqual((0, self.keys), (job.process.wait(patient(30)), self.present(self.keys)))
@@ -249,7 +249,8 @@ class AroundAJob(Once):
         self.assertRegex(self.clean("--help"), r"USAGE: .*--dry-run.* -- \[<command> \.\.\.\]\n")
 
     def test_under_nohup_a_logout_stops_neither_the_command_nor_the_cleaning(self):
-        job = self.background("nohup", leasehold(), "clean", ".", "--", "sh", "-c", "kill -HUP $PPID $$; : <a", cwd=self.root)
+        job = self.background("nohup", leasehold(), "clean", ".", "--ttl", "0", "--", "sh", "-c", "kill -HUP $PPID $$; : <a",
+                              cwd=self.root)
         self.assertEqual((0, ["a"]), (job.process.wait(patient(30)), self.present(self.keys)))
 
     def test_nothing_is_deleted_after_lost_events(self):
@@ -263,11 +264,11 @@ class AroundAJob(Once):
         for damage in (uses.unlink, lambda: uses.write_bytes(uses.read_bytes()[:-1])):
             with contextlib.suppress(FileNotFoundError):
                 damage()
-            self.job(": <a", "--ttl", "1ms")
+            self.job(": <a", ttl="1ms")
             self.assertEqual(self.keys, self.present(self.keys), "everything counts as used now")
-        self.job(": <b", "--ttl", "1h")
+        self.job(": <b", ttl="1h")
         self.assertEqual(self.keys, self.present(self.keys))
-        self.job(": <b", "--ttl", "1ms")
+        self.job(": <b", ttl="1ms")
         self.assertEqual(["b"], self.present(self.keys))
 
 

@@ -1,5 +1,5 @@
-"""CI jobs with real tools and changing dependencies, whose cache is saved and restored by tar: `leasehold clean -- COMMAND` keeps
-it near the size of a fresh one, and no job downloads or builds more for it. Five jobs, or thirty with --soak."""
+"""CI jobs with real tools and changing dependencies, whose cache is saved and restored by tar: `leasehold clean --ttl 0 -- COMMAND`
+keeps it near the size of a fresh one, and no job downloads or builds more for it. Five jobs, or thirty with --soak."""
 
 import shutil
 import unittest
@@ -42,7 +42,7 @@ class Jobs:
         # The ordinary user may not be able to reach the program by its path.
         program = shutil.copy(leasehold(), self.space.path)
         (usual, grown), (_, fresh) = self.series(range(JOBS)), self.series([JOBS - 1])
-        work, size = self.series(range(JOBS), [program, "clean", *self.tool.job_roots, "--"])
+        work, size = self.series(range(JOBS), [program, "clean", *self.tool.job_roots, "--ttl", "0", "--"])
         self.assertEqual(usual, work)
         self.assertTrue(size <= 1.2 * fresh < grown, f"{size} kB with cleaning, {grown} without, {fresh} when fresh")
 

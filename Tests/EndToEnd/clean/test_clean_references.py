@@ -73,7 +73,7 @@ class ServersFolder(Stocked):
 
     def test_a_job_keeps_what_its_referrers_name(self):
         used, idle = self.stock("used"), self.stock("idle")
-        self.clean(*UPLOADS, "--yes", "--", "cksum", self.root / used[0][-1], self.root / used[1][-2])
+        self.clean(*UPLOADS, "--yes", "--ttl", "0", "--", "cksum", self.root / used[0][-1], self.root / used[1][-2])
         self.expect(used, idle)
 
     def test_a_compressed_narinfo_keeps_only_its_own_cache_and_ends_no_limit(self):
@@ -118,7 +118,7 @@ class Parts(Stocked):
 
     def test_a_job_keeps_what_its_results_name(self):
         used, idle = ([self.put(bazel(word), 40 * DAY)] for word in ("used", "idle"))
-        self.clean_parts("cas", "ac", *UPLOADS, "--", "cksum", used[0][-1], used[0][0])
+        self.clean_parts("cas", "ac", *UPLOADS, "--ttl", "0", "--", "cksum", used[0][-1], used[0][0])
         self.expect(used, idle)
 
     def test_blobs_alone_break_no_referrer_and_it_fails_while_unused_ones_have_to_stay(self):

@@ -146,7 +146,8 @@ class LikeEnv(Once):
 
     def test_a_refused_folder_does_not_stop_the_job(self):
         self.write([".local/bin/tool"], root=self.home)
-        said = self.clean(self.home / ".local/bin", self.root / "a", "--", "sh", "-c", ": <a; echo ran", cwd=self.root)
+        said = self.clean(self.home / ".local/bin", self.root / "a", "--ttl", "0", "--", "sh", "-c", ": <a; echo ran",
+                          cwd=self.root)
         self.assertRegex(said, r"(?s)^ran\n.*nothing is deleted in \S+/.local/bin: this is a folder of personal files")
         self.assertEqual(["a"], self.present(["a", "b"]))
 
@@ -169,19 +170,19 @@ class Steps(Once):
         self.assertIn("recording", self.step('"$0" clean "$1" --begin; true'))
         self.step('cat "$1/a"')
         self.step('cat "$1/b"; echo >"$1/new"')
-        self.assertIn("deleted 1 of 4", self.step('"$0" clean "$1" --end'))
+        self.assertIn("deleted 1 of 4", self.step('"$0" clean "$1" --end --ttl 0'))
         self.assertEqual(["a", "b", "new"], sorted(os.listdir(self.root)))
         wait_until(lambda: not self.recorders(), "the recorder's end")
 
     def test_nothing_is_deleted_without_a_begin_after_lost_events_or_without_a_use(self):
-        self.assertIn("no --begin", self.clean("--end"))
+        self.assertIn("no --begin", self.clean("--end", "--ttl", "0"))
         self.clean("--begin")
-        self.assertIn("used nothing", self.clean("--end"))
+        self.assertIn("used nothing", self.clean("--end", "--ttl", "0"))
         self.clean("--begin")
         count = int(Path("/proc/sys/fs/inotify/max_queued_events").read_text())
         (recorder,) = wait_until(lambda: len(found := self.recorders()) == 1 and found, "one recorder")
         self.step(f'kill -STOP {recorder}; for n in $(seq {2 * count}); do : <"$1/a"; : <"$1/b"; done; kill -CONT {recorder}')
-        self.assertIn("dropped events", self.clean("--end"))
+        self.assertIn("dropped events", self.clean("--end", "--ttl", "0"))
         self.assertEqual(self.keys, self.present(self.keys))
 
     def test_the_flags_of_begin_hold_and_those_of_end_can_only_protect(self):
@@ -189,7 +190,7 @@ class Steps(Once):
         self.clean("--begin", "--exclude", "./b", cwd=self.root)
         self.read("a")
         self.assertIn("give --unit=depth=1 to --begin too", self.clean("--end", "--unit", "depth=1"))
-        self.clean("--begin", "--exclude", "./b", cwd=self.root)
+        self.clean("--begin", "--ttl", "0", "--exclude", "./b", cwd=self.root)
         self.read("a")
         self.clean("--end", "--exclude", "c")
         self.assertEqual(self.keys, sorted(os.listdir(self.root)))
@@ -199,7 +200,7 @@ class Steps(Once):
         self.read("a")
         self.assertIn("another job", self.clean("--begin"))
         self.read("b")
-        self.clean("--end")
+        self.clean("--end", "--ttl", "0")
         self.assertEqual(["a", "b"], self.present(self.keys))
 
     def test_an_abandoned_job_ends_with_its_runner_its_time_or_its_folder(self):
@@ -210,7 +211,7 @@ class Steps(Once):
         wait_until(lambda: not self.recorders(), "the end with the runner")
         self.clean("--begin", "--timeout", "1s")
         wait_until(lambda: not self.recorders(), "the end of the time")
-        self.assertIn("no --begin", self.clean("--end"))
+        self.assertIn("no --begin", self.clean("--end", "--ttl", "0"))
         self.assertEqual(self.keys, self.present(self.keys))
         self.clean("--begin")
         self.root.rename(self.space / "moved")
@@ -237,6 +238,25 @@ class Steps(Once):
             self.assertLessEqual({entry(16 + recent) for recent in range(max(0, number - 2), number + 1)}, set(left), f"day {day}")
             self.assertLessEqual(len(left), 4, f"day {day}")
         self.assertGreater(day, 355)
+
+    def test_without_a_ttl_an_entry_goes_after_a_week_of_jobs_that_have_not_used_it(self):
+        if not faketime_library():
+            self.skipTest("libfaketime is missing")
+        self.clean("--begin")
+        self.read("a")
+        self.assertIn("deleted 0 of 3", self.clean("--end"))
+        for day in range(1, 9):
+            self.run_as_user(*days_ahead(self.space, day), leasehold(), "clean", ".", "--", "env", "-i", "cat", "a", cwd=self.root)
+            if day < 7:
+                self.assertEqual(self.keys, self.present(self.keys), f"day {day}")
+        self.assertEqual(["a"], self.present(self.keys))
+
+    def test_only_a_job_may_have_a_ttl_of_zero(self):
+        for zero in ("0", "0s"):
+            self.assertIn("is not valid", self.clean("--ttl", zero, "--yes", code=64))
+            self.write(["b"])
+            self.clean("--ttl", zero, "--", "cat", self.root / "a")
+            self.assertEqual(["a"], os.listdir(self.root))
 
 
 class Guide(Once):

@@ -83,7 +83,7 @@ class NamedFolders(Once):
 
     def test_a_job_leaves_no_half_of_a_package(self):
         files = self.write(["gems/a-1.0/lib/a.rb", "gems/a-1.0/lib/late.rb", "gems/a-1.0/words", "specifications/a-1.0.gemspec"])
-        self.assertIn("kept", self.clean("--", "cat", self.root / files[0]))
+        self.assertIn("kept", self.clean("--ttl", "0", "--", "cat", self.root / files[0]))
         self.assertEqual(files, self.present(files))
 
     def test_scan_gives_the_reason_that_keeps_named_units(self):

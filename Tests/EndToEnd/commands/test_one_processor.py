@@ -27,7 +27,7 @@ class Folders(OnOneProcessor, Folder):
 
     def test_clean_deletes_what_its_command_has_not_used(self):
         keys = self.write(["used", "unused"])
-        self.run_as_user(leasehold(), "clean", self.root, "--", "cat", self.root / "used")
+        self.run_as_user(leasehold(), "clean", self.root, "--ttl", "0", "--", "cat", self.root / "used")
         self.assertEqual(["used"], self.present(keys))
 
 

@@ -172,7 +172,7 @@ class Guides(unittest.TestCase):
     def test_ci(self):
         self.open("ci-job.md", "A job of one command")
         self.paste("ccache gcc -DOTHER -O2 -x c -c /usr/include/errno.h -o /tmp/other.o")
-        self.assertRegex(self.follow(), r"ccache: deleted [12] of")
+        self.assertRegex(self.follow(), r"ccache: deleted 0 of [1-9]")
 
     def test_ci_engine(self):
         """The same commands beside the package, beside a node without a cache, and on attached machines with their roles."""

@@ -56,7 +56,7 @@ class WithoutProfile:
         end = self.space / "end"
         with as_user():
             os.mkfifo(end)
-        job = self.background(leasehold(), "clean", self.root, "--", "sh", "-c", 'echo begun; cat "$0"', end)
+        job = self.background(leasehold(), "clean", self.root, "--ttl", "0", "--", "sh", "-c", 'echo begun; cat "$0"', end)
         wait_until(lambda: "begun" in job.text(), "the job's start", log=job.log)
         self.tool.use("hot")
         end.write_text("")
