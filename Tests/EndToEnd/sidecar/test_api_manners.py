@@ -76,6 +76,14 @@ class AtNode(unittest.TestCase):
         done = run(leasehold(), "hit", "-", "--api", f"unix:{self.server.api_path}", input="a \n")
         self.assertRegex(done.stderr, 'Warning: a space or a tab .* "a "')
 
+    def test_a_command_warns_of_quoted_keys(self):
+        def warnings(lines):
+            return run(leasehold(), "hit", "-", "--api", f"unix:{self.server.api_path}", input=lines).stderr
+
+        self.assertIn('quotation marks around a line are part of the key, as in "ab/cd" (3 lines in all)',
+                      warnings('''"ab/cd"\n"ab/ef",\n'ab/gh'\n'''))
+        self.assertEqual("", warnings('a"b"\n"a"b\n"\n'))
+
 
 class AtAttachedSidecar(AtNode):
     def setUp(self):

@@ -112,15 +112,37 @@ struct HitsAPI: Sendable {
     return .json(writer.bytes)
   }
 
-  /// Any text is a valid key. But a blank at either end of a line is far more often a mistake.
-  private static func warnings(about keys: some Sequence<Bytes>) -> [String] {
+  /// Any text is a valid key. But a blank at either end of a line, or quotes around it, are far more often a mistake.
+  private static func warnings(about keys: some Collection<Bytes>) -> [String] {
+    var warnings: [String] = []
+    let padded: [Bytes] = keys.filter(isPadded)
+    if let first = padded.first {
+      warnings.append(
+        "a space or a tab at the start or the end of a line is part of the key, as in \"\(text(of: first))\" "
+          + "(\(Figures.count(padded.count, "line")) in all). If the entry has a name without it, remove it and send the hit again"
+      )
+    }
+    let quoted: [Bytes] = keys.filter(isQuoted)
+    if let first = quoted.first {
+      warnings.append(
+        "quotation marks around a line are part of the key, as in \(text(of: first)) "
+          + "(\(Figures.count(quoted.count, "line")) in all). If the entry has a name without them, remove them, "
+          + "as `jq -r` does, and send the hit again")
+    }
+    return warnings
+  }
+
+  private static func isPadded(_ key: Bytes) -> Bool {
     func isBlank(_ byte: UInt8?) -> Bool { byte == UInt8(ascii: " ") || byte == UInt8(ascii: "\t") }
-    let padded = keys.filter { isBlank($0.array.first) || isBlank($0.array.last) }
-    guard let first = padded.first else { return [] }
-    return [
-      "a space or a tab at the start or the end of a line is part of the key, as in \"\(text(of: first))\" "
-        + "(\(Figures.count(padded.count, "line")) in all). If the entry has a name without it, remove it and send the hit again"
-    ]
+    return isBlank(key.array.first) || isBlank(key.array.last)
+  }
+
+  /// An item of a list may have a comma after its quotes.
+  private static func isQuoted(_ key: Bytes) -> Bool {
+    let bytes: [UInt8] = key.array
+    guard let quote = bytes.first, quote == UInt8(ascii: "\"") || quote == UInt8(ascii: "'") else { return false }
+    let rest: ArraySlice<UInt8> = bytes.dropFirst().dropLast(bytes.last == UInt8(ascii: ",") ? 1 : 0)
+    return rest.last == quote
   }
 
   private static func text(of key: Bytes) -> String { key.text ?? "base64:" + Base64.text(of: key) }
