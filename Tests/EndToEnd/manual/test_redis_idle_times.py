@@ -1,5 +1,9 @@
-"""`redis-consumer` serves clients that report nothing: through holidays, failovers and restarts of Redis, and as a limited user."""
+"""`redis-consumer` serves clients that report nothing: through holidays, failovers and restarts of Redis, and as a limited user.
+The manual's `janitor --exec` for Redis outlasts a refusal."""
 
+import contextlib
+import json
+import sqlite3
 import sys
 import time
 import unittest
@@ -8,6 +12,7 @@ from harness import Background, Node, Workspace, free_port, leasehold, run, wait
 from steady_use import again_after_a_stall, keep_using
 from subscriber_kinds import SOURCE
 from subscriber_rows import Oracle
+from task_pages import fenced
 
 # Under it, the consumer looks at the keys only when it connects, and leases end only when a test revokes them.
 LONG = "ttl=7d,window=100ms,jitter=0"
@@ -195,19 +200,73 @@ class LostIdleTimes(WithRedis):
         self.restart()
         self.expect_one_more_ttl()
 
-    def test_restarts_with_an_append_only_file_give_one_more_ttl_and_no_second(self):
+    def read_and_restart(self, *flags):
+        """The read lies between the consumer's last look and the restart, and Redis saves its data."""
+        self.pass_time(DISTINCT_SECONDS)
+        self.read("used")
+        self.redis("SAVE")
+        self.restart(*flags)
+
+    def test_repeated_restarts_cost_no_blob_in_use_and_keep_no_idle_one(self):
+        self.begin(LONG)
+        self.adopt("used", "idle")
+        self.read_and_restart()
+        self.assertEqual({"used", "idle"}, self.expire("used", "idle"))
+        self.read_and_restart()
+        self.assertEqual({"used"}, self.expire("used", "idle"))
+        self.expect_health()
+
+    def test_without_saved_idle_times_the_idle_blob_goes_when_the_restarts_end(self):
+        flags = ("--maxmemory-policy", "noeviction")
+        self.begin(LONG, *flags)
+        self.adopt("used", "idle")
+        for _ in range(2):
+            self.read_and_restart(*flags)
+            self.assertEqual({"used", "idle"}, self.expire("used", "idle"))
+        self.expect_only_the_idle_one_to_go()
+
+    def age_doubts(self, days):
+        (file,) = self.space.path.glob("state/*/*.sqlite")
+        with contextlib.closing(sqlite3.connect(file, isolation_level=None)) as notes:
+            changed = notes.execute("UPDATE notes SET value = ? WHERE key IN (?, ?)", [
+                json.dumps(time.time() - days * 86_400), b"doubted ccache:used", b"doubted ccache:idle"])
+            self.assertEqual(2, changed.rowcount)
+
+    def test_restarts_with_an_append_only_file_keep_a_blob_for_30_days_and_no_longer(self):
         flags = ("--appendonly", "yes", "--appendfsync", "always")
         self.begin(LONG, *flags)
         self.read_after_the_adoption()
         self.restart(*flags)
         self.assertEqual({"used", "idle"}, self.expire("used", "idle"))
+        self.read_and_restart(*flags)
+        self.assertEqual({"used", "idle"}, self.expire("used", "idle"))
         self.pass_time(DISTINCT_SECONDS)
         self.consumer.stop()
+        self.age_doubts(days=31)
         self.restart(*flags)
         self.start()
         self.wait(lambda: self.node.call("GET", "/v1/subscribers")[1]["subscribers"][0]["connected"], "the consumer")
         self.expect_only_the_idle_one_to_go()
         self.assertIn("Redis has restarted", self.consumer.text())
+
+
+class PrintedCommand(WithRedis):
+    def test_a_refusal_of_redis_acknowledges_nothing(self):
+        self.begin(LONG)
+        (line,) = fenced("docs/reference/logs-and-janitor.md", "Any other store", "")
+        line = line.replace("leasehold", f"exec {leasehold()}").replace("blobs", f"ccache --events {self.node.events_path}")
+        self.consumer = self.space.own(Background(self.space, "janitor", [
+            "sh", "-c", line.replace("redis-cli", f"redis-cli -p {self.port}")]))
+        self.wait(lambda: self.node.call("GET", "/v1/subscribers")[1]["subscribers"], "the janitor")
+        self.upload("idle")
+        self.node.call("POST", "/v1/caches/ccache/hit/ccache:idle")
+        self.redis("CONFIG", "SET", "requirepass", "secret")
+        self.node.call("DELETE", "/v1/caches/ccache/entries/ccache:idle")
+        self.wait(lambda: "NOAUTH" in self.consumer.text(), "the refusal")
+        self.redis("-a", "secret", "CONFIG", "SET", "requirepass", "")
+        self.wait(lambda: self.node.totals("ccache")["evicting"] == 0, "the acknowledgement")
+        self.assertEqual(set(), self.stored())
+        self.expect_health()
 
 
 class LimitedUser(WithRedis):
