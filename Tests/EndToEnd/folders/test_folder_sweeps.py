@@ -105,7 +105,7 @@ class Uses(Swept):
         self.watch()
         unused, keys = self.write(["unused"]), self.write([f"{number}.o" for number in range(40)])
         self.outlive(keys, unused, lambda key: key == keys[0] and run("sh", "-c", 'cat "$0"/*.o', self.root))
-        self.wait_for_finding("folder", "note", "may be a build", "sweeps=ignore")
+        self.wait_for_finding("folder", "note", "may be a build", "sweeps=ignore", "A server's own reads")
 
     def assert_counts_after(self, sweep, use):
         """One file has one use, at once after a sweep."""

@@ -204,7 +204,9 @@ struct FolderStatus {
         Notice(
           "note",
           "\(census.root): a program has read most files in order. It may be a build, so that has counted as use",
-          remedy: "if it is a backup or a scanner, nothing will expire: set sweeps=ignore"))
+          remedy:
+            "if it is a backup or a scanner, nothing will expire: set sweeps=ignore. A server's own reads count as use "
+            + "too: if it reads its files to make an index, turn that off"))
     }
     notices += ForeignPaths.warnings.map { Notice("note", "\(census.root): \($0.text)", remedy: $0.remedy) }
     if folder.rules.hasDirectories || !tools.isEmpty, !OpenFiles.seesMachine {
