@@ -92,9 +92,9 @@ package final class FolderRules: Sendable {
     case .leftOut, .inEntry: return parent
     case _ where path.begins(with: Self.ownPrefix): return .leftOut(.notAnEntry)
     case .amongSources: return .leftOut(.notAnEntry)
-    case .open: return protection(ofFile: path).map(Role.leftOut) ?? parent
-    case .plain(let plain, _):
-      return (protection(ofFile: path) ?? protection(ofFile: path, in: plain)).map(Role.leftOut) ?? parent
+    case .open, .plain:
+      if let protection = protection(ofFile: path, inOpenOrPlain: parent) { return .leftOut(protection) }
+      return looseMembership(ofFile: path, in: parent).map(Role.inEntry) ?? parent
     case .kept(let kept):
       // The user's word is about the files in the cache home itself, and not about the programs' folders.
       if kept == .cacheHome, settings.hasExplicitUnit { return protection(ofFile: path).map(Role.leftOut) ?? parent }
@@ -108,6 +108,20 @@ package final class FolderRules: Sendable {
       let unit = mayAwaitConsent ? tool.part(at: tool.inner(path), isFolder: false) { _ in false }?.unit : nil
       return unit.map(awaitsConsent) == true || needsConsent(path, wasKept: false) ? .leftOut(.needsConsent) : role
     }
+  }
+
+  private func protection(ofFile path: FolderPath, inOpenOrPlain parent: Role) -> Protection? {
+    if let protection = protection(ofFile: path) { return protection }
+    guard case .plain(let plain, _) = parent else { return nil }
+    return protection(ofFile: path, in: plain)
+  }
+
+  /// Nil unless each part would be an entry by itself.
+  private func looseMembership(ofFile path: FolderPath, in parent: Role) -> Membership? {
+    guard knowsTools, settings.mayGroupSmallFolders else { return nil }
+    guard let membership = catalog.looseUnits.membership(ofFile: path) else { return nil }
+    let areEntries: Bool = membership.looseParts.allSatisfy { protection(ofFile: $0, inOpenOrPlain: parent) == nil }
+    return areEntries ? membership : nil
   }
 
   /// Beside programs, a program or a library that arrives later stays too. Some file systems call every file executable,

@@ -68,7 +68,7 @@ package struct FolderSettings: Hashable, Sendable {
   package var takesEveryName = false
   /// False where a folder of this name can only be an upload.
   package var mayHaveLostAndFound = true
-  /// Whether a small folder with a digest as its name can be one entry: nothing reports its single files.
+  /// Whether a small folder with a digest as its name, or a loose unit, can be one entry: nothing reports its single files.
   package var mayGroupSmallFolders = false
   /// Nil where the present content decides, as for `clean`.
   package var judgement: FolderJudgement?

@@ -17,6 +17,7 @@ package final class ProfileCatalog: Sendable {
   let decisiveNames: Set<String>
   let programFiles: ProgramFiles
   let fileNames: FileNames
+  let looseUnits: LooseUnits
   private let profiles: [Profile]
   private let signs: [Signs]
   private let firstSigns: [String]
@@ -38,6 +39,7 @@ package final class ProfileCatalog: Sendable {
     decisiveNames = Set(decisivePaths.map { FolderPath(FolderPath($0.utf8).lastName).pathText })
     programFiles = ProgramFiles(profiles.map(\.ownFiles))
     fileNames = FileNames(manifests: manifests)
+    looseUnits = LooseUnits(profiles.compactMap(\.looseUnit))
   }
 
   package func only(_ name: String) -> ProfileCatalog { ProfileCatalog(profiles.filter { $0.name == name }) }

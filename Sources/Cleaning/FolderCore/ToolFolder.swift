@@ -3,13 +3,15 @@ import ToolProfiles
 /// The entry that a path belongs to, if that is more than one plain file.
 package final class Membership: Sendable, Equatable {
   package let key: FolderPath
-  /// Both are nil for a directory that no profile has named.
+  /// Both are nil for a directory that no profile has named. A loose unit has no tool's folder.
   package let tool: ToolFolder?
   package let unit: Unit?
   /// The place of this part in the order of deletion.
   package let rank: Int
   /// It is a few files in a plain folder that go together: see `PlainFolder.smallFolderFiles`.
   package let isSmallFolder: Bool
+  /// The paths that the parts of a `Profile.looseUnit` have if they exist. Empty for any other entry.
+  package let looseParts: [FolderPath]
 
   package init(smallFolder key: FolderPath) {
     self.key = key
@@ -17,15 +19,27 @@ package final class Membership: Sendable, Equatable {
     unit = nil
     rank = 0
     isSmallFolder = true
+    looseParts = []
+  }
+
+  init(looseParts: [FolderPath], of unit: Unit, rank: Int) {
+    key = looseParts[0]
+    tool = nil
+    self.unit = unit
+    self.rank = rank
+    isSmallFolder = false
+    self.looseParts = looseParts
   }
 
   package init(_ key: FolderPath, tool: ToolFolder? = nil, unit: Unit? = nil, rank: Int = 0) {
     (self.key, self.tool, self.unit, self.rank) = (key, tool, unit, rank)
     isSmallFolder = false
+    looseParts = []
   }
 
   package static func == (one: Membership, other: Membership) -> Bool { one.key == other.key && one.tool == other.tool }
 
+  package var isLoose: Bool { !looseParts.isEmpty }
   package var isBuildFolder: Bool { key == tool?.path }
   /// The build folder in which this is a unit, if that folder can be an entry too.
   package var enclosingBuildFolder: FolderPath? { isBuildFolder ? nil : tool?.whole?.key }
@@ -36,7 +50,7 @@ package final class Membership: Sendable, Equatable {
   /// Whether a profile has made it an entry of a CI runner.
   package var isOfRunner: Bool { unit?.jobPart != nil }
   /// Whether a job may work in it or need it. That also holds for a directory that no profile knows.
-  package var mayBeOfJob: Bool { isOfRunner || tool == nil && !isSmallFolder }
+  package var mayBeOfJob: Bool { isOfRunner || unit == nil && !isSmallFolder }
 
   /// Whether the tool reads this file without using the entry.
   package func isReadIdly(_ path: FolderPath) -> Bool {

@@ -94,6 +94,10 @@ package final class EntryFinder {
       }
       if !parts.isEmpty { return parts.map { ($0, role(of: $0.parentPath)) } }
     }
+    if let loose = rules.role(ofFile: key, in: above).membership, loose.isLoose, loose.key == key {
+      let parts: [FolderPath] = loose.looseParts.filter { (try? root.status($0))?.isFolder == false }
+      if !parts.isEmpty { return parts.map { ($0, above) } }
+    }
     guard (try? root.status(key))?.isFolder == true else { return [(key, above)] }
     guard let own = membership(of: key) else { return role(of: key).protection == nil ? [] : [(key, above)] }
     // A build folder goes with the units that are still in it.

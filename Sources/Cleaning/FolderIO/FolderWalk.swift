@@ -209,7 +209,10 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     let mayBeDoubted = role.protection != nil || !rules.settings.included.isEmpty
     if mayBeDoubted, let draft { draft.note(file: path, in: above, by: draft.rules) }
     let membership = role.membership
-    if let membership {
+    if membership?.isLoose == true {
+      entry.protection =
+        Self.protection(byTypeOf: status) ?? rules.protection(ofLaterFile: path, isExecutable: status.isExecutable)
+    } else if let membership {
       entry.protection = rules.protection(ofPart: path, of: membership, isFolder: false, isOrdinary: status.isFile) {
         _ in false
       }
@@ -231,7 +234,24 @@ package final class FolderWalk: Sequence, IteratorProtocol {
       return entry
     }
     noteUse(ofFile: entry, in: membership.enclosingBuildFolder)
-    return found(entry, as: membership)
+    let part: FolderEntry? = found(entry, as: membership)
+    guard membership.isLoose, let level = levels.last, let part else { return part }
+    if let watched = level.watched { tracker?.noteLooseUnit(in: watched) }
+    return looseUnit(of: part, membership, in: level)
+  }
+
+  /// Several threads may share the names of a plain folder. So the first part that exists brings the others along, and
+  /// these return nil.
+  private func looseUnit(of part: FolderEntry, _ membership: Membership, in level: Level) -> FolderEntry? {
+    func isPart(_ path: FolderPath) -> Bool {
+      (try? stat(path.lastName.cString, in: level.listing.descriptor))?.isFolder == false
+    }
+    guard !membership.looseParts[..<membership.rank].contains(where: isPart) else { return nil }
+    var whole: FolderEntry = part
+    for path in membership.looseParts[(membership.rank + 1)...] where isPart(path) {
+      if let other = FolderWalk(root, rules, from: path, above: level.role).next() { whole.merge(other) }
+    }
+    return whole
   }
 
   private func noteUse(ofFile file: FolderEntry, in buildFolder: FolderPath?) {
@@ -364,12 +384,13 @@ package final class FolderWalk: Sequence, IteratorProtocol {
     entry.membership = membership
     entry.tool = membership.tool
     // Without a unit of the user's, a directory that no profile knows is a tagged cache.
-    if !membership.isSmallFolder { entry.placeLength = rules.hasDirectories ? 0 : Int32(entry.path.count) }
+    let isInPlainFolder: Bool = membership.isSmallFolder || membership.isLoose
+    if !isInPlainFolder { entry.placeLength = rules.hasDirectories ? 0 : Int32(entry.path.count) }
     if membership.isBuildFolder {
       entry.isDirectory = true
       entry.parts = [(0, membership.key)]
     }
-    guard membership.isScattered, !levels.isEmpty else {
+    guard membership.isScattered, !membership.isLoose, !levels.isEmpty else {
       noteUse(ofUnit: entry)
       return entry
     }

@@ -32,9 +32,11 @@ package final class UseTracker {
     var obstacle: String?
     /// The number of the last walk that has met it.
     var walk = 0
+    var hasLooseUnits: Bool = false
 
-    /// Files in a tool's folder are not counted, because several of them may make one entry.
-    var entryCount: Int { role.isOpenOrPlain ? fileCount : role.membership?.key == path ? 1 : 0 }
+    /// Files in a tool's folder, or among loose units, are not counted, because several of them may make one entry.
+    var entryCount: Int { countsFiles ? fileCount : role.membership?.key == path ? 1 : 0 }
+    var countsFiles: Bool { role.isOpenOrPlain && !hasLooseUnits }
   }
 
   /// A use is remembered for longer than an eviction waits in the janitor, because its report may be under way.
@@ -191,7 +193,12 @@ package final class UseTracker {
     guard let former = folders[number]?.fileCount else { return }
     folders[number]?.fileCount = fileCount
     extent.files += fileCount - former
-    if folders[number]?.role.isOpenOrPlain == true { extent.entries += fileCount - former }
+    if folders[number]?.countsFiles == true { extent.entries += fileCount - former }
+  }
+
+  func noteLooseUnit(in number: Int32) {
+    extent.entries -= folders[number]?.entryCount ?? 0
+    folders[number]?.hasLooseUnits = true
   }
 
   /// A walk of all folders begins.
@@ -305,6 +312,7 @@ package final class UseTracker {
     if event.has(IN_OPEN), role.membership?.isReadIdly(path) == true { return }
     let entry = role.membership?.key ?? path
     if arrives, role.membership?.isScatteredBuildFolder == true { buildFolders.insert(entry) }
+    if arrives, role.membership?.isLoose == true { noteLooseUnit(in: event.folder) }
     if !isFolder, arrives || leaves { didList(event.folder, fileCount: max(0, folder.fileCount + (arrives ? 1 : -1))) }
     if tellsReads {
       if event.has(IN_OPEN) { opened.insert(pathHash(path)) } else { opened.remove(pathHash(path)) }

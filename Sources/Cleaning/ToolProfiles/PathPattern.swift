@@ -50,6 +50,19 @@ package struct PathPattern: Sendable, ExpressibleByStringInterpolation {
       crossesNames: text.last == star)
   }
 
+  /// The lengths of the paths that may match.
+  package var lengths: ClosedRange<Int> {
+    let ranges: [ClosedRange<Int>] = tokens.map { token in
+      switch token {
+      case .literal(let bytes): bytes.count...bytes.count
+      case .wildcard(_, let lengths, _, _): lengths
+      }
+    }
+    let shortest: Int = ranges.reduce(0) { $0 + $1.lowerBound }
+    let longest: Int = ranges.reduce(0) { $0 + $1.upperBound }
+    return shortest...longest
+  }
+
   package func matches(_ path: ArraySlice<UInt8>) -> Bool { match(path, from: 0, isPrefix: false) { _, _ in } }
 
   /// Nil unless the whole path matches.

@@ -16,6 +16,9 @@ package struct Profile: Sendable {
   package var ownCleaner: String?
   /// The files that the tool keeps among its blobs. They stay in every plain folder, because a tool's remote storage has no signs.
   package var ownFiles = OwnFiles()
+  /// Files that are one entry in any folder, because the user can give the tool's cache any name. Each part is the name of a
+  /// file. It only joins files that are entries anyway, so it makes nothing deletable and needs no consent.
+  package var looseUnit: Unit?
   /// Earlier releases did not know the tool. They kept its folder inside a kept folder, such as `~/.cache`.
   package var since = Release.v03
   /// What the tool's caches hold, unless a layout says otherwise.
