@@ -182,7 +182,10 @@ package final class CleaningRun {
         return store
       }
       let plan = SpacePlan(for: stores, now: first.retention.nowMilliseconds)
-      for (cleaner, decision) in zip(sharingDisk, plan.decisions) { cleaner.retention.spaceCutoff = decision.cutoff }
+      for (cleaner, decision) in zip(sharingDisk, plan.decisions) {
+        cleaner.retention.spaceCutoff = decision.cutoff
+        cleaner.retention.spaceDecision = decision
+      }
       shortfalls += Shortfall.all(of: plan, root: first.folder.root.path)
     }
     return overLimit

@@ -96,7 +96,10 @@ final class PassWorker {
     let reason = folder.facts(about: entry, request, checksProcesses: false).verdict.reason
     let wasRefused = !pass.refusedKeys.isEmpty && pass.refusedKeys.contains(pathHash(entry.path))
     if reason == nil, !wasRefused {
-      findings.space.candidates.add(retention.rank(of: entry), plannedGain(of: entry))
+      var gain: UseOrder.Gain = plannedGain(of: entry)
+      let mayGoInUse: Bool = retention.isBelowHardMark && retention.mayBeInUse(entry)
+      if mayGoInUse, folder.hasSharedBlocks(entry) { gain.diskBytes = 0 }
+      findings.space.candidates.add(retention.rank(of: entry), gain)
     } else {
       noteUndeletable(entry)
     }

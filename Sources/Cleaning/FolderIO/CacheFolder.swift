@@ -289,6 +289,7 @@ package final class CacheFolder {
       facts.isHeld = !facts.isMounted && isHeld(entry)
       facts.isInJob = !facts.isMounted && isInJob(entry, at: facts.nowMilliseconds)
     }
+    if request.sparesSharedBlocks, facts.verdict.reason == nil { facts.hasSharedBlocks = hasSharedBlocks(entry) }
     tracker?.complete(&facts)
     return facts
   }

@@ -54,6 +54,8 @@ package final class FolderRoot: Sendable {
   let realNames: [[UInt8]]
   let own = Mutex(OwnTraces())
   let toolLockTurn = ToolLockTurn()
+  /// The files that have been found to share blocks, by `FileExtents.firstSharedAddress`.
+  let sharingFiles: Mutex<[UInt64: FolderPath]> = Mutex([:])
   /// Spares the threads of a walk the lock.
   private let hasUnlinks = Atomic(false)
   /// Nil until the times of a file are needed.

@@ -22,6 +22,8 @@ package struct DeletionRequest: Sendable {
   package var mayLackUses = false
   /// Space is so short that a tool's lock keeps only what the tool may need.
   package var isBeyondHardMark = false
+  /// It was used within the last minutes, and goes only to free bytes on the disk. So it stays if it would free none.
+  package var sparesSharedBlocks: Bool = false
 
   package init(_ cause: Cause?, lastUseMilliseconds: Int64, isPinned: Bool = false) {
     self.cause = cause
@@ -64,6 +66,8 @@ package struct EntryFacts: Sendable {
   package var isInJob = false
   /// See `FolderSettings.holdMilliseconds(of:)`.
   package var isWithinHold = false
+  /// The file system says that something else has most of its blocks too. It is asked only if the request spares those.
+  package var hasSharedBlocks: Bool = false
 
   package init(_ entry: FolderEntry, _ request: DeletionRequest, now: Int64) {
     self.entry = entry
@@ -92,6 +96,7 @@ package struct EntryFacts: Sendable {
     if isHeld, entry.isDirectory || !isRequested { return .wait(.held) }
     if isMounted { return .wait(.mounted) }
     if isInJob { return .wait(.inJob) }
+    if hasSharedBlocks { return .keep(.sharedBlocks) }
     return request.cause.map(Verdict.delete) ?? .keep(.notDue)
   }
 

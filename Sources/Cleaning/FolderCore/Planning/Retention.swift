@@ -47,6 +47,8 @@ package struct Retention: Sendable {
   package var sizeLimit: SizeLimit?
   /// The entries up to this rank go for space: see `SpacePlan`.
   package var spaceCutoff: UseOrder.Rank?
+  /// The plan that has set the cutoff. It says which limit takes an entry.
+  package var spaceDecision: SpacePlan.Decision?
   /// Whether the disk lacks inodes, and not only space.
   package var needsInodes = false
   package var isBelowHardMark = false
@@ -103,6 +105,7 @@ package struct Retention: Sendable {
       let lastUse = max(lastSeen, latestUse(of: entry, within: spaceCutoff))
       var request = DeletionRequest(.space, lastUseMilliseconds: lastUse)
       request.isBeyondHardMark = isBelowHardMark
+      request.sparesSharedBlocks = mayBeInUse(entry) && spaceDecision?.limit(taking: rank(of: entry)) == .freeBytes
       return Due(reason: .leastRecentlyUsed, request: request)
     }
     if let plan = job, plan.isUnused(entry) {
@@ -131,8 +134,11 @@ package struct Retention: Sendable {
 
   private var sparedAfterMilliseconds: Int64 { nowMilliseconds - FreeSpaceFloor.sparedMilliseconds }
 
-  private func isSpared(_ entry: FolderEntry) -> Bool {
-    sparesHiddenReads && (entry.lastUseByTimes > sparedAfterMilliseconds || mayHideRecentRead(of: entry))
+  private func isSpared(_ entry: FolderEntry) -> Bool { sparesHiddenReads && mayBeInUse(entry) }
+
+  /// Whether a running build may need the entry.
+  package func mayBeInUse(_ entry: FolderEntry) -> Bool {
+    entry.lastUseByTimes > sparedAfterMilliseconds || sparesHiddenReads && mayHideRecentRead(of: entry)
   }
 
   /// `relatime` records no further read for a day after the one that it has recorded.

@@ -32,6 +32,8 @@ package enum KeepReason: Hashable, Sendable {
   case protected(Protection)
   case pinned, notDue, opened, written, openSweep, held, linked, toolLock
   case mounted, inJob, withinHold
+  /// See `DeletionRequest.sparesSharedBlocks`.
+  case sharedBlocks
   case signOfNixCache
   case namedByKeptFile
   /// With the top folder of the cache, of which only the outputs or archives are being cleaned.
@@ -105,6 +107,11 @@ package enum KeepReason: Hashable, Sendable {
       (
         "it has hard links outside of the folder, or among the files that are kept", .note,
         "a deletion frees no space until those links are removed"
+      )
+    case .sharedBlocks:
+      (
+        "it is in use, and a snapshot or a clone shares its blocks, so its deletion would free no space", .note,
+        "remove the snapshots, or free space elsewhere on the disk"
       )
     case .undeletable(let why):
       ("it cannot be deleted: \(why)", .fault, DiskRemedy.text(for: why) ?? "let this user delete it, or exclude it")

@@ -115,7 +115,7 @@ struct FolderStatus {
     if census.comparedAtMilliseconds != nil {
       let outOfReach = link.flatMap { kept?.limitOutOfReach($0, disk: folder.root.space) }
       let limits = [link.flatMap(size), outOfReach, wrongUnit, closureInDryRun].compactMap(\.self)
-      census.notices = tools + (kept?.folders ?? []) + keptPaths + directoriesOfOtherUsers
+      census.notices = tools + (kept?.folders ?? []) + keptPaths(space) + directoriesOfOtherUsers
       census.notices += cautions + limits + space.notices + absentFolders
       census.notices += setUp?.notices ?? []
       // A janitor in the sidecar's process reports that as a fault of its hook.
@@ -131,8 +131,11 @@ struct FolderStatus {
 
   mutating func noteSent(_ census: JanitorCensus, at now: Int64) { sent = (census, now) }
 
-  private var keptPaths: [Notice] {
-    var groups = folder.kept.groups.filter { !KeptNotices.covers($0.key) }.map { reason, group in
+  private func keptPaths(_ space: SpaceStatus) -> [Notice] {
+    var reasons: [KeepReason: KeptPaths.Group] = folder.kept.groups.filter { !KeptNotices.covers($0.key) }
+    // Nothing looks at these entries again once the disk has room.
+    if !space.isExceeded { reasons[.sharedBlocks] = nil }
+    var groups = reasons.map { reason, group in
       (reason, folder.root.shown(Array(group.example.prefix(Self.maxShownPathBytes))), group.count)
     }
     if let failures = folder.trash?.failures, let first = failures.min(by: <) {

@@ -5,6 +5,7 @@ import HostSupport
 import JanitorCore
 import Primitives
 import SidecarCore
+import SpaceRule
 
 /// Carries out the actions of the `SpaceLoop` in a folder. No event asks for these deletions, and no cluster is needed.
 extension Janitor {
@@ -55,7 +56,7 @@ extension Janitor {
       if noticesReleasedLock() { return }
       victim.referrers.removeAll(where: goneReferrers.contains)
       victim.delete(at: .now) {
-        delete($0, isBeyondHardMark: deletions.isBeyondHardMark)
+        delete($0, for: victim.limit, isBeyondHardMark: deletions.isBeyondHardMark)
       } note: { key, news in
         monitor.space.note(news, about: key)
         if case .gone = news { goneReferrers.insert(key) }
@@ -76,8 +77,13 @@ extension Janitor {
   }
 
   /// The ledger has each use that is known, so the times of the file need not be asked.
-  private func request(for key: Bytes, _ rules: CacheRules?) -> DeletionRequest {
-    DeletionRequest(.space, lastUseMilliseconds: wallMilliseconds(), isPinned: rules?.isPinned(key) == true)
+  private func request(for key: Bytes, _ limit: SpaceLimit, _ rules: CacheRules?) -> DeletionRequest {
+    let now: Int64 = wallMilliseconds()
+    var request = DeletionRequest(.space, lastUseMilliseconds: now, isPinned: rules?.isPinned(key) == true)
+    if limit == .freeBytes, folder.root.mount.mayClone, let lastUse = monitor.space.lastUse(of: key) {
+      request.sparesSharedBlocks = lastUse > now - FreeSpaceFloor.sparedMilliseconds
+    }
+    return request
   }
 
   /// Skips the trash, and goes folder by folder. Returns the victims that need a closer look, in their order.
@@ -91,7 +97,9 @@ extension Janitor {
     var left: [OwnSpace.Victim?] = victims
     for (parent, files) in byFolder {
       let rules = monitor.host?.link.rules()
-      let requests = files.map { (path: $0.path, request: request(for: victims[$0.place].key, rules)) }
+      let requests = files.map { file in
+        (path: file.path, request: request(for: victims[file.place].key, victims[file.place].limit, rules))
+      }
       let entries = folder.unlinkPlainFiles(requests, in: parent.array)
       var deleted: [Bytes] = []
       for case (let file, let entry?) in zip(files, entries) {
@@ -110,11 +118,11 @@ extension Janitor {
     return left.compactMap(\.self)
   }
 
-  private mutating func delete(_ key: Bytes, isBeyondHardMark: Bool) -> OwnSpace.Victim.Outcome {
+  private mutating func delete(_ key: Bytes, for limit: SpaceLimit, isBeyondHardMark: Bool) -> OwnSpace.Victim.Outcome {
     // A key without a path has no file here.
     guard let path = try? layout.path(of: key) else { return .absent }
     let name = Self.ownPlanPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
-    var request = request(for: key, monitor.host?.link.rules())
+    var request = request(for: key, limit, monitor.host?.link.rules())
     request.ledgerUseMilliseconds = monitor.space.lastUse(of: key)
     request.mayLackUses = !monitor.hearsKernel
     request.isBeyondHardMark = isBeyondHardMark
