@@ -8,7 +8,7 @@ extension SpaceGoal {
     var order: IdleOrder
     let rules: CacheRules
     let usage: DiskUsage
-    /// See `KeptBlobs.doubtfulBytes`. A size limit waits for these blobs before it takes recent entries in their place.
+    /// See `KeptBlobs.doubtfulBytes`.
     package var doubtfulBytes: Int64 = 0
 
     package init(_ order: IdleOrder, rules: CacheRules, usage: DiskUsage) {
@@ -95,13 +95,14 @@ extension SpaceGoal {
       offer(entry)
     }
     let recent = recentEntries(of: source.rules.policy.name)
+    let awaitedBytes = awaitedBytes(of: source)
     let horizon = source.order.horizonMilliseconds(at: now)
     // Only all entries together tell whether the minimum is out of reach. A folder's janitor reports that.
     let countsRecent = horizon == nil || source.usage.isOfFolder
     var isEnough: Bool { lacking <= 0 || unsizedCount >= shortage?.mostUnsized ?? .max }
     for entry in source.order.entries(at: now) {
       if isEnough { break }
-      if shortage == nil, entry.idleMilliseconds < FreeSpaceFloor.sparedMilliseconds, lacking <= source.doubtfulBytes {
+      if entry.idleMilliseconds < FreeSpaceFloor.sparedMilliseconds, lacking <= awaitedBytes {
         front.hasRecentRest = true
         return front
       }
@@ -119,6 +120,14 @@ extension SpaceGoal {
       front.end = (horizon, .order(of: source.rules.policy.name))
     }
     return front
+  }
+
+  /// A size limit waits for so much of the doubtful blobs, and takes no recent entries in their place. Above the hard mark, it
+  /// waits only for what lies below the high mark.
+  private func awaitedBytes(of source: Source) -> Int64 {
+    guard case .size(_, let bytes, let marks) = self else { return 0 }
+    guard bytes > marks.hardBytes else { return source.doubtfulBytes }
+    return min(source.doubtfulBytes, marks.highBytes &- marks.lowBytes)
   }
 
   /// Entries with a shorter idle time go only for the hard mark, and so not for this last part of the goal.
