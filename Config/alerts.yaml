@@ -218,7 +218,7 @@ groups:
             {{ $labels.machine }} fail. Run leasehold doctor, which names the cause and the remedy.
 
       - alert: LeaseholdFault
-        # A refused certificate, setting or write, a member's filling disk, or a name that two machines share.
+        # A refused certificate, setting or write, a member's filling disk, a name that two machines share, or a limit that cannot work.
         expr: >-
           leasehold_faults{kind!="failing-callback"} > 0
           unless on (job) leasehold:repeated_job

@@ -63,7 +63,7 @@ struct WatchOverview {
   }
 
   private static func lines(about disk: Disk) -> [String] {
-    let percent = Int(Double(disk.freeBytes) / Double(max(1, disk.totalBytes)) * 100)
+    let percent = Int(Double(min(disk.freeBytes, disk.totalBytes)) / Double(max(1, disk.totalBytes)) * 100)
     let free = "\(Figures.bytes(disk.freeBytes)) of \(Figures.bytes(disk.totalBytes)) free (\(percent) %)"
     let minimum = disk.floorBytes.map { "; the minimum is \(Figures.bytes($0))" } ?? ""
     let otherBytes = disk.bytes.values.reduce(disk.totalBytes - disk.freeBytes, -)

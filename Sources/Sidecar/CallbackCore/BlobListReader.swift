@@ -50,6 +50,8 @@ package struct BlobListReader: Sendable {
   private var elements = JSONElements()
   private var count = 0
   private var ownCount = 0
+  /// The sum of the sizes of this cache's blobs.
+  private(set) var sumBytes: Int64 = 0
   private var otherCache: String?
   private var flaws: (count: Int, first: String)?
   private var flawsInARow = 0
@@ -196,6 +198,7 @@ package struct BlobListReader: Sendable {
     }
     ownCount += 1
     let size = fields["size"].flatMap { bytes($0) } ?? 0
+    sumBytes += min(Int64(size), .max - sumBytes)
     return Blob(key: key, sizeBytes: size, writtenMilliseconds: fields["written"].flatMap { milliseconds($0) })
   }
 

@@ -34,6 +34,8 @@ package struct BlobListing: Sendable {
   private static let maxMinutes: Int64 = 30
   private static let intervalMilliseconds: Int64 = 3_600_000
   private static let slowMilliseconds: Int64 = 60_000
+  /// How long the first report of the disk waits for a list.
+  private static let firstListMilliseconds: Int64 = 5_000
   /// With these, common servers say that they lack a route.
   private static let statusesWithoutRoute = [404, 405, 501]
   private static let retryRemedy = "see the server's log; the sidecar tries again by itself"
@@ -52,6 +54,9 @@ package struct BlobListing: Sendable {
   private var hasLastFailed = false
   /// See `BlobListReader.remarks`.
   private(set) var remarks: [CallbackReport.Problem] = []
+  /// See `CallbackReport.listedBytes`.
+  private(set) var listedBytes: Int64?
+  private var firstStartMilliseconds: Int64?
 
   init(cache: String, needsCache: Bool) {
     self.cache = cache
@@ -64,6 +69,12 @@ package struct BlobListing: Sendable {
     return .init("the server has sent nothing of GET /blobs for \(silence / 1_000) s", remedy: Self.retryRemedy)
   }
 
+  /// Whether the first list, which may show that the wrong disk is measured, is still worth waiting for.
+  func isFirstAwaited(atMilliseconds now: Int64) -> Bool {
+    guard listedBytes == nil, lastProblem == nil else { return false }
+    return now - (firstStartMilliseconds ?? now) < Self.firstListMilliseconds
+  }
+
   mutating func request() { dueMilliseconds = .min }
 
   /// Returns whether to send the request now.
@@ -74,6 +85,7 @@ package struct BlobListing: Sendable {
     rules.beginListing(atMilliseconds: now)
     phase = .asked
     startMilliseconds = now
+    firstStartMilliseconds = firstStartMilliseconds ?? now
     dueMilliseconds = now + Self.intervalMilliseconds
     heardMilliseconds = now
     if !hasLastFailed { pauses.reset() }
@@ -137,6 +149,7 @@ package struct BlobListing: Sendable {
       do { try reader.finish() } catch { return fail(error, atMilliseconds: now) }
       lastProblem = reader.unusableElements
       remarks = reader.remarks
+      listedBytes = reader.sumBytes
     }
   }
 

@@ -14,6 +14,8 @@ package struct CallbackState: Sendable {
   private var isStopping = false
   private let measuresDisk: Bool
   private var diskProblem: CallbackReport.Problem?
+  /// A round has told the sidecar the size of the first list, or has stopped waiting for it.
+  private var hasToldList = false
   package private(set) var report: CallbackReport
 
   package init(cache: String, _ settings: CallbackSettings) {
@@ -27,8 +29,8 @@ package struct CallbackState: Sendable {
 
   private var hasServer: Bool { socket?.isListening == true }
 
-  /// A disk is reported only for a server that is there to delete.
-  package var mayReportDisk: Bool { hasServer }
+  /// A disk is reported only for a server that is there to delete, and only after the size of its list.
+  package var mayReportDisk: Bool { hasServer && hasToldList }
 
   /// `now` is the time on any monotonic clock.
   package mutating func step(_ event: CallbackEvent, atMilliseconds now: Int64, into actions: inout [CallbackAction]) {
@@ -102,6 +104,7 @@ package struct CallbackState: Sendable {
     if isDue {
       rounds.begin(at: now)
       lines.insert(report.line, at: 0)
+      if !listing.isFirstAwaited(atMilliseconds: now) { hasToldList = true }
     }
     actions.append(.send(lines: lines, adoptions: round.reports))
   }
@@ -128,6 +131,7 @@ package struct CallbackState: Sendable {
     queue.record.update(&report, socket: socket, oldest: oldest, at: now, into: &news)
     report.listing = listing.problem(atMilliseconds: now)
     report.remarks = listing.remarks
+    report.listedBytes = listing.listedBytes
     report.disk = diskProblem
     if report != former { rounds = Interval() }
     if let problem = report.listing, former.listing == nil { news.append(.calls(problem)) }

@@ -82,7 +82,7 @@ final class ListSpool: Sendable {
       guard let (descriptor, offset) = file, offset < Self.maxFileBytes else { return nil }
       var space = statvfs()
       guard fstatvfs(descriptor, &space) == 0 else { return nil }
-      guard Int64(clamping: space.f_bavail) &* Int64(clamping: space.f_frsize) > Self.leastFreeBytes else { return nil }
+      guard space.freeBytes > Self.leastFreeBytes else { return nil }
       let count = body.withUnsafeReadableBytes { pwrite(descriptor, $0.baseAddress, $0.count, off_t(offset)) }
       guard count == body.readableBytes else { return nil }
       file?.bytes += Int64(count)

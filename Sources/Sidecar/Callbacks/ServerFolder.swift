@@ -39,13 +39,15 @@ final class ServerFolder: Sendable {
   }
 
   private func report() -> Result<String, CallbackReport.Problem> {
+    var status = stat()
     var space = statvfs()
-    let code = statvfs(path, &space) == 0 ? 0 : errno
-    if code == ENOENT || code == EACCES, let folder = ServerSocket.hiddenFolder(above: path + "/") {
+    guard stat(path, &status) == 0, statvfs(path, &space) == 0 else { return .failure(problem(errno)) }
+    if let folder = HiddenFolders().emptiedFolder(holding: resolvedPath(path)) { return .failure(hidden(folder)) }
+    // A database's file lies on the right disk too.
+    guard [S_IFDIR, S_IFREG].contains(status.st_mode & S_IFMT) else {
       return .failure(
-        problem("the service's unit hides \(folder)", remedy: "let the server report its disk, or move the blobs"))
+        problem("it is a device or a special file, not a folder", remedy: "name the folder with the blobs in `disk`"))
     }
-    guard code == 0 else { return .failure(problem(code)) }
     guard space.f_blocks > 0 else {
       return .failure(problem("its file system tells no size", remedy: "name the folder with the blobs in `disk`"))
     }
@@ -60,15 +62,22 @@ final class ServerFolder: Sendable {
   private func encode(_ space: statvfs, into writer: inout JSONWriter) {
     writer.member("cache", cache)
     writer.member("root", path)
-    writer.member("free", Int64(clamping: min(space.f_bavail, space.f_blocks) &* space.f_frsize))
-    writer.member("total", Int64(clamping: space.f_blocks &* space.f_frsize))
+    writer.member("free", space.freeBytes)
+    writer.member("total", space.totalBytes)
     guard space.f_files > 0 else { return }
     writer.member("free_inodes", Int64(clamping: space.f_favail))
     writer.member("total_inodes", Int64(clamping: space.f_files))
   }
 
+  private func hidden(_ folder: String) -> CallbackReport.Problem {
+    problem("the service's unit hides \(folder)", remedy: "let the server report its disk, or move the blobs")
+  }
+
   private func problem(_ code: Int32) -> CallbackReport.Problem {
-    switch code {
+    if code == ENOENT || code == EACCES, let folder = HiddenFolders().folder(above: path + "/") {
+      return hidden(folder)
+    }
+    return switch code {
     case ENOENT, ENOTDIR:
       problem(
         "there is no such folder", remedy: "correct `disk` in `callback`; in containers, the sidecar must mount it too")

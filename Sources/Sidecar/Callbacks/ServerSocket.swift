@@ -8,10 +8,6 @@ import Wire
 
 /// Looks at a server's socket, without a connection that the server would notice.
 struct ServerSocket {
-  private static let maxMountTableBytes = 16 << 20
-  /// What systemd mounts over the folders of `PrivateTmp=`, and over those of `ProtectHome=` and `InaccessiblePaths=`.
-  private static let hidingMounts = ["/systemd-private-", "/inaccessible/"]
-
   let path: String
 
   func look() -> SocketLook {
@@ -34,7 +30,7 @@ struct ServerSocket {
   }
 
   private func problem(_ code: Int32) -> CallbackReport.Problem {
-    if code == ENOENT || code == EACCES, let folder = Self.hiddenFolder(above: path) {
+    if code == ENOENT || code == EACCES, let folder = HiddenFolders().folder(above: path) {
       return .init(
         "the service's unit hides \(folder)", remedy: "move the socket to a folder such as /run/my-cache")
     }
@@ -48,21 +44,5 @@ struct ServerSocket {
       return .init("that file is not a stream socket", remedy: "correct `callback`, or let the server replace the file")
     default: return .init("that socket cannot be used (\(describe(code)))", remedy: "check the path in `callback`")
     }
-  }
-
-  /// The folder on this path that the service's unit hides, if there is one.
-  static func hiddenFolder(above path: String) -> String? {
-    guard case .success(let table) = WholeFile.read("/proc/self/mountinfo", maxBytes: Self.maxMountTableBytes) else {
-      return nil
-    }
-    for line in table.split(separator: UInt8(ascii: "\n")) {
-      // The fourth word is the folder that is mounted, and the fifth is its mount point.
-      let words = line.split(separator: UInt8(ascii: " ")).dropFirst(3).prefix(2).map {
-        String(decoding: $0, as: UTF8.self)
-      }
-      guard words.count == 2, path.hasPrefix(words[1] + "/") else { continue }
-      if Self.hidingMounts.contains(where: { words[0].contains($0) }) { return words[1] }
-    }
-    return nil
   }
 }

@@ -39,7 +39,7 @@ struct EngineDisk {
     var status = stat()
     var space = statvfs()
     guard stat(path, &status) == 0, statvfs(path, &space) == 0 else { return nil }
-    return status.st_uid == 0 ? Int64(clamping: space.f_bfree) &* Int64(space.f_frsize) : space.freeBytes
+    return status.st_uid == 0 ? space.unusedBytes : space.freeBytes
   }
 
   func measure() -> JanitorReport.Disk? {

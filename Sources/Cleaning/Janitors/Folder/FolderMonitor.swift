@@ -157,7 +157,7 @@ package final class FolderMonitor {
 
   /// What fills the disk apart from the entries.
   private func otherBytes(_ space: statvfs, _ link: JanitorLink) -> Int64 {
-    space.totalBytes - space.freeBytes - link.usedBytes
+    max(0, space.totalBytes - space.freeBytes) - link.usedBytes
   }
 
   /// How long the next tick can wait unless the link's wake-up comes; nil while there is work.

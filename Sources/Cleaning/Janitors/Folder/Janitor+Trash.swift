@@ -102,7 +102,7 @@ extension Janitor {
     let bytes = (monitor.countedBytes ?? 0) + trash.bytes
     let excess = policy?.ownSize.map { bytes > $0.hardBytes ? bytes - $0.highBytes : 0 } ?? 0
     let inodes = disk.inodes.map { (policy?.freeInodes?.bytes(ofDisk: $0.total) ?? 0) - $0.free }
-    return (max(excess, floorBytes - disk.freeBytes), inodes ?? 0)
+    return (max(excess, floorBytes - disk.freeBytes), max(0, inodes ?? 0))
   }
 
   /// A sidecar that is away has had no hits that could be asked for.

@@ -91,7 +91,7 @@ struct KeptNotices {
     }
     guard keptBytes >= ReportText.trifleBytes, let floor = policy.freeSpace, let disk else { return nil }
     // If more is missing than is kept, other files are the cause too, and the account of the disk names all holders.
-    let missingBytes = floor.bytes(ofDisk: disk.totalBytes) - disk.freeBytes - link.usedBytes
+    let missingBytes = max(0, floor.bytes(ofDisk: disk.totalBytes) - disk.freeBytes) - link.usedBytes
     return (1...keptBytes).contains(missingBytes) ? "minimum free space of \(floor.shortText)" : nil
   }
 

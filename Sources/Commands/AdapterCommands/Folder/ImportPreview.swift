@@ -8,6 +8,7 @@ import LeaseholdNodeAccess
 import NIOHTTP1
 import Primitives
 import SidecarCore
+import SystemCalls
 import TextFormats
 
 /// Reads the pins and entries of each sidecar for an `ImportForecast`, and says what the import would evict.
@@ -37,7 +38,7 @@ struct ImportPreview {
   private static func disk(of root: String) throws -> [DiskResource: ImportForecast.Room] {
     guard let space = try FolderRoot(path: root).space else { return [:] }
     return [
-      .bytes: (Int64(clamping: space.f_bavail &* space.f_frsize), Int64(clamping: space.f_blocks &* space.f_frsize)),
+      .bytes: (space.freeBytes, space.totalBytes),
       .inodes: (Int64(clamping: space.f_favail), Int64(clamping: space.f_files)),
     ]
   }

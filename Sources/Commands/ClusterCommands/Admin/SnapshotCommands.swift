@@ -57,7 +57,7 @@ package struct SnapshotCommand: ParsableCommand {
         """)
 
     /// A first start makes the log and the reserves.
-    private static let startBytes: UInt = 32 << 20
+    private static let startBytes: Int64 = 32 << 20
     private static let usualName = "default"
     private static let usualToken = "etcd-cluster"
     private static let usualPeerURL = "http://localhost:2380"
@@ -156,10 +156,10 @@ package struct SnapshotCommand: ParsableCommand {
 
     private func warnIfDiskIsFull(at path: String) {
       var disk = statvfs()
-      guard statvfs(path, &disk) == 0, disk.f_bavail * disk.f_frsize < Self.startBytes else { return }
+      guard statvfs(path, &disk) == 0, disk.freeBytes < Self.startBytes else { return }
       Console.complain(
         "warning: the disk of \(path) is nearly full, so the node may fail to start there: make sure that "
-          + "\(Figures.bytes(Int64(Self.startBytes))) are free first")
+          + "\(Figures.bytes(Self.startBytes)) are free first")
     }
 
     private func warnBesideCluster(of path: String) {

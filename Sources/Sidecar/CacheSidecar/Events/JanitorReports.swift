@@ -65,7 +65,7 @@ package final class JanitorReports: Sendable {
   @discardableResult
   package func take(
     _ report: JanitorReport, from subscriber: String, workedThrough: UInt64?, postponed: EntryAmount = EntryAmount(),
-    server: String? = nil
+    callback: CallbackReport? = nil
   ) -> Int64? {
     guard let policy = context.caches[report.cache]?.policy else { return nil }
     let now = context.clock.monotonicMilliseconds()
@@ -78,7 +78,8 @@ package final class JanitorReports: Sendable {
     }
     var facts = DiskBook.CacheFacts()
     facts.postponed = postponed
-    facts.server = server
+    facts.server = callback?.server(ofSubscriber: subscriber)
+    facts.listedBytes = callback?.listedBytes
     facts.isShort = report.disk?.isShort(under: policy) == true
     disks.withLock { [settled, facts] in
       $0.take(settled, from: subscriber, workedThrough: workedThrough, cache: facts, at: now)

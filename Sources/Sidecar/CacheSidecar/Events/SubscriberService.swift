@@ -177,7 +177,7 @@ package actor SubscriberService {
       if report.isOfServer, !exchange(&hasReportedDisk, with: true) { committer.context.limitsAreDue.ring() }
       let floor = janitors.take(
         report, from: name, workedThrough: state.workedThrough, postponed: state.postponed(in: report.cache),
-        server: callback?.server(ofSubscriber: name))
+        callback: callback)
       if wantedKeys > 0 {
         Task { await sample(report.cache, wantedKeys, answer) }
         return

@@ -49,7 +49,7 @@ extension Sidecar {
     let measured = janitors.disks.withLock { $0.measurements(of: policy.name) }
     // A book of its own, in which this sidecar is the one that has to free the space.
     var book = DiskBook()
-    for (subscriber, measurement) in measured {
+    for (subscriber, measurement) in measured where !measurement.report.isOfWrongDisk {
       var report = measurement.report
       report.duty = .sidecar
       report.fits = true

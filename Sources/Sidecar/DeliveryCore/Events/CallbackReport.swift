@@ -69,6 +69,8 @@ package struct CallbackReport: Hashable, Sendable {
   package var disk: Problem?
   /// What the last list had that was passed over, although its blobs have their leases.
   package var remarks: [Problem] = []
+  /// The size of the cache's blobs in the server's latest complete list. Only `line` carries it.
+  package var listedBytes: Int64?
   package var tallies: [Tally] = []
   /// The oldest ones.
   package var failures: [Failure] = []
@@ -81,6 +83,7 @@ package struct CallbackReport: Hashable, Sendable {
     calls = Problem(fields: fields?["calls"])
     listing = Problem(fields: fields?["listing"])
     disk = Problem(fields: fields?["disk"])
+    if case .integer(let bytes)? = fields?["listed"] { listedBytes = bytes }
     func elements(_ name: String) -> [JSONValue] { if case .array(let all)? = fields?[name] { all } else { [] } }
     remarks = elements("remarks").compactMap { Problem(fields: $0) }
     for one in elements("tallies") {
@@ -133,7 +136,10 @@ package struct CallbackReport: Hashable, Sendable {
     var writer = JSONWriter()
     writer.object { writer in
       writer.member("op", "stat")
-      writer.object("callback") { encode(into: &$0) }
+      writer.object("callback") { writer in
+        encode(into: &writer)
+        if let listedBytes { writer.member("listed", listedBytes) }
+      }
     }
     return String(decoding: writer.bytes, as: UTF8.self)
   }

@@ -21,6 +21,8 @@ package struct DiskBook: Sendable {
     package var server: String?
     /// The reported disk has less free than the policy asks for.
     package var isShort = false
+    /// See `CallbackReport.listedBytes`.
+    package var listedBytes: Int64?
 
     package init() {}
   }
@@ -31,7 +33,7 @@ package struct DiskBook: Sendable {
     /// See `TotalsBook.found` and `TotalsBook.rescued`.
     package var found = EntryAmount()
     package var rescued = EntryAmount()
-    /// The subscribers that are connected now.
+    /// The subscribers that are connected now, without those that have reported a short disk to another sidecar.
     package var subscribers: Set<String> = []
 
     package init() {}
@@ -78,6 +80,8 @@ package struct DiskBook: Sendable {
   static let manyUnsized = 65_536
   /// Evictions free 1/8 of the floor more than required, so that not every upload starts the next round.
   static let slackShare: Int64 = 8
+  /// No compression explains blobs that are so many times what their disk holds.
+  package static let misplacedFactor: Int64 = 8
 
   private var measurements: [Source: Measurement] = [:]
   private var servers = ServerDisks()
@@ -94,8 +98,24 @@ package struct DiskBook: Sendable {
     guard let workedThrough = workedThrough ?? measurements[source]?.workedThrough else { return }
     var history = measurements.removeValue(forKey: source)?.history ?? DiskHistory()
     if report.isOfServer, let disk = report.disk { history.add(disk, at: now) }
-    measurements[source] = Measurement(
+    var measurement = Measurement(
       report: report, workedThrough: workedThrough, toldAtMilliseconds: now, cache: cache, history: history)
+    if isOfWrongDisk(measurement, at: now) {
+      measurement.report.fits = false
+      measurement.cache.isShort = false
+    }
+    measurements[source] = measurement
+  }
+
+  /// The lists of all caches count for which the server names this folder. The entries do not: their blobs may be lost, and
+  /// then they have to go.
+  private func isOfWrongDisk(_ new: Measurement, at now: Int64) -> Bool {
+    guard new.report.isOfServer, let server = new.cache.server, let disk = new.report.disk else { return false }
+    let neighbours = measurements.values.filter {
+      $0.cache.server == server && $0.report.root == new.report.root && isFresh($0, now)
+    }
+    let listedBytes: Int128 = (neighbours + [new]).reduce(0) { $0 + Int128($1.cache.listedBytes ?? 0) }
+    return listedBytes >= Int128(disk.totalBytes) * Int128(Self.misplacedFactor)
   }
 
   package mutating func forget(_ subscriber: String) {
@@ -113,8 +133,17 @@ package struct DiskBook: Sendable {
 
   /// The recent reports of the disks on which the sidecar keeps this cache's minimum.
   package func disks(of cache: String, at now: Int64) -> [JanitorReport.Disk] {
-    let recent = measurements.values.filter { $0.report.cache == cache && isFresh($0, now) }
+    let recent = measurements.values.filter { $0.report.cache == cache && isInForce($0, now) }
     return recent.filter { $0.report.duty != .janitor }.compactMap(\.report.disk)
+  }
+
+  /// The caches for which each server has recently reported a short disk, by subscriber.
+  package func shortCaches(at now: Int64) -> [String: Set<String>] {
+    var caches: [String: Set<String>] = [:]
+    for (source, measurement) in measurements where measurement.report.isOfServer && isInForce(measurement, now) {
+      if measurement.cache.isShort { caches[source.subscriber, default: []].insert(source.cache) }
+    }
+    return caches
   }
 
   /// Whether the disk of this cache has been measured recently.
@@ -126,6 +155,10 @@ package struct DiskBook: Sendable {
     now - measurement.toldAtMilliseconds < Self.freshMilliseconds
   }
 
+  private func isInForce(_ measurement: Measurement, _ now: Int64) -> Bool {
+    isFresh(measurement, now) && !measurement.report.isOfWrongDisk
+  }
+
   /// The space to free now, by disk. `floors` contains only caches that have a floor. The sidecars of a divided cache
   /// see the same disk, so each frees its part; `shares` says how a cache is divided. A server's disk waits until
   /// `sizes` has all its caches.
@@ -133,7 +166,7 @@ package struct DiskBook: Sendable {
     _ floors: [String: FreeSpaceFloor], of resource: DiskResource = .bytes, shares: [String: KeyShare] = [:],
     sizes: [String: CacheSize] = [:], at now: Int64
   ) -> [DiskShortage] {
-    let fresh = measurements.filter { $0.value.report.disk != nil && isFresh($0.value, now) }
+    let fresh = measurements.filter { $0.value.report.disk != nil && isInForce($0.value, now) }
     let ofServers = servers.shortages(
       among: fresh.filter(\.value.report.isOfServer), of: resource, floors: floors, shares: shares, sizes: sizes,
       at: now)
@@ -174,10 +207,12 @@ package struct DiskBook: Sendable {
     let latest = measurements.max { $0.toldAtMilliseconds < $1.toldAtMilliseconds }
     guard let newest = latest?.report.disk?.room(for: resource) else { return nil }
     // The other shares' trash is about as large as this one's.
-    let trash = measurements.reduce(Int64(0)) {
-      $0 &+ ($1.report.disk?.room(for: resource)?.trash ?? 0) &* Int64(shares[$1.report.cache]?.count ?? 1)
+    let trash: Int128 = measurements.reduce(0) { sum, measurement in
+      let own: Int128 = measurement.report.disk?.room(for: resource)?.trash ?? 0
+      let shareCount = Int128(shares[measurement.report.cache]?.count ?? 1)
+      return sum + own * shareCount
     }
-    let available = newest.free &+ trash
+    let available = newest.available(withTrash: trash)
     var needed: [String: Missing] = [:]
     // If the janitor does not find the cache's files, evictions free nothing, and its directory may be on another disk.
     for report in measurements.map(\.report) where report.fits == true && report.duty != .janitor {
@@ -203,14 +238,16 @@ package struct DiskBook: Sendable {
   }
 
   /// The minimum with its margin.
-  static func target(for minimum: Int64, ofDisk total: Int64) -> Int64 { min(minimum + minimum / slackShare, total) }
+  static func target(for minimum: Int64, ofDisk total: Int64) -> Int64 {
+    minimum + min(minimum / slackShare, total - minimum)
+  }
 
   /// Nothing is missing if the minimum is kept.
   package static func missing(for minimum: FreeSpaceFloor?, available: Int64, total: Int64) -> Missing {
     guard let minimum, case let floor = minimum.bytes(ofDisk: total), available < floor else { return Missing() }
     let target = target(for: floor, ofDisk: total)
     let hardMark = minimum.hardMark(ofDisk: total)
-    var missing = Missing(amount: target - available, slack: max(0, target - floor))
+    var missing = Missing(amount: Int64(clamping: Int128(target) - Int128(available)), slack: max(0, target - floor))
     guard available < hardMark else { return missing }
     missing.ofHardMark = hardMark + hardMark / slackShare - available
     return missing
@@ -239,13 +276,13 @@ extension JanitorReport.Disk {
   package func isBelowHardMark(under policy: CachePolicy) -> Bool {
     DiskResource.allCases.contains { resource in
       guard let room = room(for: resource), let floor = resource.floor(of: policy) else { return false }
-      return room.free &+ room.trash < floor.hardMark(ofDisk: room.total)
+      return room.available < floor.hardMark(ofDisk: room.total)
     }
   }
 
   /// How many bytes are free beyond the minimum; nil if the policy has none.
   package func spareBytes(under policy: CachePolicy) -> Int64? {
-    policy.freeSpace.map { freeBytes &+ trashBytes &- $0.bytes(ofDisk: totalBytes) }
+    policy.freeSpace.map { freeWithTrashBytes &- $0.bytes(ofDisk: totalBytes) }
   }
 
   /// Whether a cache of this size will soon need evictions for the disk.

@@ -27,9 +27,13 @@ package struct JanitorReport: Hashable, Sendable {
     /// Nil on file systems without a fixed number of them.
     package var inodes: Inodes?
 
-    func room(for resource: DiskResource) -> (free: Int64, total: Int64, trash: Int64)? {
-      resource == .bytes
-        ? (freeBytes, totalBytes, trashBytes &+ unreleasedBytes) : inodes.map { ($0.free, $0.total, $0.trash) }
+    package var freeWithTrashBytes: Int64 { Int64(clamping: Int128(freeBytes) + Int128(trashBytes)) }
+
+    package func room(for resource: DiskResource) -> Room? {
+      guard resource == .bytes else {
+        return inodes.map { Room(free: $0.free, total: $0.total, trash: Int128($0.trash)) }
+      }
+      return Room(free: freeBytes, total: totalBytes, trash: Int128(trashBytes) + Int128(unreleasedBytes))
     }
 
     package init(id: String, freeBytes: Int64, totalBytes: Int64, trashBytes: Int64) {
@@ -40,12 +44,28 @@ package struct JanitorReport: Hashable, Sendable {
     }
   }
 
+  /// The bytes or the inodes of a disk. Each figure of a report may be as large as `Int64.max`.
+  package struct Room: Sendable {
+    let free: Int64
+    let total: Int64
+    /// What has been deleted, and is not free yet.
+    let trash: Int128
+
+    /// The trash counts as free.
+    package var available: Int64 { available(withTrash: trash) }
+
+    /// The same for a disk on which several caches have trash.
+    func available(withTrash allTrash: Int128) -> Int64 { Int64(clamping: Int128(free) + allTrash) }
+  }
+
   package struct Inodes: Hashable, Sendable {
     package var free: Int64
     package var total: Int64
     package var trash: Int64
     /// How many the deletion of an entry frees, on average.
     package var perEntry: Int64
+
+    package var freeWithTrash: Int64 { Int64(clamping: Int128(free) + Int128(trash)) }
 
     package init(free: Int64, total: Int64, trash: Int64, perEntry: Int64) {
       (self.free, self.total, self.trash, self.perEntry) = (free, total, trash, perEntry)
@@ -79,6 +99,9 @@ package struct JanitorReport: Hashable, Sendable {
   package var isOfServer = false
   /// The sum of the sizes of the evicted blobs that a server has deleted since its start, if it counts them.
   package var deletedBytes: Int64?
+
+  /// The server's blobs cannot be on the disk that is measured for them, so nothing is evicted for it.
+  package var isOfWrongDisk: Bool { isOfServer && fits == false }
 
   package init(cache: String, root: String, layout: String) {
     self.cache = cache

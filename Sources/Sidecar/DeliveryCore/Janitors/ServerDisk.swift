@@ -12,7 +12,7 @@ struct ServerDisk: Sendable {
   let latest: DiskBook.Measurement
   let sizes: DiskBook.CacheSize
   private let measurements: [DiskBook.Measurement]
-  private let room: (free: Int64, total: Int64, trash: Int64)
+  private let room: JanitorReport.Room
   private let floors: [String: FreeSpaceFloor]
   /// The sidecars of a divided cache see the same disk, and each frees its part.
   private let shareCount: Int64
@@ -78,7 +78,7 @@ struct ServerDisk: Sendable {
     let counts = measurements.compactMap(\.report.deletedBytes)
     let due = evicted - unanswered - postponed - sizes.rescued
     return DiskLimit.Reading(
-      atMilliseconds: latest.toldAtMilliseconds, size: size, free: amount(ofRoom: room.free &+ room.trash),
+      atMilliseconds: latest.toldAtMilliseconds, size: size, free: amount(ofRoom: room.available),
       used: amount(ofRoom: room.total &- room.free), postponed: amount(of: postponed),
       unanswered: amount(of: unanswered), minimum: amount(ofRoom: minimum),
       target: target(for: minimum), workedThrough: workedThrough,

@@ -76,10 +76,10 @@ package struct LimitWatch: Sendable {
     switch limit {
     case .freeSpace:
       guard let floor = policy.freeSpace, let disk = measurement.disk else { return false }
-      return disk.freeBytes &+ disk.trashBytes < floor.hardMark(ofDisk: disk.totalBytes)
+      return disk.freeWithTrashBytes < floor.hardMark(ofDisk: disk.totalBytes)
     case .freeInodes:
       guard let floor = policy.freeInodes, let inodes = measurement.disk?.inodes else { return false }
-      return inodes.free &+ inodes.trash < floor.hardMark(ofDisk: inodes.total)
+      return inodes.freeWithTrash < floor.hardMark(ofDisk: inodes.total)
     case .size: return true
     }
   }
@@ -89,13 +89,12 @@ package struct LimitWatch: Sendable {
     switch limit {
     case .freeSpace:
       guard let floor = policy.freeSpace, let disk = measurement.disk else { return nil }
-      let availableBytes = disk.freeBytes &+ disk.trashBytes
-      guard availableBytes < floor.bytes(ofDisk: disk.totalBytes) else { return nil }
+      guard disk.freeWithTrashBytes < floor.bytes(ofDisk: disk.totalBytes) else { return nil }
       let free = "\(Figures.bytes(disk.freeBytes)) of \(Figures.bytes(disk.totalBytes)) are free"
       return "\(freeSpaceWords) \(floor.shortText) is not kept: \(free)"
     case .freeInodes:
       guard let floor = policy.freeInodes, let inodes = measurement.disk?.inodes else { return nil }
-      guard inodes.free &+ inodes.trash < floor.bytes(ofDisk: inodes.total) else { return nil }
+      guard inodes.freeWithTrash < floor.bytes(ofDisk: inodes.total) else { return nil }
       let free = "\(Figures.count(inodes.free)) of \(Figures.count(inodes.total)) are free"
       return "the minimum of \(floor.shortText) free inodes is not kept: \(free)"
     case .size:

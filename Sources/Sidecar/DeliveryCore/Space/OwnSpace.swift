@@ -242,18 +242,20 @@ package struct OwnSpace: Sendable {
     store.sizeLimit = (trustsOrderOfUse ? policy.size : policy.size?.onlyHard)?.limit
     store.nonEntryBytes = nonEntryBytes
     store.minAgeMilliseconds = (policy.freeSpace ?? policy.freeInodes)?.minAgeMilliseconds ?? 0
-    let available = neighbours.reduce(disk.freeBytes) { $0 + $1.trashBytes + $1.unreleasedBytes }
-    let missing = DiskBook.missing(for: policy.freeSpace, available: available, total: disk.totalBytes)
+    func lack(of resource: DiskResource) -> DiskBook.Missing {
+      guard let room = disk.room(for: resource) else { return DiskBook.Missing() }
+      let trash: Int128 = neighbours.compactMap { $0.room(for: resource)?.trash }.reduce(0, +)
+      let available = room.available(withTrash: trash)
+      return DiskBook.missing(for: resource.floor(of: policy), available: available, total: room.total)
+    }
+    let missing = lack(of: .bytes)
     store.missing.diskBytes = missing.amount
     store.slack.diskBytes = missing.slack
     store.missingOfHardMark.diskBytes = missing.ofHardMark
-    if let inodes = disk.inodes {
-      let available = neighbours.reduce(inodes.free) { $0 + ($1.inodes?.trash ?? 0) }
-      let missing = DiskBook.missing(for: policy.freeInodes, available: available, total: inodes.total)
-      store.missing.inodes = missing.amount
-      store.slack.inodes = missing.slack
-      store.missingOfHardMark.inodes = missing.ofHardMark
-    }
+    let missingInodes = lack(of: .inodes)
+    store.missing.inodes = missingInodes.amount
+    store.slack.inodes = missingInodes.slack
+    store.missingOfHardMark.inodes = missingInodes.ofHardMark
     return store
   }
 

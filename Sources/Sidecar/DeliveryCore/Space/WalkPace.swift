@@ -16,7 +16,7 @@ package struct WalkPace: Sendable {
   package mutating func measured(freeBytes new: Int64) {
     defer { freeBytes = new }
     guard let freeBytes, freeBytes != new else { return }
-    grownBytes += max(0, freeBytes - new)
+    grownBytes += min(max(0, freeBytes - new), .max - grownBytes)
     hasChanged = true
   }
 

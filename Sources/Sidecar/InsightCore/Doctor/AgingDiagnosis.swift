@@ -157,8 +157,8 @@ struct AgingDiagnosis {
     }
     let evictable = cache.liveBytes &- survey.pinned.bytes
     let short = disks.first { disk in
-      let free = disk.freeBytes &+ disk.trashBytes &+ disk.unreleasedBytes
-      return free &+ evictable &+ evictableBytes(ofOtherCachesOn: disk) < floor.bytes(ofDisk: disk.totalBytes)
+      let lacking = floor.bytes(ofDisk: disk.totalBytes) &- (disk.room(for: .bytes)?.available ?? 0)
+      return evictable &+ evictableBytes(ofOtherCachesOn: disk) < lacking
     }
     guard let short, cache.owed == 0 else { return nil }
     let entries = [

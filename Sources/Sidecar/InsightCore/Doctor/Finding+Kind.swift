@@ -35,7 +35,7 @@ extension Finding {
     /// The kinds that one process can judge without asking others, and that have no metric of their own.
     package static let inMetrics: [Kind] = [
       .unreadableReferences, .sharedName, .refusedReload, .refusedWrites, .fullDataDisk, .clonedSidecar,
-      .unusableCertificate, .failingCallback,
+      .unusableCertificate, .failingCallback, .impossibleLimit,
     ]
   }
 

@@ -15,8 +15,6 @@ struct JanitorDiagnosis {
 
   /// A busy cache stays near the hard mark of its disk, but not below this part of it.
   private static let nearlyFullDivisor: Int64 = 4
-  /// No compression explains entries that are so many times what their disk holds.
-  private static let misplacedFactor: Int64 = 8
 
   /// An idle janitor reports three times as often.
   private static let stuckMilliseconds: Int64 = 60_000
@@ -67,8 +65,8 @@ struct JanitorDiagnosis {
   private var unmeasuredFolders: [Finding] {
     cache.subscribers.compactMap { subscriber in
       guard subscriber.isConnected, let problem = subscriber.callback?.disk else { return nil }
-      let verdict: Finding.Verdict = cache.freeSpace == nil ? .note : .fault(.impossibleLimit)
-      return Finding(verdict, cache.name, .disk, "\(subscriber.name) \(problem.reason)", remedy: problem.remedy)
+      return Finding(
+        .fault(.impossibleLimit), cache.name, .disk, "\(subscriber.name) \(problem.reason)", remedy: problem.remedy)
     }
   }
 
@@ -150,7 +148,7 @@ struct JanitorDiagnosis {
   /// Only if they are nearly used up.
   private var inodes: [Finding] {
     cache.subscribers.compactMap(\.janitor).compactMap { janitor in
-      guard let inodes = janitor.disk?.inodes, inodes.free &+ inodes.trash < inodes.total / 100 * Self.fullPercent
+      guard let inodes = janitor.disk?.inodes, inodes.freeWithTrash < inodes.total / 100 * Self.fullPercent
       else { return nil }
       return Finding(
         .fault(.fullCacheDisk), cache.name, .disk,
@@ -194,7 +192,7 @@ struct JanitorDiagnosis {
 
   private func finding(_ subscriber: Checkup.Subscriber) -> Finding {
     guard subscriber.isConnected else { return absent(subscriber) }
-    if let janitor = subscriber.janitor, janitor.fits == false {
+    if let janitor = subscriber.janitor, janitor.fits == false, !janitor.isOfServer {
       let place = janitor.root.hasPrefix("s3://") ? "--s3" : "--root"
       return Finding(
         .fault(.noFiles), cache.name, .janitor,
@@ -286,7 +284,7 @@ struct JanitorDiagnosis {
   /// See `DiskLimit.Reading.hasCompany`.
   private func isCompany(_ subscriber: Checkup.Subscriber) -> Bool {
     guard subscriber.isConnected, subscriber.callback?.calls?.isAbsence != true else { return false }
-    guard let disk = subscriber.janitor?.disk, !subscriber.isElsewhere else { return true }
+    guard let report = subscriber.janitor, let disk = report.disk, !report.isOfWrongDisk else { return true }
     let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
     return disk.freeBytes >= floor?.bytes(ofDisk: disk.totalBytes) ?? 0
   }
@@ -309,11 +307,25 @@ struct JanitorDiagnosis {
     )
   }
 
+  private func wrongDisk(_ root: String, totalBytes: Int64, of server: Checkup.Subscriber) -> Finding {
+    Finding(
+      .fault(.impossibleLimit), cache.name, .disk,
+      """
+      \(root): the server of \(server.name) lists at least \(DiskBook.misplacedFactor) times the size of this whole disk, \
+      \(Figures.bytes(totalBytes)), so the blobs are not there, and nothing is evicted for it
+      """,
+      remedy:
+        """
+        measure the disk with the blobs: correct `disk` in `callback`, or the server's own report; in containers, the \
+        sidecar must mount the blobs' volume too. If the store compresses that well, list the sizes that the blobs take on the disk
+        """)
+  }
+
   private var disks: [Finding] {
     cache.subscribers.compactMap { subscriber in
       guard let janitor = subscriber.janitor, let disk = janitor.disk, disk.totalBytes > 0 else { return nil }
-      let free = disk.freeBytes &+ disk.trashBytes
-      let percent = Int64(Double(free) / Double(disk.totalBytes) * 100)
+      let free = disk.freeWithTrashBytes
+      let percent = Int64(Double(min(free, disk.totalBytes)) / Double(disk.totalBytes) * 100)
       var text = "\(janitor.root): \(Figures.bytes(free)) of \(Figures.bytes(disk.totalBytes)) free (\(percent) %)"
       if disk.trashBytes > 0 { text += ", including \(Figures.bytes(disk.trashBytes)) in the trash" }
       if let silence = subscriber.toldMilliseconds, silence > Self.stuckMilliseconds, subscriber.isConnected {
@@ -325,6 +337,7 @@ struct JanitorDiagnosis {
             "no limit is kept meanwhile: check whether the disk or the container engine hangs, and restart the \(program)"
         )
       }
+      if janitor.isOfWrongDisk { return wrongDisk(janitor.root, totalBytes: disk.totalBytes, of: subscriber) }
       if disk.isStalled, janitor.isOfServer { return futileEvictions(text, of: subscriber) }
       let floor = cache.freeSpace.flatMap { FreeSpaceFloor(text: $0) }
       if disk.isStalled, free < floor?.bytes(ofDisk: disk.totalBytes) ?? 0 {
@@ -354,7 +367,7 @@ struct JanitorDiagnosis {
           remedy: "the least recently used entries are evicted, but \(SpacePlan.ruleForRecentEntries); check whether "
             + "other files fill the disk")
       }
-      if janitor.isOfServer, disk.totalBytes - disk.freeBytes < cache.liveBytes / Self.misplacedFactor {
+      if janitor.isOfServer, disk.totalBytes - disk.freeBytes < cache.liveBytes / DiskBook.misplacedFactor {
         return Finding(
           .note, cache.name, .disk,
           "\(text); the cache's entries have \(Figures.bytes(cache.liveBytes)), which are not there",

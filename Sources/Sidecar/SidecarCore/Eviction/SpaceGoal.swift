@@ -6,6 +6,9 @@ package enum SpaceGoal: Sendable {
   case size(cache: String, bytes: Int64, SizeMarks)
   case disk(DiskShortage)
 
+  /// A disk may lack up to `Int64.max`, and an order adds a reserve to its need.
+  private static let maxNeed: Int64 = .max / 4
+
   package var caches: [String] {
     switch self {
     case .size(let cache, _, _): [cache]
@@ -33,9 +36,10 @@ package enum SpaceGoal: Sendable {
   /// What an `IdleOrder` of this cache must have for it.
   package func need(of cache: String) -> IdleOrder.Need {
     var need = IdleOrder.Need()
-    need.amount.bytes = lack(of: cache)
+    let amount = min(lack(of: cache), Self.maxNeed)
+    need.amount.bytes = amount
     guard case .disk(let shortage) = self else { return need }
-    if shortage.countsEntries { need.amount = EntryAmount(entries: lack(of: cache)) }
+    if shortage.countsEntries { need.amount = EntryAmount(entries: amount) }
     need.mostUnsized = Int64(clamping: min(shortage.mostUnsized, Int(Int32.max)))
     return need
   }
