@@ -117,6 +117,18 @@ import Testing
     }
   }
 
+  @Test("Two replicas with one store pass lost blobs at any sidecars", arguments: seeds, [0, 1])
+  func sharedLoss(seed: UInt64, sidecar: Int) throws {
+    try check(seed, left: 0.8, mayStall: true) { setup in
+      setup.uploadSharePerSecond = 0.005
+      setup.prepare = { world in
+        world.addServer(onDisk: 0, freePercent: 100, atSidecar: sidecar)
+        world.sharesStores = true
+      }
+      setup.event = { if $0.world.second == 5 { $0.world.loseBlobs(percent: 100) } }
+    }
+  }
+
   @Test("A log that fills one of two stores costs the other a tenth at most", arguments: seeds)
   func fullNeighbour(seed: UInt64) throws {
     try check(seed, left: 0.87, of: 1, mayStall: true) { setup in

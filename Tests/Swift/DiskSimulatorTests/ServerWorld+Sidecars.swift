@@ -51,6 +51,13 @@ extension ServerWorld {
     servers[place].stopSecond.map { second - $0 >= Self.absenceSeconds } ?? false
   }
 
+  /// What a `SubscriberMark` tells.
+  private func isShort(_ place: Int, in cache: Int, elsewhereThan sidecar: Int) -> Bool {
+    guard servers[place].sidecar != sidecar else { return false }
+    let shortCaches = sidecars[servers[place].sidecar].book.shortCaches(at: now)
+    return shortCaches[Self.names[place][cache]]?.contains(rules[cache].policy.name) == true
+  }
+
   func look(at sidecar: Int) {
     news.kept.isUrgent = freeBytes[0] < Self.floorBytes / 2
     for resource in DiskResource.allCases {
@@ -58,7 +65,9 @@ extension ServerWorld {
       var floors: [String: FreeSpaceFloor] = [:]
       var sizesByName: [String: DiskBook.CacheSize] = [:]
       for (cache, var size) in sizes.enumerated() {
-        for place in servers.indices where !isAway(place) { size.subscribers.insert(Self.names[place][cache]) }
+        for place in servers.indices where !isAway(place) && !isShort(place, in: cache, elsewhereThan: sidecar) {
+          size.subscribers.insert(Self.names[place][cache])
+        }
         if engineCount > 0 { size.subscribers.insert("engine") }
         floors[rules[cache].policy.name] = floor
         sizesByName[rules[cache].policy.name] = size

@@ -7,11 +7,12 @@ import Synchronization
 /// Knows which subscribers are connected now, at any sidecar, and spares a server that is away the evictions for other disks.
 ///
 /// Only a server that has reported a disk, and that registers its blobs when it returns, is spared. The sidecar that serves a
-/// subscriber writes two marks for the others: `StoreLayout.diskMark` and `StoreLayout.absenceMark`.
+/// subscriber writes two marks for the others: `StoreLayout.diskMark`, and the `SubscriberMark`.
 final class AbsentServers: Sendable {
   private struct Marks {
     var isSpared: Bool?
-    var isAway = false
+    /// Nil until it is written. The store may still have the mark of an earlier connection to this sidecar.
+    var forOthers: SubscriberMark?
   }
 
   private let context: SidecarContext
@@ -44,13 +45,23 @@ final class AbsentServers: Sendable {
     }
     names = names.filter { directory.records[$0]?.owner == hub.owner }
     written.withLock { $0 = $0.filter { directory.records[$0.key]?.owner == hub.owner } }
+    let now = context.clock.monotonicMilliseconds()
+    let shortCaches = janitors.disks.withLock { $0.shortCaches(at: now) }
     for name in names.sorted() {
       guard let presence = await hub.presence(of: name) else { continue }
       let earlier = written.withLock { $0[name] } ?? Marks()
       var marks = earlier
       if !presence.isAway, presence.hasReportedDisk { marks.isSpared = presence.listsBlobs }
-      marks.isAway = presence.isAway && hasOtherSidecars
-      try await write(marks, replacing: earlier, of: name)
+      if hasOtherSidecars {
+        marks.forOthers = presence.isAway ? .away : .connected(shortCaches: shortCaches[name] ?? [])
+      }
+      do throws(SidecarStoreError) {
+        try await write(marks, replacing: earlier, of: name)
+      } catch {
+        // A store at its quota needs the evictions that follow. The next look tries again.
+        guard error == .spaceExceeded else { throw error }
+        continue
+      }
       written.withLock { [marks] in $0[name] = marks }
     }
   }
@@ -63,30 +74,44 @@ final class AbsentServers: Sendable {
     if marks.isSpared != earlier.isSpared {
       operations.append(setting(context.layout.diskMark(name), to: marks.isSpared == true ? Bytes() : nil))
     }
-    if marks.isAway != earlier.isAway {
-      operations.append(setting(context.layout.absenceMark(name), to: marks.isAway ? Self.text(of: hub.owner) : nil))
+    if marks.forOthers != earlier.forOthers {
+      operations.append(setting(context.layout.absenceMark(name), to: marks.forOthers?.stored(by: hub.owner)))
     }
     if !operations.isEmpty { _ = try await context.store.commit([Transition(operations: operations)]) }
   }
 
-  private static func text(of owner: UInt64) -> Bytes { Bytes(String(owner, radix: 16)) }
-
   // MARK: All subscribers
 
   func connectedSubscribers(of cache: SidecarCache) async throws(SidecarStoreError) -> Set<String> {
-    let directory = hub.directory
-    var connected: Set<String> = []
-    for name in directory.waiters(for: .max, cache: cache.name) {
-      guard let record = directory.records[name], try await !isAway(name, record) else { continue }
-      connected.insert(name)
-    }
-    return connected
+    let all = try await marks(ofSubscribersOf: cache)
+    return Set(all.filter { $0.value != .away }.keys)
   }
 
-  private func isAway(_ name: String, _ record: SubscriberRecord) async throws(SidecarStoreError) -> Bool {
-    if await hub.presence(of: name)?.isAway == false { return false }
-    guard hub.isServedElsewhere(record), context.isSidecarRunning.withLock({ $0 })(record.owner) else { return true }
-    return try await context.store.get([context.layout.absenceMark(name)])[0]?.value == Self.text(of: record.owner)
+  /// See `DiskBook.CacheSize.subscribers`.
+  func possibleCompany(in cache: SidecarCache) async throws(SidecarStoreError) -> Set<String> {
+    var names: Set<String> = []
+    for (name, mark) in try await marks(ofSubscribersOf: cache) {
+      if case .connected(let shortCaches) = mark, !shortCaches.contains(cache.name) { names.insert(name) }
+    }
+    return names
+  }
+
+  private func marks(ofSubscribersOf cache: SidecarCache) async throws(SidecarStoreError) -> [String: SubscriberMark] {
+    let directory = hub.directory
+    var found: [String: SubscriberMark] = [:]
+    for name in directory.waiters(for: .max, cache: cache.name) {
+      guard let record = directory.records[name] else { continue }
+      found[name] = try await mark(of: name, record)
+    }
+    return found
+  }
+
+  /// The disks of this sidecar's own subscribers are in its `DiskBook`.
+  private func mark(of name: String, _ record: SubscriberRecord) async throws(SidecarStoreError) -> SubscriberMark {
+    if await hub.presence(of: name)?.isAway == false { return .connected(shortCaches: []) }
+    guard hub.isServedElsewhere(record), context.isSidecarRunning.withLock({ $0 })(record.owner) else { return .away }
+    let stored = try await context.store.get([context.layout.absenceMark(name)])[0]
+    return SubscriberMark(stored: stored?.value, owner: record.owner)
   }
 
   func note(_ sequences: SequenceSet, for shortage: DiskShortage) {
@@ -111,7 +136,7 @@ final class AbsentServers: Sendable {
       for name in directory.waiters(for: .max, cache: cache) {
         guard let record = directory.records[name] else { continue }
         let waiting = evictions.waiting(for: name, at: record.cursor)
-        guard !waiting.isEmpty, try await isAway(name, record) else { continue }
+        guard !waiting.isEmpty, try await mark(of: name, record) == .away else { continue }
         if try await context.store.get([context.layout.diskMark(name)])[0] != nil { try await pass(waiting, for: name) }
       }
     }

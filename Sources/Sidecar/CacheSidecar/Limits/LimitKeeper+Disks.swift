@@ -30,7 +30,7 @@ extension LimitKeeper {
       let isNear = disks.contains { $0.isNearMinimum(under: cache.policy, totals) }
       if isNear { orders.prepare(for: cache) }
       guard disks.contains(where: { $0.isShort(under: cache.policy) }) else { continue }
-      subscribers[cache.name] = try await servers.connectedSubscribers(of: cache)
+      subscribers[cache.name] = try await servers.possibleCompany(in: cache)
     }
     let shares = context.caches.all.compactMapValues { $0.policy.share }
     var served: Set<String> = []

@@ -32,7 +32,7 @@ import Primitives
 /// | `sr/NAME` | the role or the worker to which a subscriber's name belongs: `NameHolder` | none |
 /// | `su/NAME` | the parked events that come again by themselves: `UnansweredEvents` | none |
 /// | `sd/NAME` | empty: the server has reported a disk, and registers its blobs when it returns | none |
-/// | `sa/NAME` | the `SubscriberRecord.owner` that has found the subscriber away, in hex; only with several sidecars | none |
+/// | `sa/NAME` | a `SubscriberMark`: the subscriber is away, or has a short disk; only with several sidecars | none |
 /// | `y/NAME` | when a subscriber with `expire=` ends: `NameExpiry` | none |
 /// | `z` | after a restore, the epoch that subscribers are told, in hex | none |
 /// | `format` | the version of this layout, if it is not 1 | none |
