@@ -70,7 +70,8 @@ package final class CleaningRun {
   /// What one step is to free.
   private func goal(for missing: UseOrder.Gain) -> UseOrder.Gain {
     var goal = missing
-    goal.diskBytes += extraBytes(beyond: missing) + missing.diskBytes / Self.slackShare
+    let marginBytes = Int128(extraBytes(beyond: missing)) + Int128(missing.diskBytes / Self.slackShare)
+    goal.diskBytes = Int64(clamping: Int128(missing.diskBytes) + marginBytes)
     return goal
   }
 
@@ -99,7 +100,8 @@ package final class CleaningRun {
       if isApproved { deleteOnce() } else { inRounds(deleteOnce) }
       let deleted = deletedBytes - deletedBefore
       guard deleted > 0, staysShort() else { return }
-      hasFreedLittle = SpaceRelease.isFruitless(deletedBytes: deleted, gainedBytes: unusedBytes - unusedBefore)
+      let gainedBytes = Int64(clamping: unusedBytes - unusedBefore)
+      hasFreedLittle = SpaceRelease.isFruitless(deletedBytes: deleted, gainedBytes: gainedBytes)
       if isApproved { return }
       if step >= Self.plainSteps { stepFactor *= 2 }
     }
@@ -107,9 +109,9 @@ package final class CleaningRun {
 
   private var deletedBytes: Int64 { cleaners.reduce(0) { $0 + $1.deletedBytes } }
 
-  private var unusedBytes: Int64 {
+  private var unusedBytes: Int128 {
     let disks = Dictionary(grouping: cleaners.map(\.folder.root), by: \.mount.pool).values
-    return disks.reduce(0) { $0 + ($1[0].space?.unusedBytes ?? 0) }
+    return disks.reduce(0) { $0 + Int128($1[0].space?.unusedBytes ?? 0) }
   }
 
   private var shortCleaners: [FolderCleaner] { cleaners.filter { missingFreeBytes(of: $0) > 0 } }

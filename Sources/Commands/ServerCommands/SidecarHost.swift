@@ -321,9 +321,6 @@ extension Checkup.DataDisk {
   fileprivate init?(measuring folder: String) {
     var space = statvfs()
     guard statvfs(folder, &space) == 0 else { return nil }
-    let blockBytes = Int64(clamping: space.f_frsize)
-    self.init(
-      folder: folder, freeBytes: Int64(clamping: space.f_bavail) &* blockBytes,
-      totalBytes: Int64(clamping: space.f_blocks) &* blockBytes)
+    self.init(folder: folder, freeBytes: space.freeBytes, totalBytes: space.totalBytes)
   }
 }
