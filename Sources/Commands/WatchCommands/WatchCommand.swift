@@ -126,7 +126,8 @@ package struct WatchCommand: AsyncParsableCommand, Sendable {
       throw ValidationError("--agree changes no flag: leave out --install, --uninstall and --dry-run")
     }
     for (flag, value, example) in [
-      ("--max-size", space.maxSize, "1.5GB"), ("--min-free", space.minFree, "10% or 1.5GB"),
+      ("--max-size", space.maxSize, "1.5GB"),
+      ("--min-free", space.minFree, "10% or 1.5GB; a percentage must be a whole number"),
     ] {
       guard let value, FreeSpaceFloor(text: String(value.prefix { $0 != ";" })) == nil else { continue }
       throw ValidationError("\(flag) '\(value)' is not a valid size (example: \(example))")
@@ -389,7 +390,7 @@ package struct WatchCommand: AsyncParsableCommand, Sendable {
     let own: [CachePolicy.Setting] = [("engine", root), ("dry-run", String(dryRun))]
     let setup: CacheSetup
     do {
-      setup = try CacheSetup(watch.cache, given + own)
+      setup = try CacheSetup(watch.cache, CachePolicy.withDefaultPause(given) + own)
     } catch { throw CommandFailure(error.description, code: .usage) }
     return try WatchedFolder(NamedFolder(engine: root), watch, setup, given: given)
   }
@@ -406,7 +407,7 @@ package struct WatchCommand: AsyncParsableCommand, Sendable {
       Console.say("\(text) is outside of the folder, so --exclude takes it as a pattern below \(root).")
     }
     do {
-      let setup = try CacheSetup(watch.cache, given, base: HostedStore.folder(base))
+      let setup = try CacheSetup(watch.cache, CachePolicy.withDefaultPause(given), base: HostedStore.folder(base))
       return (setup, recorded(given))
     } catch { throw CommandFailure(error.description, code: .usage) }
   }

@@ -56,7 +56,7 @@ import Testing
 
   @Test("A cache with a short TTL causes one warning per quiet period")
   func rhythm() throws {
-    let policy = try CachePolicy(flag: "c:ttl=1d")
+    let policy = try CachePolicy(flag: "c:ttl=1d,silence=off")
     var watch = QuietWatch(at: 0)
     var warnings: [Int64] = []
     for day in 0..<Int64(30) {

@@ -7,7 +7,8 @@ import Testing
   @Test(
     "A cache pauses after a day, for at most thirty, unless its TTLs are short or the user has chosen",
     arguments: [
-      ("c", 1, 30), ("c:ttl=25h", 1, 30), ("c:ttl=1d", nil, nil), ("c:ttl=1h,rules=main/;ttl=7d", 1, 30),
+      ("c", 1, 30), ("c:ttl=25h", 1, 30), ("c:ttl=1d", 1, 30), ("c:ttl=1h,rules=main/;ttl=7d", 1, 30),
+      ("c:ttl=19h", 1, 30), ("c:ttl=18h", nil, nil), ("c:ttl=23h,jitter=0", nil, nil), ("c:ttl=1h,late=1d", 1, 30),
       ("c:silence=off", nil, nil), ("c:silence=2d", 2, nil), ("c:ttl=1h,silence=1d", 1, nil),
       ("c:max-silence=9d", 1, 9), ("c:max-silence=no limit", 1, nil),
     ] as [(String, Int64?, Int64?)])
@@ -22,6 +23,8 @@ import Testing
   @Test("A short TTL keeps its warning about a quiet cache, also beside a rule with a long one")
   func warning() throws {
     #expect(try CachePolicy(flag: "c:ttl=1h,rules=main/;ttl=7d").warnsWhenQuiet)
+    #expect(try CachePolicy(flag: "c:ttl=20h").warnsWhenQuiet)
+    #expect(try !CachePolicy(flag: "c:ttl=1d").warnsWhenQuiet)
     #expect(try !CachePolicy(flag: "c:ttl=7d").warnsWhenQuiet)
   }
 

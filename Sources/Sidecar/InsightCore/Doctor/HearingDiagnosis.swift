@@ -75,7 +75,7 @@ struct HearingDiagnosis {
     let ago = Figures.duration(seconds: Double(heard) / 1_000) + " ago"
     // The first scan of a large folder may take hours, and the kernel's reports have a check of their own.
     let isWatched = cache.hooks.contains { $0.kind == .folder }
-    if cache.unreportedBlobs > 0, !isWatched { return lostReports(lastOne: ago) }
+    if cache.unreportedBlobs > 0, !isWatched, !mayBeFedByImports { return lostReports(lastOne: ago) }
     if cache.hearing == .silent {
       return Finding(
         .note, cache.name, .hearing, "silent: the last report came \(ago)",
@@ -107,6 +107,12 @@ struct HearingDiagnosis {
     if here == nil, let folder = cache.hooks.first(where: { $0.kind == .folder }) { return unused(folder) }
     let place = isHere ? "by the HTTP API or a subscriber's keep" : origin(ofReportBefore: heard)
     return Finding(.well, cache.name, .hearing, "the last report came \(ago), \(place)")
+  }
+
+  /// A user who sets `silence: off` expects times without reports. Only a server's own list then shows that some are lost.
+  private var mayBeFedByImports: Bool {
+    let isListed: Bool = cache.subscribers.contains { $0.callback != nil && $0.callback?.listing == nil }
+    return cache.settings["silence"] == "off" && !isListed
   }
 
   /// The state follows a beginning silence only after a moment, so a short excess proves nothing.

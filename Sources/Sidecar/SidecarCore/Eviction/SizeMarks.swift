@@ -86,14 +86,15 @@ private struct SizeParts {
         guard let floor = FreeSpaceFloor(text: sides[1]) else {
           throw CachePolicyError(
             cache: cache, field: "size.free",
-            detail: "\"\(sides[1])\" is not an amount of disk space; write 15% or 50GiB")
+            detail: "\"\(sides[1])\" is not an amount of disk space; write 15% or 50GiB; "
+              + "a percentage must be a whole number from 1 to 99")
         }
         free = floor
       case "free-inodes" where sides.count == 2:
         guard sides[1].hasSuffix("%"), let floor = FreeSpaceFloor(text: sides[1]) else {
           throw CachePolicyError(
             cache: cache, field: "size.free-inodes",
-            detail: "\"\(sides[1])\" is not a percentage of the inodes; write 5%")
+            detail: "\"\(sides[1])\" is not a percentage of the inodes; write a whole number from 1 to 99, as in 5%")
         }
         freeInodes = floor
       default:

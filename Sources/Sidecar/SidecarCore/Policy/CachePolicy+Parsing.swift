@@ -63,7 +63,7 @@ extension CachePolicy {
     guard let percent = Int64(digits), (0...100).contains(percent) else {
       throw CachePolicyError(
         cache: cache, field: "jitter",
-        detail: "\"\(text)\" is not a percentage from 0 to 100 (examples: 0, 25%, 0..25%)")
+        detail: "\"\(text)\" is not a valid percentage; write a whole number from 0 to 100 (examples: 0, 25%, 0..25%)")
     }
     return percent
   }

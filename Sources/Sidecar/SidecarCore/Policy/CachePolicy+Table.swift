@@ -23,7 +23,8 @@ extension CachePolicy {
       "silence", "duration", DurationText.text(milliseconds: defaultSilenceMilliseconds),
       """
       If no hit or upload has been reported for this long, the entries stop aging until the next one. With `off`, they \
-      always age. That is the default if no TTL of the cache or its rules is longer than a day.
+      always age. Except under `watch`, that is the default if no lease of the cache, with its window and jitter, can \
+      last longer than a day.
       """),
     .init(
       "max-silence", "duration", DurationText.text(milliseconds: defaultMaxSilenceMilliseconds),

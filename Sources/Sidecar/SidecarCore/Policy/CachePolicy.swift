@@ -115,15 +115,16 @@ package struct CachePolicy: Hashable, Sendable {
     let whenDeaf: WhenDeaf = try Self.parseWord(
       given["when-deaf"], or: .keep, field: "when-deaf", "keep or evict", name)
     keepsWhenDeaf = whenDeaf == .keep
-    let longestTTL = rules.compactMap(\.ttlMilliseconds).reduce(ttlMilliseconds, max)
-    silenceMilliseconds = try Self.parseSilence(given["silence"], longestTTLMilliseconds: longestTTL, cache: name)
-    let hasDefaultSilence = silenceMilliseconds != nil && given["silence"] == nil
-    maxSilenceMilliseconds = try Self.parseMaxSilence(
-      given["max-silence"], hasDefaultSilence: hasDefaultSilence, cache: name)
     chronicleMilliseconds =
       try Self.parseTime(given["memory"], field: "memory", name) ?? Self.defaultChronicleMilliseconds
     lateMilliseconds = try Self.parseTime(given["late"], field: "late", name) ?? 0
     share = try Self.parseShare(given["share"], refs: given["refs"], cache: name)
+    let longestTTL = rules.compactMap(\.ttlMilliseconds).reduce(ttlMilliseconds, max)
+    let longestLease: Int64 = longestLeaseMilliseconds(ttlMilliseconds: longestTTL)
+    silenceMilliseconds = try Self.parseSilence(given["silence"], longestLeaseMilliseconds: longestLease, cache: name)
+    let hasDefaultSilence = silenceMilliseconds != nil && given["silence"] == nil
+    maxSilenceMilliseconds = try Self.parseMaxSilence(
+      given["max-silence"], hasDefaultSilence: hasDefaultSilence, cache: name)
   }
 
   /// Parses the flag's form: `NAME` or `NAME:key=value,key=value`.
