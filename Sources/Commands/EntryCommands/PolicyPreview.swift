@@ -38,7 +38,7 @@ struct PolicyPreview {
     var sentences: [String] = []
     if !lostSizeParts.isEmpty {
       let parts = lostSizeParts.joined(separator: ";")
-      sentences.append("The new size replaces the whole setting, and drops \(parts). To keep a part, name it too.")
+      sentences.append("The new size drops \(parts).")
     }
     if overLimit.entries > 0 { sentences.append("The new limit evicts \(Self.words(overLimit)) at once.") }
     if !lostPins.isEmpty {

@@ -14,7 +14,8 @@ package struct SetCommand: AsyncParsableCommand {
     commandName: "set", abstract: "Change the TTL or a limit of a running cache.",
     discussion: """
       If the change shortens the TTL of existing entries or drops a pin rule, the command shows the effect, and asks \
-      first. It also shows what a new `size` would drop and evict, and asks before evictions if it runs on a terminal. \
+      first. A new `size` changes only the limits that it names, and `off` removes one, as in size=free=off or \
+      size=high=off. The command shows what it would evict, and asks before evictions if it runs on a terminal. \
       These settings override the flags and the config file. They persist across restarts, and apply on all machines \
       of a cluster.
       """)
@@ -60,6 +61,7 @@ package struct SetCommand: AsyncParsableCommand {
     } else {
       print("\(try options.name()): \(settings.joined(separator: " ")) applies to all entries")
     }
+    if sizeChanges.contains(where: \.needsDisk) { await warnOfUnmeasuredDisk(at: clients) }
     let longestSeconds = preview.longestSeconds
     guard longestSeconds > 0 else { return }
     tell(
@@ -70,6 +72,25 @@ package struct SetCommand: AsyncParsableCommand {
   private static func sides(of setting: String) -> (name: String, value: String) {
     let name = String(setting.prefix { $0 != "=" })
     return (name, String(setting.dropFirst(name.count + 1)))
+  }
+
+  private var sizeChanges: [SizeChange] {
+    settings.map(Self.sides).filter { $0.name == "size" }.map { SizeChange($0.value) }
+  }
+
+  /// The limit is stored already, so a failure of this check is only a warning too.
+  private func warnOfUnmeasuredDisk(at clients: [SidecarClient]) async {
+    do {
+      let name: String = try options.name()
+      for client in clients {
+        let checkup: Checkup = try Checkup(try JSONValue.answer(try await client.succeed(.GET, "/v1/doctor").body))
+        if let warning = checkup.caches.first(where: { $0.name == name })?.warningOfUnmeasuredDisk {
+          return Console.warn(warning)
+        }
+      }
+    } catch {
+      Console.warn("cannot check whether anything measures the cache's disk: \(error); run `leasehold doctor`")
+    }
   }
 
   private func tellMatches(of setting: String, in cache: JSONValue) async throws {
@@ -94,8 +115,14 @@ package struct SetCommand: AsyncParsableCommand {
       throw CommandFailure("the answer is not that of a sidecar: check --api")
     }
     var overrides = Dictionary(members.map { ($0.name, $0.value.plainText) }) { $1 }
+    var size: String = try presentSize(of: cache)
     for setting in settings {
       let (name, value) = Self.sides(of: setting)
+      if name == "size", !value.isEmpty {
+        size = SizeChange(value).applied(to: size)
+        overrides[name] = size
+        continue
+      }
       // The API prints `1w` as `7d`.
       let printed = DurationText.milliseconds(value).map(DurationText.text) ?? value
       // The policy shows `refs=renew` also where the keys decide.
@@ -104,6 +131,12 @@ package struct SetCommand: AsyncParsableCommand {
     }
     let fields = overrides.map { "\(JSONValue.text($0.key).jsonText):\(JSONValue.text($0.value).jsonText)" }
     return Array("{\(fields.joined(separator: ","))}".utf8)
+  }
+
+  private func presentSize(of cache: JSONValue) throws -> String {
+    guard case .object(let members)? = cache["policy"]?["size"] else { return "" }
+    let size: String = members.map { "\($0.name)=\($0.value.plainText)" }.joined(separator: ";")
+    return SizeChange.text(of: try CachePolicy(name: options.name(), settings: [("size", size)]))
   }
 
   private func tell(_ effect: String) {

@@ -111,8 +111,15 @@ class Holiday(Cache, unittest.TestCase):
         self.rest(11)
         self.wait(lambda: not self.blobs, lambda: f"the end of {list(self.blobs)}")
 
-    def test_a_ttl_of_a_day_expires_without_reports(self):
+    def test_a_ttl_of_a_day_outlasts_a_weekend(self):
         self.begin_at_work(ttl="1d")
+        self.rest(3)
+        self.assertEqual(25, len(self.blobs))
+        self.expect_doctor(0, "silent: the last report came 3d")
+        self.assertEqual({"live"}, {entry["state"] for entry in self.entries("c").values()})
+
+    def test_leases_that_end_within_a_day_expire_without_reports(self):
+        self.begin_at_work(ttl="18h")
         self.rest(2)
         self.wait(lambda: not self.blobs, lambda: f"the end of {list(self.blobs)}")
 
@@ -144,6 +151,15 @@ class LostReports(Cache, unittest.TestCase):
         self.assertEqual("silent", self.cache()["hearing"]["state"])
         self.post("hits", ["used"])
         self.expect_doctor(0, "the last report came")
+
+    def test_they_are_a_fault_with_silence_off_too(self):
+        self.begin(ttl="6s", silence="off")
+
+        def build():
+            self.upload_unreported({f"new-{time.monotonic_ns()}": 0})
+            self.wait(lambda: self.server.listings, "the listing")
+
+        self.expect_doctor(1, "listings keep bringing new blobs", before=build)
 
     def test_neither_a_registration_with_idle_nor_a_deletion_is_a_report(self):
         self.begin(ttl="1h", silence="2s")
@@ -207,12 +223,51 @@ class Replacements(Cache, unittest.TestCase):
         self.assertEqual([], self.cache()["policy"]["rules"])
         self.expect("release/1.0", "release/rc/1")
 
-    def test_set_names_the_parts_of_size_that_it_drops(self):
-        done = self.set("size=free=20%")
+    def expect_size(self, change, size):
+        """Returns what `set` has printed."""
+        done = self.set(f"size={change}")
         self.assertEqual(0, done.returncode, done.stderr)
-        self.assertIn("drops high=80GiB;free-inodes=5%;min-age=6h.", done.stdout)
-        self.assertIn("drops free=20%.", self.set("size=10GB").stdout)
-        self.assertNotIn("drops", self.set("size=hard=20GB").stdout)
+        self.assertEqual(size, self.cache()["policy"].get("size"))
+        return done.stdout
+
+    def test_set_changes_only_the_limits_that_it_names(self):
+        configured = self.cache()["policy"]["size"]
+        self.assertNotIn("drops", self.expect_size("free=20%", configured | {"free": "20%"}))
+        others = {"free": "20%", "free-inodes": "5%", "min-age": "6h"}
+        self.expect_size("high=8GiB;low=1GiB", others | {"high": "8GiB", "low": "1GiB", "hard": "9GiB"})
+        self.expect_size("min-age=6h", others | {"high": "8GiB", "low": "1GiB", "hard": "9GiB"})
+        self.assertIn("drops low=1GiB.", self.expect_size("16GiB", others | {"high": "16GiB", "low": "14GiB", "hard": "18GiB"}))
+        self.assertIn("drops high=16GiB.", self.expect_size("high=off", others))
+        self.expect_size("free=off;free-inodes=off", None)
+        self.expect_size("", configured)
+        for wrong in ("low=1GiB", "hard=off", "frei=off", "free="):
+            self.assertNotEqual(0, self.set(f"size={wrong}").returncode, wrong)
+        self.expect_size("no limit", None)
+        self.expect_size("", configured)
+        answer = self.call("PUT", "/v1/caches/c", {"size": {"free": "1%"}})[1]
+        self.assertEqual({"free": "1%", "min-age": "0s"}, answer["policy"]["size"])
+        self.expect_size("8GiB;free=off", {"high": "8GiB", "low": "7GiB", "hard": "9GiB", "min-age": "0s"})
+        self.expect()
+
+    def test_set_warns_while_nothing_measures_the_disk(self):
+        done = self.set("size=free=1MB")
+        self.assertEqual(0, done.returncode, done.stderr)
+        self.assertRegex(" ".join(done.stderr.split()), "nothing measures the disk of c.*size=100GB.*`disk: FOLDER`")
+        self.assertEqual("", self.set("size=100GB").stderr)
+        self.reload({"socket": self.address, "disk": str(self.space)})
+        self.expect_doctor(0, r"free \(")
+        self.assertEqual("", self.set("size=free=2MB").stderr)
+
+    def test_a_percentage_with_a_fraction_is_asked_for_as_a_whole_number(self):
+        refusals = [self.set(setting) for setting in ("size=free=2.5%", "size=free-inodes=2.5%", "jitter=12.5%")]
+        folder = self.space / "folder"
+        folder.mkdir()
+        for command in ("clean", "watch"):
+            for flag in ("--min-free", "--min-free-inodes"):
+                refusals.append(run(leasehold(), command, folder, "--dry-run", flag, "2.5%"))
+        for done in refusals:
+            self.assertNotEqual(0, done.returncode, done.args)
+            self.assertIn("whole number", " ".join(done.stderr.split()))
         self.expect()
 
 
