@@ -25,7 +25,7 @@ package final class EventHub: Sendable {
   let holders: NameHolders
   let pins: PinCheck
   let waitingCallbacks = Mutex(WaitingCallbacks())
-  private let expiringNames: ExpiringNames
+  let expiringNames: ExpiringNames
   private let committer: AcknowledgementCommitter
   private let janitors: JanitorReports
   private let logger: Logger
@@ -111,7 +111,7 @@ package final class EventHub: Sendable {
   }
 
   /// The subscribers with `expire=`. It takes a few seconds until those of other sidecars are known.
-  package var expiringSubscribers: Set<String> { expiringNames.names }
+  package var expiringSubscribers: Set<String> { expiringNames.names.filter { !$0.hasPrefix(CallbackMark.prefix) } }
 
   /// Another connection has taken this name from a program that was waiting for events.
   package func noteDisplaced(_ name: String) {
@@ -325,7 +325,10 @@ package final class EventHub: Sendable {
   }
 
   private func learn(_ stored: KeyRecord) async throws(SidecarStoreError) {
-    if stored.key == context.layout.roster { return roster.learnRoster(revision: stored.modRevision) }
+    if stored.key == context.layout.roster {
+      try await roster.readCallbackMarks()
+      return roster.learnRoster(revision: stored.modRevision)
+    }
     let name = try roster.name(of: stored.key)
     await learn(try roster.record(stored), of: name, revision: stored.modRevision)
   }

@@ -52,7 +52,9 @@ final class ExpiringNames: Sendable {
   /// Runs until it is cancelled, or until the store fails.
   func run(for hub: EventHub) async throws {
     while !Task.isCancelled {
-      if !hub.directory.records.isEmpty { try await look(hub) }
+      let hasMarks: Bool = !hub.directory.markedCallbacks.isEmpty
+      if hasMarks || !hub.directory.records.isEmpty { try await look(hub) }
+      if hasMarks { try await hub.roster.readCallbackMarks() }
       if let refresh = state.withLock({ $0.known.values.map(\.refreshMilliseconds).min() }) {
         try await context.clock.pause(min(refresh, Self.lookMilliseconds))
       } else {

@@ -99,7 +99,7 @@ struct JournalSweeper {
         let page = start...min(range.upperBound, start + UInt64(Self.pageItems) - 1)
         let items = try await journal.items(from: start, limit: page.count).filter { page.contains($0.sequence) }
         let evictions = items.compactMap { sequence, item in item.eviction(sequence: sequence) }
-        let ended = evictions.filter { directory.isAcknowledgedByAll($0.sequence, cache: $0.entry.cache) }
+        let ended = evictions.filter(directory.isSettled)
         if try await settle(ended) != nil { open.insert(page) }
       }
     }

@@ -95,9 +95,10 @@ package struct AcknowledgementBatch: Sendable {
         cache = eviction.entry.cache
         settled = directory.acknowledgedByAll(in: eviction.entry.cache)
       }
-      let isLast =
+      let isAnswered =
         settled?.contains(eviction.sequence) ?? false
         || directory.isAcknowledgedByAll(eviction.sequence, cache: eviction.entry.cache)
+      let isLast: Bool = isAnswered && !directory.holdsForFirstCallback(eviction)
       acknowledgements.append(Acknowledgement(eviction, isLast: isLast, blobIsGone: settlement.blobIsGone))
     }
     counts.append(settlement.evictions.count)
@@ -249,9 +250,7 @@ extension SubscriberDirectory {
   ) -> (settled: [Acknowledgement], owed: UInt64?) {
     var settled: [Acknowledgement] = []
     for eviction in evictions {
-      guard isAcknowledgedByAll(eviction.sequence, cache: eviction.entry.cache) else {
-        return (settled, eviction.sequence)
-      }
+      guard isSettled(eviction) else { return (settled, eviction.sequence) }
       settled.append(Acknowledgement(eviction, isLast: true))
     }
     return (settled, nil)
@@ -267,9 +266,10 @@ extension SubscriberRecord {
 
 extension JournalItem {
   package func eviction(sequence: UInt64) -> CursorAdvance.Eviction? {
-    guard case .evict(let entry, let generation, _, let size, _, let registered, _) = self else { return nil }
+    guard case .evict(let entry, let generation, let reason, let size, _, let registered, _) = self else { return nil }
     var eviction = CursorAdvance.Eviction(sequence: sequence, entry: entry, generation: generation, sizeBytes: size)
     eviction.registeredAtMilliseconds = registered
+    eviction.isRequested = reason == .deleted
     return eviction
   }
 }

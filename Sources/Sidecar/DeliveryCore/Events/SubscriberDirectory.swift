@@ -4,7 +4,7 @@ import Primitives
 /// policies.
 ///
 /// An eviction waits for the names that the policy of its cache lists, and for every subscriber of that cache that was
-/// not forgotten. If there are none, it stays pending.
+/// not forgotten. If there are none, it stays pending. A requested deletion also waits for the cache's first callback.
 ///
 /// Several sidecars may share the store. Changes by others arrive through a watch, and every change is guarded by the
 /// revisions known here.
@@ -16,6 +16,9 @@ package struct SubscriberDirectory: Hashable, Sendable {
   package private(set) var rosterRevision: Int64 = 0
   /// Subscriber names by cache, from the policies. Evictions wait for them even if they have never subscribed.
   package var policyNames: [String: Set<String>]
+  /// The callbacks that have a `CallbackMark`.
+  package private(set) var markedCallbacks: Set<CallbackName> = []
+  private var marksRevision: Int64 = 0
 
   package init(records: [String: SubscriberRecord] = [:], policyNames: [String: Set<String>] = [:]) {
     self.records = records
@@ -37,6 +40,34 @@ package struct SubscriberDirectory: Hashable, Sendable {
   }
 
   package mutating func learnRoster(revision: Int64) { rosterRevision = max(rosterRevision, revision) }
+
+  /// Takes the callbacks with a mark, as they were read at this revision.
+  package mutating func learn(markedCallbacks: Set<CallbackName>, revision: Int64) {
+    guard revision >= marksRevision else { return }
+    self.markedCallbacks = markedCallbacks
+    marksRevision = revision
+  }
+
+  /// Whether one of the cache's callbacks has had a listener.
+  package func hasCallback(in cache: String) -> Bool {
+    records.keys.lazy.compactMap { CallbackName($0) }.contains { !$0.isForEngine && $0.cache == cache }
+  }
+
+  /// Whether the cache has a configured callback, but none that has had a listener.
+  package func awaitsFirstCallback(in cache: String) -> Bool {
+    markedCallbacks.contains { $0.cache == cache } && !hasCallback(in: cache)
+  }
+
+  /// Whether this eviction stays although all subscribers have acknowledged it. A server's list brings a blob back that has
+  /// missed its expiry, but nothing would repeat a requested deletion.
+  package func holdsForFirstCallback(_ eviction: CursorAdvance.Eviction) -> Bool {
+    eviction.isRequested && awaitsFirstCallback(in: eviction.entry.cache)
+  }
+
+  /// Whether nothing waits for this eviction any longer.
+  package func isSettled(_ eviction: CursorAdvance.Eviction) -> Bool {
+    isAcknowledgedByAll(eviction.sequence, cache: eviction.entry.cache) && !holdsForFirstCallback(eviction)
+  }
 
   /// The revision that guards a change of this subscriber's record.
   package func revision(of name: String) -> Int64 { records[name] == nil ? 0 : revisions[name] ?? 0 }

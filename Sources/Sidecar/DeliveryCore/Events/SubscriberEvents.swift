@@ -87,6 +87,8 @@ package struct CursorAdvance: Hashable, Sendable {
     package var recordRevision: Int64
     /// Tells the evicted upload from a newer one.
     package var registeredAtMilliseconds: Int64?
+    /// Whether a caller has asked for this deletion.
+    package var isRequested: Bool = false
 
     package init(
       sequence: UInt64, entry: EntryName, generation: UInt64, sizeBytes: Int64 = 0, recordRevision: Int64 = 0

@@ -36,6 +36,7 @@ package enum SubscribersAPI {
     }
     let service: SubscriberService
     do throws(OpFailure) {
+      try await hub.unmark(name)
       service = try await hub.serviceOfConsumer(name)
       if let role, try await !hub.checkHolder(of: service.name, against: role.nameHolder) {
         throw OpFailure(

@@ -10,6 +10,10 @@ extension WhyAPI {
     let names = directory.waiters(for: sequence, cache: cache).filter {
       directory.records[$0]?.cursor.contains(sequence) != true
     }
+    let isAnsweredByAll: Bool = directory.isAcknowledgedByAll(sequence, cache: cache)
+    if isAnsweredByAll, directory.awaitsFirstCallback(in: cache) {
+      return ["It waits for the cache's callback, whose socket has never had a listener."]
+    }
     var reports: [String: CallbackReport] = [:]
     for one in await sidecar.hub.statistics() where one.isConnected { reports[one.name] = one.callback }
     if names.contains(where: { reports[$0] == nil && CallbackName($0) != nil }) {
