@@ -31,7 +31,7 @@ groups:
         annotations:
           summary: >-
             No use of the cache {{ $labels.cache }} has been reported for at least half of its TTL. If builds use it, run
-            leasehold doctor and repair the reporting. Its entries expire if it has a TTL of a day or less, or silence=off.
+            leasehold doctor and repair the reporting. Its entries expire if it has a TTL of less than a day, or silence=off.
 
       - alert: LeaseholdEvictionsUnattended
         expr: >-

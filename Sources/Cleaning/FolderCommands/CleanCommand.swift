@@ -107,10 +107,11 @@ package struct CleanCommand: ParsableCommand {
     let ttl = try Self.value("--ttl", self.ttl, "7d", Self.positiveDuration)
     try Self.checkProcessLimits()
     let maxBytes = try Self.value("--max-size", space.maxSize, "100GB") { ByteSizeText.bytes($0) }
-    let minFree = try Self.value("--min-free", space.minFree, "10% or 50GB", FreeSpaceFloor.init(text:))
+    let wholeNumber: String = "a percentage must be a whole number"
+    let minFree = try Self.value("--min-free", space.minFree, "10% or 50GB; \(wholeNumber)", FreeSpaceFloor.init(text:))
     let defaultTTL = space.hasLimit ? nil : Limits.defaultTTLMilliseconds
     var limits = CleaningRun.Limits(ttlMilliseconds: ttl ?? defaultTTL, maxBytes: maxBytes, minFree: minFree)
-    limits.minFreeInodes = try Self.value("--min-free-inodes", space.minFreeInodes, "5%") { text in
+    limits.minFreeInodes = try Self.value("--min-free-inodes", space.minFreeInodes, "5%; \(wholeNumber)") { text in
       text.hasSuffix("%") ? FreeSpaceFloor(text: text) : nil
     }
     limits.sparesHiddenReads = true

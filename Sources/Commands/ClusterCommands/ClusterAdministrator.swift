@@ -140,7 +140,8 @@ struct ClusterAdministrator {
     var temporaryJanitors: [String]
   }
 
-  /// Deletes what makes the cluster wait for a sidecar: its records of hearing, and the subscribers `…@NAME`.
+  /// Deletes what makes the cluster wait for a sidecar: its records of hearing, the subscribers `…@NAME`, and the janitors
+  /// of former members.
   func stopWaiting(for name: String, isTemporary: Bool) async throws -> EndedWait {
     let hearers = try await keys(below: layout.allHearing).filter { key in
       let hearer = key.split(separator: "/").last ?? ""
@@ -149,14 +150,29 @@ struct ClusterAdministrator {
     let all = try await names(below: layout.allSubscribers)
     let expiring = Set(isTemporary ? try await names(below: layout.allNameExpiries) : [])
     let janitors = all.filter { expiring.contains($0) && $0.hasPrefix("janitor-") }
-    let subscribers = all.filter { $0.hasSuffix("@\(name)") || janitors.contains($0) && Self.isOnHost(name, $0) }
+    let orphans: Set<String> = try await janitorsOfFormerMembers()
+    let subscribers = all.filter { subscriber in
+      let isOfTemporary: Bool = janitors.contains(subscriber) && Self.isOnHost(name, subscriber)
+      return subscriber.hasSuffix("@\(name)") || isOfTemporary || orphans.contains(subscriber)
+    }
     for key in hearers { _ = try await client.delete(key) }
+    for orphan in orphans {
+      _ = try await client.delete(String(decoding: layout.janitorHolder(orphan).array, as: UTF8.self))
+    }
     for subscriber in subscribers {
       _ = try await client.delete(String(decoding: layout.subscriber(subscriber).array, as: UTF8.self))
     }
     return EndedWait(
       wasAwaited: !hearers.isEmpty, subscribers: subscribers,
       temporaryJanitors: janitors.filter { !subscribers.contains($0) })
+  }
+
+  private func janitorsOfFormerMembers() async throws -> Set<String> {
+    let prefix: Bytes = layout.allJanitorHolders
+    let stored = try await client.range(.prefix(prefix.array)).keyValues
+    let members: Set<UInt64> = Set(try await client.members().map(\.id))
+    let former = stored.filter { !JanitorHolder(value: Bytes(Array($0.value))).isAmong(members) }
+    return Set(former.map { String(decoding: $0.key.dropFirst(prefix.count), as: UTF8.self) })
   }
 
   /// A sidecar without a name is called after its host and a checksum.

@@ -47,7 +47,8 @@ final class AttachedProgram: Sendable {
     self.logger = logger
     reporter = process.reporter
     ownPlan = Mutex(host.plan)
-    let name = SidecarSettings.uniqueName(settings.name, dataDirectory: settings.dataDirectory)
+    let name = SidecarSettings.uniqueName(
+      settings.name, dataDirectory: settings.dataDirectory, isTemporary: settings.isTemporary)
     var hello = Uplink.Hello(name: name, prefix: host.layout.prefix)
     hello.isTemporary = settings.isTemporary
     hello.roots = host.plan.stores.keys.sorted()

@@ -20,7 +20,7 @@ extension Sidecar: HostingSidecar {
     DirectConnection(to: hub, on: MultiThreadedEventLoopGroup.singleton.any(), waking: wakeup)
   }
 
-  package func janitorName(of cache: SidecarCache) -> String { CacheRoots.janitor(of: cache.name) }
+  package func janitorName(of cache: SidecarCache) -> String { roster.janitorName(of: cache) }
   package func liveBytes(of cache: SidecarCache) -> Int64 { totals(of: cache).totals.liveBytes }
   package func downSince(of cache: SidecarCache) -> Int64? { hearing.downSince(of: cache.name) }
 

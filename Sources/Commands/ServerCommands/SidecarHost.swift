@@ -57,6 +57,7 @@ struct SidecarHost {
     /// Nil unless this is a member's sidecar.
     fileprivate var checkup: CheckupAPI?
     fileprivate var callbacks: HostedCallbacks?
+    fileprivate var identity: JanitorIdentity?
 
     /// Logs where the config files of the other members differ. It does not wait for them.
     fileprivate func compareSettings(_ logger: Logger) {
@@ -80,6 +81,7 @@ struct SidecarHost {
           logger.warning("\(finding.text): \(finding.remedy ?? "")", metadata: ["cache": "\(name)"])
         }
       }
+      try await identity?.nameJanitors(of: plan, in: sidecar, logger: logger)
       sidecar.actions.use(plan.contents)
       try await hooks?.take(plan)
       await folders.take(plan)
@@ -130,6 +132,12 @@ struct SidecarHost {
     let sidecar = try await whileAnswering(name: name, certificates, logger) {
       try await Sidecar.open(setup, on: store, logger: logger) { try await Self.wait($0, logger, reporter) }
     }
+    let machine = local == nil ? SidecarSettings.uniqueName(name, dataDirectory: dataDirectory) : name
+    let own: JanitorIdentity =
+      if let local { .member(name: name, store: local) } else { .machine(name: machine, dataDirectory: dataDirectory) }
+    // A watch shares its store with no other machine.
+    let identity: JanitorIdentity? = watch == nil ? own : nil
+    try await identity?.nameJanitors(of: plan, in: sidecar, logger: logger)
     try await watch?.begin(sidecar)
     for (name, cache) in sidecar.caches { logger.info("\(cache.rules.summary)", metadata: ["cache": "\(name)"]) }
     let links = ShareLinks(try ShareConnection.links(plan.shares, settings.access))
@@ -145,6 +153,7 @@ struct SidecarHost {
       sidecar: sidecar, links: links, attachments: attachments, watch: watch, server: server, hooks: nil,
       folders: folders, access: settings.access,
       tasks: [hub, Task { await access.follow() }, Task { await beats.run() }])
+    running.identity = identity
     do {
       let hooks = try SidecarHooks(
         settings, plan, sidecar, dataDirectory: dataDirectory, webhook: LogWebhook(sidecar), logger: logger)
@@ -178,7 +187,6 @@ struct SidecarHost {
       checkup.configDifference = { reporter.configDifference }
       let router = SidecarAPI.router(
         sidecar, checkup: checkup, beats: beats, links: links, webhook: hooks.webhook, local: local)
-      let machine = local == nil ? SidecarSettings.uniqueName(name, dataDirectory: dataDirectory) : name
       let callbacks = HostedCallbacks(
         Self.localAPI(of: sidecar, router), machine: machine, dataDirectory: dataDirectory, logger: logger)
       running.callbacks = callbacks

@@ -14,12 +14,19 @@ class Weekend(Folder):
     def cache(self):
         return self.server.call("GET", "/v1/caches/c")[1]
 
+    def heard_seconds(self):
+        return self.server.sidecar_metrics().get('leasehold_cache_heard_seconds{cache="c"}', DAY)
+
     def test_a_watch_with_a_ttl_of_a_day_keeps_the_last_build(self):
         clocks = MovedClocks(self.space)
         self.watch(ttl="1d", window="1h", jitter="25%", prefix=[*ORDINARY, *clocks.prefix])
         keys = self.write(names("k", 20))
         self.wait_known(keys)
-        self.wait(lambda: self.server.sidecar_metrics().get('leasehold_cache_heard_seconds{cache="c"}', DAY) < HOUR, "the reports")
+        # The node dates a report at its next look, which must come before the clocks move.
+        self.wait(lambda: 2 < self.heard_seconds() < HOUR, "the end of the reports")
+        begun = time.monotonic()
+        self.hit(keys[0])
+        self.wait(lambda: time.monotonic() - begun >= self.heard_seconds(), "the last report")
         for _ in range(5):
             clocks.advance(12 * HOUR)
             # An idle node sleeps until its next deadline, which the moved clocks do not shorten.

@@ -104,7 +104,7 @@ tests:
             exp_annotations:
               summary: >-
                 No use of the cache c has been reported for at least half of its TTL. If builds use it, run leasehold doctor and
-                repair the reporting. Its entries expire if it has a TTL of a day or less, or silence=off.
+                repair the reporting. Its entries expire if it has a TTL of less than a day, or silence=off.
 
   - interval: 1m
     input_series:

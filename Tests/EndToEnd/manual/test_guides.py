@@ -356,7 +356,7 @@ class Guides(unittest.TestCase):
         self.follow()
         wait_until(lambda: self.keys("blobs") == {"ab/cd"}, "the report")
         self.follow()
-        wait_until(lambda: not self.machine.check("ls ~ada/blobs"), lambda: f"the deletion ({self.ask('doctor')})")
+        wait_until(lambda: not self.machine.check("ls /var/cache/my-cache"), lambda: f"the deletion ({self.ask('doctor')})")
         self.look("calls /run/my-cache/callback.sock; nothing waits")
         self.open("reference/servers.md", "Report your disk")
         self.take("yaml")

@@ -326,7 +326,7 @@ package final class EventHub: Sendable {
 
   private func learn(_ stored: KeyRecord) async throws(SidecarStoreError) {
     if stored.key == context.layout.roster {
-      try await roster.readCallbackMarks()
+      if stored.modRevision > directory.rosterRevision { try await roster.readCallbackMarks() }
       return roster.learnRoster(revision: stored.modRevision)
     }
     let name = try roster.name(of: stored.key)

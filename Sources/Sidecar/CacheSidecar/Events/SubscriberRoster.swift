@@ -13,6 +13,8 @@ package final class SubscriberRoster: Sendable {
   private let context: SidecarContext
   private let journal: JournalWriter
   private let committed = Mutex(SubscriberDirectory())
+  /// By cache: see `JanitorNames`.
+  private let janitorNames: Mutex<[String: String]> = Mutex([:])
 
   init(context: SidecarContext, journal: JournalWriter, node: String) {
     self.context = context
@@ -37,10 +39,27 @@ package final class SubscriberRoster: Sendable {
   func takePolicies() {
     committed.withLock { committed in
       committed.policyNames = context.caches.mapValues { cache in
-        Set(cache.policy.subscribers.map { cursorName($0, in: cache.name) })
+        Set(requiredNames(of: cache).map { cursorName($0, in: cache.name) })
       }
     }
     changes.ring()
+  }
+
+  /// The names in the cache's policy. `janitor-CACHE` means this process's own janitor, if it has one.
+  package func requiredNames(of cache: SidecarCache) -> [String] {
+    let plain: String = CacheRoots.janitor(of: cache.name)
+    return cache.policy.subscribers.map { $0 == plain ? janitorName(of: cache) : $0 }
+  }
+
+  /// The name with which this process's janitor subscribes. With `scope=node`, its cursor has the node's name anyway.
+  package func janitorName(of cache: SidecarCache) -> String {
+    let taken: String? = cache.policy.scope == .node ? nil : janitorNames.withLock { $0[cache.name] }
+    return taken ?? CacheRoots.janitor(of: cache.name)
+  }
+
+  func nameJanitor(_ name: String?, of cache: String) {
+    janitorNames.withLock { $0[cache] = name }
+    takePolicies()
   }
 
   /// The name under which a consumer's cursor is kept. With `scope=node`, each node has its own, and so has each
@@ -67,6 +86,16 @@ package final class SubscriberRoster: Sendable {
     }
   }
 
+  /// Reads which callbacks have a `CallbackMark`. A new mark comes with a new revision of the roster.
+  func readCallbackMarks() async throws(SidecarStoreError) {
+    let prefix: Bytes = context.layout.nameExpiry(CallbackMark.prefix)
+    let found = try await context.store.range(RangeQuery(.prefix(prefix)))
+    let names: [CallbackName] = found.records.compactMap { stored in
+      CallbackName(String(decoding: stored.key.array[prefix.count...], as: UTF8.self))
+    }
+    committed.withLock { $0.learn(markedCallbacks: Set(names), revision: found.revision) }
+  }
+
   /// Reads these records again, because another sidecar may have changed them.
   func reload(_ names: [String]) async throws(SidecarStoreError) {
     for name in names {
@@ -84,6 +113,7 @@ package final class SubscriberRoster: Sendable {
     onChange: (String, SubscriberRecord?) async -> Void = { _, _ in }
   ) async throws(SidecarStoreError) -> Int64 {
     let found = try await context.store.range(RangeQuery(.prefix(context.layout.allSubscribers)))
+    try await readCallbackMarks()
     var names: Set<String> = []
     for stored in found.records where stored.key != context.layout.roster {
       let name = try name(of: stored.key)

@@ -181,7 +181,7 @@ package struct Diagnosis: Hashable, Sendable {
   private static func sharedName(_ name: String, at machines: String) -> Finding {
     let change =
       name.hasPrefix(CacheRoots.prefixOfJanitors)
-      ? "give each janitor another --name, or set scope=node for a cache that has a root on each member"
+      ? "give each janitor another --name; a sidecar with a `root` needs a --name and a data directory of its own"
       : "give each of them a name of its own"
     return Finding(
       .fault(.sharedName), .janitor, "several programs subscribe as \(name) in turns (at \(machines))",

@@ -39,16 +39,18 @@ struct JanitorDiagnosis {
     cache.waitingCallbacks.sorted { $0.key < $1.key }.compactMap { name, report in
       guard let problem = report.calls else { return nil }
       let isRequired = cache.subscribers.contains { $0.name == name }
-      guard hasSubscribers, problem.isAbsence, !isRequired else {
-        let backlog = cache.owed > 0 && !hasSubscribers ? "; \(owed)" : ""
+      let isAwaited: Bool = !hasSubscribers || cache.hasEvictionForFirstCallback
+      guard !isAwaited, problem.isAbsence, !isRequired else {
+        let backlog = cache.owed > 0 && isAwaited ? "; \(owed)" : ""
         return Finding(
           .fault(.failingCallback), cache.name, .janitor,
           "\(name) calls \(report.socket), but \(problem.reason)\(backlog)", remedy: problem.remedy
         ).about(name)
       }
+      let waiter: String = cache.hasSubscribedCallback ? "no eviction" : "only a requested deletion"
       return Finding(
         .note, cache.name, .janitor,
-        "\(name) has never found a server at \(report.socket), so no eviction waits for it",
+        "\(name) has never found a server at \(report.socket), so \(waiter) waits for it",
         remedy: "if that machine is not meant to have the server, remove `callback` from its settings")
     }
   }
@@ -120,7 +122,9 @@ struct JanitorDiagnosis {
   private func isExplained(_ subscriber: Checkup.Subscriber) -> Bool {
     guard !subscriber.isConnected else { return false }
     if cache.waitingCallbacks[subscriber.name] != nil { return true }
-    if let sidecar = sidecar(ofJanitor: subscriber) { return stoppedFolders.contains { $0.machine == sidecar } }
+    if let sidecar = sidecar(ofJanitor: subscriber) {
+      return stoppedFolders.contains { $0.machine ?? checkup.name == sidecar }
+    }
     let isOwnJanitor = subscriber.name == CacheRoots.janitor(of: cache.name) && !subscriber.isElsewhere
     return isOwnJanitor && stoppedFolders.contains { $0.machine == nil }
   }

@@ -33,10 +33,12 @@ import Primitives
 /// | `su/NAME` | the parked events that come again by themselves: `UnansweredEvents` | none |
 /// | `sd/NAME` | empty: the server has reported a disk, and registers its blobs when it returns | none |
 /// | `sa/NAME` | a `SubscriberMark`: the subscriber is away, or has a short disk; only with several sidecars | none |
+/// | `sj/NAME` | the machine whose root's janitor has this name: `JanitorHolder` | none |
 /// | `y/NAME` | when a subscriber with `expire=` ends: `NameExpiry` | none |
+/// | `y/awaited/NAME` | when the `CallbackMark` of this callback ends: `NameExpiry` | none |
 /// | `z` | after a restore, the epoch that subscribers are told, in hex | none |
 /// | `format` | the version of this layout, if it is not 1 | none |
-/// | `e/NAME` | a candidate in the evictor's election; since version 3, its name in `q/` | its session's |
+/// | `e/NAME` | a candidate in the evictor's election; the value is not read | its session's |
 /// | `q/CACHE/SIDECAR` | whether this sidecar receives the cache's usage reports: `HearingRecord` | none |
 /// | `q/CACHE/` | empty: written together with each of these records whose content has changed | none |
 /// | `w/CACHE/` | when the cache was not heard: `HearingHistory` | none |
@@ -103,6 +105,8 @@ package struct StoreLayout: Hashable, Sendable {
   package func unansweredEvents(_ name: String) -> Bytes { prefix + "su/" + Bytes(name) }
   package func diskMark(_ name: String) -> Bytes { prefix + "sd/" + Bytes(name) }
   package func absenceMark(_ name: String) -> Bytes { prefix + "sa/" + Bytes(name) }
+  package var allJanitorHolders: Bytes { prefix + "sj/" }
+  package func janitorHolder(_ name: String) -> Bytes { allJanitorHolders + Bytes(name) }
   package var allNameExpiries: Bytes { prefix + "y/" }
   package func nameExpiry(_ name: String) -> Bytes { allNameExpiries + Bytes(name) }
   package var shownEpoch: Bytes { prefix + "z" }

@@ -262,7 +262,7 @@ package struct CheckupAPI: Sendable {
     let reports = sidecar.janitors.disks.withLock { $0.measurements(of: cache.name) }
     return directory.waiters(for: .max, cache: cache.name).sorted().map { name in
       var subscriber = subscriber(name, statistics.first { $0.name == name }, hasOtherSidecars: hasOtherSidecars)
-      subscriber.isRequired = cache.policy.subscribers.contains(name)
+      subscriber.isRequired = sidecar.roster.requiredNames(of: cache).contains(name)
       var last = reports.first { $0.subscriber == name }?.measurement
       if last?.report.isOfServer == true, !subscriber.isConnected { last = nil }
       subscriber.janitor = last?.report

@@ -116,7 +116,9 @@ package enum EventHTTP {
     Task {
       do throws(OpFailure) {
         let ops = lines.compactMap { try? $0.get() }
-        if ops.count == lines.count, try hub.takeFromWaitingCallback(ops, name: name, at: caller.attachedSidecar) {
+        if ops.count == lines.count,
+          try await hub.takeFromWaitingCallback(ops, name: name, at: caller.attachedSidecar)
+        {
           let answers = ops.flatMap { _ in EventMessage.ok(.plain(op: "stat")).bytes }
           return loop.execute { bound.value.respond(form.response("answers", lines: answers)) }
         }
