@@ -28,17 +28,23 @@ extension TimestampText {
   }
 
   /// Takes the forms with a time zone that frameworks write: RFC 3339 in either case, Ruby's `2026-01-02 03:04:05 +0000`,
-  /// Go's `2026-01-02 04:04:05 +0100 CET`, and HTTP's `Fri, 02 Jan 2026 03:04:05 GMT`.
+  /// Go's `2026-01-02 04:04:05 +0100 CET`, Java's `2026-01-02T04:04+01:00[Europe/Paris]`, and
+  /// HTTP's `Fri, 02 Jan 2026 03:04:05 GMT`.
   package static func milliseconds(inAnyZone given: String) -> Int64? {
     if let time = milliseconds(given) { return time }
-    var words = given.uppercased().split(separator: " ")
+    let withoutRegion: Substring = given.hasSuffix("]") ? given.prefix { $0 != "[" } : given[...]
+    var words = withoutRegion.uppercased().split(separator: " ")
     if words.count == 6, words[5] == "GMT", let month = month(words[2]) {
       return milliseconds("\(words[3])-\(month)-\(words[1])T\(words[4])Z")
     }
     if words.count > 1, words[0].count == "2026-01-02".count { words[0...1] = ["\(words[0])T\(words[1])"] }
     if words.count > 2, words[1].count == "+0100".count { words.removeSubrange(2...) }
     guard words.dropFirst().allSatisfy({ "+-ZUG".contains($0.prefix(1)) }) else { return nil }
-    return milliseconds(words.joined().replacing("UTC", with: "Z").replacing("GMT", with: "Z"))
+    let text: String = words.joined().replacing("UTC", with: "Z").replacing("GMT", with: "Z")
+    let minute: Substring = text.prefix("2026-01-02T03:04".count)
+    let rest: Substring = text[minute.endIndex...]
+    let lacksSeconds: Bool = rest.first.map { "Z+-".contains($0) } ?? false
+    return milliseconds(lacksSeconds ? "\(minute):00\(rest)" : text)
   }
 
   /// `05` for `May`.
