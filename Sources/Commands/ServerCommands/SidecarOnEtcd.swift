@@ -5,6 +5,7 @@ import HostSupport
 import LeaseholdServiceSupport
 import LeaseholdSettings
 import Logging
+import Primitives
 import SidecarCore
 
 /// Runs a sidecar that keeps its entries in an external cluster, and replaces it with a new one when that cluster is restored.
@@ -59,9 +60,18 @@ actor SidecarOnEtcd {
     let parts = try await host.start(
       on: store, name: settings.name, dataDirectory: settings.dataDirectory, certificates: CertificateFiles(settings),
       logger: logger, reporter: reporter)
+    await identifyStore(by: restoreGuard)
     run = Run(parts: parts, store: store, restoreGuard: restoreGuard, status: status)
     logger.info("ready", metadata: ["sidecar": "\(settings.name)"])
     status.report(host.plan)
+  }
+
+  /// A store at its quota refuses a new ID, so each look tries again.
+  private func identifyStore(by restoreGuard: RestoreGuard) async {
+    let newID = Bytes(String(UInt64.random(in: 0 ... .max), radix: 16))
+    do { try await restoreGuard.identifyStore(newID: newID) } catch {
+      logger.debug("cannot read or write the store's ID", metadata: ["error": "\(error)"])
+    }
   }
 
   /// A sidecar without caches may become the evictor, and would know neither the pins nor the limits of these entries.
@@ -97,6 +107,7 @@ actor SidecarOnEtcd {
         try await start(after: present.restoreGuard)
       } else {
         try await refuseEntriesOfOthers(in: present.store)
+        await identifyStore(by: present.restoreGuard)
         file.store(present.restoreGuard.marks)
         await present.restoreGuard.endings.wait(atMostMilliseconds: Self.lookMilliseconds, on: .system)
       }

@@ -58,12 +58,36 @@ package final class RestoreGuard: EtcdBackend {
     if marks.epochVersion != epochVersion { _ = end(.hasNewEpoch) }
   }
 
-  /// The store's present revision, if it has gone back and no sidecar has given it a new epoch since.
+  /// Learns the store's ID, unless it is known. A store without one gets `newID`.
+  package func identifyStore(newID: Bytes) async throws(SidecarStoreError) {
+    if marks.knowsStoreID { return }
+    do throws(EtcdFailure) {
+      if try await storeID() == nil {
+        let put = Operation.put(PutRequest(layout.storeID, newID))
+        _ = try await transact(TransactionRequest(comparisons: [.isAbsent(layout.storeID)], success: [put]))
+      }
+      if let id = try await storeID() { state.withLock { $0.marks.note(storeID: id) } }
+    } catch {
+      throw error.storeError
+    }
+  }
+
+  private func storeID() async throws(EtcdFailure) -> Bytes? {
+    try await backend.range(RangeQuery(.single(layout.storeID))).records.first?.value
+  }
+
+  /// The store's present revision, if it has gone back and no sidecar has given it a new epoch since. Nil for another store.
   package func restoredRevision() async throws(SidecarStoreError) -> Int64? {
     try await look()
     guard state.withLock({ $0.phase == .hasGoneBack }) else { return nil }
     let found: RangeResult
-    do { found = try await backend.range(RangeQuery(.single(layout.shownEpoch))) } catch { throw error.storeError }
+    do throws(EtcdFailure) {
+      let id: Bytes? = try await storeID()
+      if marks.areOfOtherStore(thanWithID: id) { return nil }
+      found = try await backend.range(RangeQuery(.single(layout.shownEpoch)))
+    } catch {
+      throw error.storeError
+    }
     let hasNewEpoch = found.records.first?.version ?? 0 > marks.epochVersion
     return hasNewEpoch ? nil : found.revision
   }

@@ -56,6 +56,17 @@ import Testing
     #expect(marks[key] == nil)
   }
 
+  @Test("Only another ID shows another store, and the file keeps the ID")
+  func otherStores() throws {
+    var marks = marks
+    #expect(!marks.areOfOtherStore(thanWithID: "b"))
+    marks.note(storeID: "a")
+    let read = try #require(StoreMarks(text: marks.text, layout: layout))
+    #expect(read.areOfOtherStore(thanWithID: "b"))
+    #expect(!read.areOfOtherStore(thanWithID: "a"))
+    #expect(!read.areOfOtherStore(thanWithID: nil))
+  }
+
   @Test("A file of marks that is cut off or of a later format is not used")
   func unknownFiles() {
     for text in ["", "store-marks 1\n5 0\n", "store-marks 2\n5 0\nnone\nnone\n"] {

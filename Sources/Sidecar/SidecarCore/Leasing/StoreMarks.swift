@@ -21,6 +21,8 @@ package struct StoreMarks: Hashable, Sendable {
   }
 
   private static let formatLine = "store-marks 1"
+  /// The ID follows the numbers of the second line. A reader that knows no ID passes over that word.
+  private static let idLabel: String = "id="
 
   private let layout: StoreLayout
   private var marks: [Bytes: Mark] = [:]
@@ -29,6 +31,8 @@ package struct StoreMarks: Hashable, Sendable {
   private var writtenRevision: Int64 = 0
   /// How often `StoreLayout.shownEpoch` had been written when it was last read.
   package var epochVersion: Int64 = 0
+  /// The checksum of `StoreLayout.storeID`; nil until that has been read.
+  private var storeID: UInt32?
 
   package init(layout: StoreLayout) { self.layout = layout }
 
@@ -82,7 +86,17 @@ package struct StoreMarks: Hashable, Sendable {
     return Mark(revision: revision, checksum: CRC32C.checksum(value.array), progress: progress)
   }
 
+  package var knowsStoreID: Bool { storeID != nil }
+
+  package mutating func note(storeID value: Bytes) { storeID = CRC32C.checksum(value.array) }
+
   // MARK: Verdicts
+
+  /// Whether the store with this ID is certainly not the one of these marks. A store without an ID may be an older backup.
+  package func areOfOtherStore(thanWithID value: Bytes?) -> Bool {
+    guard let storeID, let value else { return false }
+    return storeID != CRC32C.checksum(value.array)
+  }
 
   /// Judges a key's present record. `known` is the key's mark from before the read was sent.
   package func judge(_ record: KeyRecord?, of key: Bytes, against known: Mark?) -> Verdict {
@@ -104,7 +118,8 @@ package struct StoreMarks: Hashable, Sendable {
   /// It changes only with the sidecars' own writes, and not with those of the store's other clients.
   package var text: String {
     let lasting = lastingKeys.map { key in marks[key].map { "\($0.revision) \($0.checksum) \($0.progress)" } ?? "none" }
-    return ([Self.formatLine, "\(writtenRevision) \(epochVersion)"] + lasting).joined(separator: "\n") + "\n"
+    let id: String = storeID.map { " \(Self.idLabel)\($0)" } ?? ""
+    return ([Self.formatLine, "\(writtenRevision) \(epochVersion)\(id)"] + lasting).joined(separator: "\n") + "\n"
   }
 
   /// Nil unless `text` is an earlier `text`.
@@ -117,6 +132,8 @@ package struct StoreMarks: Hashable, Sendable {
     revision = numbers[0][0]
     writtenRevision = revision
     epochVersion = numbers[0][1]
+    let idWord: Substring? = lines[1].split(separator: " ").first { $0.hasPrefix(Self.idLabel) }
+    storeID = idWord.flatMap { UInt32($0.dropFirst(Self.idLabel.count)) }
     for (key, line) in zip(lastingKeys, numbers.dropFirst()) where line.count == 3 {
       marks[key] = Mark(revision: line[0], checksum: UInt32(clamping: line[1]), progress: UInt64(clamping: line[2]))
     }
