@@ -3,6 +3,7 @@ import CommandSupport
 import LeaseholdNodeAccess
 import LeaseholdServiceSupport
 import Primitives
+import SidecarCore
 import SystemCalls
 import TextFormats
 
@@ -79,7 +80,7 @@ package struct EvictCommand: AsyncParsableCommand {
     guard !entries.isEmpty else {
       throw CommandFailure("\(argument.printable) has no entries without a pin", code: .unknown)
     }
-    let bytes = entries.reduce(0) { $0 &+ $1.sizeBytes }
+    let bytes = ByteSum(of: entries.lazy.map(\.sizeBytes)).bytes
     Console.complain("\(argument.printable) has \(Figures.count(entries.count, "entry")) (\(Figures.bytes(bytes))).")
     if all.count > entries.count {
       Console.complain("Pins keep \(Figures.count(all.count - entries.count, "entry")) more.")

@@ -41,12 +41,16 @@ extension Sidecar {
 
   private static func histogram(_ ledger: AgeLedger, _ events: [AgeEvent], inBytes: Bool) -> Histogram {
     var counts = [Int](repeating: 0, count: ageBounds.count + 1)
+    // A histogram adds up its buckets.
+    var room: Int64 = .max
     for bin in 0..<AgeLedger.binCount {
       let end = bin < AgeLedger.bounds.count ? AgeLedger.bounds[bin] : .max
       let bucket = ageBounds.firstIndex { end <= $0 } ?? ageBounds.count
       for event in events {
         let amount = ledger[event, bin]
-        counts[bucket] += Int(inBytes ? amount.bytes : amount.entries)
+        let count: Int64 = min(inBytes ? amount.shown.bytes : amount.shown.entries, room)
+        counts[bucket] += Int(count)
+        room -= count
       }
     }
     let sums = inBytes ? ledger.byteSeconds : ledger.seconds

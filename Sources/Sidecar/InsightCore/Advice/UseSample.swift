@@ -93,8 +93,8 @@ package struct UseSample: Hashable, Sendable {
   }
 
   package mutating func add(_ use: Use, by sidecar: UInt32 = 0) {
-    counts[Counter(day: use.at / DayBook.dayMilliseconds, sidecar: sidecar), default: Counts()].usedBytes &+=
-      use.size.bytes
+    let counter = Counter(day: use.at / DayBook.dayMilliseconds, sidecar: sidecar)
+    ByteSum.add(use.size.bytes, to: &counts[counter, default: Counts()].usedBytes)
     guard Self.isKept(use.key, skippedBits: skippedBits) else { return }
     uses.append(use)
     thin()

@@ -91,7 +91,7 @@ package struct ImportForecast: Sendable {
   private func victimsOfLimits() -> Set<Bytes> {
     var selections = shortages.map { SpaceSelection($0, rules: [rules.policy.name: rules]) }
     if let marks = rules.policy.ownSize {
-      let bytes = entries.reduce(0) { $0 &+ $1.sizeBytes }
+      let bytes = ByteSum(of: entries.lazy.map(\.sizeBytes)).bytes
       selections.append(SpaceSelection(expectedBytes: bytes, marks: marks, rules: rules))
     }
     var victims: Set<Bytes> = []

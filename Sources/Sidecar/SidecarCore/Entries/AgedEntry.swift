@@ -62,7 +62,7 @@ package struct DryRun: Sendable {
   }
 
   package mutating func add(_ entry: AgedEntry) {
-    liveBytes &+= entry.record.sizeBytes
+    ByteSum.add(entry.record.sizeBytes, to: &liveBytes)
     liveEntries += 1
     let goes = (entry.isHeld || entry.remainingMilliseconds <= withinMilliseconds) && !rules.isPinned(entry.key)
     guard goes else {
@@ -104,7 +104,7 @@ package struct Horizon: Hashable, Sendable {
 
     mutating func add(_ entry: AgedEntry) {
       entries += 1
-      bytes &+= entry.record.sizeBytes
+      ByteSum.add(entry.record.sizeBytes, to: &bytes)
     }
   }
 

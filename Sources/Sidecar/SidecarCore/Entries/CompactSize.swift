@@ -3,7 +3,7 @@
 package struct CompactSize: Hashable, Sendable {
   private var value: Float
 
-  package init(_ bytes: Int64 = 0) { value = Float(bytes) }
+  package init(_ bytes: Int64 = 0) { value = Float(ByteSum(bytes).bytes) }
 
   package var bytes: Int64 { Int64(value) }
 

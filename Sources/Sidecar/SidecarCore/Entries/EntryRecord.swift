@@ -36,8 +36,11 @@ package struct EntryRecord: Hashable, Sendable {
   /// Wall time at which the eviction was decided, in milliseconds since 1970; 0 while LIVE.
   package var evictedAtMilliseconds: Int64 = 0
   /// Whether any subscriber has acknowledged this eviction, or that of an entry that this one refers to. From then on a
-  /// hit cannot stop it (410).
+  /// hit cannot stop it (410). For a live entry, see `isMissing`.
   package var acknowledged = false
+
+  /// The first list after a restore has lacked the blob. The entry counts towards no limit, and frees nothing.
+  package var isMissing: Bool { state == .live && acknowledged && sizeBytes == 0 }
 
   package init(
     state: State = .live, generation: UInt64 = 1, sizeBytes: Int64 = 0, refs: [Bytes] = [],

@@ -3,15 +3,25 @@ import Primitives
 /// Entries and bytes of one cache, by state.
 package struct CacheTotals: Hashable, Sendable {
   package var liveEntries: Int64 = 0
-  package var liveBytes: Int64 = 0
+  private var liveSum = ByteSum()
   package var evictingEntries: Int64 = 0
-  package var evictingBytes: Int64 = 0
-  /// Live entries without a known size. Empty blobs are counted here, too.
+  fileprivate var evictingSum = ByteSum()
+  /// Live entries without a known size. Empty blobs are counted here, too, but missing ones are not.
   package var unsizedEntries: Int64 = 0
-  /// The unsized entries that were never evicted, and so cannot have lost their sizes in a restore.
+  /// The unsized entries that were never evicted, and so cannot have lost their sizes in a restore by release 0.12.
   package var neverSizedEntries: Int64 = 0
 
   package init() {}
+
+  package var liveBytes: Int64 {
+    get { liveSum.bytes }
+    set { liveSum = ByteSum(newValue) }
+  }
+
+  package var evictingBytes: Int64 {
+    get { evictingSum.bytes }
+    set { evictingSum = ByteSum(newValue) }
+  }
 
   /// Whether `liveBytes` is close to the real size: at most a tenth of the live entries are without one.
   package var hasSizes: Bool { Self.hasSizes(unsized: unsizedEntries, of: liveEntries) }
@@ -36,20 +46,21 @@ package struct CacheTotals: Hashable, Sendable {
     switch record.state {
     case .live:
       liveEntries &+= count
-      liveBytes &+= count &* record.sizeBytes
+      liveSum.add(record.sizeBytes, times: count)
+      if record.isMissing { return }
       if record.sizeBytes == 0 { unsizedEntries &+= count }
       if record.sizeBytes == 0, record.generation == 1 { neverSizedEntries &+= count }
     case .evicting:
       evictingEntries &+= count
-      evictingBytes &+= count &* record.sizeBytes
+      evictingSum.add(record.sizeBytes, times: count)
     }
   }
 
   package mutating func add(_ other: CacheTotals) {
     liveEntries &+= other.liveEntries
-    liveBytes &+= other.liveBytes
+    liveSum.add(other.liveSum)
     evictingEntries &+= other.evictingEntries
-    evictingBytes &+= other.evictingBytes
+    evictingSum.add(other.evictingSum)
     unsizedEntries &+= other.unsizedEntries
     neverSizedEntries &+= other.neverSizedEntries
   }
@@ -118,7 +129,7 @@ package struct TotalsBook: Sendable {
       }
       change.add(candidates[place].record, -1)
       change.evictingEntries += 1
-      change.evictingBytes &+= candidates[place].record.sizeBytes
+      change.evictingSum.add(candidates[place].record.sizeBytes)
     }
     note(cache: cache, change, revision: last)
   }

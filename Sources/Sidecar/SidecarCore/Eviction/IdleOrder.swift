@@ -120,15 +120,16 @@ package struct IdleOrder: Sendable {
 
   /// Takes an entry of the walk. `isKept`: see `KeptBlobs.isPaused`.
   package mutating func add(_ entry: AgedEntry, usage: DiskUsage, isKept: Bool) {
+    if entry.record.isMissing { return }
     let length = entry.record.sizeBytes
     let bytes = usage.bytes(of: entry.key, sizeBytes: length, under: rules.policy.ownSize)
-    walkedBytes &+= bytes
+    ByteSum.add(bytes, to: &walkedBytes)
     extraBytes &+= bytes &- length
     let idle = IdleEntry(entry, sizeBytes: length)
     if rules.hasPins, rules.isPinned(entry.key) {
       pinned += EntryAmount(entries: 1, bytes: bytes)
     } else if usage.isUndeletable(entry.key, idleMilliseconds: idle.idleMilliseconds) {
-      undeletableBytes &+= bytes
+      ByteSum.add(bytes, to: &undeletableBytes)
     } else if !isKept {
       add(idle, countedBytes: bytes)
     }

@@ -14,7 +14,7 @@ package struct LimitNews: Sendable {
 
   /// Takes a committed change. `now` is on the monotonic clock.
   package mutating func note(_ key: Bytes, before: EntryRecord?, after: EntryRecord, at now: @autoclosure () -> Int64) {
-    guard after.state == .live else { return }
+    guard after.state == .live, !after.isMissing else { return }
     if let before, before.state != .live { kept.note(key, before: before, after: after, at: now()) }
     guard let count = arrivals?.count, after.sizeBytes > highBytes || after.isFound(replacing: before) else { return }
     guard count < Self.maxArrivals else {

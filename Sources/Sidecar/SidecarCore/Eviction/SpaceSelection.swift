@@ -73,7 +73,7 @@ package struct SpaceSelection: Sendable {
 
   /// What the entries count towards the size limit, with the files that are kept among them.
   package var liveBytes: Int64 {
-    sources.reduce(0) { $0 &+ $1.order.walkedBytes &+ $1.usage.keptBytes(under: $1.rules.policy.ownSize) }
+    ByteSum(of: sources.map { $0.order.walkedBytes &+ $0.usage.keptBytes(under: $0.rules.policy.ownSize) }).bytes
   }
 
   /// A size limit has only one cache, which needs no name.

@@ -68,7 +68,7 @@ package struct QuietForecast: Hashable, Sendable {
   package mutating func add(_ entry: AgedEntry, isPinned: Bool) {
     guard !isPinned else { return }
     entries += 1
-    bytes &+= entry.record.sizeBytes
+    ByteSum.add(entry.record.sizeBytes, to: &bytes)
     firstLossMilliseconds = min(firstLossMilliseconds, entry.remainingMilliseconds)
     lastLossMilliseconds = max(lastLossMilliseconds, entry.remainingMilliseconds)
   }

@@ -109,11 +109,11 @@ package struct HookMapping: Hashable, Sendable {
       return .register(EntryRegistration())
     case .upload, .annotation: return nil
     }
-    switch (line.method, line.status) {
     // A copy has no body either, so 0 may not be the blob's size.
-    case (.put, 200..<300):
-      return .register(EntryRegistration(sizeBytes: line.sizeBytes == 0 ? nil : line.sizeBytes))
-    case (.get, 200): return line.sizeBytes.flatMap { $0 > 0 ? .read(sizeBytes: $0) : nil } ?? .hit
+    let sizeBytes: Int64? = line.sizeBytes.flatMap { (1...Limits.maxEntrySizeBytes).contains($0) ? $0 : nil }
+    switch (line.method, line.status) {
+    case (.put, 200..<300): return .register(EntryRegistration(sizeBytes: sizeBytes))
+    case (.get, 200): return sizeBytes.map { .read(sizeBytes: $0) } ?? .hit
     case (.get, 200..<300), (.get, 304), (.head, 200..<300), (.head, 304): return .hit
     // A server may redirect without looking whether it has the blob.
     case (.get, let status), (.head, let status): return [302, 303, 307, 308].contains(status) ? .renew : nil

@@ -72,7 +72,7 @@ struct ForecastAPI: Sendable {
     return victims
   }
 
-  private static func bytes(of victims: [DryRun.Victim]) -> Int64 { victims.reduce(0) { $0 &+ $1.sizeBytes } }
+  private static func bytes(of victims: [DryRun.Victim]) -> Int64 { ByteSum(of: victims.lazy.map(\.sizeBytes)).bytes }
 
   private static func lines(
     _ victims: [DryRun.Victim], _ cache: SidecarCache, at moment: Int64, now: Int64, limit: Int
